@@ -19,9 +19,14 @@ macro_rules! sqlstates {
 }
 
 sqlstates! {
+    SUCCESSFUL_COMPLETION = b"00000";
+    WARNING = b"01000";
     CONNECTION_EXCEPTION = b"08000";
+    CONNECTION_FAILURE = b"08006";
     TRANSACTION_RESOLUTION_UNKNOWN = b"08007";
+    PROTOCOL_VIOLATION = b"08P01";
     FEATURE_NOT_SUPPORTED = b"0A000";
+    INVALID_GRANT_OPERATION = b"0LP01";
     CARDINALITY_VIOLATION = b"21000";
     DATA_EXCEPTION = b"22000";
     STRING_DATA_RIGHT_TRUNCATION = b"22001";
@@ -30,39 +35,40 @@ sqlstates! {
     INVALID_DATETIME_FORMAT = b"22007";
     DATETIME_FIELD_OVERFLOW = b"22008";
     INVALID_TIME_ZONE_DISPLACEMENT_VALUE = b"22009";
+    INVALID_USE_OF_ESCAPE_CHARACTER = b"2200C";
+    SEQUENCE_GENERATOR_LIMIT_EXCEEDED = b"2200H";
     SUBSTRING_ERROR = b"22011";
     DIVISION_BY_ZERO = b"22012";
     INVALID_PRECEDING_OR_FOLLOWING_SIZE = b"22013";
     INVALID_ARGUMENT_FOR_NTILE = b"22014";
     INTERVAL_FIELD_OVERFLOW = b"22015";
     INVALID_ARGUMENT_FOR_NTH_VALUE = b"22016";
+    INVALID_REGULAR_EXPRESSION = b"2201B";
+    INVALID_ARGUMENT_FOR_LOGARITHM = b"2201E";
+    INVALID_ARGUMENT_FOR_POWER_FUNCTION = b"2201F";
+    INVALID_ARGUMENT_FOR_WIDTH_BUCKET = b"2201G";
+    INVALID_ROW_COUNT_IN_LIMIT_CLAUSE = b"2201W";
+    INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE = b"2201X";
     CHARACTER_NOT_IN_REPERTOIRE = b"22021";
     INVALID_PARAMETER_VALUE = b"22023";
     INVALID_ESCAPE_SEQUENCE = b"22025";
     STRING_DATA_LENGTH_MISMATCH = b"22026";
-    INVALID_USE_OF_ESCAPE_CHARACTER = b"2200C";
-    INVALID_REGULAR_EXPRESSION = b"2201B";
-    INVALID_ARGUMENT_FOR_LOGARITHM = b"2201E";
-    INVALID_ARGUMENT_FOR_POWER_FUNCTION = b"2201F";
-    INVALID_ROW_COUNT_IN_LIMIT_CLAUSE = b"2201W";
-    INVALID_ROW_COUNT_IN_RESULT_OFFSET_CLAUSE = b"2201X";
     ARRAY_SUBSCRIPT_ERROR = b"2202E";
     INVALID_TABLESAMPLE_REPEAT = b"2202G";
     INVALID_TABLESAMPLE_ARGUMENT = b"2202H";
-    SEQUENCE_GENERATOR_LIMIT_EXCEEDED = b"2200H";
+    INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME = b"22031";
+    INVALID_SQL_JSON_SUBSCRIPT = b"22033";
+    MORE_THAN_ONE_SQL_JSON_ITEM = b"22034";
+    NON_NUMERIC_SQL_JSON_ITEM = b"22036";
+    SINGLETON_SQL_JSON_ITEM_REQUIRED = b"22038";
     SQL_JSON_ARRAY_NOT_FOUND = b"22039";
     SQL_JSON_MEMBER_NOT_FOUND = b"2203A";
     SQL_JSON_NUMBER_NOT_FOUND = b"2203B";
     SQL_JSON_OBJECT_NOT_FOUND = b"2203C";
     SQL_JSON_SCALAR_REQUIRED = b"2203F";
     SQL_JSON_ITEM_CANNOT_BE_CAST = b"2203G";
-    INVALID_SQL_JSON_SUBSCRIPT = b"22033";
-    MORE_THAN_ONE_SQL_JSON_ITEM = b"22034";
-    NON_NUMERIC_SQL_JSON_ITEM = b"22036";
-    SINGLETON_SQL_JSON_ITEM_REQUIRED = b"22038";
-    INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME = b"22031";
-    INVALID_ARGUMENT_FOR_WIDTH_BUCKET = b"2201G";
     INVALID_TEXT_REPRESENTATION = b"22P02";
+    INVALID_BINARY_REPRESENTATION = b"22P03";
     BAD_COPY_FILE_FORMAT = b"22P04";
     UNTRANSLATABLE_CHARACTER = b"22P05";
     NOT_NULL_VIOLATION = b"23502";
@@ -75,15 +81,18 @@ sqlstates! {
     READ_ONLY_SQL_TRANSACTION = b"25006";
     NO_ACTIVE_SQL_TRANSACTION = b"25P01";
     IN_FAILED_SQL_TRANSACTION = b"25P02";
+    IDLE_IN_TRANSACTION_SESSION_TIMEOUT = b"25P03";
     INVALID_SQL_STATEMENT_NAME = b"26000";
+    INVALID_AUTHORIZATION_SPECIFICATION = b"28000";
+    INVALID_PASSWORD = b"28P01";
     DEPENDENT_OBJECTS_STILL_EXIST = b"2BP01";
     INVALID_CURSOR_NAME = b"34000";
     INVALID_SAVEPOINT_SPECIFICATION = b"3B001";
+    INVALID_CATALOG_NAME = b"3D000";
     UNDEFINED_SCHEMA = b"3F000";
-    DUPLICATE_SCHEMA = b"42P06";
-    INSUFFICIENT_PRIVILEGE = b"42501";
     SERIALIZATION_FAILURE = b"40001";
     DEADLOCK_DETECTED = b"40P01";
+    INSUFFICIENT_PRIVILEGE = b"42501";
     SYNTAX_ERROR = b"42601";
     INVALID_NAME = b"42602";
     INVALID_COLUMN_DEFINITION = b"42611";
@@ -99,17 +108,19 @@ sqlstates! {
     GROUPING_ERROR = b"42803";
     DATATYPE_MISMATCH = b"42804";
     WRONG_OBJECT_TYPE = b"42809";
+    INVALID_FOREIGN_KEY = b"42830";
     CANNOT_COERCE = b"42846";
     UNDEFINED_FUNCTION = b"42883";
     GENERATED_ALWAYS = b"428C9";
+    RESERVED_NAME = b"42939";
     UNDEFINED_TABLE = b"42P01";
     UNDEFINED_PARAMETER = b"42P02";
-    RESERVED_NAME = b"42939";
     DUPLICATE_CURSOR = b"42P03";
+    DUPLICATE_DATABASE = b"42P04";
     DUPLICATE_PREPARED_STATEMENT = b"42P05";
+    DUPLICATE_SCHEMA = b"42P06";
     DUPLICATE_TABLE = b"42P07";
     AMBIGUOUS_PARAMETER = b"42P08";
-    INVALID_FOREIGN_KEY = b"42830";
     INVALID_COLUMN_REFERENCE = b"42P10";
     INVALID_FUNCTION_DEFINITION = b"42P13";
     INVALID_TABLE_DEFINITION = b"42P16";
@@ -117,25 +128,29 @@ sqlstates! {
     INDETERMINATE_DATATYPE = b"42P18";
     INVALID_RECURSION = b"42P19";
     WINDOWING_ERROR = b"42P20";
+    WITH_CHECK_OPTION_VIOLATION = b"44000";
     INSUFFICIENT_RESOURCES = b"53000";
     DISK_FULL = b"53100";
     OUT_OF_MEMORY = b"53200";
+    TOO_MANY_CONNECTIONS = b"53300";
     CONFIGURATION_LIMIT_EXCEEDED = b"53400";
     PROGRAM_LIMIT_EXCEEDED = b"54000";
     STATEMENT_TOO_COMPLEX = b"54001";
     TOO_MANY_COLUMNS = b"54011";
     TOO_MANY_ARGUMENTS = b"54023";
-    WITH_CHECK_OPTION_VIOLATION = b"44000";
     OBJECT_NOT_IN_PREREQUISITE_STATE = b"55000";
     OBJECT_IN_USE = b"55006";
     CANT_CHANGE_RUNTIME_PARAM = b"55P02";
     LOCK_NOT_AVAILABLE = b"55P03";
     QUERY_CANCELED = b"57014";
+    ADMIN_SHUTDOWN = b"57P01";
     CANNOT_CONNECT_NOW = b"57P03";
+    IDLE_SESSION_TIMEOUT = b"57P05";
     SYSTEM_ERROR = b"58000";
     IO_ERROR = b"58030";
     UNDEFINED_FILE = b"58P01";
     SNAPSHOT_TOO_OLD = b"72000";
+    CONFIG_FILE_ERROR = b"F0000";
     INTERNAL_ERROR = b"XX000";
     DATA_CORRUPTED = b"XX001";
     INDEX_CORRUPTED = b"XX002";
@@ -202,13 +217,25 @@ struct Inner {
     message: String,
     detail: Option<String>,
     hint: Option<String>,
+    subjects: Vec<(Subject, String)>,
+}
+
+/// What an error can name apart from its message, for programs: PostgreSQL's fields of these names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Subject {
+    Schema,
+    Table,
+    Column,
+    DataType,
+    Constraint,
 }
 
 impl Error {
     /// An error of this code with a message in PostgreSQL's style: lower case, no full stop.
     #[cold]
     pub fn new(code: SqlState, message: impl Into<String>) -> Self {
-        Error(Box::new(Inner { code, position: None, message: message.into(), detail: None, hint: None }))
+        let (message, subjects) = (message.into(), Vec::new());
+        Error(Box::new(Inner { code, position: None, message, detail: None, hint: None, subjects }))
     }
 
     /// What is not built yet is refused by name (L6).
@@ -250,6 +277,36 @@ impl Error {
     pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
         self.0.hint = Some(hint.into());
         self
+    }
+
+    /// Names what it is about, in place of an earlier name of this kind.
+    #[must_use]
+    pub fn about(mut self, subject: Subject, name: impl Into<String>) -> Self {
+        self.0.subjects.retain(|it| it.0 != subject);
+        self.0.subjects.push((subject, name.into()));
+        self
+    }
+
+    /// The same error at another position, or at none.
+    #[must_use]
+    pub fn moved_to(mut self, position: Option<u32>) -> Self {
+        self.0.position = position.filter(|&it| it > 0);
+        self
+    }
+
+    /// The same error with message, detail and hint put into other words.
+    #[must_use]
+    pub fn reworded(mut self, reword: impl Fn(&str) -> String) -> Self {
+        let Inner { message, detail, hint, .. } = &mut *self.0;
+        for text in [message].into_iter().chain(detail).chain(hint) {
+            *text = reword(text);
+        }
+        self
+    }
+
+    /// The name of the table, constraint or other thing that it is about, if it has one.
+    pub fn subject(&self, subject: Subject) -> Option<&str> {
+        self.0.subjects.iter().find(|it| it.0 == subject).map(|it| it.1.as_str())
     }
 
     /// The SQLSTATE code.

@@ -21,7 +21,7 @@ pub mod time;
 pub mod world;
 
 pub use buf::AlignedBuf;
-pub use error::{Duty, Error, Result, SqlState};
+pub use error::{Duty, Error, Result, SqlState, Subject};
 pub use ids::{PageNo, PagePtr, TreeId, TxnId};
 pub use task::{BoxFuture, Cx};
 pub use time::Timestamp;

@@ -18,6 +18,7 @@ pub use observe::describe::{
     TableDescription, live_relations,
 };
 pub use session::Session;
+pub use session::login::Credentials;
 pub use session::settings::Settings;
 pub use statement::auto_parameters::{ForText, Places};
 pub use statement::copy::{CopyIn, CopyOut};

@@ -4,6 +4,7 @@ pub(crate) mod advisory;
 pub(crate) mod all_settings;
 pub(crate) mod control;
 pub(crate) mod cursors;
+pub(crate) mod login;
 pub(crate) mod on_commit;
 pub(crate) mod path;
 pub(crate) mod schema;
