@@ -4,6 +4,7 @@ mod aggregate;
 mod append;
 mod apply;
 mod build;
+mod catalog_scan;
 mod correlated;
 mod distinct;
 mod dml;

@@ -3,6 +3,7 @@
 //!
 //! Invariant X1: what an operator gives depends on plan, data and budgets only, never on timing.
 
+use super::catalog_scan::CatalogScan;
 use super::correlated::Correlated;
 use super::memory::{Memory, Reservation};
 use super::metrics::Counters;
@@ -266,6 +267,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
             LiveSource::View(view) => {
                 Box::new(live::LiveScan::new(view, columns.clone(), types(node), place))
             }
+            LiveSource::Catalog(rows) => Box::new(CatalogScan::new(rows.clone(), columns.clone(), place)),
             LiveSource::Versions(of) => Box::new(versions::VersionScan::new(of.clone(), columns, place)),
         },
         Op::Filter { predicate, .. } => Box::new(filter::Filter::new(input()?, predicate.clone(), place)),

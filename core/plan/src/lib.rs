@@ -1,5 +1,6 @@
 //! Plans. The physical plan here is what the optimizer gives and the executor runs.
 
+pub mod catalog_rows;
 mod checks;
 mod likeness;
 pub mod live;

@@ -1,5 +1,6 @@
-//! Relations whose rows are made when the statement runs: those of the running database, and tables through time.
+//! Relations whose rows lie in no tree: those of the running database and of the catalog, and tables through time.
 
+use crate::catalog_rows::CatalogRows;
 use orrery_expr::Expr;
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
@@ -25,6 +26,8 @@ pub struct TableVersions {
 pub enum LiveSource {
     /// The running database.
     View(&'static LiveView),
+    /// The catalog that the statement was bound under.
+    Catalog(Arc<CatalogRows>),
     /// What is kept of the past.
     Versions(Arc<TableVersions>),
 }
@@ -34,6 +37,7 @@ impl LiveSource {
     pub fn row_estimate(&self) -> f64 {
         match self {
             LiveSource::View(view) => view.row_estimate,
+            LiveSource::Catalog(rows) => rows.row_count as f64,
             LiveSource::Versions(versions) => 2.0 * versions.table.assumed_rows() as f64,
         }
     }
@@ -42,6 +46,7 @@ impl LiveSource {
     pub fn column_name(&self, ordinal: usize) -> &str {
         match self {
             LiveSource::View(view) => view.columns[ordinal].0,
+            LiveSource::Catalog(rows) => rows.columns[ordinal].0,
             LiveSource::Versions(versions) => match versions.table.columns.get(ordinal) {
                 Some(column) => &column.name,
                 None => PERIOD_COLUMNS[ordinal - versions.table.columns.len()],
@@ -62,6 +67,7 @@ impl fmt::Display for LiveSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LiveSource::View(view) => write!(f, "Live Scan on {}.{}", view.schema, view.name),
+            LiveSource::Catalog(rows) => write!(f, "Catalog Scan on {}", rows.name),
             LiveSource::Versions(versions) => {
                 write!(f, "Version Scan on {}", orrery_types::names::last(&versions.table.name))
             }

@@ -5,6 +5,7 @@
 pub mod codec;
 mod functions;
 mod inheritance;
+mod memo;
 mod statistics;
 pub mod trees;
 mod visible;
@@ -26,6 +27,8 @@ pub use visible::{full_name, is_visible, visible_name};
 pub struct Catalog {
     /// Grows with every change of the schema.
     pub version: u64,
+    /// See [`Catalog::memoized`].
+    pub memo: memo::Memo,
     /// By name. Names are folded to lower case by the parser unless quoted.
     pub tables: SharedMap<String, Arc<Table>>,
     /// Views, by name: tables, views and indexes share one space of names.

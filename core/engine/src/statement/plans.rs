@@ -310,6 +310,7 @@ impl Prepared {
 
     /// Binds and plans.
     fn plan(&self, catalog: &Arc<Catalog>, settings: BindSettings, types: &[SqlType]) -> Result<Planned> {
+        catalog.start_memo();
         let (bound, uses) = bind::bind_with_uses(&self.parsed, catalog, types, settings)?;
         let bound = Arc::new(bound);
         let point = match &*bound {

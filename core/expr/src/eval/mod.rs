@@ -11,7 +11,7 @@ pub mod subquery;
 pub use lists::List;
 
 use crate::Expr;
-use crate::functions::{self, EvalContext, Value, Volatility, kernel};
+use crate::functions::{self, EvalContext, Operator, Value, Volatility, kernel};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BooleanArray};
 use arrow_buffer::{BooleanBuffer, NullBuffer};
@@ -219,7 +219,7 @@ pub fn may_raise(expr: &Expr) -> bool {
     match expr {
         Expr::Literal { .. } | Expr::Param { .. } | Expr::Column { .. } => false,
         Expr::Call { function, args, .. } => {
-            let harmless = function.comparison().is_some();
+            let harmless = matches!(function.operator, Some(Operator::Compare(_) | Operator::Retype));
             !harmless || args.iter().any(may_raise)
         }
         Expr::Cast { .. } | Expr::Subquery { .. } => true,

@@ -22,6 +22,8 @@ pub enum Operator {
     LikeFolded,
     /// NOT ILIKE
     NotLikeFolded,
+    /// The same value as one of another type: an `oid` as a `bigint`.
+    Retype,
 }
 
 impl Operator {
@@ -41,6 +43,7 @@ impl Operator {
             b"!~~" => Operator::NotLike,
             b"~~*" => Operator::LikeFolded,
             b"!~~*" => Operator::NotLikeFolded,
+            b"retype" => Operator::Retype,
             _ => return None,
         })
     }

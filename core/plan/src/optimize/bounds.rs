@@ -5,6 +5,7 @@
 
 use crate::logical::ColumnId;
 use orrery_expr::Expr;
+use orrery_expr::functions::Operator;
 use orrery_expr::functions::compare::Comparison;
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
@@ -147,7 +148,7 @@ pub(super) fn prefix_bounds(predicate: &Expr, id: ColumnId, ty: SqlType) -> Opti
     else {
         return None;
     };
-    if function.name != "~~" || *column != id || ty.base() != SqlType::Text {
+    if function.operator != Some(Operator::Like) || *column != id || ty.base() != SqlType::Text {
         return None;
     }
     let prefix = fixed_prefix(pattern);

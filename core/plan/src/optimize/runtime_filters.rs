@@ -3,9 +3,11 @@
 //! from the first key to the last.
 
 use crate::is_narrowing_key;
+use crate::live::LiveSource;
 use crate::nodes::{inputs, node_count};
 use crate::{JoinKind, Op, PlanNode, RuntimeFilter};
 use orrery_expr::Expr;
+use orrery_expr::functions::Operator;
 
 /// Scans of no more rows are not worth it.
 const ROW_COUNT_MIN: f64 = 1000.0;
@@ -19,10 +21,10 @@ pub(super) fn find(node: &PlanNode, number: usize, for_many: bool, found: &mut V
         && (for_many || node.row_estimate < SHARE_MAX * left.row_estimate)
     {
         for (key, (expr, other)) in left_keys.iter().zip(right_keys).enumerate() {
-            if let Expr::Column { id, ty } = expr
-                && is_narrowing_key(*ty)
-                && other.ty() == *ty
-                && let Some((scan, column, rows)) = scan_of(left, number + 1, *id)
+            if let Some(id) = column_of(expr)
+                && is_narrowing_key(expr.ty())
+                && other.ty() == expr.ty()
+                && let Some((scan, column, rows)) = scan_of(left, number + 1, id)
                 && (for_many || rows > ROW_COUNT_MIN)
             {
                 found.push(RuntimeFilter { join: number, key, scan, column });
@@ -36,6 +38,17 @@ pub(super) fn find(node: &PlanNode, number: usize, for_many: bool, found: &mut V
     }
 }
 
+/// The column whose values these are.
+fn column_of(expr: &Expr) -> Option<usize> {
+    match expr {
+        Expr::Column { id, .. } => Some(*id),
+        Expr::Call { function, args, .. } if function.operator == Some(Operator::Retype) => {
+            column_of(&args[0])
+        }
+        _ => None,
+    }
+}
+
 /// The scan that a column comes from as it is, its place there, and how many rows the scan has; if a row that is left out there would
 /// change no other row here.
 fn scan_of(node: &PlanNode, number: usize, column: usize) -> Option<(usize, usize, f64)> {
@@ -45,6 +58,7 @@ fn scan_of(node: &PlanNode, number: usize, column: usize) -> Option<(usize, usiz
             let is_plain = table.columns.get(*columns.get(column)?).is_some();
             is_plain.then_some((number, column, node.row_estimate))
         }
+        Op::LiveScan { source: LiveSource::Catalog(_), .. } => Some((number, column, node.row_estimate)),
         Op::Filter { input, predicate } if !predicate.is_volatile() => scan_of(input, below, column),
         Op::Sort { input, limit: None, .. } | Op::Distinct { input } => scan_of(input, below, column),
         Op::Project { input, exprs } => through(input, below, exprs, column),

@@ -2,6 +2,8 @@
 //! where it found nothing.
 
 use super::{Planner, cost};
+use crate::catalog_rows::CatalogRows;
+use crate::live::LiveSource;
 use crate::logical::ColumnId;
 use orrery_expr::functions::Operator;
 use orrery_expr::functions::compare::Comparison;
@@ -172,6 +174,7 @@ fn compare(a: &Datum, b: &Datum) -> Option<Ordering> {
 fn plain(expr: &Expr) -> &Expr {
     match expr {
         Expr::Cast { input, .. } => plain(input),
+        Expr::Call { function, args, .. } if function.operator == Some(Operator::Retype) => plain(&args[0]),
         other => other,
     }
 }
@@ -190,7 +193,7 @@ impl Planner {
         let known = self.columns[*id]
             .origin
             .and_then(|(occurrence, ordinal)| tables.find(occurrence).map(|table| Known::of(table, ordinal)));
-        Some((*id, known))
+        Some((*id, known.or_else(|| tables.of_catalog(*id))))
     }
 
     /// The share of rows for which all of the predicates are true.
@@ -229,18 +232,18 @@ impl Planner {
         let Expr::Call { function, args, .. } = predicate else { return None };
         let [a, b] = args.as_slice() else { return None };
         let (column, constant, op) = match (plain(a), plain(b)) {
-            (Expr::Column { .. }, _) if !b.has_columns() => (a, b, function.name),
-            (_, Expr::Column { .. }) if !a.has_columns() => (b, a, flipped(function.name)?),
+            (Expr::Column { .. }, _) if !b.has_columns() => (a, b, function.comparison()?),
+            (_, Expr::Column { .. }) if !a.has_columns() => (b, a, function.comparison()?.turned()),
             _ => return None,
         };
         let is_lower = match op {
-            "<" | "<=" => false,
-            ">" | ">=" => true,
+            Comparison::Less | Comparison::LessEqual => false,
+            Comparison::Greater | Comparison::GreaterEqual => true,
             _ => return None,
         };
         let (id, known) = self.known(column, tables)?;
         let Some(known) = known else { return Some((id, is_lower, DEFAULT_INEQUALITY, 0.0)) };
-        let inclusive = op == "<=" || op == ">";
+        let inclusive = matches!(op, Comparison::LessEqual | Comparison::Greater);
         let below = known.below(literal(constant), inclusive);
         let share = match is_lower {
             true if below == DEFAULT_INEQUALITY => DEFAULT_INEQUALITY,
@@ -345,19 +348,14 @@ impl Planner {
     }
 }
 
-fn flipped(op: &str) -> Option<&'static str> {
-    Some(match op {
-        "<" => ">",
-        "<=" => ">=",
-        ">" => "<",
-        ">=" => "<=",
-        _ => return None,
-    })
-}
-
-/// The tables below a node, by occurrence.
+/// The relations below a node.
 #[derive(Default)]
-pub(super) struct Tables<'a>(Vec<(usize, &'a Table)>);
+pub(super) struct Tables<'a> {
+    /// By occurrence.
+    stored: Vec<(usize, &'a Table)>,
+    /// With the ids of their columns.
+    system: Vec<(&'a [ColumnId], &'a CatalogRows)>,
+}
 
 impl<'a> Tables<'a> {
     /// Those of a logical tree.
@@ -373,9 +371,10 @@ impl<'a> Tables<'a> {
             Logical::Scan { table, columns } => {
                 let occurrence = columns.iter().find_map(|(_, id)| planner.columns[*id].origin);
                 if let Some((occurrence, _)) = occurrence {
-                    self.0.push((occurrence, table));
+                    self.stored.push((occurrence, table));
                 }
             }
+            Logical::Live { source: LiveSource::Catalog(rows), columns } => self.system.push((columns, rows)),
             Logical::Values { .. }
             | Logical::Series { .. }
             | Logical::Live { .. }
@@ -397,7 +396,15 @@ impl<'a> Tables<'a> {
         }
     }
 
+    /// What is known of a column, if it is one of a system relation.
+    fn of_catalog(&self, id: ColumnId) -> Option<Known<'a>> {
+        self.system.iter().find_map(|(columns, rows)| {
+            let statistics = rows.statistics(columns.iter().position(|it| *it == id)?);
+            Some(Known { rows: rows.row_count.max(1) as f64, unique: false, statistics })
+        })
+    }
+
     fn find(&self, occurrence: usize) -> Option<&'a Table> {
-        self.0.iter().find(|it| it.0 == occurrence).map(|it| it.1)
+        self.stored.iter().find(|it| it.0 == occurrence).map(|it| it.1)
     }
 }

@@ -7,19 +7,21 @@ use crate::bind::expressions::resolve::no_function;
 use crate::bind::queries::from::named;
 use crate::bind::queries::scope::{Scope, no_table};
 use crate::system::lookups as functions;
-use crate::system::{self, LiveView, Lookup, SystemView, oids};
+use crate::system::{self, LiveView, Lookup, SystemView, dictionary, oids};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::{CastContext, Scalar};
 use orrery_expr::{Expr, SubqueryUse};
 use orrery_parse::ast::{self, ExprKind, Name};
 use orrery_plan::Field;
+use orrery_plan::catalog_rows::CatalogRows;
 use orrery_plan::live::LiveSource;
 use orrery_plan::logical::{ColumnId, Logical, Query};
-use orrery_types::array::ArrayValue;
 use orrery_types::datum::Datum;
 use orrery_types::names;
 use orrery_types::{Reg, SqlType};
+use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// The functions of [`Binder::catalog_call`].
 const FUNCTIONS: [&str; 30] = [
@@ -161,12 +163,12 @@ impl Binder<'_> {
         renamed: &[Name],
     ) -> Result<(Logical, Scope)> {
         let ids: Vec<ColumnId> = view.columns.iter().map(|it| self.column(it.1)).collect();
-        let literal = |(value, (_, ty)): (Datum, &(&str, SqlType))| Expr::Literal { value, ty: *ty };
-        let rows = (view.rows)(self.catalog).into_iter();
-        let rows = rows.map(|row| row.into_iter().zip(view.columns).map(literal).collect()).collect();
+        let rows = self.catalog.memoized((view.schema, view.name), || {
+            CatalogRows::new(view.name, view.columns, &(view.rows)(self.catalog)).map(Arc::new)
+        })?;
         let columns = view.columns.iter().zip(&ids).map(|((name, ty), id)| (*name, *id, *ty));
         let scope = named(shown, columns, renamed)?;
-        Ok((Logical::Values { columns: ids, rows }, scope))
+        Ok((Logical::Live { source: LiveSource::Catalog(rows), columns: ids }, scope))
     }
 
     /// A text as the number of an object. Errors: 42P01, 42704, 3F000, 42602.
@@ -215,8 +217,11 @@ impl Binder<'_> {
         if let Some((system::LIVE_SCHEMA, own)) = names::split_written(name) {
             return oids::live().find(|it| it.1.name == own).map(|it| it.0);
         }
-        let stored = self.stored(name);
-        oids::relations(self.catalog).into_iter().find(|it| it.1 == &*stored).map(|it| it.0)
+        let by_name = self.catalog.memoized("relations by name", || {
+            let all = oids::relations(self.catalog).into_iter().rev();
+            Ok(Arc::new(BTreeMap::from_iter(all.map(|(number, name)| (name.to_owned(), number)))))
+        });
+        by_name.ok()?.get(&*self.stored(name)).copied()
     }
 
     /// Errors: 42704, 42601.
@@ -296,21 +301,15 @@ impl Binder<'_> {
             SqlType::Int8 => number,
             _ => self.coerce(number, SqlType::Int8, CastContext::Implicit, 0)?,
         };
-        let args = std::iter::once(number).chain(known).collect();
-        Ok(call(function, args, SqlType::Text, 0))
+        Ok(call(function, vec![number, known], SqlType::Text, 0))
     }
 
-    /// Numbers and texts, as two arrays.
-    fn known_objects(&self, what: Lookup) -> Result<[Expr; 2]> {
-        let (numbers, texts): (Vec<Datum>, Vec<Datum>) = system::lookup(self.catalog, what)
-            .into_iter()
-            .map(|(number, text)| (Datum::Int8(number), Datum::Text(text.into())))
-            .unzip();
-        let array = |element: SqlType, items| {
-            let ty = element.array().ok_or_else(|| Error::internal("it has arrays"))?;
-            Ok::<_, Error>(Expr::Literal { value: Datum::Array(ArrayValue::of(element, items).into()), ty })
-        };
-        Ok([array(SqlType::Int8, numbers)?, array(SqlType::Text, texts)?])
+    /// The answers by number, as a [`dictionary`].
+    fn known_objects(&self, what: Lookup) -> Result<Expr> {
+        self.catalog.memoized(what, || {
+            let answers = system::lookup(self.catalog, what).into_iter();
+            dictionary::literal(answers.map(|(number, text)| (number.to_be_bytes(), text)))
+        })
     }
 
     /// A function that asks the catalog. Errors: 42883, and those of names in literals.
@@ -367,7 +366,7 @@ impl Binder<'_> {
                 let (modifier, at_second) = rest.into_iter().next().ok_or_else(wrong)?;
                 let modifier = self.coerce(modifier, SqlType::Int4, CastContext::Implicit, at_second)?;
                 let known = self.known_objects(Lookup::Type)?;
-                let args = [number, modifier].into_iter().chain(known).collect();
+                let args = vec![number, modifier, known];
                 return Ok(call(&functions::FORMAT_TYPE, args, SqlType::Text, at));
             }
             ("to_regclass" | "to_regtype", 0) => {

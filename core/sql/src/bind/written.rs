@@ -7,13 +7,12 @@ use crate::bind::expressions::resolve::no_function;
 use crate::bind::queries::from::named;
 use crate::bind::queries::scope::{Scope, StoredTable};
 use crate::system::lookups as functions;
-use crate::system::{self, Written};
+use crate::system::{self, Written, dictionary};
 use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, Volatility};
 use orrery_parse::ast::{self, Name};
 use orrery_plan::logical::{ColumnId, Logical};
-use orrery_types::array::ArrayValue;
 use orrery_types::catalog::{Function, FunctionParameter, Pseudo, ValueType};
 use orrery_types::datum::Datum;
 use orrery_types::names;
@@ -40,8 +39,13 @@ impl Binder<'_> {
         let Some(query) = found.query() else {
             return self.without_rows(found, shown, renamed).map(Some);
         };
-        let mut parsed = orrery_parse::statements(query)?;
-        let parsed = parsed.pop().ok_or_else(|| Error::internal("a relation without a query"))?;
+        let parse = || {
+            orrery_parse::statements(query)?
+                .pop()
+                .ok_or_else(|| Error::internal("a relation without a query"))
+        };
+        // Uses of a WITH query are counted by where its tree lies, so each use of such a text has a tree of its own.
+        let parsed = if query.contains("WITH") { parse()? } else { self.catalog.memoized(found, parse)? };
         let query = self.query_of_text(found.id, parsed, name.at)?;
         self.derived(query, shown, renamed).map(Some)
     }
@@ -157,14 +161,25 @@ impl Binder<'_> {
     /// A text that is known when the statement runs as the number of an object; `is_lax`: NULL for what there is not.
     pub(super) fn number_of_text(&mut self, expr: Expr, kind: Reg, is_lax: bool, at: u32) -> Result<Expr> {
         let expr = self.coerce(expr, SqlType::Text, CastContext::Implicit, at)?;
-        let (names, numbers) = system::known_names(self.catalog, kind).into_iter().unzip();
+        let numbers = self.catalog.memoized(kind, || {
+            let known = system::known_names(self.catalog, kind).into_iter();
+            dictionary::literal(known.map(|(name, number)| (name, number.to_be_bytes())))
+        })?;
         let ty = Expr::Literal { value: Datum::Text(functions::kind(kind).0.into()), ty: SqlType::Text };
-        let args = vec![expr, ty, Expr::bool(is_lax), texts(names)?, objects(numbers)?];
+        let args = vec![expr, ty, Expr::bool(is_lax), numbers];
         Ok(Expr::Call { function: &functions::NUMBER, args, ty: SqlType::Reg(kind), position: at })
     }
 
     /// `pg_get_serial_sequence` of names that are known when the statement runs. NULL where there is no such column.
     pub(super) fn sequence_of_column(&mut self, table: Expr, column: Expr, at: u32) -> Result<Expr> {
+        let table = self.coerce(table, SqlType::Text, CastContext::Implicit, at)?;
+        let column = self.coerce(column, SqlType::Text, CastContext::Implicit, at)?;
+        let sequences = self.catalog.memoized("sequences by column", || self.sequences_by_column())?;
+        let args = vec![table, column, sequences];
+        Ok(Expr::Call { function: &functions::SERIAL, args, ty: SqlType::Text, position: at })
+    }
+
+    fn sequences_by_column(&self) -> Result<Expr> {
         let mut all: Vec<(String, String)> = Vec::new();
         for sequence in self.catalog.sequences.values() {
             let (Some(name), Some((table, ordinal))) = (&sequence.name, sequence.owner) else { continue };
@@ -177,24 +192,6 @@ impl Binder<'_> {
                 all.push((names::written(&table, column), shown.clone()));
             }
         }
-        all.sort();
-        let (names, sequences) = all.into_iter().unzip();
-        let table = self.coerce(table, SqlType::Text, CastContext::Implicit, at)?;
-        let column = self.coerce(column, SqlType::Text, CastContext::Implicit, at)?;
-        let args = vec![table, column, texts(names)?, texts(sequences)?];
-        Ok(Expr::Call { function: &functions::SERIAL, args, ty: SqlType::Text, position: at })
+        dictionary::literal(all)
     }
-}
-
-fn texts(all: Vec<String>) -> Result<Expr> {
-    array(SqlType::Text, all.into_iter().map(|it| Datum::Text(it.into())).collect())
-}
-
-fn objects(all: Vec<i64>) -> Result<Expr> {
-    array(SqlType::Int8, all.into_iter().map(Datum::Int8).collect())
-}
-
-fn array(element: SqlType, items: Vec<Datum>) -> Result<Expr> {
-    let ty = element.array().ok_or_else(|| Error::internal("it has arrays"))?;
-    Ok(Expr::Literal { value: Datum::Array(ArrayValue::of(element, items).into()), ty })
 }

@@ -1,13 +1,14 @@
-//! What functions of the catalog answer about an object by its number. The binder calls these with what the catalog says as literals.
+//! What functions of the catalog answer about an object by its number. The binder calls these with what the catalog says in a [`dictionary`].
 
+use super::dictionary;
 use orrery_base::{Error, Result, SqlState};
-use orrery_expr::functions::arrays::{array_of, text_of};
+use orrery_expr::functions::arrays::text_of;
 use orrery_expr::functions::{Scalar, typed_entry};
 use orrery_types::datum::Datum;
 use orrery_types::text::oid;
 use orrery_types::{Reg, SqlType};
 
-use SqlType::{Int4, Int8, Text, Unknown};
+use SqlType::{Bytea, Int4, Int8, Text, Unknown};
 
 /// The number itself, as one of another kind of object.
 pub static RETYPE: Scalar = typed_entry("retype", &[Unknown], Unknown, true, |call| Ok(call.args[0].clone()));
@@ -17,53 +18,45 @@ pub static OID: Scalar = typed_entry("oid", &[Int8], Int8, true, |call| {
     call.rows(true, |values| Ok(Datum::Int8(oid(number(&values[0])?)?)))
 });
 
-/// The text of a number: the number, the known numbers in order, their texts. NULL for others.
-pub static LOOKUP: Scalar =
-    typed_entry("lookup", &[Int8, SqlType::ANY_ARRAY, SqlType::ANY_ARRAY], Text, true, |call| {
-        call.rows(true, |values| Ok(find(values)?.unwrap_or(Datum::Null)))
-    });
+/// The text of a number: the number, the texts by number. NULL for others.
+pub static LOOKUP: Scalar = typed_entry("lookup", &[Int8, Bytea], Text, true, |call| {
+    call.rows(true, |values| Ok(find(&values[0], &values[1])?.unwrap_or(Datum::Null)))
+});
 
 /// The same; the digits of others, and of 0 a dash.
-pub static NAME: Scalar =
-    typed_entry("reg name", &[Int8, SqlType::ANY_ARRAY, SqlType::ANY_ARRAY], Text, true, |call| {
-        call.rows(true, |values| match (find(values)?, number(&values[0])?) {
-            (Some(name), _) => Ok(name),
-            (None, 0) => Ok(Datum::Text("-".into())),
-            (None, number) => Ok(Datum::Text(number.to_string().into())),
-        })
-    });
+pub static NAME: Scalar = typed_entry("reg name", &[Int8, Bytea], Text, true, |call| {
+    call.rows(true, |values| match (find(&values[0], &values[1])?, number(&values[0])?) {
+        (Some(name), _) => Ok(name),
+        (None, 0) => Ok(Datum::Text("-".into())),
+        (None, number) => Ok(Datum::Text(number.to_string().into())),
+    })
+});
 
-/// `format_type`: the number, the modifier, the known numbers in order, their names.
-pub static FORMAT_TYPE: Scalar =
-    typed_entry("format type", &[Int8, Int4, SqlType::ANY_ARRAY, SqlType::ANY_ARRAY], Text, false, |call| {
-        call.rows(false, |values| {
-            if values[0].is_null() {
-                return Ok(Datum::Null);
-            }
-            let modifier = match &values[1] {
-                Datum::Int4(modifier) => Some(i64::from(*modifier)),
-                _ => None,
-            };
-            let known = [values[0].clone(), values[2].clone(), values[3].clone()];
-            let shown = match (find(&known)?, number(&values[0])?) {
-                (Some(name), number) => super::format_type(number, text_of(&name)?, modifier),
-                (None, 0) => "-".to_owned(),
-                (None, _) => "???".to_owned(),
-            };
-            Ok(Datum::Text(shown.into()))
-        })
-    });
+/// `format_type`: the number, the modifier, the names by number.
+pub static FORMAT_TYPE: Scalar = typed_entry("format type", &[Int8, Int4, Bytea], Text, false, |call| {
+    call.rows(false, |values| {
+        if values[0].is_null() {
+            return Ok(Datum::Null);
+        }
+        let modifier = match &values[1] {
+            Datum::Int4(modifier) => Some(i64::from(*modifier)),
+            _ => None,
+        };
+        let shown = match (find(&values[0], &values[2])?, number(&values[0])?) {
+            (Some(name), number) => super::format_type(number, text_of(&name)?, modifier),
+            (None, 0) => "-".to_owned(),
+            (None, _) => "???".to_owned(),
+        };
+        Ok(Datum::Text(shown.into()))
+    })
+});
 
-/// The number of an object by its name: the name, the type that it becomes, whether NULL comes for others, the known names in order, their
-/// numbers. Errors: 42P01 and its kin for others, 42725.
-pub static NUMBER: Scalar = typed_entry(
-    "number of",
-    &[Text, Text, SqlType::Bool, SqlType::ANY_ARRAY, SqlType::ANY_ARRAY],
-    Unknown,
-    true,
-    |call| {
+/// The number of an object by its name: the name, the type that it becomes, whether NULL comes for others, the numbers by
+/// name. Errors: 42P01 and its kin for others, 42725.
+pub static NUMBER: Scalar =
+    typed_entry("number of", &[Text, Text, SqlType::Bool, Bytea], Unknown, true, |call| {
         call.rows(true, |values| {
-            let [Datum::Text(name), Datum::Text(ty), Datum::Bool(is_lax), names, numbers] = values else {
+            let [Datum::Text(name), Datum::Text(ty), Datum::Bool(is_lax), numbers] = values else {
                 return Err(Error::internal("a name that is none"));
             };
             if let Ok(number) = name.trim().parse::<i64>() {
@@ -73,7 +66,10 @@ pub static NUMBER: Scalar = typed_entry(
                 let message = format!("invalid input syntax for type oid: \"{name}\"");
                 return Err(Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message));
             };
-            let find = |key: &str| by_name(key, names, numbers)?.as_ref().map(number).transpose();
+            let find = |key: &str| {
+                let found = dictionary::get(numbers, key.as_bytes()).and_then(<[u8]>::first_chunk);
+                Ok(found.copied().map(i64::from_be_bytes))
+            };
             match super::named(*kind, name, &find)? {
                 Some(found) => Ok(Datum::Int8(found)),
                 None if **name == *"-" => Ok(Datum::Int8(0)),
@@ -81,8 +77,7 @@ pub static NUMBER: Scalar = typed_entry(
                 None => Err(Error::new(*code, format!("{word} \"{name}\" does not exist"))),
             }
         })
-    },
-);
+    });
 
 /// The kinds of objects with the types of their numbers, and what errors say of them.
 const KINDS: [(Reg, &str, &str, SqlState); 6] = [
@@ -100,23 +95,20 @@ pub fn kind(kind: Reg) -> (&'static str, &'static str, SqlState) {
     found.map_or(("oid", "oid", SqlState::UNDEFINED_OBJECT), |it| (it.1, it.2, it.3))
 }
 
-/// The sequence of a column: the table's name, the column's, both in order, the sequences. NULL for others.
-pub static SERIAL: Scalar =
-    typed_entry("sequence of", &[Text, Text, SqlType::ANY_ARRAY, SqlType::ANY_ARRAY], Text, true, |call| {
-        call.rows(true, |values| {
-            let [Datum::Text(table), Datum::Text(column), names, sequences] = values else {
-                return Err(Error::internal("a column's name that is none"));
-            };
-            let table = super::key(Reg::Class, table)?;
-            let found = by_name(&orrery_types::names::written(&table, column), names, sequences)?;
-            Ok(found.unwrap_or(Datum::Null))
-        })
-    });
+/// The sequence of a column: the table's name, the column's, the sequences by both. NULL for others.
+pub static SERIAL: Scalar = typed_entry("sequence of", &[Text, Text, Bytea], Text, true, |call| {
+    call.rows(true, |values| {
+        let [Datum::Text(table), Datum::Text(column), sequences] = values else {
+            return Err(Error::internal("a column's name that is none"));
+        };
+        let table = super::key(Reg::Class, table)?;
+        let found = text_at(sequences, orrery_types::names::written(&table, column).as_bytes());
+        Ok(found.unwrap_or(Datum::Null))
+    })
+});
 
-fn by_name(wanted: &str, names: &Datum, values: &Datum) -> Result<Option<Datum>> {
-    let (names, values) = (array_of(names)?, array_of(values)?);
-    let found = names.items.binary_search_by(|it| text_of(it).unwrap_or_default().cmp(wanted));
-    Ok(found.ok().and_then(|place| values.items.get(place).cloned()))
+fn text_at(texts: &Datum, key: &[u8]) -> Option<Datum> {
+    dictionary::get(texts, key).map(|text| Datum::Text(String::from_utf8_lossy(text).into()))
 }
 
 /// A setting's value, which must be there: the value, the name.
@@ -137,9 +129,6 @@ fn number(value: &Datum) -> Result<i64> {
     }
 }
 
-fn find(values: &[Datum]) -> Result<Option<Datum>> {
-    let wanted = number(&values[0])?;
-    let (numbers, texts) = (array_of(&values[1])?, array_of(&values[2])?);
-    let found = numbers.items.binary_search_by_key(&wanted, |it| number(it).unwrap_or(i64::MAX));
-    Ok(found.ok().and_then(|place| texts.items.get(place).cloned()))
+fn find(object: &Datum, texts: &Datum) -> Result<Option<Datum>> {
+    Ok(text_at(texts, &number(object)?.to_be_bytes()))
 }

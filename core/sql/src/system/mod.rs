@@ -1,4 +1,4 @@
-//! `pg_catalog` and `information_schema`: relations that are made of the catalog when a statement is bound, so they show what its
+//! `pg_catalog` and `information_schema`: relations that are made of the catalog when a statement first names them, so they show what its
 //! snapshot has, and a plan that has them is as old as its catalog.
 //!
 //! Numbers of objects (oids) are `bigint` here. They are made of the ids of the catalog ([`oids`]), so they stay as long as the object.
@@ -9,6 +9,7 @@ mod activity;
 mod comments;
 mod constraints;
 mod definitions;
+pub mod dictionary;
 mod functions;
 mod info;
 mod live;
