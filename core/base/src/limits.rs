@@ -12,12 +12,14 @@ pub const VALUE_BYTES_MAX: usize = 1 << 30;
 pub const CHUNK_BYTES_MAX: usize = 1 << 20;
 /// Columns of a table.
 pub const COLUMN_COUNT_MAX: usize = 1600;
-/// Bytes of an identifier (PostgreSQL truncates; we refuse).
+/// Bytes of an identifier; a longer one is cut.
 pub const IDENTIFIER_BYTES_MAX: usize = 63;
 /// Bytes of one statement's text.
 pub const STATEMENT_BYTES_MAX: usize = 64 << 20;
 /// Depth of nested expressions and subqueries.
 pub const NESTING_DEPTH_MAX: usize = 200;
+/// Operators or UNIONs in a chain, less what its nesting takes.
+pub const CHAIN_LENGTH_MAX: usize = 1000;
 /// Rows of a batch between operators.
 pub const BATCH_ROW_COUNT: usize = 2048;
 /// Logical bytes a task may work on before it gives way (about 200 µs; calibrated in bench).

@@ -74,9 +74,11 @@ impl Parser<'_> {
                 compared = power == power::COMPARE;
                 let at = parser.at()?;
                 left = parser.infix_expr(left, infix, power, negated)?;
-                // AND and OR become one node however many there are.
-                if !matches!(infix, Infix::And | Infix::Or) {
-                    parser.grow(at)?;
+                match infix {
+                    // They become one node however many there are.
+                    Infix::And | Infix::Or => {}
+                    Infix::Operator if matches!(left.kind, ExprKind::Binary { .. }) => parser.chain(at)?,
+                    _ => parser.grow(at)?,
                 }
             }
             Ok(left)

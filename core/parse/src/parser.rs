@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! 1. No recursion without [`Parser::nested`]: depth is at most `NESTING_DEPTH_MAX`.
-//! 2. No tree is higher than `NESTING_DEPTH_MAX` either, also where loops build it (`1+1+1+…`): later stages recurse
+//! 2. No tree is higher than `CHAIN_LENGTH_MAX`, also where loops build it (`1+1+1+…`): later stages recurse
 //!    over it, and so does dropping it.
 
 use super::Parsed;
@@ -14,6 +14,10 @@ use orrery_base::{Error, Result, SqlState, limits};
 use orrery_types::keywords;
 use orrery_types::names;
 use std::sync::Arc;
+
+/// What a level of nesting adds to a tree's height, where a link of a chain adds one: the binder takes chains in a loop, and what recurses
+/// over them later has small frames.
+const LEVEL_HEIGHT: usize = limits::CHAIN_LENGTH_MAX / limits::NESTING_DEPTH_MAX;
 
 /// A parser over one statement.
 pub(super) struct Parser<'a> {
@@ -282,8 +286,8 @@ impl<'a> Parser<'a> {
         self.depth += 1;
         let result = part(self);
         self.depth -= 1;
-        self.height = height.max(self.height + 1);
-        if self.height > limits::NESTING_DEPTH_MAX {
+        self.height = height.max(self.height + LEVEL_HEIGHT);
+        if self.height > limits::CHAIN_LENGTH_MAX {
             let at = self.at()?;
             return Err(too_deep(at));
         }
@@ -292,8 +296,17 @@ impl<'a> Parser<'a> {
 
     /// A loop put one more node on top of what it has (invariant 2).
     pub(super) fn grow(&mut self, at: u32) -> Result<()> {
-        self.height += 1;
-        if self.height > limits::NESTING_DEPTH_MAX { Err(too_deep(at)) } else { Ok(()) }
+        self.raise(LEVEL_HEIGHT, at)
+    }
+
+    /// As [`Parser::grow`], of one more link in a chain of operators or of UNIONs.
+    pub(super) fn chain(&mut self, at: u32) -> Result<()> {
+        self.raise(1, at)
+    }
+
+    fn raise(&mut self, height: usize, at: u32) -> Result<()> {
+        self.height += height;
+        if self.height > limits::CHAIN_LENGTH_MAX { Err(too_deep(at)) } else { Ok(()) }
     }
 
     /// Takes an identifier that `allowed` lets through when it is unquoted.
@@ -427,6 +440,10 @@ impl<'a> Parser<'a> {
 #[cold]
 fn too_deep(at: u32) -> Error {
     let message = "statement is nested too deeply";
-    let detail = format!("Expressions and subqueries may nest {} levels deep.", limits::NESTING_DEPTH_MAX);
+    let detail = format!(
+        "Expressions and subqueries may nest {} levels deep; {} chained operators or UNIONs count as one.",
+        limits::NESTING_DEPTH_MAX,
+        LEVEL_HEIGHT
+    );
     Error::new(SqlState::STATEMENT_TOO_COMPLEX, message).with_detail(detail).at(at)
 }

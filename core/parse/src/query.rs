@@ -227,7 +227,14 @@ impl Parser<'_> {
             let all = self.set_quantifier()?;
             let operand = self.set_operand()?;
             let right = self.intersections(operand)?;
-            self.grow(at)?;
+            match (&left, kind) {
+                (SetExpr::SetOperation { kind: SetKind::Union, all: before, .. }, SetKind::Union)
+                    if *before == all =>
+                {
+                    self.chain(at)?
+                }
+                _ => self.grow(at)?,
+            }
             left = SetExpr::SetOperation { kind, all, left: Box::new(left), right: Box::new(right), at };
         }
     }

@@ -115,6 +115,24 @@ fn long_chains_are_not_deep() {
 }
 
 #[test]
+fn chains_of_nine_hundred() {
+    let mut connection = connection();
+    let sum = format!("a{}", " + id".repeat(900));
+    assert_eq!(one(&mut connection, &format!("select {sum} from t where id = 1")), "910");
+    assert_eq!(
+        one(&mut connection, &format!("select {sum} from t where {sum} > 1000 group by a, id")),
+        "1820"
+    );
+    let text = format!("select length(''{}) from t", " || a".repeat(900));
+    assert_eq!(one(&mut connection, &text), "1800");
+    connection.run(&format!("explain verbose {text}")).unwrap();
+    let arms: Vec<String> = (0..900).map(|n| format!("select {}", n % 700)).collect();
+    for (word, count) in [(" union all ", "900"), (" union ", "700")] {
+        assert_eq!(one(&mut connection, &format!("select count(*) from ({}) s", arms.join(word))), count);
+    }
+}
+
+#[test]
 fn any_cut_or_garbled_statement_is_an_error_or_a_statement() {
     let mut connection = connection();
     let statements = [

@@ -289,9 +289,14 @@ fn by_key(op: Comparison, args: &[Value], rows: usize, ty: SqlType) -> Result<Va
 
 /// Equality of two values of type `ty`, NULL when one is NULL.
 pub fn equal(args: &[Value], rows: usize, ty: SqlType) -> Result<Value> {
+    compare_as(Comparison::Equal, args, rows, ty)
+}
+
+/// Compares two values of type `ty`, NULL when one is NULL.
+pub(super) fn compare_as(op: Comparison, args: &[Value], rows: usize, ty: SqlType) -> Result<Value> {
     match ty.base() {
-        ty if ty.is_keyed() => by_key(Comparison::Equal, args, rows, ty),
-        SqlType::Numeric => numerics(Comparison::Equal, args, rows),
-        ty => compare(Comparison::Equal, args, rows, ty == SqlType::Interval),
+        ty if ty.is_keyed() => by_key(op, args, rows, ty),
+        SqlType::Numeric => numerics(op, args, rows),
+        ty => compare(op, args, rows, ty == SqlType::Interval),
     }
 }

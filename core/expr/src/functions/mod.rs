@@ -21,6 +21,7 @@ mod double;
 pub mod effort;
 pub mod enums;
 pub mod extras;
+pub mod extremes;
 pub mod json_assign;
 mod json_build;
 mod json_records;

@@ -8,7 +8,7 @@ use crate::bind::expressions::subquery::is_char_beside_text;
 use crate::bind::queries::scope::{Scope, no_column, no_from_entry};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
-use orrery_expr::functions::{self, CastContext};
+use orrery_expr::functions::{self, CastContext, extremes};
 use orrery_parse::ast::{self, ExprKind, FunctionCall, Name};
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
@@ -67,14 +67,7 @@ impl Binder<'_> {
                 let arg = (self.expr(scope, input)?, location(input));
                 self.operator(op, vec![arg], at)
             }
-            ExprKind::Binary { op, left, right } => {
-                if let (Some(left), Some(right)) = (parts(left), parts(right)) {
-                    return self.row_comparison(scope, op, left, right, at);
-                }
-                let left = (self.expr(scope, left)?, location(left));
-                let right = (self.expr(scope, right)?, location(right));
-                self.operator(op, vec![left, right], at)
-            }
+            ExprKind::Binary { .. } => self.operator_chain(scope, expr),
             ExprKind::And(parts) => self.logic(scope, parts, "AND", true),
             ExprKind::Or(parts) => self.logic(scope, parts, "OR", false),
             ExprKind::Not(input) => {
@@ -154,7 +147,29 @@ impl Binder<'_> {
             _ => self.expr(scope, input)?,
         };
         let at = if inner.ty() == SqlType::Unknown { at_input } else { at };
+        if let (Some(index), SqlType::Varchar(_)) = (self.untyped(&inner), ty) {
+            self.parameters.types[index] = SqlType::Varchar(None);
+        }
         self.coerce(inner, ty, CastContext::Explicit, at)
+    }
+
+    /// `a + b + c`: a tree that leans to the left, bound in a loop, since it may be higher than the stack allows calls.
+    fn operator_chain(&mut self, scope: &Rc<Scope>, mut first: &ast::Expr) -> Result<Expr> {
+        let mut links = Vec::new();
+        let mut value = loop {
+            let ExprKind::Binary { op, left, right } = &first.kind else { break self.expr(scope, first)? };
+            if let (Some(left), Some(right)) = (parts(left), parts(right)) {
+                break self.row_comparison(scope, op, left, right, first.at)?;
+            }
+            links.push((op, right, first.at));
+            first = left;
+        };
+        let begin = location(first);
+        for (op, right, at) in links.into_iter().rev() {
+            let right = (self.expr(scope, right)?, location(right));
+            value = self.operator(op, vec![(value, begin), right], at)?;
+        }
+        Ok(value)
     }
 
     fn null_test(&mut self, scope: &Rc<Scope>, input: &ast::Expr) -> Result<Expr> {
@@ -452,7 +467,14 @@ impl Binder<'_> {
     ) -> Result<(Vec<Expr>, SqlType)> {
         let mut bound = Vec::with_capacity(args.len());
         for arg in args {
-            bound.push((self.expr(scope, arg)?, location(arg)));
+            let value = match (self.expr(scope, arg)?, &arg.kind) {
+                // A precision that was written stays to be seen, for CREATE TABLE AS: any constant has one of its own.
+                (value @ Expr::Literal { .. }, &ExprKind::Cast { ty: ty @ SqlType::Decimal { .. }, .. }) => {
+                    Expr::Cast { input: Box::new(value), ty, explicit: true, position: arg.at }
+                }
+                (value, _) => value,
+            };
+            bound.push((value, location(arg)));
         }
         let ty = self.common_type_of(what, &bound)?;
         let mut cast = Vec::with_capacity(bound.len());
@@ -508,24 +530,25 @@ impl Binder<'_> {
     /// GREATEST and LEAST ignore NULLs.
     fn extreme(&mut self, scope: &Rc<Scope>, greatest: bool, args: &[ast::Expr], at: u32) -> Result<Expr> {
         let what = if greatest { "GREATEST" } else { "LEAST" };
-        let (args, ty) = self.one_type(scope, what, args)?;
-        if args.iter().any(Expr::is_volatile) {
-            return Err(Error::unsupported(format!("{what} of volatile expressions")).at(at));
-        }
-        let mut args = args.into_iter();
-        let mut best = args.next().expect("the grammar asks for one");
-        for (count, arg) in args.enumerate() {
-            // Each argument is named twice below, so the expression doubles: keep it small.
-            if count >= 7 {
-                return Err(Error::unsupported(format!("{what} of more than 8 arguments")).at(at));
+        let (mut args, ty) = self.one_type(scope, what, args)?;
+        let [first, second, ..] = args.as_slice() else { return Ok(args.remove(0)) };
+        // The type must have an order.
+        self.operator("<", vec![(first.clone(), at), (second.clone(), at)], at)?;
+        let keys = args.iter().map(|arg| self.ranked(arg.clone())).collect::<Result<Vec<_>>>()?;
+        let is_rank = |key: &Expr| matches!(key, Expr::Call { function, .. } if std::ptr::eq(*function, &functions::enums::RANK));
+        let function = if keys.iter().any(is_rank) {
+            // A key computes its value once more.
+            if args.iter().any(Expr::is_volatile) {
+                return Err(Error::unsupported(format!("{what} of volatile expressions with enums")).at(at));
             }
-            let op = if greatest { ">=" } else { "<=" };
-            let better = self.operator(op, vec![(best.clone(), at), (arg.clone(), at)], at)?;
-            let arg_is_null = Expr::IsNull(Box::new(arg.clone()));
-            let keep = Expr::Or(vec![better, arg_is_null]);
-            best = Expr::Case { branches: vec![(keep, best)], otherwise: Box::new(arg), ty };
-        }
-        Ok(best)
+            args.extend(keys);
+            if greatest { &extremes::GREATEST_BY } else { &extremes::LEAST_BY }
+        } else if greatest {
+            &extremes::GREATEST
+        } else {
+            &extremes::LEAST
+        };
+        Ok(Expr::Call { function, args, ty, position: at })
     }
 
     pub(crate) fn function_call(

@@ -3,6 +3,7 @@
 
 use crate::bind::binder::Binder;
 use orrery_expr::Expr;
+use orrery_expr::functions::extremes::{GREATEST, LEAST};
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_types::SqlType;
 
@@ -51,6 +52,11 @@ impl Binder<'_> {
             Expr::Coalesce { args, .. } => {
                 common(ty, args.iter().filter(|it| !is_null(it)).map(|it| self.declared(input, it)))
             }
+            Expr::Call { function, args, .. }
+                if [&GREATEST, &LEAST].into_iter().any(|it| std::ptr::eq(it, *function)) =>
+            {
+                common(ty, args.iter().map(|it| self.declared(input, it)))
+            }
             Expr::Subquery { index, .. } if ty != SqlType::Bool => {
                 self.statement.subqueries.get(*index).map_or(ty, |query| self.declared_type(query, 0))
             }
@@ -65,7 +71,7 @@ fn is_null(expr: &Expr) -> bool {
 
 fn is_equality_of(condition: &Expr, operand: &Expr) -> bool {
     let Expr::Call { function, args, .. } = condition else { return false };
-    function.name == "=" && args[0].any(&mut |it| it.same(operand))
+    function.is_equality() && args[0].any(&mut |it| it.same(operand))
 }
 
 /// The type of several values: with a length or a precision only if all have it.

@@ -5,6 +5,7 @@ use crate::bind::expressions::expr::{Located, location};
 use crate::bind::queries::scope::Scope;
 use crate::bind::queries::select::{Output, output_by_name, ranking};
 use crate::bind::state::{Cte, Level};
+use orrery_base::limits::NESTING_DEPTH_MAX;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::{CastContext, aggregates};
 use orrery_expr::{AggregateCall, Expr, Stage, WindowFunction};
@@ -225,12 +226,28 @@ impl Binder<'_> {
             SetExpr::Select(select) => self.select(select, &[]).map(|it| it.0),
             SetExpr::Query(query) => self.query(query),
             SetExpr::Values { rows, at } => self.values(rows, *at),
-            SetExpr::SetOperation { kind, all, left, right, at } => {
-                let left_query = self.set_operand(left)?;
-                let right_query = self.set_operand(right)?;
-                self.set_operation(*kind, *all, left_query, right_query, *at)
-            }
+            SetExpr::SetOperation { at, .. } => self.set_chain(body, *at),
         }
+    }
+
+    /// `a UNION b UNION c`, bound in a loop. Errors: 54001 where the arms do not become one list, as when each changes a column's type.
+    fn set_chain(&mut self, mut first: &SetExpr, at: u32) -> Result<Query> {
+        let mut links = Vec::new();
+        while let SetExpr::SetOperation { kind, all, left, right, at } = first {
+            links.push((*kind, *all, right, *at));
+            first = left;
+        }
+        let mut query = self.set_operand(first)?;
+        for (kind, all, right, at) in links.into_iter().rev() {
+            let right = self.set_operand(right)?;
+            query = self.set_operation(kind, all, query, right, at)?;
+        }
+        if append_depth(&query.root) > NESTING_DEPTH_MAX {
+            return Err(
+                Error::new(SqlState::STATEMENT_TOO_COMPLEX, "set operations are nested too deeply").at(at)
+            );
+        }
+        Ok(query)
     }
 
     pub(crate) fn set_operand(&mut self, body: &SetExpr) -> Result<Query> {
@@ -329,10 +346,19 @@ impl Binder<'_> {
         let columns: Vec<ColumnId> = types.iter().map(|ty| self.column(*ty)).collect();
         let mut inputs = Vec::new();
         for side in sides {
-            match side.root {
-                // `a UNION ALL b UNION ALL c` is one list.
+            let root = match side.root {
+                // Duplicates are removed once, at the end.
+                Logical::Distinct { input, columns }
+                    if !all && columns == side.output && matches!(*input, Logical::Append { .. }) =>
+                {
+                    *input
+                }
+                root => root,
+            };
+            match root {
+                // `a UNION b UNION c` is one list.
                 Logical::Append { inputs: inner, columns: inner_columns, partitions: None }
-                    if all && inner_columns == side.output =>
+                    if inner_columns == side.output =>
                 {
                     inputs.extend(inner);
                 }
@@ -572,4 +598,10 @@ fn computed(root: &mut Logical, id: ColumnId) -> Option<&mut Expr> {
         Logical::Sort { input, .. } | Logical::Limit { input, .. } => computed(input, id),
         _ => None,
     }
+}
+
+/// How many set operations lie inside each other.
+fn append_depth(node: &Logical) -> usize {
+    let below = node.inputs().into_iter().map(append_depth).max().unwrap_or(0);
+    below + usize::from(matches!(node, Logical::Append { .. }))
 }
