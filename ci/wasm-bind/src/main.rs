@@ -1,8 +1,6 @@
 //! `orrery-wasm-bind MODULE FOLDER`: writes the JavaScript around a module that `wasm-bindgen` was compiled into, and the module
 //! itself, as ES modules for browsers and Node alike. Apart from `xtask`, which is built for every check and must stay quick.
 
-mod columns;
-
 use std::error::Error;
 use wasm_bindgen_cli_support::Bindgen;
 
@@ -19,8 +17,7 @@ fn main() {
 }
 
 fn bind(module: &str, folder: &str) -> Result<(), Box<dyn Error>> {
-    let mut bytes = std::fs::read(module)?;
-    columns::clear(&mut bytes)?;
+    let bytes = std::fs::read(module)?;
     let mut bindgen = Bindgen::new();
     bindgen.input_bytes("orrerydb_wasm", bytes).web(true)?;
     bindgen.typescript(false).omit_default_module_path(false).out_name("orrerydb_wasm");

@@ -9,44 +9,14 @@ pub fn hash64(seed: u64, bytes: &[u8]) -> u64 {
 /// CRC-32 (IEEE), the checksum of pages, frames and superblocks.
 #[inline]
 pub fn checksum(bytes: &[u8]) -> u32 {
-    crc::of(bytes)
+    crc32fast::hash(bytes)
 }
 
 /// Continues a CRC-32: the checksum of what `previous` covers followed by `bytes`.
 pub fn checksum_chain(previous: u32, bytes: &[u8]) -> u32 {
-    crc::chain(previous, bytes)
-}
-
-#[cfg(not(target_arch = "wasm32"))]
-mod crc {
-    pub(super) use crc32fast::hash as of;
-
-    pub(super) fn chain(previous: u32, bytes: &[u8]) -> u32 {
-        let mut hasher = crc32fast::Hasher::new_with_initial(previous);
-        hasher.update(bytes);
-        hasher.finalize()
-    }
-}
-
-#[cfg(target_arch = "wasm32")]
-mod crc {
-    use ::crc::{CRC_32_ISO_HDLC, Crc, Table};
-    use std::sync::LazyLock;
-
-    /// Made at the first use, so that the module is shipped without them.
-    static TABLES: LazyLock<Crc<u32, Table<16>>> =
-        LazyLock::new(|| Crc::<u32, Table<16>>::new(&CRC_32_ISO_HDLC));
-
-    pub(super) fn of(bytes: &[u8]) -> u32 {
-        TABLES.checksum(bytes)
-    }
-
-    pub(super) fn chain(previous: u32, bytes: &[u8]) -> u32 {
-        // The register behind `previous`, mirrored, as this library takes it.
-        let mut digest = TABLES.digest_with_initial((!previous).reverse_bits());
-        digest.update(bytes);
-        digest.finalize()
-    }
+    let mut hasher = crc32fast::Hasher::new_with_initial(previous);
+    hasher.update(bytes);
+    hasher.finalize()
 }
 
 #[cfg(test)]

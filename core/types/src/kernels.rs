@@ -1,5 +1,5 @@
-//! Rows out of arrays: by number, by mask, end to end, or from several arrays in turn. Arrow's own kernels do the same for every
-//! type that Arrow has, with code for each pair of them; ours have seven layouts, and a page waits for every byte of code.
+//! Rows out of arrays: by number, by mask, end to end, or from several arrays in turn. Arrow's own kernels allocate without
+//! asking; these ask [`room`] first, so a result that is too large ends the statement and not the process.
 //!
 //! - G1: an array made here has the type of those it was made of, which is one of [`SqlType::arrow`]'s.
 //! - G2: a value is copied whole, so text stays UTF-8.

@@ -34,7 +34,7 @@ pub fn read(module: &[u8]) -> Result<Sections, String> {
 }
 
 /// The sections of a module: their ids and what is in them.
-pub fn sections(module: &[u8]) -> Result<Vec<(u8, &[u8])>, String> {
+fn sections(module: &[u8]) -> Result<Vec<(u8, &[u8])>, String> {
     let body = module.strip_prefix(HEADER).ok_or("not a WASM module of version 1")?;
     let mut reader = Reader { bytes: body };
     let mut sections = Vec::new();
@@ -85,8 +85,8 @@ fn export_section(reader: &mut Reader<'_>) -> Result<Vec<String>, String> {
 }
 
 /// What is left to read.
-pub struct Reader<'b> {
-    pub bytes: &'b [u8],
+struct Reader<'b> {
+    bytes: &'b [u8],
 }
 
 impl<'b> Reader<'b> {
@@ -94,14 +94,14 @@ impl<'b> Reader<'b> {
         Ok(self.take(1)?[0])
     }
 
-    pub fn take(&mut self, length: usize) -> Result<&'b [u8], String> {
+    fn take(&mut self, length: usize) -> Result<&'b [u8], String> {
         let (head, tail) = self.bytes.split_at_checked(length).ok_or("the module ends in the middle")?;
         self.bytes = tail;
         Ok(head)
     }
 
     /// A `u32` in LEB128.
-    pub fn number(&mut self) -> Result<usize, String> {
+    fn number(&mut self) -> Result<usize, String> {
         let mut value = 0u64;
         for shift in [0, 7, 14, 21, 28] {
             let byte = self.byte()?;
@@ -129,15 +129,6 @@ impl<'b> Reader<'b> {
         }
         Ok(())
     }
-}
-
-/// Writes what [`Reader::number`] reads.
-pub fn write_number(out: &mut Vec<u8>, mut number: usize) {
-    while number > 0x7f {
-        out.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push(number as u8);
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@
 //! Debian's own pair of compiler and std source (the two must be of one version), for this target only.
 
 mod imports;
-mod order;
 pub mod package;
 pub mod traces;
 

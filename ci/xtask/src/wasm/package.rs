@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::{Build, compile, find_toolchain, order};
+use super::{Build, compile, find_toolchain};
 use crate::command::{Failure, Outcome, cargo, program};
 use crate::npm;
 
@@ -47,20 +47,19 @@ const PASSES: &[&str] = &[
     "--skip-pass=memory-packing",
     "--skip-pass=local-cse",
     "--reorder-functions",
-    "-g",
+    "--strip-debug",
 ];
 
-/// Optimises the module in place, then puts its functions in an order that compresses well ([`order`]).
+/// Optimises the module in place.
 fn make_small(module: &Path) -> Result<(), Failure> {
     let optimizer = npm::tools()?.join("node_modules/.bin/wasm-opt");
-    let optimize = |passes: &[&str]| {
-        program(&optimizer.to_string_lossy()).args(passes).args([module]).args(["-o"]).args([module]).run()
-    };
-    let failure = |what: String| Failure::new(format!("{}: {what}", module.display()));
-    optimize(PASSES)?;
-    let bytes = fs::read(module).map_err(|e| failure(e.to_string()))?;
-    fs::write(module, order::name_by_order(&bytes).map_err(failure)?).map_err(|e| failure(e.to_string()))?;
-    optimize(&["--reorder-functions-by-name", "--strip-debug"]).map(drop)
+    program(&optimizer.to_string_lossy())
+        .args(PASSES)
+        .args([module])
+        .args(["-o"])
+        .args([module])
+        .run()
+        .map(drop)
 }
 
 /// As [`build`], for the command.

@@ -136,11 +136,6 @@ pub fn compare<N: Copy>(
     if shape.all_null() {
         return never(&shape);
     }
-    if cfg!(target_family = "wasm") {
-        // One loop for three: there the module's size counts.
-        let [first, second] = [&args[0], &args[1]].map(index_mask);
-        return bools(&shape, |index| f(left[index & first], right[index & second]));
-    }
     match (&args[0], &args[1]) {
         (Value::Array(_), Value::Constant(_)) => {
             let (left, right) = (&left[..shape.rows], right[0]);
