@@ -89,7 +89,7 @@ impl RowDecoder {
     }
 
     /// Leaves out the rows that have none of these keys.
-    fn narrow(&mut self, sets: Vec<(usize, Arc<KeySet>)>) {
+    fn filter_by(&mut self, sets: Vec<(usize, Arc<KeySet>)>) {
         self.filter_columns.extend(sets.iter().map(|it| it.0));
         self.sets = sets;
         self.look_ahead();
@@ -393,7 +393,7 @@ impl TableScan {
             self.bounds = set.bounds(column_type(table, columns[*column]), table.assumed_rows());
         }
         if self.decoder.is_filtered() || !is_decoded_anyway(table, columns, self.late_filter.as_ref()) {
-            self.decoder.narrow(sets);
+            self.decoder.filter_by(sets);
         } else {
             self.late_sets = sets;
         }

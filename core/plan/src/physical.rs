@@ -635,7 +635,7 @@ pub struct Returning {
 }
 
 /// Whether keys of this type can be told.
-pub fn is_narrowing_key(ty: SqlType) -> bool {
+pub fn is_runtime_filter_key(ty: SqlType) -> bool {
     matches!(
         ty,
         SqlType::Int2

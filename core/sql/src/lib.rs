@@ -1,8 +1,15 @@
-//! SQL over the key-value traits of `orrery_base::kv`: types, catalog, binder, planner and the vectorised executor.
+//! What SQL means: the binder, schema changes, the system catalog, EXPLAIN, ANALYZE and COPY, over the key-value traits of `orrery_base::kv`.
 //! The dialect is PostgreSQL's. This crate knows no page, no log, no file and no session: `orrery-engine` wires it.
 //!
-//! A statement's way: [`parse`] → [`bind`] (names, types, coercions, every error with its position) → logical plan →
-//! [`optimize`] (rules, statistics, costs) → [`plan::PlanNode`] → [`exec`].
+//! Life of a SELECT:
+//!
+//! 1. [`orrery_parse::statements`] makes a syntax tree of the text.
+//! 2. [`bind::bind`] resolves names and types under one catalog, with a position for every error: `Binder::query` takes WITH, set operations
+//!    and LIMIT, `Binder::select` the clauses, `Binder::expr` the expressions. That gives a [`orrery_plan::logical::Query`].
+//! 3. [`orrery_plan::optimize::plan`] turns subqueries into joins (`unnest::statement`), moves conditions down (`rules::push_down`), prices
+//!    candidates (`Planner::paths`) and writes the cheapest as a [`orrery_plan::Plan`] (`Planner::emit_output`), which the engine keeps.
+//! 4. `orrery_exec::Query::open` begins a run, and each `Query::next` pulls a batch through the operators, which compute with
+//!    [`orrery_expr::eval::evaluate`]. One row by its primary key is read by a [`orrery_exec::point::PointPlan`] instead.
 
 pub mod analyze;
 pub mod bind;

@@ -30,7 +30,7 @@ const MAP: &[(&str, &[&str])] = &[
             "orrery-sql",
         ],
     ),
-    ("orrery-drivers", &["orrery-base", "orrery-engine"]),
+    ("orrery-drivers", &["orrery-base"]),
     ("orrery-sim", &["orrery-base", "orrery-store", "orrery-types", "orrery-sql", "orrery-engine"]),
     ("orrery-plants", &["orrery-base", "orrery-sim"]),
     ("orrery-threads", &["orrery-base"]),

@@ -22,6 +22,7 @@ pub mod effort;
 pub mod enums;
 pub mod extras;
 pub mod extremes;
+mod format;
 pub mod json_assign;
 mod json_build;
 mod json_records;
@@ -50,7 +51,6 @@ pub mod sets;
 mod spread;
 mod strings;
 pub mod text_backed_casts;
-mod texts;
 mod times;
 pub mod unbuilt;
 
@@ -433,7 +433,7 @@ static SCALARS: LazyLock<Index<Scalar>> = LazyLock::new(|| {
         crypto::ENTRIES,
         digests::ENTRIES,
         math::MORE,
-        texts::ENTRIES,
+        format::ENTRIES,
         number_pattern::ENTRIES,
         number_reading::ENTRIES,
         spread::ENTRIES,

@@ -3,7 +3,7 @@
 
 use super::arrays::array_of;
 use super::regexps::TEXT_ARRAY;
-use super::{Scalar, TypedCall, Value, Volatility, json_build, jsons, strings, texts, typed_entry};
+use super::{Scalar, TypedCall, Value, Volatility, format, json_build, jsons, strings, typed_entry};
 use orrery_base::{Error, Result};
 use orrery_types::SqlType;
 use orrery_types::columns;
@@ -73,11 +73,11 @@ pub(super) static ENTRIES: &[Scalar] = &[
     Scalar {
         volatility: Volatility::Stable,
         ..typed_entry("variadic format", &[Text, SqlType::ANY_ARRAY], Text, false, |call| {
-            spread(call, true, texts::formats)
+            spread(call, true, format::formats)
         })
     },
-    spread!("num_nulls", [] => Int4, |call| texts::count_nulls(call, true)),
-    spread!("num_nonnulls", [] => Int4, |call| texts::count_nulls(call, false)),
+    spread!("num_nulls", [] => Int4, |call| format::count_nulls(call, true)),
+    spread!("num_nonnulls", [] => Int4, |call| format::count_nulls(call, false)),
     spread!("json_build_array", [] => Json, |call| json_build::build_array(call, false)),
     spread!("jsonb_build_array", [] => Jsonb, |call| json_build::build_array(call, true)),
     spread!("json_build_object", [] => Json, |call| json_build::build_object(call, false)),

@@ -2,7 +2,7 @@
 //! keys it has. What lies between (joins, groups) then has less to do, and a scan in the order of the key reads no more than
 //! from the first key to the last.
 
-use crate::is_narrowing_key;
+use crate::is_runtime_filter_key;
 use crate::live::LiveSource;
 use crate::nodes::{inputs, node_count};
 use crate::{JoinKind, Op, PlanNode, RuntimeFilter};
@@ -22,7 +22,7 @@ pub(super) fn find(node: &PlanNode, number: usize, for_many: bool, found: &mut V
     {
         for (key, (expr, other)) in left_keys.iter().zip(right_keys).enumerate() {
             if let Some(id) = column_of(expr)
-                && is_narrowing_key(expr.ty())
+                && is_runtime_filter_key(expr.ty())
                 && other.ty() == expr.ty()
                 && let Some((scan, column, rows)) = scan_of(left, number + 1, id)
                 && (for_many || rows > ROW_COUNT_MIN)

@@ -280,7 +280,7 @@ impl Contended {
             let &Waiter { txn: owner, mode, .. } = &fat.queue[place];
             let conflicts = id.conflicts(mode);
             let holders = fat.holders.iter().filter(|it| it.1 & conflicts != 0 && it.0 != owner);
-            // Who holds a weaker mode already passes those that wait.
+            // An upgrade of a lock that is held overtakes the waiting requests.
             let is_passed = fat.modes_of(owner) != 0;
             let ahead =
                 fat.queue.iter().take(place).filter(|it| !is_passed && conflicts & (1 << it.mode) != 0);

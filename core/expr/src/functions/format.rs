@@ -1,4 +1,4 @@
-//! Functions of texts and of values of any type: `format`, `quote_ident`, `pg_typeof`, `num_nulls` and the like.
+//! `format`, quoting and escapes, and what else takes values of any type: `pg_typeof`, `num_nulls`, `pg_column_size`.
 
 use super::arrays::text_of;
 use super::{Scalar, TypedCall, Value, Volatility, typed_entry as entry};
