@@ -16,6 +16,8 @@ pub struct Filter {
     place: Place,
     /// It is the same for all rows, and was not asked yet: if it is not true, nothing is read.
     is_open: bool,
+    /// It is the same for all rows. With a subquery in it, it is asked when the first row comes, and ends the reading then.
+    is_constant: bool,
 }
 
 /// An input whose rows are given one by one where what is done with them has effects: no row is asked about that a LIMIT above
@@ -57,8 +59,8 @@ impl Filter {
     pub fn new(input: BoxOperator, predicate: Expr, place: Place) -> Self {
         let input = OneByOne::new(input, predicate.takes_advisory_locks());
         let has_subquery = predicate.any(&mut |it| matches!(it, Expr::Subquery { .. }));
-        let is_open = !predicate.has_columns() && !predicate.is_volatile() && !has_subquery;
-        Filter { input, predicate, place, is_open }
+        let is_constant = !predicate.has_columns() && !predicate.is_volatile() && !predicate.has_correlated();
+        Filter { input, predicate, place, is_open: is_constant && !has_subquery, is_constant }
     }
 
     async fn step(&mut self, cx: &Cx) -> Result<Option<Batch>> {
@@ -77,6 +79,9 @@ impl Filter {
             let kept = select(&batch, &mask)?;
             if kept.row_count > 0 {
                 return Ok(Some(kept));
+            }
+            if self.is_constant && batch.row_count > 0 {
+                break;
             }
         }
         Ok(None)

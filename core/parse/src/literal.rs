@@ -85,7 +85,7 @@ fn unicode(inner: &str, escape: char, at: u32) -> Result<String> {
                 high = Some(code);
                 continue;
             }
-            (Some(high), 0xdc00..0xe000) => 0x10000 + ((high - 0xd800) << 10) + (code - 0xdc00),
+            (Some(high), 0xdc00..0xe000) => of_surrogates(high, code),
             (Some(_), _) | (None, 0xdc00..0xe000) => return Err(invalid("invalid Unicode surrogate pair")),
             (None, code) => code,
         };
@@ -131,8 +131,6 @@ fn escaped(inner: &str, at: u32) -> Result<String> {
                 let digits = match c {
                     'x' => take_digits(&inner[place + 1..], 16, 2),
                     '0'..='7' => take_digits(&inner[place..], 8, 3),
-                    'u' => take_digits(&inner[place + 1..], 16, 4),
-                    'U' => take_digits(&inner[place + 1..], 16, 8),
                     _ => "",
                 };
                 match c {
@@ -146,14 +144,9 @@ fn escaped(inner: &str, at: u32) -> Result<String> {
                         }
                     }
                     'u' | 'U' => {
-                        let wanted = if c == 'u' { 4 } else { 8 };
-                        let number = u32::from_str_radix(digits, 16).ok().filter(|_| digits.len() == wanted);
-                        let c = number.and_then(char::from_u32).ok_or_else(|| {
-                            let message = "invalid Unicode escape value";
-                            Error::new(SqlState::INVALID_ESCAPE_SEQUENCE, message).at(at)
-                        })?;
+                        let (c, length) = escaped_char(&inner[place - 1..], at)?;
                         value.extend_from_slice(c.encode_utf8(&mut buffer).as_bytes());
-                        for _ in 0..wanted {
+                        for _ in 2..length {
                             chars.next();
                         }
                     }
@@ -189,6 +182,33 @@ fn escaped(inner: &str, at: u32) -> Result<String> {
         return Err(invalid());
     }
     String::from_utf8(value).map_err(|_| invalid())
+}
+
+/// The character of the `\uXXXX` or `\UXXXXXXXX` that a text begins with, or of two that are a surrogate pair, and the bytes they take.
+fn escaped_char(text: &str, at: u32) -> Result<(char, usize)> {
+    let code = |text: &str| {
+        let length = match text.get(..2)? {
+            "\\u" => 4,
+            "\\U" => 8,
+            _ => return None,
+        };
+        let digits = Some(take_digits(&text[2..], 16, length)).filter(|it| it.len() == length)?;
+        Some((u32::from_str_radix(digits, 16).ok()?, 2 + length))
+    };
+    let invalid = || Error::new(SqlState::INVALID_ESCAPE_SEQUENCE, "invalid Unicode escape value").at(at);
+    let (first, length) = code(text).ok_or_else(invalid)?;
+    let (whole, length) = match (first, code(&text[length..])) {
+        (0xd800..0xdc00, Some((low @ 0xdc00..0xe000, more))) => (of_surrogates(first, low), length + more),
+        (0xd800..0xe000, _) => {
+            return Err(Error::new(SqlState::SYNTAX_ERROR, "invalid Unicode surrogate pair").at(at));
+        }
+        _ => (first, length),
+    };
+    Ok((char::from_u32(whole).ok_or_else(invalid)?, length))
+}
+
+fn of_surrogates(high: u32, low: u32) -> u32 {
+    0x10000 + ((high - 0xd800) << 10) + (low - 0xdc00)
 }
 
 fn take_digits(text: &str, radix: u32, count_max: usize) -> &str {

@@ -232,6 +232,26 @@ fn parameters_that_stand_in_several_places() {
     check("select $1 not in ($2, greatest('ok'::mood, 'sad'))", &[text("ok"), text("sad")], "f");
     check("select id from b where $1 <> 0 and id < 12 / $1", &[Value::Int2(0)], "");
     check("select $1 union select 3 order by 1", &[text("4")], "3 4");
+    check("select $1 intersect select least('glad'::mood, $1)", &[text("ok")], "ok");
+    check(
+        "with x(a) as (select $1 union select coalesce('sad'::mood, $1)) select a from x order by a",
+        &[text("ok")],
+        "sad ok",
+    );
+    check(
+        "with recursive x(a) as (select $1 union select 'sad'::mood) select min(a) from x",
+        &[text("ok")],
+        "sad",
+    );
+    check("select $1 union select id + 1 from b where id = $1 order by 1", &[text("9")], "9 10");
+    check("select $1::varchar(2) || pg_typeof($1)", &[text("a b")], "a character varying");
+    check("select relname from pg_class where oid = $1::regclass", &[text("public.b")], "b");
+    check("select $1::regtype::text", &[Value::Int2(23)], "integer");
+    check(
+        "with x as (select count(*) over (partition by $1::text) where 'ok'::mood = $1) table x",
+        &[text("ok")],
+        "1",
+    );
     check("select 'sad'::mood except select $1", &[text("ok")], "sad");
     check("select '[' || x || ']' from (select $1 union select 'b'::char(3)) y(x)", &[text("b")], "[b]");
 }

@@ -254,7 +254,8 @@ impl Binder<'_> {
             Expr::Literal { value: Datum::Text(text), .. } => self.reg_literal(&text, kind, at),
             expr => {
                 let from = expr.ty();
-                if from.base() == SqlType::Text {
+                // A parameter of no type may be a name as well as digits.
+                if from.base() == SqlType::Text || kind != Reg::Oid && self.untyped(&expr).is_some() {
                     return self.number_of_text(expr, kind, false, at);
                 }
                 if let SqlType::Reg(_) = from {

@@ -7,7 +7,7 @@
 use crate::bind::binder::Binder;
 use crate::bind::expressions::coerce::is_implicit;
 use crate::bind::expressions::expr::{Located, location};
-use crate::bind::expressions::subquery::is_char_beside_text;
+use crate::bind::expressions::subquery::compared_type;
 use crate::bind::queries::scope::Scope;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::{self, CastContext, Scalar, arrays, quantified};
@@ -228,7 +228,7 @@ impl Binder<'_> {
         if op == "="
             && !all
             && !element.is_keyed()
-            && !is_char_beside_text(input.ty(), element)
+            && compared_type(input.ty(), element).is_none()
             && let Expr::Literal { value: Datum::Array(known), .. } = &array
         {
             let item = |item: &Datum| (Expr::Literal { value: item.clone(), ty: element.base() }, at_array);

@@ -4,7 +4,7 @@ use crate::bind::binder::{Binder, number};
 use crate::bind::expressions::coerce::category;
 use crate::bind::expressions::resolve::no_function;
 use crate::bind::expressions::row::parts;
-use crate::bind::expressions::subquery::is_char_beside_text;
+use crate::bind::expressions::subquery::compared_type;
 use crate::bind::queries::scope::{Scope, no_column, no_from_entry};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
@@ -379,6 +379,7 @@ impl Binder<'_> {
             return Err(Error::new(SqlState::UNDEFINED_FUNCTION, message).at(at));
         }
         let ty = self.common_type(what, &[(left.ty(), at_left), (right.ty(), at_right)])?;
+        let ty = compared_type(left.ty(), right.ty()).unwrap_or(ty);
         let left = self.coerce(left, ty, CastContext::Implicit, at_left)?;
         let right = self.coerce(right, ty, CastContext::Implicit, at_right)?;
         Ok((left, right))
@@ -516,8 +517,12 @@ impl Binder<'_> {
             SqlType::Numeric => 3,
             _ => 0,
         };
-        if is_char_beside_text(first.ty(), second) {
-            return self.coerce(first, SqlType::Text, CastContext::Implicit, at);
+        match (first.ty(), compared_type(first.ty(), second)) {
+            // `varchar` has no operators of its own.
+            (SqlType::Varchar(_), ty) | (SqlType::Char(_), ty @ Some(SqlType::Text)) => {
+                return self.coerce(first, ty.unwrap_or(SqlType::Text), CastContext::Implicit, at);
+            }
+            _ => {}
         }
         let (own, other) = (group(first.ty()), group(second));
         if own == other || own == 0 || other == 0 {

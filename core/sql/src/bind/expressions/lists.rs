@@ -2,6 +2,7 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::{Located, location, negate_if};
+use crate::bind::expressions::subquery::compared_type;
 use crate::bind::queries::scope::Scope;
 use orrery_base::{Error, Result};
 use orrery_expr::Expr;
@@ -70,6 +71,9 @@ impl Binder<'_> {
         let mut types = vec![(input.ty(), at_input)];
         types.extend(items.iter().map(|(item, at)| (item.ty(), *at)));
         let Ok(common) = self.common_type("IN", &types) else { return Ok(None) };
+        if compared_type(input.ty(), common).is_some_and(|ty| ty != common.base()) {
+            return Ok(None);
+        }
         let target = if input.ty().base() == common.base() { input.ty() } else { common.base() };
         let input = self.coerce(input.clone(), target, CastContext::Implicit, at_input)?;
         let mut list = Vec::with_capacity(items.len());

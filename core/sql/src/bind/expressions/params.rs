@@ -78,6 +78,11 @@ impl ParamUses {
         ParamUses { is_filter_first: self.is_filter_first, ..ParamUses::default() }
     }
 
+    /// Notes the windows that a binder of a part of the statement has met.
+    pub(crate) fn add_windows_of(&self, part: &ParamUses) {
+        self.has_windows.set(self.has_windows.get() || part.has_windows.get());
+    }
+
     /// To bind anew with WHERE first; `None` if that would change nothing.
     pub(crate) fn with_filter_first(&self) -> Option<ParamUses> {
         let may_help = self.has_windows.get() && !self.is_filter_first;

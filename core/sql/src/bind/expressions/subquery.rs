@@ -119,7 +119,7 @@ impl Binder<'_> {
             let message = format!("operator does not exist: {left} = {right}");
             Error::new(SqlState::UNDEFINED_FUNCTION, message).at(at)
         })?;
-        let ty = if is_char_beside_text(bound.ty(), field.ty) { SqlType::Text } else { ty };
+        let ty = compared_type(bound.ty(), field.ty).unwrap_or(ty);
         let bound = self.coerce(bound, ty, CastContext::Implicit, at_input)?;
         self.cast_output(&mut query, &[ty], CastContext::Implicit, at_query)?;
         let index = self.subquery(query);
@@ -199,9 +199,14 @@ pub(crate) fn resolved(mut expr: Expr, captures: &[(usize, Expr, ast::Name)]) ->
     expr
 }
 
-/// Whether `=` compares them as texts: a `char` without its blanks at the end.
-pub(crate) fn is_char_beside_text(a: SqlType, b: SqlType) -> bool {
-    let is_char = |ty: SqlType| matches!(ty, SqlType::Char(_));
-    let is_text = |ty: SqlType| !is_char(ty) && ty.base() == SqlType::Text;
-    is_char(a) && is_text(b) || is_text(a) && is_char(b)
+/// The type in which `=` compares two, where that need not be the one that UNION would give them.
+pub(crate) fn compared_type(a: SqlType, b: SqlType) -> Option<SqlType> {
+    let in_order = |a: SqlType, b: SqlType| match (a, b) {
+        (SqlType::Char(_), SqlType::Char(_)) | (SqlType::Float4, SqlType::Float4) => None,
+        (SqlType::Char(_), SqlType::Varchar(_)) => Some(SqlType::Char(None)),
+        (SqlType::Char(_), _) if b.base() == SqlType::Text => Some(SqlType::Text),
+        (SqlType::Float4, _) if b.is_numeric() => Some(SqlType::Float8),
+        _ => None,
+    };
+    in_order(a, b).or_else(|| in_order(b, a))
 }

@@ -66,8 +66,10 @@ impl Binder<'_> {
             (self.reading.format, self.with.names.clone(), self.inside.called.clone());
         probe.with.change_names.clone_from(&self.with.change_names);
         probe.parameters.read.clone_from(&self.parameters.read);
+        probe.parameters.uses = Rc::new(self.parameters.uses.anew());
         // What is wrong in it is said where it is used.
         let _ = probe.cte_query(self.with.names.len() - 1, definition.name.at);
+        self.parameters.uses.add_windows_of(&probe.parameters.uses);
         (self.parameters.types, self.parameters.read) = (probe.parameters.types, probe.parameters.read);
     }
 
@@ -239,7 +241,7 @@ impl Binder<'_> {
         }
         let mut query = self.set_operand(first)?;
         for (kind, all, right, at) in links.into_iter().rev() {
-            let right = self.set_operand(right)?;
+            let right = self.next_arm(&mut query, right)?;
             query = self.set_operation(kind, all, query, right, at)?;
         }
         if append_depth(&query.root) > NESTING_DEPTH_MAX {
@@ -248,6 +250,31 @@ impl Binder<'_> {
             );
         }
         Ok(query)
+    }
+
+    /// Binds the arm behind `left`. A parameter that `left` only shows has no type yet, as in PostgreSQL: this arm may give it one.
+    fn next_arm(&mut self, left: &mut Query, arm: &SetExpr) -> Result<Query> {
+        let mut open = Vec::new();
+        for (place, &id) in left.output.iter().enumerate() {
+            if let Some((bare @ Expr::Param { index, .. }, at)) = self.bare_literal(id)
+                && self.parameters.uses.is_named_once(index)
+                && computed(&mut left.root, id).is_some()
+            {
+                self.parameters.types[index] = SqlType::Unknown;
+                open.push((place, id, bare, at));
+            }
+        }
+        let right = self.set_operand(arm)?;
+        for (place, id, bare, at) in open {
+            let value = self.settled(bare, at)?;
+            if value.ty() != SqlType::Unknown {
+                self.literals.bare.retain(|it| it.0 != id);
+            }
+            let value = self.known(value, at)?;
+            (self.statement.columns[id].ty, left.fields[place].ty) = (value.ty(), value.ty());
+            *computed(&mut left.root, id).expect("it was found above") = value;
+        }
+        Ok(right)
     }
 
     pub(crate) fn set_operand(&mut self, body: &SetExpr) -> Result<Query> {
