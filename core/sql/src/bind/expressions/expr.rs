@@ -525,7 +525,7 @@ impl Binder<'_> {
             _ => {}
         }
         let (own, other) = (group(first.ty()), group(second));
-        if own == other || own == 0 || other == 0 {
+        if own == other || own == 0 || first.ty() == SqlType::Float4 || other == 0 {
             return Ok(first);
         }
         let common = if own == 2 || other == 2 { SqlType::Float8 } else { SqlType::Numeric };

@@ -108,7 +108,24 @@ impl ParamUses {
     }
 }
 
+/// What was known of the parameters before a part of the statement was bound on trial.
+pub(crate) struct SavedParameters {
+    types: Vec<SqlType>,
+    read: Vec<(usize, SqlType)>,
+    uses: Vec<(u32, ParamUse)>,
+}
+
 impl Binder<'_> {
+    pub(crate) fn saved_parameters(&self) -> SavedParameters {
+        let uses = self.parameters.uses.uses.borrow().clone();
+        SavedParameters { types: self.parameters.types.clone(), read: self.parameters.read.clone(), uses }
+    }
+
+    pub(crate) fn restore_parameters(&mut self, saved: SavedParameters) {
+        (self.parameters.types, self.parameters.read) = (saved.types, saved.read);
+        self.parameters.uses.uses.replace(saved.uses);
+    }
+
     /// `$1`. Errors: 42P02.
     pub(crate) fn param(&mut self, number: u32, at: u32) -> Result<Expr> {
         let index = number as usize - 1;

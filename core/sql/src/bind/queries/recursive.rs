@@ -24,7 +24,7 @@ impl Binder<'_> {
         let working = self.with.recursion_count;
         let (outer_count, nullable_count) = (self.outer.len(), self.nullable_count);
         let subquery_count = self.statement.subqueries.len();
-        let parameters = (self.parameters.types.clone(), self.parameters.read.clone());
+        let parameters = self.saved_parameters();
         let bound = self.with(with, |binder| {
             let recursion =
                 Recursion { cte, fields: None, working, used_at: None, outer_count, nullable_count };
@@ -48,7 +48,7 @@ impl Binder<'_> {
             // It does not name itself: a union like any other.
             None => {
                 self.statement.subqueries.truncate(subquery_count);
-                (self.parameters.types, self.parameters.read) = parameters;
+                self.restore_parameters(parameters);
                 self.query(query)
             }
         }
