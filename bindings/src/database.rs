@@ -226,7 +226,8 @@ impl Database {
             seed: options.seed.unwrap_or_else(|| driver.entropy()),
             ..StoreOptions::default()
         };
-        let open = orrery_engine::Database::open(driver.world(), DatabaseOptions { store });
+        let open =
+            orrery_engine::Database::open(driver.world(), DatabaseOptions { store, ..Default::default() });
         let engine = orrery_drivers::run(&*driver, open)?;
         let housekeeping = Housekeeping::start(engine.housekeeping(), &driver, turns)?;
         Ok(Database(Arc::new(Shared {

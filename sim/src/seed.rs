@@ -455,7 +455,9 @@ async fn recover_task(
 ) -> Result<Recovered> {
     let (door, mix) = knobs;
     if door == Door::Sql {
-        let db = cx.run(Database::open(cx.world().clone(), DatabaseOptions { store: options })).await?;
+        let db = cx
+            .run(Database::open(cx.world().clone(), DatabaseOptions { store: options, ..Default::default() }))
+            .await?;
         check_structure(cx, db.store()).await?;
         let tables::Contents { state, previous, snapshot } = tables::read_all(cx, &db, &mix).await?;
         return Ok(Recovered { store: db.store().clone(), db: Some(db), state, previous, snapshot });

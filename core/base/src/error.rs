@@ -294,6 +294,19 @@ impl Error {
         self
     }
 
+    /// 42501: the role may not do this.
+    #[cold]
+    pub fn denied(message: impl Into<String>) -> Self {
+        Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message)
+    }
+
+    /// The same error without its detail.
+    #[must_use]
+    pub fn without_detail(mut self) -> Self {
+        self.0.detail = None;
+        self
+    }
+
     /// The same error with message, detail and hint put into other words.
     #[must_use]
     pub fn reworded(mut self, reword: impl Fn(&str) -> String) -> Self {

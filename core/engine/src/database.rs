@@ -23,6 +23,8 @@ use std::sync::{Arc, Mutex};
 pub struct DatabaseOptions {
     /// The store's part.
     pub store: StoreOptions,
+    /// What `current_database()` says, and statements call it; `None`: `orrery`. It is not stored.
+    pub name: Option<String>,
 }
 
 /// An open database. Cheap to clone; sessions of it may live on different threads.
@@ -31,6 +33,8 @@ pub struct Database(pub(crate) Arc<Inner>);
 
 pub(crate) struct Inner {
     pub(crate) store: Arc<Store>,
+    /// See [`DatabaseOptions::name`].
+    pub(crate) name: Option<Arc<str>>,
     pub(crate) schema: Arc<SchemaCache>,
     pub(crate) sequences: Sequences,
     /// The catalog as sessions see it, with the plans under it.
@@ -86,6 +90,7 @@ impl Database {
             let store = Store::open(&cx, options.store).await?;
             let db = Arc::new(Inner {
                 store,
+                name: options.name.map(Arc::from),
                 schema: Arc::default(),
                 sequences: Sequences::default(),
                 views: CatalogViews::default(),

@@ -135,6 +135,9 @@ impl Parser<'_> {
         if self.accept_all(&["validate", "constraint"])? {
             return Ok(AlterAction::ValidateConstraint(self.name()?));
         }
+        if let Some(action) = self.table_access()? {
+            return Ok(AlterAction::Access(action));
+        }
         if let Some(action) = self.storage_action()? {
             return Ok(action);
         }

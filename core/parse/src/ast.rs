@@ -4,6 +4,7 @@
 //! The tree holds what the grammar accepts and nothing else: what it has no place for is refused while parsing (L6),
 //! so no later stage can overlook a clause. Names are folded already.
 
+mod access;
 mod changes;
 mod cursors;
 mod exprs;
@@ -11,6 +12,7 @@ mod functions;
 mod partitions;
 mod types;
 
+pub use access::*;
 pub use changes::*;
 pub use cursors::*;
 pub use exprs::*;
@@ -64,6 +66,7 @@ pub enum Statement {
         cascade: bool,
     },
     Schema(SchemaStatement),
+    Access(Arc<AccessStatement>),
     Comment(Comment),
     CreateType(CreateType),
     AlterType(AlterType),

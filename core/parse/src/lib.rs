@@ -7,6 +7,7 @@
 //!
 //! Errors: 42601 for what PostgreSQL would refuse too, 0A000 for what it would take; both with a position.
 
+mod access;
 mod alter;
 mod array;
 mod as_of;
@@ -44,6 +45,7 @@ mod window;
 #[cfg(test)]
 mod tests;
 
+pub use access::without_password;
 pub use as_of::AsOf;
 pub use expr::plain_call as call;
 pub use normal::{normal_text, same_tokens};
@@ -73,6 +75,8 @@ pub struct Parsed {
     pub notices: Arc<[String]>,
     /// It is a cursor's query: it gives the keys of its rows, too (`KEY_OF`).
     pub is_cursor: bool,
+    /// The first parts of names that have three: they must be the database's own name.
+    pub databases: Vec<ast::Name>,
 }
 
 /// A function whose parameters a statement may name.
@@ -124,8 +128,8 @@ pub fn expression(text: &str) -> Result<ast::Expr> {
 }
 
 /// The relation that a string names, as `regclass` reads it. Errors: 42602, and those of [`expression`].
-pub fn relation_name(text: &str) -> Result<String> {
-    parser::relation_name(text)
+pub fn relation_name(text: &str, database: &str) -> Result<String> {
+    parser::relation_name(text, database)
 }
 
 /// The text with some of its strings replaced: `with` is given the place of each (1-based, in characters).

@@ -42,6 +42,8 @@ pub(super) struct Parser<'a> {
     pub(super) has_question_marks: bool,
     /// What the user should know.
     pub(super) notices: Vec<String>,
+    /// See [`Parsed::databases`].
+    databases: Vec<Name>,
 }
 
 /// The statement at the start of a text.
@@ -50,6 +52,7 @@ pub(super) struct First {
     pub as_of: Option<AsOf>,
     pub param_count: u32,
     pub notices: Vec<String>,
+    pub databases: Vec<Name>,
     /// Its length in bytes.
     pub len: usize,
 }
@@ -67,6 +70,7 @@ impl First {
             of: None,
             notices: self.notices.into(),
             is_cursor: false,
+            databases: self.databases,
         }
     }
 }
@@ -81,8 +85,8 @@ pub(super) fn statement(text: &str) -> Result<First> {
     if !matches!(next.kind, Kind::End | Kind::Punct(b';')) {
         return Err(parser.unexpected(next));
     }
-    let Parser { param_count, notices, last_end: len, .. } = parser;
-    Ok(First { statement, as_of, param_count, notices, len })
+    let Parser { param_count, notices, databases, last_end: len, .. } = parser;
+    Ok(First { statement, as_of, param_count, notices, databases, len })
 }
 
 /// Parses a text that is one expression.
@@ -97,7 +101,7 @@ pub(super) fn expression(text: &str) -> Result<Expr> {
 }
 
 /// Parses a text that is a relation's name. Errors: 42602.
-pub(super) fn relation_name(text: &str) -> Result<String> {
+pub(super) fn relation_name(text: &str, database: &str) -> Result<String> {
     let invalid = || Error::new(SqlState::INVALID_NAME, "invalid name syntax");
     let mut parser = Parser::new(text);
     let mut name = parser.label().map_err(|_| invalid())?;
@@ -105,7 +109,7 @@ pub(super) fn relation_name(text: &str) -> Result<String> {
         let mut of = parser.label().map_err(|_| invalid())?;
         // The first of three is the database.
         if parser.accept_punct(b'.')? {
-            if name.text != orrery_types::names::ROLE_NAME {
+            if name.text != database {
                 let message = format!("cross-database references are not implemented: \"{text}\"");
                 return Err(Error::unsupported(message));
             }
@@ -133,6 +137,7 @@ impl<'a> Parser<'a> {
             as_of: None,
             has_question_marks: false,
             notices: Vec::new(),
+            databases: Vec::new(),
         }
     }
 
@@ -374,8 +379,12 @@ impl<'a> Parser<'a> {
         if !self.accept_punct(b'.')? {
             return Ok(first);
         }
-        let text = names::written(&first.text, &self.label()?.text);
-        Ok(Name { at: first.at, text })
+        let (at, second) = (first.at, self.label()?);
+        if !self.accept_punct(b'.')? {
+            return Ok(Name { at, text: names::written(&first.text, &second.text) });
+        }
+        self.databases.push(first);
+        Ok(Name { at, text: names::written(&second.text, &self.label()?.text) })
     }
 
     /// `ONLY t`, `ONLY (t)`, `t *` or `t`; whether it is the table alone, without those that inherit from it.

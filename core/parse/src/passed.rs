@@ -1,8 +1,8 @@
-//! Statements about owners, rights and extensions, as dumps have them. There is one role, which may do everything, and what the
+//! Statements about security labels and extensions, as dumps have them. Nothing reads labels here, and what the
 //! extensions taken here bring is built in or indexes and watches only: such a statement does nothing, and says so.
 
 use super::ast::{NotedIndex, Statement};
-use super::lexer::{Kind, Lexer};
+use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
 
@@ -30,16 +30,10 @@ const HARMLESS: [&str; 14] = [
 impl Parser<'_> {
     /// A statement of this kind, whose first word is taken. `None`: it is another.
     pub(super) fn passed(&mut self, word: &str) -> Result<Option<Statement>> {
-        let nothing = |what: &str| format!("{what} does nothing: there is one role, which may do everything");
         let notice = match word {
-            "grant" | "revoke" => nothing(&word.to_ascii_uppercase()),
-            "reassign" => nothing("REASSIGN OWNED"),
-            "security" if self.is_word("label")? => nothing("SECURITY LABEL"),
-            "alter" if self.is_word("default")? && self.is_word_at(1, "privileges")? => {
-                nothing("ALTER DEFAULT PRIVILEGES")
+            "security" if self.is_word("label")? => {
+                "SECURITY LABEL does nothing: labels are not kept".to_owned()
             }
-            // ALTER TABLE goes on to say whether there is such a table.
-            "alter" if !self.is_word("table")? && self.gives_owner()? => nothing("OWNER TO"),
             "create" if self.accept("extension")? => return self.create_extension().map(Some),
             "drop" if self.accept("extension")? => return self.drop_extension().map(Some),
             "alter" if self.accept("extension")? => {
@@ -52,21 +46,8 @@ impl Parser<'_> {
         Ok(Some(Statement::Nothing(notice)))
     }
 
-    /// Whether the statement ends in OWNER TO a role.
-    fn gives_owner(&mut self) -> Result<bool> {
-        let rest = &self.text[self.peek()?.start..];
-        let (mut lexer, mut last) = (Lexer::new(rest), ["", "", ""]);
-        loop {
-            let token = lexer.next()?;
-            if matches!(token.kind, Kind::End | Kind::Punct(b';')) {
-                return Ok(last[0].eq_ignore_ascii_case("owner") && last[1].eq_ignore_ascii_case("to"));
-            }
-            last = [last[1], last[2], &rest[token.start..token.end]];
-        }
-    }
-
     /// Takes all that is left of the statement.
-    fn skip_statement(&mut self) -> Result<()> {
+    pub(super) fn skip_statement(&mut self) -> Result<()> {
         while !matches!(self.peek()?.kind, Kind::End | Kind::Punct(b';')) {
             self.take()?;
         }

@@ -1,27 +1,25 @@
 //! CREATE, ALTER and DROP SCHEMA.
 
-use super::ast::{SchemaStatement, Statement};
+use super::ast::{RoleName, SchemaStatement, Statement};
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::Result;
 
 impl Parser<'_> {
-    /// The words CREATE SCHEMA are taken. Errors: 0A000 for AUTHORIZATION and for definitions inside.
+    /// The words CREATE SCHEMA are taken. Errors: 0A000 for definitions inside.
     pub(super) fn create_schema(&mut self) -> Result<Statement> {
         let if_not_exists = self.accept_all(&["if", "not", "exists"])?;
-        self.refuse_word("authorization", "AUTHORIZATION")?;
-        let name = self.name()?;
-        self.refuse_word("authorization", "AUTHORIZATION")?;
+        let name = if self.is_word("authorization")? { None } else { Some(self.name()?) };
+        let owner = if self.accept("authorization")? { self.role_name()? } else { RoleName::CurrentUser };
         if self.peek()?.kind == Kind::Word {
             return self.refuse("definitions in CREATE SCHEMA");
         }
-        Ok(Statement::Schema(SchemaStatement::Create { name, if_not_exists }))
+        Ok(Statement::Schema(SchemaStatement::Create { name, if_not_exists, owner }))
     }
 
     /// The words ALTER SCHEMA are taken.
     pub(super) fn alter_schema(&mut self) -> Result<Statement> {
         let name = self.name()?;
-        self.refuse_word("owner", "OWNER TO")?;
         self.expect("rename")?;
         self.expect("to")?;
         Ok(Statement::Schema(SchemaStatement::Rename { name, to: self.name()? }))

@@ -24,6 +24,9 @@ impl Parser<'_> {
         }
         let word = self.slice(token).to_ascii_lowercase();
         self.take()?;
+        if let Some(statement) = self.access_statement(&word)? {
+            return Ok(Statement::Access(Arc::new(statement)));
+        }
         if let Some(statement) = self.passed(&word)? {
             return Ok(statement);
         }
@@ -374,11 +377,9 @@ impl Parser<'_> {
             return self.set_constraints();
         }
         let local = self.accept("local")?;
-        if !local {
+        if !local && !self.is_word_at(1, "authorization")? {
             self.accept("session")?;
         }
-        self.refuse_word("role", "SET ROLE")?;
-        self.refuse_word("authorization", "SET SESSION AUTHORIZATION")?;
         let at = self.at()?;
         let name = if self.accept_all(&["time", "zone"])? {
             Name { text: "timezone".to_owned(), at }
@@ -386,7 +387,8 @@ impl Parser<'_> {
             Name { text: "search_path".to_owned(), at }
         } else {
             let name = self.setting_name()?;
-            if !self.accept("to")? && !self.accept_operator("=")? {
+            let names_role = matches!(name.text.as_str(), "role" | "session_authorization");
+            if !self.accept("to")? && !self.accept_operator("=")? && !names_role {
                 let next = self.peek()?;
                 return Err(self.unexpected(next));
             }
@@ -413,6 +415,9 @@ impl Parser<'_> {
     }
 
     fn setting_name(&mut self) -> Result<Name> {
+        if self.accept_all(&["session", "authorization"])? {
+            return Ok(Name { text: "session_authorization".to_owned(), at: 0 });
+        }
         if self.accept_all(&["time", "zone"])? {
             return Ok(Name { text: "timezone".to_owned(), at: 0 });
         }

@@ -117,10 +117,6 @@ impl Parser<'_> {
     /// The actions of ALTER TABLE that are about storage alone. `None`: it is another.
     pub(super) fn storage_action(&mut self) -> Result<Option<AlterAction>> {
         let about_table = Some(AlterAction::Storage(None));
-        if self.accept_all(&["owner", "to"])? {
-            self.owner()?;
-            return Ok(about_table);
-        }
         // Rows lie in the order of the primary key, and the log has them whole.
         if self.accept_all(&["cluster", "on"])?
             || self.accept_all(&["replica", "identity", "using", "index"])?
@@ -156,18 +152,6 @@ impl Parser<'_> {
             }
         }
         Ok(None)
-    }
-
-    /// A role: all that is there belongs to the one that there is.
-    pub(super) fn owner(&mut self) -> Result<()> {
-        let name = self.label()?;
-        let own = orrery_types::names::ROLE_NAME;
-        if matches!(name.text.as_str(), "current_user" | "current_role" | "session_user") || name.text == own
-        {
-            return Ok(());
-        }
-        self.notices.push(format!("role \"{}\" does not exist: \"{own}\" stays the owner", name.text));
-        Ok(())
     }
 
     /// What ALTER COLUMN says of storage and statistics. `None`: it is something else.

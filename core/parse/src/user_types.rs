@@ -109,12 +109,9 @@ impl Parser<'_> {
         Ok(change)
     }
 
-    /// CASCADE or RESTRICT, or nothing: nothing is of a type whose attributes may change.
-    fn drop_behavior(&mut self) -> Result<()> {
-        if !self.accept("cascade")? {
-            self.accept("restrict")?;
-        }
-        Ok(())
+    /// CASCADE (`true`), RESTRICT or nothing.
+    pub(super) fn drop_behavior(&mut self) -> Result<bool> {
+        Ok(!self.accept("restrict")? && self.accept("cascade")?)
     }
 
     /// ALTER DOMAIN; the words are taken.

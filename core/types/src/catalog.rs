@@ -2,6 +2,7 @@
 //! all statements that were bound under one version of the schema. Its rows lie in the catalog trees (`ddl`
 //! reads and writes them); schemas are versioned because those are rows like any others.
 
+pub mod access;
 pub mod codec;
 mod functions;
 mod inheritance;
@@ -56,6 +57,10 @@ pub struct Catalog {
     pub temporary: Option<Arc<str>>,
     /// Where the session looks for names, in its view of the catalog; `None`: in `public`.
     pub path: Option<SearchPath>,
+    /// Roles, owners, privileges and policies.
+    pub access: access::Access,
+    /// Who the session is, in its view of the catalog.
+    pub viewer: access::Viewer,
 }
 
 /// What a comment is on.

@@ -89,7 +89,10 @@ pub fn quoted(name: &str) -> String {
     if is_plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
-/// The one role, and the database.
+/// What a database is called that was given no name.
+pub const DATABASE_NAME: &str = "orrery";
+
+/// The built-in superuser.
 pub const ROLE_NAME: &str = "orrery";
 
 /// How a stored text names a sequence: by its id, which no renaming changes.

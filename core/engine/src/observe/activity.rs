@@ -28,6 +28,8 @@ pub(crate) struct Doing {
     /// The transaction block that it left open, and whether that has failed.
     block: Option<bool>,
     application: String,
+    /// Whose session it is.
+    pub(crate) login: Option<crate::session::identity::Login>,
 }
 
 impl SessionFacts {
@@ -105,7 +107,7 @@ pub(crate) fn sessions(environment: &StatementEnvironment) -> Rows {
             if has_txn { int(txn) } else { Datum::Null },
             Datum::Null,
             Datum::Null,
-            opt(doing.statement.as_ref().map(|it| it.text())),
+            opt(doing.statement.as_ref().map(|it| orrery_parse::without_password(it.text()))),
             text(kind),
         ]
     };

@@ -2,6 +2,7 @@
 
 use crate::observe::auto_analyze;
 use crate::session::cursors;
+use crate::session::identity;
 use crate::session::on_commit;
 use crate::session::settings::Settings;
 use crate::session::show;
@@ -62,6 +63,7 @@ async fn run_immediate(
     state: &mut StateGuard,
     control: &Control,
 ) -> Result<Execution> {
+    identity::authorize(session, cx, state, control).await?;
     let tag = match control {
         Control::Begin(modes) => begin(cx, state, modes),
         Control::Commit { chain } => {
@@ -107,11 +109,14 @@ async fn run_immediate(
             change_settings(state, false, |settings| match name {
                 Some(name) => settings.set(name, None),
                 None => {
-                    *settings = Settings::default();
+                    settings.reset_to(Settings::default());
                     Ok(())
                 }
             })?;
             Tag::command("RESET")
+        }
+        Control::Show(Some(name)) if identity::DERIVED.contains(&name.as_str()) => {
+            return identity::show(session, cx, state, name).await;
         }
         Control::Show(name) => return show::show(session, state, name.as_deref()),
         Control::AlterSystem { name, value } => show::alter_system(session, state, name, value)?,

@@ -1,9 +1,15 @@
 //! What a server asks before it lets a client in, and the session that it then gives it.
 
 use crate::database::Database;
-use crate::session::Session;
+use crate::session::identity::Login;
+use crate::session::{Session, schema};
+use crate::tools::export::roles;
 use orrery_base::Result;
 use orrery_base::task::Task;
+use orrery_base::time::Micros;
+use orrery_expr::functions::scram;
+use orrery_types::catalog::access::{Access, Attribute, DATABASE, ObjectKind, Privileges, Role};
+use orrery_types::names::ROLE_NAME;
 
 /// What a database knows of a role.
 #[derive(Clone, Default)]
@@ -22,34 +28,61 @@ pub struct Credentials {
     pub settings: Vec<(String, String)>,
 }
 
+impl Credentials {
+    fn of(access: &Access, role: &Role, now: Micros) -> Credentials {
+        let is_valid = role.valid_until.is_none_or(|until| i128::from(now) <= i128::from(until));
+        let settings = [&access.of(DATABASE).settings, &role.settings, &role.database_settings];
+        Credentials {
+            can_login: role.has(Attribute::Login),
+            can_connect: access.allows(role.id, DATABASE, ObjectKind::Database, Privileges::CONNECT),
+            is_superuser: access.is_superuser(role.id),
+            can_create_database: access.may(role.id, Attribute::CreateDb),
+            owns_database: access.owns(role.id, DATABASE),
+            connection_limit: role.connection_limit,
+            verifier: role.verifier.clone().filter(|it| is_valid && it.starts_with(scram::PREFIX)),
+            settings: settings.into_iter().flatten().cloned().collect(),
+        }
+    }
+}
+
 impl Database {
     /// The newest that is committed of a role; `None` where there is none of this name.
     pub fn credentials(&self, role: &str) -> Task<Result<Option<Credentials>>> {
-        let credentials = (role == "orrery").then(|| Credentials {
-            can_login: true,
-            can_connect: true,
-            is_superuser: true,
-            can_create_database: true,
-            owns_database: true,
-            ..Credentials::default()
-        });
-        Task::new(self.world().clone(), |_| async { Ok(credentials) })
+        let (db, name) = (self.0.clone(), role.to_owned());
+        Task::new(self.world().clone(), move |cx| async move {
+            let access = &schema::newest(&db, &cx).await?.access;
+            Ok(access.role_named(&name).map(|role| Credentials::of(access, role, cx.now())))
+        })
     }
 
     /// A new session of a role that the caller has authenticated.
-    pub fn session_as(&self, _role: &str) -> Session {
-        self.session()
+    pub fn session_as(&self, role: &str) -> Session {
+        let session = self.session();
+        let mut state = session.slot.borrow().expect("a new session runs no statement");
+        state.login = Some(Login { name: role.into(), id: None });
+        state.view(&self.0);
+        drop(state);
+        session
     }
 
     /// The statements that make this database's roles, with passwords and memberships, in one that has none.
     pub fn roles_script(&self) -> Task<Result<String>> {
-        Task::new(self.world().clone(), |_| async { Ok(String::new()) })
+        let db = self.0.clone();
+        Task::new(self.world().clone(), move |cx| async move {
+            let statements = roles::statements(&schema::newest(&db, &cx).await?.access);
+            Ok(statements.into_iter().map(|it| it + ";\n").collect())
+        })
     }
 }
 
 impl Session {
-    /// `current_user`
+    /// `current_user`; empty while a statement runs, and once the session may not be that role any more.
     pub fn current_role(&self) -> String {
-        "orrery".to_owned()
+        let Some(mut state) = self.slot.borrow() else { return String::new() };
+        let own = state.explicit.as_ref().filter(|it| it.own.changed).and_then(|it| it.own.catalog.clone());
+        let Some(catalog) = own.or_else(|| self.db.schema.last_known()) else {
+            return state.login.as_ref().map_or(ROLE_NAME, |it| &it.name).to_owned();
+        };
+        catalog.access.name_of(state.view(&self.db).of(&catalog).viewer.current).to_owned()
     }
 }

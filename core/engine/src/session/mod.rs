@@ -4,6 +4,7 @@ pub(crate) mod advisory;
 pub(crate) mod all_settings;
 pub(crate) mod control;
 pub(crate) mod cursors;
+pub(crate) mod identity;
 pub(crate) mod login;
 pub(crate) mod on_commit;
 pub(crate) mod path;
@@ -21,7 +22,7 @@ use crate::observe::live::SessionFacts;
 use crate::observe::statements::StatementRun;
 use crate::session::settings::Settings;
 use crate::session::transaction::Explicit;
-use crate::session::view::CatalogView;
+use crate::session::view::{CatalogView, Viewpoint};
 use crate::statement::copy::{CopyIn, CopyOut};
 use crate::statement::params::{Params, refuse_nul};
 use crate::statement::plans::Prepared;
@@ -53,6 +54,8 @@ pub struct Session {
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) settings: Arc<Settings>,
+    /// `None`: it is of whoever opened the database.
+    pub(crate) login: Option<identity::Login>,
     /// What others may know of it.
     pub(crate) facts: Arc<SessionFacts>,
     /// The statement that runs.
@@ -85,11 +88,16 @@ impl State {
     /// How it sees the catalog.
     pub(crate) fn view(&mut self, db: &Inner) -> &Arc<CatalogView> {
         let (path, temporary) = (self.settings.path.as_ref(), self.temporary.as_ref().map(|it| it.prefix()));
-        if !self.view.is_of(path, temporary) {
-            self.view = match temporary {
-                Some(prefix) => CatalogView::with_temporary(path.cloned(), prefix.clone()),
-                None => db.views.through(path),
-            };
+        if let Some(login) = self.login.as_mut().filter(|it| it.id.is_none()) {
+            login.id = db.schema.current_with_epoch().and_then(|it| login.role(&it.1.access));
+            lock(&self.facts.doing).login = Some(login.clone());
+        }
+        let from = &self.view.from;
+        let has_names =
+            from.path.as_ref() == path && from.temporary.as_ref() == temporary && from.database == db.name;
+        if !has_names || from.identity.login != self.login || from.identity.assumed != self.settings.assumed {
+            let (database, path, temporary) = (db.name.clone(), path.cloned(), temporary.cloned());
+            self.view = db.views.at(Viewpoint { database, identity: self.identity(), path, temporary });
         }
         &self.view
     }
@@ -321,7 +329,7 @@ impl Session {
     pub(crate) fn view(&self) -> Arc<CatalogView> {
         match self.slot.borrow() {
             Some(mut state) => state.view(&self.db).clone(),
-            None => self.db.views.through(None),
+            None => self.db.views.at(Viewpoint::default()),
         }
     }
 

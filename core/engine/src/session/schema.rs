@@ -7,8 +7,13 @@
 //! flight between. A catalog enters the cache only if the epoch did not move while it was read and nothing was in flight, or if a change
 //! made it of the one that was right at the epoch before.
 
-use orrery_base::Timestamp;
+use crate::database::Inner;
+use orrery_base::kv::{Isolation, Transaction};
 use orrery_base::task::lock;
+use orrery_base::{Cx, Result, Timestamp};
+use orrery_sql::ddl;
+use orrery_store::TxnOptions;
+use orrery_types::catalog::access::Viewer;
 use orrery_types::catalog::{Catalog, Table};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -60,6 +65,11 @@ impl SchemaCache {
         cached.as_ref().filter(|it| it.epoch == epoch).map(|it| (epoch, it.catalog.clone()))
     }
 
+    /// The catalog that was cached last, for who cannot wait for a newer one.
+    pub(crate) fn last_known(&self) -> Option<Arc<Catalog>> {
+        lock(&self.cached).as_ref().map(|it| it.catalog.clone())
+    }
+
     /// Whether `catalog` is the cached one and nothing changed since.
     #[inline]
     pub(crate) fn is_current(&self, catalog: &Arc<Catalog>) -> bool {
@@ -97,11 +107,31 @@ impl ChangeInFlight {
             return;
         }
         let catalog = match (&changed.temporary, &changed.path) {
-            (None, None) => changed.clone(),
-            _ => Arc::new(Catalog { temporary: None, path: None, ..(**changed).clone() }),
+            (None, None) if changed.viewer == Viewer::default() => changed.clone(),
+            _ => Arc::new(Catalog {
+                temporary: None,
+                path: None,
+                viewer: Viewer::default(),
+                ..(**changed).clone()
+            }),
         };
         cache.offer(before + 2, at, &catalog);
     }
+}
+
+/// The newest catalog that is committed. Suspends for pages.
+pub(crate) async fn newest(db: &Inner, cx: &Cx) -> Result<Arc<Catalog>> {
+    if let Some((_, cached)) = db.schema.current_with_epoch() {
+        return Ok(cached);
+    }
+    let epoch = db.schema.quiet_epoch();
+    let txn = db.store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: true })?;
+    txn.begin_statement()?;
+    let catalog = Arc::new(ddl::load_catalog(cx, &*txn).await?);
+    if let Some(epoch) = epoch {
+        db.schema.offer(epoch, txn.snapshot_timestamp(), &catalog);
+    }
+    Ok(catalog)
 }
 
 /// Whether a plan made for one definition of a table may run under the other.

@@ -39,6 +39,8 @@ pub struct Settings {
     pub path: Option<SearchPath>,
     /// `check_function_bodies` is off.
     pub trusts_bodies: bool,
+    /// Who the session wants to be.
+    pub(crate) assumed: crate::session::identity::Assumed,
     /// Hints for another planner that were given, and other settings of no meaning here.
     hints: BTreeMap<&'static str, String>,
     /// Settings of the program's own: names with a dot.
@@ -63,6 +65,7 @@ impl Default for Settings {
             search_path: SEARCH_PATH.to_owned(),
             path: None,
             trusts_bodies: false,
+            assumed: Default::default(),
             hints: BTreeMap::new(),
             custom: BTreeMap::new(),
         }
@@ -142,7 +145,6 @@ pub(crate) const WORDS: &[(&str, &[&str])] = &[
     ("default_toast_compression", &["pglz", "lz4"]),
     ("log_statement", &["none", "ddl", "mod", "all"]),
     ("plan_cache_mode", &["auto", "force_generic_plan", "force_custom_plan"]),
-    // There are no policies that it could lift.
     ("row_security", &["on", "off"]),
     // A commit is as durable as the database was opened for.
     ("synchronous_commit", &["on", "off", "local", "remote_write", "remote_apply"]),
@@ -308,6 +310,7 @@ impl Settings {
             "check_function_bodies" => {
                 self.trusts_bodies = !value.map_or(Ok(true), |value| boolean(name, value))?;
             }
+            _ if self.assumed.set(&folded, value)? => {}
             _ if self.set_hint(&folded, value)? || self.set_word(&folded, value)? => {}
             _ if self.set_custom(&folded, value)? => {}
             _ => match method(&mut self.methods, &folded) {
@@ -356,6 +359,9 @@ impl Settings {
             "bytea_output" => (if self.format.escapes_bytea { "escape" } else { "hex" }).to_owned(),
             "application_name" => self.application_name.clone(),
             "search_path" => self.search_path.clone(),
+            "row_security" => on_off(!self.assumed.refuses_policies),
+            "role" => self.assumed.role.as_deref().unwrap_or("none").to_owned(),
+            "session_authorization" => self.assumed.authorization.as_deref().unwrap_or_default().to_owned(),
             "check_function_bodies" => on_off(!self.trusts_bodies),
             _ if METHODS.contains(&folded.as_str()) => {
                 on_off(method(&mut { self.methods }, &folded).is_some_and(|is_on| *is_on))
@@ -377,7 +383,7 @@ impl Settings {
 }
 
 /// A list of identifiers with commas between; `None` when it is none.
-fn identifiers(text: &str) -> Option<Vec<String>> {
+pub(crate) fn identifiers(text: &str) -> Option<Vec<String>> {
     let mut names = Vec::new();
     let mut rest = text.trim();
     if rest.is_empty() {

@@ -38,6 +38,7 @@ pub(crate) fn set_config(
         let value = exec::constant_in(&context, value)?;
         let value = if let Datum::Text(value) = &value { Some(&**value) } else { None };
         let local = matches!(exec::constant_in(&context, local)?, Datum::Bool(true));
+        running.state.check_setting(&ready.catalog, &name, value)?;
         let now = if local && running.state.explicit.is_none() {
             // Its transaction ends with it.
             let mut settings = Settings::clone(&running.state.settings);

@@ -107,7 +107,7 @@ pub(crate) async fn claim(session: &Session, cx: &Cx, state: &mut StateGuard) ->
         settings: state.settings.bind_settings(),
         start: cx.now(),
         own: bind::OwnCatalog::default(),
-        view: db.views.through(state.settings.path.as_ref()),
+        view: state.view(db).clone(),
         is_past: false,
         is_locking: false,
     };

@@ -1,6 +1,7 @@
 //! `AS OF SYSTEM TIME`: a statement that reads in a transaction of its own, whose snapshot lies in the past, under the
 //! schema of then.
 
+use crate::session::view::Viewpoint;
 use crate::statement::bind::{OwnCatalog, Scope};
 use crate::statement::params::Params;
 use crate::statement::plans::Prepared;
@@ -48,6 +49,7 @@ impl Running<'_> {
         let parsed = parse::statements(&format!("select {text}"))?.pop();
         let parsed = parsed.ok_or_else(|| Error::internal("a SELECT is a statement"))?;
         let (catalog, _) = crate::statement::bind::catalog(&self.session.db, self.cx, self.scope).await?;
+        let catalog = self.scope.view.of(&catalog);
         let Bound::Dml(Statement::Query(plan)) = bind::bind(&parsed, &catalog, &[], self.scope.settings)?
         else {
             return Err(Error::internal("a SELECT is a query"));
@@ -89,7 +91,7 @@ impl Running<'_> {
             start: self.scope.start,
             own: OwnCatalog::default(),
             // What is temporary has no past.
-            view: self.session.db.views.through(self.state.settings.path.as_ref()),
+            view: self.session.db.views.at(Viewpoint { temporary: None, ..self.scope.view.from.clone() }),
             is_past: true,
             is_locking: false,
         })

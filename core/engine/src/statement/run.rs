@@ -549,7 +549,7 @@ impl Running<'_> {
             self.scope.txn.redefine(table.tree);
         }
         self.change_schema(ddl, &ready.catalog).await?;
-        Ok(Execution::Done(Tag::command(ddl.tag())))
+        Ok(Execution::Done(Tag { notice: ddl.notice(), ..Tag::command(ddl.tag()) }))
     }
 
     /// Carries out a schema change that was bound under `catalog`. Errors: 55006 for a table whose checks wait.

@@ -28,7 +28,7 @@ fn encode(bytes: &[u8], format: &str) -> Result<String> {
 const BASE64: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 /// Lines of 76 characters, as RFC 2045 has them.
-fn encode_base64(bytes: &[u8]) -> String {
+pub(super) fn encode_base64(bytes: &[u8]) -> String {
     let mut out = String::with_capacity(bytes.len() / 57 * 77 + 80);
     for (index, three) in bytes.chunks(3).enumerate() {
         if index > 0 && index % 19 == 0 {
@@ -44,7 +44,7 @@ fn encode_base64(bytes: &[u8]) -> String {
     out
 }
 
-fn decode_base64(text: &str) -> Result<Vec<u8>> {
+pub(super) fn decode_base64(text: &str) -> Result<Vec<u8>> {
     let bad = |message: String| Error::new(SqlState::INVALID_PARAMETER_VALUE, message);
     let mut out = Vec::with_capacity(text.len() / 4 * 3);
     let (mut group, mut length, mut padding) = (0u32, 0, 0);

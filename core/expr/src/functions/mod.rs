@@ -46,6 +46,7 @@ pub mod records;
 mod regexps;
 mod running;
 pub mod sampling;
+pub mod scram;
 mod sequence;
 pub mod sets;
 mod spread;

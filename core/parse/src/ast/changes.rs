@@ -470,6 +470,8 @@ pub enum AlterAction {
     },
     /// How PostgreSQL stores the table, or a column of it: nothing here.
     Storage(Option<Name>),
+    /// OWNER TO, ROW LEVEL SECURITY
+    Access(super::TableAccess),
     /// INHERIT, NO INHERIT
     Inherit(Name, bool),
     /// ATTACH PARTITION

@@ -150,9 +150,21 @@ pub enum ViewChange {
 /// CREATE, ALTER, DROP SCHEMA.
 #[derive(Clone, Debug)]
 pub enum SchemaStatement {
-    Create { name: Name, if_not_exists: bool },
-    Rename { name: Name, to: Name },
-    Drop { names: Vec<Name>, if_exists: bool, cascade: bool },
+    /// Without a name it is called as its owner.
+    Create {
+        name: Option<Name>,
+        if_not_exists: bool,
+        owner: super::RoleName,
+    },
+    Rename {
+        name: Name,
+        to: Name,
+    },
+    Drop {
+        names: Vec<Name>,
+        if_exists: bool,
+        cascade: bool,
+    },
 }
 
 /// COMMENT ON

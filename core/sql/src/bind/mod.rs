@@ -4,6 +4,7 @@
 //! is written out; [`orrery_plan::optimize`] makes the physical one. What is not built is 0A000 with its position; nothing is
 //! skipped over (L6): every field of the syntax tree is taken apart by name here.
 
+mod access;
 mod binder;
 mod definitions;
 mod expressions;
@@ -20,6 +21,7 @@ mod written;
 mod tests;
 
 use crate::ddl::Ddl;
+pub(crate) use access::Edit;
 use binder::Binder;
 pub(crate) use definitions::alter::{Alter, null};
 pub use definitions::ddl::{derived_name, first_free, free_name};
@@ -454,6 +456,7 @@ fn bind_definition(mut binder: Binder<'_>, statement: &ast::Statement) -> Result
             binder.drop_view(names, *if_exists, *cascade)
         }
         ast::Statement::Schema(statement) => binder.schema_statement(statement),
+        ast::Statement::Access(statement) => binder.access_statement(statement),
         ast::Statement::Comment(comment) => binder.comment(comment),
         ast::Statement::CreateType(create) => binder.create_type(create),
         ast::Statement::AlterType(alter) => binder.alter_type(alter),

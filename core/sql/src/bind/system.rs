@@ -77,7 +77,7 @@ pub(super) fn ancestors(args: &[ast::Expr], at: u32) -> Result<Vec<ast::Expr>> {
     Ok(vec![expr(ExprKind::Cast { input, ty })])
 }
 
-fn text(value: &str) -> Expr {
+pub(super) fn text(value: &str) -> Expr {
     Expr::Literal { value: Datum::Text(value.into()), ty: SqlType::Text }
 }
 
@@ -183,7 +183,8 @@ impl Binder<'_> {
             Reg::Oid => None,
             _ if text == "-" => Some(0),
             Reg::Class => {
-                let name = Name { text: orrery_parse::relation_name(text)?, at };
+                let name =
+                    Name { text: orrery_parse::relation_name(text, self.catalog.database_name())?, at };
                 let found = self.relation_number(&name.text);
                 return found.map(literal).ok_or_else(|| no_table(&name));
             }
@@ -198,7 +199,8 @@ impl Binder<'_> {
             Reg::Proc | Reg::Procedure | Reg::Role => {
                 let all = system::known_names(self.catalog, kind);
                 let find = |key: &str| Ok(all.iter().find(|it| it.0 == key).map(|it| it.1));
-                system::named(kind, text, &find).map_err(|error| error.at(at))?
+                system::named(kind, text, self.catalog.database_name(), &find)
+                    .map_err(|error| error.at(at))?
             }
         };
         found.map(literal).ok_or_else(|| {
@@ -468,7 +470,7 @@ impl Binder<'_> {
     }
 
     fn serial_sequence_name(&self, table: &str, column: &str, at: u32) -> Result<Expr> {
-        let name = Name { text: orrery_parse::relation_name(table)?, at };
+        let name = Name { text: orrery_parse::relation_name(table, self.catalog.database_name())?, at };
         let table = self.catalog.table(&self.stored(&name.text)).ok_or_else(|| no_table(&name))?;
         let ordinal = table.column(column).ok_or_else(|| {
             let message =

@@ -6,6 +6,7 @@ use crate::bind::expressions::expr::Located;
 use crate::bind::expressions::resolve::no_function;
 use crate::bind::queries::from::named;
 use crate::bind::queries::scope::{Scope, StoredTable};
+use crate::bind::system::text;
 use crate::system::lookups as functions;
 use crate::system::{self, Written, dictionary};
 use orrery_base::{Error, Result};
@@ -166,7 +167,7 @@ impl Binder<'_> {
             dictionary::literal(known.map(|(name, number)| (name, number.to_be_bytes())))
         })?;
         let ty = Expr::Literal { value: Datum::Text(functions::kind(kind).0.into()), ty: SqlType::Text };
-        let args = vec![expr, ty, Expr::bool(is_lax), numbers];
+        let args = vec![expr, ty, Expr::bool(is_lax), numbers, text(self.catalog.database_name())];
         Ok(Expr::Call { function: &functions::NUMBER, args, ty: SqlType::Reg(kind), position: at })
     }
 
@@ -175,7 +176,7 @@ impl Binder<'_> {
         let table = self.coerce(table, SqlType::Text, CastContext::Implicit, at)?;
         let column = self.coerce(column, SqlType::Text, CastContext::Implicit, at)?;
         let sequences = self.catalog.memoized("sequences by column", || self.sequences_by_column())?;
-        let args = vec![table, column, sequences];
+        let args = vec![table, column, sequences, text(self.catalog.database_name())];
         Ok(Expr::Call { function: &functions::SERIAL, args, ty: SqlType::Text, position: at })
     }
 

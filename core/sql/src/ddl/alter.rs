@@ -52,6 +52,7 @@ fn pass(action: &AlterAction) -> u8 {
         | AlterAction::Inherit(..)
         | AlterAction::Attach(..)
         | AlterAction::Detach(_)
+        | AlterAction::Access(_)
         | AlterAction::Storage(_) => 6,
     }
 }
@@ -93,6 +94,7 @@ impl Change {
             self.is_inherited = true;
             self.txn.begin_statement()?;
         }
+        self.alter_table_access(table, &alter.actions)?;
         self.check_keys_of_retyped(at, &changed, &alter.actions).await
     }
 
@@ -195,7 +197,7 @@ impl Change {
             AlterAction::Inherit(parent, inherits) => self.set_parent(table, parent, *inherits),
             AlterAction::Attach(name, bound) => self.attach(at, table, name, bound).await,
             AlterAction::Detach(name) => self.detach(at, table, name).await,
-            AlterAction::Storage(None) => Ok(()),
+            AlterAction::Access(_) | AlterAction::Storage(None) => Ok(()),
             AlterAction::Storage(Some(column)) => Alter::new(&self.catalog, table).column(column).map(drop),
         }
     }

@@ -11,6 +11,7 @@ use crate::bind::{ITSELF, serial_default};
 use orrery_base::kv::{Isolation, ReadMode, RowLock, TableLock, Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::ExecContext;
+use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::{
     Catalog, Entries, Identity, Index, IndexColumn, IndexNote, LiveRows, Sequence, Table, TableStatistics,
 };
@@ -53,6 +54,7 @@ pub async fn execute(cx: &Cx, ctx: &ExecContext, catalog: &Catalog, ddl: Ddl) ->
         Ddl::DropView { views, cascade } => change.drop_views(&views, cascade)?,
         Ddl::Schema(it) => change.change_schema(it)?,
         Ddl::Function(it) => change.change_function(it)?,
+        Ddl::Access { statement, tables, .. } => change.change_access(At { cx, ctx }, &statement, &tables)?,
         Ddl::Comment(on, text) => change.change_comment(&on, text)?,
         Ddl::DropTable { tables, cascade } => change.drop_tables(&tables, cascade)?,
         Ddl::CreateIndex(indexes) => {
@@ -117,6 +119,7 @@ async fn take_locks(cx: &Cx, ctx: &ExecContext, ddl: &Ddl) -> Result<()> {
             (TableLock::AccessExclusive, Vec::new())
         }
         Ddl::DropTable { tables, .. }
+        | Ddl::Access { tables, .. }
         | Ddl::Truncate { tables, .. }
         | Ddl::Schema(SchemaChange::Drop { tables, .. }) => {
             (TableLock::AccessExclusive, tables.iter().collect())
@@ -162,6 +165,8 @@ pub async fn set_statistics(
 pub(super) struct Change {
     pub(super) txn: Arc<dyn Transaction>,
     pub(super) catalog: Catalog,
+    /// As it was when the change began.
+    pub(super) before: Catalog,
     /// The tables with comments as they were before.
     pub(super) commented: Vec<Arc<Table>>,
     /// What is being done to a table follows from what was done to one that it inherits from.
@@ -181,16 +186,22 @@ impl Change {
             return Err(Error::new(SqlState::SERIALIZATION_FAILURE, message));
         } else {
             let (temporary, path) = (bound_under.temporary.clone(), bound_under.path.clone());
-            Catalog { temporary, path, ..load(cx, &*txn, ReadMode::Current).await? }
+            Catalog {
+                temporary,
+                path,
+                viewer: bound_under.viewer.clone(),
+                ..load(cx, &*txn, ReadMode::Current).await?
+            }
         };
         let commented = super::comments::commented_tables(&catalog);
-        Ok(Change { txn, catalog, commented, is_inherited: false })
+        Ok(Change { txn, before: catalog.clone(), catalog, commented, is_inherited: false })
     }
 
     fn finish(mut self) -> Result<Catalog> {
         self.keep_comments()?;
+        self.keep_access()?;
         self.catalog.version += 1;
-        self.txn.put(STATE, STATE_KEY, &encode_state(self.catalog.version, self.catalog.next_tree))?;
+        self.txn.put(STATE, STATE_KEY, &encode_state(&self.catalog))?;
         Ok(self.catalog)
     }
 
@@ -253,7 +264,7 @@ impl Change {
         }
         self.check_parents(&name, &inheritance)?;
         let (parents, is_partition) = (inheritance.parents.clone(), inheritance.bound.is_some());
-        let id = TreeId(self.next_id()?);
+        let id = TreeId(self.new_object(ObjectKind::Table, &name)?);
         for NewColumnSequence { column, identity, mut sequence } in sequences {
             sequence.owner = Some((id.0, column));
             let sequence = self.create_sequence(cx, ctx, sequence).await?;

@@ -3,6 +3,7 @@
 use super::apply::Change;
 use super::{FUNCTIONS, FunctionChange, codec};
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::{Function, UserTypeKind, ValueType, is_of};
 use orrery_types::names;
 use std::collections::BTreeSet;
@@ -49,7 +50,7 @@ impl Change {
             }
             None => {
                 self.check_free_signature(&function)?;
-                function.id = self.next_id()?;
+                function.id = self.new_object(ObjectKind::Function, &function.name)?;
             }
         }
         self.put_function(function)

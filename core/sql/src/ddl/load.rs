@@ -7,6 +7,8 @@ use crate::bind::free_name;
 use orrery_base::kv;
 use orrery_base::kv::{KeyRange, ReadMode, Transaction};
 use orrery_base::{Cx, Error, Result, TreeId};
+use orrery_types::catalog::access::Access;
+use orrery_types::catalog::trees::{ROLES, SECURITY};
 use orrery_types::catalog::{Catalog, Table, TableStatistics};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -74,7 +76,24 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
     for (key, value) in rows(cx, txn, COMMENTS, mode).await? {
         catalog.comments.insert(codec::decode_commented(&key)?, codec::decode_comment(&value)?);
     }
+    catalog.access = load_access(cx, txn, mode).await?;
     Ok(catalog)
+}
+
+async fn load_access(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Result<Access> {
+    let mut access = Access::default();
+    for (key, value) in rows(cx, txn, ROLES, mode).await? {
+        let role = codec::decode_role(&value)?;
+        if key != role.id.0.to_be_bytes() {
+            return Err(Error::corrupt(format!("role \"{}\" lies under another role's key", role.name)));
+        }
+        access.roles.insert(role.id, Arc::new(role));
+    }
+    for (key, value) in rows(cx, txn, SECURITY, mode).await? {
+        let id = key.try_into().map_err(|_| Error::corrupt("privileges lie under no object's key"))?;
+        access.objects.insert(u32::from_be_bytes(id), Arc::new(codec::decode_security(&value)?));
+    }
+    Ok(access)
 }
 
 /// Sequences of identity columns made before sequences had names get theirs, their owner and the limits of their column.
@@ -131,7 +150,7 @@ pub(super) async fn read_state(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -
     let bytes: [u8; 13] = bytes
         .try_into()
         .ok()
-        .filter(|bytes: &[u8; 13]| bytes[0] == 1)
+        .filter(|bytes: &[u8; 13]| matches!(bytes[0], 1 | 2))
         .ok_or_else(|| Error::corrupt("the catalog's state cannot be read"))?;
     let version = u64::from_le_bytes(bytes[1..9].try_into().expect("eight bytes"));
     let next = u32::from_le_bytes(bytes[9..].try_into().expect("four bytes"));
@@ -141,10 +160,11 @@ pub(super) async fn read_state(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -
     Ok((version, next))
 }
 
-pub(super) fn encode_state(version: u64, next: u32) -> Vec<u8> {
-    let mut bytes = vec![1];
-    bytes.extend_from_slice(&version.to_le_bytes());
-    bytes.extend_from_slice(&next.to_le_bytes());
+/// Releases that know no roles refuse the row's second version, and with it a catalog whose policies they would ignore.
+pub(super) fn encode_state(catalog: &Catalog) -> Vec<u8> {
+    let mut bytes = vec![if catalog.access.is_empty() { 1 } else { 2 }];
+    bytes.extend_from_slice(&catalog.version.to_le_bytes());
+    bytes.extend_from_slice(&catalog.next_tree.to_le_bytes());
     bytes
 }
 

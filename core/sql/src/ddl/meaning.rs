@@ -13,10 +13,11 @@ impl Ddl {
             Ddl::CreateTable(new) if new.materialized.is_some() => "CREATE MATERIALIZED VIEW",
             Ddl::CreateTable(_) => "CREATE TABLE",
             Ddl::DropTable { .. } => "DROP TABLE",
-            Ddl::Schema(SchemaChange::Create(_)) => "CREATE SCHEMA",
+            Ddl::Schema(SchemaChange::Create(..)) => "CREATE SCHEMA",
             Ddl::Schema(SchemaChange::Rename(..)) => "ALTER SCHEMA",
             Ddl::Schema(SchemaChange::Drop { .. }) => "DROP SCHEMA",
             Ddl::Comment(..) => "COMMENT",
+            Ddl::Access { statement, .. } => statement.tag(),
             Ddl::CreateType(new) if matches!(new.kind, UserTypeKind::Domain(_)) => "CREATE DOMAIN",
             Ddl::CreateType(_) => "CREATE TYPE",
             Ddl::AlterType(_) => "ALTER TYPE",
@@ -50,11 +51,22 @@ impl Ddl {
         }
     }
 
+    /// What the user should know once it is done, a line each.
+    pub fn notice(&self) -> Option<String> {
+        match self {
+            Ddl::Access { notices, .. } | Ddl::AlterTable { notices, .. } if !notices.is_empty() => {
+                Some(orrery_types::names::shown(&notices.join("\n")).into_owned())
+            }
+            _ => None,
+        }
+    }
+
     /// The tables and sequences that it locks, in order.
     pub fn locks(&self) -> Vec<(TreeId, TableLock)> {
         let mut locks = Vec::new();
         match self {
             Ddl::DropTable { tables, .. }
+            | Ddl::Access { tables, .. }
             | Ddl::Truncate { tables, .. }
             | Ddl::Schema(SchemaChange::Drop { tables, .. }) => {
                 locks.extend(tables.iter().map(|table| (table.id, TableLock::AccessExclusive)));
@@ -107,6 +119,7 @@ impl Ddl {
     pub fn tables(&self) -> Vec<&Arc<Table>> {
         match self {
             Ddl::DropTable { tables, .. }
+            | Ddl::Access { tables, .. }
             | Ddl::Truncate { tables, .. }
             | Ddl::Schema(SchemaChange::Drop { tables, .. }) => tables.iter().collect(),
             Ddl::CreateIndex(indexes) => indexes.iter().map(|it| &it.0).collect(),

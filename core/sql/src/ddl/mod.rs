@@ -5,13 +5,15 @@
 //! | 10 tables | table id, u32 big-endian | the table (see [`codec`]) |
 //! | 11 statistics | table id, u32 big-endian | what ANALYZE found |
 //! | 12 sequences | sequence id, u32 big-endian | the definition |
-//! | 13 state | one zero byte | u8 version = 1, u64 schema version, u32 next free id |
+//! | 13 state | one zero byte | u8 version = 1 (2 while trees 20 and 21 have rows), u64 schema version, u32 next free id |
 //! | 14 sequence values | value id, u32 big-endian | i64 the last value reserved and u8 1; or i64 the next one (and u8 0) |
 //! | 15 views | view id, u32 big-endian | the view |
 //! | 16 types | type id, u32 big-endian | the user's type |
 //! | 17 schemas | schema id, u32 big-endian | the user's schema |
 //! | 18 comments | object id, u32 big-endian; u8 kind of part; a column's ordinal (u32 big-endian) or a name | the text |
 //! | 19 functions | function id, u32 big-endian | the user's function |
+//! | 20 roles | role id, u32 big-endian | the role |
+//! | 21 security | object id, u32 big-endian | its owner, privileges and policies |
 //!
 //! Invariants:
 //! 1. Whoever changes the catalog holds the lock on the state row until the end of the transaction: changes are serial, and
@@ -24,6 +26,7 @@ use orrery_types::catalog::trees::{
     COMMENTS, FUNCTIONS, SCHEMAS, SEQUENCES, STATE, STATE_KEY, STATISTICS, TABLES, TYPES, VIEWS,
 };
 pub use orrery_types::catalog::trees::{SEQUENCE_VALUES, STATE_TREES};
+mod access;
 mod alter;
 mod apply;
 mod comments;
@@ -46,7 +49,8 @@ pub use inheritance::locks_of_new;
 pub use load::load_catalog;
 pub use sequences::{apply_options, names_sequence};
 
-use orrery_parse::ast::{AlterTable, OnCommit, SequenceOptions};
+use orrery_parse::ast::{AccessStatement, AlterTable, OnCommit, SequenceOptions};
+use orrery_types::catalog::access::RoleId;
 use orrery_types::catalog::{
     Check, CheckOption, Column, Commented, ForeignKey, Function, IndexColumn, Inheritance, Sequence, Table,
     UserType, View, ViewColumn,
@@ -75,8 +79,8 @@ pub enum FunctionChange {
 /// A change of schemas in the sense of SQL's CREATE SCHEMA.
 #[derive(Clone, Debug)]
 pub enum SchemaChange {
-    /// A new one of this name.
-    Create(String),
+    /// A new one of this name, and its owner.
+    Create(String, RoleId),
     /// Another name.
     Rename(u32, String),
     /// DROP SCHEMA
@@ -114,6 +118,15 @@ pub enum Ddl {
     Schema(SchemaChange),
     /// CREATE, ALTER, DROP FUNCTION
     Function(FunctionChange),
+    /// Roles, owners, privileges and policies.
+    Access {
+        /// What: bound again when it is carried out.
+        statement: Arc<AccessStatement>,
+        /// The tables that it drops.
+        tables: Vec<Arc<Table>>,
+        /// What the user should know.
+        notices: Vec<String>,
+    },
     /// COMMENT ON; `None`: there is to be none.
     Comment(Commented, Option<String>),
     /// CREATE TYPE, CREATE DOMAIN: its id is handed out by [`execute`].
@@ -156,6 +169,8 @@ pub enum Ddl {
         others: Vec<Arc<Table>>,
         /// Tables that change with it, or that it is tied to or loosened from.
         parts: Vec<Arc<Table>>,
+        /// What the user should know.
+        notices: Vec<String>,
     },
     /// CREATE INDEX: on which tables, and what. There are several where the first one is partitioned.
     CreateIndex(Vec<(Arc<Table>, NewIndex)>),
@@ -183,7 +198,9 @@ impl Ddl {
     /// The tables whose rows or definition it changes: none of them may have checks that wait.
     pub fn changed_tables(&self) -> Vec<&Arc<Table>> {
         match self {
-            Ddl::DropTable { tables, .. } | Ddl::Truncate { tables, .. } => tables.iter().collect(),
+            Ddl::DropTable { tables, .. } | Ddl::Access { tables, .. } | Ddl::Truncate { tables, .. } => {
+                tables.iter().collect()
+            }
             Ddl::AlterTable { table, parts, .. } => std::iter::once(table).chain(parts).collect(),
             Ddl::CreateIndex(indexes) => indexes.iter().map(|it| &it.0).collect(),
             Ddl::Reindex { indexes, .. } => indexes.iter().map(|it| &it.0).collect(),

@@ -4,6 +4,7 @@ use super::apply::Change;
 use super::{SCHEMAS, SchemaChange, codec};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::Table;
+use orrery_types::catalog::access::ObjectKind;
 use orrery_types::names;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,9 +12,10 @@ use std::sync::Arc;
 impl Change {
     pub(super) fn change_schema(&mut self, change: SchemaChange) -> Result<()> {
         match change {
-            SchemaChange::Create(name) => {
+            SchemaChange::Create(name, owner) => {
                 self.check_new_schema(&name)?;
                 let id = self.next_id()?;
+                self.give(id, ObjectKind::Schema, None, owner)?;
                 self.put_schema(id, name)
             }
             SchemaChange::Rename(id, name) => {
@@ -51,7 +53,7 @@ impl Change {
 
     /// `locked`: the tables in them that binding found. Errors: 2BP01 without CASCADE, and when something outside is of a type in
     /// one; 40001 when a table came into one since.
-    fn drop_schemas(&mut self, ids: &[u32], locked: &[Arc<Table>], cascade: bool) -> Result<()> {
+    pub(super) fn drop_schemas(&mut self, ids: &[u32], locked: &[Arc<Table>], cascade: bool) -> Result<()> {
         let is_in = |name: &str| names::schema_of(name).is_some_and(|id| ids.contains(&id));
         let catalog = &self.catalog;
         let tables: Vec<Arc<Table>> = catalog.tables.values().filter(|it| is_in(&it.name)).cloned().collect();

@@ -6,6 +6,7 @@ use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec::ExecContext;
 use orrery_parse::ast::SequenceOptions;
 use orrery_types::SqlType;
+use orrery_types::catalog::access::{ObjectKind, schema_id};
 use orrery_types::catalog::{Sequence, Table};
 use orrery_types::names::stored_name;
 use std::collections::BTreeSet;
@@ -104,6 +105,15 @@ impl Change {
             self.check_free(name)?;
         }
         let id = self.next_id()?;
+        if let Some(name) = &definition.name {
+            let of_table = definition.owner.map(|it| self.catalog.access.of(it.0).owner);
+            self.give(
+                id,
+                ObjectKind::Sequence,
+                schema_id(name),
+                of_table.unwrap_or(self.catalog.viewer.current),
+            )?;
+        }
         let value_id = ctx.environment.new_value_id(cx).await?;
         let cache = if definition.name.is_some() { SEQUENCE_CACHE } else { definition.cache };
         let sequence = Sequence { id, value_id, cache, ..definition };

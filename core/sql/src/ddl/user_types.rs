@@ -9,6 +9,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::Name;
 use orrery_plan::Rule;
 use orrery_types::SqlType;
+use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::{Table, UserType, UserTypeKind};
 use orrery_types::names;
 use std::collections::BTreeSet;
@@ -22,7 +23,7 @@ impl Change {
             let message = format!("type \"{}\" already exists", new.name);
             return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
         }
-        new.id = self.next_id()?;
+        new.id = self.new_object(ObjectKind::Type, &new.name)?;
         self.put_type(new)
     }
 

@@ -4,6 +4,7 @@ use super::apply::Change;
 use super::{NewView, VIEWS, codec};
 use crate::bind::with_renamed_relation;
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::{Column, Table, View, ViewColumn};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ impl Change {
         }
         self.check_depends(&depends)?;
         let id = match &old {
-            None => self.next_id()?,
+            None => self.new_object(ObjectKind::Table, &name)?,
             Some(old) => {
                 keeps_columns(old, &columns)?;
                 old.id

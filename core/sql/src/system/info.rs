@@ -3,12 +3,12 @@
 use super::definitions::{Constraint, constraints, domain_checks, view_text};
 use super::{INT4, NAME, SystemView, TEXT, int4, opt_text, relations, text, types, yes_no};
 use orrery_types::SqlType;
+use orrery_types::catalog::access::PUBLIC_SCHEMA;
 use orrery_types::catalog::{
     Action, Catalog, CheckOption, Column, ForeignKey, Sequence, Table, is_temporary,
 };
 use orrery_types::datum::Datum;
 use orrery_types::names;
-use orrery_types::names::ROLE_NAME;
 use std::sync::Arc;
 
 const INFO: &str = "information_schema";
@@ -186,13 +186,15 @@ fn seen(catalog: &Catalog) -> impl Iterator<Item = &Arc<Table>> {
 
 /// The three parts of a name.
 fn full(catalog: &Catalog, stored: &str) -> Vec<Datum> {
-    vec![text(ROLE_NAME), text(catalog.schema_name(stored)), text(names::last(stored))]
+    vec![text(catalog.database_name()), text(catalog.schema_name(stored)), text(names::last(stored))]
 }
 
 fn schemata(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let system = ["information_schema", "pg_catalog", "public"];
     let all = system.into_iter().chain(catalog.schemas.values().map(String::as_str));
-    all.map(|name| vec![text(ROLE_NAME), text(name), text(ROLE_NAME)]).collect()
+    let id = |name| catalog.schema(name).or((name == "public").then_some(PUBLIC_SCHEMA));
+    let owner = |name| id(name).map_or(names::ROLE_NAME, |id| catalog.access.owner_name(id));
+    all.map(|name| vec![text(catalog.database_name()), text(name), text(owner(name))]).collect()
 }
 
 fn tables(catalog: &Catalog) -> Vec<Vec<Datum>> {
@@ -385,7 +387,7 @@ fn all<'a>(catalog: &'a Catalog) -> impl Iterator<Item = (&'a Arc<Table>, Constr
 }
 
 fn named(catalog: &Catalog, table: &Table, constraint: &str) -> Vec<Datum> {
-    vec![text(ROLE_NAME), text(catalog.schema_name(&table.name)), text(names::last(constraint))]
+    vec![text(catalog.database_name()), text(catalog.schema_name(&table.name)), text(names::last(constraint))]
 }
 
 fn table_constraints(catalog: &Catalog) -> Vec<Vec<Datum>> {
@@ -430,7 +432,12 @@ fn check_constraints(catalog: &Catalog) -> Vec<Vec<Datum>> {
     }
     for check in domain_checks(catalog) {
         let schema = catalog.schema_name(&check.domain.name);
-        rows.push(vec![text(ROLE_NAME), text(schema), text(check.name), clause(&check.definition)]);
+        rows.push(vec![
+            text(catalog.database_name()),
+            text(schema),
+            text(check.name),
+            clause(&check.definition),
+        ]);
     }
     rows
 }

@@ -52,11 +52,11 @@ pub static FORMAT_TYPE: Scalar = typed_entry("format type", &[Int8, Int4, Bytea]
 });
 
 /// The number of an object by its name: the name, the type that it becomes, whether NULL comes for others, the numbers by
-/// name. Errors: 42P01 and its kin for others, 42725.
+/// name, the database's name. Errors: 42P01 and its kin for others, 42725.
 pub static NUMBER: Scalar =
-    typed_entry("number of", &[Text, Text, SqlType::Bool, Bytea], Unknown, true, |call| {
+    typed_entry("number of", &[Text, Text, SqlType::Bool, Bytea, Text], Unknown, true, |call| {
         call.rows(true, |values| {
-            let [Datum::Text(name), Datum::Text(ty), Datum::Bool(is_lax), numbers] = values else {
+            let [Datum::Text(name), Datum::Text(ty), Datum::Bool(is_lax), numbers, database] = values else {
                 return Err(Error::internal("a name that is none"));
             };
             if let Ok(number) = name.trim().parse::<i64>() {
@@ -70,7 +70,7 @@ pub static NUMBER: Scalar =
                 let found = dictionary::get(numbers, key.as_bytes()).and_then(<[u8]>::first_chunk);
                 Ok(found.copied().map(i64::from_be_bytes))
             };
-            match super::named(*kind, name, &find)? {
+            match super::named(*kind, name, text_of(database)?, &find)? {
                 Some(found) => Ok(Datum::Int8(found)),
                 None if **name == *"-" => Ok(Datum::Int8(0)),
                 None if *is_lax => Ok(Datum::Null),
@@ -95,13 +95,13 @@ pub fn kind(kind: Reg) -> (&'static str, &'static str, SqlState) {
     found.map_or(("oid", "oid", SqlState::UNDEFINED_OBJECT), |it| (it.1, it.2, it.3))
 }
 
-/// The sequence of a column: the table's name, the column's, the sequences by both. NULL for others.
-pub static SERIAL: Scalar = typed_entry("sequence of", &[Text, Text, Bytea], Text, true, |call| {
+/// The sequence of a column: the table's name, the column's, the sequences by both, the database's name. NULL for others.
+pub static SERIAL: Scalar = typed_entry("sequence of", &[Text, Text, Bytea, Text], Text, true, |call| {
     call.rows(true, |values| {
-        let [Datum::Text(table), Datum::Text(column), sequences] = values else {
+        let [Datum::Text(table), Datum::Text(column), sequences, database] = values else {
             return Err(Error::internal("a column's name that is none"));
         };
-        let table = super::key(Reg::Class, table)?;
+        let table = super::key(Reg::Class, table, text_of(database)?)?;
         let found = text_at(sequences, orrery_types::names::written(&table, column).as_bytes());
         Ok(found.unwrap_or(Datum::Null))
     })

@@ -66,8 +66,13 @@ pub fn known_names(catalog: &Catalog, kind: Reg) -> Vec<(String, i64)> {
 
 /// The object that a text names, by what `find` says of [`known_names`]. `None`: there is none. Errors: 42602; 42725 for one of several
 /// functions.
-pub fn named(kind: Reg, text: &str, find: &dyn Fn(&str) -> Result<Option<i64>>) -> Result<Option<i64>> {
-    let key = key(kind, text)?;
+pub fn named(
+    kind: Reg,
+    text: &str,
+    database: &str,
+    find: &dyn Fn(&str) -> Result<Option<i64>>,
+) -> Result<Option<i64>> {
+    let key = key(kind, text, database)?;
     let found = match (find(&key)?, key.split_once('(')) {
         (None, Some((name, _))) if kind == Reg::Procedure => find(name)?,
         (found, _) => found,
@@ -80,23 +85,25 @@ pub fn named(kind: Reg, text: &str, find: &dyn Fn(&str) -> Result<Option<i64>>) 
 }
 
 /// A text as it names an object of a kind. Errors: 42602.
-pub fn key(kind: Reg, text: &str) -> Result<String> {
+pub fn key(kind: Reg, text: &str, database: &str) -> Result<String> {
     let text = match kind {
-        Reg::Type => match orrery_parse::relation_name(text) {
+        Reg::Type => match orrery_parse::relation_name(text, database) {
             Ok(name) => return Ok(name),
             // `character varying`, `integer[]`
             Err(_) => return Ok(text.trim().to_ascii_lowercase()),
         },
         Reg::Procedure => {
-            let Some((name, types)) = text.split_once('(') else { return orrery_parse::relation_name(text) };
+            let Some((name, types)) = text.split_once('(') else {
+                return orrery_parse::relation_name(text, database);
+            };
             let types =
                 types.trim_end().trim_end_matches(')').split(',').map(str::trim).filter(|it| !it.is_empty());
             let types: Vec<String> = types.map(type_key).collect();
-            return Ok(format!("{}({})", orrery_parse::relation_name(name)?, types.join(",")));
+            return Ok(format!("{}({})", orrery_parse::relation_name(name, database)?, types.join(",")));
         }
         _ => text,
     };
-    orrery_parse::relation_name(text)
+    orrery_parse::relation_name(text, database)
 }
 
 /// A type as signatures show it: `int4` is `integer`.

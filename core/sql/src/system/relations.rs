@@ -624,10 +624,10 @@ fn index_texts(catalog: &Catalog) -> Vec<Vec<Datum>> {
     rows
 }
 
-fn databases(_: &Catalog) -> Vec<Vec<Datum>> {
+fn databases(catalog: &Catalog) -> Vec<Vec<Datum>> {
     vec![vec![
         oid(oids::DATABASE),
-        text(orrery_types::names::ROLE_NAME),
+        text(catalog.database_name()),
         oid(oids::ROLE),
         int4(6),
         text("c"),

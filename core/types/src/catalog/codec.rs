@@ -51,6 +51,7 @@ use crate::numeric::Numeric;
 use crate::{Fitted, SqlType};
 use orrery_base::{Error, Result, TreeId};
 
+mod access;
 mod comments;
 mod functions;
 mod inheritance;
@@ -58,6 +59,7 @@ mod more;
 mod statistics;
 mod types;
 
+pub use access::{decode_role, decode_security, encode_role, encode_security};
 pub use comments::{decode_comment, decode_commented, encode_comment, encode_commented};
 pub use functions::{decode_function, encode_function};
 pub use more::{decode_sequence, encode_sequence};

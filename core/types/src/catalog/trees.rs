@@ -25,7 +25,11 @@ pub const SCHEMAS: TreeId = TreeId(17);
 pub const COMMENTS: TreeId = TreeId(18);
 /// Functions that users made, by their ids.
 pub const FUNCTIONS: TreeId = TreeId(19);
+/// Roles, by their ids.
+pub const ROLES: TreeId = TreeId(20);
+/// Owners, privileges and policies, by the ids of their objects.
+pub const SECURITY: TreeId = TreeId(21);
 
 /// The catalogue's trees that are part of a database's logical state (statistics are not: they are derived).
-pub const STATE_TREES: [TreeId; 9] =
-    [TABLES, SEQUENCES, STATE, SEQUENCE_VALUES, VIEWS, TYPES, SCHEMAS, COMMENTS, FUNCTIONS];
+pub const STATE_TREES: [TreeId; 11] =
+    [TABLES, SEQUENCES, STATE, SEQUENCE_VALUES, VIEWS, TYPES, SCHEMAS, COMMENTS, FUNCTIONS, ROLES, SECURITY];

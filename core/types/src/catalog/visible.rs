@@ -5,16 +5,12 @@ use crate::names::{self, quoted};
 
 /// Whether a name without a schema means what is stored under this name.
 pub fn is_visible(catalog: &Catalog, stored: &str) -> bool {
-    let Some(path) = &catalog.path else {
+    let Some(path) = catalog.searched(catalog.viewer.current, catalog.path.as_ref()) else {
         return names::schema_of(stored).is_none() && !is_others(catalog, stored);
     };
     let own = names::last(stored);
-    for schema in path.iter() {
-        let candidate = match (schema.as_str(), catalog.schema(schema)) {
-            ("public", _) => own.to_owned(),
-            (_, Some(id)) => names::stored_in(id, own),
-            _ => continue,
-        };
+    for schema in path {
+        let candidate = schema.map_or_else(|| own.to_owned(), |id| names::stored_in(id, own));
         if candidate == stored {
             return true;
         }

@@ -14,6 +14,7 @@
 mod comments;
 mod heirs;
 mod relations;
+pub(crate) mod roles;
 mod routines;
 mod views;
 mod words;

@@ -241,8 +241,9 @@ impl Binder<'_> {
         let ast::AlterTable { name, only: _, if_exists, actions } = alter;
         let stored = self.stored(&name.text).into_owned();
         let renames = |it: &ast::AlterAction| {
-            use ast::AlterAction::{RenameColumn, RenameTo, SetSchema, Storage};
+            use ast::AlterAction::{Access, RenameColumn, RenameTo, SetSchema, Storage};
             matches!(it, RenameTo(_) | RenameColumn { .. } | SetSchema(_) | Storage(None))
+                || matches!(it, Access(ast::TableAccess::Owner(_)))
         };
         if self.catalog.table(&stored).is_some_and(|it| self.catalog.materialized.contains_key(&it.id.0))
             && !actions.iter().all(renames)
@@ -275,6 +276,9 @@ impl Binder<'_> {
             }
             if self.is_taken(&stored) {
                 // Dumps say so of sequences and views.
+                if let [ast::AlterAction::Access(ast::TableAccess::Owner(to))] = actions.as_slice() {
+                    return self.relation_owner(name, to);
+                }
                 if actions.iter().all(|it| matches!(it, ast::AlterAction::Storage(None))) {
                     return Ok(Ddl::Nothing(format!("\"{}\" stays as it is stored", names::last(&stored))));
                 }
@@ -317,7 +321,8 @@ impl Binder<'_> {
         let prefix = names::prefix_of(&stored);
         alter.actions.iter_mut().flat_map(names_given).for_each(|name| name.text.insert_str(0, prefix));
         let parts = self.altered_parts(&table, &mut alter)?;
-        Ok(Ddl::AlterTable { table, alter: Arc::new(alter), others, parts })
+        let notices = self.access_notices(table.id.0, actions)?;
+        Ok(Ddl::AlterTable { table, alter: Arc::new(alter), others, parts, notices })
     }
 
     /// REINDEX: what it names must be there. Errors: 42P01, 42809, 3F000, 0A000 for another database.
@@ -329,7 +334,7 @@ impl Binder<'_> {
             Reindexed::Schema => {
                 return Err(crate::bind::definitions::schemas::no_schema(&name.text, name.at));
             }
-            Reindexed::Database if name.text == orrery_types::names::ROLE_NAME => return Ok(()),
+            Reindexed::Database if name.text == self.catalog.database_name() => return Ok(()),
             Reindexed::Database => {
                 let message = "can only reindex the currently open database";
                 Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
@@ -379,7 +384,7 @@ impl Binder<'_> {
         let actions = vec![ast::AlterAction::RenameConstraint { from, to }];
         let name = Name { text: table.name.clone(), at: 0 };
         let alter = Arc::new(ast::AlterTable { name, only: true, if_exists: false, actions });
-        Ok(Ddl::AlterTable { table, alter, others: Vec::new(), parts: Vec::new() })
+        Ok(Ddl::AlterTable { table, alter, others: Vec::new(), parts: Vec::new(), notices: Vec::new() })
     }
 
     pub(crate) fn drop_table(

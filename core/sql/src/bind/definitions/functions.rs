@@ -49,10 +49,7 @@ impl Binder<'_> {
 
     /// The stored names that the functions have which a view calls by this name.
     fn called_by_view(&self, view: u32, name: &str) -> Vec<String> {
-        let materialized = self.catalog.materialized.get(&view);
-        let view = materialized.or_else(|| self.catalog.views.values().find(|it| it.id == view));
-        let functions =
-            view.into_iter().flat_map(|it| &it.depends).filter_map(|id| self.catalog.functions.get(id));
+        let functions = self.catalog.depends_of(view).iter().filter_map(|id| self.catalog.functions.get(id));
         functions.map(|it| it.name.clone()).filter(|stored| names::last(stored) == name).collect()
     }
 

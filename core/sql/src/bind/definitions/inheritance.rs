@@ -442,7 +442,7 @@ impl Binder<'_> {
         }
         let name = Name { text: table.name.clone(), at: 0 };
         let alter = Arc::new(ast::AlterTable { name, only: true, if_exists: false, actions: Vec::new() });
-        Ok(Ddl::AlterTable { table, alter, others: Vec::new(), parts: Vec::new() })
+        Ok(Ddl::AlterTable { table, alter, others: Vec::new(), parts: Vec::new(), notices: Vec::new() })
     }
 
     /// The table of an index, and which it is; `None`: the primary key. Errors: 42P01.

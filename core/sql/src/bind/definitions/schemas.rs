@@ -95,18 +95,11 @@ impl Binder<'_> {
 
     /// The schemas of `search_path` that there are, `public` as `None`. `None`: nothing but `public`.
     pub(crate) fn path(&self) -> Option<Vec<Option<u32>>> {
-        let path = self.catalog.path.as_ref()?;
-        let schema = |name: &String| match name.as_str() {
-            "public" => Some(None),
-            name => self.catalog.schema(name).map(Some),
-        };
-        Some(path.iter().filter_map(schema).collect())
+        self.catalog.searched(self.catalog.viewer.current, self.catalog.path.as_ref())
     }
 
     fn meant_by_view<'n>(&self, view: u32, name: &'n str) -> Cow<'n, str> {
-        let materialized = self.catalog.materialized.get(&view);
-        let view = materialized.or_else(|| self.catalog.views.values().find(|it| it.id == view));
-        for id in view.into_iter().flat_map(|view| &view.depends) {
+        for id in self.catalog.depends_of(view) {
             let stored = self.catalog.relation_name(*id);
             if let Some(stored) = stored.filter(|stored| names::last(stored) == name) {
                 return Cow::Owned(stored.to_owned());
@@ -161,12 +154,15 @@ impl Binder<'_> {
     /// CREATE, ALTER, DROP SCHEMA. Errors: 42P06, 42939, 3F000.
     pub(crate) fn schema_statement(&self, statement: &SchemaStatement) -> Result<Ddl> {
         match statement {
-            SchemaStatement::Create { name, if_not_exists } => {
+            SchemaStatement::Create { name, if_not_exists, owner } => {
+                let owner = crate::bind::Edit::new(self.catalog, self.reading.format).role(owner)?;
+                let of_owner = Name { text: self.catalog.access.name_of(owner).to_owned(), at: 0 };
+                let name = name.as_ref().unwrap_or(&of_owner);
                 if *if_not_exists && self.is_schema(&name.text) {
                     return Ok(Ddl::Nothing(format!("schema \"{}\" already exists, skipping", name.text)));
                 }
                 self.check_new_schema(name)?;
-                Ok(Ddl::Schema(SchemaChange::Create(name.text.clone())))
+                Ok(Ddl::Schema(SchemaChange::Create(name.text.clone(), owner)))
             }
             SchemaStatement::Rename { name, to } => {
                 let id = self.schema_to_change(name)?;
@@ -240,8 +236,11 @@ impl Binder<'_> {
                 let value = Datum::Array(ArrayValue::of(SqlType::Name, items).into());
                 Expr::Literal { value, ty: SqlType::Name.array()? }
             }
-            ("current_database" | "current_catalog", []) => text("orrery".to_owned()),
-            ("current_user" | "session_user" | "user" | "current_role", []) => text("orrery".to_owned()),
+            ("current_database" | "current_catalog", []) => text(self.catalog.database_name().to_owned()),
+            ("current_user" | "user" | "current_role", []) => {
+                text(self.catalog.access.name_of(self.catalog.viewer.current).to_owned())
+            }
+            ("session_user", []) => text(self.catalog.access.name_of(self.catalog.viewer.session).to_owned()),
             _ => return None,
         })
     }

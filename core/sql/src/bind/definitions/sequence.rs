@@ -172,7 +172,10 @@ impl Binder<'_> {
         let sequence = match stored {
             Some(id) => self.catalog.sequences.get(&id),
             None => {
-                let name = Name { text: orrery_parse::relation_name(text)?, at: literal.at };
+                let name = Name {
+                    text: orrery_parse::relation_name(text, self.catalog.database_name())?,
+                    at: literal.at,
+                };
                 let found = self.catalog.sequence(&self.stored(&name.text));
                 if found.is_none() && self.is_taken(&self.stored(&name.text)) {
                     let message = format!("\"{}\" is not a sequence", name.text);

@@ -1,0 +1,48 @@
+//! Roles with their passwords' verifiers, memberships and settings.
+
+use super::words::{list, literal, name};
+use crate::session::settings::identifiers;
+use orrery_types::SqlType;
+use orrery_types::catalog::access::{Access, Attribute, Role, RoleId, StoredSettings};
+use orrery_types::datum::Datum;
+use orrery_types::text::{self, FormatSettings};
+
+/// What makes them in a database that has none.
+pub(crate) fn statements(access: &Access) -> Vec<String> {
+    let mut all = Vec::new();
+    for role in access.roles.values().filter(|it| it.id.is_created() || it.id == RoleId::BUILT_IN) {
+        let verb = if role.id.is_created() { "CREATE" } else { "ALTER" };
+        all.push(format!("{verb} ROLE {} {}", name(&role.name), options(role).join(" ")));
+        all.extend(settings(&format!("ROLE {}", name(&role.name)), &role.settings));
+    }
+    for role in access.roles.values() {
+        for it in &role.memberships {
+            let admin = if it.is_admin { " WITH ADMIN OPTION" } else { "" };
+            let grantor = access.role(it.grantor).map(|it| format!(" GRANTED BY {}", name(&it.name)));
+            let (group, member) = (name(access.name_of(it.group)), name(&role.name));
+            all.push(format!("GRANT {group} TO {member}{admin}{}", grantor.unwrap_or_default()));
+        }
+    }
+    all
+}
+
+/// `ALTER whose SET …` for each.
+pub(super) fn settings(whose: &str, all: &StoredSettings) -> Vec<String> {
+    let one = |(setting, value): &(String, String)| {
+        let schemas = identifiers(value).filter(|_| setting == "search_path");
+        let value = schemas.map_or_else(|| literal(value), |it| list(it.iter().map(|it| literal(it))));
+        format!("ALTER {whose} SET {} TO {value}", name(setting))
+    };
+    all.iter().map(one).collect()
+}
+
+fn options(role: &Role) -> Vec<String> {
+    let mut words =
+        Attribute::ALL.map(|(it, word)| format!("{}{word}", if role.has(it) { "" } else { "NO" })).to_vec();
+    let moment =
+        |micros| text::format(&Datum::Timestamptz(micros), SqlType::Timestamptz, FormatSettings::default());
+    words.extend(role.connection_limit.map(|it| format!("CONNECTION LIMIT {it}")));
+    words.extend(role.verifier.as_ref().map(|it| format!("PASSWORD {}", literal(it))));
+    words.extend(role.valid_until.map(|it| format!("VALID UNTIL {}", literal(&moment(it)))));
+    words
+}

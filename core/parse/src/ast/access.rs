@@ -1,0 +1,178 @@
+//! The syntax tree of statements about roles, owners, privileges and policies.
+
+use super::{Expr, FunctionName, Name};
+use orrery_types::catalog::access::{Attribute, ObjectKind, Privileges};
+
+/// A statement about who may do what.
+#[derive(Clone, Debug)]
+pub enum AccessStatement {
+    CreateRole(Name, Vec<RoleOption>),
+    AlterRole(RoleName, Vec<RoleOption>),
+    RenameRole(Name, Name),
+    DropRoles {
+        names: Vec<RoleName>,
+        if_exists: bool,
+    },
+    /// ALTER ROLE or ALTER DATABASE, with SET or RESET.
+    Set(StoredSetting),
+    /// GRANT and REVOKE of roles.
+    Membership(Vec<RoleName>, Granting),
+    /// GRANT and REVOKE of privileges.
+    Privileges(Vec<PrivilegeName>, Objects, Granting),
+    DefaultPrivileges(DefaultPrivileges),
+    /// ALTER … OWNER TO, but for ALTER TABLE.
+    Owner {
+        tag: &'static str,
+        object: Objects,
+        if_exists: bool,
+        to: RoleName,
+    },
+    ReassignOwned(Vec<RoleName>, RoleName),
+    DropOwned {
+        roles: Vec<RoleName>,
+        cascade: bool,
+    },
+    Policy {
+        name: Name,
+        table: Name,
+        change: Box<PolicyChange>,
+    },
+    /// Owners or privileges of a kind of object that there is none of here.
+    Unsupported(String),
+}
+
+impl AccessStatement {
+    /// PostgreSQL's command tag.
+    pub fn tag(&self) -> &'static str {
+        match self {
+            Self::CreateRole(..) => "CREATE ROLE",
+            Self::Set(StoredSetting { role: None, database: Some(_), .. }) => "ALTER DATABASE",
+            Self::AlterRole(..) | Self::RenameRole(..) | Self::Set(_) => "ALTER ROLE",
+            Self::DropRoles { .. } => "DROP ROLE",
+            Self::Membership(_, Granting { is_revoke: true, .. }) => "REVOKE ROLE",
+            Self::Membership(..) => "GRANT ROLE",
+            Self::Privileges(.., Granting { is_revoke: true, .. }) => "REVOKE",
+            Self::Privileges(..) => "GRANT",
+            Self::DefaultPrivileges(_) => "ALTER DEFAULT PRIVILEGES",
+            Self::Owner { tag, .. } => tag,
+            Self::ReassignOwned(..) => "REASSIGN OWNED",
+            Self::DropOwned { .. } => "DROP OWNED",
+            Self::Policy { change, .. } => match **change {
+                PolicyChange::Create { .. } => "CREATE POLICY",
+                PolicyChange::Alter(_) | PolicyChange::Rename(_) => "ALTER POLICY",
+                PolicyChange::Drop { .. } => "DROP POLICY",
+            },
+            Self::Unsupported(_) => "",
+        }
+    }
+}
+
+/// A role as it is written.
+#[derive(Clone, Debug)]
+pub enum RoleName {
+    Named(Name),
+    Public,
+    CurrentUser,
+    SessionUser,
+}
+
+/// An option of CREATE ROLE and ALTER ROLE.
+#[derive(Clone, Debug)]
+pub enum RoleOption {
+    Attribute(Attribute, bool),
+    ConnectionLimit(i64),
+    Password(Option<String>),
+    ValidUntil(String),
+    /// IN ROLE
+    Groups(Vec<RoleName>),
+    /// ROLE
+    Members(Vec<RoleName>),
+    /// ADMIN
+    Admins(Vec<RoleName>),
+}
+
+/// A setting for the sessions to come.
+#[derive(Clone, Debug)]
+pub struct StoredSetting {
+    /// `None`: those of all roles.
+    pub role: Option<RoleName>,
+    pub database: Option<Name>,
+    /// `None`: RESET ALL.
+    pub name: Option<String>,
+    /// `None`: RESET.
+    pub value: Option<String>,
+}
+
+/// What all kinds of GRANT and REVOKE say.
+#[derive(Clone, Debug, Default)]
+pub struct Granting {
+    pub is_revoke: bool,
+    pub grantees: Vec<RoleName>,
+    /// WITH GRANT OPTION, GRANT OPTION FOR, and the same of ADMIN.
+    pub option: bool,
+    pub granted_by: Option<RoleName>,
+    pub cascade: bool,
+}
+
+/// A privilege as it is written.
+#[derive(Clone, Debug)]
+pub struct PrivilegeName {
+    /// `None`: ALL.
+    pub name: Option<Name>,
+    pub columns: Vec<Name>,
+}
+
+/// What a statement is about.
+#[derive(Clone, Debug)]
+pub enum Objects {
+    Named(ObjectKind, Vec<Name>),
+    Functions(Vec<FunctionName>),
+    /// ALL … IN SCHEMA; `procedure` as [`FunctionName::procedure`].
+    InSchemas {
+        kind: ObjectKind,
+        procedure: Option<bool>,
+        schemas: Vec<Name>,
+    },
+}
+
+/// ALTER DEFAULT PRIVILEGES
+#[derive(Clone, Debug)]
+pub struct DefaultPrivileges {
+    pub roles: Vec<RoleName>,
+    pub schemas: Vec<Name>,
+    pub privileges: Vec<PrivilegeName>,
+    pub kind: ObjectKind,
+    pub granting: Granting,
+}
+
+/// What becomes of a policy.
+#[derive(Clone, Debug)]
+pub enum PolicyChange {
+    Create { is_permissive: bool, command: Option<Privileges>, clauses: PolicyClauses },
+    Alter(PolicyClauses),
+    Rename(Name),
+    Drop { if_exists: bool },
+}
+
+/// TO, USING and WITH CHECK, as far as they were said; conditions as texts and trees.
+#[derive(Clone, Debug)]
+pub struct PolicyClauses {
+    pub roles: Option<Vec<RoleName>>,
+    pub using: Option<(String, Expr)>,
+    pub check: Option<(String, Expr)>,
+}
+
+/// The actions of ALTER TABLE that are about access.
+#[derive(Clone, Debug)]
+pub enum TableAccess {
+    Owner(RoleName),
+    RowSecurity(bool),
+    ForceRowSecurity(bool),
+}
+
+/// `security_invoker` and `security_barrier`, as far as they were said.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ViewSecurity {
+    pub invoker: Option<bool>,
+    pub barrier: Option<bool>,
+}

@@ -1,0 +1,279 @@
+//! CREATE, ALTER and DROP ROLE, memberships, and the settings of roles and of the database.
+
+use super::Edit;
+use orrery_base::{Error, Result, SqlState};
+use orrery_expr::functions::scram;
+use orrery_parse::ast::{Granting, Name, RoleName, RoleOption, StoredSetting};
+use orrery_types::catalog::access::{Attribute, DATABASE, Membership, Role, RoleId, StoredSettings};
+use orrery_types::datum::Datum;
+use orrery_types::{SqlType, text};
+use std::sync::Arc;
+
+impl Edit<'_> {
+    /// Errors: 42501, 42710, 42939.
+    pub(super) fn create_role(&mut self, name: &Name, options: &[RoleOption]) -> Result<()> {
+        if options.iter().any(|it| matches!(it, RoleOption::Attribute(it, true) if is_privileged(*it))) {
+            self.catalog.require_superuser("create superusers, replication or bypassrls users")?;
+        }
+        self.require_createrole("create role")?;
+        self.check_new_role(name)?;
+        let id = RoleId(self.new_id());
+        self.access.roles.insert(id, Arc::new(Role::new(id, &name.text)));
+        options.iter().try_for_each(|option| self.set_option(id, option))
+    }
+
+    /// Errors: 42501, 42704, 42939.
+    pub(super) fn alter_role(&mut self, name: &RoleName, options: &[RoleOption]) -> Result<()> {
+        let id = self.changeable(name)?;
+        let is_special = |it: &RoleOption| matches!(it, RoleOption::Attribute(it, _) if is_privileged(*it));
+        if self.access.may(id, Attribute::Replication) || options.iter().any(is_special) {
+            self.catalog
+                .require_superuser("alter superuser or replication roles, or change such attributes")?;
+        }
+        if id != self.user || !matches!(options, [RoleOption::Password(_)]) {
+            self.require_createrole("alter role")?;
+        }
+        options.iter().try_for_each(|option| self.set_option(id, option))
+    }
+
+    /// Errors: 42501, 42704, 42710, 42939; 0A000 for the session's own roles.
+    pub(super) fn rename_role(&mut self, name: &Name, to: &Name) -> Result<()> {
+        let id = self.changeable(&RoleName::Named(name.clone()))?;
+        if let Some(what) = self.use_of(id).or((id == RoleId::BUILT_IN).then_some("the built-in superuser")) {
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("{what} cannot be renamed")));
+        }
+        self.check_new_role(to)?;
+        self.require_power_over(id, "rename")?;
+        self.access.update_role(id, |role| role.name.clone_from(&to.text));
+        Ok(())
+    }
+
+    /// Errors: 42501, 42704, 55006; 2BP01 while it owns something or has privileges.
+    pub(super) fn drop_role(&mut self, name: &RoleName, if_exists: bool) -> Result<()> {
+        self.require_createrole("drop role")?;
+        if !matches!(name, RoleName::Named(_)) {
+            return Err(Error::new(
+                SqlState::INVALID_PARAMETER_VALUE,
+                "cannot use special role specifier in DROP ROLE",
+            ));
+        }
+        let id = match self.role(name) {
+            Ok(id) => id,
+            Err(error) => return self.skip_if(if_exists, error),
+        };
+        if let Some(what) = self.use_of(id) {
+            return Err(Error::new(SqlState::OBJECT_IN_USE, format!("{what} cannot be dropped")));
+        }
+        self.require_power_over(id, "drop")?;
+        self.refuse_dependents(id)?;
+        self.access.roles.remove(&id);
+        self.access.update_roles(|role| role.memberships.retain(|it| it.group != id));
+        Ok(())
+    }
+
+    /// GRANT and REVOKE of roles. Errors: 42501, 42704; 0LP01 for a circle.
+    pub(super) fn memberships(&mut self, groups: &[RoleName], granting: &Granting) -> Result<()> {
+        let grantor = granting.granted_by.as_ref().map_or(Ok(self.user), |it| self.role(it))?;
+        if grantor != self.user && !granting.is_revoke {
+            self.catalog.require_superuser("set grantor")?;
+        }
+        for group in self.roles(groups)? {
+            for member in self.roles(&granting.grantees)? {
+                match granting.is_revoke {
+                    true => self.leave(member, group, granting.option)?,
+                    false => self.join(member, Membership { group, grantor, is_admin: granting.option })?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Errors: 42501, 42704, 3D000. Whether there is such a setting, the engine knows.
+    pub(super) fn store_setting(&mut self, setting: &StoredSetting) -> Result<()> {
+        let StoredSetting { role, database, name, value } = setting;
+        database.iter().try_for_each(|it| self.catalog.require_database(&it.text))?;
+        // Policies read settings of the program's own, which a role's sessions must not get unasked.
+        if name.as_ref().is_some_and(|it| it.contains('.') && !it.starts_with("orrery.")) {
+            self.catalog.require_superuser("store a custom parameter")?;
+        }
+        let keeps_custom = !self.access.is_superuser(self.user);
+        let change = |all: &mut StoredSettings| match (name, value) {
+            (None, _) => all.retain(|it| keeps_custom && it.0.contains('.')),
+            (Some(name), None) => all.retain(|it| it.0 != *name),
+            (Some(name), Some(value)) => match all.iter_mut().find(|it| it.0 == *name) {
+                Some(known) => known.1.clone_from(value),
+                None => all.push((name.clone(), value.clone())),
+            },
+        };
+        let Some(role) = role else {
+            match database {
+                Some(_) => self.catalog.require_owner(DATABASE)?,
+                None => self.catalog.require_superuser("alter settings globally")?,
+            }
+            self.access.update(DATABASE, |it| change(&mut it.settings));
+            return Ok(());
+        };
+        let id = self.changeable(role)?;
+        if id != self.user {
+            self.require_power_over(id, "alter")?;
+        }
+        self.access.update_role(id, |it| {
+            change(if database.is_some() { &mut it.database_settings } else { &mut it.settings })
+        });
+        Ok(())
+    }
+
+    fn set_option(&mut self, id: RoleId, option: &RoleOption) -> Result<()> {
+        let grantor = self.user;
+        match option {
+            RoleOption::Attribute(Attribute::Superuser, false) if id == RoleId::BUILT_IN => {
+                return Err(Error::denied("the built-in superuser must stay one"));
+            }
+            RoleOption::Attribute(attribute, is_on) => {
+                self.access.update_role(id, |it| it.attributes[*attribute as usize] = *is_on)
+            }
+            RoleOption::ConnectionLimit(limit) if !(-1..=i64::from(i32::MAX)).contains(limit) => {
+                return Err(Error::new(
+                    SqlState::INVALID_PARAMETER_VALUE,
+                    format!("invalid connection limit: {limit}"),
+                ));
+            }
+            RoleOption::ConnectionLimit(limit) => {
+                self.access.update_role(id, |it| it.connection_limit = u32::try_from(*limit).ok())
+            }
+            RoleOption::Password(password) => {
+                if password.as_deref() == Some("") {
+                    self.notices.push("empty string is not a valid password, clearing password".to_owned());
+                }
+                let given = password.as_deref().filter(|it| !it.is_empty()).zip(self.random);
+                let verifier =
+                    given.map(|(password, random)| scram::stored_password(password, random)).transpose()?;
+                self.access.update_role(id, |it| it.verifier = verifier);
+            }
+            RoleOption::ValidUntil(moment) => {
+                let Datum::Timestamptz(micros) = text::parse_with(moment, SqlType::Timestamptz, self.format)?
+                else {
+                    return Err(Error::internal("a moment of another type"));
+                };
+                self.access.update_role(id, |it| it.valid_until = Some(micros));
+            }
+            RoleOption::Groups(groups) => {
+                for group in self.roles(groups)? {
+                    self.join(id, Membership { group, grantor, is_admin: false })?;
+                }
+            }
+            RoleOption::Members(members) | RoleOption::Admins(members) => {
+                let is_admin = matches!(option, RoleOption::Admins(_));
+                for member in self.roles(members)? {
+                    self.join(member, Membership { group: id, grantor, is_admin })?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn join(&mut self, member: RoleId, new: Membership) -> Result<()> {
+        self.require_admin(new.group)?;
+        let (own, group) = (self.access.name_of(member), self.access.name_of(new.group));
+        let refuse = |message: &str| Err(Error::new(SqlState::INVALID_GRANT_OPERATION, message));
+        if [member, new.group].contains(&RoleId::DATABASE_OWNER) {
+            return refuse("role \"pg_database_owner\" cannot have explicit members, nor be a member");
+        }
+        if self.access.groups(new.group).contains(&member) {
+            return refuse(&format!("role \"{group}\" is a member of role \"{own}\""));
+        }
+        match self.membership(member, new.group) {
+            Some(known) if known.is_admin || !new.is_admin => {
+                self.notices.push(format!("role \"{own}\" is already a member of role \"{group}\""));
+            }
+            _ => self.set_membership(member, new.group, Some(new)),
+        }
+        Ok(())
+    }
+
+    fn leave(&mut self, member: RoleId, group: RoleId, only_option: bool) -> Result<()> {
+        self.require_admin(group)?;
+        match self.membership(member, group) {
+            Some(known) => self.set_membership(
+                member,
+                group,
+                only_option.then_some(Membership { is_admin: false, ..known }),
+            ),
+            None => {
+                let (own, group) = (self.access.name_of(member), self.access.name_of(group));
+                self.notices.push(format!("role \"{own}\" is not a member of role \"{group}\""));
+            }
+        }
+        Ok(())
+    }
+
+    fn membership(&self, member: RoleId, group: RoleId) -> Option<Membership> {
+        self.access.role(member)?.memberships.iter().find(|it| it.group == group).copied()
+    }
+
+    fn set_membership(&mut self, member: RoleId, group: RoleId, new: Option<Membership>) {
+        self.access.update_role(member, |role| {
+            role.memberships.retain(|it| it.group != group);
+            role.memberships.extend(new);
+        });
+    }
+
+    fn require_admin(&self, group: RoleId) -> Result<()> {
+        if self.access.is_superuser(group) {
+            return self.catalog.require_superuser("alter superusers");
+        }
+        if self.access.may(self.user, Attribute::CreateRole) || self.catalog.access.is_admin(self.user, group)
+        {
+            return Ok(());
+        }
+        Err(Error::denied(format!("must have admin option on role \"{}\"", self.access.name_of(group))))
+    }
+
+    fn require_createrole(&self, action: &str) -> Result<()> {
+        match self.access.may(self.user, Attribute::CreateRole) {
+            true => Ok(()),
+            false => Err(Error::denied(format!("permission denied to {action}"))),
+        }
+    }
+
+    fn require_power_over(&self, role: RoleId, verb: &str) -> Result<()> {
+        match self.access.is_superuser(role) {
+            true => self.catalog.require_superuser(&format!("{verb} superusers")),
+            false => self.require_createrole(&format!("{verb} role")),
+        }
+    }
+
+    /// What a role is to the session, if anything.
+    fn use_of(&self, role: RoleId) -> Option<&'static str> {
+        let uses = [(self.user, "current user"), (self.catalog.viewer.session, "session user")];
+        uses.iter().find(|it| it.0 == role).map(|it| it.1)
+    }
+
+    fn changeable(&self, name: &RoleName) -> Result<RoleId> {
+        let id = self.role(name)?;
+        refuse_reserved(self.access.name_of(id)).map(|()| id)
+    }
+
+    fn check_new_role(&self, name: &Name) -> Result<()> {
+        refuse_reserved(&name.text)?;
+        match self.access.role_named(&name.text) {
+            Some(_) => {
+                Err(Error::new(SqlState::DUPLICATE_OBJECT, format!("role \"{}\" already exists", name.text)))
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+/// Whether only superusers give and take it.
+fn is_privileged(attribute: Attribute) -> bool {
+    matches!(attribute, Attribute::Superuser | Attribute::Replication | Attribute::BypassRls)
+}
+
+fn refuse_reserved(name: &str) -> Result<()> {
+    if !name.starts_with("pg_") {
+        return Ok(());
+    }
+    Err(Error::new(SqlState::RESERVED_NAME, format!("role name \"{name}\" is reserved"))
+        .with_detail("Role names starting with \"pg_\" are reserved."))
+}

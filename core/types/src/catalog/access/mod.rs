@@ -1,0 +1,203 @@
+//! Access control as data: roles, owners, privileges and row security policies.
+//!
+//! Only what differs from a new database is kept. An object without an entry belongs to the built-in superuser and has PostgreSQL's
+//! default privileges, so a database that uses none of this has no rows for it.
+
+mod acl;
+mod objects;
+mod roles;
+
+use super::SearchPath;
+use crate::shared_map::SharedMap;
+pub use acl::{Acl, Grant, Privileges};
+pub use objects::{DATABASE, Object, ObjectKind, PUBLIC_SCHEMA, schema_id};
+pub use roles::{Attribute, DefaultAcl, Membership, Role, RoleId, no_role};
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
+
+/// Names of settings, and their values.
+pub type StoredSettings = Vec<(String, String)>;
+
+/// See the module.
+#[derive(Clone, Debug, Default)]
+pub struct Access {
+    /// The roles that users made, and built-in ones that they changed.
+    pub roles: SharedMap<RoleId, Arc<Role>>,
+    /// By [`Object::id`].
+    pub objects: SharedMap<u32, Arc<Security>>,
+}
+
+/// Who may do what with one object.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Security {
+    pub owner: RoleId,
+    /// `None`: the default of its kind.
+    pub acl: Option<Acl>,
+    /// What was granted on single columns, by ordinal.
+    pub columns: BTreeMap<usize, Acl>,
+    /// ENABLE ROW LEVEL SECURITY
+    pub row_security: bool,
+    /// FORCE ROW LEVEL SECURITY: for its owner, too.
+    pub forces_row_security: bool,
+    /// In the order of their names.
+    pub policies: Vec<Policy>,
+    /// A view with `security_invoker`.
+    pub is_invoker: bool,
+    /// A view with `security_barrier`.
+    pub is_barrier: bool,
+    /// A function with SECURITY DEFINER.
+    pub is_definer: bool,
+    /// A function's `SET search_path`.
+    pub path: Option<SearchPath>,
+    /// ALTER DATABASE … SET
+    pub settings: StoredSettings,
+}
+
+/// A row security policy. Its conditions are SQL texts, bound anew wherever they apply.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Policy {
+    pub id: u32,
+    pub name: String,
+    /// The privilege of the one command that it is for; `None`: ALL.
+    pub command: Option<Privileges>,
+    pub is_permissive: bool,
+    pub roles: Vec<RoleId>,
+    pub using: Option<String>,
+    pub check: Option<String>,
+    /// Ids of the relations and functions that its conditions name.
+    pub depends: Vec<u32>,
+}
+
+/// Who looks at a catalog. The default is whoever opened an embedded database.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Viewer {
+    /// What the database is called, if not [`crate::names::DATABASE_NAME`].
+    pub database: Option<Arc<str>>,
+    /// The role that a server let in.
+    pub login: Option<RoleId>,
+    /// `session_user`
+    pub session: RoleId,
+    /// `current_user`
+    pub current: RoleId,
+    /// `row_security = off`: a policy that would hide rows is an error.
+    pub refuses_policies: bool,
+    /// It reads AS OF SYSTEM TIME.
+    pub is_past: bool,
+}
+
+impl Security {
+    /// That of an object without an entry.
+    fn initial(object: u32) -> &'static Security {
+        static PLAIN: LazyLock<Security> = LazyLock::new(Security::default);
+        static OF_PUBLIC: LazyLock<Security> = LazyLock::new(|| {
+            let owner = RoleId::DATABASE_OWNER;
+            let mut acl = Acl::initial(ObjectKind::Schema, owner);
+            acl.add(Grant::plain(RoleId::PUBLIC, owner, Privileges::USAGE));
+            Security { owner, acl: Some(acl), ..Security::default() }
+        });
+        if object == PUBLIC_SCHEMA { &OF_PUBLIC } else { &PLAIN }
+    }
+
+    /// What was granted on the whole object.
+    pub fn acl_of(&self, kind: ObjectKind) -> Acl {
+        self.acl.clone().unwrap_or_else(|| Acl::initial(kind, self.owner))
+    }
+
+    /// The new owner takes the old one's place in all grants.
+    pub fn set_owner(&mut self, owner: RoleId) {
+        let old = std::mem::replace(&mut self.owner, owner);
+        self.acl.iter_mut().chain(self.columns.values_mut()).for_each(|acl| acl.replace(old, owner));
+    }
+
+    /// Takes away the grants whose grantors have lost the option; whether there were any.
+    pub fn drop_abandoned(&mut self) -> bool {
+        let mut found = self.acl.as_mut().is_some_and(|acl| acl.drop_abandoned(self.owner, None));
+        for column in self.columns.values_mut() {
+            found |= column.drop_abandoned(self.owner, self.acl.as_ref());
+        }
+        self.columns.retain(|_, acl| !acl.0.is_empty());
+        found
+    }
+}
+
+impl Access {
+    /// Whether all is as in a new database.
+    pub fn is_empty(&self) -> bool {
+        self.roles.is_empty() && self.objects.is_empty()
+    }
+
+    /// That of the object with this id.
+    pub fn of(&self, object: u32) -> &Security {
+        self.objects.get(&object).map_or_else(|| Security::initial(object), |it| &**it)
+    }
+
+    /// Changes that of an object.
+    pub fn update<T>(&mut self, object: u32, change: impl FnOnce(&mut Security) -> T) -> T {
+        let mut security = self.of(object).clone();
+        let outcome = change(&mut security);
+        if security == *Security::initial(object) {
+            self.objects.remove(&object);
+        } else {
+            self.objects.insert(object, Arc::new(security));
+        }
+        outcome
+    }
+
+    /// Whether a role has the rights of an object's owner.
+    pub fn owns(&self, role: RoleId, object: u32) -> bool {
+        self.inherits(role, self.of(object).owner)
+    }
+
+    /// All grants that count for an object: the stored ones, the owner's options, and what predefined roles have anyway.
+    pub fn effective_acl(&self, object: u32, kind: ObjectKind) -> Acl {
+        let security = self.of(object);
+        let (mut acl, owner) = (security.acl_of(kind), security.owner);
+        let writes = Privileges::INSERT | Privileges::UPDATE | Privileges::DELETE;
+        let (read, write) = match kind {
+            ObjectKind::Schema => (Privileges::USAGE, Privileges::USAGE),
+            _ => (Privileges::SELECT & kind.all(), writes & kind.all()),
+        };
+        acl.0.push(Grant { options: kind.all(), ..Grant::plain(owner, owner, Privileges::NONE) });
+        acl.0.push(Grant::plain(RoleId::READ_ALL_DATA, owner, read));
+        acl.0.push(Grant::plain(RoleId::WRITE_ALL_DATA, owner, write));
+        acl
+    }
+
+    /// Whether a role has one of the privileges on a whole object.
+    pub fn allows(&self, role: RoleId, object: u32, kind: ObjectKind, wanted: Privileges) -> bool {
+        self.is_superuser(role) || self.effective_acl(object, kind).allows(&self.inherited(role), wanted)
+    }
+
+    /// Whether it has one of them on a relation's column; `None`: on any column.
+    pub fn allows_column(
+        &self,
+        role: RoleId,
+        relation: u32,
+        column: Option<usize>,
+        wanted: Privileges,
+    ) -> bool {
+        let mut own =
+            self.of(relation).columns.iter().filter(|it| column.is_none_or(|column| column == *it.0));
+        self.allows(role, relation, ObjectKind::Table, wanted)
+            || own.any(|(_, acl)| acl.allows(&self.inherited(role), wanted))
+    }
+
+    /// Whether policies decide which rows of a table a role sees.
+    pub fn has_row_security(&self, role: RoleId, table: u32) -> bool {
+        let security = self.of(table);
+        security.row_security
+            && !self.may(role, Attribute::BypassRls)
+            && (security.forces_row_security || !self.owns(role, table))
+    }
+
+    /// Whether a role may read a column in all rows.
+    pub fn reveals(&self, role: RoleId, table: u32, column: usize) -> bool {
+        self.allows_column(role, table, Some(column), Privileges::SELECT)
+            && !self.has_row_security(role, table)
+    }
+
+    /// All policies, each with its table's id.
+    pub fn policies(&self) -> impl Iterator<Item = (u32, &Policy)> {
+        self.objects.iter().flat_map(|(id, it)| it.policies.iter().map(|policy| (*id, policy)))
+    }
+}

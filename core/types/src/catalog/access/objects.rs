@@ -1,0 +1,210 @@
+//! What has an owner and privileges, whatever its kind.
+
+use super::{Privileges, RoleId};
+use crate::catalog::{Catalog, SearchPath, is_temporary};
+use crate::names;
+use orrery_base::{Error, Result, SqlState};
+
+/// The id of the schema `public`.
+pub const PUBLIC_SCHEMA: u32 = 0;
+/// The id of the database itself.
+pub const DATABASE: u32 = 1;
+
+/// Kinds of objects, as far as their privileges differ: a view counts as a table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ObjectKind {
+    Table,
+    Sequence,
+    Function,
+    Type,
+    Schema,
+    Database,
+}
+
+impl ObjectKind {
+    /// The places are their numbers in stored bytes.
+    pub const ALL: [Self; 6] =
+        [Self::Table, Self::Sequence, Self::Function, Self::Type, Self::Schema, Self::Database];
+
+    /// ALL PRIVILEGES
+    pub fn all(self) -> Privileges {
+        match self {
+            Self::Table => {
+                Privileges::OF_COLUMNS | Privileges::DELETE | Privileges::TRUNCATE | Privileges::TRIGGER
+            }
+            Self::Sequence => Privileges::SELECT | Privileges::UPDATE | Privileges::USAGE,
+            Self::Function => Privileges::EXECUTE,
+            Self::Type => Privileges::USAGE,
+            Self::Schema => Privileges::USAGE | Privileges::CREATE,
+            Self::Database => Privileges::CREATE | Privileges::TEMPORARY | Privileges::CONNECT,
+        }
+    }
+
+    pub fn word(self) -> &'static str {
+        ["table", "sequence", "function", "type", "schema", "database"][self as usize]
+    }
+}
+
+/// Something that has an owner.
+#[derive(Clone, Copy, Debug)]
+pub struct Object<'c> {
+    pub id: u32,
+    pub kind: ObjectKind,
+    /// What messages call its kind.
+    pub word: &'static str,
+    /// As it is stored.
+    pub name: &'c str,
+}
+
+impl Object<'_> {
+    /// The id of the schema that it lies in, unless it is temporary or lies in none.
+    pub fn schema(&self) -> Option<u32> {
+        schema_id(self.name).filter(|_| !matches!(self.kind, ObjectKind::Schema | ObjectKind::Database))
+    }
+}
+
+/// The id of the schema of a stored name; `None` for a temporary one.
+pub fn schema_id(stored: &str) -> Option<u32> {
+    (!is_temporary(stored)).then(|| names::schema_of(stored).unwrap_or(PUBLIC_SCHEMA))
+}
+
+impl Catalog {
+    /// `current_database()`
+    pub fn database_name(&self) -> &str {
+        self.viewer.database.as_deref().unwrap_or(names::DATABASE_NAME)
+    }
+
+    /// All that has an owner; schemas before what is in them.
+    pub fn objects(&self) -> impl Iterator<Item = Object<'_>> {
+        let new = |id, kind: ObjectKind, name| Object { id, kind, word: kind.word(), name };
+        let fixed = [
+            new(DATABASE, ObjectKind::Database, self.database_name()),
+            new(PUBLIC_SCHEMA, ObjectKind::Schema, "public"),
+        ];
+        let schemas = self.schemas.iter().map(move |(id, name)| new(*id, ObjectKind::Schema, name));
+        let tables = self.tables.values().map(move |it| {
+            let word = if self.materialized.contains_key(&it.id.0) { "materialized view" } else { "table" };
+            Object { word, ..new(it.id.0, ObjectKind::Table, &it.name) }
+        });
+        let views = self
+            .views
+            .values()
+            .map(move |it| Object { word: "view", ..new(it.id, ObjectKind::Table, &it.name) });
+        let sequences = self
+            .sequences
+            .values()
+            .filter_map(move |it| Some(new(it.id, ObjectKind::Sequence, it.name.as_ref()?)));
+        let types = self.types.values().map(move |it| new(it.id, ObjectKind::Type, &it.name));
+        let functions = self.functions.values().map(move |it| {
+            let word = if it.is_procedure { "procedure" } else { "function" };
+            Object { word, ..new(it.id, ObjectKind::Function, &it.name) }
+        });
+        fixed
+            .into_iter()
+            .chain(schemas)
+            .chain(tables)
+            .chain(views)
+            .chain(sequences)
+            .chain(types)
+            .chain(functions)
+    }
+
+    pub fn object(&self, id: u32) -> Option<Object<'_>> {
+        self.objects().find(|it| it.id == id)
+    }
+
+    /// The ordinals and names of a table's or a view's columns.
+    pub fn columns_of(&self, object: &Object<'_>) -> Vec<(usize, &str)> {
+        match (object.kind, self.table(object.name), self.view(object.name)) {
+            (ObjectKind::Table, Some(table), _) => {
+                table.visible().map(|(at, it)| (at, it.name.as_str())).collect()
+            }
+            (ObjectKind::Table, _, Some(view)) => {
+                view.columns.iter().map(|it| it.name.as_str()).enumerate().collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// An object as messages name it: `table t`.
+    pub fn described(&self, id: u32) -> String {
+        self.object(id)
+            .map_or_else(|| format!("object {id}"), |it| format!("{} {}", it.word, names::last(it.name)))
+    }
+
+    /// 42501
+    pub fn denied(&self, object: u32) -> Error {
+        Error::denied(format!("permission denied for {}", self.described(object)))
+    }
+
+    /// Errors: 42501 unless the role has one of the privileges.
+    pub fn require(&self, role: RoleId, object: u32, kind: ObjectKind, wanted: Privileges) -> Result<()> {
+        if self.access.allows(role, object, kind, wanted) { Ok(()) } else { Err(self.denied(object)) }
+    }
+
+    /// [`Catalog::require`] for the schema of a stored name.
+    pub fn require_schema(&self, role: RoleId, stored: &str, wanted: Privileges) -> Result<()> {
+        schema_id(stored).map_or(Ok(()), |schema| self.require(role, schema, ObjectKind::Schema, wanted))
+    }
+
+    /// Errors: 42501 unless the current user has the rights of the object's owner.
+    pub fn require_owner(&self, object: u32) -> Result<()> {
+        match self.access.owns(self.viewer.current, object) {
+            true => Ok(()),
+            false => Err(Error::denied(format!("must be owner of {}", self.described(object)))),
+        }
+    }
+
+    /// Errors: 42501 unless the current user is a superuser.
+    pub fn require_superuser(&self, action: &str) -> Result<()> {
+        match self.access.is_superuser(self.viewer.current) {
+            true => Ok(()),
+            false => Err(Error::denied(format!("must be superuser to {action}"))),
+        }
+    }
+
+    /// Errors: 42501 unless the current user may become this role.
+    pub fn require_member(&self, role: RoleId) -> Result<()> {
+        match self.access.is_member(self.viewer.current, role) {
+            true => Ok(()),
+            false => Err(Error::denied(format!("must be member of role \"{}\"", self.access.name_of(role)))),
+        }
+    }
+
+    /// Errors: 3D000 for the name of another database.
+    pub fn require_database(&self, name: &str) -> Result<()> {
+        if name == self.database_name() {
+            return Ok(());
+        }
+        Err(Error::new(SqlState::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"))
+            .with_hint("Only the database that the session is connected to can be named."))
+    }
+
+    /// The schemas of a path that there are and that a role may use, `public` as `None`. `None`: the default path, and `public` alone.
+    pub fn searched(&self, role: RoleId, path: Option<&SearchPath>) -> Option<Vec<Option<u32>>> {
+        let schema = |name: &str| {
+            let id = match name {
+                "public" => None,
+                "$user" => Some(self.schema(self.access.name_of(role))?),
+                name => Some(self.schema(name)?),
+            };
+            self.access
+                .allows(role, id.unwrap_or(PUBLIC_SCHEMA), ObjectKind::Schema, Privileges::USAGE)
+                .then_some(id)
+        };
+        match path {
+            Some(path) => Some(path.iter().filter_map(|it| schema(it)).collect()),
+            None if role == RoleId::BUILT_IN => None,
+            None => Some(["$user", "public"].into_iter().filter_map(schema).collect::<Vec<_>>())
+                .filter(|it| *it != [None]),
+        }
+    }
+
+    /// Ids of what the text of a view or a policy names.
+    pub fn depends_of(&self, id: u32) -> &[u32] {
+        match self.materialized.get(&id).or_else(|| self.views.values().find(|it| it.id == id)) {
+            Some(view) => &view.depends,
+            None => self.access.policies().find(|it| it.1.id == id).map_or(&[], |it| &it.1.depends),
+        }
+    }
+}

@@ -1,0 +1,234 @@
+//! Roles, their attributes, and who is a member of which.
+
+use super::{Access, Acl, DATABASE, ObjectKind, StoredSettings};
+use crate::names::ROLE_NAME;
+use orrery_base::{Error, SqlState, TreeId};
+use std::sync::{Arc, LazyLock};
+
+/// A role's id. Users' roles draw theirs where tables do, so none comes twice. The constants are part of the file format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RoleId(pub u32);
+
+impl RoleId {
+    /// Every role.
+    pub const PUBLIC: Self = Self(0);
+    /// What a session is whose role is gone: it may do nothing.
+    pub const NOBODY: Self = Self(1);
+    /// The superuser that every database has.
+    pub const BUILT_IN: Self = Self(10);
+    pub const DATABASE_OWNER: Self = Self(11);
+    pub const READ_ALL_DATA: Self = Self(12);
+    pub const WRITE_ALL_DATA: Self = Self(13);
+    pub const READ_ALL_STATS: Self = Self(14);
+    pub const MONITOR: Self = Self(15);
+
+    /// Whether CREATE ROLE made it.
+    pub fn is_created(self) -> bool {
+        self.0 >= TreeId::FIRST_USER.0
+    }
+}
+
+impl Default for RoleId {
+    fn default() -> Self {
+        Self::BUILT_IN
+    }
+}
+
+/// What a role may be. Members do not inherit it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Attribute {
+    Superuser,
+    Inherit,
+    CreateRole,
+    CreateDb,
+    Login,
+    Replication,
+    BypassRls,
+}
+
+impl Attribute {
+    /// All with their keywords, in the order of [`Role::attributes`].
+    pub const ALL: [(Attribute, &str); 7] = [
+        (Attribute::Superuser, "SUPERUSER"),
+        (Attribute::Inherit, "INHERIT"),
+        (Attribute::CreateRole, "CREATEROLE"),
+        (Attribute::CreateDb, "CREATEDB"),
+        (Attribute::Login, "LOGIN"),
+        (Attribute::Replication, "REPLICATION"),
+        (Attribute::BypassRls, "BYPASSRLS"),
+    ];
+}
+
+/// A user or a group.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Role {
+    pub id: RoleId,
+    pub name: String,
+    /// By [`Attribute`].
+    pub attributes: [bool; 7],
+    pub connection_limit: Option<u32>,
+    /// What a password is checked against; never the password.
+    pub verifier: Option<String>,
+    /// When the password expires, in microseconds since the Unix epoch.
+    pub valid_until: Option<i64>,
+    /// The roles that it is a direct member of.
+    pub memberships: Vec<Membership>,
+    /// ALTER ROLE … SET
+    pub settings: StoredSettings,
+    /// ALTER ROLE … IN DATABASE … SET
+    pub database_settings: StoredSettings,
+    /// ALTER DEFAULT PRIVILEGES FOR ROLE
+    pub default_acls: Vec<DefaultAcl>,
+}
+
+/// That a role is a member of another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Membership {
+    pub group: RoleId,
+    pub grantor: RoleId,
+    /// WITH ADMIN OPTION
+    pub is_admin: bool,
+}
+
+/// What is granted on the objects that a role will make.
+#[derive(Clone, Debug, PartialEq)]
+pub struct DefaultAcl {
+    /// In this schema, beside what holds everywhere; `None`: everywhere, in place of [`Acl::initial`].
+    pub schema: Option<u32>,
+    pub kind: ObjectKind,
+    pub acl: Acl,
+}
+
+impl Role {
+    /// One as CREATE ROLE makes it without options.
+    pub fn new(id: RoleId, name: &str) -> Role {
+        let attributes = Attribute::ALL.map(|it| it.0 == Attribute::Inherit);
+        Role { id, name: name.to_owned(), attributes, ..Role::default() }
+    }
+
+    pub fn has(&self, attribute: Attribute) -> bool {
+        self.attributes[attribute as usize]
+    }
+
+    /// What ALTER DEFAULT PRIVILEGES has made of [`DefaultAcl::acl`].
+    pub fn default_acl(&self, schema: Option<u32>, kind: ObjectKind) -> Acl {
+        match self.default_acls.iter().find(|it| (it.schema, it.kind) == (schema, kind)) {
+            Some(found) => found.acl.clone(),
+            None if schema.is_some() => Acl::default(),
+            None => Acl::initial(kind, self.id),
+        }
+    }
+}
+
+static PREDEFINED: LazyLock<[Role; 6]> = LazyLock::new(|| {
+    let statistics = Membership { group: RoleId::READ_ALL_STATS, grantor: RoleId::BUILT_IN, is_admin: false };
+    [
+        Role { attributes: [true; 7], ..Role::new(RoleId::BUILT_IN, ROLE_NAME) },
+        Role::new(RoleId::DATABASE_OWNER, "pg_database_owner"),
+        Role::new(RoleId::READ_ALL_DATA, "pg_read_all_data"),
+        Role::new(RoleId::WRITE_ALL_DATA, "pg_write_all_data"),
+        Role::new(RoleId::READ_ALL_STATS, "pg_read_all_stats"),
+        Role { memberships: vec![statistics], ..Role::new(RoleId::MONITOR, "pg_monitor") },
+    ]
+});
+
+/// 42704
+pub fn no_role(name: &str) -> Error {
+    Error::new(SqlState::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"))
+}
+
+impl Access {
+    /// All roles, the predefined ones among them.
+    pub fn all_roles(&self) -> impl Iterator<Item = &Role> {
+        let unchanged = PREDEFINED.iter().filter(|it| !self.roles.contains_key(&it.id));
+        unchanged.chain(self.roles.values().map(|it| &**it))
+    }
+
+    pub fn role(&self, id: RoleId) -> Option<&Role> {
+        self.roles.get(&id).map(|it| &**it).or_else(|| PREDEFINED.iter().find(|it| it.id == id))
+    }
+
+    pub fn role_named(&self, name: &str) -> Option<&Role> {
+        self.all_roles().find(|it| it.name == name)
+    }
+
+    /// A role's name; empty for PUBLIC, and for one that is gone.
+    pub fn name_of(&self, id: RoleId) -> &str {
+        self.role(id).map_or("", |it| &it.name)
+    }
+
+    /// The name of an object's owner.
+    pub fn owner_name(&self, object: u32) -> &str {
+        self.name_of(self.of(object).owner)
+    }
+
+    /// Changes a role, if it is there.
+    pub fn update_role(&mut self, id: RoleId, change: impl FnOnce(&mut Role)) {
+        let Some(mut role) = self.role(id).cloned() else { return };
+        change(&mut role);
+        if PREDEFINED.contains(&role) {
+            self.roles.remove(&id);
+        } else {
+            self.roles.insert(id, Arc::new(role));
+        }
+    }
+
+    /// Changes all roles that are stored.
+    pub fn update_roles(&mut self, change: impl Fn(&mut Role)) {
+        self.roles.clone().keys().for_each(|id| self.update_role(*id, &change));
+    }
+
+    pub fn is_superuser(&self, role: RoleId) -> bool {
+        self.may(role, Attribute::Superuser)
+    }
+
+    /// Whether a role has an attribute, or is a superuser and needs none.
+    pub fn may(&self, role: RoleId, attribute: Attribute) -> bool {
+        role == RoleId::BUILT_IN
+            || self.role(role).is_some_and(|it| it.has(attribute) || it.has(Attribute::Superuser))
+    }
+
+    /// The roles whose privileges a role has without SET ROLE: itself first, PUBLIC last.
+    pub fn inherited(&self, role: RoleId) -> Vec<RoleId> {
+        let mut all = self.reached(role, |it| it.has(Attribute::Inherit));
+        all.push(RoleId::PUBLIC);
+        all
+    }
+
+    /// A role, and those that it is a member of, directly or not.
+    pub fn groups(&self, role: RoleId) -> Vec<RoleId> {
+        self.reached(role, |_| true)
+    }
+
+    /// Whether a role has the privileges of another.
+    pub fn inherits(&self, role: RoleId, group: RoleId) -> bool {
+        self.is_superuser(role) || self.inherited(role).contains(&group)
+    }
+
+    /// Whether a role may become another.
+    pub fn is_member(&self, role: RoleId, group: RoleId) -> bool {
+        self.is_superuser(role) || self.groups(role).contains(&group)
+    }
+
+    /// Whether a role has the ADMIN OPTION on another.
+    pub fn is_admin(&self, role: RoleId, group: RoleId) -> bool {
+        let mut all =
+            self.groups(role).into_iter().filter_map(|id| self.role(id)).flat_map(|it| &it.memberships);
+        self.is_superuser(role) || all.any(|it| it.group == group && it.is_admin)
+    }
+
+    fn reached(&self, role: RoleId, goes_on: fn(&Role) -> bool) -> Vec<RoleId> {
+        let (mut all, mut next) = (vec![role], 0);
+        while let Some(&id) = all.get(next) {
+            next += 1;
+            let Some(role) = self.role(id).filter(|it| goes_on(it)) else { continue };
+            let implied = (id == self.of(DATABASE).owner).then_some(RoleId::DATABASE_OWNER);
+            for group in role.memberships.iter().map(|it| it.group).chain(implied) {
+                if !all.contains(&group) {
+                    all.push(group);
+                }
+            }
+        }
+        all
+    }
+}
