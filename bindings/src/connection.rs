@@ -614,7 +614,7 @@ impl CopyOut<'_> {
         if bytes.is_some() {
             self.copy = Some(copy);
         }
-        Ok(bytes)
+        Ok(bytes.map(|data| data.bytes))
     }
 
     /// The command tag (`COPY 3`), right once all bytes were taken.

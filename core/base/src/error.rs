@@ -307,6 +307,13 @@ impl Error {
         self
     }
 
+    /// The same error, its position counted from so many characters further left.
+    #[must_use]
+    pub fn shifted(self, chars: u32) -> Self {
+        let position = self.0.position.map(|position| position + chars);
+        self.moved_to(position)
+    }
+
     /// The same error with message, detail and hint put into other words.
     #[must_use]
     pub fn reworded(mut self, reword: impl Fn(&str) -> String) -> Self {

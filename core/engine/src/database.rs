@@ -4,6 +4,7 @@ use crate::observe::auto_analyze::{self, ChangedRows};
 use crate::observe::live::Sessions;
 use crate::observe::statements::Statements;
 use crate::session::Session;
+use crate::session::channels::Listeners;
 use crate::session::schema::SchemaCache;
 use crate::session::sequences::{self, Sequences};
 use crate::session::view::CatalogViews;
@@ -40,6 +41,9 @@ pub(crate) struct Inner {
     /// The catalog as sessions see it, with the plans under it.
     pub(crate) views: CatalogViews,
     pub(crate) sessions: Sessions,
+    pub(crate) listeners: Arc<Listeners>,
+    /// See [`Database::set_other_databases`].
+    pub(crate) other_databases: Mutex<Vec<(String, Arc<SchemaCache>)>>,
     pub(crate) statements: Arc<Statements>,
     /// What sorts and hash tables hold.
     pub(crate) work: Arc<Gauge>,
@@ -95,6 +99,8 @@ impl Database {
                 sequences: Sequences::default(),
                 views: CatalogViews::default(),
                 sessions: Sessions::default(),
+                listeners: Arc::default(),
+                other_databases: Mutex::default(),
                 statements: Arc::default(),
                 work: Arc::default(),
                 world,
@@ -115,6 +121,12 @@ impl Database {
     /// A new session.
     pub fn session(&self) -> Session {
         Session::new(self.0.clone(), self.0.next_session.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Says which databases its server has beside it, for `pg_database`.
+    pub fn set_other_databases<'a>(&self, others: impl Iterator<Item = (&'a str, &'a Database)>) {
+        *lock(&self.0.other_databases) =
+            others.map(|(name, it)| (name.to_owned(), it.0.schema.clone())).collect();
     }
 
     /// The store below: the key-value interface, statistics.

@@ -19,9 +19,11 @@ pub use observe::describe::{
 };
 pub use session::Session;
 pub use session::login::Credentials;
+pub use session::mailbox::{Mailbox, Notification};
+pub use session::served::Described;
 pub use session::settings::Settings;
 pub use statement::auto_parameters::{ForText, Places};
-pub use statement::copy::{CopyIn, CopyOut};
+pub use statement::copy::{CopyIn, CopyLayout, CopyOut};
 pub use statement::plans::Prepared;
 pub use statement::point::PointStep;
 pub use statement::result::{Execution, Rows, Tag};
@@ -30,5 +32,7 @@ pub use tools::export::{SchemaScript, TableRows};
 pub use tools::salvage::{MendedTable, Salvage};
 
 pub use orrery_base::task::{Cancel, IoRequest, SubTask, Task};
+pub use orrery_exec::MemoryQuota;
 pub use orrery_exec::point::PointRow;
+pub use orrery_parse::ast::DatabaseCommand;
 pub use orrery_plan::Field;

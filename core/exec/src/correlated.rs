@@ -242,6 +242,9 @@ impl Shared {
                 vec![session.current(*sequence).ok_or_else(|| undefined(name()))?]
             }
             SequenceRequest::Advisory(call) => environment.advisory(cx, call).await?,
+            SequenceRequest::Signals(signals) => {
+                signals.iter().map(|it| environment.signal(it).map(i64::from)).collect::<Result<_>>()?
+            }
             SequenceRequest::Last => vec![session.last().ok_or_else(|| undefined(None))?],
             SequenceRequest::Set(sequence, values) => {
                 environment.set_value(cx, *sequence, values).await?;

@@ -1,10 +1,10 @@
 //! What the executor needs from the engine beside the transaction, by what it is about.
 
-use crate::SessionSequences;
+use crate::{MemoryQuota, SessionSequences};
 use orrery_base::gauge::Gauge;
 use orrery_base::task::BoxFuture;
 use orrery_base::{Cx, Error, Result};
-use orrery_expr::functions::{AdvisoryCall, Run};
+use orrery_expr::functions::{AdvisoryCall, Run, Signal};
 use orrery_plan::Live;
 use orrery_types::catalog::Sequence;
 use orrery_types::datum::Datum;
@@ -48,6 +48,14 @@ pub trait AdvisoryLocks: Send + Sync {
     fn advisory<'a>(&'a self, cx: &'a Cx, call: &'a AdvisoryCall) -> BoxFuture<'a, Result<Vec<i64>>>;
 }
 
+/// The way to other sessions.
+pub trait Signals: Send + Sync {
+    /// Whether there was somebody to send it to. Errors: 22023, 42501.
+    fn signal(&self, _signal: &Signal) -> Result<bool> {
+        Err(Error::unsupported("a signal to other sessions"))
+    }
+}
+
 /// What the database tells of itself while it runs.
 pub trait LiveRelations: Send + Sync {
     /// Rows of a relation of the running database, part by part, from part 0 on; `None` behind the last. Columns that are not
@@ -75,6 +83,11 @@ pub trait WorkSpace: Send + Sync {
         None
     }
 
+    /// What the statement shares with others of its user.
+    fn quota(&self) -> Option<Arc<MemoryQuota>> {
+        None
+    }
+
     /// So many bytes went to a temporary file.
     fn spilled(&self, _bytes: u64) {}
 
@@ -87,6 +100,6 @@ pub trait WorkSpace: Send + Sync {
 }
 
 /// All of it.
-pub trait Environment: SequenceSource + AdvisoryLocks + LiveRelations + WorkSpace {}
+pub trait Environment: SequenceSource + AdvisoryLocks + Signals + LiveRelations + WorkSpace {}
 
-impl<T: SequenceSource + AdvisoryLocks + LiveRelations + WorkSpace> Environment for T {}
+impl<T: SequenceSource + AdvisoryLocks + Signals + LiveRelations + WorkSpace> Environment for T {}

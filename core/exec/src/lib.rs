@@ -52,7 +52,8 @@ pub use dml::violated_domain;
 pub use dml::{
     ConstraintModes, Deferred, Parts, check_foreign_key, delete, insert, insert_many, merge, repeated, update,
 };
-pub use environment::{AdvisoryLocks, Environment, LiveRelations, SequenceSource, WorkSpace};
+pub use environment::{AdvisoryLocks, Environment, LiveRelations, SequenceSource, Signals, WorkSpace};
+pub use memory::MemoryQuota;
 pub use metrics::{NodeMetrics, RunMetrics};
 use orrery_base::kv::Transaction;
 use orrery_base::time::Micros;

@@ -19,6 +19,25 @@ const LIMIT_BYTES_MIN: usize = 16 << 20;
 /// Share of the budget below which an operator does not spill.
 const UNTOUCHED_SHARE: usize = 16;
 
+/// A limit on what several statements hold together, whatever their own budgets are. Beyond half of it they spill; what cannot spill
+/// ends its statement at all of it.
+#[derive(Debug)]
+pub struct MemoryQuota {
+    limit_bytes: u64,
+    held: Gauge,
+}
+
+impl MemoryQuota {
+    pub fn new(limit_bytes: u64) -> Self {
+        MemoryQuota { limit_bytes, held: Gauge::default() }
+    }
+
+    /// The budget of a statement that asks for this one.
+    pub fn budget_bytes(&self, wanted_bytes: usize) -> usize {
+        (self.limit_bytes / 2).min(wanted_bytes as u64) as usize
+    }
+}
+
 /// The budget of a statement.
 #[derive(Clone, Debug)]
 pub struct Memory(Arc<Pool>);
@@ -31,14 +50,20 @@ struct Pool {
     used_bytes: AtomicUsize,
     /// Where all statements' are counted together.
     gauge: Option<Arc<Gauge>>,
+    quota: Option<Arc<MemoryQuota>>,
 }
 
 impl Memory {
     /// So many bytes until operators spill, and so many that what cannot spill may come to; `gauge` counts what is reserved with that of
     /// others.
-    pub fn new(budget_bytes: usize, limit_bytes: usize, gauge: Option<Arc<Gauge>>) -> Self {
+    pub fn new(
+        budget_bytes: usize,
+        limit_bytes: usize,
+        gauge: Option<Arc<Gauge>>,
+        quota: Option<Arc<MemoryQuota>>,
+    ) -> Self {
         let limit_bytes = limit_bytes.max(budget_bytes.saturating_mul(2)).max(LIMIT_BYTES_MIN);
-        Memory(Arc::new(Pool { budget_bytes, limit_bytes, used_bytes: AtomicUsize::new(0), gauge }))
+        Memory(Arc::new(Pool { budget_bytes, limit_bytes, used_bytes: AtomicUsize::new(0), gauge, quota }))
     }
 
     /// What is reserved now.
@@ -77,12 +102,16 @@ impl Reservation {
         if let Some(gauge) = self.memory.0.gauge.as_ref().filter(|_| bytes != self.bytes) {
             gauge.change(self.bytes as u64, bytes as u64);
         }
+        let is_crowded = self.memory.0.quota.as_ref().is_some_and(|quota| {
+            quota.held.change(self.bytes as u64, bytes as u64);
+            quota.held.used() > quota.limit_bytes / 2
+        });
         self.bytes = bytes;
         if let Some(counters) = &self.counters {
             counters.memory(bytes);
         }
         let budget = self.memory.0.budget_bytes;
-        bytes > budget / UNTOUCHED_SHARE && used.load(Ordering::Relaxed) > budget
+        bytes > budget / UNTOUCHED_SHARE && (is_crowded || used.load(Ordering::Relaxed) > budget)
     }
 
     /// As [`Reservation::set`], for what cannot be spilled. Errors: 53200 beyond the statement's limit.
@@ -94,6 +123,12 @@ impl Reservation {
             return Err(Error::new(SqlState::OUT_OF_MEMORY, "out of memory")
                 .with_detail(format!("The statement would hold more than {limit} MiB at once."))
                 .with_hint("Raise work_mem, or the memory that the database was opened with."));
+        }
+        if let Some(quota) = pool.quota.as_ref().filter(|it| is_over && it.held.used() > it.limit_bytes) {
+            let limit = quota.limit_bytes >> 20;
+            return Err(Error::new(SqlState::OUT_OF_MEMORY, "out of memory").with_detail(format!(
+                "The statements of this user would hold more than {limit} MiB at once."
+            )));
         }
         Ok(is_over)
     }
@@ -116,7 +151,7 @@ mod tests {
 
     #[test]
     fn spills_over_the_budget_and_gives_back() {
-        let memory = Memory::new(1600, 0, None);
+        let memory = Memory::new(1600, 0, None, None);
         let mut big = memory.reserve(None);
         let mut small = memory.reserve(None);
         assert!(!big.set(1600));

@@ -164,8 +164,12 @@ impl Query {
 async fn open(plan: &Arc<Plan>, context: ExecContext, cx: &Cx) -> Result<(BoxOperator, Arc<Shared>)> {
     let is_short = buggify!(cx.world(), "exec: next to no memory");
     let work_memory_bytes = if is_short { 1 } else { context.work_memory_bytes };
-    let memory =
-        Memory::new(work_memory_bytes, context.environment.memory_bytes(), context.environment.work_gauge());
+    let memory = Memory::new(
+        work_memory_bytes,
+        context.environment.memory_bytes(),
+        context.environment.work_gauge(),
+        context.environment.quota(),
+    );
     let sequences = Arc::new(SequencePool::of(context.environment.session_sequences()));
     let correlated = Arc::new(Correlated::new(plan.clone(), &memory));
     let runtime_filters = Arc::new(RuntimeFilters::new(plan.clone()));

@@ -129,6 +129,8 @@ impl SequenceSource for Counting {
     }
 }
 
+impl crate::Signals for Counting {}
+
 impl AdvisoryLocks for Counting {
     fn advisory<'a>(
         &'a self,

@@ -10,6 +10,7 @@ mod cursors;
 mod exprs;
 mod functions;
 mod partitions;
+mod server;
 mod types;
 
 pub use access::*;
@@ -18,6 +19,7 @@ pub use cursors::*;
 pub use exprs::*;
 pub use functions::*;
 pub use partitions::*;
+pub use server::*;
 pub use types::*;
 
 use super::Parsed;
@@ -183,6 +185,8 @@ pub enum Statement {
     },
     Checkpoint,
     Discard(Discard),
+    Channel(ChannelCommand),
+    Database(DatabaseCommand),
     /// ALTER SYSTEM SET, RESET
     AlterSystem {
         name: Name,

@@ -75,6 +75,8 @@ impl Parser<'_> {
             let name = |text: &str| Name { text: text.to_owned(), at };
             if self.accept("csv")? {
                 options.push((name("format"), CopyValue::Word("csv".to_owned())));
+            } else if self.accept("binary")? {
+                options.push((name("format"), CopyValue::Word("binary".to_owned())));
             } else if self.accept("header")? {
                 options.push((name("header"), CopyValue::None));
             } else if self.accept("force")? {

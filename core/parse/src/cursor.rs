@@ -35,9 +35,7 @@ impl Parser<'_> {
         if !matches!(*statement.statement, Statement::Query(_)) {
             return Err(self.unexpected(start));
         }
-        if statement.param_count > 0 {
-            return Err(Error::unsupported("parameters in DECLARE CURSOR").at(start.at));
-        }
+        self.param_count = statement.param_count;
         let statement = Arc::new(Parsed { is_cursor: true, ..(*statement).clone() });
         Ok(Statement::Declare(Declare { name, scroll, hold, statement }))
     }

@@ -32,6 +32,7 @@ mod query;
 mod schemas;
 mod search_cycle;
 mod sequence;
+mod server;
 mod shape;
 mod special;
 mod statement;
@@ -239,28 +240,24 @@ pub fn first_statement_end(text: &str) -> Option<usize> {
     lexer::first_semicolon(text).map(|at| at + 1)
 }
 
+/// Whether a text has nothing but blanks, comments and semicolons.
+pub fn is_blank(text: &str) -> bool {
+    let mut lexer = lexer::Lexer::new(text);
+    let mut kinds = std::iter::from_fn(|| lexer.next().ok()).map(|token| token.kind);
+    kinds.find(|kind| *kind != lexer::Kind::Punct(b';')) == Some(lexer::Kind::End)
+}
+
 fn char_count(text: &str) -> u32 {
     text.chars().count() as u32
 }
 
 /// An error whose position counts from further left.
 pub fn shift(error: Error, chars: u32) -> Error {
-    moved(error, |position| position + chars)
+    error.shifted(chars)
 }
 
 /// An error whose position, if it has one, is another.
 pub fn moved(error: Error, to: impl FnOnce(u32) -> u32) -> Error {
-    let Some(position) = error.position() else { return error };
-    let to = to(position);
-    if to == position {
-        return error;
-    }
-    let mut moved = Error::new(error.code(), error.message()).at(to);
-    if let Some(detail) = error.detail() {
-        moved = moved.with_detail(detail);
-    }
-    if let Some(hint) = error.hint() {
-        moved = moved.with_hint(hint);
-    }
-    moved
+    let position = error.position().map(to);
+    error.moved_to(position)
 }

@@ -30,6 +30,9 @@ impl Parser<'_> {
         if let Some(statement) = self.passed(&word)? {
             return Ok(statement);
         }
+        if let Some(statement) = self.server_statement(&word)? {
+            return Ok(statement);
+        }
         match word.as_str() {
             "insert" => self.insert(Vec::new()).map(Statement::Insert),
             "update" => self.update(Vec::new()).map(Statement::Update),
@@ -513,7 +516,9 @@ impl Parser<'_> {
             options.verbose = self.accept("verbose")?;
         }
         options.summary = summary.unwrap_or(options.analyze);
-        Ok(Statement::Explain { options, statement: self.inner_statement()? })
+        let statement = self.inner_statement()?;
+        self.param_count = statement.param_count;
+        Ok(Statement::Explain { options, statement })
     }
 
     /// A statement inside another, with a text of its own.

@@ -80,10 +80,16 @@ impl fmt::Display for LiveSource {
 pub enum Live {
     /// What sessions do, as PostgreSQL lists them.
     Activity,
+    /// The channels that the session listens to.
+    Channels,
     /// The checkpoints of late.
     Checkpoints,
     /// Settings as SHOW gives them.
     CurrentSettings,
+    /// The session's cursors.
+    Cursors,
+    /// The other databases of the server.
+    OtherDatabases,
     /// The database's figures, as PostgreSQL lists them.
     DatabaseActivity,
     /// Locks, as PostgreSQL lists them.
@@ -94,6 +100,8 @@ pub enum Live {
     Locks,
     /// Budgets of memory.
     Memory,
+    /// The session's named statements.
+    PreparedStatements,
     /// How large relations are, by their numbers.
     RelationSizes,
     /// Where sequences stand, by their ids.

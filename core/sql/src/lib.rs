@@ -12,6 +12,7 @@
 //!    [`orrery_expr::eval::evaluate`]. One row by its primary key is read by a [`orrery_exec::point::PointPlan`] instead.
 
 pub mod analyze;
+pub mod binary;
 pub mod bind;
 pub mod copy;
 pub mod ddl;

@@ -84,6 +84,19 @@ impl Charset {
         }
     }
 
+    /// The name that PostgreSQL reports for the encoding of this name.
+    pub fn official_name(name: &str) -> Option<String> {
+        let plain = name.replace(|it: char| !it.is_ascii_alphanumeric(), "").to_ascii_lowercase();
+        let first = match Charset::named(name)? {
+            Charset::Utf8 => "utf8",
+            Charset::Latin1 => "latin1",
+            // These share their tables with others, whose names come first.
+            _ if matches!(plain.as_str(), "gbk" | "uhc" | "win1254") => &plain,
+            other => NAMES.iter().find(|it| Charset::named(it.0) == Some(other))?.0,
+        };
+        Some(first.to_ascii_uppercase().replace("EUC", "EUC_").replace("ISO8859", "ISO_8859_"))
+    }
+
     /// A whole text. Errors: 22021, 22P05.
     pub fn decode(self, bytes: &[u8]) -> Result<Vec<u8>> {
         let (mut reading, mut out) = (Reading::new(self), Vec::new());

@@ -42,6 +42,14 @@ impl Default for FormatSettings {
     }
 }
 
+impl FormatSettings {
+    /// Settings for texts that these settings read back as the same values.
+    #[must_use]
+    pub fn lossless(self) -> Self {
+        FormatSettings { interval_style: self.interval_style, ..FormatSettings::default() }
+    }
+}
+
 // ---- Output.
 
 /// The value as text; NULL is the empty string (callers tell it apart before).

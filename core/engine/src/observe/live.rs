@@ -2,8 +2,9 @@
 //! of one moment each part, not of the statement's snapshot.
 
 use crate::observe::activity::{self, Doing};
-use crate::observe::statements;
+use crate::observe::{own, statements};
 use crate::session::all_settings;
+use crate::session::mailbox::Mailbox;
 use crate::session::sequences::StatementEnvironment;
 use crate::session::settings::Settings;
 use orrery_base::kv::AdvisoryKey;
@@ -34,6 +35,7 @@ pub(crate) struct SessionFacts {
     /// When that transaction began.
     pub(crate) since: AtomicU64,
     pub(crate) doing: Mutex<Doing>,
+    pub(crate) mailbox: Arc<Mailbox>,
 }
 
 /// The sessions that there are.
@@ -121,6 +123,10 @@ pub(crate) async fn rows(
         Live::TableActivity => activity::tables(environment),
         Live::IndexActivity => activity::indexes(environment),
         Live::DatabaseActivity => activity::database(environment),
+        Live::Channels => own::channels(environment),
+        Live::Cursors => own::cursors(environment),
+        Live::OtherDatabases => own::other_databases(environment),
+        Live::PreparedStatements => own::prepared_statements(environment),
         Live::Checkpoints => checkpoints(environment),
         Live::CurrentSettings => shown_settings(environment)?,
         Live::Memory => budgets(environment).iter().map(budget_row).collect(),

@@ -5,4 +5,5 @@ pub(crate) mod activity;
 pub(crate) mod auto_analyze;
 pub(crate) mod describe;
 pub(crate) mod live;
+pub(crate) mod own;
 pub(crate) mod statements;

@@ -4,10 +4,12 @@ use crate::observe::auto_analyze;
 use crate::session::cursors;
 use crate::session::identity;
 use crate::session::on_commit;
+use crate::session::served::Described;
 use crate::session::settings::Settings;
 use crate::session::show;
-use crate::session::transaction;
+use crate::session::transaction::{self, Marks};
 use crate::session::{Session, State, StateGuard};
+use crate::statement::answer;
 use crate::statement::bind::{self, Ready};
 use crate::statement::params::Params;
 use crate::statement::plans::Prepared;
@@ -28,7 +30,13 @@ use orrery_sql::explain;
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
+
+/// What statements that name nothing are bound under: always the same, so that they are bound once.
+pub(crate) fn no_catalog() -> &'static Arc<Catalog> {
+    static EMPTY: LazyLock<Arc<Catalog>> = LazyLock::new(Arc::default);
+    &EMPTY
+}
 
 /// Runs what needs no catalog and may be taken in a failed transaction; `None` when the statement is not of that kind.
 pub(crate) async fn immediate(
@@ -37,17 +45,14 @@ pub(crate) async fn immediate(
     state: &mut StateGuard,
     prepared: &Arc<Prepared>,
 ) -> Option<Result<Execution>> {
-    use ast::Statement as Ast;
     if !prepared.is_control() {
         return None;
     }
-    let may_end_failed =
-        matches!(&*prepared.parsed.statement, Ast::Commit { .. } | Ast::Rollback { .. } | Ast::RollbackTo(_));
-    if !may_end_failed && state.explicit.as_ref().is_some_and(|explicit| explicit.failed) {
+    if !prepared.ends_failed_block() && state.explicit.as_ref().is_some_and(|explicit| explicit.failed) {
         return Some(Err(run::failed_transaction()));
     }
     // None of these names anything in the catalog.
-    let bound = match prepared.bind(&Arc::new(Catalog::default()), BindSettings::default()) {
+    let bound = match prepared.bind(no_catalog(), BindSettings::default()) {
         Ok(planned) => planned.bound,
         Err(error) => return Some(Err(error)),
     };
@@ -65,24 +70,25 @@ async fn run_immediate(
 ) -> Result<Execution> {
     identity::authorize(session, cx, state, control).await?;
     let tag = match control {
-        Control::Begin(modes) => begin(cx, state, modes),
+        Control::Begin(modes) => begin(cx, state, modes)?,
         Control::Commit { chain } => {
             let next = chained(state, *chain, "COMMIT")?;
             let tag = commit(session, cx, state).await?;
-            chain_on(state, cx, next);
+            chain_on(state, cx, next)?;
             tag
         }
         Control::Rollback { chain } => {
             let next = chained(state, *chain, "ROLLBACK")?;
             let tag = rollback(state);
-            chain_on(state, cx, next);
+            chain_on(state, cx, next)?;
             tag
         }
         Control::Fetch(fetch) => return cursors::fetch(session, state, fetch),
         Control::Close(name) => cursors::close(state, name.as_deref())?,
         Control::Savepoint(name) => {
-            let (settings, cursor_count) = (state.settings.clone(), state.cursors.count());
-            block(state, "SAVEPOINT")?.savepoint(name.clone(), &settings, cursor_count);
+            let settings = state.settings.clone();
+            let marks = Marks { cursors: state.cursors.count(), channels: state.channels.mark() };
+            block(state, "SAVEPOINT")?.savepoint(name.clone(), &settings, marks);
             Tag::command("SAVEPOINT")
         }
         Control::Release(name) => {
@@ -90,9 +96,10 @@ async fn run_immediate(
             Tag::command("RELEASE")
         }
         Control::RollbackTo(name) => {
-            let (settings, cursor_count) = block(state, "ROLLBACK TO SAVEPOINT")?.rollback_to(name)?;
+            let (settings, marks) = block(state, "ROLLBACK TO SAVEPOINT")?.rollback_to(name)?;
             state.settings = Arc::new(settings);
-            state.cursors.rolled_back_to(cursor_count);
+            state.cursors.rolled_back_to(marks.cursors);
+            state.channels.roll_back_to(marks.channels);
             Tag::command("ROLLBACK")
         }
         Control::SetTransaction { modes, session: true } => {
@@ -108,10 +115,7 @@ async fn run_immediate(
         Control::Reset(name) => {
             change_settings(state, false, |settings| match name {
                 Some(name) => settings.set(name, None),
-                None => {
-                    settings.reset_to(Settings::default());
-                    Ok(())
-                }
+                None => settings.reset_all(),
             })?;
             Tag::command("RESET")
         }
@@ -122,6 +126,13 @@ async fn run_immediate(
         Control::AlterSystem { name, value } => show::alter_system(session, state, name, value)?,
         Control::Deallocate(name) => deallocate(state, name.as_deref())?,
         Control::Discard(what) => discard(state, *what)?,
+        Control::Channel(ast::ChannelCommand::Listen(_)) if !state.settings.is_served => {
+            return Err(Error::unsupported("LISTEN without a server"));
+        }
+        Control::Channel(command) => {
+            state.channels.push(command.clone())?;
+            Tag::command(command.tag())
+        }
         Control::Checkpoint => {
             session.db.store.checkpoint(cx).await?;
             auto_analyze::refresh(&session.db, cx).await;
@@ -132,9 +143,11 @@ async fn run_immediate(
     Ok(Execution::Done(tag))
 }
 
-fn begin(cx: &Cx, state: &mut StateGuard, modes: &TransactionModes) -> Tag {
+fn begin(cx: &Cx, state: &mut StateGuard, modes: &TransactionModes) -> Result<Tag> {
     let mut tag = Tag::command("BEGIN");
-    if state.explicit.is_some() {
+    if state.explicit.as_mut().is_some_and(|explicit| std::mem::take(&mut explicit.is_implicit)) {
+        set_transaction(state, modes)?;
+    } else if state.explicit.is_some() {
         tag.notice = Some("there is already a transaction in progress".to_owned());
     } else {
         run::begin(state, cx, modes.isolation, modes.read_only);
@@ -142,7 +155,7 @@ fn begin(cx: &Cx, state: &mut StateGuard, modes: &TransactionModes) -> Tag {
             explicit.deferrable = modes.deferrable.unwrap_or(false);
         }
     }
-    tag
+    Ok(tag)
 }
 
 async fn commit(session: &Session, cx: &Cx, state: &mut StateGuard) -> Result<Tag> {
@@ -160,6 +173,7 @@ async fn commit(session: &Session, cx: &Cx, state: &mut StateGuard) -> Result<Ta
     if explicit.failed {
         restore(state, rolled_back);
         state.cursors.rolled_back();
+        state.channels.roll_back_to(0);
         if let Some(txn) = explicit.txn {
             txn.rollback();
         }
@@ -178,8 +192,10 @@ async fn commit(session: &Session, cx: &Cx, state: &mut StateGuard) -> Result<Ta
     }
     if outcome.is_ok() {
         state.cursors.committed();
+        state.channels.commit();
     } else {
         state.cursors.rolled_back();
+        state.channels.roll_back_to(0);
     }
     restore(state, if outcome.is_ok() { committed } else { rolled_back });
     outcome.map(|_| Tag::command("COMMIT"))
@@ -230,10 +246,8 @@ fn chained(state: &mut StateGuard, chain: bool, command: &str) -> Result<Option<
     }))
 }
 
-fn chain_on(state: &mut StateGuard, cx: &Cx, next: Option<TransactionModes>) {
-    if let Some(modes) = next {
-        begin(cx, state, &modes);
-    }
+fn chain_on(state: &mut StateGuard, cx: &Cx, next: Option<TransactionModes>) -> Result<()> {
+    next.map_or(Ok(()), |modes| begin(cx, state, &modes).map(drop))
 }
 
 fn restore(state: &mut StateGuard, settings: Option<Box<Settings>>) {
@@ -249,6 +263,7 @@ fn rollback(state: &mut StateGuard) -> Tag {
         Some(mut explicit) => {
             restore(state, explicit.settings_after(false));
             state.cursors.rolled_back();
+            state.channels.roll_back_to(0);
             if let Some(txn) = explicit.txn {
                 txn.rollback();
             }
@@ -258,7 +273,7 @@ fn rollback(state: &mut StateGuard) -> Tag {
 }
 
 fn block<'a>(state: &'a mut StateGuard, command: &str) -> Result<&'a mut transaction::Explicit> {
-    state.explicit.as_mut().ok_or_else(|| {
+    state.explicit.as_mut().filter(|explicit| !explicit.is_implicit).ok_or_else(|| {
         let message = format!("{command} can only be used in transaction blocks");
         Error::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, message)
     })
@@ -359,10 +374,10 @@ fn change_settings(
 fn deallocate(state: &mut StateGuard, name: Option<&str>) -> Result<Tag> {
     match name {
         None => {
-            state.prepared.clear();
+            state.prepared = Arc::default();
             Ok(Tag::command("DEALLOCATE ALL"))
         }
-        Some(name) => match state.prepared.remove(name) {
+        Some(name) => match Arc::make_mut(&mut state.prepared).remove(name) {
             Some(_) => Ok(Tag::command("DEALLOCATE")),
             None => Err(no_such_statement(name)),
         },
@@ -383,11 +398,9 @@ fn discard(state: &mut StateGuard, what: ast::Discard) -> Result<Tag> {
     }
     if is_all {
         cursors::close(state, None)?;
-        change_settings(state, false, |settings| {
-            *settings = Settings::default();
-            Ok(())
-        })?;
-        state.prepared.clear();
+        change_settings(state, false, Settings::discard_all)?;
+        state.prepared = Arc::default();
+        state.channels.end();
         state.advisory.end();
     }
     if is_all || what == ast::Discard::Temporary {
@@ -414,25 +427,21 @@ pub(crate) async fn in_transaction(
 ) -> Result<Execution> {
     match control {
         Control::Prepare { name, types, statement } => {
-            if running.state.prepared.contains_key(name) {
-                let message = format!("prepared statement \"{name}\" already exists");
-                return Err(Error::new(SqlState::DUPLICATE_PREPARED_STATEMENT, message));
-            }
             // A parameter has no modifier: numeric(5,1) says numeric.
             let types = types.iter().map(SqlType::base).collect();
             let prepared = Arc::new(Prepared::new(statement.clone(), types));
-            prepared
-                .bind(&ready.catalog, running.scope.settings)
+            let bind = |prepared: &Prepared| prepared.bind(&ready.catalog, running.scope.settings);
+            let description = answer::description(&prepared, &bind)
                 .map_err(|error| shift(error, statement.offset_chars))?;
-            running.state.prepared.insert(name.clone(), prepared);
+            let described =
+                Described::new(Some(prepared), description, ready.catalog.clone(), running.cx.now());
+            running.state.name_statement(name, Arc::new(Described { is_from_sql: true, ..described }))?;
             Ok(Execution::Done(Tag::command("PREPARE")))
         }
         Control::Execute { name, args } => execute(running, name, args, ready).await,
-        Control::Explain { options, statement } => explain(running, *options, statement).await,
         Control::Analyze(tables) => analyze_tables(running, tables, ready).await,
         Control::Vacuum { analyze, tables } => vacuum(running, *analyze, tables, ready).await,
         Control::TableAs(create) => table_as(running, create, ready).await,
-        Control::Declare(declare) => cursors::declare(running, declare).await,
         Control::SetConstraints { constraints, deferred } => {
             set_constraints(running, constraints.as_deref(), *deferred, ready).await
         }
@@ -462,7 +471,7 @@ fn prepared_with_arguments(
     args: &[ast::Expr],
     ready: &Ready,
 ) -> Result<(Arc<Prepared>, Vec<Datum>)> {
-    let prepared = running.state.prepared.get(name).cloned().ok_or_else(|| no_such_statement(name))?;
+    let prepared = running.state.executed(name)?;
     let bound = prepared.bind(&ready.catalog, running.scope.settings)?.bound;
     let types: &[SqlType] = match &*bound {
         Bound::Dml(statement) => run::param_types(statement),
@@ -474,23 +483,24 @@ fn prepared_with_arguments(
     Ok((prepared, params))
 }
 
-async fn explain(
+pub(crate) async fn explain(
     running: &mut Running<'_>,
     options: ast::ExplainOptions,
     statement: &Arc<orrery_parse::Parsed>,
+    outer: &Prepared,
+    given: &Params,
 ) -> Result<Execution> {
     if let Some(as_of) = statement.as_of.as_ref().filter(|_| !running.scope.is_past) {
         let mut scope =
             running.scope_of_then(as_of).await.map_err(|error| shift(error, statement.offset_chars))?;
         let mut then = Running { scope: &mut scope, ..running.reborrow() };
-        return Box::pin(explain(&mut then, options, statement)).await;
+        return Box::pin(explain(&mut then, options, statement, outer, given)).await;
     }
-    let mut prepared = Arc::new(Prepared::new(statement.clone(), Vec::new()));
-    let mut ready =
-        bind::prepare_to_run(&running.session.db, running.cx, running.scope, &prepared, &Params::NONE)
-            .await
-            .map_err(|error| shift(error, statement.offset_chars))?;
-    let mut params = Vec::new();
+    let mut prepared = Arc::new(outer.inner(statement));
+    let mut ready = bind::prepare_to_run(&running.session.db, running.cx, running.scope, &prepared, given)
+        .await
+        .map_err(|error| shift(error, statement.offset_chars))?;
+    let mut params = given.values().to_vec();
     if let Bound::Control(Control::Execute { name, args }) = &*ready.bound {
         (prepared, params) = prepared_with_arguments(running, name, args, &ready)?;
         ready =

@@ -26,10 +26,13 @@ use std::sync::Arc;
 /// The cursors of a session.
 #[derive(Default)]
 pub(crate) struct Cursors {
-    open: BTreeMap<String, Cursor>,
+    open: BTreeMap<String, (Cursor, Declaration)>,
     /// How many were ever declared.
     count: u64,
 }
+
+/// What declared a cursor, and when.
+pub(crate) type Declaration = Arc<(Declare, u64)>;
 
 struct Cursor {
     fields: Vec<Field>,
@@ -54,6 +57,10 @@ impl Cursors {
         self.count
     }
 
+    pub(crate) fn declarations(&self) -> Vec<Declaration> {
+        self.open.values().map(|it| it.1.clone()).collect()
+    }
+
     /// The columns that FETCH gives. Errors: 34000.
     pub(crate) fn fields(&mut self, name: &str) -> Result<Vec<Field>> {
         self.find(name).map(|cursor| cursor.fields.clone())
@@ -61,22 +68,22 @@ impl Cursors {
 
     /// The transaction committed.
     pub(crate) fn committed(&mut self) {
-        self.open.retain(|_, cursor| cursor.hold);
-        self.open.iter_mut().for_each(|(_, cursor)| cursor.kept = true);
+        self.open.retain(|_, (cursor, _)| cursor.hold);
+        self.open.iter_mut().for_each(|(_, (cursor, _))| cursor.kept = true);
     }
 
     /// The transaction was undone.
     pub(crate) fn rolled_back(&mut self) {
-        self.open.retain(|_, cursor| cursor.kept);
+        self.open.retain(|_, (cursor, _)| cursor.kept);
     }
 
     /// The transaction went back to a savepoint, when so many had been declared.
     pub(crate) fn rolled_back_to(&mut self, count: u64) {
-        self.open.retain(|_, cursor| cursor.kept || cursor.serial <= count);
+        self.open.retain(|_, (cursor, _)| cursor.kept || cursor.serial <= count);
     }
 
     fn find(&mut self, name: &str) -> Result<&mut Cursor> {
-        self.open.get_mut(name).ok_or_else(|| {
+        self.open.get_mut(name).map(|it| &mut it.0).ok_or_else(|| {
             Error::new(SqlState::INVALID_CURSOR_NAME, format!("cursor \"{name}\" does not exist"))
         })
     }
@@ -84,7 +91,12 @@ impl Cursors {
 
 /// DECLARE: runs the query to its end. Errors: 25P01 outside of a block, 42P03, 53200 when the rows are too many to keep, and
 /// those of the query.
-pub(crate) async fn declare(running: &mut Running<'_>, declare: &Declare) -> Result<Execution> {
+pub(crate) async fn declare(
+    running: &mut Running<'_>,
+    declare: &Declare,
+    outer: &Prepared,
+    params: &Params,
+) -> Result<Execution> {
     let Declare { name, scroll, hold, statement } = declare;
     if running.is_implicit && !hold {
         let message = "DECLARE CURSOR can only be used in transaction blocks";
@@ -98,16 +110,16 @@ pub(crate) async fn declare(running: &mut Running<'_>, declare: &Declare) -> Res
         let refused = Error::unsupported("DECLARE CURSOR with AS OF SYSTEM TIME").at(as_of.at);
         return Err(shift(refused, statement.offset_chars));
     }
-    let prepared = Arc::new(Prepared::new(statement.clone(), Vec::new()));
+    let prepared = Arc::new(outer.inner(statement));
     let shifted = |error| shift(error, statement.offset_chars);
     let ready: Ready =
-        bind::prepare_to_run(&running.session.db, running.cx, running.scope, &prepared, &Params::NONE)
+        bind::prepare_to_run(&running.session.db, running.cx, running.scope, &prepared, params)
             .await
             .map_err(shifted)?;
     let Bound::Dml(Statement::Query(plan)) = &*ready.bound else {
         return Err(Error::unsupported("DECLARE CURSOR of a change in WITH"));
     };
-    let context = running.context(&ready.catalog, &plan.param_types, &[])?;
+    let context = running.context(&ready.catalog, &plan.param_types, params.values())?;
     let (keys, fields): (Vec<_>, Vec<_>) =
         plan.root.fields.iter().cloned().enumerate().partition(|(_, field)| field.name.starts_with(KEY_OF));
     let fields: Vec<Field> = fields.into_iter().map(|it| it.1).collect();
@@ -140,7 +152,7 @@ pub(crate) async fn declare(running: &mut Running<'_>, declare: &Declare) -> Res
         kept: running.is_implicit,
         serial: cursors.count,
     };
-    cursors.open.insert(name.text.clone(), cursor);
+    cursors.open.insert(name.text.clone(), (cursor, Arc::new((declare.clone(), running.cx.now()))));
     Ok(Execution::Done(Tag::command("DECLARE CURSOR")))
 }
 
@@ -150,7 +162,7 @@ async fn kept_rows(running: &Running<'_>, plan: &Arc<Plan>, context: &ExecContex
     let (mut batches, mut bytes) = (Vec::new(), 0);
     while let Some(batch) = query.next(running.cx).await? {
         bytes += batch.columns.iter().map(|column| column.get_array_memory_size()).sum::<usize>();
-        if bytes > running.state.settings.work_memory_bytes {
+        if bytes > running.state.work_memory_bytes() {
             let message = "the rows of a cursor do not fit into work_mem";
             return Err(Error::new(SqlState::OUT_OF_MEMORY, message));
         }

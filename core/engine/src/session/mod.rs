@@ -2,14 +2,17 @@
 
 pub(crate) mod advisory;
 pub(crate) mod all_settings;
+pub(crate) mod channels;
 pub(crate) mod control;
 pub(crate) mod cursors;
 pub(crate) mod identity;
 pub(crate) mod login;
+pub(crate) mod mailbox;
 pub(crate) mod on_commit;
 pub(crate) mod path;
 pub(crate) mod schema;
 pub(crate) mod sequences;
+pub(crate) mod served;
 pub(crate) mod settings;
 pub(crate) mod show;
 pub(crate) mod temporary;
@@ -20,6 +23,9 @@ use crate::database::Inner;
 use crate::observe::describe::{self, TableDescription};
 use crate::observe::live::SessionFacts;
 use crate::observe::statements::StatementRun;
+use crate::session::channels::Channels;
+use crate::session::mailbox::Mailbox;
+use crate::session::served::Described;
 use crate::session::settings::Settings;
 use crate::session::transaction::Explicit;
 use crate::session::view::{CatalogView, Viewpoint};
@@ -32,8 +38,8 @@ use crate::statement::run;
 use crate::tools::export::{self, SchemaScript};
 use orrery_base::kv::Transaction;
 use orrery_base::task::{Cancel, Task, lock};
-use orrery_base::{Error, Result, SqlState, Timestamp};
-use orrery_exec::Batch;
+use orrery_base::{Cx, Error, Result, SqlState, Timestamp};
+use orrery_exec::{Batch, MemoryQuota};
 use orrery_expr::functions::SessionSequences;
 use orrery_parse as parse;
 use orrery_types::SqlType;
@@ -46,7 +52,7 @@ use std::sync::{Arc, Mutex};
 pub struct Session {
     pub(crate) db: Arc<Inner>,
     pub(crate) slot: StateSlot,
-    cancel: Cancel,
+    mailbox: Arc<Mailbox>,
     id: u64,
 }
 
@@ -61,7 +67,10 @@ pub(crate) struct State {
     /// The statement that runs.
     pub(crate) run: Option<Arc<StatementRun>>,
     pub(crate) explicit: Option<Explicit>,
-    pub(crate) prepared: BTreeMap<String, Arc<Prepared>>,
+    pub(crate) prepared: Arc<BTreeMap<String, Arc<Described>>>,
+    pub(crate) channels: Arc<Channels>,
+    /// What its statements share with the others of its user.
+    pub(crate) quota: Option<Arc<MemoryQuota>>,
     pub(crate) points: PointCache,
     pub(crate) cursors: crate::session::cursors::Cursors,
     /// Where its temporary tables are, once it made one.
@@ -85,6 +94,12 @@ pub(crate) struct State {
 }
 
 impl State {
+    /// `work_mem`, as far as its user may have it.
+    pub(crate) fn work_memory_bytes(&self) -> usize {
+        let wanted = self.settings.work_memory_bytes;
+        self.quota.as_ref().map_or(wanted, |quota| quota.budget_bytes(wanted))
+    }
+
     /// How it sees the catalog.
     pub(crate) fn view(&mut self, db: &Inner) -> &Arc<CatalogView> {
         let (path, temporary) = (self.settings.path.as_ref(), self.temporary.as_ref().map(|it| it.prefix()));
@@ -108,6 +123,7 @@ impl Drop for State {
         // The transaction's own go with it.
         self.explicit = None;
         self.advisory.end();
+        self.channels.end();
         self.points.hand_over();
     }
 }
@@ -138,6 +154,11 @@ impl StateSlot {
     pub(crate) fn borrow(&self) -> Option<StateLoan<'_>> {
         let state = lock(&self.0).take();
         state.map(|state| StateLoan { state: Some(state), slot: self })
+    }
+
+    /// A look at the state in its slot. `None` while a statement runs.
+    pub(crate) fn with<T>(&self, look: impl FnOnce(&mut State) -> T) -> Option<T> {
+        lock(&self.0).as_deref_mut().map(look)
     }
 
     /// A result of an explicit transaction met an error while it was read.
@@ -217,8 +238,10 @@ impl Session {
         state.random = orrery_expr::functions::Randomness::new(seed);
         state.facts = Arc::new(SessionFacts { id, ..SessionFacts::default() });
         db.sessions.add(&state.facts);
+        state.channels = Arc::new(Channels::new(db.listeners.clone(), state.facts.clone()));
+        let mailbox = state.facts.mailbox.clone();
         let slot = StateSlot(Arc::new(Mutex::new(Some(state))));
-        Session { db, slot, cancel: Cancel::default(), id }
+        Session { db, slot, mailbox, id }
     }
 
     /// Its number, unique while the database is open.
@@ -233,7 +256,7 @@ impl Session {
 
     /// The handle that cancels whatever statement is running (57014).
     pub fn cancel_handle(&self) -> Cancel {
-        self.cancel.clone()
+        self.cancel().clone()
     }
 
     /// Whether a transaction block is open, and whether it has failed: `None`, `Some(false)`, `Some(true)`.
@@ -278,27 +301,22 @@ impl Session {
         types: Vec<SqlType>,
         params: Batch,
     ) -> Task<Result<Execution>> {
-        self.cancel.reset();
-        let (session, prepared) = (self.clone(), prepared.clone());
-        Task::with_cancel(self.db.world.clone(), self.cancel.clone(), move |cx| async move {
+        let prepared = prepared.clone();
+        self.task(move |session, cx| async move {
             run::statement(&session, &cx, &prepared, Params::Many(types, params)).await
         })
     }
 
     /// Starts `COPY table FROM STDIN`. Errors: 42601 when the statement is not one.
     pub fn copy_in(&self, prepared: &Arc<Prepared>) -> Task<Result<CopyIn>> {
-        self.cancel.reset();
-        let (session, prepared) = (self.clone(), prepared.clone());
-        Task::with_cancel(self.db.world.clone(), self.cancel.clone(), move |cx| async move {
-            CopyIn::begin(&session, &cx, &prepared).await
-        })
+        let prepared = prepared.clone();
+        self.task(move |session, cx| async move { CopyIn::begin(&session, &cx, &prepared).await })
     }
 
     /// Starts `COPY … TO STDOUT`. Errors: those of the query; 42601 when the statement is not one.
     pub fn copy_out(&self, prepared: &Arc<Prepared>) -> Task<Result<CopyOut>> {
-        self.cancel.reset();
-        let (session, prepared) = (self.clone(), prepared.clone());
-        Task::with_cancel(self.db.world.clone(), self.cancel.clone(), move |cx| async move {
+        let prepared = prepared.clone();
+        self.task(move |session, cx| async move {
             if !prepared.is_copy_out() {
                 return Err(crate::statement::copy::is_none("COPY … TO STDOUT"));
             }
@@ -308,21 +326,13 @@ impl Session {
 
     /// Describes the tables as the session sees them now, by name. Errors: 25P02 in a failed transaction block.
     pub fn describe(&self) -> Task<Result<Vec<TableDescription>>> {
-        self.cancel.reset();
-        let session = self.clone();
-        Task::with_cancel(self.db.world.clone(), self.cancel.clone(), move |cx| async move {
-            describe::tables(&session, &cx).await
-        })
+        self.task(move |session, cx| async move { describe::tables(&session, &cx).await })
     }
 
     /// The statements that make the schema anew, as the session sees it now, and how the rows travel. Errors: 25P02 in a failed
     /// transaction block.
     pub fn schema_script(&self) -> Task<Result<SchemaScript>> {
-        self.cancel.reset();
-        let session = self.clone();
-        Task::with_cancel(self.db.world.clone(), self.cancel.clone(), move |cx| async move {
-            export::script(&session, &cx).await
-        })
+        self.task(move |session, cx| async move { export::script(&session, &cx).await })
     }
 
     /// How it sees the catalog; as one that has set nothing while a statement runs.
@@ -334,6 +344,15 @@ impl Session {
     }
 
     pub(crate) fn cancel(&self) -> &Cancel {
-        &self.cancel
+        &self.mailbox.cancel
+    }
+
+    /// A task for its next statement.
+    pub(crate) fn task<F>(&self, body: impl FnOnce(Session, Cx) -> F) -> Task<F::Output>
+    where
+        F: Future + Send + 'static,
+    {
+        self.cancel().reset();
+        Task::with_cancel(self.db.world.clone(), self.cancel_handle(), |cx| body(self.clone(), cx))
     }
 }

@@ -142,6 +142,10 @@ pub(crate) struct StatementEnvironment {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) session: Arc<SessionSequences>,
     pub(crate) advisory: Advisory,
+    pub(crate) channels: Arc<super::channels::Channels>,
+    pub(crate) prepared: Arc<BTreeMap<String, Arc<super::served::Described>>>,
+    pub(crate) cursors: Vec<super::cursors::Declaration>,
+    pub(crate) quota: Option<Arc<orrery_exec::MemoryQuota>>,
     pub(crate) txn: Arc<Txn>,
     pub(crate) read_only: bool,
     /// It reads at a time of the statement's choice.
@@ -264,6 +268,10 @@ impl WorkSpace for StatementEnvironment {
 
     fn work_gauge(&self) -> Option<Arc<Gauge>> {
         Some(self.db.work.clone())
+    }
+
+    fn quota(&self) -> Option<Arc<orrery_exec::MemoryQuota>> {
+        self.quota.clone()
     }
 
     fn spilled(&self, bytes: u64) {

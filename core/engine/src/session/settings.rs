@@ -8,9 +8,11 @@ use orrery_plan::optimize::Methods;
 use orrery_sql::bind::BindSettings;
 use orrery_types::catalog::SearchPath;
 use orrery_types::civil::{DateOrder, DateStyle, IntervalStyle, Zone, posix_zone};
+use orrery_types::encodings::Charset;
 use orrery_types::names::is_alphanumeric;
 use orrery_types::text::FormatSettings;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// The settings of one session.
 #[derive(Clone, Debug, PartialEq)]
@@ -41,6 +43,18 @@ pub struct Settings {
     pub trusts_bodies: bool,
     /// Who the session wants to be.
     pub(crate) assumed: crate::session::identity::Assumed,
+    /// A client of a server has the session. The next four mean nothing to another.
+    pub(crate) is_served: bool,
+    /// `client_encoding`
+    pub charset: Charset,
+    /// `idle_in_transaction_session_timeout` in milliseconds; 0 is none.
+    pub idle_in_transaction_timeout_ms: u64,
+    /// `idle_session_timeout` in milliseconds; 0 is none.
+    pub idle_session_timeout_ms: u64,
+    /// `log_min_duration_statement` in milliseconds.
+    pub slow_statement_ms: Option<u64>,
+    /// What RESET goes back to, where that is not what all sessions begin with.
+    defaults: Arc<[(String, String)]>,
     /// Hints for another planner that were given, and other settings of no meaning here.
     hints: BTreeMap<&'static str, String>,
     /// Settings of the program's own: names with a dot.
@@ -66,6 +80,12 @@ impl Default for Settings {
             path: None,
             trusts_bodies: false,
             assumed: Default::default(),
+            is_served: false,
+            charset: Charset::Utf8,
+            idle_in_transaction_timeout_ms: 0,
+            idle_session_timeout_ms: 0,
+            slow_statement_ms: None,
+            defaults: Arc::default(),
             hints: BTreeMap::new(),
             custom: BTreeMap::new(),
         }
@@ -107,6 +127,7 @@ pub(crate) const FIXED: &[(&str, &str)] = &[
     ("default_transaction_deferrable", "off"),
     ("idle_in_transaction_session_timeout", "0"),
     ("idle_session_timeout", "0"),
+    ("in_hot_standby", "off"),
     ("integer_datetimes", "on"),
     ("is_superuser", "on"),
     ("lc_collate", "C"),
@@ -119,6 +140,7 @@ pub(crate) const FIXED: &[(&str, &str)] = &[
     ("max_function_args", "100"),
     ("max_identifier_length", "63"),
     ("max_index_keys", "32"),
+    ("max_prepared_transactions", "0"),
     ("server_encoding", "UTF8"),
     ("server_version", "15.0 (Orrery 0.1.0)"),
     ("server_version_num", "150000"),
@@ -254,12 +276,81 @@ impl Settings {
         Ok(true)
     }
 
+    /// A setting that only a server heeds; `false` when there is none of this name. Errors: 22023.
+    fn set_of_connection(&mut self, name: &str, value: Option<&str>) -> Result<bool> {
+        let Some(&(known, default)) = FIXED.iter().chain(HINTS).find(|it| it.0 == name) else {
+            return Ok(false);
+        };
+        let value = value.unwrap_or(default);
+        let time = |place: &mut u64| {
+            *place = milliseconds(name, value)?;
+            Ok::<_, Error>(in_units(*place, TIME_UNITS))
+        };
+        let shown = match name {
+            "client_encoding" if value.replace('_', "").eq_ignore_ascii_case("sqlascii") => {
+                self.charset = Charset::Utf8;
+                "SQL_ASCII".to_owned()
+            }
+            "client_encoding" => {
+                let found = Charset::named(value).zip(Charset::official_name(value));
+                let (charset, shown) = found.ok_or_else(|| invalid(name, value))?;
+                self.charset = charset;
+                shown
+            }
+            "idle_in_transaction_session_timeout" => time(&mut self.idle_in_transaction_timeout_ms)?,
+            "idle_session_timeout" => time(&mut self.idle_session_timeout_ms)?,
+            "log_min_duration_statement" if value == default => {
+                self.slow_statement_ms = None;
+                default.to_owned()
+            }
+            "log_min_duration_statement" => time(self.slow_statement_ms.insert(0))?,
+            _ => return Ok(false),
+        };
+        self.hints.insert(known, shown);
+        Ok(true)
+    }
+
+    /// Errors: those that a client's session would meet with these settings.
+    pub fn check_for_clients(settings: &[(String, String)]) -> Result<()> {
+        Settings { is_served: true, defaults: settings.into(), ..Settings::default() }.reset_all()
+    }
+
+    /// RESET goes back to these from now on.
+    pub(crate) fn keep_as_defaults(&mut self, settings: &[(String, String)]) {
+        // What is not kept here (a transaction's modes) is not reset here either.
+        let is_kept = |it: &&(String, String)| self.clone().set(&it.0, Some(&it.1)).is_ok();
+        self.defaults = settings.iter().filter(is_kept).cloned().collect();
+    }
+
+    /// RESET ALL: the session stays who it is.
+    pub(crate) fn reset_all(&mut self) -> Result<()> {
+        let mut initial = self.clone();
+        initial.discard_all()?;
+        self.reset_to(initial);
+        Ok(())
+    }
+
+    /// Whether both ask for the same roles.
+    pub fn has_roles_of(&self, other: &Settings) -> bool {
+        self.assumed == other.assumed
+    }
+
+    /// DISCARD ALL
+    pub(crate) fn discard_all(&mut self) -> Result<()> {
+        let defaults = self.defaults.clone();
+        *self = Settings { is_served: self.is_served, defaults: defaults.clone(), ..Settings::default() };
+        defaults.iter().try_for_each(|(name, value)| self.set(name, Some(value)))
+    }
+
     /// SET name = value; `None` is DEFAULT. Errors: 42704 for an unknown name, 22023 for a value that does not fit, 55P02
     /// for a name whose value cannot change.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {
         let default = Settings::default();
         let folded = name.to_ascii_lowercase();
+        let defaults = self.defaults.clone();
+        let value = value.or_else(|| Some(&defaults.iter().rfind(|it| it.0.eq_ignore_ascii_case(name))?.1));
         match folded.as_str() {
+            _ if self.is_served && self.set_of_connection(&folded, value)? => {}
             "default_transaction_isolation" => {
                 self.isolation = value.map_or(Ok(default.isolation), |value| isolation(name, value))?;
             }
@@ -323,7 +414,12 @@ impl Settings {
 
     /// What plans depend on.
     pub(crate) fn bind_settings(&self) -> BindSettings {
-        BindSettings { methods: self.methods, format: self.format, trusts_bodies: self.trusts_bodies }
+        BindSettings {
+            methods: self.methods,
+            format: self.format,
+            trusts_bodies: self.trusts_bodies,
+            keeps_types: self.is_served,
+        }
     }
 
     /// SHOW name. Errors: 42704.

@@ -56,22 +56,7 @@ impl TemporarySpace {
 
     /// An error as a user reads it.
     pub(crate) fn shown_error(&self, error: Error) -> Error {
-        if !error.message().contains(&*self.prefix)
-            && !error.detail().is_some_and(|it| it.contains(&*self.prefix))
-        {
-            return error;
-        }
-        let mut shown = Error::new(error.code(), self.shown(error.message()));
-        if let Some(position) = error.position() {
-            shown = shown.at(position);
-        }
-        if let Some(detail) = error.detail() {
-            shown = shown.with_detail(self.shown(detail));
-        }
-        if let Some(hint) = error.hint() {
-            shown = shown.with_hint(self.shown(hint));
-        }
-        shown
+        error.reworded(|text| self.shown(text))
     }
 }
 

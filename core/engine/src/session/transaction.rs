@@ -17,6 +17,8 @@ pub(crate) struct Explicit {
     pub(crate) level: Level,
     pub(crate) read_only: bool,
     pub(crate) deferrable: bool,
+    /// No BEGIN opened it: see [`crate::Session::begin_implicit_block`].
+    pub(crate) is_implicit: bool,
     /// DEFERRABLE: it has waited for a safe snapshot.
     pub(crate) is_safe: bool,
     /// Begun at (its `now()`).
@@ -49,6 +51,15 @@ pub(crate) fn may_take_snapshot_later(state: &crate::session::State) -> bool {
     })
 }
 
+/// How far the session had come at a savepoint.
+#[derive(Clone, Copy)]
+pub(crate) struct Marks {
+    /// How many cursors had been declared.
+    pub(crate) cursors: u64,
+    /// How many LISTEN and NOTIFY waited for the commit.
+    pub(crate) channels: usize,
+}
+
 struct NamedSavepoint {
     name: String,
     /// `None`: before the first statement, when there was nothing to go back over.
@@ -57,8 +68,7 @@ struct NamedSavepoint {
     /// The settings in force, and [`Explicit::settings_session`].
     settings: Settings,
     settings_session: Option<Box<Settings>>,
-    /// How many cursors had been declared.
-    cursor_count: u64,
+    marks: Marks,
     read_only: bool,
     /// What SET CONSTRAINTS had said.
     modes: ConstraintModes,
@@ -70,6 +80,7 @@ impl Explicit {
             level,
             read_only,
             deferrable: false,
+            is_implicit: false,
             is_safe: false,
             start,
             txn: None,
@@ -101,14 +112,14 @@ impl Explicit {
     }
 
     /// SAVEPOINT name
-    pub(crate) fn savepoint(&mut self, name: String, settings: &Settings, cursor_count: u64) {
+    pub(crate) fn savepoint(&mut self, name: String, settings: &Settings, marks: Marks) {
         self.savepoints.push(NamedSavepoint {
             name,
             at: self.txn.as_ref().map(|txn| txn.savepoint()),
             own: self.own.clone(),
             settings: settings.clone(),
             settings_session: self.settings_session.clone(),
-            cursor_count,
+            marks,
             read_only: self.read_only,
             modes: self.deferred.modes(),
         });
@@ -135,8 +146,8 @@ impl Explicit {
     }
 
     /// ROLLBACK TO name: undoes what came after; the savepoint stays; a failed transaction is whole again. Answers the
-    /// settings to go back to, and how many cursors had been declared. Errors: 3B001.
-    pub(crate) fn rollback_to(&mut self, name: &str) -> Result<(Settings, u64)> {
+    /// settings to go back to, and how far the session had come. Errors: 3B001.
+    pub(crate) fn rollback_to(&mut self, name: &str) -> Result<(Settings, Marks)> {
         let at = self.find(name)?;
         self.savepoints.truncate(at + 1);
         let savepoint = &self.savepoints[at];
@@ -148,7 +159,7 @@ impl Explicit {
         self.read_only = savepoint.read_only;
         self.deferred.set_modes(savepoint.modes.clone());
         self.failed = false;
-        Ok((savepoint.settings.clone(), savepoint.cursor_count))
+        Ok((savepoint.settings.clone(), savepoint.marks))
     }
 
     /// A setting is about to change: remembers what the transaction's end goes back to.

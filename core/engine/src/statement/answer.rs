@@ -2,10 +2,10 @@
 
 use crate::observe::describe::StatementDescription;
 use crate::session::path::shown_error;
-use crate::session::{Session, control, show};
+use crate::session::{Session, cursors, show};
 use crate::statement::bind;
 use crate::statement::params::Params;
-use crate::statement::plans::Prepared;
+use crate::statement::plans::{Planned, Prepared};
 use crate::statement::point::PointStep;
 use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::run;
@@ -14,7 +14,7 @@ use orrery_base::{Cx, Error, Result};
 use orrery_exec::Batch;
 use orrery_exec::point::PointRow;
 use orrery_parse::ast;
-use orrery_plan::{Field, Statement};
+use orrery_plan::Field;
 use orrery_sql::bind::{Bound, Control};
 use orrery_types::SqlType;
 use orrery_types::columns::array_of;
@@ -26,9 +26,8 @@ impl Session {
     /// inside a transaction block they fail the block (25P02 until ROLLBACK). Dropping the task cancels the statement, up
     /// to the point of no return of its commit.
     pub fn execute(&self, prepared: &Arc<Prepared>, params: Vec<Datum>) -> Task<Result<Execution>> {
-        self.cancel().reset();
-        let (session, prepared) = (self.clone(), prepared.clone());
-        Task::with_cancel(self.db.world.clone(), self.cancel_handle(), move |cx| async move {
+        let prepared = prepared.clone();
+        self.task(move |session, cx| async move {
             match session.at_once(&cx, &prepared, &params).await? {
                 Some(execution) => Ok(execution),
                 None => run::statement(&session, &cx, &prepared, Params::One(params)).await,
@@ -77,11 +76,10 @@ impl Session {
     /// What a statement takes and gives, known without running it. Errors: those of its names and types; 25P02 in a failed block, but for
     /// the statements that may end it.
     pub fn describe_statement(&self, prepared: &Arc<Prepared>) -> Task<Result<StatementDescription>> {
-        self.cancel().reset();
-        let (session, prepared) = (self.clone(), prepared.clone());
-        Task::with_cancel(self.db.world.clone(), self.cancel_handle(), move |cx| async move {
-            described(&session, &cx, &prepared).await.map_err(shown_error)
-        })
+        let prepared = prepared.clone();
+        self.task(
+            move |session, cx| async move { described(&session, &cx, &prepared).await.map_err(shown_error) },
+        )
     }
 }
 
@@ -94,7 +92,11 @@ fn batch_of_row(row: &[Datum], fields: &[Field]) -> Result<Batch> {
     Ok(Batch { columns: columns.collect::<Result<_>>()?, row_count: 1 })
 }
 
-async fn described(session: &Session, cx: &Cx, prepared: &Prepared) -> Result<StatementDescription> {
+pub(crate) async fn described(
+    session: &Session,
+    cx: &Cx,
+    prepared: &Prepared,
+) -> Result<StatementDescription> {
     let gives = |fields| Ok(StatementDescription { parameters: Vec::new(), fields });
     match &*prepared.parsed.statement {
         ast::Statement::Show(name) => {
@@ -108,44 +110,44 @@ async fn described(session: &Session, cx: &Cx, prepared: &Prepared) -> Result<St
         _ if prepared.is_control() => return gives(None),
         _ => {}
     }
-    let (state, scope, catalog) = bind::look(session, cx).await?;
+    let (mut state, scope, catalog) = bind::look(session, cx).await?;
     let catalog = scope.view.of(&catalog);
-    let bind = |prepared: &Prepared| prepared.bind(&catalog, scope.settings).map(|planned| planned.bound);
-    let bound = bind(prepared)?;
-    match &*bound {
-        Bound::Control(Control::Execute { name, .. }) => {
-            let executed = state.prepared.get(name).ok_or_else(|| control::no_such_statement(name))?;
-            gives(of_bound(&*bind(executed)?, &bind).fields)
-        }
-        bound => Ok(of_bound(bound, &bind)),
+    let bind = |prepared: &Prepared| prepared.bind(&catalog, scope.settings);
+    if let ast::Statement::Execute { name, .. } = &*prepared.parsed.statement {
+        return gives(description(&*state.executed(&name.text)?, &bind)?.fields);
     }
+    description(cursors::positioned(&mut state, prepared)?.as_deref().unwrap_or(prepared), &bind)
 }
 
-fn of_bound(bound: &Bound, bind: &dyn Fn(&Prepared) -> Result<Arc<Bound>>) -> StatementDescription {
-    let (parameters, fields) = match bound {
-        Bound::Dml(statement) => {
-            let fields = match statement.main() {
-                Statement::Query(plan) => Some(plan.root.fields.clone()),
-                change => change.returning().map(|returning| returning.fields.clone()),
-            };
-            (statement.param_types().to_vec(), fields)
-        }
+/// What a statement takes and gives when it is bound in this way.
+pub(crate) fn description(
+    prepared: &Prepared,
+    bind: &dyn Fn(&Prepared) -> Result<Planned>,
+) -> Result<StatementDescription> {
+    let parameters_of = |inner: &Arc<orrery_parse::Parsed>| {
+        let described = description(&prepared.inner(inner), bind);
+        described.map(|it| it.parameters).map_err(|error| orrery_parse::shift(error, inner.offset_chars))
+    };
+    let planned = bind(prepared)?;
+    let (parameters, fields) = match &*planned.bound {
+        Bound::Dml(statement) => (statement.param_types().to_vec(), run::fields_of(statement).cloned()),
         Bound::Control(Control::SetConfig(config)) => {
             (config.param_types.clone(), Some(config.fields.clone()))
         }
-        Bound::Control(Control::Explain { options, .. }) => {
+        Bound::Control(Control::Explain { options, statement }) => {
             let ty = if options.json { SqlType::Json } else { SqlType::Text };
-            (Vec::new(), Some(vec![Field { name: "QUERY PLAN".to_owned(), ty }]))
+            (parameters_of(statement)?, Some(vec![Field { name: "QUERY PLAN".to_owned(), ty }]))
         }
+        Bound::Control(Control::Declare(declare)) => (parameters_of(&declare.statement)?, None),
         Bound::Control(Control::Run(run)) => {
             // The last statement's, unless one before it makes what that one names.
             let last = run.statements.last().filter(|_| run.gives_rows).and_then(|last| {
                 let types = run.args.iter().map(|arg| arg.ty()).collect();
-                bind(&Prepared::new(last.clone(), types)).ok()
+                description(&Prepared::new(last.clone(), types), bind).ok()
             });
-            (run.param_types.clone(), last.and_then(|last| of_bound(&last, bind).fields))
+            (run.param_types.clone(), last.and_then(|last| last.fields))
         }
         Bound::Control(_) | Bound::Ddl(_) => (Vec::new(), None),
     };
-    StatementDescription { parameters, fields }
+    Ok(StatementDescription { parameters, fields })
 }

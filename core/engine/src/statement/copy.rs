@@ -13,7 +13,7 @@ use orrery_base::kv::{Savepoint, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_sql::bind::{Bound, Control, CopyFrom, CopyTo};
-use orrery_sql::copy;
+use orrery_sql::copy::{self, CopyData};
 use std::sync::Arc;
 
 /// Bytes read from a file at once.
@@ -34,7 +34,8 @@ pub(crate) async fn from_file(
     let cx = running.cx;
     let file = open(cx, name, false).await?;
     let context = running.context(&ready.catalog, &[], &[])?;
-    let mut into = copy::CopyIn::new(copy.clone(), context);
+    let mut into =
+        copy::CopyIn::new(copy.clone(), context, ready.catalog.clone(), running.state.settings.charset);
     let outcome = async {
         let mut offset = 0;
         loop {
@@ -60,6 +61,9 @@ pub(crate) fn is_none(what: &str) -> Error {
 /// COPY … TO. `takes`: the client takes the bytes; the rows they are made of come then (see [`CopyOut`]).
 pub(crate) async fn to(running: &mut Running<'_>, copy: &CopyTo, takes: bool) -> Result<Execution> {
     let source = Arc::new(Prepared::new(copy.source.clone(), Vec::new()));
+    let charset = running.state.settings.charset;
+    // The binary format is that of the columns' own types.
+    running.scope.settings.keeps_types = copy.format.binary;
     let none = || Params::NONE;
     let no_rows = || Error::internal("a COPY of what gives no rows");
     let Some(name) = &copy.file else {
@@ -71,7 +75,7 @@ pub(crate) async fn to(running: &mut Running<'_>, copy: &CopyTo, takes: bool) ->
         let Execution::Rows(rows) = Box::pin(running.prepared(&source, none())).await? else {
             return Err(no_rows());
         };
-        let out = copy::CopyOut::new(copy.format.clone(), rows.fields(), rows.format())?;
+        let out = copy::CopyOut::new(copy.format.clone(), rows.fields(), rows.format(), charset)?;
         return Ok(Execution::Rows(rows.with_copy(out)));
     };
     if takes {
@@ -82,20 +86,17 @@ pub(crate) async fn to(running: &mut Running<'_>, copy: &CopyTo, takes: bool) ->
     let Execution::Rows(mut rows) = Box::pin(whole.prepared(&source, none())).await? else {
         return Err(no_rows());
     };
-    let mut out = copy::CopyOut::new(copy.format.clone(), rows.fields(), rows.format())?;
+    let mut out = copy::CopyOut::new(copy.format.clone(), rows.fields(), rows.format(), charset)?;
     let cx = running.cx;
     let file = open(cx, name, true).await?;
     let outcome = async {
-        let (mut offset, mut row_count, mut text) = (0, 0, String::new());
-        out.header(&mut text);
+        let (mut offset, mut row_count, mut data) = (0, 0, CopyData::default());
         loop {
             let batch = rows.pull(cx).await?;
-            if let Some(batch) = &batch {
-                row_count += batch.row_count as u64;
-                out.rows(batch, &mut text)?;
-            }
-            if text.len() >= WRITE_BYTES || batch.is_none() && !text.is_empty() {
-                let bytes = out.bytes(std::mem::take(&mut text))?;
+            row_count += batch.as_ref().map_or(0, |batch| batch.row_count as u64);
+            out.write(batch.as_ref(), &mut data)?;
+            if data.bytes.len() >= WRITE_BYTES || batch.is_none() && !data.bytes.is_empty() {
+                let bytes = std::mem::take(&mut data).bytes;
                 cx.write(file, offset, AlignedBuf::from(&bytes[..])).await?;
                 offset += bytes.len() as u64;
             }
@@ -124,35 +125,46 @@ async fn open(cx: &Cx, name: &str, write: bool) -> Result<FileId> {
     }
 }
 
+/// What a client is told before the data of a COPY.
+#[derive(Clone, Copy, Debug)]
+pub struct CopyLayout {
+    pub is_binary: bool,
+    pub column_count: usize,
+}
+
 /// `COPY … TO STDOUT` under way. Dropping it ends it.
 pub struct CopyOut {
     rows: Rows,
     out: copy::CopyOut,
     row_count: u64,
+    has_ended: bool,
 }
 
 impl CopyOut {
     pub(crate) fn of(execution: Execution) -> Result<CopyOut> {
         let Execution::Rows(mut rows) = execution else { return Err(is_none("COPY … TO STDOUT")) };
         let out = rows.take_copy().ok_or_else(|| is_none("COPY … TO STDOUT"))?;
-        Ok(CopyOut { rows, out, row_count: 0 })
+        Ok(CopyOut { rows, out, row_count: 0, has_ended: false })
+    }
+
+    pub fn layout(&self) -> CopyLayout {
+        CopyLayout { is_binary: self.out.is_binary(), column_count: self.rows.fields().len() }
     }
 
     /// The next bytes, some rows whole; `None` at the end. After an error there is nothing more. The task borrows nothing: it may be
     /// dropped, which ends the COPY.
-    pub fn next(mut self) -> Task<Result<(CopyOut, Option<Vec<u8>>)>> {
+    pub fn next(mut self) -> Task<Result<(CopyOut, Option<CopyData>)>> {
         let (world, cancel) = self.rows.world_and_cancel();
         let deadline = self.rows.deadline();
         let task = Task::with_cancel(world, cancel, move |cx| async move {
-            let mut text = String::new();
-            self.out.header(&mut text);
-            if let Some(batch) = self.rows.pull(&cx).await? {
-                self.row_count += batch.row_count as u64;
-                self.out.rows(&batch, &mut text)?;
+            let mut data = CopyData::default();
+            while data.ends.is_empty() && !self.has_ended {
+                let batch = self.rows.pull(&cx).await?;
+                self.row_count += batch.as_ref().map_or(0, |batch| batch.row_count as u64);
+                self.has_ended = batch.is_none();
+                self.out.write(batch.as_ref(), &mut data)?;
             }
-            // A batch that is left has rows, and a row has at least its end.
-            let bytes = if text.is_empty() { None } else { Some(self.out.bytes(text)?) };
-            Ok((self, bytes))
+            Ok((self, (!data.ends.is_empty()).then_some(data)))
         });
         task.cx().set_deadline(deadline);
         task
@@ -171,6 +183,7 @@ pub struct CopyIn {
     scope: Scope,
     start: Savepoint,
     into: Option<copy::CopyIn>,
+    layout: CopyLayout,
 }
 
 impl CopyIn {
@@ -197,8 +210,14 @@ impl CopyIn {
         let running =
             Running { session, cx, state: &mut state, scope: &mut scope, deadline: None, is_implicit };
         let context = running.context(&ready.catalog, &[], &[])?;
-        let into = Some(copy::CopyIn::new(copy.clone(), context));
-        Ok(CopyIn { session: session.clone(), state, scope, start, into })
+        let into =
+            Some(copy::CopyIn::new(copy.clone(), context, ready.catalog.clone(), state.settings.charset));
+        let layout = CopyLayout { is_binary: copy.format.binary, column_count: copy.columns.len() };
+        Ok(CopyIn { session: session.clone(), state, scope, start, into, layout })
+    }
+
+    pub fn layout(&self) -> CopyLayout {
+        self.layout
     }
 
     /// Feeds bytes, cut anywhere. After an error the COPY is over and undone.

@@ -48,14 +48,7 @@ pub(crate) async fn run(
 
 /// The error without its place, which is in another text.
 fn unplaced(error: Error) -> Error {
-    let mut plain = Error::new(error.code(), error.message());
-    if let Some(detail) = error.detail() {
-        plain = plain.with_detail(detail);
-    }
-    if let Some(hint) = error.hint() {
-        plain = plain.with_hint(hint);
-    }
-    plain
+    error.moved_to(None)
 }
 
 async fn one(

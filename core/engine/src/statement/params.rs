@@ -1,5 +1,6 @@
 //! What a statement's parameters are, and of which types, as a client of PostgreSQL would declare them.
 
+use crate::session::served::Described;
 use arrow_array::cast::AsArray;
 use orrery_base::{Error, Result, SqlState};
 use orrery_exec as exec;
@@ -7,6 +8,7 @@ use orrery_exec::{Batch, ExecContext};
 use orrery_types::SqlType;
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
+use std::sync::Arc;
 
 /// See the file's head.
 pub(crate) enum Params {
@@ -16,6 +18,8 @@ pub(crate) enum Params {
     Many(Vec<SqlType>, Batch),
     /// Values that were cast to the types that the statement asks for.
     Fitted(Vec<Datum>),
+    /// The same, from a client that was told the columns.
+    Described(Vec<Datum>, Arc<Described>),
     /// There are none, and the client takes what COPY … TO STDOUT gives.
     TakesCopy,
 }
@@ -24,12 +28,20 @@ impl Params {
     /// No parameters.
     pub(crate) const NONE: Params = Params::Fitted(Vec::new());
 
+    /// The values of one run.
+    pub(crate) fn values(&self) -> &[Datum] {
+        match self {
+            Params::One(values) | Params::Fitted(values) | Params::Described(values, _) => values,
+            Params::Many(..) | Params::TakesCopy => &[],
+        }
+    }
+
     /// How many there are, if their types count.
     pub(crate) fn count(&self) -> Option<usize> {
         match self {
             Params::One(values) => Some(values.len()),
             Params::Many(types, _) => Some(types.len()),
-            Params::Fitted(_) | Params::TakesCopy => None,
+            Params::Fitted(_) | Params::Described(..) | Params::TakesCopy => None,
         }
     }
 
@@ -38,7 +50,7 @@ impl Params {
         let own = match self {
             Params::One(values) => values.get(index).map(Datum::natural_type),
             Params::Many(types, _) => types.get(index).copied(),
-            Params::Fitted(_) | Params::TakesCopy => None,
+            Params::Fitted(_) | Params::Described(..) | Params::TakesCopy => None,
         };
         match own {
             Some(SqlType::Text | SqlType::Record(_)) | None => SqlType::Unknown,
@@ -71,7 +83,7 @@ impl Params {
                 }
                 _ => false,
             },
-            Params::Fitted(_) | Params::TakesCopy => false,
+            Params::Fitted(_) | Params::Described(..) | Params::TakesCopy => false,
         }
     }
 
@@ -87,7 +99,7 @@ impl Params {
                     false => Ok(()),
                 }
             }
-            Params::Fitted(_) | Params::TakesCopy => Ok(()),
+            Params::Fitted(_) | Params::Described(..) | Params::TakesCopy => Ok(()),
         }
     }
 
@@ -104,7 +116,7 @@ impl Params {
                         .try_for_each(|row| exec::check_exact(context, &datum_at(&**column, from, row)?, ty))
                 })
             }
-            Params::Fitted(_) | Params::TakesCopy => Ok(()),
+            Params::Fitted(_) | Params::Described(..) | Params::TakesCopy => Ok(()),
         }
     }
 }

@@ -27,6 +27,8 @@ pub struct Prepared {
     planned: Mutex<Option<Planned>>,
     /// Plans for values of other types than their places ask for, the newest last.
     typed: Mutex<Vec<(Vec<SqlType>, Planned)>>,
+    /// The same statement with types that clients declared, the newest last.
+    variants: Mutex<Vec<Arc<Prepared>>>,
     /// Where what it does is counted.
     pub(crate) figures: OnceLock<Arc<StatementFigures>>,
     /// The text that it is counted by, if not its own.
@@ -88,7 +90,30 @@ impl Prepared {
     /// Wraps a parsed statement. `declared`: parameter types given beforehand.
     pub fn new(parsed: Arc<Parsed>, declared: Vec<SqlType>) -> Self {
         let (planned, typed, figures) = (Mutex::new(None), Mutex::default(), OnceLock::new());
-        Prepared { parsed, declared, planned, typed, figures, counted_as: None }
+        Prepared { parsed, declared, planned, typed, variants: Mutex::default(), figures, counted_as: None }
+    }
+
+    /// The statement within this one, whose parameters are its own: that of EXPLAIN or DECLARE.
+    pub(crate) fn inner(&self, statement: &Arc<Parsed>) -> Prepared {
+        Prepared::new(statement.clone(), self.declared.clone())
+    }
+
+    /// The same with parameters of these types, shared by all who declare them.
+    pub(crate) fn with_declared(self: Arc<Self>, types: &[SqlType]) -> Arc<Prepared> {
+        let types = &types[..types.len().min(self.param_count())];
+        if self.declared == types || types.iter().all(|ty| *ty == SqlType::Unknown) {
+            return self;
+        }
+        let mut variants = lock(&self.variants);
+        if let Some(known) = variants.iter().find(|it| it.declared == types) {
+            return known.clone();
+        }
+        if variants.len() >= TYPED_COUNT_MAX {
+            variants.remove(0);
+        }
+        let variant = Arc::new(Prepared::new(self.parsed.clone(), types.to_vec()));
+        variants.push(variant.clone());
+        variant
     }
 
     /// The types of parameters that were given beforehand.
@@ -116,6 +141,50 @@ impl Prepared {
 
     pub fn text(&self) -> &str {
         &self.parsed.text
+    }
+
+    /// Its text without literals, and so without secrets: for logs.
+    pub fn normal_text(&self) -> String {
+        parse::normal_text(self.counted_text(), CACHED_TEXT_BYTES_MAX)
+    }
+
+    /// Characters before it in the text that it was parsed from, which positions in its errors leave out.
+    pub fn offset_chars(&self) -> u32 {
+        self.parsed.offset_chars
+    }
+
+    /// Whether it is `COPY … FROM STDIN`.
+    pub fn is_copy_in(&self) -> bool {
+        matches!(&*self.parsed.statement, ast::Statement::Copy(copy) if copy.file.is_none())
+    }
+
+    /// Whether it is BEGIN.
+    pub fn begins_block(&self) -> bool {
+        matches!(*self.parsed.statement, ast::Statement::Begin(_))
+    }
+
+    /// Whether a failed transaction block takes it.
+    pub fn ends_failed_block(&self) -> bool {
+        self.ends_block() || matches!(*self.parsed.statement, ast::Statement::RollbackTo(_))
+    }
+
+    /// Whether it is COMMIT or ROLLBACK.
+    pub fn ends_block(&self) -> bool {
+        matches!(*self.parsed.statement, ast::Statement::Commit { .. } | ast::Statement::Rollback { .. })
+    }
+
+    /// Whether it is refused inside a transaction block.
+    pub fn runs_alone(&self) -> bool {
+        use ast::Statement as Ast;
+        matches!(
+            *self.parsed.statement,
+            Ast::Vacuum { .. } | Ast::Database(_) | Ast::AlterSystem { .. } | Ast::Discard(_)
+        )
+    }
+
+    /// Whether its columns are those of something that it names, which may be another each time: FETCH, EXECUTE.
+    pub fn borrows_fields(&self) -> bool {
+        matches!(*self.parsed.statement, ast::Statement::Fetch(_) | ast::Statement::Execute { .. })
     }
 
     /// Whether it is a SELECT.
@@ -149,6 +218,7 @@ impl Prepared {
                 | Ast::Close(_)
                 | Ast::Checkpoint
                 | Ast::Discard(_)
+                | Ast::Channel(_)
                 | Ast::AlterSystem { .. }
         )
     }
@@ -174,7 +244,7 @@ impl Prepared {
     }
 
     /// What the tag of a change or a query begins with.
-    pub(crate) fn command(&self) -> Option<&'static str> {
+    pub fn command(&self) -> Option<&'static str> {
         Some(match *self.parsed.statement {
             ast::Statement::Query(_) => "SELECT",
             ast::Statement::Insert(_) => "INSERT",
@@ -393,6 +463,18 @@ impl PlanCache {
             self.insert(Arc::from(text), prepared.clone());
         }
         Ok(prepared)
+    }
+
+    /// One statement of a longer text, as if it stood alone.
+    pub(crate) fn adopt(&self, parsed: &Parsed) -> Arc<Prepared> {
+        self.known(&parsed.text).unwrap_or_else(|| {
+            let alone = Parsed { offset_chars: 0, offset_bytes: 0, ..parsed.clone() };
+            let prepared = Arc::new(Prepared::new(Arc::new(alone), Vec::new()));
+            if parsed.text.len() <= CACHED_TEXT_BYTES_MAX {
+                self.insert(parsed.text.clone(), prepared.clone());
+            }
+            prepared
+        })
     }
 
     fn insert(&self, text: Arc<str>, prepared: Arc<Prepared>) {

@@ -246,7 +246,7 @@ impl Session {
         now: &dyn Fn() -> Micros,
         found: &mut dyn FnMut(&PointRow<'_>),
     ) -> PointStep {
-        if buggify!(self.db.world, "point: left to the general way") {
+        if prepared.command().is_none() || buggify!(self.db.world, "point: left to the general way") {
             return PointStep::General;
         }
         let Some(mut state) = self.slot.borrow() else { return PointStep::General };
@@ -302,6 +302,11 @@ impl Session {
         own.or_else(|| prepared.fields())
     }
 
+    /// Whether [`Session::point_fields`] are these; copies nothing.
+    pub fn has_point_fields(&self, prepared: &Arc<Prepared>, fields: &[Field]) -> bool {
+        self.slot.with(|state| state.points.fields(prepared) == Some(fields)) == Some(true)
+    }
+
     /// The transaction to run it in; `None` when the general path has something to say first.
     fn scope_for(&self, state: &mut State, index: usize, now: &dyn Fn() -> Micros) -> Option<PointScope> {
         let entry = &state.points.entries[index];
@@ -347,9 +352,7 @@ impl Session {
 
     /// Commits what a statement outside a transaction block changed. Errors: 40001, the disk's.
     fn commit_at_once(&self, txn: Arc<Txn>) -> Task<Result<()>> {
-        self.cancel().reset();
-        let session = self.clone();
-        Task::with_cancel(self.db.world.clone(), self.cancel_handle(), move |cx| async move {
+        self.task(move |session, cx| async move {
             let snapshot = txn.snapshot_timestamp();
             let at = transaction::commit(&session.db, &cx, &txn, &OwnCatalog::default()).await?;
             if let Some(mut state) = session.slot.borrow() {

@@ -162,6 +162,12 @@ impl Rows {
         tag
     }
 
+    /// The client asks for more after a pause: a cancellation that came meanwhile is for nothing, and the timeout begins anew.
+    pub fn resume(&mut self, deadline: Option<u64>) {
+        self.link.cancel.reset();
+        self.link.deadline = deadline;
+    }
+
     /// The next batch; `None` at the end. After an error there is nothing more. The task borrows nothing: it may be dropped,
     /// which ends the statement.
     pub fn next_batch(mut self) -> Task<Result<(Rows, Option<Batch>)>> {

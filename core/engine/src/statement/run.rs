@@ -4,7 +4,7 @@ use crate::observe::statements::StatementRun;
 use crate::session::control;
 use crate::session::cursors;
 use crate::session::on_commit;
-use crate::session::path::shown_error;
+use crate::session::path::{shown_error, with_schema};
 use crate::session::sequences::StatementEnvironment;
 use crate::session::show;
 use crate::session::temporary;
@@ -63,10 +63,17 @@ pub(crate) async fn statement(
     run.measure(cx);
     state.facts.begin(prepared, &run, cx.now());
     state.run = Some(run.clone());
+    if state.explicit.is_none() {
+        // Of a statement that failed or was dropped.
+        state.channels.roll_back_to(0);
+    }
     let mut outcome = match control::immediate(session, cx, &mut state, prepared).await {
         Some(outcome) => outcome,
         None => within_transaction(session, cx, &mut state, prepared, params, deadline).await,
     };
+    if outcome.is_ok() && state.explicit.is_none() {
+        state.channels.commit();
+    }
     if let (Err(_), Some(temporary)) = (&outcome, &state.temporary) {
         let temporary = temporary.clone();
         outcome = outcome.map_err(|error| temporary.shown_error(error));
@@ -281,16 +288,28 @@ impl Running<'_> {
         if let Bound::Control(Control::CopyTo(copy)) = &*ready.bound {
             return copy::to(self, copy, matches!(params, Params::TakesCopy)).await;
         }
-        let params = match params {
-            Params::One(params) | Params::Fitted(params) => params,
-            Params::TakesCopy => return Err(copy::is_none("COPY … TO STDOUT")),
-            Params::Many(types, batch) => return many::dml(self, &ready, &types, &batch).await,
-        };
+        match (&params, &*ready.bound) {
+            (Params::TakesCopy, _) => return Err(copy::is_none("COPY … TO STDOUT")),
+            (Params::Many(types, batch), _) => return many::dml(self, &ready, types, batch).await,
+            (Params::Described(_, described), Bound::Dml(statement)) => {
+                fields_of(statement).map_or(Ok(()), |fields| described.check_fields(fields))?;
+            }
+            _ => {}
+        }
+        let values = params.values();
         match &*ready.bound {
-            Bound::Dml(statement) => self.dml(statement, &ready, &params).await,
+            Bound::Dml(statement) => {
+                self.dml(statement, &ready, values).await.map_err(|error| with_schema(error, &ready.catalog))
+            }
             Bound::Ddl(ddl) => self.ddl(ddl, &ready).await,
-            Bound::Control(Control::Run(run)) => functions::run(self, run, &ready, &params, 0).await,
-            Bound::Control(Control::SetConfig(config)) => show::set_config(self, config, &ready, &params),
+            Bound::Control(Control::Explain { options, statement }) => {
+                control::explain(self, *options, statement, prepared, &params).await
+            }
+            Bound::Control(Control::Declare(declare)) => {
+                cursors::declare(self, declare, prepared, &params).await
+            }
+            Bound::Control(Control::Run(run)) => functions::run(self, run, &ready, values, 0).await,
+            Bound::Control(Control::SetConfig(config)) => show::set_config(self, config, &ready, values),
             Bound::Control(control) => control::in_transaction(self, control, &ready).await,
         }
     }
@@ -307,6 +326,10 @@ impl Running<'_> {
             catalog: catalog.clone(),
             session: self.state.sequences.clone(),
             advisory: self.state.advisory.clone(),
+            channels: self.state.channels.clone(),
+            prepared: self.state.prepared.clone(),
+            cursors: self.state.cursors.declarations(),
+            quota: self.state.quota.clone(),
             txn: self.scope.txn.clone(),
             read_only: self.scope.read_only,
             is_past: self.scope.is_past,
@@ -321,7 +344,7 @@ impl Running<'_> {
             txn: self.scope.txn.clone(),
             environment: Arc::new(environment),
             params: Arc::from([]),
-            work_memory_bytes: self.state.settings.work_memory_bytes,
+            work_memory_bytes: self.state.work_memory_bytes(),
             transaction_start: self.scope.start,
             statement_start: self.cx.now(),
             format: self.state.settings.format,
@@ -368,10 +391,7 @@ impl Running<'_> {
         context: &ExecContext,
     ) -> Result<Execution> {
         let command = command_of(statement);
-        let fields = match statement.main() {
-            Statement::Query(plan) => Some(&plan.root.fields),
-            change => change.returning().map(|returning| &returning.fields),
-        };
+        let fields = fields_of(statement);
         let (row_count, batches) = self.change_rows(statement, context).await?;
         let Some(fields) = fields else {
             return Ok(Execution::Done(Tag::rows(command, row_count)));
@@ -600,6 +620,14 @@ async fn run_part(cx: &Cx, statement: &Statement, context: &ExecContext) -> Resu
             Ok(DmlOutcome::Done { row_count, returning })
         }
         Statement::With(_) => Err(Error::internal("WITH in a part of WITH")),
+    }
+}
+
+/// The columns of what a statement gives.
+pub(crate) fn fields_of(statement: &Statement) -> Option<&Vec<Field>> {
+    match statement.main() {
+        Statement::Query(plan) => Some(&plan.root.fields),
+        change => change.returning().map(|returning| &returning.fields),
     }
 }
 

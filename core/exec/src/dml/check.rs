@@ -2,7 +2,7 @@
 
 use super::target::Target;
 use arrow_array::{Array, ArrayRef, BooleanArray};
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Result, SqlState, Subject};
 use orrery_expr::Expr;
 use orrery_expr::eval;
 use orrery_expr::functions::EvalContext;
@@ -52,9 +52,10 @@ impl<'a> Checks<'a> {
                     "null value in column \"{}\" of relation \"{}\" violates not-null constraint",
                     column.name, target.table.name
                 );
-                return Err(
-                    Error::new(SqlState::NOT_NULL_VIOLATION, message).with_detail(failing(row, target.table))
-                );
+                return Err(Error::new(SqlState::NOT_NULL_VIOLATION, message)
+                    .with_detail(failing(row, target.table))
+                    .about(Subject::Table, &target.table.name)
+                    .about(Subject::Column, &column.name));
             }
         }
         for (rule, outcome) in &self.outcomes {
@@ -89,17 +90,28 @@ fn broken(rule: &Rule, table: &Table, row: &[Datum]) -> Error {
         }
         Rule::Domain { domain, constraint } => return violated_domain(domain, constraint.as_deref()),
     };
-    Error::new(state, message).with_detail(failing(row, table))
+    let error = Error::new(state, message).with_detail(failing(row, table));
+    match rule {
+        Rule::Check(name) => of_constraint(error, table, name),
+        _ => error,
+    }
+}
+
+/// The error with the names that programs look at.
+pub(super) fn of_constraint(error: Error, table: &Table, constraint: &str) -> Error {
+    error.about(Subject::Table, &table.name).about(Subject::Constraint, constraint)
 }
 
 /// 23502 or 23514 for a value that a domain does not take.
 pub fn violated_domain(domain: &str, constraint: Option<&str>) -> Error {
     let Some(own) = constraint else {
         let message = format!("domain {domain} does not allow null values");
-        return Error::new(SqlState::NOT_NULL_VIOLATION, message);
+        return Error::new(SqlState::NOT_NULL_VIOLATION, message).about(Subject::DataType, domain);
     };
     let message = format!("value for domain {domain} violates check constraint \"{own}\"");
     Error::new(SqlState::CHECK_VIOLATION, message)
+        .about(Subject::DataType, domain)
+        .about(Subject::Constraint, own)
 }
 
 /// Longest text of a value in a message, as PostgreSQL cuts them.
@@ -140,5 +152,5 @@ pub(super) fn duplicate(table: &Table, constraint: &str, ordinals: &[usize], row
     let message = format!("duplicate key value violates unique constraint \"{constraint}\"");
     let detail =
         format!("Key {} already exists.", shown_key(table, ordinals, ordinals.iter().map(|&at| &row[at])));
-    Error::new(SqlState::UNIQUE_VIOLATION, message).with_detail(detail)
+    of_constraint(Error::new(SqlState::UNIQUE_VIOLATION, message).with_detail(detail), table, constraint)
 }

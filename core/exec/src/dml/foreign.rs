@@ -11,6 +11,7 @@
 
 use super::change::{Found, replace_rows};
 use super::changed_concurrently;
+use super::check::of_constraint;
 use super::check::shown_key;
 use super::deferred::Deferred;
 use super::members::PartitionedWrite;
@@ -463,8 +464,13 @@ async fn must_refer(
         "insert or update on table \"{}\" violates foreign key constraint \"{}\"",
         table.name, key.name
     );
-    let violated =
-        |detail: String| Error::new(SqlState::FOREIGN_KEY_VIOLATION, message.clone()).with_detail(detail);
+    let violated = |detail: String| {
+        of_constraint(
+            Error::new(SqlState::FOREIGN_KEY_VIOLATION, message.clone()).with_detail(detail),
+            table,
+            &key.name,
+        )
+    };
     if null_count > 0 {
         return Err(violated("MATCH FULL does not allow mixing of null and nonnull key values.".to_owned()));
     }
@@ -526,7 +532,11 @@ async fn must_be_one(
     }
     let message = format!("duplicate key value violates unique constraint \"{}\"", index.name);
     let detail = format!("Key {} already exists.", shown_key(table, &ordinals, values));
-    Err(Error::new(SqlState::UNIQUE_VIOLATION, message).with_detail(detail))
+    Err(of_constraint(
+        Error::new(SqlState::UNIQUE_VIOLATION, message).with_detail(detail),
+        table,
+        &index.name,
+    ))
 }
 
 /// Whether a row has these values in the columns of a key of the table. With a lock: the key is locked first.
@@ -669,7 +679,7 @@ fn still_referenced(parent: &Table, child: &Table, key: &ForeignKey, old: &[Datu
     );
     let shown = shown_key(parent, &key.target_columns, old);
     let detail = format!("Key {shown} is still referenced from table \"{}\".", child.name);
-    Error::new(SqlState::FOREIGN_KEY_VIOLATION, message).with_detail(detail)
+    of_constraint(Error::new(SqlState::FOREIGN_KEY_VIOLATION, message).with_detail(detail), child, &key.name)
 }
 
 fn out_of_range(child: &Table, key: &ForeignKey) -> Error {

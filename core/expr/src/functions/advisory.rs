@@ -95,10 +95,12 @@ pub(super) fn entries() -> impl Iterator<Item = &'static Scalar> {
     FORMS.as_flattened().iter().chain(&ALL)
 }
 
-/// Whether it is one of them.
+/// Whether it is one of them, or sends a signal: each call has an effect that the user counts on.
 pub fn asks_advisory(function: &Scalar) -> bool {
     let at = std::ptr::from_ref(function);
-    FORMS.as_flattened().as_ptr_range().contains(&at) || ALL.as_ptr_range().contains(&at)
+    FORMS.as_flattened().as_ptr_range().contains(&at)
+        || ALL.as_ptr_range().contains(&at)
+        || super::signals::sends_signal(function)
 }
 
 /// For how long, or until when, the argument says.

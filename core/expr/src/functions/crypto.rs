@@ -65,7 +65,7 @@ fn digest(name: &str, bytes: &[u8]) -> Result<(Vec<u8>, usize)> {
 }
 
 /// RFC 2104. Errors: 22023.
-pub(super) fn hmac(data: &[u8], key: &[u8], name: &str) -> Result<Vec<u8>> {
+pub fn hmac(data: &[u8], key: &[u8], name: &str) -> Result<Vec<u8>> {
     let (hashed, block_bytes) = digest(name, key)?;
     let mut key = if key.len() > block_bytes { hashed } else { key.to_vec() };
     key.resize(block_bytes, 0);

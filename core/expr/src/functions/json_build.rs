@@ -16,7 +16,7 @@ fn bad(message: impl Into<String>) -> Error {
 }
 
 /// Appends a value as `to_json` writes it.
-fn write_value(into: &mut String, value: &Datum, ty: SqlType, settings: FormatSettings) {
+pub fn write_value(into: &mut String, value: &Datum, ty: SqlType, settings: FormatSettings) {
     match (value, ty.base()) {
         (Datum::Null, _) => into.push_str("null"),
         (Datum::Bool(value), _) => into.push_str(if *value { "true" } else { "false" }),

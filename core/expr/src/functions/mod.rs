@@ -49,6 +49,7 @@ pub mod sampling;
 pub mod scram;
 mod sequence;
 pub mod sets;
+mod signals;
 mod spread;
 mod strings;
 pub mod text_backed_casts;
@@ -58,6 +59,8 @@ pub mod unbuilt;
 pub use advisory::{AdvisoryAction, AdvisoryCall, asks_advisory};
 pub use aggregates::{is_ordered_set, takes_order};
 use arrow_array::{Array, ArrayRef};
+pub use crypto::hmac;
+pub use json_build::write_value as write_json;
 pub use operator::Operator;
 use orrery_base::Result;
 use orrery_base::time::Micros;
@@ -70,6 +73,7 @@ pub use sequence::{
     Run, SequencePool, SequenceRequest, SessionSequences, asks_sequence, nextval, not_yet_defined,
     sequence_function,
 };
+pub use signals::Signal;
 pub use spread::{not_an_array, spread_name};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -444,7 +448,9 @@ static SCALARS: LazyLock<Index<Scalar>> = LazyLock::new(|| {
         overlaps::ENTRIES,
     ]);
     let mut index: Index<Scalar> = BTreeMap::new();
-    for scalar in all.into_iter().flatten().chain(advisory::entries()).chain(extras::entries()) {
+    for scalar in
+        all.into_iter().flatten().chain(advisory::entries()).chain(&signals::ENTRIES).chain(extras::entries())
+    {
         index.entry(scalar.name).or_default().push(scalar);
     }
     index

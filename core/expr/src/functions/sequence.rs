@@ -128,6 +128,8 @@ pub enum SequenceRequest {
     Last,
     /// Something of the session's advisory locks.
     Advisory(super::AdvisoryCall),
+    /// Something for other sessions; 0 or 1 for each.
+    Signals(Vec<super::Signal>),
 }
 
 macro_rules! call {

@@ -73,6 +73,8 @@ pub struct BindSettings {
     pub format: FormatSettings,
     /// The texts of functions are not looked at when they are made (`check_function_bodies = off`): they may read what comes later.
     pub trusts_bodies: bool,
+    /// Results keep enums, rows and `oid`, which the protocol has numbers for; programs in the process get texts and `bigint`.
+    pub keeps_types: bool,
 }
 
 /// A bound statement.
@@ -176,6 +178,8 @@ pub enum Control {
     Checkpoint,
     /// DISCARD
     Discard(ast::Discard),
+    /// LISTEN, UNLISTEN, NOTIFY
+    Channel(ast::ChannelCommand),
     /// LOCK TABLE
     LockTable {
         tables: Vec<Arc<Table>>,
@@ -265,6 +269,8 @@ pub enum ForceQuote {
 pub struct CopyFormat {
     /// CSV; otherwise PostgreSQL's text format.
     pub csv: bool,
+    /// PostgreSQL's binary format: no other field but the encoding counts.
+    pub binary: bool,
     /// The first line is names, to be skipped.
     pub header: bool,
     /// They must be those of the columns.
@@ -279,8 +285,8 @@ pub struct CopyFormat {
     pub escape: u8,
     /// FORCE_QUOTE
     pub force_quote: ForceQuote,
-    /// What the text is written in.
-    pub encoding: Charset,
+    /// What the text is written in, if not in the client's encoding.
+    pub encoding: Option<Charset>,
 }
 
 /// Binds a statement; one of rows is planned too. `param_types`: those given beforehand (`Unknown` where not); the rest
@@ -332,6 +338,7 @@ fn binder_of<'c>(
     let mut binder = Binder::new(catalog, param_types, parsed.param_count as usize);
     (binder.methods, binder.reading.format) = (settings.methods, settings.format);
     binder.reading.trusts_bodies = settings.trusts_bodies;
+    binder.reading.keeps_types = settings.keeps_types;
     binder.inside.called = parsed.of.clone();
     binder.keys.marks.is_cursor = parsed.is_cursor;
     binder.with.uses = uses.clone();
@@ -429,6 +436,10 @@ fn bind_once(
         }
         ast::Statement::Checkpoint => control(Control::Checkpoint),
         ast::Statement::Discard(what) => control(Control::Discard(*what)),
+        ast::Statement::Channel(command) => control(Control::Channel(command.clone())),
+        ast::Statement::Database(command) => {
+            Err(Error::unsupported(format!("{} without a server", command.tag())))
+        }
         ast::Statement::AlterSystem { name, value } => {
             control(Control::AlterSystem { name: setting(name), value: value.clone() })
         }

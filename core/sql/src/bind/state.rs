@@ -17,6 +17,8 @@ pub(super) struct Reading {
     pub(super) format: FormatSettings,
     /// See [`super::BindSettings::trusts_bodies`].
     pub(super) trusts_bodies: bool,
+    /// See [`super::BindSettings::keeps_types`].
+    pub(super) keeps_types: bool,
     /// The statement defines something that is bound again later: a literal may not depend on the settings.
     pub(super) defines: bool,
     /// What is being bound was stored: its literals are read under the default settings.

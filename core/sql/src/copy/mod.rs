@@ -2,7 +2,9 @@
 
 mod out;
 mod records;
+mod tuples;
 
+use crate::binary;
 use crate::bind::CopyFrom;
 use orrery_base::{Cx, Error, Result, SqlState, limits};
 use orrery_exec as exec;
@@ -10,11 +12,14 @@ use orrery_exec::{Batch, ExecContext};
 use orrery_expr::Expr;
 use orrery_plan::{Field, Insert, Op, Plan, PlanNode};
 use orrery_types::SqlType;
+use orrery_types::catalog::Catalog;
 use orrery_types::columns::ColumnBuilder;
+use orrery_types::encodings::Charset;
 use orrery_types::text;
-pub use out::CopyOut;
+pub use out::{CopyData, CopyOut};
 use records::{Cells, Records};
 use std::sync::Arc;
+use tuples::Tuples;
 
 /// A COPY under way.
 pub struct CopyIn {
@@ -24,6 +29,9 @@ pub struct CopyIn {
     insert: Insert,
     records: Records,
     cells: Cells,
+    tuples: Tuples,
+    charset: Charset,
+    catalog: Arc<Catalog>,
     /// The rows that are not inserted yet, by column of the text.
     columns: Vec<ColumnBuilder>,
     pending_count: usize,
@@ -34,7 +42,13 @@ pub struct CopyIn {
 
 impl CopyIn {
     /// Starts one. The context's transaction and settings are the statement's.
-    pub fn new(copy: CopyFrom, mut context: ExecContext) -> Self {
+    pub fn new(
+        mut copy: CopyFrom,
+        mut context: ExecContext,
+        catalog: Arc<Catalog>,
+        client_encoding: Charset,
+    ) -> Self {
+        let charset = *copy.format.encoding.get_or_insert(client_encoding);
         if copy.table.foreign_keys.iter().any(|key| key.target == copy.table.id.0) {
             // A row may refer to one of a later batch.
             context.parts = Some(Arc::default());
@@ -44,6 +58,9 @@ impl CopyIn {
             insert: insert_of(&copy),
             columns: builders_of(&copy),
             cells: Cells::default(),
+            tuples: Tuples::default(),
+            charset,
+            catalog,
             pending_count: 0,
             copy,
             context,
@@ -57,12 +74,18 @@ impl CopyIn {
     /// Takes the next bytes of the text, cut anywhere. Errors: 22P04 for text that is no such file, 22P02 and its kin for
     /// values, those of INSERT; the COPY is over then. Suspends for pages, locks and budget.
     pub async fn write(&mut self, cx: &Cx, bytes: &[u8]) -> Result<()> {
+        if self.copy.format.binary {
+            return self.take_tuples(cx, bytes).await;
+        }
         self.records.push(bytes).map_err(|error| self.in_line(error, self.records.line()))?;
         self.take_records(cx).await
     }
 
     /// Ends the text; answers how many rows were inserted.
     pub async fn finish(mut self, cx: &Cx) -> Result<u64> {
+        if self.copy.format.binary {
+            self.tuples.end()?;
+        }
         self.records.end().map_err(|error| self.in_line(error, self.records.line()))?;
         self.take_records(cx).await?;
         self.flush(cx).await?;
@@ -70,6 +93,36 @@ impl CopyIn {
             parts.end(cx, &self.context).await?;
         }
         Ok(self.row_count)
+    }
+
+    async fn take_tuples(&mut self, cx: &Cx, bytes: &[u8]) -> Result<()> {
+        self.tuples.push(bytes)?;
+        while self.take_tuple().map_err(|error| self.in_line(error, self.line + 1))? {
+            self.line += 1;
+            self.pending_count += 1;
+            if self.pending_count >= limits::BATCH_ROW_COUNT {
+                self.flush(cx).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a whole row was there.
+    fn take_tuple(&mut self) -> Result<bool> {
+        let Some(fields) = self.tuples.next_row(self.columns.len())? else { return Ok(false) };
+        for (at, (field, builder)) in fields.into_iter().zip(&mut self.columns).enumerate() {
+            let ty = self.copy.table.columns[self.copy.columns[at]].assigned();
+            match field.map(|bytes| binary::receive(bytes, ty, self.charset, &self.catalog)).transpose()? {
+                None => builder.push_null(),
+                Some(value) if self.copy.read.contains_key(&at) => {
+                    builder.push_bytes(
+                        text::format(&value, ty, self.context.settings().lossless()).as_bytes(),
+                    )?;
+                }
+                Some(value) => builder.push(&value)?,
+            }
+        }
+        Ok(true)
     }
 
     async fn take_records(&mut self, cx: &Cx) -> Result<()> {
@@ -176,11 +229,7 @@ impl CopyIn {
             Some(detail) => format!("{detail} ({place})"),
             None => place,
         };
-        let mut placed = Error::new(error.code(), error.message()).with_detail(detail);
-        if let Some(hint) = error.hint() {
-            placed = placed.with_hint(hint);
-        }
-        placed
+        error.moved_to(None).with_detail(detail)
     }
 }
 

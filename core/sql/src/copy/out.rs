@@ -1,5 +1,7 @@
-//! COPY … TO: rows become text, as PostgreSQL writes it and COPY FROM reads it.
+//! COPY … TO: rows become text or the binary format, as PostgreSQL writes it and COPY FROM reads it.
 
+use super::tuples::{HEADER, TRAILER};
+use crate::binary;
 use crate::bind::{CopyFormat, ForceQuote};
 use orrery_base::{Error, Result, SqlState};
 use orrery_exec::Batch;
@@ -7,6 +9,14 @@ use orrery_plan::Field;
 use orrery_types::columns::datum_at;
 use orrery_types::encodings::Charset;
 use orrery_types::text::{self, FormatSettings};
+
+/// Some rows, whole.
+#[derive(Default)]
+pub struct CopyData {
+    pub bytes: Vec<u8>,
+    /// Where each ends: the protocol has a message a row.
+    pub ends: Vec<usize>,
+}
 
 /// Writes rows of these columns.
 pub struct CopyOut {
@@ -17,13 +27,19 @@ pub struct CopyOut {
     force: Vec<bool>,
     /// The value that is being written.
     cell: String,
-    /// The names come first.
+    charset: Charset,
+    /// The names, or the signature, are still to come.
     header: bool,
 }
 
 impl CopyOut {
     /// Errors: 42703 for a name in FORCE_QUOTE that is no column.
-    pub fn new(format: CopyFormat, fields: &[Field], settings: FormatSettings) -> Result<Self> {
+    pub fn new(
+        format: CopyFormat,
+        fields: &[Field],
+        settings: FormatSettings,
+        client_encoding: Charset,
+    ) -> Result<Self> {
         let mut force = vec![format.force_quote == ForceQuote::All; fields.len()];
         if let ForceQuote::Of(names) = &format.force_quote {
             for name in names {
@@ -34,23 +50,60 @@ impl CopyOut {
                 force[at] = true;
             }
         }
-        let header = format.header;
-        Ok(CopyOut { format, settings, fields: fields.to_vec(), force, cell: String::new(), header })
+        let (header, charset) = (format.header || format.binary, format.encoding.unwrap_or(client_encoding));
+        Ok(CopyOut { format, settings, fields: fields.to_vec(), force, cell: String::new(), charset, header })
     }
 
-    /// The text's bytes in the encoding that was asked for. Errors: 22P05.
-    pub fn bytes(&self, text: String) -> Result<Vec<u8>> {
-        match self.format.encoding {
-            Charset::Utf8 => Ok(text.into_bytes()),
-            other => Ok(other.encode(&text)?.into_owned()),
-        }
+    pub fn is_binary(&self) -> bool {
+        self.format.binary
     }
 
-    /// Appends the names, if they are wanted and were not written yet.
-    pub fn header(&mut self, into: &mut String) {
-        if !std::mem::take(&mut self.header) {
-            return;
+    /// Appends a batch's rows, or for `None` the end; the first time with what comes before. Errors: 22P05.
+    pub fn write(&mut self, batch: Option<&Batch>, into: &mut CopyData) -> Result<()> {
+        let is_first = std::mem::take(&mut self.header);
+        if self.format.binary {
+            into.bytes.extend(if is_first { &HEADER[..] } else { &[] });
+            return self.write_binary(batch, into);
         }
+        let mut line = String::new();
+        if is_first {
+            self.names(&mut line);
+            self.end_line(&mut line, into)?;
+        }
+        let Some(batch) = batch else { return Ok(()) };
+        for row in 0..batch.row_count {
+            self.row(batch, row, &mut line)?;
+            self.end_line(&mut line, into)?;
+        }
+        Ok(())
+    }
+
+    fn write_binary(&self, batch: Option<&Batch>, into: &mut CopyData) -> Result<()> {
+        let Some(batch) = batch else {
+            into.bytes.extend(TRAILER.to_be_bytes());
+            into.ends.push(into.bytes.len());
+            return Ok(());
+        };
+        for row in 0..batch.row_count {
+            into.bytes.extend((self.fields.len() as u16).to_be_bytes());
+            for (column, field) in batch.columns.iter().zip(&self.fields) {
+                let value = datum_at(&**column, field.ty, row)?;
+                binary::send_field(&mut into.bytes, &value, field.ty, self.charset)?;
+            }
+            into.ends.push(into.bytes.len());
+        }
+        Ok(())
+    }
+
+    fn end_line(&self, line: &mut String, into: &mut CopyData) -> Result<()> {
+        line.push('\n');
+        into.bytes.extend_from_slice(&self.charset.encode(line)?);
+        into.ends.push(into.bytes.len());
+        line.clear();
+        Ok(())
+    }
+
+    fn names(&self, into: &mut String) {
         for (at, field) in self.fields.iter().enumerate() {
             self.separate(at, into);
             match self.format.csv {
@@ -58,29 +111,22 @@ impl CopyOut {
                 false => push_text(into, &field.name, self.format.delimiter),
             }
         }
-        into.push('\n');
     }
 
-    /// Appends a batch's rows.
-    pub fn rows(&mut self, batch: &Batch, into: &mut String) -> Result<()> {
-        for row in 0..batch.row_count {
-            for at in 0..self.fields.len() {
-                self.separate(at, into);
-                let value = datum_at(&*batch.columns[at], self.fields[at].ty, row)?;
-                if value.is_null() {
-                    into.push_str(&self.format.null);
-                    continue;
-                }
-                self.cell.clear();
-                text::format_into(&mut self.cell, &value, self.fields[at].ty, self.settings);
-                match self.format.csv {
-                    true => {
-                        push_csv(into, &self.cell, &self.format, self.force[at], self.fields.len() == 1);
-                    }
-                    false => push_text(into, &self.cell, self.format.delimiter),
-                }
+    fn row(&mut self, batch: &Batch, row: usize, into: &mut String) -> Result<()> {
+        for at in 0..self.fields.len() {
+            self.separate(at, into);
+            let value = datum_at(&*batch.columns[at], self.fields[at].ty, row)?;
+            if value.is_null() {
+                into.push_str(&self.format.null);
+                continue;
             }
-            into.push('\n');
+            self.cell.clear();
+            text::format_into(&mut self.cell, &value, self.fields[at].ty, self.settings);
+            match self.format.csv {
+                true => push_csv(into, &self.cell, &self.format, self.force[at], self.fields.len() == 1),
+                false => push_text(into, &self.cell, self.format.delimiter),
+            }
         }
         Ok(())
     }

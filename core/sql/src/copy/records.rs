@@ -47,7 +47,7 @@ pub(super) struct Records {
 
 impl Records {
     pub(super) fn new(format: CopyFormat) -> Self {
-        let reading = Reading::new(format.encoding);
+        let reading = Reading::new(format.encoding.unwrap_or(orrery_types::encodings::Charset::Utf8));
         Records {
             format,
             bytes: Vec::new(),
@@ -293,7 +293,8 @@ mod tests {
             quote: b'"',
             escape: b'"',
             force_quote: crate::bind::ForceQuote::Never,
-            encoding: orrery_types::encodings::Charset::Utf8,
+            encoding: None,
+            binary: false,
         }
     }
 

@@ -1,7 +1,7 @@
 //! `pg_stat_activity`, `pg_locks` and their kin: relations of the running database under the names and with the columns that
 //! PostgreSQL's have. What is not counted here is NULL.
 
-use super::{BOOL, INT2, INT4, NAME, OID, TEXT};
+use super::{BOOL, INT2, INT4, NAME, OID, TEXT, TEXTS};
 use orrery_plan::{Live, LiveView};
 use orrery_types::SqlType;
 
@@ -124,6 +124,23 @@ const LOCKS: &[(&str, SqlType)] = &[
 const ZONES: &[(&str, SqlType)] =
     &[("name", TEXT), ("abbrev", TEXT), ("utc_offset", SqlType::Interval), ("is_dst", BOOL)];
 
+const PREPARED: &[(&str, SqlType)] = &[
+    ("name", TEXT),
+    ("statement", TEXT),
+    ("prepare_time", MOMENT),
+    ("parameter_types", TEXTS),
+    ("from_sql", BOOL),
+];
+
+const CURSORS: &[(&str, SqlType)] = &[
+    ("name", TEXT),
+    ("statement", TEXT),
+    ("is_holdable", BOOL),
+    ("is_binary", BOOL),
+    ("is_scrollable", BOOL),
+    ("creation_time", MOMENT),
+];
+
 const fn view(what: Live, name: &'static str, columns: &'static [(&'static str, SqlType)]) -> LiveView {
     LiveView { what, schema: "pg_catalog", name, columns, row_estimate: 50.0 }
 }
@@ -137,5 +154,9 @@ pub(super) static VIEWS: &[LiveView] = &[
     view(Live::IndexActivity, "pg_stat_all_indexes", INDEXES),
     view(Live::IndexActivity, "pg_stat_user_indexes", INDEXES),
     view(Live::DatabaseActivity, "pg_stat_database", DATABASES),
+    view(Live::PreparedStatements, "pg_prepared_statements", PREPARED),
+    view(Live::Cursors, "pg_cursors", CURSORS),
+    view(Live::Channels, "pg_listening_channels", &[("name", TEXT)]),
+    view(Live::OtherDatabases, "pg_other_databases", &[("oid", OID), ("datname", NAME), ("owner", NAME)]),
     view(Live::TimeZones, "pg_timezone_names", ZONES),
 ];

@@ -24,7 +24,10 @@ CREATE VIEW pg_catalog.pg_constraint AS SELECT oid, conname, connamespace, conty
     NULL::bigint[] AS conexclop, conbin FROM pg_catalog.pg_constraint;
 CREATE VIEW pg_catalog.pg_database AS SELECT oid, datname, datdba, encoding, datlocprovider, datistemplate, datallowconn,
     -1 AS datconnlimit, 0::bigint AS datfrozenxid, 0::bigint AS datminmxid, 1663::oid AS dattablespace, datcollate, datctype,
-    daticulocale, NULL::text AS datcollversion, datacl FROM pg_catalog.pg_database;
+    daticulocale, NULL::text AS datcollversion, datacl FROM pg_catalog.pg_database
+    UNION ALL SELECT other.oid, other.datname, coalesce(r.oid, 10), encoding, datlocprovider, false, true, -1, 0, 0, 1663, datcollate,
+    datctype, daticulocale, NULL, NULL FROM pg_catalog.pg_database,
+    pg_catalog.pg_other_databases other LEFT JOIN pg_catalog.pg_roles r ON r.rolname = other.owner;
 CREATE VIEW pg_catalog.pg_partitioned_table AS SELECT partrelid, partstrat, partnatts, partdefid, partattrs, NULL::bigint[] AS partclass,
     NULL::bigint[] AS partcollation, partexprs FROM pg_catalog.pg_partitioned_table;
 CREATE VIEW pg_catalog.pg_proc AS SELECT oid, proname, pronamespace, proowner, CASE WHEN oid::bigint < 2000000000 THEN 14 ELSE 12 END::oid
@@ -349,6 +352,8 @@ CREATE FUNCTION pg_catalog.pg_sequence_parameters(bigint, OUT start_value bigint
     AS 'SELECT seqstart, seqmin, seqmax, seqincrement, seqcycle, seqcache, seqtypid FROM pg_catalog.pg_sequence WHERE seqrelid = $1';
 CREATE FUNCTION pg_catalog.pg_session_setting(text) RETURNS text LANGUAGE sql STABLE STRICT
     AS 'SELECT setting FROM orrery.current_settings WHERE name = lower($1)';
+CREATE FUNCTION pg_catalog.pg_listening_channels() RETURNS SETOF text LANGUAGE sql STABLE
+    AS 'SELECT name FROM pg_catalog.pg_listening_channels';
 CREATE FUNCTION pg_catalog.pg_statistics_obj_is_visible(bigint) RETURNS boolean LANGUAGE sql STABLE STRICT AS 'SELECT true';
 CREATE FUNCTION pg_catalog.pg_tablespace_location(bigint) RETURNS text LANGUAGE sql STABLE STRICT AS 'SELECT ''''';
 CREATE FUNCTION pg_catalog.pg_tablespace_size(bigint) RETURNS bigint LANGUAGE sql STABLE STRICT AS 'SELECT pg_database_size(''orrery'')';

@@ -1,6 +1,7 @@
 //! Types: their numbers, and `pg_type`.
 
 use super::{BOOL, INT2, INT4, NAME, OID, SystemView, TEXT, int4, oid, oids, text};
+use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::{Catalog, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::names;
@@ -157,11 +158,45 @@ pub fn type_oid(ty: SqlType) -> i64 {
     }
 }
 
+/// The type of a number that a client gave; of a domain, the type under it; `Unknown` for 0. Errors: 42704.
+pub fn type_of_oid(catalog: &Catalog, oid: u32) -> Result<SqlType> {
+    const UNKNOWN: i64 = 705;
+    let oid = i64::from(oid);
+    if oid == 0 || oid == UNKNOWN {
+        return Ok(SqlType::Unknown);
+    }
+    let builtin = BUILTIN.iter().map(|it| (it.number, it.array, it.ty));
+    let text_backed = ABOUT.iter().map(|it| (it.oid, it.array_oid, SqlType::TextBacked(it.own)));
+    let users = catalog.types.values().map(|it| {
+        let ty = match &it.kind {
+            UserTypeKind::Enum(_) => SqlType::Enum(it.id),
+            UserTypeKind::Composite(_) => SqlType::Record(it.id),
+            UserTypeKind::Domain(domain) => domain.base.base_of_value(),
+        };
+        (oids::of(it.id), oids::array_type(it.id), ty)
+    });
+    let mut all = builtin.chain(text_backed).chain([(2249, 2287, SqlType::Record(0))]).chain(users);
+    let found = all.find(|it| it.0 == oid || it.1 == oid);
+    let found = found.and_then(|(own, _, ty)| if own == oid { Some(ty) } else { ty.array() });
+    found.ok_or_else(|| Error::new(SqlState::UNDEFINED_OBJECT, format!("type with OID {oid} does not exist")))
+}
+
+/// `typlen`: bytes of a value in PostgreSQL; -1: as many as it takes.
+pub fn type_length(ty: SqlType) -> i16 {
+    match ty {
+        SqlType::TextBacked(TextBacked::Money) => 8,
+        SqlType::TextBacked(TextBacked::Timetz(_)) => 12,
+        SqlType::TextBacked(TextBacked::Macaddr) => 6,
+        SqlType::Enum(_) => 4,
+        _ => describe(ty).length,
+    }
+}
+
 /// PostgreSQL's bits of an interval's fields.
 const INTERVAL_BITS: [u32; 6] = [2, 1, 3, 10, 11, 12];
 
 /// The modifier of a type as `atttypmod` has it; -1: none.
-pub(super) fn modifier(ty: SqlType) -> i64 {
+pub fn modifier(ty: SqlType) -> i64 {
     let inner = ty.element().unwrap_or(ty);
     match inner {
         SqlType::Varchar(Some(limit)) | SqlType::Char(Some(limit)) => i64::from(limit) + 4,
@@ -389,13 +424,11 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
         rows.push(row(array(of, number, name, oids::PG_CATALOG, collation)));
     }
     for it in ABOUT {
-        let (length, kind) = match it.own {
-            TextBacked::Money => (8, "b"),
-            TextBacked::Timetz(_) => (12, "b"),
-            TextBacked::Macaddr => (6, "b"),
-            TextBacked::Range(_) => (-1, "r"),
-            TextBacked::Multirange(_) => (-1, "m"),
-            _ => (-1, "b"),
+        let length = type_length(SqlType::TextBacked(it.own));
+        let kind = match it.own {
+            TextBacked::Range(_) => "r",
+            TextBacked::Multirange(_) => "m",
+            _ => "b",
         };
         let own = plain(it.oid, it.short.to_owned(), oids::PG_CATALOG);
         rows.push(row(Row { length, kind, category: it.category, array: it.array_oid, ..own }));

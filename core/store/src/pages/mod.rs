@@ -266,6 +266,8 @@ pub struct PoolStats {
     /// Of these, the pages loaded last, which stay whatever the budget.
     pub recent_bytes: u64,
     pub page_count: u64,
+    /// Pages found in memory so far; a few of each reader are not counted yet.
+    pub hit_count: u64,
     /// Pages loaded from the disk so far.
     pub load_count: u64,
     /// Pages thrown out so far.

@@ -45,6 +45,7 @@ pub struct Pool {
     epochs: Epochs,
     queues: Mutex<Queues>,
     budget_bytes: AtomicU64,
+    hit_count: AtomicU64,
 }
 
 #[derive(Default)]
@@ -71,6 +72,8 @@ struct Queues {
 pub struct Reader {
     pool: Arc<Pool>,
     slot: Arc<Slot>,
+    /// Pages found that the pool has not heard of. Threads that share a reader may miscount: it is a figure, not a fact to act on.
+    hit_count: AtomicU64,
 }
 
 /// While it lives, pages reached through it stay in memory. Never hold it across an await.
@@ -81,7 +84,18 @@ pub struct Pin<'r> {
 impl Reader {
     /// A reader of `pool`.
     pub fn new(pool: &Arc<Pool>) -> Self {
-        Reader { pool: pool.clone(), slot: pool.epochs.register() }
+        Reader { pool: pool.clone(), slot: pool.epochs.register(), hit_count: AtomicU64::new(0) }
+    }
+
+    /// Counts without an atomic addition, and tells the pool now and then.
+    #[inline]
+    fn count_hit(&self) {
+        const TOLD_AT: u64 = 64;
+        let count = self.hit_count.load(Ordering::Relaxed) + 1;
+        self.hit_count.store(count % TOLD_AT, Ordering::Relaxed);
+        if count == TOLD_AT {
+            self.pool.hit_count.fetch_add(count, Ordering::Relaxed);
+        }
     }
 
     /// Takes a pin. Pins may be nested.
@@ -89,6 +103,12 @@ impl Reader {
     pub fn pin(&self) -> Pin<'_> {
         self.pool.epochs.pin(&self.slot);
         Pin { reader: self }
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        self.pool.hit_count.fetch_add(self.hit_count.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 }
 
@@ -115,6 +135,7 @@ impl Pool {
             epochs: Epochs::default(),
             queues: Mutex::new(Queues { frames: Frames::new(huge_pages, budget_bytes), ..Queues::default() }),
             budget_bytes: AtomicU64::new(budget_bytes),
+            hit_count: AtomicU64::new(0),
         }
     }
 
@@ -142,6 +163,7 @@ impl Pool {
         if frequency < FREQUENCY_MAX {
             head.frequency.store(frequency + 1, Ordering::Relaxed);
         }
+        pin.reader.count_hit();
         Some(page)
     }
 
@@ -276,6 +298,7 @@ impl Pool {
             peak_bytes: queues.peak_bytes,
             recent_bytes: self.recent_bytes(&queues),
             page_count: queues.page_count,
+            hit_count: self.hit_count.load(Ordering::Relaxed),
             load_count: queues.load_count,
             evicted_count: queues.evicted_count,
         }

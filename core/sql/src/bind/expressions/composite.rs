@@ -513,7 +513,7 @@ impl Binder<'_> {
 
     /// What users get of row values: their texts.
     pub(crate) fn shown(&mut self, expr: Expr) -> Result<Expr> {
-        match shown_as(expr.ty()) {
+        match self.shown_as(expr.ty()) {
             Some(shown) => self.coerce(expr, shown, CastContext::Explicit, 0),
             None => Ok(expr),
         }
@@ -523,7 +523,7 @@ impl Binder<'_> {
     pub(crate) fn show_rows(&mut self, query: &mut orrery_plan::logical::Query) -> Result<()> {
         let mut exprs = Vec::new();
         for (output, field) in query.output.iter_mut().zip(&mut query.fields) {
-            if let Some(shown) = shown_as(field.ty) {
+            if let Some(shown) = self.shown_as(field.ty) {
                 let value = self.column_expr(*output);
                 let value = self.shown(value)?;
                 field.ty = shown;
@@ -538,15 +538,23 @@ impl Binder<'_> {
         }
         Ok(())
     }
-}
 
-/// As what users get values of types that only the binder knows.
-fn shown_as(ty: SqlType) -> Option<SqlType> {
-    match ty.element().unwrap_or(ty) {
-        SqlType::Record(_) | SqlType::Enum(_) => Some(SqlType::Text),
-        SqlType::Reg(Reg::Oid) => Some(SqlType::Int8),
-        SqlType::Reg(_) => Some(SqlType::Text),
-        _ => None,
+    /// As what users get values of types that only the binder knows.
+    fn shown_as(&self, ty: SqlType) -> Option<SqlType> {
+        let keeps_types = self.reading.keeps_types;
+        match ty.element().unwrap_or(ty) {
+            // The row of a table or a view goes as its text.
+            SqlType::Record(id)
+                if keeps_types && (id == 0 || self.catalog.types.values().any(|it| it.id == id)) =>
+            {
+                None
+            }
+            SqlType::Enum(_) | SqlType::Reg(Reg::Oid) if keeps_types => None,
+            SqlType::Record(_) | SqlType::Enum(_) => Some(SqlType::Text),
+            SqlType::Reg(Reg::Oid) => Some(SqlType::Int8),
+            SqlType::Reg(_) => Some(SqlType::Text),
+            _ => None,
+        }
     }
 }
 

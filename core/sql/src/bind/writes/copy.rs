@@ -200,7 +200,7 @@ impl Binder<'_> {
 /// COPY's options; `to`: of COPY TO. Errors: 42601 for unknown ones and bad values, 22023 and 0A000 as in PostgreSQL, 0A000 for those
 /// not built.
 pub(crate) fn copy_format(options: &[(Name, CopyValue)], to: bool) -> Result<CopyFormat> {
-    let mut csv = false;
+    let (mut csv, mut binary) = (false, false);
     for (at, (name, value)) in options.iter().enumerate() {
         if options[..at].iter().any(|(other, _)| other.text == name.text) {
             return Err(bad(name, "conflicting or redundant options".to_owned()));
@@ -210,7 +210,8 @@ pub(crate) fn copy_format(options: &[(Name, CopyValue)], to: bool) -> Result<Cop
                 CopyValue::Word(word) | CopyValue::String(word) if word.eq_ignore_ascii_case("csv") => true,
                 CopyValue::Word(word) | CopyValue::String(word) if word.eq_ignore_ascii_case("text") => false,
                 CopyValue::Word(word) | CopyValue::String(word) if word.eq_ignore_ascii_case("binary") => {
-                    return Err(Error::unsupported("COPY FORMAT binary").at(name.at));
+                    binary = true;
+                    false
                 }
                 CopyValue::Word(word) | CopyValue::String(word) => {
                     let message = format!("COPY format \"{word}\" not recognized");
@@ -223,6 +224,7 @@ pub(crate) fn copy_format(options: &[(Name, CopyValue)], to: bool) -> Result<Cop
     let (delimiter, null) = if csv { (b',', "") } else { (b'\t', "\\N") };
     let mut format = CopyFormat {
         csv,
+        binary,
         header: false,
         header_match: false,
         delimiter,
@@ -230,7 +232,7 @@ pub(crate) fn copy_format(options: &[(Name, CopyValue)], to: bool) -> Result<Cop
         quote: b'"',
         escape: b'"',
         force_quote: ForceQuote::Never,
-        encoding: Charset::Utf8,
+        encoding: None,
     };
     let mut escape = None;
     for (name, value) in options {
@@ -269,7 +271,14 @@ fn option(
         }
     };
     match name.text.as_str() {
-        "format" => {}
+        // Rows are as good as frozen here: nothing visits them again.
+        "format" | "freeze" => {}
+        "header" | "delimiter" | "null" if format.binary => {
+            return Err(bad(
+                name,
+                format!("cannot specify {} in BINARY mode", name.text.to_ascii_uppercase()),
+            ));
+        }
         "header" => {
             format.header = match value {
                 CopyValue::None => true,
@@ -315,12 +324,13 @@ fn option(
         }
         "force_null" | "force_not_null" if matches!(value, CopyValue::Names(_)) => {}
         "encoding" => {
-            format.encoding = Charset::named(text()?).ok_or_else(|| {
+            let charset = Charset::named(text()?).ok_or_else(|| {
                 let message = "argument to option \"encoding\" must be a valid encoding name";
                 Error::new(SqlState::INVALID_PARAMETER_VALUE, message).at(name.at)
             })?;
+            format.encoding = Some(charset);
         }
-        "force_not_null" | "force_null" | "freeze" | "default" | "on_error" => {
+        "force_not_null" | "force_null" | "default" | "on_error" => {
             return Err(Error::unsupported(format!("COPY option {}", name.text)).at(name.at));
         }
         other => return Err(bad(name, format!("option \"{other}\" not recognized"))),

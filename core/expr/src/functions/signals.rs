@@ -1,0 +1,73 @@
+//! Functions that reach other sessions: `pg_notify`, `pg_cancel_backend`, `pg_terminate_backend`. They ask the engine, as sequence
+//! functions do (see `sequence.rs`), in the order of the rows.
+
+use super::{EvalContext, Scalar, SequenceRequest, Value, volatile};
+use orrery_base::{Error, Result};
+use orrery_types::SqlType;
+use orrery_types::columns::{array_of, datum_at};
+use orrery_types::datum::Datum;
+
+/// What one call asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Signal {
+    /// A notification, sent when the transaction commits.
+    Notify { channel: String, payload: String },
+    /// The statement of the session of this number is cancelled.
+    Cancel(i32),
+    /// The session of this number ends.
+    Terminate(i32),
+}
+
+pub(super) static ENTRIES: [Scalar; 3] = [
+    Scalar { strict: false, ..volatile("pg_notify", &[SqlType::Text, SqlType::Text], SqlType::Text, notify) },
+    volatile("pg_cancel_backend", &[SqlType::Int4], SqlType::Bool, |context, args, row_count| {
+        signal_sessions(context, &args[0], row_count, Signal::Cancel)
+    }),
+    volatile("pg_terminate_backend", &[SqlType::Int4], SqlType::Bool, |context, args, row_count| {
+        signal_sessions(context, &args[0], row_count, Signal::Terminate)
+    }),
+];
+
+/// Whether it is one of them.
+pub(super) fn sends_signal(function: &Scalar) -> bool {
+    ENTRIES.as_ptr_range().contains(&std::ptr::from_ref(function))
+}
+
+fn notify(context: &EvalContext<'_>, args: &[Value], row_count: usize) -> Result<Value> {
+    let text = |value| if let Datum::Text(text) = value { text.to_string() } else { String::new() };
+    let channels = values(&args[0], SqlType::Text, row_count)?.into_iter().map(text);
+    let payloads = values(&args[1], SqlType::Text, row_count)?.into_iter().map(text);
+    let signals = channels.zip(payloads).map(|(channel, payload)| Signal::Notify { channel, payload });
+    send(context, signals.collect())?;
+    array_of(&vec![Datum::Text("".into()); row_count], SqlType::Text).map(Value::Array)
+}
+
+fn signal_sessions(
+    context: &EvalContext<'_>,
+    sessions: &Value,
+    row_count: usize,
+    signal: fn(i32) -> Signal,
+) -> Result<Value> {
+    let mut rows = values(sessions, SqlType::Int4, row_count)?;
+    let signals =
+        rows.iter().filter_map(|it| if let Datum::Int4(id) = it { Some(signal(*id)) } else { None });
+    let answers = send(context, signals.collect())?;
+    for (row, answer) in rows.iter_mut().filter(|row| !row.is_null()).zip(answers) {
+        *row = Datum::Bool(answer != 0);
+    }
+    array_of(&rows, SqlType::Bool).map(Value::Array)
+}
+
+fn values(arg: &Value, ty: SqlType, row_count: usize) -> Result<Vec<Datum>> {
+    let array = arg.clone().into_array(row_count)?;
+    (0..row_count).map(|row| datum_at(&array, ty, row)).collect()
+}
+
+/// Errors: 0A000 where an evaluation cannot ask.
+fn send(context: &EvalContext<'_>, signals: Vec<Signal>) -> Result<Vec<i64>> {
+    if signals.is_empty() {
+        return Ok(Vec::new());
+    }
+    let answers = context.lookups.sequence(SequenceRequest::Signals(signals));
+    answers.ok_or_else(|| Error::unsupported("a function that signals other sessions here"))
+}
