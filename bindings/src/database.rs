@@ -73,6 +73,25 @@ impl Default for Options {
     }
 }
 
+impl Options {
+    /// The same for the server, which drives the engine itself. No part of the interface.
+    #[doc(hidden)]
+    pub fn for_store(&self, entropy: impl FnOnce() -> u64) -> StoreOptions {
+        StoreOptions {
+            durability: self.durability,
+            memory_bytes: self.memory_bytes,
+            pool_budget_bytes: self.pool_bytes.unwrap_or(self.memory_bytes / 4),
+            huge_pages: orrery_drivers::HUGE_PAGES,
+            memtable_budget_bytes: self.memtable_bytes.unwrap_or(0),
+            history_micros: self.history_seconds.saturating_mul(1_000_000),
+            read_only: self.read_only,
+            history_bytes_max: self.history_bytes.unwrap_or(0),
+            seed: self.seed.unwrap_or_else(entropy),
+            ..StoreOptions::default()
+        }
+    }
+}
+
 /// Options as words: `create=off durability=none seed=7 now=1700000000000000 memory=512MB pool=… memtable=… history=3600
 /// history_bytes=…`, split by blanks; bytes may have a unit, as PostgreSQL's settings (`kB`, `MB`, `GB`, `TB`).
 /// `durability` is `full`, `none` or `interval` (`interval:MILLISECONDS`); `threads=off`. Errors: 22023.
@@ -213,21 +232,8 @@ impl Database {
         };
         let turns = (!options.threads).then(|| Arc::new(Turns::new(driver.clone())));
         let driver: Arc<dyn Driver> = turns.clone().map_or(driver, |turns| turns);
-        let store = StoreOptions {
-            durability: options.durability,
-            in_memory,
-            memory_bytes: options.memory_bytes,
-            pool_budget_bytes: options.pool_bytes.unwrap_or(options.memory_bytes / 4),
-            huge_pages: orrery_drivers::HUGE_PAGES,
-            memtable_budget_bytes: options.memtable_bytes.unwrap_or(0),
-            history_micros: options.history_seconds.saturating_mul(1_000_000),
-            read_only: options.read_only,
-            history_bytes_max: options.history_bytes.unwrap_or(0),
-            seed: options.seed.unwrap_or_else(|| driver.entropy()),
-            ..StoreOptions::default()
-        };
-        let open =
-            orrery_engine::Database::open(driver.world(), DatabaseOptions { store, ..Default::default() });
+        let store = StoreOptions { in_memory, ..options.for_store(|| driver.entropy()) };
+        let open = orrery_engine::Database::open(driver.world(), DatabaseOptions { store, name: None });
         let engine = orrery_drivers::run(&*driver, open)?;
         let housekeeping = Housekeeping::start(engine.housekeeping(), &driver, turns)?;
         Ok(Database(Arc::new(Shared {

@@ -74,6 +74,9 @@ pub struct ShellArguments {
 /// The verbs.
 #[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
 pub enum Verb {
+    /// Serve the databases of a directory to PostgreSQL's clients
+    #[cfg(unix)]
+    Serve(crate::serve::ServeArguments),
     /// Load a CSV file into a table, in one transaction
     Import(ImportArguments),
     /// Walk every page, index and free page, and say what is wrong where

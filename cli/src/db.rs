@@ -254,7 +254,8 @@ fn kind(ty: SqlType) -> Kind {
 }
 
 /// The database's error as the shell shows it.
-fn from_database(error: Error) -> ShellError {
+/// An error of the database as the shell shows it.
+pub fn from_database(error: Error) -> ShellError {
     ShellError::Sql(SqlError {
         code: error.code().to_string(),
         message: error.message().to_string(),

@@ -16,6 +16,8 @@ mod import;
 mod interrupt;
 mod lists;
 mod output;
+#[cfg(unix)]
+mod serve;
 mod shell;
 mod split;
 #[cfg(test)]
@@ -92,6 +94,10 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
             export::run(session.as_mut(), to.as_deref())?;
             session.close()?;
             Ok(ExitCode::SUCCESS)
+        }
+        #[cfg(unix)]
+        Verb::Serve(arguments) => {
+            serve::run(arguments).map(|()| ExitCode::SUCCESS).map_err(db::from_database)
         }
         Verb::Kv { database, verb } => run_key_value(&database, &verb),
         Verb::Sim { seed, seeds, trace } => worlds::run(seed, seeds, trace),

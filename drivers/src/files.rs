@@ -98,6 +98,11 @@ impl Driver for FileDriver {
     }
 }
 
+/// The directory of a database's log.
+pub fn log_dir_of(database: &Path) -> PathBuf {
+    beside(database, "-log")
+}
+
 /// The files themselves, shared with the pool's threads.
 pub(crate) struct FileDisk {
     data_path: PathBuf,
@@ -144,7 +149,7 @@ impl FileDisk {
         if found.is_dir() {
             return Err(Error::new(SqlState::IO_ERROR, format!("{} is a directory", given.display())));
         }
-        let log_dir = beside(path, "-log");
+        let log_dir = log_dir_of(path);
         match if read_only { Ok(()) } else { file.try_lock() } {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(in_use(given, &log_dir)),
@@ -493,7 +498,7 @@ fn reserve(file: &File, from: u64, to: u64) -> io::Result<()> {
 
 /// Makes a folder's entries durable. Some file systems (of networks and of other machines' folders) know no sync of folders and say
 /// EINVAL: there is nothing that could be done.
-fn sync_dir(path: &Path) -> io::Result<()> {
+pub fn sync_dir(path: &Path) -> io::Result<()> {
     match File::open(path)?.sync_all() {
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(()),
         synced => synced,
@@ -550,7 +555,7 @@ fn host_name() -> String {
         .unwrap_or_else(|| "this host".into())
 }
 
-pub(crate) fn disk_error(error: &io::Error) -> DiskError {
+pub fn disk_error(error: &io::Error) -> DiskError {
     let kind = match error.kind() {
         io::ErrorKind::NotFound => DiskErrorKind::NotFound,
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => DiskErrorKind::Full,

@@ -21,6 +21,8 @@ pub mod memory;
 mod park;
 #[cfg(unix)]
 mod pool;
+#[cfg(unix)]
+pub mod served;
 mod streams;
 pub mod test;
 mod turns;
@@ -221,7 +223,8 @@ fn run_loop<T>(
     })
 }
 
-fn wall_clock() -> Micros {
+/// The system's time.
+pub fn wall_clock() -> Micros {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
 }

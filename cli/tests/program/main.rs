@@ -6,6 +6,7 @@ mod import;
 mod log;
 mod released;
 mod scripts;
+mod server;
 mod shell;
 mod terminal;
 mod verbs;

@@ -30,6 +30,20 @@ const MAP: &[(&str, &[&str])] = &[
             "orrery-sql",
         ],
     ),
+    ("orrery-wire", &["orrery-base", "orrery-types", "orrery-expr", "orrery-sql", "orrery-engine"]),
+    (
+        "orrery-server",
+        &[
+            "orrery-base",
+            "orrery-store",
+            "orrery-types",
+            "orrery-expr",
+            "orrery-engine",
+            "orrery-wire",
+            "orrery-drivers",
+            "orrerydb",
+        ],
+    ),
     ("orrery-drivers", &["orrery-base"]),
     ("orrery-sim", &["orrery-base", "orrery-store", "orrery-types", "orrery-sql", "orrery-engine"]),
     ("orrery-plants", &["orrery-base", "orrery-sim"]),
@@ -40,7 +54,7 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-capi", &["orrerydb"]),
     ("orrery-wasm", &["orrerydb"]),
     ("orrery-wasm-bind", &[]),
-    ("orrery-cli", &["orrerydb", "orrery-sim"]),
+    ("orrery-cli", &["orrerydb", "orrery-server", "orrery-sim"]),
     ("orrery-tests", &["orrerydb", "orrery-drivers", "orrery-engine", "orrery-sim"]),
     ("orrery-bench", &["orrerydb", "orrery-tests"]),
     ("xtask", &[]),
@@ -59,6 +73,7 @@ const CORE: &[&str] = &[
     "orrery-exec",
     "orrery-sql",
     "orrery-engine",
+    "orrery-wire",
 ];
 
 /// Direct dependencies from outside that a core package may have; the arrow family counts as one.

@@ -1,0 +1,54 @@
+//! `orrery serve`: the command line over the server's configuration file.
+
+use clap::Args;
+use orrery_server::Config;
+use orrerydb::{Error, Result, SqlState};
+use std::path::{Path, PathBuf};
+
+/// Arguments of `serve`.
+#[derive(Args, Clone, Debug, PartialEq, Eq)]
+pub struct ServeArguments {
+    /// The directory of the databases (made if it is not there)
+    #[arg(long, value_name = "DIR", required_unless_present = "config")]
+    data: Option<PathBuf>,
+    /// Where to listen on TCP, or `none`; may be given more than once [default: 127.0.0.1:5432]
+    #[arg(long, value_name = "HOST:PORT")]
+    listen: Vec<String>,
+    /// The directory of the Unix socket [default: /tmp]
+    #[arg(long, value_name = "DIR")]
+    socket: Option<PathBuf>,
+    /// Where to answer HTTP: SQL, metrics, and a page for a browser
+    #[arg(long, value_name = "HOST:PORT")]
+    http: Option<String>,
+    /// A TOML file with these and more; the command line overrides it
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Ask nobody on loopback for a password: every user of this machine can be a superuser
+    #[arg(long)]
+    trust: bool,
+    /// An option of each database, as `memory=2GB`; may be given more than once
+    #[arg(short = 'o', long = "option", value_name = "NAME=VALUE")]
+    options: Vec<String>,
+}
+
+/// Serves until it is told to stop.
+pub fn run(arguments: ServeArguments) -> Result<()> {
+    let ServeArguments { data, listen, socket, http, config, trust, options } = arguments;
+    let mut config = config.as_deref().map_or_else(|| Ok(Config::default()), read)?;
+    config.data = data.or(config.data);
+    config.http = http.or(config.http);
+    config.socket = socket.unwrap_or(config.socket);
+    if !listen.is_empty() {
+        config.listen = listen.into_iter().filter(|address| address != "none").collect();
+    }
+    config.trusts_loopback = trust;
+    config.options = format!("{} {}", config.options, options.join(" "));
+    orrery_server::system::run(config)
+}
+
+fn read(path: &Path) -> Result<Config> {
+    let text = std::fs::read_to_string(path)
+        .map_err(|error| Error::new(SqlState::CONFIG_FILE_ERROR, error.to_string()));
+    text.and_then(|text| text.parse())
+        .map_err(|error| error.reworded(|why| format!("{}: {why}", path.display())))
+}

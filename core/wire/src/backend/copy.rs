@@ -1,0 +1,72 @@
+//! COPY from and to the client.
+
+use super::{Backend, Ends, Host, Step};
+use crate::channel::Transport;
+use crate::frontend::{self, Message};
+use crate::output::Signal;
+use crate::violation;
+use orrery_base::{Error, SqlState};
+use orrery_engine::{Prepared, Task};
+use std::sync::Arc;
+
+/// Clients send a message a row: those that have arrived go to the engine together, up to so many bytes.
+const GATHERED_BYTES: usize = 64 << 10;
+
+impl<T: Transport, H: Host> Backend<T, H> {
+    pub(super) async fn copy_in(&mut self, prepared: &Arc<Prepared>) -> Step {
+        let deadline = self.deadline();
+        let mut copy = self.host.run(until(deadline, self.session.copy_in(prepared))).await?;
+        self.channel.output.copy_in_response(copy.layout());
+        let (mut body, mut gathered) = (Vec::new(), Vec::new());
+        loop {
+            let tag = self.channel.message(&mut body, frontend::bytes_max).await.map_err(Ends::Connection)?;
+            match Message::decode(tag, &body).map_err(Ends::Connection)? {
+                Message::CopyData(bytes) => {
+                    gathered.extend_from_slice(bytes);
+                    if gathered.len() >= GATHERED_BYTES || self.channel.peek() != Some(tag) {
+                        copy =
+                            self.host.run(until(deadline, copy.write(std::mem::take(&mut gathered)))).await?;
+                    }
+                }
+                Message::CopyDone => break,
+                Message::CopyFail(why) => {
+                    let message = format!("COPY from stdin failed: {}", self.text(why)?);
+                    return Err(Error::new(SqlState::QUERY_CANCELED, message).into());
+                }
+                // A client of the extended protocol sent them before it knew that this was a COPY.
+                Message::Flush | Message::Sync => {}
+                _ => {
+                    let message = format!("unexpected message type 0x{tag:02X} during COPY from stdin");
+                    return Err(Ends::Connection(violation(message)));
+                }
+            }
+        }
+        let tag = self.host.run(until(deadline, copy.finish())).await?;
+        self.channel.output.command_complete(tag);
+        Ok(())
+    }
+
+    pub(super) async fn copy_out(&mut self, prepared: &Arc<Prepared>) -> Step {
+        let mut copy = self.host.run(self.session.copy_out(prepared)).await?;
+        self.channel.output.copy_out_response(copy.layout());
+        loop {
+            let (rest, data) = self.host.run(copy.next()).await?;
+            copy = rest;
+            let Some(data) = data else { break };
+            let mut start = 0;
+            for end in data.ends {
+                self.channel.output.copy_data(&data.bytes[start..end]);
+                self.flush_if_full().await?;
+                start = end;
+            }
+        }
+        self.channel.output.signal(Signal::CopyDone);
+        self.channel.output.command_complete(copy.tag());
+        Ok(())
+    }
+}
+
+fn until<T>(deadline: Option<u64>, task: Task<T>) -> Task<T> {
+    task.cx().set_deadline(deadline);
+    task
+}

@@ -1,0 +1,186 @@
+//! The extended protocol: Parse makes a statement, Bind a portal of it, Execute runs that. Portals end with their transaction.
+
+use super::results::Cursor;
+use super::statement::Call;
+use super::{Backend, Ends, Host, Step};
+use crate::channel::Transport;
+use crate::frontend::{Bind, Formats, Target};
+use crate::output::Signal;
+use crate::violation;
+use orrery_base::{Error, Result, SqlState};
+use orrery_engine::{Described, Prepared, Tag};
+use orrery_sql::binary;
+use orrery_types::datum::Datum;
+use orrery_types::{SqlType, text};
+use std::sync::Arc;
+
+pub(super) struct Portal {
+    statement: Arc<Described>,
+    formats: Formats,
+    /// Until it is run.
+    params: Option<Vec<Datum>>,
+    pub(super) cursor: Option<Box<Cursor>>,
+}
+
+impl<T: Transport, H: Host> Backend<T, H> {
+    pub(super) async fn parse(&mut self, name: &str, text: &str, oids: Vec<u32>) -> Step {
+        if name.is_empty() {
+            self.unnamed_statement = None;
+        }
+        let statement = Arc::new(self.host.run(self.session.declare(text, oids)?).await?);
+        match name {
+            "" => self.unnamed_statement = Some(statement),
+            _ => self.session.name_statement(name, statement)?,
+        }
+        self.channel.output.signal(Signal::ParseComplete);
+        Ok(())
+    }
+
+    pub(super) async fn bind(&mut self, bind: Bind<'_>) -> Step {
+        let (name, statement_name) = (self.text(bind.portal)?, self.text(bind.statement)?);
+        let mut statement = self.statement(&statement_name)?;
+        let (given, wanted) = (bind.values.len(), statement.description.parameters.len());
+        if given != wanted {
+            let message = format!(
+                "bind message supplies {given} parameters, but prepared statement \"{statement_name}\" requires {wanted}"
+            );
+            return Err(violation(message).into());
+        }
+        statement.prepared.as_ref().map_or(Ok(()), |prepared| self.session.check_usable_for(prepared))?;
+        if !name.is_empty() && self.portals.contains_key(&*name) {
+            return Err(
+                Error::new(SqlState::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")).into()
+            );
+        }
+        bind.formats.check(given, "parameters")?;
+        let value = |index: usize| match bind.values[index] {
+            Some(bytes) => self.parameter(bytes, bind.formats.is_binary(index), &statement, index),
+            None => Ok(Datum::Null),
+        };
+        let params = Some((0..given).map(value).collect::<Result<_>>()?);
+        if statement.prepared.as_ref().is_some_and(|prepared| prepared.borrows_fields()) {
+            let anew =
+                self.session.declare_prepared(statement.prepared.clone(), statement.parameter_oids.clone());
+            statement = Arc::new(self.host.run(anew).await?);
+        }
+        if let Some(fields) = &statement.description.fields {
+            bind.result_formats.check(fields.len(), "columns")?;
+        }
+        self.portals.insert(
+            name.into_owned(),
+            Portal { statement, formats: bind.result_formats, params, cursor: None },
+        );
+        self.channel.output.signal(Signal::BindComplete);
+        Ok(())
+    }
+
+    fn parameter(&self, bytes: &[u8], is_binary: bool, statement: &Described, index: usize) -> Result<Datum> {
+        let (ty, format) = (statement.description.parameters[index], self.settings.format);
+        // Plans take these as texts, and hold them against the catalog.
+        let is_users = matches!(ty.element().unwrap_or(ty), SqlType::Enum(_) | SqlType::Record(_));
+        if is_binary {
+            let value = binary::receive(bytes, ty, self.settings.charset, &statement.catalog)?;
+            return Ok(if is_users {
+                Datum::Text(text::format(&value, ty, format.lossless()).into())
+            } else {
+                value
+            });
+        }
+        let written = self.text(bytes)?;
+        if is_users {
+            return Ok(Datum::Text(written.into()));
+        }
+        text::parse_with(&written, ty, format).or_else(|_| {
+            // `now` and its kin mean the start of the transaction, which the engine knows.
+            let at_any_time = text::FormatSettings { now: Some(0), ..format };
+            text::parse_with(&written, ty, at_any_time).map(|_| Datum::Text(written.into()))
+        })
+    }
+
+    pub(super) fn describe(&mut self, target: Target, name: &str) -> Result<()> {
+        match (target, self.portals.get(name)) {
+            (Target::Statement, _) => {
+                let statement = self.statement(name)?;
+                self.channel.output.parameter_description(&statement.parameter_oids);
+                self.channel.output.row_description(statement.description.fields.as_deref(), &Formats::TEXT);
+            }
+            (Target::Portal, Some(portal)) => {
+                self.channel
+                    .output
+                    .row_description(portal.statement.description.fields.as_deref(), &portal.formats);
+            }
+            (Target::Portal, None) => {
+                let fields = self.session.cursor_fields(name).ok_or_else(|| no_portal(name))?;
+                self.channel.output.row_description(Some(&fields), &Formats::TEXT);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn execute(&mut self, name: &str, row_count_max: Option<u64>) -> Step {
+        let (name, mut portal) = self.portals.remove_entry(name).ok_or_else(|| no_portal(name))?;
+        match portal.statement.prepared.clone() {
+            None => self.channel.output.signal(Signal::EmptyQuery),
+            Some(prepared) => {
+                let begun = self.host.now();
+                let outcome = self.run_portal(&name, &mut portal, &prepared, row_count_max).await;
+                self.host.observe(&prepared, begun, &self.settings, outcome.as_ref().err().map(Ends::error));
+                outcome.map_err(|ends| ends.map(|error| error.shifted(prepared.offset_chars())))?;
+            }
+        }
+        self.portals.insert(name, portal);
+        Ok(())
+    }
+
+    async fn run_portal(
+        &mut self,
+        name: &str,
+        portal: &mut Portal,
+        prepared: &Arc<Prepared>,
+        row_count_max: Option<u64>,
+    ) -> Step {
+        if let Some(mut params) = portal.params.take() {
+            params.truncate(prepared.param_count());
+            let (bound, is_last) =
+                (Some((&portal.statement, &portal.formats)), self.channel.peek() == Some(b'S'));
+            portal.cursor = self.start(Call { prepared, params, bound, is_last }).await?;
+        } else if let Some(cursor) = &mut portal.cursor {
+            self.session.check_usable_for(prepared)?;
+            cursor.resume(self.deadline());
+        } else if prepared.is_query() {
+            self.channel.output.command_complete(Tag { command: "SELECT", row_count: Some(0), notice: None });
+        } else {
+            let message = format!("portal \"{name}\" cannot be run");
+            return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).into());
+        }
+        match &mut portal.cursor {
+            Some(cursor) => self.send_rows(cursor, &portal.formats, row_count_max).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Closing what is not there is no error.
+    pub(super) fn close(&mut self, target: Target, name: &str) {
+        match target {
+            Target::Statement if name.is_empty() => self.unnamed_statement = None,
+            Target::Statement => self.session.forget_statement(name),
+            Target::Portal if self.portals.remove(name).is_some() => {}
+            Target::Portal => self.session.close_cursor(name),
+        }
+        self.channel.output.signal(Signal::CloseComplete);
+    }
+
+    /// Errors: 26000.
+    fn statement(&self, name: &str) -> Result<Arc<Described>> {
+        if !name.is_empty() {
+            return self.session.named_statement(name);
+        }
+        let missing =
+            || Error::new(SqlState::INVALID_SQL_STATEMENT_NAME, "unnamed prepared statement does not exist");
+        self.unnamed_statement.clone().ok_or_else(missing)
+    }
+}
+
+fn no_portal(name: &str) -> Error {
+    Error::new(SqlState::INVALID_CURSOR_NAME, format!("portal \"{name}\" does not exist"))
+}

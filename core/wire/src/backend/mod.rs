@@ -1,0 +1,344 @@
+//! The conversation with a client that is in: message by message, until it leaves or is told to.
+//!
+//! Statements that come together (one Query, or all up to a Sync) are one transaction. One that is known to come alone commits by
+//! itself, which is the engine's shortest way; others get an implicit block, which [`Backend::end_round`] ends.
+
+mod copy;
+mod extended;
+mod results;
+mod statement;
+
+use crate::channel::{Channel, IDLE_BYTES, Transport};
+use crate::frontend::{self, Message};
+use crate::output::{Authentication, Severity};
+use extended::Portal;
+use orrery_base::task::BoxFuture;
+use orrery_base::time::Micros;
+use orrery_base::{Error, Result, SqlState};
+use orrery_engine::{DatabaseCommand, Described, Mailbox, Prepared, Session, Settings, Tag, Task};
+use orrery_sql::binary::receive_text;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
+
+/// Settings that the client is told at the start, and whenever they change, beside those of [`Session::authorization`].
+const REPORTED: [&str; 11] = [
+    "application_name",
+    "client_encoding",
+    "DateStyle",
+    "default_transaction_read_only",
+    "in_hot_standby",
+    "integer_datetimes",
+    "IntervalStyle",
+    "server_encoding",
+    "server_version",
+    "standard_conforming_strings",
+    "TimeZone",
+];
+
+/// How long a client may take to hear why its connection ends.
+const FAREWELL_MICROS: u64 = 1_000_000;
+
+/// What a connection needs of its server.
+pub trait Host: Send {
+    /// The wall clock.
+    fn now(&self) -> Micros;
+
+    fn sleep(&self, micros: u64) -> BoxFuture<'static, ()>;
+
+    /// Drives a task of the engine to its answer.
+    fn run<T: Send>(&mut self, task: Task<T>) -> impl Future<Output = T> + Send;
+
+    /// Waits until the session may work. It may until [`Host::release`], which comes when it is idle outside a transaction.
+    fn admit(&mut self) -> impl Future<Output = Result<()>> + Send;
+
+    fn release(&mut self);
+
+    /// Carries out CREATE or DROP DATABASE for a session, if that may do so.
+    fn manage<'a>(
+        &'a mut self,
+        session: &'a Session,
+        command: &'a DatabaseCommand,
+    ) -> BoxFuture<'a, Result<Tag>>;
+
+    /// A statement that began at `begun` is answered.
+    fn observe(&mut self, statement: &Prepared, begun: Micros, settings: &Settings, error: Option<&Error>);
+}
+
+/// What a client shows, on another connection, to have its statement cancelled.
+#[derive(Clone)]
+pub struct CancelKey {
+    /// `pg_backend_pid()`
+    pub process: u32,
+    pub secret: Vec<u8>,
+}
+
+impl CancelKey {
+    /// Whether they are equal, in a time that tells nothing of the secret.
+    pub fn matches(&self, other: &CancelKey) -> bool {
+        self.process == other.process && subtle::ConstantTimeEq::ct_eq(&self.secret[..], &other.secret).into()
+    }
+}
+
+/// What an error ends (W3).
+enum Ends {
+    Statement(Error),
+    Connection(Error),
+}
+
+impl From<Error> for Ends {
+    fn from(error: Error) -> Self {
+        Ends::Statement(error)
+    }
+}
+
+impl Ends {
+    fn map(self, change: impl FnOnce(Error) -> Error) -> Self {
+        match self {
+            Ends::Statement(error) => Ends::Statement(change(error)),
+            connection @ Ends::Connection(_) => connection,
+        }
+    }
+
+    fn error(&self) -> &Error {
+        let (Ends::Statement(error) | Ends::Connection(error)) = self;
+        error
+    }
+}
+
+type Step<T = ()> = Result<T, Ends>;
+
+/// Where the conversation stands.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// ReadyForQuery was the last word, outside a transaction block.
+    Idle,
+    /// The same, inside one.
+    IdleInBlock,
+    Working,
+    /// A message of the extended protocol failed: all up to the next Sync is passed over.
+    Skipping,
+}
+
+/// See the module.
+pub struct Backend<T, H> {
+    channel: Channel<T>,
+    phase: Phase,
+    /// Named ones are the session's, which shares them with PREPARE.
+    unnamed_statement: Option<Arc<Described>>,
+    portals: BTreeMap<String, Portal>,
+    /// The session's, as its last statement left them.
+    settings: Arc<Settings>,
+    /// What the client knows of them.
+    reported: Option<Arc<Settings>>,
+    session: Session,
+    host: H,
+}
+
+impl<T: Transport, H: Host> Backend<T, H> {
+    /// `session` is a new one, made a client's by [`Session::serve`].
+    pub fn new(channel: Channel<T>, session: Session, host: H) -> Self {
+        let (settings, portals) = (session.settings().unwrap_or_default(), BTreeMap::new());
+        let phase = Phase::Working;
+        Backend { channel, phase, unnamed_statement: None, portals, settings, reported: None, session, host }
+    }
+
+    /// Lets the client in and answers it until it says goodbye. What it left open is rolled back. Errors: why the connection ended
+    /// otherwise, which the client was told if it could be.
+    pub async fn serve(mut self, key: &CancelKey) -> Result<()> {
+        self.channel.output.authentication(Authentication::Ok, &[]);
+        self.refresh_settings();
+        self.report_settings().await;
+        self.channel.output.backend_key(key.process, &key.secret);
+        let mailbox = self.session.mailbox().clone();
+        let told_to_end = poll_fn(|context| mailbox.poll_end(context.waker()).map(Err));
+        let Err(error) = first(pin!(told_to_end), pin!(self.converse())).await else { return Ok(()) };
+        drop((self.portals, self.session));
+        first(pin!(self.channel.say_fatal(&error)), self.host.sleep(FAREWELL_MICROS)).await;
+        Err(error)
+    }
+
+    async fn converse(&mut self) -> Result<()> {
+        let mut body = Vec::new();
+        self.end_round().await?;
+        loop {
+            let tag = self.next_message(&mut body).await?;
+            let message = Message::decode(tag, &body)?;
+            let ends_round = matches!(message, Message::Query(_) | Message::Sync | Message::FunctionCall);
+            match message {
+                Message::Terminate => return Ok(()),
+                Message::Sync => {}
+                Message::Flush => self.channel.flush().await?,
+                // Of a COPY that has failed.
+                Message::CopyData(_) | Message::CopyDone | Message::CopyFail(_) => {}
+                _ if self.phase == Phase::Skipping => continue,
+                request => match self.answer(request).await {
+                    Ok(()) => {}
+                    Err(Ends::Statement(error)) => self.fail(&error)?,
+                    Err(Ends::Connection(error)) => return Err(error),
+                },
+            }
+            if ends_round {
+                self.end_round().await?;
+                body.clear();
+                body.shrink_to(IDLE_BYTES);
+            } else if self.channel.is_full() {
+                self.channel.flush().await?;
+            }
+        }
+    }
+
+    async fn answer(&mut self, request: Message<'_>) -> Step {
+        if std::mem::replace(&mut self.phase, Phase::Working) == Phase::Idle {
+            self.host.admit().await?;
+        }
+        match request {
+            Message::Query(text) => self.query(&self.text(text)?).await,
+            Message::Parse { name, text, oids } => {
+                self.parse(&self.text(name)?, &self.text(text)?, oids).await
+            }
+            Message::Bind(bind) => self.bind(bind).await,
+            Message::Describe(target, name) => Ok(self.describe(target, &self.text(name)?)?),
+            Message::Execute { portal, row_count_max } => {
+                self.execute(&self.text(portal)?, row_count_max).await
+            }
+            Message::Close(target, name) => {
+                self.close(target, &self.text(name)?);
+                Ok(())
+            }
+            _ => Err(Error::unsupported("the fast-path function call").into()),
+        }
+    }
+
+    /// Waits for the client; meanwhile an idle one gets its notifications. Errors: 57P01, 57P05, 25P03, and the channel's.
+    async fn next_message(&mut self, body: &mut Vec<u8>) -> Result<u8> {
+        let is_idle = self.phase == Phase::Idle;
+        let (timeout_ms, code, what) = match is_idle {
+            true => (self.settings.idle_session_timeout_ms, SqlState::IDLE_SESSION_TIMEOUT, "session"),
+            false => (
+                self.settings.idle_in_transaction_timeout_ms,
+                SqlState::IDLE_IN_TRANSACTION_SESSION_TIMEOUT,
+                "in-transaction",
+            ),
+        };
+        let mut timer = (timeout_ms > 0).then(|| self.host.sleep(timeout_ms.saturating_mul(1000)));
+        loop {
+            let mailbox = self.session.mailbox();
+            let message = async { Some(self.channel.message(body, frontend::bytes_max).await) };
+            // `serve` has left this task's waker with the mailbox.
+            let other = poll_fn(|context| {
+                if timer.as_mut().is_some_and(|timer| timer.as_mut().poll(context).is_ready()) {
+                    let message = format!("terminating connection due to idle-{what} timeout");
+                    return Poll::Ready(Some(Err(Error::new(code, message))));
+                }
+                if is_idle && mailbox.has_news() { Poll::Ready(None) } else { Poll::Pending }
+            });
+            if let Some(outcome) = first(pin!(message), pin!(other)).await {
+                return outcome;
+            }
+            self.send_notifications();
+            self.rest().await?;
+        }
+    }
+
+    /// Reports the error of a message. Errors: why the session is to end, if that is what cancelled the statement.
+    fn fail(&mut self, error: &Error) -> Result<()> {
+        self.session.mailbox().end().map_or(Ok(()), Err)?;
+        self.session.fail_transaction();
+        self.channel.output.report(Severity::Error, error);
+        self.phase = Phase::Skipping;
+        Ok(())
+    }
+
+    /// Ends the implicit block, and says ReadyForQuery.
+    async fn end_round(&mut self) -> Result<()> {
+        let mut block = self.session.transaction_status();
+        if block.is_some() && self.session.is_in_implicit_block() {
+            self.portals.clear();
+            let commit = self.session.commit()?;
+            if let Err(error) = self.host.run(commit).await {
+                self.fail(&error)?;
+            }
+            self.refresh_settings();
+            block = self.session.transaction_status();
+        }
+        self.phase = if block.is_some() { Phase::IdleInBlock } else { Phase::Idle };
+        if block.is_none() {
+            self.portals.clear();
+            self.host.release();
+            self.send_notifications();
+        }
+        self.report_settings().await;
+        self.channel.output.ready_for_query(block);
+        self.rest().await
+    }
+
+    /// Sends all, and keeps little. Errors: 57P01 when the server waits for this moment to stop.
+    async fn rest(&mut self) -> Result<()> {
+        self.channel.flush().await?;
+        self.channel.shrink();
+        match self.phase == Phase::Idle && self.session.mailbox().is_draining() {
+            true => Err(Mailbox::shutdown()),
+            false => Ok(()),
+        }
+    }
+
+    fn send_notifications(&mut self) {
+        for notification in self.session.mailbox().take_notifications() {
+            self.channel.output.notification(&notification);
+        }
+    }
+
+    fn refresh_settings(&mut self) {
+        if let Some(settings) = self.session.settings() {
+            self.channel.output.charset = settings.charset;
+            self.settings = settings;
+        }
+    }
+
+    async fn report_settings(&mut self) {
+        if self.reported.as_ref().is_some_and(|known| Arc::ptr_eq(known, &self.settings)) {
+            return;
+        }
+        let known = self.reported.replace(self.settings.clone());
+        if known.as_ref().is_none_or(|known| !known.has_roles_of(&self.settings)) {
+            // A session that may not be its role any more hears that from its statements.
+            for (name, value) in self.host.run(self.session.authorization()).await.iter().flatten() {
+                self.channel.output.parameter_status(name, value);
+            }
+        }
+        for name in REPORTED {
+            let before = known.as_ref().and_then(|known| known.show(name).ok());
+            if let Some(value) = self.settings.show(name).ok().filter(|now| Some(now) != before.as_ref()) {
+                self.channel.output.parameter_status(name, &value);
+            }
+        }
+    }
+
+    /// Errors: 22021.
+    fn text<'a>(&self, bytes: &'a [u8]) -> Result<Cow<'a, str>> {
+        receive_text(bytes, self.settings.charset)
+    }
+
+    async fn flush_if_full(&mut self) -> Step {
+        if self.channel.is_full() {
+            self.channel.flush().await.map_err(Ends::Connection)?;
+        }
+        Ok(())
+    }
+}
+
+/// The answer that comes first; of two at once, the left one.
+async fn first<T>(
+    mut left: impl Future<Output = T> + Unpin,
+    mut right: impl Future<Output = T> + Unpin,
+) -> T {
+    poll_fn(|context| match pin!(&mut left).poll(context) {
+        Poll::Pending => pin!(&mut right).poll(context),
+        ready => ready,
+    })
+    .await
+}

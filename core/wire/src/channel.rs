@@ -1,0 +1,123 @@
+//! A stream of bytes cut into messages, and the buffer of answers (W1, W2).
+
+use crate::output::{Output, Severity};
+use crate::violation;
+use orrery_base::{Error, Result};
+
+/// Answers are sent from so many bytes on.
+const SEND_BYTES: usize = 64 << 10;
+/// Room for one read: little for a client that says little.
+const RECEIVE_BYTES: std::ops::RangeInclusive<usize> = 1 << 10..=256 << 10;
+/// What a buffer keeps while its connection is idle.
+pub(crate) const IDLE_BYTES: usize = 4 << 10;
+
+/// The way to the client. Both methods answer 08006 when it is gone.
+pub trait Transport: Send {
+    /// Appends at least one byte, within the vector's spare capacity. Dropping the future loses none.
+    fn receive(&mut self, into: &mut Vec<u8>) -> impl Future<Output = Result<()>> + Send;
+
+    /// Sends all of the bytes.
+    fn send(&mut self, bytes: &[u8]) -> impl Future<Output = Result<()>> + Send;
+}
+
+/// See the module.
+pub struct Channel<T> {
+    transport: T,
+    input: Vec<u8>,
+    /// How much of the input was handed out.
+    taken: usize,
+    pub(crate) output: Output,
+    /// A send was begun and not finished: the client may be in the middle of a message.
+    is_torn: bool,
+}
+
+impl<T: Transport> Channel<T> {
+    pub fn new(transport: T) -> Self {
+        Channel { transport, input: Vec::new(), taken: 0, output: Output::default(), is_torn: false }
+    }
+
+    pub fn into_transport(self) -> T {
+        self.transport
+    }
+
+    /// Tells the client why its connection ends, as far as it can still hear.
+    pub async fn say_fatal(&mut self, error: &Error) {
+        if !self.is_torn {
+            self.output.report(Severity::Fatal, error);
+            // There is nobody else to tell.
+            drop(self.flush().await);
+        }
+    }
+
+    /// The type of the next message, if it has begun to arrive.
+    pub(crate) fn peek(&self) -> Option<u8> {
+        self.input.get(self.taken).copied()
+    }
+
+    /// The next message's type; its body goes into `body`. `bytes_max` says how long one of a type may be. With nothing to send,
+    /// dropping the future loses nothing. Errors: 08P01, 08006.
+    pub(crate) async fn message(
+        &mut self,
+        body: &mut Vec<u8>,
+        bytes_max: fn(u8) -> Option<usize>,
+    ) -> Result<u8> {
+        self.fill(1).await?;
+        let tag = self.input[self.taken];
+        let bytes_max =
+            bytes_max(tag).ok_or_else(|| violation(format!("invalid frontend message type {tag}")))?;
+        self.frame(1, body, bytes_max).await.map(|()| tag)
+    }
+
+    /// Takes `skip` bytes, a length that counts itself, and the body.
+    pub(crate) async fn frame(&mut self, skip: usize, body: &mut Vec<u8>, bytes_max: usize) -> Result<()> {
+        self.fill(skip + 4).await?;
+        let length = self.input[self.taken + skip..].first_chunk().expect("the length has arrived");
+        let length = u32::from_be_bytes(*length) as usize;
+        if !(4..=bytes_max).contains(&length) {
+            let detail = format!("It says {length} bytes; at most {bytes_max} are taken.");
+            return Err(violation("invalid message length").with_detail(detail));
+        }
+        self.fill(skip + length).await?;
+        body.clear();
+        body.extend_from_slice(&self.input[self.taken + skip..][4..length]);
+        self.taken += skip + length;
+        Ok(())
+    }
+
+    /// Waits until so many bytes are there.
+    async fn fill(&mut self, count: usize) -> Result<()> {
+        while self.input.len() - self.taken < count {
+            self.flush().await?;
+            let wanted = count.max(2 * self.input.len()).clamp(*RECEIVE_BYTES.start(), *RECEIVE_BYTES.end());
+            self.input.drain(..std::mem::take(&mut self.taken));
+            self.input.reserve(wanted);
+            self.transport.receive(&mut self.input).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether the answers should be sent before more are added.
+    pub(crate) fn is_full(&self) -> bool {
+        self.output.bytes.len() >= SEND_BYTES
+    }
+
+    pub(crate) async fn flush(&mut self) -> Result<()> {
+        if !self.output.bytes.is_empty() {
+            self.is_torn = true;
+            self.transport.send(&self.output.bytes).await?;
+            self.is_torn = false;
+            self.output.bytes.clear();
+        }
+        Ok(())
+    }
+
+    /// Gives back what large messages took, unless more are waiting.
+    pub(crate) fn shrink(&mut self) {
+        if self.peek().is_none() {
+            self.taken = 0;
+            self.input.clear();
+            self.input.shrink_to(IDLE_BYTES);
+            self.output.shrink();
+        }
+    }
+}

@@ -1,0 +1,144 @@
+//! The messages that a client sends once it is in, taken apart in place. Texts are still in its encoding.
+
+use crate::violation;
+use orrery_base::{Error, Result, SqlState, limits};
+use orrery_sql::binary::Reader;
+
+/// Bytes of a message that carries no statement and no data.
+pub(crate) const SMALL_BYTES_MAX: usize = 10_000;
+
+pub(crate) enum Message<'a> {
+    Query(&'a [u8]),
+    Parse { name: &'a [u8], text: &'a [u8], oids: Vec<u32> },
+    Bind(Bind<'a>),
+    Describe(Target, &'a [u8]),
+    Execute { portal: &'a [u8], row_count_max: Option<u64> },
+    Close(Target, &'a [u8]),
+    Flush,
+    Sync,
+    CopyData(&'a [u8]),
+    CopyDone,
+    CopyFail(&'a [u8]),
+    FunctionCall,
+    Terminate,
+}
+
+pub(crate) struct Bind<'a> {
+    pub(crate) portal: &'a [u8],
+    pub(crate) statement: &'a [u8],
+    pub(crate) formats: Formats,
+    pub(crate) values: Vec<Option<&'a [u8]>>,
+    pub(crate) result_formats: Formats,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Target {
+    Statement,
+    Portal,
+}
+
+/// Which values are text (0) and which binary (1).
+#[derive(Clone)]
+pub(crate) enum Formats {
+    All(u16),
+    Each(Vec<u16>),
+}
+
+/// How long a message of a type may be; `None`: there is no such type.
+pub(crate) fn bytes_max(tag: u8) -> Option<usize> {
+    match tag {
+        // With room for the parser to say that a text is too long.
+        b'Q' | b'P' => Some(2 * limits::STATEMENT_BYTES_MAX),
+        b'B' | b'd' | b'F' => Some(limits::VALUE_BYTES_MAX),
+        b'D' | b'E' | b'C' | b'H' | b'S' | b'c' | b'f' | b'X' => Some(SMALL_BYTES_MAX),
+        _ => None,
+    }
+}
+
+impl<'a> Message<'a> {
+    /// Errors: 08P01.
+    pub(crate) fn decode(tag: u8, body: &'a [u8]) -> Result<Self> {
+        let reader = &mut Reader(body);
+        let message = match tag {
+            b'Q' => Message::Query(reader.string()?),
+            b'P' => Message::Parse {
+                name: reader.string()?,
+                text: reader.string()?,
+                oids: list(reader, Reader::u32)?,
+            },
+            b'B' => Message::Bind(Bind {
+                portal: reader.string()?,
+                statement: reader.string()?,
+                formats: Formats::decode(reader)?,
+                values: list(reader, Reader::field)?,
+                result_formats: Formats::decode(reader)?,
+            }),
+            b'D' => Message::Describe(target(reader)?, reader.string()?),
+            b'E' => Message::Execute {
+                portal: reader.string()?,
+                row_count_max: u64::try_from(reader.i32()?).ok().filter(|&count| count > 0),
+            },
+            b'C' => Message::Close(target(reader)?, reader.string()?),
+            b'H' => Message::Flush,
+            b'S' => Message::Sync,
+            b'd' => Message::CopyData(reader.rest()),
+            b'c' => Message::CopyDone,
+            b'f' => Message::CopyFail(reader.string()?),
+            b'F' => return Ok(Message::FunctionCall),
+            b'X' => Message::Terminate,
+            _ => return Err(violation(format!("invalid frontend message type {tag}"))),
+        };
+        if reader.0.is_empty() { Ok(message) } else { Err(violation("invalid message format")) }
+    }
+}
+
+impl Formats {
+    pub(crate) const TEXT: Formats = Formats::All(0);
+
+    fn decode(reader: &mut Reader<'_>) -> Result<Formats> {
+        Ok(match reader.u16()? {
+            0 => Formats::TEXT,
+            1 => Formats::All(reader.u16()?),
+            count => Formats::Each((0..count).map(|_| reader.u16()).collect::<Result<_>>()?),
+        })
+    }
+
+    /// Errors: 08P01 unless they are for so many values; 22023 for a format that there is not.
+    pub(crate) fn check(&self, count: usize, of_what: &str) -> Result<()> {
+        let codes = match self {
+            Formats::All(code) => std::slice::from_ref(code),
+            Formats::Each(codes) if codes.len() == count => codes,
+            Formats::Each(codes) => {
+                return Err(violation(format!(
+                    "bind message has {} formats but {count} {of_what}",
+                    codes.len()
+                )));
+            }
+        };
+        match codes.iter().find(|&&code| code > 1) {
+            Some(code) => {
+                Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("unsupported format code: {code}")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn is_binary(&self, index: usize) -> bool {
+        match self {
+            Formats::All(code) => *code == 1,
+            Formats::Each(codes) => codes.get(index) == Some(&1),
+        }
+    }
+}
+
+fn list<'a, T>(reader: &mut Reader<'a>, item: fn(&mut Reader<'a>) -> Result<T>) -> Result<Vec<T>> {
+    (0..reader.u16()?).map(|_| item(reader)).collect()
+}
+
+fn target(reader: &mut Reader<'_>) -> Result<Target> {
+    match reader.u8()? {
+        b'S' => Ok(Target::Statement),
+        b'P' => Ok(Target::Portal),
+        other => Err(violation(format!("invalid message subtype {other}"))),
+    }
+}

@@ -1,0 +1,159 @@
+//! What can be said of a server, as its TOML file has it. `docs/server.md` has the same for users.
+
+use crate::http::Token;
+use crate::rules::Rule;
+use orrery_base::{Error, Result, SqlState};
+use orrery_engine::Settings;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::str::FromStr;
+
+/// See the module.
+#[derive(Clone, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Config {
+    /// The directory of the databases.
+    pub data: Option<PathBuf>,
+    /// `HOST:PORT` for TCP; none: the Unix socket alone.
+    pub listen: Vec<String>,
+    /// The directory of the Unix socket.
+    pub socket: PathBuf,
+    /// `HOST:PORT` for HTTP.
+    pub http: Option<String>,
+    pub tokens: Vec<Token>,
+    /// Whoever comes over loopback is who they say. No file can say so.
+    #[serde(skip)]
+    pub trusts_loopback: bool,
+    /// Who may come in, and how; the first that fits counts.
+    pub rules: Vec<Rule>,
+    /// PEM files.
+    pub tls_certificate: Option<PathBuf>,
+    pub tls_key: Option<PathBuf>,
+    pub max_connections: usize,
+    /// Sessions that may be in a statement or a transaction at once; others wait their turn.
+    pub max_active: usize,
+    pub admission_timeout_seconds: u64,
+    pub login_timeout_seconds: u64,
+    /// How long open transactions may take when the server stops.
+    pub drain_seconds: u64,
+    /// What all statements of one user may hold.
+    pub user_memory_mb: Option<u64>,
+    /// Options of each database, as words: `memory=2GB durability=full`.
+    pub options: String,
+    /// What sessions begin with.
+    pub settings: BTreeMap<String, toml::Value>,
+    pub log_format: LogFormat,
+    /// `error`, `warn`, `info` or `debug`.
+    pub log_level: String,
+}
+
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub enum LogFormat {
+    Text,
+    Json,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Config {
+            data: None,
+            listen: vec!["127.0.0.1:5432".to_owned()],
+            socket: "/tmp".into(),
+            http: None,
+            tokens: Vec::new(),
+            trusts_loopback: false,
+            rules: Rule::defaults(),
+            tls_certificate: None,
+            tls_key: None,
+            max_connections: 10_000,
+            max_active: 1_000,
+            admission_timeout_seconds: 60,
+            login_timeout_seconds: 30,
+            drain_seconds: 10,
+            user_memory_mb: None,
+            options: String::new(),
+            settings: BTreeMap::new(),
+            log_format: LogFormat::Text,
+            log_level: "info".to_owned(),
+        }
+    }
+}
+
+/// Errors: F0000, with the line but without its text, which may hold a secret.
+impl FromStr for Config {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Config> {
+        let text = text.trim_start_matches('\u{feff}');
+        toml::from_str(text).map_err(|error| {
+            let before = error.span().map_or(0, |span| span.start);
+            let line = 1 + text.bytes().take(before).filter(|&byte| byte == b'\n').count();
+            invalid(format!("line {line}: {}", error.message()))
+        })
+    }
+}
+
+impl Config {
+    /// Errors: F0000, and those of options and settings, which would otherwise be each client's.
+    pub(crate) fn check(&self) -> Result<()> {
+        const COUNT_MAX: usize = 1_000_000;
+        if ![self.max_connections, self.max_active].iter().all(|count| (1..=COUNT_MAX).contains(count)) {
+            return Err(invalid(format!("max_connections and max_active must be from 1 to {COUNT_MAX}")));
+        }
+        if self.user_memory_mb == Some(0) || self.login_timeout_seconds == 0 {
+            return Err(invalid("user_memory_mb and login_timeout_seconds must be at least 1"));
+        }
+        if self.tls_certificate.is_some() != self.tls_key.is_some() {
+            return Err(invalid("tls_certificate and tls_key go together"));
+        }
+        let is_hash =
+            |it: &Token| it.sha256.len() == 64 && it.sha256.bytes().all(|it| it.is_ascii_hexdigit());
+        if !self.tokens.iter().all(is_hash) {
+            return Err(invalid("a token's sha256 is 64 hexadecimal digits"));
+        }
+        let options: orrerydb::Options = self.options.parse()?;
+        if options.read_only || options.now.is_some() || !options.threads || !options.create {
+            return Err(invalid("the options read_only, now, threads and create are not for a server"));
+        }
+        Settings::check_for_clients(&self.session_settings())
+    }
+
+    pub(crate) fn session_settings(&self) -> Vec<(String, String)> {
+        let text = |value: &toml::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        self.settings.iter().map(|(name, value)| (name.clone(), text(value))).collect()
+    }
+}
+
+/// F0000
+pub(crate) fn invalid(message: impl Into<String>) -> Error {
+    Error::new(SqlState::CONFIG_FILE_ERROR, message)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mistakes_are_named() {
+        for (text, named) in [
+            ("\nmax_conections = 5", "line 2: unknown field `max_conections`"),
+            ("trusts_loopback = true", "unknown field"),
+            ("rules = ['host all all all trust']", "--trust"),
+            ("max_active = 0", "from 1 to"),
+            ("tls_key = 'k'", "go together"),
+            ("options = 'memory=much'", "memory=much"),
+            ("[settings]\nwork_mem = 'much'", "work_mem"),
+        ] {
+            let error = text.parse::<Config>().and_then(|config| config.check()).unwrap_err();
+            assert!(error.message().contains(named), "{text}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_file_as_windows_saves_it() {
+        let config: Config = "\u{feff}[settings]\r\nlock_timeout = 500\r\n".parse().unwrap();
+        assert_eq!(config.session_settings(), [("lock_timeout".to_owned(), "500".to_owned())]);
+    }
+}

@@ -1,0 +1,222 @@
+//! Results and errors as JSON, on their way from the task that runs the statements to the response.
+
+use super::JSON;
+use super::request::{Framing, NDJSON, RowForm};
+use axum::body::{Body, Bytes, HttpBody};
+use axum::http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
+use axum::http::{HeaderValue, StatusCode};
+use axum::response::{IntoResponse, Response};
+use hyper::body::Frame;
+use orrery_base::{Error, Result, SqlState, Subject};
+use orrery_engine::{Field, Rows, Tag};
+use orrery_expr::functions::write_json;
+use orrery_types::columns::{Batch, datum_at};
+use orrery_types::json::quote;
+use orrery_types::text;
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use tokio::sync::mpsc;
+
+/// Lines are sent from so many bytes on.
+const CHUNK_BYTES: usize = 64 << 10;
+/// An answer that is one document is held until its transaction has committed.
+const DOCUMENT_BYTES_MAX: usize = 64 << 20;
+
+pub(super) type Chunk = Result<String, Failure>;
+
+/// An error, and which statement of a transaction it is of.
+pub(super) struct Failure {
+    pub(super) error: Error,
+    pub(super) statement: Option<usize>,
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Failure { error, statement: None }
+    }
+}
+
+impl Failure {
+    fn line(&self) -> String {
+        let error = &self.error;
+        let mut fields = json!({
+            "code": error.code().as_str(),
+            "message": error.message(),
+            "detail": error.detail(),
+            "hint": error.hint(),
+            "position": error.position(),
+            "table": error.subject(Subject::Table),
+            "column": error.subject(Subject::Column),
+            "constraint": error.subject(Subject::Constraint),
+            "statement": self.statement,
+        });
+        fields.as_object_mut().expect("it is written as one").retain(|_, value| !value.is_null());
+        format!("{}\n", json!({ "error": fields }))
+    }
+}
+
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        let status = match &self.error.code().0 {
+            b"28P01" => StatusCode::UNAUTHORIZED,
+            b"28000" | b"42501" => StatusCode::FORBIDDEN,
+            b"3D000" => StatusCode::NOT_FOUND,
+            [b'2', b'3', ..] | [b'4', b'0', ..] | b"55P03" => StatusCode::CONFLICT,
+            b"53100" => StatusCode::INSUFFICIENT_STORAGE,
+            [b'5', b'3', ..] | [b'5', b'7', b'P', ..] => StatusCode::SERVICE_UNAVAILABLE,
+            [b'X', ..] | [b'5', b'8', ..] | b"08007" => StatusCode::INTERNAL_SERVER_ERROR,
+            _ => StatusCode::BAD_REQUEST,
+        };
+        let mut response = (status, [(CONTENT_TYPE, JSON)], self.line()).into_response();
+        if status == StatusCode::UNAUTHORIZED {
+            response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+        }
+        response
+    }
+}
+
+/// The response, once its first chunk says which status it has.
+pub(super) async fn response(
+    mut chunks: mpsc::Receiver<Chunk>,
+    framing: Framing,
+) -> Result<Response, Failure> {
+    let first =
+        chunks.recv().await.ok_or_else(|| Error::internal("the request ended without an answer"))??;
+    Ok(match framing {
+        Framing::Lines => {
+            ([(CONTENT_TYPE, NDJSON)], Body::new(Lines { first: Some(first), chunks })).into_response()
+        }
+        Framing::One | Framing::List => ([(CONTENT_TYPE, JSON)], first).into_response(),
+    })
+}
+
+/// A body that is made as fast as it is read.
+struct Lines {
+    first: Option<String>,
+    chunks: mpsc::Receiver<Chunk>,
+}
+
+impl HttpBody for Lines {
+    type Data = Bytes;
+    type Error = Infallible;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
+        let chunk = match self.first.take() {
+            Some(first) => Some(first),
+            None => std::task::ready!(self.chunks.poll_recv(context))
+                .map(|it| it.unwrap_or_else(|failure| failure.line())),
+        };
+        Poll::Ready(chunk.map(|text| Ok(Frame::data(text.into()))))
+    }
+}
+
+/// Writes results: for each [`Writer::begin`], any number of [`Writer::rows`], and [`Writer::end`].
+pub(super) struct Writer<'a> {
+    form: RowForm,
+    framing: Framing,
+    text: String,
+    chunks: &'a mpsc::Sender<Chunk>,
+}
+
+impl<'a> Writer<'a> {
+    pub(super) fn new(form: RowForm, framing: Framing, chunks: &'a mpsc::Sender<Chunk>) -> Self {
+        let text = if framing == Framing::List { r#"{"results":["# } else { "" };
+        Writer { form, framing, text: text.to_owned(), chunks }
+    }
+
+    /// Errors: 42701 for objects that would have a member twice.
+    pub(super) fn begin(&mut self, fields: &[Field]) -> Result<()> {
+        let mut names = BTreeSet::new();
+        if let Some(twice) = fields.iter().find(|it| self.form == RowForm::Objects && !names.insert(&it.name))
+        {
+            let message = format!("the result has two columns named \"{}\"", twice.name);
+            return Err(Error::new(SqlState::DUPLICATE_COLUMN, message)
+                .with_hint(r#"Rename one, or ask for "rows": "arrays"."#));
+        }
+        let columns: Vec<_> =
+            fields.iter().map(|it| json!({ "name": it.name, "type": it.ty.name() })).collect();
+        let next = if self.framing == Framing::Lines { "}\n" } else { r#","rows":["# };
+        self.separate();
+        self.text.push_str(&format!(r#"{{"columns":{}{next}"#, json!(columns)));
+        Ok(())
+    }
+
+    /// Errors: 54000 for a document that grows too large; 08006.
+    pub(super) async fn rows(&mut self, of: &mut Rows, batch: &Batch) -> Result<()> {
+        for row in 0..batch.row_count {
+            if self.framing != Framing::Lines {
+                self.separate();
+                self.row(of, batch, row)?;
+                if self.text.len() > DOCUMENT_BYTES_MAX {
+                    let message = format!("the answer would be larger than {} MiB", DOCUMENT_BYTES_MAX >> 20);
+                    let hint = format!("Ask for it with `Accept: {NDJSON}`.");
+                    return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message).with_hint(hint));
+                }
+                continue;
+            }
+            self.text.push_str(r#"{"row":"#);
+            self.row(of, batch, row)?;
+            self.text.push_str("}\n");
+            if self.text.len() >= CHUNK_BYTES {
+                self.chunks.send(Ok(std::mem::take(&mut self.text))).await.map_err(|_| gone())?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn end(&mut self, tag: &Tag) {
+        let before = if self.framing == Framing::Lines { "{" } else { "]," };
+        let (command, row_count) = (json!(tag.command), json!(tag.row_count));
+        let notice = tag.notice.as_ref().map_or_else(String::new, |it| format!(r#","notice":{}"#, json!(it)));
+        self.text.push_str(&format!(r#"{before}"command":{command},"row_count":{row_count}{notice}}}"#));
+    }
+
+    /// What was not sent yet. It has the last result's end, which says that all is committed.
+    pub(super) fn finish(self) -> String {
+        self.text + if self.framing == Framing::List { "]}\n" } else { "\n" }
+    }
+
+    fn row(&mut self, of: &Rows, batch: &Batch, row: usize) -> Result<()> {
+        let (start, is_object) = (self.text.len(), self.form == RowForm::Objects);
+        self.text.push(if is_object { '{' } else { '[' });
+        for (field, column) in of.fields().iter().zip(&batch.columns) {
+            self.separate();
+            if is_object {
+                quote(&mut self.text, &field.name);
+                self.text.push(':');
+            }
+            let value = datum_at(&**column, field.ty, row)?;
+            match self.form {
+                RowForm::Texts if !value.is_null() => {
+                    quote(&mut self.text, &text::format(&value, field.ty, of.format()))
+                }
+                _ => write_json(&mut self.text, &value, field.ty, of.format()),
+            }
+        }
+        self.text.push(if is_object { '}' } else { ']' });
+        // A value of type `json` has the line ends that it was given with, between its tokens.
+        if self.text[start..].contains(['\n', '\r']) {
+            let line = self.text.split_off(start).replace(['\n', '\r'], " ");
+            self.text.push_str(&line);
+        }
+        Ok(())
+    }
+
+    /// A comma, but before the first of a list.
+    fn separate(&mut self) {
+        if !self.text.is_empty() && !self.text.ends_with(['[', '{']) {
+            self.text.push(',');
+        }
+    }
+}
+
+/// 08006
+pub(super) fn gone() -> Error {
+    Error::new(SqlState::CONNECTION_FAILURE, "connection to client lost")
+}

@@ -1,0 +1,151 @@
+//! The bodies of requests, and JSON values as parameters.
+
+use axum::extract::Request;
+use axum::http::header::ACCEPT;
+use orrery_base::{Error, Result, SqlState};
+use orrery_types::array::{DIMENSION_COUNT_MAX, quote_into};
+use orrery_types::datum::Datum;
+use orrery_types::{SqlType, text};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
+
+pub(super) const NDJSON: &str = "application/x-ndjson";
+const BODY_BYTES_MAX: usize = 16 << 20;
+
+/// What a request asks for.
+pub(super) struct Work {
+    pub(super) database: Option<String>,
+    pub(super) settings: Vec<(String, String)>,
+    pub(super) statements: Vec<Statement>,
+    pub(super) rows: RowForm,
+    pub(super) framing: Framing,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Statement {
+    pub(super) sql: String,
+    /// As they were written, so that numbers keep all their digits.
+    #[serde(default)]
+    pub(super) params: Vec<Box<RawValue>>,
+}
+
+#[derive(Clone, Copy, Default, Deserialize, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum RowForm {
+    #[default]
+    Objects,
+    Arrays,
+    /// Arrays of what psql would show.
+    Texts,
+}
+
+/// What stands around the results.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Framing {
+    /// One result, as one document.
+    One,
+    /// A list of results, as one document.
+    List,
+    /// A line a row, sent as they come.
+    Lines,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Query {
+    sql: String,
+    #[serde(default)]
+    params: Vec<Box<RawValue>>,
+    database: Option<String>,
+    #[serde(default)]
+    rows: RowForm,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Transaction {
+    statements: Vec<Statement>,
+    database: Option<String>,
+    #[serde(default)]
+    rows: RowForm,
+    isolation: Option<String>,
+    read_only: Option<bool>,
+}
+
+/// Errors: 08P01, 54000.
+pub(super) async fn query(request: Request) -> Result<Work> {
+    let accepted = request.headers().get(ACCEPT).and_then(|value| value.to_str().ok());
+    let framing = if accepted.is_some_and(|it| it.contains(NDJSON)) { Framing::Lines } else { Framing::One };
+    let Query { sql, params, database, rows } = body(request).await?;
+    Ok(Work { database, settings: Vec::new(), statements: vec![Statement { sql, params }], rows, framing })
+}
+
+/// Errors: 08P01, 54000.
+pub(super) async fn transaction(request: Request) -> Result<Work> {
+    let Transaction { statements, database, rows, isolation, read_only } = body(request).await?;
+    let modes = [("isolation", isolation), ("read_only", read_only.map(|it| it.to_string()))];
+    let settings =
+        modes.into_iter().filter_map(|(mode, value)| Some((format!("default_transaction_{mode}"), value?)));
+    Ok(Work { database, settings: settings.collect(), statements, rows, framing: Framing::List })
+}
+
+async fn body<T: DeserializeOwned>(request: Request) -> Result<T> {
+    let bytes = axum::body::to_bytes(request.into_body(), BODY_BYTES_MAX).await.map_err(|error| {
+        let message =
+            format!("could not read the body, which may have {} MiB: {error}", BODY_BYTES_MAX >> 20);
+        Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message)
+    })?;
+    serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes)).map_err(malformed)
+}
+
+/// A JSON value as a parameter whose place asks for `ty`. A string is what it would be in quotes in the statement, a number what it
+/// would be without. Errors: 08P01, 22003.
+pub(super) fn parameter(value: &RawValue, ty: SqlType) -> Result<Datum> {
+    let json = value.get();
+    Ok(match json.as_bytes().first() {
+        Some(b'n') => Datum::Null,
+        Some(b'"') => Datum::Text(serde_json::from_str::<String>(json).map_err(malformed)?.into()),
+        _ if matches!(ty, SqlType::Json | SqlType::Jsonb) => Datum::Text(json.into()),
+        Some(b'{') => Datum::Text(json.into()),
+        Some(b'[') if ty.element().is_none() => Datum::Text(json.into()),
+        Some(b'[') => {
+            let mut literal = String::new();
+            push_element(&mut literal, value, 0)?;
+            Datum::Text(literal.into())
+        }
+        Some(b't' | b'f') => Datum::Bool(json == "true"),
+        _ => match (json.parse(), json.parse()) {
+            (Ok(small), _) => Datum::Int4(small),
+            (_, Ok(large)) => Datum::Int8(large),
+            _ => text::parse(json, SqlType::Numeric)?,
+        },
+    })
+}
+
+/// Appends a value as a part of an array's text.
+fn push_element(into: &mut String, value: &RawValue, depth: usize) -> Result<()> {
+    let json = value.get();
+    match json.as_bytes().first() {
+        Some(b'n') => into.push_str("NULL"),
+        Some(b'"') => quote_into(into, &serde_json::from_str::<String>(json).map_err(malformed)?),
+        // One level more is for the array's own reader to refuse.
+        Some(b'[') if depth <= DIMENSION_COUNT_MAX => {
+            into.push('{');
+            for (index, item) in
+                serde_json::from_str::<Vec<&RawValue>>(json).map_err(malformed)?.iter().enumerate()
+            {
+                into.push_str(if index > 0 { "," } else { "" });
+                push_element(into, item, depth + 1)?;
+            }
+            into.push('}');
+        }
+        _ => quote_into(into, json),
+    }
+    Ok(())
+}
+
+fn malformed(error: serde_json::Error) -> Error {
+    Error::new(SqlState::PROTOCOL_VIOLATION, format!("invalid request: {error}"))
+}

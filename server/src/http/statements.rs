@@ -1,0 +1,132 @@
+//! A request's statements, run as one transaction in a session of their own. A client that leaves cancels them.
+
+use super::Visit;
+use super::answer::{self, Chunk, Failure, Writer};
+use super::request::{self, Framing, Statement, Work};
+use super::tokens::Token;
+use crate::login::Client;
+use crate::rules::{Method, Visitor};
+use axum::response::Response;
+use orrery_base::{Error, Result, SqlState};
+use orrery_engine::{Execution, Prepared, Session};
+use orrery_types::SqlType;
+use orrery_types::datum::Datum;
+use orrery_wire::Host;
+use orrery_wire::startup::Login;
+use std::future::poll_fn;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+
+/// Nobody is told the key that would cancel a request's statement, and nobody must guess it.
+const SECRET_BYTES: usize = 32;
+
+pub(super) async fn answer(visit: &Visit, token: &Token, work: Work) -> Result<Response, Failure> {
+    let mut run = log_in(visit, token, &work).await?;
+    let ((sender, chunks), framing) = (mpsc::channel(1), work.framing);
+    visit.server.platform.spawn(Box::pin(async move {
+        let mailbox = run.session.mailbox().clone();
+        let last = tokio::select! {
+            biased;
+            error = poll_fn(|context| mailbox.poll_end(context.waker())) => Err(error.into()),
+            () = sender.closed() => return,
+            last = run.all(&work, &sender) => last,
+        };
+        drop(run);
+        // Whoever has left needs no answer.
+        drop(sender.send(last).await);
+    }));
+    answer::response(chunks, framing).await
+}
+
+async fn log_in(Visit { server, peer }: &Visit, token: &Token, work: &Work) -> Result<Run> {
+    let user = token.user.clone().ok_or_else(|| Error::denied("this token is for status and metrics"))?;
+    let database = work.database.as_ref().or(token.database.as_ref()).unwrap_or(&user).clone();
+    let visitor = Visitor { peer, has_tls: server.tls.is_some(), database: &database, user: &user };
+    if !token.is_for(&database) || server.method_for(visitor) == Method::Reject {
+        return Err(Error::denied(format!("permission denied for database \"{database}\"")));
+    }
+    let found = server.databases.find(&database).await?;
+    let settings = [&[("application_name".to_owned(), "http".to_owned())], &work.settings[..]].concat();
+    let (session, client) =
+        server.let_in(found, Login { user, database, settings, secret_bytes: SECRET_BYTES }).await?;
+    Ok(Run { session, client })
+}
+
+struct Run {
+    session: Session,
+    client: Client,
+}
+
+impl Run {
+    async fn all(&mut self, work: &Work, chunks: &mpsc::Sender<Chunk>) -> Chunk {
+        self.client.admit().await?;
+        let mut writer = Writer::new(work.rows, work.framing, chunks);
+        for (index, statement) in work.statements.iter().enumerate() {
+            let place = (work.framing == Framing::List).then_some(index);
+            self.one(statement, place.is_none(), &mut writer)
+                .await
+                .map_err(|error| Failure { error, statement: place })?;
+        }
+        self.client.run(self.session.commit()?).await?;
+        Ok(writer.finish())
+    }
+
+    async fn one(&mut self, statement: &Statement, is_alone: bool, writer: &mut Writer<'_>) -> Result<()> {
+        let (prepared, begun) = (self.session.prepare(&statement.sql)?, self.client.now());
+        if prepared.begins_block() || prepared.ends_block() {
+            let error = Error::new(
+                SqlState::INVALID_TRANSACTION_STATE,
+                "a request is one transaction, and cannot begin or end another",
+            );
+            return Err(error.with_hint("Send statements that belong together to /api/v1/transaction."));
+        }
+        if !is_alone || !prepared.runs_alone() {
+            self.session.begin_implicit_block(begun);
+        }
+        let outcome = self.execute(&prepared, statement, writer).await;
+        self.client.observe(
+            &prepared,
+            begun,
+            &self.session.settings().unwrap_or_default(),
+            outcome.as_ref().err(),
+        );
+        outcome.map_err(|error| error.shifted(prepared.offset_chars()))
+    }
+
+    async fn execute(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        statement: &Statement,
+        writer: &mut Writer<'_>,
+    ) -> Result<()> {
+        let params = self.parameters(prepared, statement).await?;
+        let execution = match self.session.database_command(prepared)? {
+            Some(command) => Execution::Done(self.client.manage(&self.session, command).await?),
+            None => self.client.run(self.session.execute(prepared, params)).await?,
+        };
+        let mut rows = match execution {
+            Execution::Done(tag) => return writer.begin(&[]).map(|()| writer.end(&tag)),
+            Execution::Rows(rows) => rows,
+        };
+        writer.begin(rows.fields())?;
+        loop {
+            let batch;
+            (rows, batch) = self.client.run(rows.next_batch()).await?;
+            let Some(batch) = batch else { break };
+            writer.rows(&mut rows, &batch).await?;
+        }
+        writer.end(&rows.tag());
+        Ok(())
+    }
+
+    async fn parameters(&mut self, prepared: &Arc<Prepared>, statement: &Statement) -> Result<Vec<Datum>> {
+        if statement.params.is_empty() {
+            return Ok(Vec::new());
+        }
+        // A statement that does not bind without its values may with them; else running it raises the error.
+        let described = self.client.run(self.session.describe_statement(prepared)).await;
+        let types = described.map(|it| it.parameters).unwrap_or_default();
+        let types = types.into_iter().chain(std::iter::repeat(SqlType::Unknown));
+        statement.params.iter().zip(types).map(|(value, ty)| request::parameter(value, ty)).collect()
+    }
+}

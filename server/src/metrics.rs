@@ -1,0 +1,118 @@
+//! Figures for Prometheus: what statements took, counted as they end, and the state of each database when it is asked for.
+
+use crate::server::Server;
+use orrery_engine::Prepared;
+use orrery_store::StoreStats;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::registry::Registry;
+
+/// Kinds of statements; the first five are their commands.
+const KINDS: [&str; 9] = ["select", "insert", "update", "delete", "merge", "copy", "end", "session", "other"];
+
+type Figure = (&'static str, &'static str, fn(&StoreStats) -> u64);
+
+const COUNTERS: [Figure; 7] = [
+    ("commits", "Transactions that committed changes", |it| it.commit_count),
+    ("log_batches", "Writes to the log", |it| it.batch_count),
+    ("log_syncs", "Syncs of the log", |it| it.sync_count),
+    ("checkpoints", "Checkpoints", |it| it.checkpoint_count),
+    ("cache_hits", "Pages found in memory", |it| it.pool.hit_count),
+    ("cache_misses", "Pages read from the disk", |it| it.pool.load_count),
+    ("cache_evictions", "Pages that made room for others", |it| it.pool.evicted_count),
+];
+
+const GAUGES: [Figure; 7] = [
+    ("cache_bytes", "Pages in memory", |it| it.pool.used_bytes),
+    ("cache_limit_bytes", "What pages may take in memory", |it| it.pool.budget_bytes),
+    ("memtable_bytes", "Changes that wait for a checkpoint", |it| it.memtable_bytes),
+    ("log_bytes", "Log in use", |it| it.log_bytes),
+    ("row_locks", "Row locks held", |it| it.row_lock_count),
+    ("lock_waits", "Transactions that wait for a lock", |it| it.lock_wait_count),
+    ("snapshots", "Snapshots in use", |it| it.snapshot_count),
+];
+
+type Labelled<M> = Family<[(&'static str, String); 1], M>;
+
+pub(crate) struct Metrics {
+    durations: Labelled<Histogram>,
+    /// The same by [`KINDS`], so that a statement looks nothing up.
+    by_kind: [Histogram; KINDS.len()],
+    failed_statements: Counter,
+    pub(crate) logins: Counter,
+    pub(crate) refused_logins: Counter,
+}
+
+impl Default for Metrics {
+    fn default() -> Self {
+        // From 10 µs to 42 s.
+        let durations = Labelled::new_with_constructor(|| Histogram::new(exponential_buckets(1e-5, 4.0, 12)));
+        let by_kind = KINDS.map(|kind| durations.get_or_create(&[("kind", kind.to_owned())]).clone());
+        let [failed_statements, logins, refused_logins] = Default::default();
+        Metrics { durations, by_kind, failed_statements, logins, refused_logins }
+    }
+}
+
+impl Metrics {
+    pub(crate) fn observe(&self, statement: &Prepared, micros: u64, has_failed: bool) {
+        let kind = match statement.command() {
+            Some(command) => command,
+            None if statement.is_copy_in() || statement.is_copy_out() => "copy",
+            None if statement.ends_block() => "end",
+            None if statement.is_control() => "session",
+            None => "other",
+        };
+        let place = KINDS.iter().position(|it| it.eq_ignore_ascii_case(kind)).unwrap_or(KINDS.len() - 1);
+        self.by_kind[place].observe(micros as f64 / 1e6);
+        if has_failed {
+            self.failed_statements.inc();
+        }
+    }
+}
+
+/// All figures, in the text format of OpenMetrics.
+pub(crate) fn exposition(server: &Server) -> String {
+    let (mut registry, own) = (Registry::with_prefix("orrery"), &server.metrics);
+    registry.register(
+        "statement_duration_seconds",
+        "From a statement's start to its last row",
+        own.durations.clone(),
+    );
+    registry.register(
+        "failed_statements",
+        "Statements that ended with an error",
+        own.failed_statements.clone(),
+    );
+    registry.register("logins", "Clients that came in", own.logins.clone());
+    registry.register("refused_logins", "Clients that did not", own.refused_logins.clone());
+    for (name, help, count) in [
+        ("connections", "Clients that are in", server.clients.count(|_| true)),
+        ("connections_limit", "max_connections", server.config.max_connections),
+        ("active_sessions", "Sessions in a statement or a transaction", server.active_count()),
+    ] {
+        registry.register(name, help, ConstGauge::new(count as i64));
+    }
+    let label =
+        |name: &str| [("database", name.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n"))];
+    let databases: Vec<_> =
+        server.databases.all().iter().map(|it| (label(&it.name), it.engine.stats())).collect();
+    for (name, help, figure) in COUNTERS {
+        let family = Labelled::<Counter>::default();
+        for (label, stats) in &databases {
+            family.get_or_create(label).inc_by(figure(stats));
+        }
+        registry.register(name, help, family);
+    }
+    for (name, help, figure) in GAUGES {
+        let family = Labelled::<Gauge>::default();
+        for (label, stats) in &databases {
+            family.get_or_create(label).set(figure(stats) as i64);
+        }
+        registry.register(name, help, family);
+    }
+    let mut text = String::new();
+    prometheus_client::encoding::text::encode(&mut text, &registry).expect("writing to a string cannot fail");
+    text
+}

@@ -1,0 +1,103 @@
+//! What the server asks of the world: a runtime with a clock, connections, and a place for databases.
+
+use orrery_base::Result;
+use orrery_base::task::BoxFuture;
+use orrery_base::time::Micros;
+use orrery_drivers::Driver;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+/// Time, tasks and chance.
+pub trait Platform: Send + Sync {
+    /// The wall clock.
+    fn now(&self) -> Micros;
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
+
+    fn spawn(&self, future: BoxFuture<'static, ()>);
+
+    /// Does work that may hold its thread for long, without holding up other tasks.
+    fn block(&self, work: &mut dyn FnMut());
+
+    /// Bytes that nobody can guess.
+    fn fill_random(&self, bytes: &mut [u8]);
+}
+
+impl dyn Platform + '_ {
+    /// [`Platform::block`] for work with an answer.
+    pub(crate) fn blocking<T>(&self, work: impl FnOnce() -> T) -> T {
+        let (mut work, mut answer) = (Some(work), None);
+        self.block(&mut || answer = work.take().map(|work| work()));
+        answer.expect("the platform does the work once")
+    }
+
+    pub(crate) fn random<const N: usize>(&self) -> [u8; N] {
+        let mut bytes = [0; N];
+        self.fill_random(&mut bytes);
+        bytes
+    }
+
+    /// The future's answer, unless it takes longer.
+    pub(crate) async fn within<T>(&self, limit: Duration, future: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            answer = future => Some(answer),
+            () = self.sleep(limit) => None,
+        }
+    }
+
+    /// Waits for something that is seldom waited for, by looking again and again.
+    pub(crate) async fn until(&self, holds: impl Fn() -> bool) {
+        while !holds() {
+            self.sleep(Duration::from_millis(5)).await;
+        }
+    }
+}
+
+/// A connection's bytes.
+pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+/// Where connections come from.
+pub trait Listener: Send {
+    /// The next one. Dropping the future loses none.
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Box<dyn Stream>, Peer)>>;
+}
+
+/// Who is at the other end, as far as the system knows.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Peer {
+    /// Through the Unix socket, the system user who runs the server and has its files anyway.
+    Owner,
+    /// Through the Unix socket, another system user, with a name or without.
+    Local(Option<String>),
+    Remote(SocketAddr),
+}
+
+impl fmt::Display for Peer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Peer::Owner | Peer::Local(_) => f.write_str("[local]"),
+            Peer::Remote(address) => address.fmt(f),
+        }
+    }
+}
+
+/// The disks of databases, by name. All methods may block.
+pub trait Storage: Send + Sync {
+    /// The databases that there are, in order.
+    fn names(&self) -> Result<Vec<String>>;
+
+    /// The disk of a database; an empty one where there is none.
+    fn open(&self, name: &str) -> Result<Arc<dyn Driver>>;
+
+    /// Makes a database with what is committed in another, which may be open.
+    fn copy(&self, from: &str, to: &str) -> Result<()>;
+
+    /// Removes, durably, whatever there is of a database that is not open.
+    fn remove(&self, name: &str) -> Result<()>;
+}

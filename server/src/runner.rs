@@ -1,0 +1,119 @@
+//! Drives the engine's tasks from a task of the runtime.
+//!
+//! Most statements end in their first slice, on the runtime's own thread. One that needs the disk or more slices goes on in
+//! [`Platform::block`]: it stays on its thread, and the other connections move to another. So a commit pays no hand-over for its write
+//! and its sync, and the operating system shares the cores between long statements and short ones.
+//!
+//! Invariant R1: the requests of a poll are performed before the next suspension, so dropping the future abandons none.
+
+use crate::platform::Platform;
+use orrery_base::task::lock;
+use orrery_drivers::Driver;
+use orrery_engine::{IoRequest, Task};
+use std::future::poll_fn;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Poll, Wake, Waker};
+use std::time::Duration;
+
+/// Slices in a row before the runtime gets its turn.
+const SLICE_COUNT_MAX: usize = 256;
+
+/// Runs one task at a time over one database's disk.
+pub(crate) struct Runner {
+    platform: Arc<dyn Platform>,
+    disk: Arc<dyn Driver>,
+    alarm: Arc<Alarm>,
+    waker: Waker,
+}
+
+/// Tells a task that can go on from one that waits, and troubles the runtime with the second only.
+#[derive(Default)]
+struct Alarm {
+    has_rung: AtomicBool,
+    sleeper: Mutex<Option<Waker>>,
+}
+
+impl Wake for Alarm {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        self.has_rung.store(true, Ordering::SeqCst);
+        let sleeper = lock(&self.sleeper).take();
+        if let Some(sleeper) = sleeper {
+            sleeper.wake();
+        }
+    }
+}
+
+impl Runner {
+    pub(crate) fn new(platform: Arc<dyn Platform>, disk: Arc<dyn Driver>) -> Self {
+        let alarm = Arc::<Alarm>::default();
+        Runner { platform, disk, waker: alarm.clone().into(), alarm }
+    }
+
+    pub(crate) async fn run<T>(&mut self, mut task: Task<T>) -> T {
+        loop {
+            let (mut answer, requests) = self.slice(&mut task);
+            if !requests.is_empty() || answer.is_pending() && self.can_go_on() {
+                answer = self.platform.blocking(|| self.go_on(&mut task, answer, requests));
+            }
+            if let Poll::Ready(answer) = answer {
+                task.ended(|| self.platform.now());
+                return answer;
+            }
+            self.suspend(task.wake_at()).await;
+        }
+    }
+
+    fn slice<T>(&self, task: &mut Task<T>) -> (Poll<T>, Vec<IoRequest>) {
+        self.alarm.has_rung.store(false, Ordering::SeqCst);
+        let answer = task.poll(&self.waker, self.platform.now());
+        if answer.is_pending() {
+            task.take_subtasks().into_iter().for_each(|subtask| self.disk.offer(subtask));
+        }
+        (answer, task.take_requests())
+    }
+
+    fn can_go_on(&self) -> bool {
+        self.alarm.has_rung.load(Ordering::SeqCst)
+    }
+
+    /// Performs requests and polls, until the task ends or waits for somebody else.
+    fn go_on<T>(&self, task: &mut Task<T>, mut answer: Poll<T>, mut requests: Vec<IoRequest>) -> Poll<T> {
+        for slice_count in 1.. {
+            while !requests.is_empty() {
+                self.disk.perform_some(&mut requests);
+            }
+            if answer.is_ready() || !self.can_go_on() || slice_count == SLICE_COUNT_MAX {
+                break;
+            }
+            (answer, requests) = self.slice(task);
+        }
+        answer
+    }
+
+    /// Gives the runtime its turn, and stays away until the task is woken or its time has come.
+    async fn suspend(&self, until: Option<u64>) {
+        let left = until.map(|until| Duration::from_micros(until.saturating_sub(self.platform.now())));
+        let (mut timer, mut has_yielded) = (left.map(|left| self.platform.sleep(left)), false);
+        poll_fn(|context| {
+            *lock(&self.alarm.sleeper) = Some(context.waker().clone());
+            let is_time = timer.as_mut().is_some_and(|timer| timer.as_mut().poll(context).is_ready());
+            if is_time {
+                timer = None;
+            }
+            let may_return = std::mem::replace(&mut has_yielded, true);
+            match is_time || self.can_go_on() {
+                true if may_return => return Poll::Ready(()),
+                true => self.waker.wake_by_ref(),
+                false => {}
+            }
+            Poll::Pending
+        })
+        .await;
+        lock(&self.alarm.sleeper).take();
+    }
+}

@@ -1,0 +1,173 @@
+//! The server's life: start, accept, drain, close.
+
+use crate::clients::{Clients, RESERVED_COUNT};
+use crate::config::Config;
+use crate::databases::{Caller, Databases};
+use crate::metrics::Metrics;
+use crate::platform::{Listener, Platform, Storage};
+use crate::tls::Tls;
+use crate::{connection, http};
+use orrery_base::{Error, Result, SqlState};
+use orrery_engine::{DatabaseCommand, Mailbox, Tag};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+
+/// Connections of a listener beyond `max_connections`, for those that log in, cancel, or are told that there is no room.
+const LOBBY_COUNT: usize = 256;
+/// The pause after `accept` failed, as it does while the process has no descriptor left.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// What a listener's clients speak.
+#[derive(Clone, Copy, Debug)]
+pub enum Protocol {
+    Postgres,
+    Http,
+}
+
+/// See the crate.
+pub struct Server {
+    pub(crate) config: Config,
+    /// The name of the system user who runs it.
+    pub(crate) owner: String,
+    pub(crate) platform: Arc<dyn Platform>,
+    pub(crate) databases: Databases,
+    pub(crate) clients: Arc<Clients>,
+    /// One for each session that may work at a time.
+    pub(crate) turns: Arc<Semaphore>,
+    /// A few more for superusers, who may have to end those that have the others.
+    reserved_turns: Arc<Semaphore>,
+    pub(crate) metrics: Metrics,
+    pub(crate) started: orrery_base::time::Micros,
+    pub(crate) tls: Option<Tls>,
+    pub(crate) decoy_key: [u8; 32],
+    pub(crate) is_stopping: watch::Sender<bool>,
+}
+
+impl Server {
+    /// Opens and recovers the databases. `owner` is a superuser in those that it makes. Errors: F0000, the disk's.
+    pub async fn start(
+        config: Config,
+        owner: &str,
+        platform: Arc<dyn Platform>,
+        storage: Box<dyn Storage>,
+    ) -> Result<Arc<Server>> {
+        config.check()?;
+        let files = config.tls_certificate.as_ref().zip(config.tls_key.as_ref());
+        let tls = files.map(|(chain, key)| Tls::load(chain, key)).transpose()?;
+        let databases = Databases::new(platform.clone(), storage, config.options.parse()?);
+        databases.start(owner).await?;
+        Ok(Arc::new(Server {
+            owner: owner.to_owned(),
+            databases,
+            clients: Arc::default(),
+            turns: Arc::new(Semaphore::new(config.max_active)),
+            reserved_turns: Arc::new(Semaphore::new(RESERVED_COUNT)),
+            metrics: Metrics::default(),
+            started: platform.now(),
+            tls,
+            decoy_key: platform.random(),
+            is_stopping: watch::Sender::new(false),
+            config,
+            platform,
+        }))
+    }
+
+    /// Answers whoever connects there, until the server stops.
+    pub fn listen(self: &Arc<Self>, listener: Box<dyn Listener>, protocol: Protocol) {
+        let server = self.clone();
+        self.platform.spawn(Box::pin(async move {
+            tokio::select! {
+                biased;
+                () = server.stopping() => {}
+                () = server.accept_all(listener, protocol) => {}
+            }
+        }));
+    }
+
+    /// Lets nobody in any more, gives open transactions their time (or until `hurry`), ends the rest, and closes the databases with a
+    /// checkpoint. Errors: the disk's; nothing that was acknowledged is lost by them.
+    pub async fn stop(&self, hurry: impl Future<Output = ()>) -> Result<()> {
+        self.is_stopping.send_replace(true);
+        let all_gone = || self.platform.until(|| self.clients.count(|_| true) == 0);
+        self.clients.signal(|_| true, Mailbox::drain);
+        tokio::select! {
+            biased;
+            _ = self.platform.within(Duration::from_secs(self.config.drain_seconds), all_gone()) => {}
+            () = hurry => {}
+        }
+        self.clients.signal(|_| true, Mailbox::terminate);
+        all_gone().await;
+        self.databases.close().await
+    }
+
+    /// Waits until the server begins to stop.
+    pub(crate) async fn stopping(&self) {
+        // The sender is ours, so the wait cannot fail.
+        drop(self.is_stopping.subscribe().wait_for(|is_stopping| *is_stopping).await);
+    }
+
+    async fn accept_all(self: &Arc<Self>, mut listener: Box<dyn Listener>, protocol: Protocol) {
+        let room = Arc::new(Semaphore::new(self.config.max_connections + LOBBY_COUNT));
+        while let Ok(place) = room.clone().acquire_owned().await {
+            match listener.accept().await {
+                Ok((stream, peer)) => {
+                    let server = self.clone();
+                    self.platform.spawn(Box::pin(async move {
+                        match protocol {
+                            Protocol::Postgres => connection::serve(server, stream, peer).await,
+                            Protocol::Http => Box::pin(http::serve(server, stream, peer)).await,
+                        }
+                        drop(place);
+                    }));
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "could not accept a connection");
+                    self.platform.sleep(ACCEPT_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    /// Sessions that have a turn.
+    pub(crate) fn active_count(&self) -> usize {
+        self.config.max_active + RESERVED_COUNT
+            - self.turns.available_permits()
+            - self.reserved_turns.available_permits()
+    }
+
+    /// First come, first served. Errors: 53400 after `admission_timeout_seconds`.
+    pub(crate) async fn wait_for_turn(&self, is_superuser: bool) -> Result<OwnedSemaphorePermit> {
+        let turn = tokio::select! {
+            biased;
+            turn = self.turns.clone().acquire_owned() => turn.ok(),
+            turn = self.reserved_turns.clone().acquire_owned(), if is_superuser => turn.ok(),
+            () = self.platform.sleep(Duration::from_secs(self.config.admission_timeout_seconds)) => None,
+        };
+        turn.ok_or_else(|| {
+            let message =
+                format!("the server is busy with {} transactions (max_active)", self.config.max_active);
+            Error::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, message)
+        })
+    }
+
+    pub(crate) async fn manage(&self, caller: Caller, command: DatabaseCommand) -> Result<Tag> {
+        let mut tag = Tag { command: command.tag(), row_count: None, notice: None };
+        match &command {
+            DatabaseCommand::Create { name, owner, template } => {
+                self.databases.create(&caller, name, owner.as_deref(), template.as_deref()).await?;
+                tracing::info!(database = name, user = caller.role, "created a database");
+            }
+            DatabaseCommand::Drop { name, if_exists, force } => {
+                match self.databases.drop_one(&caller, name, *force, &self.clients).await {
+                    Ok(()) => tracing::info!(database = name, user = caller.role, "dropped a database"),
+                    Err(error) if *if_exists && error.code() == SqlState::INVALID_CATALOG_NAME => {
+                        tag.notice = Some(format!("{}, skipping", error.message()));
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+        }
+        Ok(tag)
+    }
+}
