@@ -103,3 +103,8 @@ pub fn scan_below(node: &PlanNode, number: usize) -> Option<(&PlanNode, usize)> 
 pub fn runs_in_parts(node: &PlanNode) -> bool {
     scan_below(node, 0).is_some()
 }
+
+/// Whether a tree locks rows.
+pub fn locks_rows(node: &PlanNode) -> bool {
+    matches!(node.op, Op::LockRows { .. }) || inputs(node).into_iter().any(locks_rows)
+}

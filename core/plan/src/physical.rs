@@ -97,10 +97,7 @@ impl Plan {
 
     /// Whether it locks rows: FOR UPDATE and its kin.
     pub fn locks_rows(&self) -> bool {
-        fn locks(node: &PlanNode) -> bool {
-            matches!(node.op, Op::LockRows { .. }) || crate::nodes::inputs(node).into_iter().any(locks)
-        }
-        std::iter::once(&self.root).chain(&self.subqueries).any(locks)
+        std::iter::once(&self.root).chain(&self.subqueries).any(crate::nodes::locks_rows)
     }
 
     /// The tables of the rows it locks.

@@ -8,6 +8,7 @@ use super::paths::{EquiJoin, Lookup, Path, PathOp};
 use super::statistics::Tables;
 use super::{ColumnSet, Planner, Wanted, disjunct, rules};
 use crate::JoinKind;
+use crate::live::LiveSource;
 use crate::logical::{ColumnId, Logical};
 use orrery_expr::Expr;
 use orrery_expr::functions::compare::Comparison;
@@ -298,7 +299,9 @@ impl Planner {
                     .filter_map(|inner| self.merge_path(outer, inner, &keys, &residual, sides).map(Rc::new));
                 paths.extend(sorted);
             }
-            if keys.is_empty() || ordered || inner.rows <= 2.0 || !self.methods.hash_join {
+            // System relations have no indexes: a hash join's runtime filter stands in for one.
+            let is_tiny = inner.rows <= 2.0 && !begins_in_catalog(outer);
+            if keys.is_empty() || ordered || is_tiny || !self.methods.hash_join {
                 paths.push(Rc::new(self.loop_path(outer, &inner, sides)));
             }
             if let Some((table, columns, predicates)) =
@@ -433,6 +436,18 @@ impl Planner {
                 residual,
             }),
         })
+    }
+}
+
+/// Whether its outermost relation is one of the catalog's.
+fn begins_in_catalog(path: &Path) -> bool {
+    match &path.op {
+        PathOp::Live { source, .. } => matches!(source, LiveSource::Catalog(_)),
+        PathOp::Filter { input, .. } | PathOp::Extend { input, .. } => begins_in_catalog(input),
+        PathOp::Equi(EquiJoin { left, .. }) | PathOp::Loop { left, .. } | PathOp::Apply { left, .. } => {
+            begins_in_catalog(left)
+        }
+        _ => false,
     }
 }
 

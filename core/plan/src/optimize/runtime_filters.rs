@@ -4,7 +4,7 @@
 
 use crate::is_runtime_filter_key;
 use crate::live::LiveSource;
-use crate::nodes::{inputs, node_count};
+use crate::nodes::{each_expr, inputs, locks_rows, node_count};
 use crate::{JoinKind, Op, PlanNode, RuntimeFilter};
 use orrery_expr::Expr;
 use orrery_expr::functions::Operator;
@@ -72,6 +72,11 @@ fn scan_of(node: &PlanNode, number: usize, column: usize) -> Option<(usize, usiz
                 JoinKind::Inner => scan_of(right, below + node_count(left), column - width),
                 _ => None,
             }
+        }
+        Op::Apply { left, right, .. } if column < left.fields.len() && !locks_rows(right) => {
+            let mut is_volatile = false;
+            each_expr(node, &mut |expr| is_volatile |= expr.is_volatile());
+            if is_volatile { None } else { scan_of(left, below, column) }
         }
         Op::IndexJoin { outer, .. } if column < outer.fields.len() => scan_of(outer, below, column),
         _ => None,

@@ -1,6 +1,7 @@
 //! Expressions as SQL text, in the style of PostgreSQL's EXPLAIN: every operator in parentheses, constants with their
 //! types where the text alone would read as another one.
 
+use crate::system::lookups::takes_dictionary;
 use orrery_expr::functions::partitions::PARTITION;
 use orrery_expr::{AggregateCall, Expr, Stage, SubqueryUse, WindowCall, WindowFunction};
 use orrery_types::SqlType;
@@ -9,16 +10,29 @@ use orrery_types::text::{self, FormatSettings};
 
 /// The text of `expr`; `names` are the texts of the columns by position.
 pub fn print(expr: &Expr, names: &[String]) -> String {
+    // Chains of operators are deep, so calls are kept out of the large frame that the other kinds need.
+    let Expr::Call { function, args, .. } = expr else { return print_other(expr, names) };
+    // The bounds of partitions and the catalog's dictionaries would say nothing to anybody.
+    let shown = match function {
+        _ if std::ptr::eq(*function, &PARTITION) => &args[2..],
+        _ if takes_dictionary(function) => &args[..args.len() - 1],
+        _ => args,
+    };
+    let mut texts = Vec::with_capacity(shown.len());
+    for arg in shown {
+        texts.push(print(arg, names));
+    }
+    call(function.name, &texts)
+}
+
+#[inline(never)]
+fn print_other(expr: &Expr, names: &[String]) -> String {
     let one = |expr: &Expr| print(expr, names);
     match expr {
         Expr::Literal { value, ty } => literal(value, *ty),
         Expr::Param { index, .. } => format!("${}", index + 1),
         Expr::Column { id, .. } => names.get(*id).cloned().unwrap_or_else(|| format!("column{}", id + 1)),
-        // The bounds would say nothing to anybody.
-        Expr::Call { function, args, .. } if std::ptr::eq(*function, &PARTITION) => {
-            call(function.name, &args[2..].iter().map(one).collect::<Vec<_>>())
-        }
-        Expr::Call { function, args, .. } => call(function.name, &args.iter().map(one).collect::<Vec<_>>()),
+        Expr::Call { .. } => print(expr, names),
         Expr::Cast { input, ty, .. } => format!("({})::{}", unwrapped(&one(input)), ty.name()),
         Expr::And(operands) => joined(operands, " AND ", names),
         Expr::Or(operands) => joined(operands, " OR ", names),

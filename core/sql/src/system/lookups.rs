@@ -107,6 +107,11 @@ pub static SERIAL: Scalar = typed_entry("sequence of", &[Text, Text, Bytea, Text
     })
 });
 
+/// Whether a function's last argument is a [`dictionary`].
+pub fn takes_dictionary(function: &Scalar) -> bool {
+    [&LOOKUP, &NAME, &FORMAT_TYPE, &NUMBER, &SERIAL].into_iter().any(|it| std::ptr::eq(it, function))
+}
+
 fn text_at(texts: &Datum, key: &[u8]) -> Option<Datum> {
     dictionary::get(texts, key).map(|text| Datum::Text(String::from_utf8_lossy(text).into()))
 }
