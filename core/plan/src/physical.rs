@@ -638,6 +638,7 @@ pub fn is_runtime_filter_key(ty: SqlType) -> bool {
         SqlType::Int2
             | SqlType::Int4
             | SqlType::Int8
+            | SqlType::Reg(_)
             | SqlType::Date
             | SqlType::Timestamp
             | SqlType::Timestamptz

@@ -252,6 +252,8 @@ fn parameters_that_stand_in_several_places() {
         &[text("ok")],
         "1",
     );
+    check("select count(*) over (partition by $1), 'ok'::mood = $1", &[text("ok")], "1");
+    check("select count(*) over (partition by $1, $2) where 'ok'::mood = $1", &[text("ok"), text("x")], "1");
     check("select 'sad'::mood except select $1", &[text("ok")], "sad");
     check("select '[' || x || ']' from (select $1 union select 'b'::char(3)) y(x)", &[text("b")], "[b]");
 }

@@ -54,6 +54,8 @@ pub(crate) struct ParamUses {
     /// PostgreSQL looks at the definitions of windows last. Here they are bound with their calls, so they may give a parameter a type that WHERE
     /// does not take; then WHERE is bound before the SELECT list.
     pub(crate) is_filter_first: bool,
+    /// If that did not help either: a parameter that is a key of a window gets no type from that.
+    pub(crate) skips_window_keys: bool,
 }
 
 impl ParamUses {
@@ -75,7 +77,11 @@ impl ParamUses {
 
     /// For binding the same anew.
     pub(crate) fn anew(&self) -> ParamUses {
-        ParamUses { is_filter_first: self.is_filter_first, ..ParamUses::default() }
+        ParamUses {
+            is_filter_first: self.is_filter_first,
+            skips_window_keys: self.skips_window_keys,
+            ..ParamUses::default()
+        }
     }
 
     /// Notes the windows that a binder of a part of the statement has met.
@@ -83,10 +89,14 @@ impl ParamUses {
         self.has_windows.set(self.has_windows.get() || part.has_windows.get());
     }
 
-    /// To bind anew with WHERE first; `None` if that would change nothing.
+    /// To bind anew with WHERE first, and after that without the windows' keys, too; `None` if that would change nothing.
     pub(crate) fn with_filter_first(&self) -> Option<ParamUses> {
-        let may_help = self.has_windows.get() && !self.is_filter_first;
-        may_help.then(|| ParamUses { is_filter_first: true, ..ParamUses::default() })
+        let may_help = self.has_windows.get() && !self.skips_window_keys;
+        may_help.then(|| ParamUses {
+            is_filter_first: true,
+            skips_window_keys: self.is_filter_first,
+            ..ParamUses::default()
+        })
     }
 
     fn used(&self, index: usize, as_what: ParamUse) {

@@ -241,20 +241,28 @@ impl Binder<'_> {
         };
         let mut partition: Vec<Expr> = Vec::with_capacity(spec.partition_by.len());
         for expr in &spec.partition_by {
-            let bound = self.expr(scope, expr)?;
-            let bound = self.known(bound, location(expr))?;
+            let bound = self.window_key(scope, expr)?;
             if !partition.iter().any(|known| known.same(&bound)) {
                 partition.push(bound);
             }
         }
         let mut order = Vec::with_capacity(spec.order_by.len());
         for OrderItem { expr, descending, nulls_first } in &spec.order_by {
-            let bound = self.expr(scope, expr)?;
-            let bound = self.known(bound, location(expr))?;
+            let bound = self.window_key(scope, expr)?;
             order.push((bound, *descending, nulls_first.unwrap_or(*descending)));
         }
         call.frame = self.frame(scope, spec.frame.as_ref(), &order, at)?;
         Ok((partition, order, (call, back)))
+    }
+
+    /// An expression of PARTITION BY or ORDER BY.
+    fn window_key(&mut self, scope: &Rc<Scope>, expr: &ast::Expr) -> Result<Expr> {
+        let bound = self.expr(scope, expr)?;
+        // On the last try a parameter alone is left for a later use to type: any constant divides and orders rows alike.
+        if self.parameters.uses.skips_window_keys && self.untyped(&bound).is_some() {
+            return Ok(Expr::bool(true));
+        }
+        self.known(bound, location(expr))
     }
 
     fn aggregate_over(
