@@ -96,6 +96,7 @@ Tables and the like (a name may be a pattern with * and ?; + shows comments, too
   \\dt \\dv \\dm   tables, views, materialized views        \\di [TABLE]  indexes
   \\ds \\df \\dT   sequences, functions, types              \\dD \\dn \\dx  domains, schemas, extensions
   \\sf \\sv NAME  the text of a function, of a view         \\l           databases
+  \\du           roles                                    \\dp          owners, privileges and policies
 What was typed
   \\g [FILE]     run it (as ; does), results to FILE       \\gx          run it, a line a column
   \\e            edit it in $EDITOR                         \\p \\r        show it, forget it
@@ -199,6 +200,8 @@ fn of_catalog(name: &str, rest: &str) -> Option<Command> {
         "dt" => Some(Command::ListTables(pattern)),
         "di" => Some(Command::ListIndexes(pattern)),
         "dn" => list(List::Schemas),
+        "du" | "dg" => list(List::Roles),
+        "dp" | "z" => list(List::Privileges),
         "dv" => list(List::Views),
         "dm" => list(List::MaterializedViews),
         "ds" => list(List::Sequences),

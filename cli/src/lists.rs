@@ -21,10 +21,26 @@ pub enum List {
     Domains,
     /// `\dx`
     Extensions,
+    /// `\du`
+    Roles,
+    /// `\dp`
+    Privileges,
 }
 
 /// The schemas that nobody asks for unless they name them.
 const SYSTEM: &str = "('pg_catalog', 'information_schema', 'orrery', 'pg_toast')";
+
+/// The columns of `\du`.
+const ROLES: &str = "rolname AS name, concat_ws(', ', CASE WHEN rolsuper THEN 'superuser' END, CASE WHEN rolcanlogin THEN 'login' END, \
+    CASE WHEN rolcreaterole THEN 'createrole' END, CASE WHEN rolcreatedb THEN 'createdb' END, \
+    CASE WHEN NOT rolinherit THEN 'noinherit' END, CASE WHEN rolbypassrls THEN 'bypassrls' END) AS attributes, \
+    array_to_string(ARRAY(SELECT pg_get_userbyid(roleid) FROM pg_auth_members WHERE member = r.oid ORDER BY 1), ', ') AS member_of";
+
+/// The columns of `\dp`.
+const PRIVILEGES: &str = "n.nspname AS schema, c.relname AS name, pg_get_userbyid(c.relowner) AS owner, \
+    array_to_string(c.relacl, ' ') AS privileges, \
+    (SELECT string_agg(attname || ': ' || array_to_string(attacl, ' '), ', ' ORDER BY attnum) FROM pg_attribute WHERE attrelid = c.oid) \
+    AS columns, (SELECT string_agg(polname::text, ', ' ORDER BY polname) FROM pg_policy WHERE polrelid = c.oid) AS policies";
 
 impl List {
     /// The question whose answer is the list; `pattern` as in psql, `with_comments` for `+`.
@@ -35,7 +51,11 @@ impl List {
             sql.push_str(&format!(", {comment} AS comment"));
         }
         sql.push_str(&format!(" FROM {from}"));
-        sql.push_str(&condition(pattern, name, self != List::Databases && self != List::Extensions));
+        sql.push_str(&condition(
+            pattern,
+            name,
+            !matches!(self, List::Databases | List::Extensions | List::Roles),
+        ));
         sql + &format!(" ORDER BY {order}")
     }
 
@@ -89,6 +109,16 @@ impl List {
                 "obj_description(t.oid, 'pg_type')",
                 "pg_type t JOIN pg_namespace n ON n.oid = t.typnamespace AND t.typtype = 'd'",
                 "t.typname",
+                "1, 2",
+            ),
+            List::Roles => {
+                (ROLES, "NULL", "(SELECT * FROM pg_roles WHERE rolname !~ '^pg_') r", "rolname", "1")
+            }
+            List::Privileges => (
+                PRIVILEGES,
+                of_class.1,
+                "pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace AND c.relkind IN ('r', 'p', 'v', 'm', 'S')",
+                "c.relname",
                 "1, 2",
             ),
             List::Extensions => {

@@ -180,7 +180,7 @@ impl Parser<'_> {
         Ok(Some(FunctionBody { text, offset: Some(at - 1), is_standard: true }))
     }
 
-    /// Takes an option of a function; whether there was one. Some say nothing here: who runs it and what it costs.
+    /// Takes an option of a function; whether there was one. Some say nothing here: what it costs, for one.
     fn function_option(&mut self, options: &mut FunctionOptions) -> Result<bool> {
         for (word, volatility) in [
             ("immutable", Volatility::Immutable),
@@ -219,11 +219,7 @@ impl Parser<'_> {
         if self.accept("leakproof")? || self.accept_all(&["not", "leakproof"])? {
             return Ok(true);
         }
-        self.accept("external")?;
-        if self.accept("security")? {
-            if !self.accept("definer")? {
-                self.expect("invoker")?;
-            }
+        if self.function_security(&mut options.security)? {
             return Ok(true);
         }
         for (word, what) in
@@ -258,7 +254,6 @@ impl Parser<'_> {
         } else if self.accept_all(&["set", "schema"])? {
             FunctionChange::SetSchema(self.name()?)
         } else {
-            self.refuse_word("owner", "OWNER")?;
             self.refuse_word("depends", "DEPENDS ON EXTENSION")?;
             let mut options = FunctionOptions::default();
             if !self.function_option(&mut options)? {

@@ -2,7 +2,7 @@
 
 use super::ast::{
     AlterAction, AlterView, CommonTable, CreateView, Expr, ExprKind, Name, Query, Select, SelectItem,
-    SetExpr, Statement, TableExpr, ViewChange,
+    SetExpr, Statement, TableExpr, ViewChange, ViewSecurity,
 };
 use super::lexer::Kind;
 use super::parser::Parser;
@@ -21,13 +21,17 @@ impl Parser<'_> {
             _ if self.accept_all(&["set", "schema"])? => ViewChange::SetSchema(self.name()?),
             _ if self.is_word("set")? && self.peek_at(1)?.kind == Kind::Punct(b'(') => {
                 self.expect("set")?;
-                ViewChange::Options(self.option_list()?.map(Some))
+                let (check, security) = self.option_list()?;
+                ViewChange::Options(check.map(Some), security)
             }
             _ if self.accept("reset")? => {
                 self.expect_punct(b'(')?;
                 let names = self.list(|parser| parser.name())?;
                 self.expect_punct(b')')?;
-                ViewChange::Options(names.iter().any(|name| name.text == "check_option").then_some(None))
+                let reset = |option: &str| names.iter().any(|name| name.text == option).then_some(false);
+                let security =
+                    ViewSecurity { invoker: reset("security_invoker"), barrier: reset("security_barrier") };
+                ViewChange::Options(reset("check_option").map(|_| None), security)
             }
             _ => return self.refuse("ALTER VIEW of this kind"),
         };
@@ -37,22 +41,18 @@ impl Parser<'_> {
     pub(super) fn create_view(&mut self, or_replace: bool) -> Result<CreateView> {
         let name = self.table_name()?;
         let columns = if self.is_punct(b'(')? { self.name_list()? } else { Vec::new() };
-        let option = self.view_options()?;
+        let (option, security) = if self.accept("with")? { self.option_list()? } else { Default::default() };
         self.expect("as")?;
         let start = self.peek()?.start;
         let query = self.query()?;
         let text = self.since(start).to_owned();
         let check_option = self.check_option()?.or(option);
-        Ok(CreateView { name, temporary: false, or_replace, columns, query, text, check_option })
+        Ok(CreateView { name, temporary: false, or_replace, columns, query, text, check_option, security })
     }
 
-    /// WITH (option = value, …) before a view's query. What is about privileges changes nothing here.
-    fn view_options(&mut self) -> Result<Option<CheckOption>> {
-        if self.accept("with")? { self.option_list() } else { Ok(None) }
-    }
-
-    fn option_list(&mut self) -> Result<Option<CheckOption>> {
-        let mut check = None;
+    /// A view's `(option = value, …)`.
+    fn option_list(&mut self) -> Result<(Option<CheckOption>, ViewSecurity)> {
+        let (mut check, mut security) = (None, ViewSecurity::default());
         self.expect_punct(b'(')?;
         loop {
             let name = self.name()?;
@@ -60,7 +60,8 @@ impl Parser<'_> {
             match (name.text.as_str(), value.as_str()) {
                 ("check_option", "local") => check = Some(CheckOption::Local),
                 ("check_option", "cascaded") => check = Some(CheckOption::Cascaded),
-                ("security_barrier" | "security_invoker", _) => {}
+                ("security_barrier", _) => security.barrier = Some(switch(&name, &value)?),
+                ("security_invoker", _) => security.invoker = Some(switch(&name, &value)?),
                 ("check_option", _) => {
                     let message = "invalid value for enum option \"check_option\": ";
                     return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("{message}{value}"))
@@ -76,7 +77,7 @@ impl Parser<'_> {
             }
         }
         self.expect_punct(b')')?;
-        Ok(check)
+        Ok((check, security))
     }
 
     /// The value of an option: a word, a string or a number, as text in lower case.
@@ -138,6 +139,27 @@ impl Parser<'_> {
             at,
         };
         let (temporary, columns, check_option) = (false, Vec::new(), None);
-        Ok(CreateView { name, temporary, or_replace, columns, query, text, check_option })
+        Ok(CreateView {
+            name,
+            temporary,
+            or_replace,
+            columns,
+            query,
+            text,
+            check_option,
+            security: ViewSecurity::default(),
+        })
+    }
+}
+
+/// Errors: 22023.
+fn switch(option: &Name, value: &str) -> Result<bool> {
+    match value {
+        "true" | "t" | "on" | "yes" | "y" | "1" => Ok(true),
+        "false" | "f" | "off" | "no" | "n" | "0" => Ok(false),
+        _ => {
+            let message = format!("invalid value for boolean option \"{}\": {value}", option.text);
+            Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message))
+        }
     }
 }

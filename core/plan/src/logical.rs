@@ -146,7 +146,7 @@ pub enum Logical {
         /// What a row that changed meanwhile must satisfy still, over the new columns.
         recheck: Option<Expr>,
     },
-    /// LIMIT, OFFSET.
+    /// LIMIT, OFFSET; with neither, a [`Logical::barrier`].
     Limit {
         input: Box<Logical>,
         /// LIMIT
@@ -214,6 +214,12 @@ impl Logical {
     /// One row without columns.
     pub fn one_row() -> Logical {
         Logical::Values { columns: Vec::new(), rows: vec![Vec::new()] }
+    }
+
+    /// The same rows behind a security barrier: no condition from above that could leak them meets the rows that it leaves out.
+    #[must_use]
+    pub fn barrier(self) -> Logical {
+        Logical::Limit { input: Box::new(self), limit: None, offset: None }
     }
 
     /// No row at all.

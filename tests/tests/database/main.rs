@@ -21,6 +21,7 @@ mod live;
 mod locks;
 mod long_values;
 mod mixed;
+mod roles;
 mod salvage;
 mod schema_changes;
 mod serializable;

@@ -1,7 +1,9 @@
 //! What sessions do, and the rows of `pg_stat_activity`, `pg_locks` and their kin ([`orrery_sql::system`]). A figure that nobody counts
 //! is NULL, never 0.
 
-use crate::observe::live::{Rows, SessionFacts, TABLE_MODES, int, moment, opt, text};
+use crate::observe::live::{
+    HIDDEN, Rows, SessionFacts, TABLE_MODES, int, moment, opt, sees_all_sessions, text,
+};
 use crate::observe::statements::StatementRun;
 use crate::session::sequences::StatementEnvironment;
 use crate::statement::plans::Prepared;
@@ -9,8 +11,9 @@ use orrery_base::kv::{AdvisoryKey, Transaction};
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{TreeId, TxnId};
-use orrery_sql::system::{ROLE_NAME, oids};
+use orrery_sql::system::oids;
 use orrery_store::{LockInfo, LockMode};
+use orrery_types::catalog::access::RoleId;
 use orrery_types::catalog::{Table, is_temporary};
 use orrery_types::datum::Datum;
 use orrery_types::names;
@@ -86,13 +89,21 @@ pub(crate) fn sessions(environment: &StatementEnvironment) -> Rows {
         });
         // The database's own sessions have the number 0.
         let kind = if facts.id == 0 { "autovacuum worker" } else { "client backend" };
+        let catalog = &environment.catalog;
+        let role = doing
+            .login
+            .as_ref()
+            .map_or(RoleId::BUILT_IN, |it| it.role(&catalog.access).unwrap_or(RoleId::NOBODY));
+        let is_readable =
+            sees_all_sessions(environment) || catalog.access.inherits(catalog.viewer.current, role);
+        let statement = doing.statement.as_ref().map(|it| orrery_parse::without_password(it.text()));
         vec![
             database_number(),
-            text(ROLE_NAME),
+            text(catalog.database_name()),
             process(facts.id),
             Datum::Null,
-            Datum::Int8(oids::ROLE),
-            text(ROLE_NAME),
+            Datum::Int8(oids::role(role)),
+            opt(catalog.access.role(role).map(|it| &it.name)),
             text(&doing.application),
             Datum::Null,
             Datum::Null,
@@ -107,7 +118,7 @@ pub(crate) fn sessions(environment: &StatementEnvironment) -> Rows {
             if has_txn { int(txn) } else { Datum::Null },
             Datum::Null,
             Datum::Null,
-            opt(doing.statement.as_ref().map(|it| orrery_parse::without_password(it.text()))),
+            if is_readable { opt(statement) } else { text(HIDDEN) },
             text(kind),
         ]
     };
@@ -227,7 +238,7 @@ pub(crate) fn indexes(environment: &StatementEnvironment) -> Rows {
 pub(crate) fn database(environment: &StatementEnvironment) -> Rows {
     let mut row = vec![Datum::Null; 28];
     row[0] = database_number();
-    row[1] = text(ROLE_NAME);
+    row[1] = text(environment.catalog.database_name());
     row[2] = i32::try_from(environment.db.sessions.list().len()).map_or(Datum::Null, Datum::Int4);
     vec![row]
 }

@@ -4,6 +4,7 @@
 use crate::observe::activity::{self, Doing};
 use crate::observe::{own, statements};
 use crate::session::all_settings;
+use crate::session::identity;
 use crate::session::mailbox::Mailbox;
 use crate::session::sequences::StatementEnvironment;
 use crate::session::settings::Settings;
@@ -12,10 +13,11 @@ use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, TreeId, TxnId};
 use orrery_exec::SequenceSource as _;
-use orrery_sql::system::{Live, ROLE_NAME, oids};
+use orrery_sql::system::{Live, oids};
 use orrery_store::{CheckpointRecord, CheckpointReport, LockInfo, LockMode, MemoryBudget, TreeShape};
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
+use orrery_types::catalog::access::{ObjectKind, Privileges, RoleId};
 use orrery_types::catalog::is_temporary;
 use orrery_types::civil::{Zone, zone_names};
 use orrery_types::datum::{Datum, Interval};
@@ -86,6 +88,14 @@ pub(crate) fn int(value: u64) -> Datum {
 
 pub(crate) fn moment(micros: Micros) -> Datum {
     Datum::Timestamptz(i64::try_from(micros).unwrap_or(i64::MAX))
+}
+
+/// What stands in place of a text that may not be read.
+pub(crate) const HIDDEN: &str = "<insufficient privilege>";
+
+/// Whether the current user may read the statements of all roles.
+pub(crate) fn sees_all_sessions(environment: &StatementEnvironment) -> bool {
+    environment.catalog.access.inherits(environment.catalog.viewer.current, RoleId::READ_ALL_STATS)
 }
 
 fn milliseconds(micros: u64) -> Datum {
@@ -162,7 +172,16 @@ fn shown_settings(environment: &StatementEnvironment) -> Result<Rows> {
         Ok(vec![text(name), text(shown)])
     };
     let custom = environment.settings.custom.iter().map(|(name, value)| Ok(vec![text(name), text(value)]));
-    Settings::names().into_iter().map(row).chain(custom).collect()
+    let derived = identity::DERIVED.map(|name| {
+        Ok(vec![text(name), text(identity::shown(&environment.catalog, &environment.settings, name))])
+    });
+    Settings::names()
+        .into_iter()
+        .filter(|name| !identity::DERIVED.contains(name))
+        .map(row)
+        .chain(derived)
+        .chain(custom)
+        .collect()
 }
 
 async fn sequence_rows(environment: &StatementEnvironment, cx: &Cx, what: Live) -> Result<Rows> {
@@ -172,13 +191,16 @@ async fn sequence_rows(environment: &StatementEnvironment, cx: &Cx, what: Live) 
     for sequence in catalog.sequences.values() {
         let Some(name) = sequence.name.as_deref().filter(|it| !is_temporary(it) || own(it)) else { continue };
         let (value, is_called) = environment.position(cx, sequence).await?;
+        let reads = Privileges::SELECT | Privileges::USAGE;
+        let is_readable =
+            catalog.access.allows(catalog.viewer.current, sequence.id, ObjectKind::Sequence, reads);
         rows.push(if what == Live::SequencePositions {
             vec![int(sequence.id.into()), Datum::Int8(value), int(0), Datum::Bool(is_called)]
         } else {
             vec![
                 text(catalog.schema_name(name)),
                 text(names::last(name)),
-                text(ROLE_NAME),
+                text(catalog.access.owner_name(sequence.id)),
                 text(sequence.ty.base_name()),
                 Datum::Int8(sequence.start),
                 Datum::Int8(sequence.min),
@@ -186,7 +208,7 @@ async fn sequence_rows(environment: &StatementEnvironment, cx: &Cx, what: Live) 
                 Datum::Int8(sequence.increment),
                 Datum::Bool(sequence.cycle),
                 int(1),
-                if is_called { Datum::Int8(value) } else { Datum::Null },
+                if is_called && is_readable { Datum::Int8(value) } else { Datum::Null },
             ]
         });
     }
@@ -231,6 +253,7 @@ fn lock_rows(environment: &StatementEnvironment, locks: &[LockInfo]) -> Rows {
     let owners = environment.db.sessions.owners();
     let names = if locks.is_empty() { BTreeMap::new() } else { relation_names(environment) };
     let relation = |tree: TreeId| names.get(&tree).map_or_else(|| tree.to_string(), Clone::clone);
+    let shows_keys = environment.catalog.access.is_superuser(environment.catalog.viewer.current);
     let row = |info: &LockInfo| {
         let TxnId(owner) = info.owner;
         let session = owners.get(&owner);
@@ -242,7 +265,7 @@ fn lock_rows(environment: &StatementEnvironment, locks: &[LockInfo]) -> Rows {
             LockMode::Row(hash, mode) => {
                 let of = info.row.as_ref().map(|it| relation(it.0));
                 let row = info.row.as_ref().map_or_else(|| format!("#{hash:016x}"), |it| hexadecimal(&it.1));
-                ("row", of, Some(row), ROW_MODES[usize::from(mode)])
+                ("row", of, shows_keys.then_some(row), ROW_MODES[usize::from(mode)])
             }
             LockMode::Advisory(key, mode) => {
                 let key = match key {
@@ -320,7 +343,7 @@ fn statement_rows(environment: &StatementEnvironment) -> Rows {
     let row = |(statement, it): (Arc<str>, statements::Figures)| {
         let timed = |micros| if it.timed_calls > 0 { milliseconds(micros) } else { Datum::Null };
         vec![
-            Datum::Text(statement),
+            if sees_all_sessions(environment) { Datum::Text(statement) } else { text(HIDDEN) },
             int(it.calls),
             int(it.errors),
             int(it.rows),

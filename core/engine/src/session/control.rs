@@ -14,6 +14,7 @@ use crate::statement::bind::{self, Ready};
 use crate::statement::params::Params;
 use crate::statement::plans::Prepared;
 use crate::statement::result::{Execution, Rows, Tag};
+use crate::statement::rights;
 use crate::statement::run::{self, Running};
 use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Error, Result, SqlState};
@@ -209,7 +210,7 @@ async fn check_deferred(session: &Session, cx: &Cx, state: &mut StateGuard) -> R
     scope.txn.begin_statement()?;
     let running = Running { session, cx, state, scope: &mut scope, deadline: None, is_implicit: false };
     let context = running.context(&Arc::default(), &[], &[])?;
-    deferred.check(cx, &context, true, false).await
+    deferred.check(cx, &context, true, false).await.map_err(|error| rights::redacted(&scope.own, error))
 }
 
 /// SET CONSTRAINTS. Errors: 23503 for what waited and does no more.

@@ -8,6 +8,7 @@ use crate::statement::params::Params;
 use crate::statement::plans::{Planned, Prepared};
 use crate::statement::point::PointStep;
 use crate::statement::result::{Execution, Link, Rows, Tag};
+use crate::statement::rights;
 use crate::statement::run;
 use orrery_base::task::Task;
 use orrery_base::{Cx, Error, Result};
@@ -111,7 +112,7 @@ pub(crate) async fn described(
         _ => {}
     }
     let (mut state, scope, catalog) = bind::look(session, cx).await?;
-    let catalog = scope.view.of(&catalog);
+    let catalog = rights::current(&session.db, cx, &scope, &catalog).await?;
     let bind = |prepared: &Prepared| prepared.bind(&catalog, scope.settings);
     if let ast::Statement::Execute { name, .. } = &*prepared.parsed.statement {
         return gives(description(&*state.executed(&name.text)?, &bind)?.fields);
@@ -143,7 +144,9 @@ pub(crate) fn description(
             // The last statement's, unless one before it makes what that one names.
             let last = run.statements.last().filter(|_| run.gives_rows).and_then(|last| {
                 let types = run.args.iter().map(|arg| arg.ty()).collect();
-                description(&Prepared::new(last.clone(), types), bind).ok()
+                let inside = rights::catalog_inside(&planned.catalog, run);
+                description(&Prepared::new(last.clone(), types), &|it| it.bind(&inside, planned.settings))
+                    .ok()
             });
             (run.param_types.clone(), last.and_then(|last| last.fields))
         }

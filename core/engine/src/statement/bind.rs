@@ -6,7 +6,7 @@ use crate::session::view::CatalogView;
 use crate::session::{Session, StateGuard};
 use crate::statement::params::Params;
 use crate::statement::plans::{Planned, Prepared};
-use crate::statement::run;
+use crate::statement::{rights, run};
 use orrery_base::kv::{Isolation, TableLock, Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::point::PointPlan;
@@ -49,6 +49,8 @@ pub(crate) struct OwnCatalog {
     pub(crate) snapshot: Option<Arc<Catalog>>,
     /// The transaction changed the schema.
     pub(crate) changed: bool,
+    /// It writes tables that its role may not read in full: see [`rights::redacted`].
+    pub(crate) hides_values: bool,
 }
 
 /// A statement that may run.
@@ -75,13 +77,14 @@ pub(crate) async fn prepare_to_run(
     for _ in 0..ROUND_COUNT_MAX {
         scope.txn.begin_statement()?;
         let (base, from_cache) = catalog(db, cx, scope).await?;
-        let catalog = scope.view.of(&base);
+        let catalog = rights::current(db, cx, scope, &base).await?;
         let mut planned = prepared.bind_for(&catalog, scope.settings, params)?;
         if planned.is_outgrown(&*scope.txn) {
             prepared.forget_plans();
             planned = prepared.bind_for(&catalog, scope.settings, params)?;
         }
         let Planned { bound, point, is_exact, .. } = planned;
+        rights::note(scope, &catalog, &bound)?;
         if scope.read_only {
             refuse_writes(&bound)?;
         }

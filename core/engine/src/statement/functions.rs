@@ -4,6 +4,7 @@ use crate::statement::bind;
 use crate::statement::params::Params;
 use crate::statement::plans::Prepared;
 use crate::statement::result::{Execution, Tag};
+use crate::statement::rights;
 use crate::statement::run::{self, Running};
 use orrery_base::{Error, Result, SqlState};
 use orrery_exec as exec;
@@ -38,7 +39,11 @@ pub(crate) async fn run(
     for (place, statement) in statements.iter().enumerate() {
         let prepared = Prepared::new(statement.clone(), types.clone());
         let is_result = run.gives_rows && place + 1 == statements.len();
-        let given = one(running, &prepared, &args, is_result, depth).await.map_err(unplaced)?;
+        let inside = rights::view_inside(&running.session.db, &running.scope.view, run);
+        let outside = std::mem::replace(&mut running.scope.view, inside);
+        let given = one(running, &prepared, &args, is_result, depth).await;
+        running.scope.view = outside;
+        let given = given.map_err(unplaced)?;
         if is_result {
             result = given;
         }

@@ -12,4 +12,5 @@ pub(crate) mod past;
 pub(crate) mod plans;
 pub(crate) mod point;
 pub(crate) mod result;
+pub(crate) mod rights;
 pub(crate) mod run;

@@ -39,7 +39,7 @@ pub struct Prepared {
 #[derive(Clone)]
 pub(crate) struct Planned {
     pub(crate) catalog: Arc<Catalog>,
-    settings: BindSettings,
+    pub(crate) settings: BindSettings,
     pub(crate) bound: Arc<Bound>,
     /// The short path, when it is a point statement.
     pub(crate) point: Option<Arc<PointPlan>>,

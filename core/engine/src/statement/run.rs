@@ -18,6 +18,7 @@ use crate::statement::params::Params;
 use crate::statement::plans::Prepared;
 use crate::statement::point::{self, PointBuffers};
 use crate::statement::result::{Execution, Link, Rows, Tag};
+use crate::statement::rights;
 use orrery_base::kv::{Isolation, Transaction};
 use orrery_base::{Cx, Error, Result, SqlState, probe};
 use orrery_exec as exec;
@@ -155,7 +156,8 @@ async fn within_transaction(
     }
     let start = scope.txn.savepoint();
     let mut running = Running { session, cx, state, scope: &mut scope, deadline, is_implicit };
-    let outcome = running.prepared(prepared, params).await;
+    let outcome =
+        running.prepared(prepared, params).await.map_err(|error| rights::redacted(&scope.own, error));
     if is_implicit && scope.txn.is_open() {
         state.last_snapshot = Some(scope.txn.snapshot_timestamp());
     }

@@ -6,7 +6,7 @@ use super::insert::put_new_row;
 use super::target::{Newest, Target};
 use super::{asks_sequences, changed_concurrently, columns_of, refuse_late_sequences, returned, rows_of};
 use crate::query::reserve_sequences;
-use crate::{Batch, DmlOutcome, ExecContext, Query};
+use crate::{Batch, DmlOutcome, ExecContext, Query, Shared};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BinaryArray};
 use orrery_base::kv::{Isolation, ReadMode, RowLock};
@@ -15,7 +15,7 @@ use orrery_expr::Expr;
 use orrery_expr::eval;
 use orrery_expr::functions::EvalContext;
 use orrery_plan::Rule;
-use orrery_plan::{Delete, Recheck, Update};
+use orrery_plan::{Delete, Recheck, Update, Written};
 use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
 use orrery_types::encode;
@@ -52,7 +52,7 @@ pub(super) async fn update(cx: &Cx, context: &ExecContext, statement: &Update) -
         let mut new_rows = runtime.evaluate(cx, assigned).await?;
         let rules = (statement.generated.as_slice(), statement.checks.as_slice());
         let rows = (found.keys.as_slice(), found.rows.as_slice());
-        replace_rows(cx, &target, rules, rows, &mut new_rows, &runtime.eval()).await?;
+        replace_rows(cx, &target, rules, rows, &mut new_rows, &runtime).await?;
         if let Some(referential) = &mut referential {
             for (row, new_row) in found.rows.iter().zip(&new_rows) {
                 referential.updated(target.table, row, new_row)?;
@@ -246,7 +246,7 @@ pub(super) async fn replace_rows(
     (generated, checks): Rules<'_>,
     (keys, rows): (&[Vec<u8>], &[Vec<Datum>]),
     new_rows: &mut [Vec<Datum>],
-    context: &EvalContext<'_>,
+    runtime: &Shared,
 ) -> Result<Vec<Vec<u8>>> {
     let mut new_keys = Vec::with_capacity(new_rows.len());
     if new_rows.is_empty() {
@@ -254,13 +254,14 @@ pub(super) async fn replace_rows(
     }
     let mut columns = columns_of(new_rows, &target.types)?;
     for (ordinal, expr) in generated {
-        let values = eval::evaluate_array(expr, &columns, new_rows.len(), context)?;
+        let values = eval::evaluate_array(expr, &columns, new_rows.len(), &runtime.eval())?;
         for (at, row) in new_rows.iter_mut().enumerate() {
             row[*ordinal] = orrery_types::columns::datum_at(&*values, target.types[*ordinal], at)?;
         }
         columns[*ordinal] = values;
     }
-    let checks = Checks::evaluate(checks, &columns, new_rows.len(), context)?;
+    let checks =
+        Checks::of_written(cx, runtime, (checks, Written::Updated), &columns, new_rows.len()).await?;
     let mut scratch = Vec::new();
     for (at, new_row) in new_rows.iter().enumerate() {
         cx.charge(256).await?;

@@ -1,12 +1,13 @@
 //! NOT NULL, CHECK, and the messages of violated constraints.
 
 use super::target::Target;
+use crate::Shared;
 use arrow_array::{Array, ArrayRef, BooleanArray};
-use orrery_base::{Error, Result, SqlState, Subject};
+use orrery_base::{Cx, Error, Result, SqlState, Subject};
 use orrery_expr::Expr;
 use orrery_expr::eval;
 use orrery_expr::functions::EvalContext;
-use orrery_plan::Rule;
+use orrery_plan::{Rule, Written};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
@@ -19,7 +20,7 @@ pub(super) struct Checks<'a> {
 
 impl<'a> Checks<'a> {
     pub(super) fn evaluate(
-        checks: &'a [(Rule, Expr)],
+        checks: impl IntoIterator<Item = &'a (Rule, Expr)>,
         columns: &[ArrayRef],
         row_count: usize,
         context: &EvalContext<'_>,
@@ -27,7 +28,19 @@ impl<'a> Checks<'a> {
         let outcome = |(rule, predicate): &'a (Rule, Expr)| {
             Ok((rule, eval::evaluate_array(predicate, columns, row_count, context)?))
         };
-        Ok(Checks { outcomes: checks.iter().map(outcome).collect::<Result<_>>()? })
+        Ok(Checks { outcomes: checks.into_iter().map(outcome).collect::<Result<_>>()? })
+    }
+
+    /// Those that are for rows written in this way. Suspends for the subqueries of policies.
+    pub(super) async fn of_written(
+        cx: &Cx,
+        runtime: &Shared,
+        (checks, written): (&'a [(Rule, Expr)], Written),
+        columns: &[ArrayRef],
+        row_count: usize,
+    ) -> Result<Self> {
+        let own = || checks.iter().filter(|it| it.0.is_for(written));
+        runtime.evaluate(cx, |context| Checks::evaluate(own(), columns, row_count, context)).await
     }
 
     /// No CHECK constraints: what is left are the columns that may not be NULL.
@@ -85,6 +98,7 @@ fn broken(rule: &Rule, table: &Table, row: &[Datum]) -> Error {
             SqlState::CHECK_VIOLATION,
             format!("new row for relation \"{relation}\" violates check constraint \"{name}\""),
         ),
+        Rule::Policy(_) => return Error::denied("new row violates row-level security policy"),
         Rule::PartitionOnConflict => {
             return Error::unsupported("ON CONFLICT DO UPDATE that moves a row to another partition");
         }

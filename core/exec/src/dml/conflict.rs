@@ -86,8 +86,7 @@ impl<'a> Upsert<'a> {
         };
         let (keys, rows, mut new_rows) = ([met.key], [met.row], [new_row]);
         let rules = (self.statement.generated.as_slice(), self.statement.checks.as_slice());
-        let new_keys =
-            replace_rows(cx, target, rules, (&keys, &rows), &mut new_rows, &runtime.eval()).await?;
+        let new_keys = replace_rows(cx, target, rules, (&keys, &rows), &mut new_rows, runtime).await?;
         self.touched.extend(new_keys);
         if let Some(referential) = referential {
             referential.updated(target.table, &rows[0], &new_rows[0])?;

@@ -19,7 +19,7 @@ use orrery_expr::Expr;
 use orrery_expr::eval;
 use orrery_expr::functions::{EvalContext, Run, Value};
 use orrery_expr::key_columns::KeyColumns;
-use orrery_plan::{Arbiters, Insert, Op, Plan};
+use orrery_plan::{Arbiters, Insert, Op, Plan, Written};
 use orrery_types::SqlType;
 use orrery_types::catalog::Column;
 use orrery_types::columns::{self, datum_at};
@@ -161,7 +161,9 @@ pub(super) async fn insert_batch(
     for (ordinal, expr) in &statement.generated {
         columns[*ordinal] = eval::evaluate_array(expr, &columns, batch.row_count, &runtime.eval())?;
     }
-    let checks = Checks::evaluate(&statement.checks, &columns, batch.row_count, &runtime.eval())?;
+    let checks =
+        Checks::of_written(cx, runtime, (&statement.checks, Written::Inserted), &columns, batch.row_count)
+            .await?;
     let rows = rows_of(&columns, &target.types, batch.row_count)?;
     let mut inserted = Inserted::default();
     let (mut key, mut scratch) = (Vec::new(), Vec::new());

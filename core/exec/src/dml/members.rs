@@ -425,7 +425,7 @@ impl<'a> PartitionedWrite<'a> {
     ) -> Result<Changed> {
         let (member, target) = (&self.members.tables[part.place], self.target(part.place));
         let rules = (member.insert.generated.as_slice(), member.insert.checks.as_slice());
-        replace_rows(cx, target, rules, (&found.keys, &found.rows), &mut new_rows, &runtime.eval()).await?;
+        replace_rows(cx, target, rules, (&found.keys, &found.rows), &mut new_rows, runtime).await?;
         if let Some(referential) = referential {
             for (row, new_row) in found.rows.iter().zip(&new_rows) {
                 referential.updated(target.table, row, new_row)?;

@@ -128,7 +128,7 @@ impl Merging<'_> {
             };
             let mut new_rows = runtime.evaluate(cx, assigned).await?;
             let rules = (self.statement.generated.as_slice(), self.statement.checks.as_slice());
-            replace_rows(cx, target, rules, (&keys, &rows), &mut new_rows, &runtime.eval()).await?;
+            replace_rows(cx, target, rules, (&keys, &rows), &mut new_rows, runtime).await?;
             if let Some(referential) = &mut self.referential {
                 for (row, new_row) in rows.iter().zip(&new_rows) {
                     referential.updated(self.target.table, row, new_row)?;

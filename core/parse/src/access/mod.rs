@@ -3,7 +3,10 @@
 mod grants;
 mod roles;
 
-use crate::ast::{AccessStatement, Expr, FunctionName, Objects, PolicyChange, PolicyClauses, TableAccess};
+use crate::ast::{
+    AccessStatement, Expr, FunctionName, FunctionSecurity, Objects, PolicyChange, PolicyClauses, SetValue,
+    Statement, TableAccess,
+};
 use crate::lexer::{Kind, Lexer};
 use crate::parser::Parser;
 use orrery_base::Result;
@@ -66,6 +69,25 @@ impl Parser<'_> {
         self.expect("level")?;
         self.expect("security")?;
         Ok(Some(action))
+    }
+
+    /// Takes an option of a function that says as whom it runs; whether there was one.
+    pub(crate) fn function_security(&mut self, security: &mut FunctionSecurity) -> Result<bool> {
+        if self.accept("security")? || self.accept_all(&["external", "security"])? {
+            let is_definer = self.is_word("definer")?;
+            self.expect(if is_definer { "definer" } else { "invoker" })?;
+            security.definer = Some(is_definer);
+        } else if self.accept_all(&["reset", "all"])? || self.accept_all(&["reset", "search_path"])? {
+            security.path = Some(None);
+        } else if self.is_word("set")? && self.is_word_at(1, "search_path")? {
+            security.path = Some(match self.nested(Self::statement)? {
+                Statement::Set { value: SetValue::Values(schemas), .. } => Some(schemas.into()),
+                _ => None,
+            });
+        } else {
+            return Ok(false);
+        }
+        Ok(true)
     }
 
     /// Whether the statement ends in OWNER TO a role, and does not rename something that is called `owner`.

@@ -1,6 +1,7 @@
 //! The syntax tree of statements about roles, owners, privileges and policies.
 
 use super::{Expr, FunctionName, Name};
+use orrery_types::catalog::SearchPath;
 use orrery_types::catalog::access::{Attribute, ObjectKind, Privileges};
 
 /// A statement about who may do what.
@@ -175,4 +176,12 @@ pub enum TableAccess {
 pub struct ViewSecurity {
     pub invoker: Option<bool>,
     pub barrier: Option<bool>,
+}
+
+/// SECURITY DEFINER and `SET search_path`, as far as they were said.
+#[derive(Clone, Debug, Default)]
+pub struct FunctionSecurity {
+    pub definer: Option<bool>,
+    /// `Some(None)`: RESET.
+    pub path: Option<Option<SearchPath>>,
 }

@@ -220,6 +220,7 @@ pub struct CreateView {
     pub text: String,
     /// WITH CHECK OPTION
     pub check_option: Option<CheckOption>,
+    pub security: super::ViewSecurity,
 }
 
 /// CREATE TABLE

@@ -37,12 +37,13 @@ pub struct Parameter {
 }
 
 /// Options of a function that count, as far as they were said.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct FunctionOptions {
     /// IMMUTABLE, STABLE, VOLATILE
     pub volatility: Option<Volatility>,
     /// STRICT; `Some(false)`: CALLED ON NULL INPUT.
     pub strict: Option<bool>,
+    pub security: super::FunctionSecurity,
 }
 
 /// What a function does: statements.

@@ -144,7 +144,7 @@ pub enum ViewChange {
     },
     SetSchema(Name),
     /// SET or RESET of options: of the check option, if it is among them.
-    Options(Option<Option<CheckOption>>),
+    Options(Option<Option<CheckOption>>, super::ViewSecurity),
 }
 
 /// CREATE, ALTER, DROP SCHEMA.

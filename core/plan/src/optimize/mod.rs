@@ -5,6 +5,7 @@
 //! from a table of integer logarithms), and ties go to the candidate made first.
 
 mod access;
+mod barriers;
 mod batched;
 mod bounds;
 pub mod cost;
@@ -188,6 +189,7 @@ impl Planner {
         let Query { mut root, output, fields } = query;
         simplify::tree(&mut root);
         let mut root = rules::push_down(root, Vec::new());
+        barriers::remove_idle(&mut root, false);
         limits::push_down(&mut root);
         self.hidden.put_in(&mut root);
         self.group_early(&mut root);

@@ -1,7 +1,7 @@
 //! Rules: predicates go down to where their columns come from, outer joins whose made-up rows a predicate refuses
 //! become inner joins, equalities with constants spread over joined columns, impossible conditions become no rows.
 
-use super::{ColumnSet, disjunct, partitions};
+use super::{ColumnSet, barriers, disjunct, partitions};
 use crate::JoinKind;
 use crate::logical::{ColumnId, Logical, PartitionedScan};
 use orrery_expr::eval;
@@ -51,6 +51,10 @@ pub(super) fn push_down(node: Logical, predicates: Vec<Expr>) -> Logical {
         }
         Logical::Sort { input, keys } => {
             Logical::Sort { input: Box::new(push_down(*input, predicates)), keys }
+        }
+        Logical::Limit { input, limit: None, offset: None } => {
+            let (down, above) = predicates.into_iter().partition(barriers::is_leakproof);
+            filter(push_down(*input, down).barrier(), above)
         }
         Logical::Limit { input, limit, offset } => {
             let input = Box::new(push_down(*input, Vec::new()));

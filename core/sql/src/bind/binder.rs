@@ -1,5 +1,6 @@
 //! The binder's state: what one statement has gathered so far.
 
+use crate::bind::access::Rights;
 use crate::bind::expressions::composite::RowColumns;
 use crate::bind::queries::scope::Scope;
 use crate::bind::state::{
@@ -35,6 +36,7 @@ pub(super) struct Binder<'a> {
     pub(super) literals: Literals,
     pub(super) rows: RowColumns,
     pub(super) keys: RowKeys,
+    pub(super) rights: Rights,
     /// The scopes outside the query being bound, innermost last.
     pub(super) outer: Vec<Outer>,
     /// Items of FROM to the left of the one being bound, at the level of the query being bound.
@@ -66,6 +68,7 @@ impl<'a> Binder<'a> {
             literals: Literals::default(),
             rows: RowColumns::default(),
             keys: RowKeys::default(),
+            rights: Rights::new(catalog),
             outer: Vec::new(),
             lateral: Vec::new(),
             slots: Vec::new(),

@@ -21,7 +21,8 @@ mod written;
 mod tests;
 
 use crate::ddl::Ddl;
-pub(crate) use access::Edit;
+pub use access::qualified_condition;
+pub(crate) use access::{Edit, Meaning};
 use binder::Binder;
 pub(crate) use definitions::alter::{Alter, null};
 pub use definitions::ddl::{derived_name, first_free, free_name};
@@ -307,13 +308,17 @@ pub fn bind_with_uses(
     param_types: &[SqlType],
     settings: BindSettings,
 ) -> Result<(Bound, Vec<ParamUse>)> {
+    access::admit(catalog, parsed)?;
     let mut uses = Rc::new(CteUses::default());
     let mut param_uses: Rc<ParamUses> = Rc::default();
     let mut first_error = None;
     loop {
         let known = uses.repeated_count();
         let error = match bind_once(parsed, catalog, param_types, settings, (&uses, &param_uses)) {
-            Ok(bound) => return Ok((bound, param_uses.all(parsed.param_count as usize))),
+            Ok(bound) => {
+                let bound = access::authorize(catalog, &parsed.statement, bound)?;
+                return Ok((bound, param_uses.all(parsed.param_count as usize)));
+            }
             Err(error) => error,
         };
         if uses.repeated_count() > known {

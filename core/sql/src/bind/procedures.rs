@@ -16,7 +16,8 @@ use orrery_parse::ast::{
 };
 use orrery_parse::{Called, Parsed};
 use orrery_types::SqlType;
-use orrery_types::catalog::{Catalog, Function, Pseudo, ValueType};
+use orrery_types::catalog::access::RoleId;
+use orrery_types::catalog::{Catalog, Function, Pseudo, SearchPath, ValueType};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -36,6 +37,10 @@ pub struct Run {
     pub param_types: Vec<SqlType>,
     /// Whether it gives rows; otherwise it is a CALL.
     pub gives_rows: bool,
+    /// As whom they run, under SECURITY DEFINER.
+    pub definer: Option<RoleId>,
+    /// Where they look for names.
+    pub path: Option<SearchPath>,
 }
 
 /// Whether calls of a function are run.
@@ -79,6 +84,49 @@ fn call_of(query: &ast::Query) -> Option<&FunctionCall> {
         }
         _ => None,
     }
+}
+
+/// Whether a statement does nothing but call, and choose among the columns that the call gives.
+fn only_calls(statement: &Statement) -> bool {
+    let Statement::Query(query) = statement else { return true };
+    let ast::Query {
+        with,
+        body: SetExpr::Select(select),
+        order_by,
+        limit: None,
+        offset: None,
+        with_ties: _,
+        locks,
+        at: _,
+    } = query
+    else {
+        return false;
+    };
+    let Select {
+        items,
+        from,
+        filter: None,
+        having: None,
+        distinct_on,
+        group_by,
+        windows,
+        distinct: _,
+        group_distinct: _,
+        at: _,
+    } = &**select
+    else {
+        return false;
+    };
+    let is_column = |expr: &ast::Expr| matches!(expr.kind, ExprKind::Column { table: None, .. });
+    let is_plain = |item: &SelectItem| !matches!(item, SelectItem::Expr { expr, .. } if !is_column(expr));
+    let is_bare = with.is_empty()
+        && locks.is_empty()
+        && distinct_on.is_empty()
+        && group_by.is_empty()
+        && windows.is_empty();
+    is_bare
+        && order_by.iter().all(|it| is_column(&it.expr))
+        && (from.is_empty() || items.iter().all(is_plain))
 }
 
 /// The call that a statement is, if it is one that is run. `new` gives a binder for it.
@@ -166,6 +214,15 @@ fn with(text: &str, columns: Vec<Name>, query: ast::Query, change: Option<Arc<St
 impl Binder<'_> {
     fn run(&mut self, call: Call, statement: &Statement) -> Result<Run> {
         let function = call.function.clone();
+        let actor = self.actor_in_function(&function);
+        let definer = (actor.user != self.rights.actor.user).then_some(actor.user);
+        // What stands around the call becomes a part of the last statement, and would get its rights and its path.
+        if (definer.is_some() || actor.path != self.rights.actor.path) && !only_calls(statement) {
+            return Err(Error::unsupported(
+                "more than columns around a function that is run with its own role or path",
+            )
+            .at(call.at));
+        }
         let mut parsed = statements(&function, &function.body)?;
         let is_void = function.value_type() == ValueType::Pseudo(Pseudo::Void);
         let gives_rows = !function.is_procedure || !is_void;
@@ -195,6 +252,8 @@ impl Binder<'_> {
             args: call.args,
             param_types: self.parameters.types.clone(),
             gives_rows,
+            definer,
+            path: actor.path,
         })
     }
 
@@ -329,10 +388,10 @@ impl Binder<'_> {
             let message = format!("return type mismatch in function declared to return {declared}");
             Error::new(SqlState::INVALID_FUNCTION_DEFINITION, message).with_detail(detail)
         };
-        let mut given = None;
+        let (catalog, mut given) = (self.catalog_for_validation(), None);
         for statement in &parsed {
             let settings = BindSettings::default();
-            let bound = super::bind(statement, self.catalog, &types, settings);
+            let bound = super::bind(statement, &catalog, &types, settings);
             let bound = bound.map_err(|error| moved(orrery_parse::shift(error, statement.offset_chars)))?;
             given = match bound {
                 Bound::Dml(statement) => match statement.main() {

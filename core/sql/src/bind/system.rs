@@ -163,6 +163,11 @@ impl Binder<'_> {
         renamed: &[Name],
     ) -> Result<(Logical, Scope)> {
         let ids: Vec<ColumnId> = view.columns.iter().map(|it| self.column(it.1)).collect();
+        let actor = &self.rights.actor;
+        if view.name == system::AUTHID && actor.is_checked && !self.catalog.access.is_superuser(actor.reader)
+        {
+            return Err(Error::denied(format!("permission denied for table {}", view.name)));
+        }
         let rows = self.catalog.memoized((view.schema, view.name), || {
             CatalogRows::new(view.name, view.columns, &(view.rows)(self.catalog)).map(Arc::new)
         })?;

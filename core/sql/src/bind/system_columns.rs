@@ -96,6 +96,9 @@ impl Binder<'_> {
             return Err(Error::new(SqlState::AMBIGUOUS_COLUMN, message).at(name.at));
         }
         if let Some(key) = key {
+            // It is the primary key in another form.
+            self.require_read(found.id)?;
+            self.read_column(key)?;
             let table = self.catalog.table_by_id(found.id);
             self.keys.ctids.push((key, table.is_none_or(|table| table.primary_key.is_empty())));
         }

@@ -3,7 +3,6 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::Located;
-use crate::bind::expressions::resolve::no_function;
 use crate::bind::queries::from::named;
 use crate::bind::queries::scope::{Scope, StoredTable};
 use crate::bind::system::text;
@@ -114,49 +113,6 @@ impl Binder<'_> {
         let all = self.written_functions(&name.text);
         let call = self.chosen(&name, &all, args, &[], (false, false), at)?;
         self.scalar_body(&call.ok_or_else(|| Error::internal("no such function of the system"))?)
-    }
-
-    /// `has_table_privilege` and its kin: the one role may do everything with whatever there is. Errors: 42P01, 3F000, 42883.
-    pub(super) fn privilege_call(&mut self, name: &Name, args: Vec<Located>, at: u32) -> Result<Expr> {
-        let has_column = name.text == "has_column_privilege";
-        let least = 2 + usize::from(has_column);
-        let types: Vec<SqlType> = args.iter().map(|it| it.0.ty()).collect();
-        if !(least..=least + 1).contains(&args.len()) {
-            return Err(no_function(&name.text, &types, at));
-        }
-        // A role may come first.
-        let object = args.len() - least;
-        let kind = match name.text.as_str() {
-            "has_table_privilege"
-            | "has_column_privilege"
-            | "has_any_column_privilege"
-            | "has_sequence_privilege" => Some(Reg::Class),
-            "has_schema_privilege" => Some(Reg::Namespace),
-            "has_type_privilege" => Some(Reg::Type),
-            _ => None,
-        };
-        let null = Expr::Literal { value: Datum::Null, ty: SqlType::Bool };
-        let mut tests = Vec::new();
-        for (place, (arg, at_arg)) in args.into_iter().enumerate() {
-            let is_text = arg.ty() == SqlType::Unknown || arg.ty().base() == SqlType::Text;
-            let arg = match kind.filter(|_| place == object && is_text) {
-                Some(kind) => self.coerce_reg(arg, kind, at_arg)?,
-                None => arg,
-            };
-            match arg {
-                Expr::Literal { value: Datum::Null, .. } => return Ok(null),
-                Expr::Literal { .. } => {}
-                arg => tests.push(Expr::IsNull(Box::new(arg))),
-            }
-        }
-        Ok(match tests.is_empty() {
-            true => Expr::bool(true),
-            false => Expr::Case {
-                branches: vec![(Expr::Or(tests), null)],
-                otherwise: Box::new(Expr::bool(true)),
-                ty: SqlType::Bool,
-            },
-        })
     }
 
     /// A text that is known when the statement runs as the number of an object; `is_lax`: NULL for what there is not.

@@ -31,6 +31,7 @@ pub async fn execute(cx: &Cx, ctx: &ExecContext, catalog: &Catalog, ddl: Ddl) ->
     }
     take_locks(cx, ctx, &ddl).await?;
     let mut change = Change::begin(cx, ctx, catalog).await?;
+    let cascades = ddl.cascades();
     match ddl {
         Ddl::Nothing(_) => {}
         Ddl::CreateTable(new) => change.create_table(cx, ctx, *new).await?,
@@ -50,7 +51,7 @@ pub async fn execute(cx: &Cx, ctx: &ExecContext, catalog: &Catalog, ddl: Ddl) ->
             change.drop_types(&types, domain, cascade.is_some())?;
         }
         Ddl::CreateView(new) => change.create_view(new)?,
-        Ddl::AlterView(changed) => change.alter_view(changed)?,
+        Ddl::AlterView(changed, security) => change.alter_view(changed, security)?,
         Ddl::DropView { views, cascade } => change.drop_views(&views, cascade)?,
         Ddl::Schema(it) => change.change_schema(it)?,
         Ddl::Function(it) => change.change_function(it)?,
@@ -78,6 +79,9 @@ pub async fn execute(cx: &Cx, ctx: &ExecContext, catalog: &Catalog, ddl: Ddl) ->
             }
         }
     }
+    if let Some(cascade) = cascades {
+        change.keep_policies(cascade)?;
+    }
     change.finish()
 }
 
@@ -98,7 +102,7 @@ async fn take_locks(cx: &Cx, ctx: &ExecContext, ddl: &Ddl) -> Result<()> {
             (TableLock::AccessExclusive, std::iter::once(table).chain(parts).collect())
         }
         Ddl::CreateView(_)
-        | Ddl::AlterView(_)
+        | Ddl::AlterView(..)
         | Ddl::DropView { .. }
         | Ddl::CreateSequence(_)
         | Ddl::CreateType(_)

@@ -3,6 +3,7 @@
 use super::apply::Change;
 use super::{FUNCTIONS, FunctionChange, codec};
 use orrery_base::{Error, Result, SqlState};
+use orrery_parse::ast::FunctionSecurity;
 use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::{Function, UserTypeKind, ValueType, is_of};
 use orrery_types::names;
@@ -12,8 +13,16 @@ use std::sync::Arc;
 impl Change {
     pub(super) fn change_function(&mut self, change: FunctionChange) -> Result<()> {
         match change {
-            FunctionChange::Create { function, replace } => self.create_function(function, replace),
-            FunctionChange::Alter(function) => self.alter_function(function),
+            FunctionChange::Create { function, replace, security } => {
+                self.create_function(function, replace, security)
+            }
+            FunctionChange::Alter(function, security) => {
+                self.catalog.access.update(function.id, |it| {
+                    it.is_definer = security.definer.unwrap_or(it.is_definer);
+                    it.path = security.path.unwrap_or(it.path.take());
+                });
+                self.alter_function(function)
+            }
             FunctionChange::Drop { functions, cascade } => self.drop_functions(&functions, cascade),
         }
     }
@@ -42,9 +51,15 @@ impl Change {
     }
 
     /// Errors: 42723; 42P13 when what is replaced gives another type.
-    fn create_function(&mut self, mut function: Function, replace: bool) -> Result<()> {
+    fn create_function(
+        &mut self,
+        mut function: Function,
+        replace: bool,
+        security: FunctionSecurity,
+    ) -> Result<()> {
         match self.twin(&function).filter(|_| replace) {
             Some(old) => {
+                self.catalog.require_owner(old.id)?;
                 self.check_replaced(&old, &function)?;
                 function.id = old.id;
             }
@@ -53,6 +68,10 @@ impl Change {
                 function.id = self.new_object(ObjectKind::Function, &function.name)?;
             }
         }
+        self.catalog.access.update(function.id, |it| {
+            it.is_definer = security.definer == Some(true);
+            it.path = security.path.flatten();
+        });
         self.put_function(function)
     }
 
@@ -91,6 +110,7 @@ impl Change {
         let Some(old) = self.catalog.functions.get(&function.id).cloned() else {
             return Err(gone(&function));
         };
+        self.catalog.require_owner(old.id)?;
         if old.name != function.name {
             self.check_free_signature(&function)?;
             if let Some(user) = self.caller_of(&old) {

@@ -36,7 +36,7 @@ impl Ddl {
             Ddl::Function(FunctionChange::Drop { .. }) => "DROP FUNCTION",
             Ddl::Function(_) => "ALTER FUNCTION",
             Ddl::CreateView(_) => "CREATE VIEW",
-            Ddl::AlterView(_) => "ALTER VIEW",
+            Ddl::AlterView(..) => "ALTER VIEW",
             Ddl::DropView { .. } => "DROP VIEW",
             Ddl::AlterTable { .. } => "ALTER TABLE",
             Ddl::CreateSequence(_) => "CREATE SEQUENCE",
@@ -102,7 +102,7 @@ impl Ddl {
                 locks.extend(locks_of_new(new));
             }
             Ddl::CreateView(_)
-            | Ddl::AlterView(_)
+            | Ddl::AlterView(..)
             | Ddl::DropView { .. }
             | Ddl::CreateSequence(_)
             | Ddl::Schema(_)
@@ -134,7 +134,7 @@ impl Ddl {
             Ddl::AlterDomain { columns, .. } => columns.iter().map(|it| &it.0).collect(),
             Ddl::CreateTable(new) => new.touched.iter().collect(),
             Ddl::CreateView(_)
-            | Ddl::AlterView(_)
+            | Ddl::AlterView(..)
             | Ddl::DropView { .. }
             | Ddl::CreateSequence(_)
             | Ddl::Schema(_)

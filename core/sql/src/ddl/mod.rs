@@ -37,6 +37,7 @@ mod functions;
 mod index_expressions;
 mod inheritance;
 mod load;
+mod policies;
 mod rename;
 mod rewrite;
 mod schemas;
@@ -49,7 +50,9 @@ pub use inheritance::locks_of_new;
 pub use load::load_catalog;
 pub use sequences::{apply_options, names_sequence};
 
-use orrery_parse::ast::{AccessStatement, AlterTable, OnCommit, SequenceOptions};
+use orrery_parse::ast::{
+    AccessStatement, AlterTable, FunctionSecurity, OnCommit, SequenceOptions, ViewSecurity,
+};
 use orrery_types::catalog::access::RoleId;
 use orrery_types::catalog::{
     Check, CheckOption, Column, Commented, ForeignKey, Function, IndexColumn, Inheritance, Sequence, Table,
@@ -65,9 +68,10 @@ pub enum FunctionChange {
         function: Function,
         /// OR REPLACE
         replace: bool,
+        security: FunctionSecurity,
     },
     /// What it is now.
-    Alter(Function),
+    Alter(Function, FunctionSecurity),
     /// DROP FUNCTION
     Drop {
         functions: Vec<Arc<Function>>,
@@ -107,7 +111,7 @@ pub enum Ddl {
     /// CREATE VIEW
     CreateView(NewView),
     /// ALTER VIEW: what it is now.
-    AlterView(View),
+    AlterView(View, ViewSecurity),
     /// DROP VIEW
     DropView {
         views: Vec<Arc<View>>,
@@ -306,6 +310,7 @@ pub struct NewView {
     pub replace: bool,
     /// WITH CHECK OPTION
     pub check_option: Option<CheckOption>,
+    pub security: ViewSecurity,
 }
 
 /// An index to be made.

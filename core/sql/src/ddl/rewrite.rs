@@ -214,6 +214,7 @@ pub(super) async fn validate(
                     Rule::Domain { domain, constraint } => {
                         return Err(violated_domain(domain, constraint.as_deref()));
                     }
+                    Rule::Policy(_) => return Err(Error::internal("a policy among a table's constraints")),
                     Rule::Check(name) | Rule::View(name) => {
                         format!(
                             "check constraint \"{name}\" of relation \"{relation}\" is violated by some row"

@@ -4,6 +4,7 @@ use super::apply::Change;
 use super::{NewView, VIEWS, codec};
 use crate::bind::with_renamed_relation;
 use orrery_base::{Error, Result, SqlState};
+use orrery_parse::ast::ViewSecurity;
 use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::{Column, Table, View, ViewColumn};
 use std::collections::BTreeSet;
@@ -12,7 +13,7 @@ use std::sync::Arc;
 impl Change {
     /// Errors: 42P07, 42P01; 42P16 when a replaced view would lose or change a column.
     pub(super) fn create_view(&mut self, new: NewView) -> Result<()> {
-        let NewView { name, columns, text, depends, replace, check_option } = new;
+        let NewView { name, columns, text, depends, replace, check_option, security } = new;
         let old = self.catalog.views.get(&name).filter(|_| replace).cloned();
         if old.is_none() {
             self.check_free(&name)?;
@@ -21,11 +22,16 @@ impl Change {
         let id = match &old {
             None => self.new_object(ObjectKind::Table, &name)?,
             Some(old) => {
+                self.catalog.require_owner(old.id)?;
                 keeps_columns(old, &columns)?;
                 old.id
             }
         };
         let depends = depends.into_iter().map(|it| it.0).collect();
+        self.catalog.access.update(id, |it| {
+            it.is_invoker = security.invoker == Some(true);
+            it.is_barrier = security.barrier == Some(true);
+        });
         let view = View { id, name: name.clone(), columns, text, depends, materialized: None, check_option };
         self.txn.put(VIEWS, &id.to_be_bytes(), &codec::encode_view(&view))?;
         self.catalog.views.insert(name, Arc::new(view));
@@ -33,11 +39,16 @@ impl Change {
     }
 
     /// Errors: 42P01, 42P07; 0A000 where another view names what is called otherwise now.
-    pub(super) fn alter_view(&mut self, changed: View) -> Result<()> {
+    pub(super) fn alter_view(&mut self, changed: View, security: ViewSecurity) -> Result<()> {
+        self.catalog.access.update(changed.id, |it| {
+            it.is_invoker = security.invoker.unwrap_or(it.is_invoker);
+            it.is_barrier = security.barrier.unwrap_or(it.is_barrier);
+        });
         let Some(old) = self.catalog.views.values().find(|view| view.id == changed.id).cloned() else {
             let message = format!("relation \"{}\" does not exist", changed.name);
             return Err(Error::new(SqlState::UNDEFINED_TABLE, message));
         };
+        self.catalog.require_owner(old.id)?;
         if old.name != changed.name {
             self.check_free(&changed.name)?;
         }
@@ -91,7 +102,7 @@ impl Change {
 
     /// What makes a table the rows of a materialized view. Errors: 42P01.
     pub(super) fn create_materialized(&mut self, id: u32, new: NewView, populated: bool) -> Result<()> {
-        let NewView { name, columns, text, depends, replace: _, check_option } = new;
+        let NewView { name, columns, text, depends, replace: _, check_option, security: _ } = new;
         self.check_depends(&depends)?;
         let depends = depends.into_iter().map(|it| it.0).collect();
         let materialized = Some(populated);

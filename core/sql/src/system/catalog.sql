@@ -34,19 +34,18 @@ CREATE VIEW pg_catalog.pg_proc AS SELECT oid, proname, pronamespace, proowner, C
     AS prolang, CASE WHEN oid::bigint < 2000000000 THEN 100 ELSE 1 END::real AS procost, CASE WHEN proretset THEN 1000 ELSE 0 END::real
     AS prorows, 0::oid AS provariadic, 0::regproc AS prosupport, prokind, prosecdef, proleakproof, proisstrict, proretset, provolatile,
     proparallel, pronargs, pronargdefaults, prorettype, proargtypes, proallargtypes, proargmodes, proargnames, NULL::text AS proargdefaults,
-    NULL::bigint[] AS protrftypes, prosrc, NULL::text AS probin, NULL::text AS prosqlbody, NULL::text[] AS proconfig,
-    NULL::text[] AS proacl FROM pg_catalog.pg_proc;
+    NULL::bigint[] AS protrftypes, prosrc, NULL::text AS probin, NULL::text AS prosqlbody, proconfig, proacl FROM pg_catalog.pg_proc;
 CREATE VIEW pg_catalog.pg_range AS SELECT rngtypid, rngsubtype, rngmultitypid, rngcollation, rngsubtype::bigint + 2147483648 AS rngsubopc,
     0::regproc AS rngcanonical, 0::regproc AS rngsubdiff FROM pg_catalog.pg_range;
 CREATE VIEW pg_catalog.pg_roles AS SELECT rolname, rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication,
-    rolconnlimit, '********' AS rolpassword, rolvaliduntil, rolbypassrls, NULL::text[] AS rolconfig, oid FROM pg_catalog.pg_roles;
+    rolconnlimit, rolpassword, rolvaliduntil, rolbypassrls, rolconfig, oid FROM pg_catalog.pg_roles;
 CREATE VIEW pg_catalog.pg_type AS SELECT oid, typname, typnamespace, typowner, typlen, typbyval, typtype, typcategory, typispreferred,
     typisdefined, typdelim, typrelid, 0::regproc AS typsubscript, typelem, typarray, (2010000000 + 4 * own)::regproc AS typinput,
     (2010000001 + 4 * out)::regproc AS typoutput, (2010000002 + 4 * own)::regproc AS typreceive,
     (2010000003 + 4 * out)::regproc AS typsend, 0::regproc AS typmodin, 0::regproc AS typmodout, 0::regproc AS typanalyze,
     CASE typlen WHEN 1 THEN 'c' WHEN 2 THEN 's' WHEN 8 THEN 'd' WHEN 16 THEN 'd' ELSE 'i' END AS typalign,
     CASE WHEN typlen > 0 THEN 'p' ELSE 'x' END AS typstorage, typnotnull, typbasetype, typtypmod, typndims, typcollation,
-    NULL::text AS typdefaultbin, typdefault, NULL::text[] AS typacl
+    NULL::text AS typdefaultbin, typdefault, typacl
     FROM (SELECT *, CASE typtype WHEN 'd' THEN typbasetype::bigint ELSE own END AS out
         FROM (SELECT *, CASE typtype WHEN 'c' THEN 2249 WHEN 'd' THEN 2276 WHEN 'e' THEN 3500 WHEN 'r' THEN 3831 WHEN 'm' THEN 4537
             ELSE CASE typcategory WHEN 'A' THEN 2277 ELSE oid::bigint END END AS own FROM pg_catalog.pg_type) AS t) AS t;
@@ -60,9 +59,9 @@ CREATE VIEW pg_catalog.pg_amop AS SELECT (c.opcintype::bigint * 8 + s.number)::o
     FROM pg_catalog.pg_opclass c CROSS JOIN (VALUES (1, '<'), (2, '<='), (3, '='), (4, '>='), (5, '>')) AS s (number, name)
         JOIN pg_catalog.pg_operator o ON o.oprname = s.name AND o.oprleft = c.opcintype AND o.oprright = c.opcintype;
 CREATE VIEW pg_catalog.pg_authid AS SELECT oid, rolname, rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication,
-    rolbypassrls, rolconnlimit, NULL::text AS rolpassword, rolvaliduntil FROM pg_catalog.pg_roles;
-CREATE VIEW pg_catalog.pg_group AS SELECT rolname AS groname, oid AS grosysid, NULL::bigint[] AS grolist
-    FROM pg_catalog.pg_roles WHERE NOT rolcanlogin;
+    rolbypassrls, rolconnlimit, rolpassword, rolvaliduntil FROM pg_catalog.pg_authid;
+CREATE VIEW pg_catalog.pg_group AS SELECT rolname AS groname, oid AS grosysid, ARRAY(SELECT member::bigint
+    FROM pg_catalog.pg_auth_members WHERE roleid = r.oid) AS grolist FROM pg_catalog.pg_roles r WHERE NOT rolcanlogin;
 CREATE VIEW pg_catalog.pg_language AS SELECT oid::oid, lanname::name, 10::oid AS lanowner, false AS lanispl, oid = 14 AS lanpltrusted,
     0::oid AS lanplcallfoid, 0::oid AS laninline, 0::oid AS lanvalidator, NULL::text[] AS lanacl
     FROM (VALUES (12, 'internal'), (14, 'sql')) AS t (oid, lanname);
@@ -76,9 +75,14 @@ CREATE VIEW pg_catalog.pg_opfamily AS SELECT opcfamily AS oid, opcmethod AS opfm
 CREATE VIEW pg_catalog.pg_rewrite AS SELECT (oid::bigint + 4)::oid AS oid, '_RETURN'::name AS rulename, oid AS ev_class, '1' AS ev_type,
     'O' AS ev_enabled, true AS is_instead, '<>' AS ev_qual, pg_get_viewdef(oid) AS ev_action
     FROM pg_catalog.pg_class WHERE relkind IN ('v', 'm');
-CREATE VIEW pg_catalog.pg_shadow AS SELECT rolname AS usename, oid AS usesysid, rolcreatedb AS usecreatedb, rolsuper AS usesuper,
-    rolreplication AS userepl, rolbypassrls AS usebypassrls, NULL::text AS passwd, rolvaliduntil AS valuntil, rolconfig AS useconfig
-    FROM pg_catalog.pg_roles WHERE rolcanlogin;
+CREATE VIEW pg_catalog.pg_policies AS SELECT nspname AS schemaname, relname AS tablename, polname AS policyname,
+    CASE WHEN polpermissive THEN 'PERMISSIVE' ELSE 'RESTRICTIVE' END AS permissive,
+    ARRAY(SELECT coalesce(pg_get_userbyid(r), 'public') FROM unnest(polroles) AS r ORDER BY 1) AS roles,
+    CASE polcmd WHEN 'r' THEN 'SELECT' WHEN 'a' THEN 'INSERT' WHEN 'w' THEN 'UPDATE' WHEN 'd' THEN 'DELETE' ELSE 'ALL' END AS cmd,
+    polqual AS qual, polwithcheck AS with_check
+    FROM pg_catalog.pg_policy JOIN pg_catalog.pg_class c ON c.oid = polrelid JOIN pg_catalog.pg_namespace n ON n.oid = relnamespace;
+CREATE VIEW pg_catalog.pg_shadow AS SELECT usename, usesysid, usecreatedb, usesuper, userepl, usebypassrls, rolpassword AS passwd, valuntil,
+    useconfig FROM pg_catalog.pg_user JOIN pg_catalog.pg_authid ON oid = usesysid;
 CREATE VIEW pg_catalog.pg_stat_sys_tables AS SELECT * FROM pg_catalog.pg_stat_all_tables WHERE false;
 CREATE VIEW pg_catalog.pg_stat_sys_indexes AS SELECT * FROM pg_catalog.pg_stat_all_indexes WHERE false;
 CREATE VIEW pg_catalog.pg_statio_all_indexes AS SELECT relid, indexrelid, schemaname, relname, indexrelname, NULL::bigint AS idx_blks_read,
@@ -88,8 +92,9 @@ CREATE VIEW pg_catalog.pg_statio_all_tables AS SELECT relid, schemaname, relname
     NULL::bigint AS heap_blks_hit, NULL::bigint AS idx_blks_read, NULL::bigint AS idx_blks_hit, NULL::bigint AS toast_blks_read,
     NULL::bigint AS toast_blks_hit, NULL::bigint AS tidx_blks_read, NULL::bigint AS tidx_blks_hit FROM pg_catalog.pg_stat_all_tables;
 CREATE VIEW pg_catalog.pg_statio_user_tables AS SELECT * FROM pg_catalog.pg_statio_all_tables;
-CREATE VIEW pg_catalog.pg_user AS SELECT usename, usesysid, usecreatedb, usesuper, userepl, usebypassrls, '********' AS passwd, valuntil,
-    useconfig FROM pg_catalog.pg_shadow;
+CREATE VIEW pg_catalog.pg_user AS SELECT rolname AS usename, oid AS usesysid, rolcreatedb AS usecreatedb, rolsuper AS usesuper,
+    rolreplication AS userepl, rolbypassrls AS usebypassrls, rolpassword AS passwd, rolvaliduntil AS valuntil, rolconfig AS useconfig
+    FROM pg_catalog.pg_roles WHERE rolcanlogin;
 
 CREATE TABLE pg_catalog.pg_amproc (oid oid, amprocfamily oid, amproclefttype oid, amprocrighttype oid, amprocnum smallint, amproc regproc);
 CREATE TABLE pg_catalog.pg_available_extension_versions (name name, version text, installed boolean, superuser boolean, trusted boolean,
@@ -97,8 +102,6 @@ CREATE TABLE pg_catalog.pg_available_extension_versions (name name, version text
 CREATE TABLE pg_catalog.pg_available_extensions (name name, default_version text, installed_version text, comment text);
 CREATE TABLE pg_catalog.pg_conversion (oid oid, conname name, connamespace oid, conowner oid, conforencoding integer, contoencoding integer,
     conproc regproc, condefault boolean);
-CREATE TABLE pg_catalog.pg_db_role_setting (setdatabase oid, setrole oid, setconfig text[]);
-CREATE TABLE pg_catalog.pg_default_acl (oid oid, defaclrole oid, defaclnamespace oid, defaclobjtype text, defaclacl text[]);
 CREATE TABLE pg_catalog.pg_event_trigger (oid oid, evtname name, evtevent name, evtowner oid, evtfoid oid, evtenabled text, evttags text[]);
 CREATE TABLE pg_catalog.pg_extension (oid oid, extname name, extowner oid, extnamespace oid, extrelocatable boolean, extversion text,
     extconfig bigint[], extcondition text[]);
@@ -111,10 +114,6 @@ CREATE TABLE pg_catalog.pg_init_privs (objoid oid, classoid oid, objsubid intege
 CREATE TABLE pg_catalog.pg_largeobject (loid oid, pageno integer, data bytea);
 CREATE TABLE pg_catalog.pg_largeobject_metadata (oid oid, lomowner oid, lomacl text[]);
 CREATE TABLE pg_catalog.pg_parameter_acl (oid oid, parname text, paracl text[]);
-CREATE TABLE pg_catalog.pg_policies (schemaname name, tablename name, policyname name, permissive text, roles text[], cmd text, qual text,
-    with_check text);
-CREATE TABLE pg_catalog.pg_policy (oid oid, polname name, polrelid oid, polcmd text, polpermissive boolean, polroles bigint[], polqual text,
-    polwithcheck text);
 CREATE TABLE pg_catalog.pg_prepared_xacts (transaction bigint, gid text, prepared timestamptz, owner name, database name);
 CREATE TABLE pg_catalog.pg_publication (oid oid, pubname name, pubowner oid, puballtables boolean, pubinsert boolean, pubupdate boolean,
     pubdelete boolean, pubtruncate boolean, pubviaroot boolean);
@@ -157,6 +156,10 @@ CREATE TABLE pg_catalog.pg_ts_template (oid oid, tmplname name, tmplnamespace oi
 CREATE TABLE pg_catalog.pg_user_mapping (oid oid, umuser oid, umserver oid, umoptions text[]);
 CREATE TABLE pg_catalog.pg_user_mappings (umid oid, srvid oid, srvname name, umuser oid, usename name, umoptions text[]);
 
+CREATE VIEW information_schema.administrable_role_authorizations AS SELECT * FROM information_schema.applicable_roles
+    WHERE is_grantable = 'YES';
+CREATE VIEW information_schema.applicable_roles AS SELECT pg_get_userbyid(member)::name AS grantee, pg_get_userbyid(roleid)::name AS role_name,
+    CASE WHEN admin_option THEN 'YES' ELSE 'NO' END AS is_grantable FROM pg_catalog.pg_auth_members WHERE pg_has_role(member, 'USAGE');
 CREATE VIEW information_schema.attributes AS SELECT table_catalog AS udt_catalog, n.nspname AS udt_schema, c.relname AS udt_name,
     a.attname AS attribute_name, a.attnum::integer AS ordinal_position, NULL::text AS attribute_default, 'YES' AS is_nullable,
     information_schema._pg_data_type(t.typtype, t.typcategory, t.oid) AS data_type,
@@ -178,9 +181,10 @@ CREATE VIEW information_schema.collations AS SELECT current_database() AS collat
     collname AS collation_name, 'NO PAD' AS pad_attribute FROM pg_catalog.pg_collation;
 CREATE VIEW information_schema.column_domain_usage AS SELECT domain_catalog, domain_schema, domain_name, table_catalog, table_schema,
     table_name, column_name FROM information_schema.columns WHERE domain_name IS NOT NULL;
-CREATE VIEW information_schema.column_privileges AS SELECT table_catalog AS grantor, table_catalog AS grantee, table_catalog, table_schema,
-    table_name, column_name, privilege_type, 'YES' AS is_grantable
-    FROM information_schema.columns, unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'REFERENCES']) AS privilege_type;
+CREATE VIEW information_schema.column_privileges AS SELECT DISTINCT grantor, grantee, table_catalog, table_schema, table_name, c.column_name,
+    privilege_type, is_grantable FROM information_schema.columns c JOIN pg_catalog.grants g ON schema_name = table_schema
+        AND object_name = table_name AND coalesce(g.column_name = c.column_name, true)
+    WHERE privilege_type IN ('SELECT', 'INSERT', 'UPDATE', 'REFERENCES');
 CREATE VIEW information_schema.column_udt_usage AS SELECT udt_catalog, udt_schema, udt_name, table_catalog, table_schema, table_name,
     column_name FROM information_schema.columns;
 CREATE VIEW information_schema.columns AS SELECT table_catalog, table_schema, table_name, column_name, ordinal_position, column_default,
@@ -221,7 +225,7 @@ CREATE VIEW information_schema.element_types AS SELECT table_catalog AS object_c
     FROM information_schema.columns c JOIN pg_catalog.pg_namespace un ON un.nspname = c.udt_schema
         JOIN pg_catalog.pg_type a ON a.typname = c.udt_name AND a.typnamespace = un.oid JOIN pg_catalog.pg_type t ON t.oid = a.typelem
         JOIN pg_catalog.pg_namespace n ON n.oid = t.typnamespace WHERE c.data_type = 'ARRAY';
-CREATE VIEW information_schema.enabled_roles AS SELECT rolname AS role_name FROM pg_catalog.pg_roles;
+CREATE VIEW information_schema.enabled_roles AS SELECT rolname AS role_name FROM pg_catalog.pg_roles WHERE pg_has_role(oid, 'USAGE');
 CREATE VIEW information_schema.information_schema_catalog_name AS SELECT current_database() AS catalog_name;
 CREATE VIEW information_schema.parameters AS SELECT current_database() AS specific_catalog, n.nspname AS specific_schema,
     (p.proname::text || '_' || p.oid)::name AS specific_name, a.place::integer AS ordinal_position,
@@ -235,9 +239,9 @@ CREATE VIEW information_schema.parameters AS SELECT current_database() AS specif
 CREATE VIEW information_schema.role_column_grants AS SELECT * FROM information_schema.column_privileges;
 CREATE VIEW information_schema.role_routine_grants AS SELECT * FROM information_schema.routine_privileges;
 CREATE VIEW information_schema.role_table_grants AS SELECT * FROM information_schema.table_privileges;
-CREATE VIEW information_schema.routine_privileges AS SELECT specific_catalog AS grantor, specific_catalog AS grantee, specific_catalog,
-    specific_schema, specific_name, routine_catalog, routine_schema, routine_name, 'EXECUTE' AS privilege_type, 'YES' AS is_grantable
-    FROM information_schema.routines;
+CREATE VIEW information_schema.routine_privileges AS SELECT grantor, grantee, specific_catalog, specific_schema, specific_name,
+    routine_catalog, routine_schema, routine_name, privilege_type, is_grantable
+    FROM information_schema.routines JOIN pg_catalog.grants ON specific_name::text = object_name::text || '_' || oid::text;
 CREATE VIEW information_schema.routines AS SELECT current_database() AS specific_catalog, n.nspname AS specific_schema,
     (p.proname::text || '_' || p.oid)::name AS specific_name, current_database() AS routine_catalog, n.nspname AS routine_schema,
     p.proname AS routine_name, CASE p.prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END AS routine_type, NULL::name AS module_catalog,
@@ -258,10 +262,10 @@ CREATE VIEW information_schema.schemata AS SELECT catalog_name, schema_name, sch
     FROM information_schema.schemata;
 CREATE VIEW information_schema.table_constraints AS SELECT *, CASE constraint_type WHEN 'UNIQUE' THEN 'YES' END AS nulls_distinct
     FROM information_schema.table_constraints;
-CREATE VIEW information_schema.table_privileges AS SELECT table_catalog AS grantor, table_catalog AS grantee, table_catalog, table_schema,
-    table_name, privilege_type, 'YES' AS is_grantable, CASE privilege_type WHEN 'SELECT' THEN 'YES' ELSE 'NO' END AS with_hierarchy
-    FROM information_schema.tables,
-        unnest(ARRAY['INSERT', 'SELECT', 'UPDATE', 'DELETE', 'TRUNCATE', 'REFERENCES', 'TRIGGER']) AS privilege_type;
+CREATE VIEW information_schema.table_privileges AS SELECT grantor, grantee, current_database() AS table_catalog,
+    schema_name AS table_schema, object_name AS table_name, privilege_type, is_grantable,
+    CASE privilege_type WHEN 'SELECT' THEN 'YES' ELSE 'NO' END AS with_hierarchy
+    FROM pg_catalog.grants WHERE kind IN ('table', 'view') AND column_name IS NULL;
 CREATE VIEW information_schema.tables AS SELECT table_catalog, table_schema, table_name, table_type, NULL::name
     AS self_referencing_column_name, NULL::text AS reference_generation, NULL::name AS user_defined_type_catalog,
     NULL::name AS user_defined_type_schema, NULL::name AS user_defined_type_name, is_insertable_into, is_typed, commit_action
@@ -277,8 +281,6 @@ CREATE VIEW information_schema.view_table_usage AS SELECT DISTINCT current_datab
 CREATE VIEW information_schema.views AS SELECT *, 'NO' AS is_trigger_updatable, 'NO' AS is_trigger_deletable,
     'NO' AS is_trigger_insertable_into FROM information_schema.views;
 
-CREATE TABLE information_schema.administrable_role_authorizations (grantee name, role_name name, is_grantable text);
-CREATE TABLE information_schema.applicable_roles (grantee name, role_name name, is_grantable text);
 CREATE TABLE information_schema.column_options (table_catalog name, table_schema name, table_name name, column_name name, option_name name,
     option_value text);
 CREATE TABLE information_schema.foreign_data_wrappers (foreign_data_wrapper_catalog name, foreign_data_wrapper_name name,
@@ -313,6 +315,10 @@ CREATE FUNCTION information_schema._pg_numeric_precision_radix(type bigint, modi
 CREATE FUNCTION information_schema._pg_numeric_scale(type bigint, modifier integer) RETURNS integer LANGUAGE sql IMMUTABLE
     AS 'SELECT CASE WHEN type IN (20, 21, 23) THEN 0 WHEN type = 1700 AND modifier >= 0 THEN ((modifier - 4 & 2047) # 1024) - 1024 END';
 
+CREATE FUNCTION pg_catalog.acldefault(kind text, owner bigint) RETURNS text[] LANGUAGE sql STABLE STRICT
+    AS $$SELECT array_remove(ARRAY['=' || CASE kind WHEN 'f' THEN 'X' WHEN 'T' THEN 'U' WHEN 'l' THEN 'U' WHEN 'd' THEN 'Tc' END || '/' || r,
+    r || '=' || CASE kind WHEN 'r' THEN 'arwdDxt' WHEN 's' THEN 'rwU' WHEN 'f' THEN 'X' WHEN 'n' THEN 'UC' WHEN 'd' THEN 'CTc' WHEN 't' THEN 'C'
+    WHEN 'c' THEN NULL ELSE 'U' END || '/' || r], NULL) FROM (SELECT quote_ident(pg_get_userbyid(owner)) AS r) AS named$$;
 CREATE FUNCTION pg_catalog.getdatabaseencoding() RETURNS name LANGUAGE sql STABLE AS 'SELECT ''UTF8''::name';
 CREATE FUNCTION pg_catalog.pg_char_to_encoding(text) RETURNS integer LANGUAGE sql IMMUTABLE STRICT
     AS 'SELECT CASE WHEN lower($1) IN (''utf8'', ''utf-8'', ''unicode'') THEN 6 ELSE -1 END';
@@ -356,8 +362,11 @@ CREATE FUNCTION pg_catalog.pg_listening_channels() RETURNS SETOF text LANGUAGE s
     AS 'SELECT name FROM pg_catalog.pg_listening_channels';
 CREATE FUNCTION pg_catalog.pg_statistics_obj_is_visible(bigint) RETURNS boolean LANGUAGE sql STABLE STRICT AS 'SELECT true';
 CREATE FUNCTION pg_catalog.pg_tablespace_location(bigint) RETURNS text LANGUAGE sql STABLE STRICT AS 'SELECT ''''';
-CREATE FUNCTION pg_catalog.pg_tablespace_size(bigint) RETURNS bigint LANGUAGE sql STABLE STRICT AS 'SELECT pg_database_size(''orrery'')';
+CREATE FUNCTION pg_catalog.pg_tablespace_size(bigint) RETURNS bigint LANGUAGE sql STABLE STRICT AS 'SELECT pg_database_size(current_database())';
 CREATE FUNCTION pg_catalog.pg_ts_config_is_visible(bigint) RETURNS boolean LANGUAGE sql STABLE STRICT AS 'SELECT true';
 CREATE FUNCTION pg_catalog.pg_ts_dict_is_visible(bigint) RETURNS boolean LANGUAGE sql STABLE STRICT AS 'SELECT true';
 CREATE FUNCTION pg_catalog.pg_ts_parser_is_visible(bigint) RETURNS boolean LANGUAGE sql STABLE STRICT AS 'SELECT true';
 CREATE FUNCTION pg_catalog.pg_ts_template_is_visible(bigint) RETURNS boolean LANGUAGE sql STABLE STRICT AS 'SELECT true';
+CREATE FUNCTION pg_catalog.row_security_active(regclass) RETURNS boolean LANGUAGE sql STABLE STRICT
+    AS $$SELECT relrowsecurity AND NOT (rolsuper OR rolbypassrls) AND (relforcerowsecurity OR NOT pg_has_role(relowner, 'USAGE'))
+    FROM pg_catalog.pg_class c, pg_catalog.pg_roles WHERE c.oid = $1 AND rolname = current_user$$;

@@ -2,8 +2,7 @@
 
 use super::definitions::{Constraint, DomainCheck, constraints, domain_checks};
 use super::{
-    BOOL, INT2, INT4, NAME, OID, SystemView, TEXT, array_of, int2, int4, none, numbers, oid, oids, relations,
-    text,
+    BOOL, INT2, INT4, NAME, OID, SystemView, TEXT, array_of, int2, int4, numbers, oid, oids, relations, text,
 };
 use orrery_types::SqlType;
 use orrery_types::catalog::{Action, Catalog};
@@ -61,12 +60,6 @@ pub(super) const VIEWS: &[SystemView] = &[
             ("deptype", TEXT),
         ],
         rows: dependencies,
-    },
-    SystemView {
-        schema: PG,
-        name: "pg_auth_members",
-        columns: &[("roleid", OID), ("member", OID), ("grantor", OID), ("admin_option", BOOL)],
-        rows: none,
     },
 ];
 

@@ -5,7 +5,7 @@ use orrery_types::catalog::{
     Action, Catalog, ForeignKey, Index, IndexColumn, Table, UserType, UserTypeKind, View, timing_words,
 };
 use orrery_types::catalog::{full_name, is_visible, visible_name};
-use orrery_types::names::{self, ROLE_NAME, quoted};
+use orrery_types::names::{self, quoted};
 use std::collections::BTreeMap;
 
 /// What is looked up.
@@ -131,7 +131,9 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
             let views = catalog.views.values().chain(catalog.materialized.values());
             gathered(&mut views.map(|view| (oids::of(view.id), view_text(view))))
         }
-        Lookup::Role => gathered(&mut [(oids::ROLE, ROLE_NAME.to_owned())].into_iter()),
+        Lookup::Role => {
+            gathered(&mut catalog.access.all_roles().map(|it| (oids::role(it.id), it.name.clone())))
+        }
         Lookup::Routine
         | Lookup::VisibleRoutine
         | Lookup::Procedure

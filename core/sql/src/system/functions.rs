@@ -1,8 +1,8 @@
 //! Functions: those that users defined, and in `pg_proc` those that are there from the start.
 
 use super::{
-    BOOL, INT2, NAME, OID, OID_VECTOR, OIDS, SystemView, TEXT, TEXTS, int2, oid, oid_vector, oids, relations,
-    text, type_oid,
+    BOOL, INT2, NAME, OID, OID_VECTOR, OIDS, SystemView, TEXT, TEXTS, access, int2, oid, oid_vector, oids,
+    relations, text, type_oid,
 };
 use orrery_expr::functions::{self, ResultType, Volatility};
 use orrery_types::SqlType;
@@ -35,6 +35,8 @@ pub(super) const VIEWS: &[SystemView] = &[SystemView {
         ("proargmodes", TEXTS),
         ("proargnames", TEXTS),
         ("prosrc", TEXT),
+        ("proconfig", TEXTS),
+        ("proacl", TEXTS),
     ],
     rows: functions,
 }];
@@ -83,9 +85,9 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             oid(oids::of(function.id)),
             text(names::last(&function.name)),
             oid(oids::schema(catalog, &function.name)),
-            oid(10),
+            access::owner(catalog, function.id),
             text(if function.is_procedure { "p" } else { "f" }),
-            Datum::Bool(false),
+            Datum::Bool(catalog.access.of(function.id).is_definer),
             Datum::Bool(false),
             Datum::Bool(function.strict),
             Datum::Bool(function.is_set),
@@ -99,6 +101,8 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             all_of(has_outputs, SqlType::Text, &|it| text(mode(it.mode))),
             all_of(has_names, SqlType::Text, &|it| text(it.name.as_deref().unwrap_or_default())),
             text(if function.is_standard { "" } else { &function.body }),
+            access::options(catalog.access.of(function.id)),
+            access::acl(catalog, function.id),
         ]
     };
     seen(catalog).map(row).chain(system_rows()).collect()
@@ -188,6 +192,8 @@ fn system_rows() -> impl Iterator<Item = Vec<Datum>> {
             Datum::Null,
             Datum::Null,
             text(it.name),
+            Datum::Null,
+            Datum::Null,
         ]
     })
 }

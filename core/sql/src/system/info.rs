@@ -1,5 +1,6 @@
 //! `information_schema`.
 
+use super::access::is_shown;
 use super::definitions::{Constraint, constraints, domain_checks, view_text};
 use super::{INT4, NAME, SystemView, TEXT, int4, opt_text, relations, text, types, yes_no};
 use orrery_types::SqlType;
@@ -204,8 +205,12 @@ fn tables(catalog: &Catalog) -> Vec<Vec<Datum>> {
         row
     };
     let kind = |name: &str, kind| if is_temporary(name) { "LOCAL TEMPORARY" } else { kind };
-    let tables = seen(catalog).map(|it| row(&it.name, kind(&it.name, "BASE TABLE"), true));
-    let views = relations::seen_views(catalog).map(|it| row(&it.name, kind(&it.name, "VIEW"), false));
+    let tables = seen(catalog)
+        .filter(|it| is_shown(catalog, it.id.0, None))
+        .map(|it| row(&it.name, kind(&it.name, "BASE TABLE"), true));
+    let views = relations::seen_views(catalog)
+        .filter(|it| is_shown(catalog, it.id, None))
+        .map(|it| row(&it.name, kind(&it.name, "VIEW"), false));
     tables.chain(views).collect()
 }
 
@@ -227,13 +232,15 @@ fn views(catalog: &Catalog) -> Vec<Vec<Datum>> {
 fn columns(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
     for table in seen(catalog) {
-        for (ordinal, column) in table.visible() {
+        for (ordinal, column) in table.visible().filter(|it| is_shown(catalog, table.id.0, Some(it.0))) {
             let ty = column.assigned();
             rows.push(column_row(catalog, &table.name, (ordinal, &column.name, ty), Some(column)));
         }
     }
     for view in relations::seen_views(catalog) {
-        for (ordinal, column) in view.columns.iter().enumerate() {
+        for (ordinal, column) in
+            view.columns.iter().enumerate().filter(|it| is_shown(catalog, view.id, Some(it.0)))
+        {
             rows.push(column_row(catalog, &view.name, (ordinal, &column.name, column.ty), None));
         }
     }

@@ -2,9 +2,10 @@
 //! snapshot has, and a plan that has them is as old as its catalog.
 //!
 //! Numbers of objects (oids) are `bigint` here. They are made of the ids of the catalog ([`oids`]), so they stay as long as the object.
-//! What can be said in SQL over the rest is said in `catalog.sql`, and so is what this database has none of (extensions, policies,
+//! What can be said in SQL over the rest is said in `catalog.sql`, and so is what this database has none of (extensions, triggers,
 //! publications): it is there without rows, because programs ask for it.
 
+mod access;
 mod activity;
 mod comments;
 mod constraints;
@@ -25,6 +26,7 @@ mod statistics;
 mod texts;
 mod types;
 
+pub use access::AUTHID;
 pub use definitions::{COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, lookup};
 pub use live::{LIVE_SCHEMA, LIVE_VIEWS, SEQUENCE_POSITIONS, live_view};
 pub use named::{key, known_names, named};
@@ -58,6 +60,7 @@ pub fn view(schema: &str, name: &str) -> Option<&'static SystemView> {
 
 fn all() -> impl Iterator<Item = &'static SystemView> {
     let all = [
+        access::VIEWS,
         relations::VIEWS,
         partitions::VIEWS,
         types::VIEWS,
@@ -87,10 +90,6 @@ const fn array_of(element: SqlType) -> SqlType {
         Some(element) => SqlType::Array(element),
         None => SqlType::Unknown,
     }
-}
-
-fn none(_: &Catalog) -> Vec<Vec<Datum>> {
-    Vec::new()
 }
 
 fn text(text: impl AsRef<str>) -> Datum {

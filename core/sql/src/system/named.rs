@@ -49,7 +49,7 @@ pub fn known_names(catalog: &Catalog, kind: Reg) -> Vec<(String, i64)> {
                 }
             }
         }
-        Reg::Role => all.push((super::ROLE_NAME.to_owned(), oids::ROLE)),
+        Reg::Role => all.extend(catalog.access.all_roles().map(|it| (it.name.clone(), oids::role(it.id)))),
     }
     all.sort();
     // Of several with one name the first counts, but for functions, of which none is meant then.

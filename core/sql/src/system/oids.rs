@@ -7,6 +7,7 @@
 //! | 2,000,000,000 | functions, casts and operators that are there from the start |
 //! | 2³¹ | parts of what users make: 4,096 for each of 2¹⁹ ids, then they come again |
 
+use orrery_types::catalog::access::{self, RoleId};
 use orrery_types::catalog::{Catalog, Table};
 use orrery_types::names;
 use std::collections::BTreeMap;
@@ -35,7 +36,9 @@ const WRITTEN: i64 = 2_040_000_000;
 const PARTS: i64 = 1 << 31;
 /// What the numbers of operator classes have above those of their types.
 pub const CLASSES: i64 = 1 << 31;
-/// The one role.
+/// `pg_authid`
+pub const AUTHID: i64 = 1_260;
+/// The built-in superuser.
 pub const ROLE: i64 = 10;
 /// The one database.
 pub const DATABASE: i64 = 5;
@@ -52,8 +55,22 @@ pub fn of(id: u32) -> i64 {
     }
 }
 
+/// The same where the id may be the database's, or that of `public`.
+pub fn object(id: u32) -> i64 {
+    match id {
+        access::DATABASE => DATABASE,
+        access::PUBLIC_SCHEMA => PUBLIC,
+        id => of(id),
+    }
+}
+
+/// That of a role; 0 for PUBLIC.
+pub fn role(role: RoleId) -> i64 {
+    if role.is_created() { of(role.0) } else { role.0.into() }
+}
+
 /// That of a part of a table or a type.
-fn part(of: u32, place: usize) -> i64 {
+pub(super) fn part(of: u32, place: usize) -> i64 {
     PARTS + (i64::from(of) * 4_096 + place as i64) % PARTS
 }
 

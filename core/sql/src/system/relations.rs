@@ -1,10 +1,11 @@
 //! What there is: schemas, relations, their columns.
 
 use super::{
-    BOOL, INT2, INT2_VECTOR, INT4, NAME, OID, OID_VECTOR, SystemView, TEXT, TEXTS, definitions, int2, int4,
-    oid, oid_vector, oids, opt_text, partitions, text, types, vector,
+    BOOL, INT2, INT2_VECTOR, INT4, NAME, OID, OID_VECTOR, SystemView, TEXT, TEXTS, access, definitions, int2,
+    int4, oid, oid_vector, oids, opt_text, partitions, text, types, vector,
 };
 use orrery_types::SqlType;
+use orrery_types::catalog::access::{DATABASE, PUBLIC_SCHEMA, Security};
 use orrery_types::catalog::{Catalog, Column, Index, IndexColumn, View, is_temporary};
 use orrery_types::datum::Datum;
 use orrery_types::names;
@@ -209,24 +210,6 @@ pub(super) const VIEWS: &[SystemView] = &[
     },
     SystemView {
         schema: PG,
-        name: "pg_roles",
-        columns: &[
-            ("oid", OID),
-            ("rolname", NAME),
-            ("rolsuper", BOOL),
-            ("rolinherit", BOOL),
-            ("rolcreaterole", BOOL),
-            ("rolcreatedb", BOOL),
-            ("rolcanlogin", BOOL),
-            ("rolreplication", BOOL),
-            ("rolconnlimit", INT4),
-            ("rolvaliduntil", SqlType::Timestamptz),
-            ("rolbypassrls", BOOL),
-        ],
-        rows: roles,
-    },
-    SystemView {
-        schema: PG,
         name: "pg_am",
         columns: &[("oid", OID), ("amname", NAME), ("amhandler", OID), ("amtype", TEXT)],
         rows: access_methods,
@@ -241,15 +224,18 @@ pub(super) const VIEWS: &[SystemView] = &[
 
 fn namespaces(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let row = |number: i64, name: &str| vec![oid(number), text(name), oid(oids::ROLE), Datum::Null];
+    let owned = |id: u32, name: &str| {
+        vec![oid(oids::object(id)), text(name), access::owner(catalog, id), access::acl(catalog, id)]
+    };
     let mut rows = vec![
         row(oids::PG_CATALOG, PG),
-        row(oids::PUBLIC, "public"),
+        owned(PUBLIC_SCHEMA, "public"),
         row(oids::INFORMATION_SCHEMA, "information_schema"),
     ];
     if let Some(prefix) = &catalog.temporary {
         rows.push(row(13_001, prefix.trim_end_matches('.')));
     }
-    rows.extend(catalog.schemas.iter().map(|(id, name)| row(oids::of(*id), name)));
+    rows.extend(catalog.schemas.iter().map(|(id, name)| owned(*id, name)));
     rows
 }
 
@@ -282,7 +268,7 @@ struct Class<'a> {
     bound: Option<String>,
 }
 
-fn class(catalog: &Catalog, class: &Class<'_>) -> Vec<Datum> {
+fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum> {
     let Class {
         number,
         name,
@@ -306,7 +292,7 @@ fn class(catalog: &Catalog, class: &Class<'_>) -> Vec<Datum> {
         oid(oids::schema(catalog, name)),
         oid(row_type),
         oid(0),
-        oid(oids::ROLE),
+        oid(oids::role(security.owner)),
         oid(method),
         oid(number),
         oid(0),
@@ -323,13 +309,13 @@ fn class(catalog: &Catalog, class: &Class<'_>) -> Vec<Datum> {
         Datum::Bool(kind == "v"),
         Datum::Bool(has_triggers),
         Datum::Bool(has_children),
-        no(),
-        no(),
+        Datum::Bool(security.row_security),
+        Datum::Bool(security.forces_row_security),
         Datum::Bool(true),
         text(if matches!(kind, "r" | "m" | "p") { "d" } else { "n" }),
         Datum::Bool(is_partition),
-        Datum::Null,
-        Datum::Null,
+        access::items(catalog, security.acl.as_ref().filter(|_| kind != "c")),
+        access::options(security),
         opt_text(bound.as_ref()),
     ]
 }
@@ -339,8 +325,11 @@ fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let referred =
         |id: u32| catalog.tables.values().flat_map(|it| &it.foreign_keys).any(|key| key.target == id);
     for table in catalog.tables.values().filter(|it| is_seen(catalog, &it.name)) {
+        let security = catalog.access.of(table.id.0);
+        let of_index = Security { owner: security.owner, ..Security::default() };
         rows.push(class(
             catalog,
+            security,
             &Class {
                 number: oids::of(table.id.0),
                 name: &table.name,
@@ -369,7 +358,7 @@ fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
             let is_partition = tied.iter().any(|it| it.number == number && it.parent.is_some());
             let has_children = table.is_partitioned() && catalog.has_children(table);
             let own = Class { number, name, kind, method, column_count, tuples, ..Class::default() };
-            class(catalog, &Class { is_partition, has_children, ..own })
+            class(catalog, &of_index, &Class { is_partition, has_children, ..own })
         };
         if let Some(name) = &table.primary_key_name {
             rows.push(index(oids::primary_key(table), name, table.primary_key.len()));
@@ -382,20 +371,25 @@ fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
             ));
         }
     }
-    let plain = |number, name, kind, row_type, column_count| {
-        class(catalog, &Class { number, name, kind, row_type, column_count, ..Class::default() })
+    let plain = |id, name, kind, row_type, column_count| {
+        let number = if kind == "c" { oids::row_type(id) } else { oids::of(id) };
+        class(
+            catalog,
+            catalog.access.of(id),
+            &Class { number, name, kind, row_type, column_count, ..Class::default() },
+        )
     };
     for view in seen_views(catalog) {
-        rows.push(plain(oids::of(view.id), &view.name, "v", oids::row_type(view.id), view.columns.len()));
+        rows.push(plain(view.id, &view.name, "v", oids::row_type(view.id), view.columns.len()));
     }
     for sequence in catalog.sequences.values() {
         if let Some(name) = sequence.name.as_deref().filter(|name| is_seen(catalog, name)) {
-            rows.push(plain(oids::of(sequence.id), name, "S", 0, 3));
+            rows.push(plain(sequence.id, name, "S", 0, 3));
         }
     }
     for ty in catalog.types.values() {
         if let orrery_types::catalog::UserTypeKind::Composite(fields) = &ty.kind {
-            rows.push(plain(oids::row_type(ty.id), &ty.name, "c", oids::of(ty.id), fields.len()));
+            rows.push(plain(ty.id, &ty.name, "c", oids::of(ty.id), fields.len()));
         }
     }
     rows
@@ -441,6 +435,8 @@ fn attribute(relation: i64, number: usize, name: &str, ty: SqlType, column: Opti
 
 /// Where `attislocal` is, and behind it `attinhcount`.
 const IS_LOCAL: usize = 18;
+/// Where `attacl` is.
+const ACL: usize = 21;
 
 fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
@@ -450,6 +446,7 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
             if !(column.hidden && column.generated.is_some()) {
                 let (number, ty) = (oids::of(table.id.0), column.assigned());
                 let mut row = attribute(number, ordinal + 1, &column.name, ty, Some(column));
+                row[ACL] = access::items(catalog, catalog.access.of(table.id.0).columns.get(&ordinal));
                 if !table.inheritance.parents.is_empty() {
                     let parents = table.inheritance.parents.iter().filter_map(|id| catalog.table_by_id(*id));
                     let count = parents.filter(|it| it.column(&column.name).is_some()).count();
@@ -477,7 +474,9 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
     }
     for view in seen_views(catalog) {
         for (place, column) in view.columns.iter().enumerate() {
-            rows.push(attribute(oids::of(view.id), place + 1, &column.name, column.ty, None));
+            let mut row = attribute(oids::of(view.id), place + 1, &column.name, column.ty, None);
+            row[ACL] = access::items(catalog, catalog.access.of(view.id).columns.get(&place));
+            rows.push(row);
         }
     }
     for ty in catalog.types.values() {
@@ -568,7 +567,7 @@ fn materialized(catalog: &Catalog) -> Vec<Vec<Datum>> {
         Some(vec![
             text(catalog.schema_name(&table.name)),
             text(names::last(&table.name)),
-            text(orrery_types::names::ROLE_NAME),
+            text(catalog.access.owner_name(table.id.0)),
             Datum::Null,
             Datum::Bool(!table.indexes.is_empty()),
             Datum::Bool(view.materialized == Some(true)),
@@ -585,12 +584,12 @@ fn tables(catalog: &Catalog) -> Vec<Vec<Datum>> {
         vec![
             text(catalog.schema_name(&table.name)),
             text(names::last(&table.name)),
-            text(orrery_types::names::ROLE_NAME),
+            text(catalog.access.owner_name(table.id.0)),
             Datum::Null,
             Datum::Bool(table.primary_key_name.is_some() || !table.indexes.is_empty()),
             Datum::Bool(false),
             Datum::Bool(!table.foreign_keys.is_empty()),
-            Datum::Bool(false),
+            Datum::Bool(catalog.access.of(table.id.0).row_security),
         ]
     })
     .collect()
@@ -601,7 +600,7 @@ fn views(catalog: &Catalog) -> Vec<Vec<Datum>> {
         vec![
             text(catalog.schema_name(&view.name)),
             text(names::last(&view.name)),
-            text(orrery_types::names::ROLE_NAME),
+            text(catalog.access.owner_name(view.id)),
             text(definitions::view_text(view)),
         ]
     };
@@ -628,7 +627,7 @@ fn databases(catalog: &Catalog) -> Vec<Vec<Datum>> {
     vec![vec![
         oid(oids::DATABASE),
         text(catalog.database_name()),
-        oid(oids::ROLE),
+        access::owner(catalog, DATABASE),
         int4(6),
         text("c"),
         Datum::Bool(false),
@@ -636,20 +635,13 @@ fn databases(catalog: &Catalog) -> Vec<Vec<Datum>> {
         text("C"),
         text("C"),
         Datum::Null,
-        Datum::Null,
+        access::acl(catalog, DATABASE),
     ]]
 }
 
 /// All data lie in one place.
 fn tablespaces(_: &Catalog) -> Vec<Vec<Datum>> {
     vec![vec![oid(1663), text("pg_default"), oid(oids::ROLE), Datum::Null, Datum::Null]]
-}
-
-fn roles(_: &Catalog) -> Vec<Vec<Datum>> {
-    let yes = || Datum::Bool(true);
-    let name = text(orrery_types::names::ROLE_NAME);
-    let role = oid(oids::ROLE);
-    vec![vec![role, name, yes(), yes(), yes(), yes(), yes(), yes(), int4(-1), Datum::Null, yes()]]
 }
 
 fn access_methods(_: &Catalog) -> Vec<Vec<Datum>> {

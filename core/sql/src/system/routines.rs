@@ -89,8 +89,14 @@ pub fn function_definition(catalog: &Catalog, function: &Function) -> String {
         Volatility::Volatile => "",
     };
     let strict = if function.strict { " STRICT" } else { "" };
-    if !(volatility.is_empty() && strict.is_empty()) {
-        text.push_str(&format!("{volatility}{strict}\n"));
+    let security = catalog.access.of(function.id);
+    let options = [volatility, strict, if security.is_definer { " SECURITY DEFINER" } else { "" }].concat();
+    if !options.is_empty() {
+        text.push_str(&format!("{options}\n"));
+    }
+    if let Some(path) = &security.path {
+        let schemas: Vec<String> = path.iter().map(|it| format!("'{}'", it.replace('\'', "''"))).collect();
+        text.push_str(&format!(" SET search_path TO {}\n", schemas.join(", ")));
     }
     text.push_str(&match function.is_standard {
         true => format!("BEGIN ATOMIC\n {};\nEND\n", function.body.trim_end_matches(';')),

@@ -40,7 +40,9 @@ fn statistics(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
     for table in catalog.tables.values().filter(|it| relations::is_seen(catalog, &it.name)) {
         let Some(statistics) = &table.statistics else { continue };
-        for (ordinal, column) in table.visible() {
+        for (ordinal, column) in
+            table.visible().filter(|it| catalog.access.reveals(catalog.viewer.current, table.id.0, it.0))
+        {
             let Some(found) = statistics.columns.get(ordinal) else { continue };
             let mut row = vec![
                 text(catalog.schema_name(&table.name)),

@@ -2,6 +2,7 @@
 
 use super::{BOOL, INT2, INT4, NAME, OID, SystemView, TEXT, int4, oid, oids, text};
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::catalog::access::RoleId;
 use orrery_types::catalog::{Catalog, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::names;
@@ -104,6 +105,7 @@ pub(super) const VIEWS: &[SystemView] = &[
             ("typndims", INT4),
             ("typcollation", OID),
             ("typdefault", TEXT),
+            ("typacl", super::TEXTS),
         ],
         rows: types,
     },
@@ -360,6 +362,8 @@ struct Row<'a> {
     base_modifier: i64,
     collation: i64,
     default: Option<&'a str>,
+    owner: RoleId,
+    acl: Datum,
 }
 
 fn row(row: Row<'_>) -> Vec<Datum> {
@@ -367,7 +371,7 @@ fn row(row: Row<'_>) -> Vec<Datum> {
         oid(row.number),
         text(row.name),
         oid(row.schema),
-        oid(oids::ROLE),
+        oid(oids::role(row.owner)),
         Datum::Int2(row.length),
         Datum::Bool(row.length > 0 && row.length <= 8),
         text(row.kind),
@@ -384,6 +388,7 @@ fn row(row: Row<'_>) -> Vec<Datum> {
         int4(0),
         oid(row.collation),
         super::opt_text(row.default),
+        row.acl,
     ]
 }
 
@@ -403,6 +408,8 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
         base_modifier: -1,
         collation: 0,
         default: None,
+        owner: RoleId::BUILT_IN,
+        acl: Datum::Null,
     };
     let array = |number: i64, element: i64, name: &str, schema: i64, collation: i64| Row {
         category: "A",
@@ -437,7 +444,12 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
     for ty in catalog.types.values() {
         let (number, schema) = (oids::of(ty.id), oids::schema(catalog, &ty.name));
         let name = names::last(&ty.name);
-        let own = Row { array: oids::array_type(ty.id), ..plain(number, name.to_owned(), schema) };
+        let own = Row {
+            array: oids::array_type(ty.id),
+            owner: catalog.access.of(ty.id).owner,
+            acl: super::access::acl(catalog, ty.id),
+            ..plain(number, name.to_owned(), schema)
+        };
         rows.push(row(match &ty.kind {
             UserTypeKind::Enum(_) => Row { length: 4, kind: "e", category: "E", ..own },
             UserTypeKind::Composite(_) => {
@@ -461,7 +473,8 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let relations = tables.map(|it| (it.id.0, &it.name));
     for (id, name) in relations.chain(catalog.views.values().map(|it| (it.id, &it.name))) {
         let own = plain(oids::row_type(id), names::last(name).to_owned(), oids::schema(catalog, name));
-        rows.push(row(Row { kind: "c", category: "C", relation: oids::of(id), ..own }));
+        let owner = catalog.access.of(id).owner;
+        rows.push(row(Row { kind: "c", category: "C", relation: oids::of(id), owner, ..own }));
     }
     rows
 }

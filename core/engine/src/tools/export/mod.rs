@@ -11,6 +11,7 @@
 //! It deliberately knows nothing of files and formats: who asks reads the rows and writes the script. Temporary tables, statistics and
 //! the history are no part of it.
 
+mod access;
 mod comments;
 mod heirs;
 mod relations;
@@ -53,9 +54,12 @@ pub struct TableRows {
     pub query: String,
 }
 
-/// The script of the schema as the session sees it now. Errors: 25P02.
+/// The script of the schema as the session sees it now. Errors: 25P02; 42501 but for superusers.
 pub(crate) async fn script(session: &Session, cx: &Cx) -> Result<SchemaScript> {
     let (state, scope, catalog) = bind::look(session, cx).await?;
+    let viewer = scope.view.of(&catalog).viewer.clone();
+    let catalog = Catalog { viewer, ..(*catalog).clone() };
+    catalog.require_superuser("export a database")?;
     let mut positions = BTreeMap::new();
     for sequence in catalog.sequences.values().filter(|it| it.name.is_some()) {
         positions.insert(sequence.id, sequences::position_of(&session.db, cx, &scope.txn, sequence).await?);
@@ -63,8 +67,14 @@ pub(crate) async fn script(session: &Session, cx: &Cx) -> Result<SchemaScript> {
     if state.explicit.is_none() {
         scope.txn.rollback();
     }
-    let mut script =
-        Script { catalog: &catalog, late: Vec::new(), made: BTreeSet::new(), out: SchemaScript::default() };
+    let mut script = Script {
+        catalog: &catalog,
+        late: Vec::new(),
+        refreshes: Vec::new(),
+        made: BTreeSet::new(),
+        out: SchemaScript::default(),
+    };
+    script.out.before = roles::statements(&catalog.access);
     script.schemas();
     script.sequences();
     script.types_and_functions()?;
@@ -73,6 +83,8 @@ pub(crate) async fn script(session: &Session, cx: &Cx) -> Result<SchemaScript> {
     script.views()?;
     script.out.after.extend(comments::statements(&catalog));
     script.positions(&positions);
+    script.out.after.extend(access::statements(&catalog)?);
+    script.out.after.append(&mut script.refreshes);
     Ok(script.out)
 }
 
@@ -81,6 +93,8 @@ struct Script<'c> {
     catalog: &'c Catalog,
     /// Functions that read relations, and are checked when they are made: they come after those.
     late: Vec<Arc<Function>>,
+    /// What fills materialized views once they have their owners, who may see fewer rows than a superuser.
+    refreshes: Vec<String>,
     /// The names that are taken by what was made so far.
     made: BTreeSet<String>,
     out: SchemaScript,

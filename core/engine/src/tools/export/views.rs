@@ -68,7 +68,9 @@ impl Script<'_> {
             self.out.after.extend(indexes);
         }
         if view.materialized == Some(true) {
-            self.out.after.push(format!("REFRESH MATERIALIZED VIEW {}", path(catalog, &view.name)));
+            let statements =
+                if catalog.access.is_empty() { &mut self.out.after } else { &mut self.refreshes };
+            statements.push(format!("REFRESH MATERIALIZED VIEW {}", path(catalog, &view.name)));
         }
         Ok(())
     }

@@ -94,7 +94,7 @@ impl<'c> Edit<'c> {
             },
             AccessStatement::ReassignOwned(roles, to) => self.reassign_owned(roles, to),
             AccessStatement::DropOwned { roles, cascade: _ } => self.drop_owned(roles),
-            AccessStatement::Policy { .. } => Err(Error::unsupported("POLICY")),
+            AccessStatement::Policy { name, table, change } => self.policy(name, table, change),
             AccessStatement::Unsupported(what) => Err(Error::unsupported(what)),
         }
     }

@@ -5,7 +5,17 @@
 
 mod edit;
 mod grants;
+mod inquiry;
 mod owners;
+mod policies;
+mod rights;
 mod roles;
+mod row_security;
+mod statements;
 
 pub(crate) use edit::Edit;
+pub(crate) use policies::Meaning;
+pub use policies::qualified_condition;
+pub(crate) use rights::{Rights, Target};
+pub(crate) use row_security::{Secured, in_order};
+pub(crate) use statements::{admit, authorize};

@@ -193,9 +193,12 @@ impl Binder<'_> {
                 }
                 changed.columns[at].name.clone_from(&to.text);
             }
-            ViewChange::Options(check) => changed.check_option = check.unwrap_or(changed.check_option),
+            ViewChange::Options(check, security) => {
+                changed.check_option = check.unwrap_or(changed.check_option);
+                return Ok(Ddl::AlterView(changed, *security));
+            }
         }
-        Ok(Ddl::AlterView(changed))
+        Ok(Ddl::AlterView(changed, ast::ViewSecurity::default()))
     }
 }
 

@@ -81,16 +81,17 @@ impl Binder<'_> {
                 }
             }
             let scope = TableScope::new(self, &table, &table.name);
-            let generated = self.generated(&table, &scope)?;
-            let checks = self.checks(&table, &scope)?;
-            let defaults =
-                table.columns.iter().map(|column| self.default_value(column)).collect::<Result<Vec<_>>>()?;
+            // What a foreign key does to a table is done as the table's owner.
+            let owner = self.owner_as_actor(table.id.0);
+            let generated = self.acting(owner.clone(), |it| it.generated(&table, &scope))?;
+            let checks = self.acting(owner.clone(), |it| it.checks(&table, &scope))?;
+            let defaults = self.acting(owner.clone(), |it| it.defaults_of_keys(&table))?;
             let id = table.id.0;
             let parts = catalog.leaves(&table);
             let root = line.last().filter(|root| root.id != table.id && table.id != own);
             let root = match root {
                 Some(root) if !roots.contains_key(&root.id.0) => {
-                    let members = self.members(root, &crate::bind::writes::members::Change::default())?;
+                    let members = self.acting(owner, |it| it.members(root, &Default::default()))?;
                     roots.insert(root.id.0, members.clone());
                     Some(members)
                 }
@@ -101,6 +102,19 @@ impl Binder<'_> {
             relations.tables.insert(id, related);
         }
         Ok(Some(Arc::new(relations)))
+    }
+
+    /// For each column what SET DEFAULT gives it; NULL for those that are in no foreign key.
+    fn defaults_of_keys(&mut self, table: &Table) -> Result<Vec<orrery_expr::Expr>> {
+        let is_in_key = |ordinal| table.foreign_keys.iter().any(|key| key.columns.contains(&ordinal));
+        let columns = table.columns.iter().enumerate();
+        columns
+            .map(
+                |(ordinal, it)| {
+                    if is_in_key(ordinal) { self.default_value(it) } else { Ok(crate::bind::null(it.ty)) }
+                },
+            )
+            .collect()
     }
 
     /// Errors: 42830 where not all partitions of a referenced table have the key; 0A000 for a table that refers to what it is a part of.
@@ -191,6 +205,7 @@ impl Binder<'_> {
             let target = self.catalog.table(&stored).ok_or_else(|| no_table(target_name))?;
             self.check_referable(&table.name, target, target_name)?;
             let found = key_of(target, target_columns)?;
+            self.require_references(target, &found)?;
             self.check_parts(table, target, &found, target_name)?;
             table.referred.extend(self.catalog.leaves(target));
             (target.id.0, found)

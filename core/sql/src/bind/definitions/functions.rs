@@ -203,9 +203,15 @@ impl Binder<'_> {
             strict: options.strict == Some(true),
         };
         if body.is_standard || !self.reading.trusts_bodies {
-            self.validate_body(&function, body)?;
+            let mut actor = self.onlooker();
+            actor.path = options.security.path.clone().flatten().or(actor.path);
+            self.acting(actor, |it| it.validate_body(&function, body))?;
         }
-        Ok(Ddl::Function(FunctionChange::Create { function, replace: *or_replace }))
+        Ok(Ddl::Function(FunctionChange::Create {
+            function,
+            replace: *or_replace,
+            security: options.security.clone(),
+        }))
     }
 
     /// The function that ALTER or DROP names. Errors: 42883, 42725.
@@ -245,6 +251,7 @@ impl Binder<'_> {
     pub(crate) fn alter_function(&mut self, alter: &ast::AlterFunction) -> Result<Ddl> {
         let found = self.function_to_change(&alter.function)?;
         let mut function = (*found).clone();
+        let mut security = ast::FunctionSecurity::default();
         match &alter.change {
             ast::FunctionChange::Rename(to) => {
                 function.name = format!("{}{}", names::prefix_of(&function.name), to.text);
@@ -254,12 +261,13 @@ impl Binder<'_> {
                 let written = Name { text: names::written(&schema.text, &own), at: schema.at };
                 function.name = self.new_name(&written)?.text;
             }
-            ast::FunctionChange::Options(ast::FunctionOptions { volatility, strict }) => {
+            ast::FunctionChange::Options(ast::FunctionOptions { volatility, strict, security: said }) => {
+                security = said.clone();
                 function.volatility = volatility.unwrap_or(function.volatility);
                 function.strict = strict.unwrap_or(function.strict);
             }
         }
-        Ok(Ddl::Function(FunctionChange::Alter(function)))
+        Ok(Ddl::Function(FunctionChange::Alter(function, security)))
     }
 
     /// Errors: 42883, 42725.

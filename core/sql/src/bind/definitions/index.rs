@@ -207,7 +207,7 @@ impl Binder<'_> {
         }
         let scope = TableScope::new(self, table, &table.name);
         let level = std::mem::take(&mut self.level);
-        let generated = self.generated(table, &scope);
+        let generated = self.acting(self.onlooker(), |it| it.generated(table, &scope));
         self.level = level;
         Ok(generated?.into_iter().filter(|it| table.columns[it.0].hidden).collect())
     }

@@ -16,6 +16,7 @@ impl Binder<'_> {
         for like in std::mem::take(&mut create.likes) {
             let Like { place, table: name, including } = like;
             let table = self.table(&name)?;
+            self.require_read(table.id.0)?;
             let has = |what: &str| including.iter().any(|it| it == what);
             self.check_copied(&table, &name, &has)?;
             let mut columns = columns(&table, &name, &has)?;

@@ -17,7 +17,7 @@ pub(crate) fn tables(binder: &mut Binder<'_>, names: &[(Name, bool)]) -> Result<
     for (name, only) in names {
         let stored = binder.stored(&name.text);
         if let Some(view) = binder.catalog.view(&stored).cloned() {
-            binder.view_query(&view, name)?;
+            binder.acting(binder.onlooker(), |it| it.view_query(&view, name))?;
             binder.statement.tables.iter().for_each(&mut add);
             continue;
         }

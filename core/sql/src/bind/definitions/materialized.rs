@@ -45,6 +45,7 @@ impl Binder<'_> {
             depends: std::mem::take(&mut self.found.relations),
             replace: false,
             check_option: None,
+            security: ast::ViewSecurity::default(),
         })
     }
 

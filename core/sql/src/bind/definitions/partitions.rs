@@ -227,7 +227,7 @@ impl Binder<'_> {
         let mut key = Vec::with_capacity(partitioning.keys.len());
         for PartitionKey { text, .. } in &partitioning.keys {
             let tree = orrery_parse::expression(text)?;
-            key.push(without_positions(self.as_stored(|it| it.expr(&scope.scope, &tree))?));
+            key.push(without_positions(self.as_stored(|it| it.expr(&scope.own, &tree))?));
         }
         self.level = level;
         Ok(key)

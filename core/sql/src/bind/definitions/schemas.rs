@@ -14,6 +14,7 @@ use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name, SchemaStatement};
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
+use orrery_types::catalog::access::Privileges;
 use orrery_types::catalog::is_temporary;
 use orrery_types::datum::Datum;
 use orrery_types::names;
@@ -82,7 +83,7 @@ impl Binder<'_> {
 
     /// Whether a schema has the name that `search_path` names before `pg_temp`, which comes first where it is not named.
     fn comes_first(&self, name: &str) -> bool {
-        let path = self.catalog.path.as_deref().unwrap_or(&[]);
+        let path = self.rights.actor.path.as_deref().unwrap_or(&[]);
         let Some(place) = path.iter().position(|schema| schema == "pg_temp") else { return false };
         path[..place].iter().any(|schema| match schema.as_str() {
             "public" => self.catalog.is_taken(name),
@@ -95,7 +96,7 @@ impl Binder<'_> {
 
     /// The schemas of `search_path` that there are, `public` as `None`. `None`: nothing but `public`.
     pub(crate) fn path(&self) -> Option<Vec<Option<u32>>> {
-        self.catalog.searched(self.catalog.viewer.current, self.catalog.path.as_ref())
+        self.catalog.searched(self.rights.actor.user, self.rights.actor.path.as_ref())
     }
 
     fn meant_by_view<'n>(&self, view: u32, name: &'n str) -> Cow<'n, str> {
@@ -125,6 +126,11 @@ impl Binder<'_> {
 
     /// The name that a relation or type to be made is stored under. Errors: 3F000, 42501, 42939.
     pub(crate) fn new_name(&self, name: &Name) -> Result<Name> {
+        let stored = self.placed_name(name)?;
+        self.catalog.require_schema(self.rights.actor.user, &stored.text, Privileges::CREATE).map(|()| stored)
+    }
+
+    fn placed_name(&self, name: &Name) -> Result<Name> {
         let stored = |text: String| Name { text, at: name.at };
         match names::split_written(&name.text) {
             Some(("public", _)) => {}
@@ -206,7 +212,7 @@ impl Binder<'_> {
 
     /// A schema of the system that comes first in `search_path`.
     fn first_of_path(&self) -> Option<String> {
-        let first = self.catalog.path.as_ref()?.iter().find(|name| self.is_schema(name))?;
+        let first = self.rights.actor.path.as_ref()?.iter().find(|name| self.is_schema(name))?;
         (first != "public" && self.catalog.schema(first).is_none()).then(|| first.clone())
     }
 
@@ -238,7 +244,7 @@ impl Binder<'_> {
             }
             ("current_database" | "current_catalog", []) => text(self.catalog.database_name().to_owned()),
             ("current_user" | "user" | "current_role", []) => {
-                text(self.catalog.access.name_of(self.catalog.viewer.current).to_owned())
+                text(self.catalog.access.name_of(self.rights.actor.user).to_owned())
             }
             ("session_user", []) => text(self.catalog.access.name_of(self.catalog.viewer.session).to_owned()),
             _ => return None,

@@ -11,6 +11,7 @@ use orrery_parse::ast::{self, ExprKind, Name, SequenceOptions};
 use orrery_plan::live::LiveSource;
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_types::catalog::Sequence;
+use orrery_types::catalog::access::{ObjectKind, Privileges};
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
 use std::rc::Rc;
@@ -130,7 +131,12 @@ impl Binder<'_> {
         let mut bound = Vec::with_capacity(args.len());
         for (index, (arg, &ty)) in args.iter().zip(function.args).enumerate() {
             bound.push(if index == 0 {
-                match self.sequence_argument(scope, arg)? {
+                let wanted = match name.text.as_str() {
+                    "nextval" => Privileges::USAGE | Privileges::UPDATE,
+                    "setval" => Privileges::UPDATE,
+                    _ => Privileges::USAGE | Privileges::SELECT,
+                };
+                match self.sequence_argument(scope, arg, wanted)? {
                     Some(sequence) => sequence,
                     None => return Ok(Some(Expr::Literal { value: Datum::Null, ty: SqlType::Int8 })),
                 }
@@ -143,7 +149,12 @@ impl Binder<'_> {
     }
 
     /// The sequence that an argument names: its id. `None`: it is NULL. Errors: 0A000 where that is not known before the statement runs.
-    fn sequence_argument(&mut self, scope: &Rc<Scope>, arg: &ast::Expr) -> Result<Option<Expr>> {
+    fn sequence_argument(
+        &mut self,
+        scope: &Rc<Scope>,
+        arg: &ast::Expr,
+        wanted: Privileges,
+    ) -> Result<Option<Expr>> {
         let mut literal = arg;
         while let ExprKind::Cast { input, ty } = &literal.kind
             && (ty.base() == SqlType::Text || *ty == SqlType::Reg(Reg::Class))
@@ -189,6 +200,8 @@ impl Binder<'_> {
         };
         let sequence = sequence.ok_or_else(|| Error::corrupt("a stored text names an unknown sequence"))?;
         let (id, name) = (sequence.id, sequence.name.clone().unwrap_or_default());
+        self.require_usage(&name)?;
+        self.require(id, ObjectKind::Sequence, wanted)?;
         self.found.sequences.push((literal.at, id));
         if !self.statement.sequences.contains(&id) {
             self.statement.sequences.push(id);
@@ -213,7 +226,8 @@ impl Binder<'_> {
         let fields = view.columns.iter().zip(&columns).skip(1).map(|((name, ty), id)| (*name, *id, *ty));
         let scope = crate::bind::queries::from::named(shown, fields, renamed)?;
         let input = Box::new(Logical::Live { source: LiveSource::View(view), columns });
-        Ok((Logical::Filter { input, predicates: vec![is_it] }, scope))
+        // The rows of the other sequences are not for the statement's conditions.
+        Ok((Logical::Filter { input, predicates: vec![is_it] }.barrier(), scope))
     }
 
     /// A DEFAULT as it is kept: sequences in it are named by their ids.

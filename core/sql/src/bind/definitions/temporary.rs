@@ -4,6 +4,7 @@ use crate::bind::binder::Binder;
 use crate::ddl::Ddl;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{self, Name};
+use orrery_types::catalog::access::{DATABASE, ObjectKind, Privileges};
 use orrery_types::catalog::{Table, is_temporary};
 use orrery_types::names;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ impl Binder<'_> {
         let Some(prefix) = &self.catalog.temporary else {
             return Err(Error::unsupported("a temporary table here").at(name.at));
         };
+        self.require(DATABASE, ObjectKind::Database, Privileges::TEMPORARY)?;
         Ok(Name { text: format!("{prefix}{}", name.text), at: name.at })
     }
 

@@ -46,7 +46,7 @@ struct Read<'c> {
 }
 
 fn read<'c>(catalog: &'c Catalog, view: &View) -> Result<Read<'c>> {
-    let mut binder = Binder::new(catalog, &[], 0);
+    let mut binder = Binder::unchecked(catalog);
     (binder.found.columns, binder.found.in_from) = (Some(Vec::new()), Some(Vec::new()));
     binder.found.stars = Some(Vec::new());
     binder.reading.defines = true;
@@ -121,8 +121,9 @@ impl Read<'_> {
 
 /// Whether a function reads relations of the catalog. Errors: what binding its text gives.
 pub fn reads_relations(catalog: &Catalog, function: &Function) -> Result<bool> {
-    let mut binder = Binder::new(catalog, &[], 0);
+    let mut binder = Binder::unchecked(catalog);
     let body = ast::FunctionBody { text: function.body.clone(), offset: None, is_standard: true };
+    binder.rights.actor = binder.actor_in_function(function);
     binder.validate_body(function, &body)?;
     Ok(crate::bind::procedures::is_run(function) || !binder.statement.tables.is_empty())
 }

@@ -37,7 +37,11 @@ impl Binder<'_> {
             return Err(Error::corrupt(format!("view \"{}\" has no query", view.name)));
         };
         self.keys.are_wanted |= crate::bind::system_columns::may_ask_for_keys(&view.text);
-        let mut bound = self.query_of_text(view.id, parsed, name.at)?;
+        let mut bound =
+            self.acting(self.actor_in_view(view), |it| it.query_of_text(view.id, parsed, name.at))?;
+        if self.catalog.access.of(view.id).is_barrier {
+            bound.root = bound.root.barrier();
+        }
         choose_columns(view, &mut bound)?;
         Ok(bound)
     }
@@ -73,13 +77,14 @@ impl Binder<'_> {
 
     /// Errors: 42701, 42601, 42P07, 42P16, and those of the query.
     pub(crate) fn create_view(&mut self, create: &ast::CreateView) -> Result<Ddl> {
-        let ast::CreateView { name, temporary, or_replace, columns, query, text, check_option } = create;
+        let ast::CreateView { name, temporary, or_replace, columns, query, text, check_option, security } =
+            create;
         if let (Some(_), Err(why)) = (check_option, crate::bind::writes::updatable::plain(query)) {
             let message = "WITH CHECK OPTION is supported only on automatically updatable views";
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
                 .with_hint(format!("{why} not automatically updatable.")));
         }
-        let bound = self.query(query)?;
+        let bound = self.acting(self.onlooker(), |it| it.query(query))?;
         // What reads a temporary relation is one.
         let temporary = *temporary || self.found.relations.iter().any(|(_, named)| is_temporary(named));
         let name = &self.temporary_name_if(temporary, name)?;
@@ -120,6 +125,7 @@ impl Binder<'_> {
             depends: std::mem::take(&mut self.found.relations),
             replace: *or_replace,
             check_option: *check_option,
+            security: *security,
         }))
     }
 

@@ -90,7 +90,9 @@ impl Binder<'_> {
             return Err(Error::internal("a body that is no query"));
         };
         let first_subquery = self.statement.subqueries.len();
-        let bound = self.in_body(call, |binder| binder.query(query));
+        let table_count = self.statement.tables.len();
+        let bound = self
+            .acting(self.actor_in_function(function), |it| it.in_body(call, |binder| binder.query(query)));
         // Kept while the statement is bound: queries are told apart by where they lie.
         self.inside.view_texts.push(last);
         let (mut query, slots) = bound.map_err(moved)?;
@@ -99,7 +101,9 @@ impl Binder<'_> {
             crate::bind::definitions::views::without_positions(&mut subquery.root);
         }
         let (root, columns) = self.returned(call, query)?;
-        Ok(Body { root, columns, slots })
+        let hides_rows =
+            self.catalog.access.of(function.id).is_definer && self.statement.tables.len() > table_count;
+        Ok(Body { root: if hides_rows { root.barrier() } else { root }, columns, slots })
     }
 
     /// Binds something that sees the parameters of a function and nothing else of the statement. Gives with it the parameters of

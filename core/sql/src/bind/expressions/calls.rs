@@ -15,6 +15,7 @@ use orrery_parse::ast::{self, Alias, FunctionCall, Name};
 use orrery_plan::Field;
 use orrery_plan::logical::{Logical, Query};
 use orrery_types::SqlType;
+use orrery_types::catalog::access::{ObjectKind, Privileges};
 use orrery_types::catalog::{Function, ParameterMode, Pseudo, ValueType};
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::{Span, TextBacked};
@@ -238,6 +239,8 @@ impl Binder<'_> {
         let standing = self.standing(found, &args, at)?;
         let (function, places) = (found.function.clone(), found.places.clone());
         if !crate::system::is_written(function.id) {
+            self.require_usage(&function.name)?;
+            self.require(function.id, ObjectKind::Function, Privileges::EXECUTE)?;
             self.name_relation(function.id, &function.name);
             self.note_name(name, function.id, true);
         }

@@ -118,6 +118,7 @@ impl Binder<'_> {
         }
         let (mut parts, mut shape) = (Vec::new(), Shape::new());
         for column in scope.columns.iter().filter(|column| is_own(&column.table)) {
+            self.read_column(column.id)?;
             parts.push(column.id);
             shape.push((column.name.to_string(), column.ty));
         }
@@ -321,6 +322,7 @@ impl Binder<'_> {
             && scope.has_table(&name.text)
         {
             let own = scope.columns.iter().filter(|it| it.table.as_deref() == Some(name.text.as_str()));
+            own.clone().try_for_each(|it| self.read_column(it.id))?;
             return Ok(own.map(|it| (it.name.to_string(), Expr::Column { id: it.id, ty: it.ty })).collect());
         }
         let at = location(input);

@@ -250,6 +250,7 @@ impl Binder<'_> {
 
     fn column_ref(&mut self, scope: &Rc<Scope>, table: Option<&Name>, name: &Name) -> Result<Expr> {
         if let Some(column) = scope.find(table, name)? {
+            self.read_named(column.id, name.at)?;
             if let Some(names) = &mut self.found.columns {
                 names.push(name.clone());
             }
@@ -282,6 +283,7 @@ impl Binder<'_> {
             }
             let outer = self.outer[depth].scope.clone();
             if let Some(column) = outer.find(table, name)? {
+                self.read_named(column.id, name.at)?;
                 let text = match &column.table {
                     Some(table) => format!("{table}.{}", column.name),
                     None => column.name.to_string(),

@@ -159,15 +159,21 @@ impl Binder<'_> {
             return Ok(self.with_number(name, found));
         }
         if let Some(view) = self.catalog.view(&self.stored(&name.text)).cloned() {
+            let is_locked = self.lock_of(shown).is_some();
+            self.require_usage(&view.name)?;
+            self.open_relation(view.id, is_locked)?;
             self.note_name(name, view.id, alias.is_some());
             self.mark_inside(shown);
             let query = self.view_query(&view, name)?;
             let names = view.columns.iter().map(|column| column.name.clone()).collect();
             let (root, mut scope) = self.derived(query, shown, renamed)?;
             scope.keep_names(names, renamed);
+            self.guard_columns(view.id, scope.columns.iter().map(|it| it.id));
             return Ok((root, scope));
         }
         if let Some(sequence) = self.catalog.sequence(&self.stored(&name.text)).map(|it| it.id) {
+            self.require_usage(&self.stored(&name.text))?;
+            self.require_read(sequence)?;
             return self.sequence_in_from(sequence, shown, renamed);
         }
         let table = self.table(name)?;
@@ -191,17 +197,18 @@ impl Binder<'_> {
             scope.stored[0].row_table = Some(row_table);
             let root = self.whole_table(&table, &ids, row_table, key)?;
             let number = Expr::Column { id: row_table, ty: SqlType::Reg(Reg::Oid) };
-            return Ok((sample(root, sampled, key, number), scope));
+            return Ok((self.readable(&table, &ids, sample(root, sampled, key, number), false)?, scope));
         }
         for (ordinal, expr) in self.hidden_exprs(&table)? {
             let over_ids = |at: usize| Some(Expr::Column { id: ids[at], ty: table.columns[at].ty });
             self.statement.hidden.push((ids[ordinal], expr.replace_columns(&over_ids)));
         }
-        let mut columns: Vec<(usize, ColumnId)> = ids.into_iter().enumerate().collect();
+        let mut columns: Vec<(usize, ColumnId)> = ids.iter().copied().enumerate().collect();
         let marked = self.marked(&table, shown)?;
         columns.extend(marked.into_iter().chain(key).map(|key| (ROW_KEY, key)));
         let number = crate::bind::system_columns::number_of(table.id.0);
-        Ok((sample(Logical::Scan { table, columns }, sampled, key, number), scope))
+        let rows = sample(Logical::Scan { table: table.clone(), columns }, sampled, key, number);
+        Ok((self.readable(&table, &ids, rows, self.lock_of(shown).is_some())?, scope))
     }
 
     /// A query under a name. A column that it gives twice becomes two: grouping sets tell them apart.
@@ -235,7 +242,7 @@ impl Binder<'_> {
     /// A table of the catalog. Errors: 42P01; 0A000 for a view.
     pub(crate) fn table(&self, name: &Name) -> Result<Arc<Table>> {
         match self.catalog.table(&self.stored(&name.text)) {
-            Some(table) => Ok(table.clone()),
+            Some(table) => self.require_usage(&table.name).map(|()| table.clone()),
             None if self.catalog.has_index_named(&self.stored(&name.text)) => {
                 let message = format!("cannot open relation \"{}\": it is an index", name.text);
                 Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(name.at))
@@ -407,6 +414,8 @@ impl Binder<'_> {
                 }
             };
             let (a, b) = (find(&left, "left")?, find(&right, "right")?);
+            self.read_named(a.id, name.at)?;
+            self.read_named(b.id, name.at)?;
             let sides = vec![(self.column_expr(a.id), name.at), (self.column_expr(b.id), name.at)];
             on.push(self.operator("=", sides, name.at)?);
             // The side that has no made-up NULLs gives the value; of an inner join, the one that has the common type.

@@ -59,6 +59,7 @@ impl Binder<'_> {
         let lock = strongest(locks, shown)?;
         self.count_relation(name.at)?;
         let table = self.table(name)?;
+        self.open_relation(table.id.0, true)?;
         self.name_relation(table.id.0, &table.name);
         let level = std::mem::take(&mut self.level);
         let scope = TableScope::new(self, &table, &shown.text);
@@ -123,7 +124,9 @@ impl Binder<'_> {
         let is_with = self.with.names.iter().any(|cte| cte.definition.name.text == name.text);
         let renames = alias.as_ref().is_some_and(|alias| !alias.columns.is_empty());
         let is_alone = |table: &Arc<Table>| *only || !self.catalog.has_children(table);
-        let is_table = self.catalog.table(&self.stored(&name.text)).is_some_and(is_alone);
+        let is_open = |table: &Arc<Table>| self.may_read(table.id.0) && !self.has_row_security(table);
+        let is_table =
+            self.catalog.table(&self.stored(&name.text)).is_some_and(|it| is_alone(it) && is_open(it));
         is_table && !is_with && !renames && !self.keys.are_wanted
     }
 

@@ -101,7 +101,7 @@ impl Binder<'_> {
         }
     }
 
-    fn lock_of(&self, shown: &Name) -> Option<Locking> {
+    pub(crate) fn lock_of(&self, shown: &Name) -> Option<Locking> {
         let concerns = |it: &&Locking| it.of.is_empty() || it.of.iter().any(|name| name.text == shown.text);
         combined(self.keys.marks.from.locks.iter().filter(concerns))
     }

@@ -383,6 +383,7 @@ impl Binder<'_> {
                 None => !column.merged,
             };
             if wanted {
+                self.read_column(column.id)?;
                 if let Some((_, columns)) =
                     self.found.stars.as_mut().filter(|_| is_own).and_then(|it| it.last_mut())
                 {
@@ -410,6 +411,7 @@ impl Binder<'_> {
         let outer = self.outer[depth].scope.clone();
         let own = outer.columns.iter().filter(|it| it.table.as_deref() == Some(table.text.as_str()));
         for column in own {
+            self.read_column(column.id)?;
             let shown = ast::Name { text: format!("{}.{}", table.text, column.name), at: table.at };
             let expr = self.capture(depth, column.id, column.ty, &shown);
             outputs.push(Output { expr, name: column.name.to_string(), at: table.at, cast: None });

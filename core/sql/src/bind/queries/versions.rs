@@ -51,7 +51,8 @@ impl Binder<'_> {
         let period = period.map(|(name, id)| (name, *id, SqlType::Timestamptz));
         let shown = &alias.map_or_else(|| name.own(), |alias| alias.name.clone());
         let scope = named(shown, own.chain(period), alias.map_or(&[], |alias| &alias.columns))?;
-        Ok((Logical::Live { source: LiveSource::Versions(Arc::new(versions)), columns: ids }, scope))
+        let rows = Logical::Live { source: LiveSource::Versions(Arc::new(versions)), columns: ids.clone() };
+        Ok((self.readable(&table, &ids, rows, false)?, scope))
     }
 
     /// One end of a period: a constant. Errors: 42703 for a column, 0A000 for a subquery.

@@ -1,5 +1,6 @@
 //! ON CONFLICT.
 
+use crate::bind::access::{Secured, in_order};
 use crate::bind::binder::Binder;
 use crate::bind::queries::scope::no_column;
 use crate::bind::writes::dml::TableScope;
@@ -7,6 +8,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, ConflictTarget, IndexKey};
 use orrery_plan::{Arbiters, ConflictUpdate};
+use orrery_types::catalog::access::Privileges;
 use orrery_types::catalog::{Index, Table};
 use orrery_types::{Reg, SqlType};
 use std::rc::Rc;
@@ -28,6 +30,9 @@ impl Binder<'_> {
                 .at(*at));
         }
         let arbiters = self.arbiters(table, target)?;
+        key_columns(table, &arbiters)
+            .into_iter()
+            .try_for_each(|ordinal| self.read_column(scope.ids[ordinal]))?;
         let Some(ast::ConflictUpdate { assignments, filter }) = update else {
             return Ok((Some(arbiters), None));
         };
@@ -48,6 +53,18 @@ impl Binder<'_> {
         };
         let assignments = assignments.into_iter().map(|(ordinal, value)| (ordinal, placed(value))).collect();
         Ok((Some(arbiters), Some(ConflictUpdate { assignments, filter: filter.map(placed) })))
+    }
+
+    /// Under row security a row that is met and may not be updated is an error, before the statement's own condition sees it.
+    pub(crate) fn secure_conflict(
+        &mut self,
+        secured: &Secured,
+        (table, scope): (&Table, &TableScope),
+        update: &mut ConflictUpdate,
+    ) -> Result<()> {
+        let allowed = scope.by_ordinal(self.enforced(secured, Privileges::UPDATE, false, "new")?, table);
+        update.filter = Some(in_order(allowed, update.filter.take().unwrap_or(Expr::bool(true))));
+        Ok(())
     }
 
     /// The unique keys that ON CONFLICT is about. Errors: 42703, 42P10, 42704.
@@ -141,6 +158,13 @@ impl Binder<'_> {
         }
         Ok(Arbiters::Some { primary, indexes })
     }
+}
+
+/// The columns of the keys that are named: a conflict tells of their values.
+fn key_columns(table: &Table, arbiters: &Arbiters) -> Vec<usize> {
+    let Arbiters::Some { primary, indexes } = arbiters else { return Vec::new() };
+    let indexed = table.indexes.iter().filter(|it| indexes.contains(&it.tree)).flat_map(|it| &it.columns);
+    indexed.map(|it| it.ordinal).chain(table.primary_key.iter().copied().filter(|_| *primary)).collect()
 }
 
 fn deferrable_arbiter() -> Error {

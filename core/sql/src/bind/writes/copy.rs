@@ -12,6 +12,7 @@ use orrery_parse::ast::{
 use orrery_types::CastContext;
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
+use orrery_types::catalog::access::Privileges;
 use orrery_types::datum::Datum;
 use orrery_types::encodings::Charset;
 use std::collections::BTreeMap;
@@ -49,6 +50,12 @@ impl Binder<'_> {
         }
         let read = self.read_texts(&table, &targets)?;
         let scope = TableScope::new(self, &table, &name.own().text);
+        let target = self.target(table.id.0, &scope.ids);
+        self.require_change(&target, Privileges::INSERT, targets.iter().copied())?;
+        if self.has_row_security(&table) {
+            return Err(Error::unsupported("COPY FROM with row-level security")
+                .with_hint("Use INSERT statements instead."));
+        }
         let generated = self.generated(&table, &scope)?;
         let checks = self.checks(&table, &scope)?;
         let filter = filter.as_ref().map(|it| self.copied_rows(&table, &scope, it)).transpose()?;

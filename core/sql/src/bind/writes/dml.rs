@@ -1,5 +1,6 @@
 //! INSERT, UPDATE, DELETE.
 
+use crate::bind::access::Secured;
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::location;
 use crate::bind::queries::scope::{Scope, ScopeColumn, StoredTable};
@@ -13,9 +14,10 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, Volatility};
 use orrery_parse::ast::{self, ExprKind, InsertSource, Name, SelectItem, SetExpr};
-use orrery_plan::Rule;
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::{Arbiters, ConflictUpdate, Field, Members, ROW_KEY, Returning};
+use orrery_plan::{Rule, Written};
+use orrery_types::catalog::access::{ObjectKind, Privileges};
 use orrery_types::catalog::{Column, Table};
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
@@ -66,11 +68,11 @@ impl Binder<'_> {
             on_conflict,
             returning,
         } = insert;
-        let Changed { table, scope, through } = match source {
+        let Changed { table, scope, through, target } = match source {
             InsertSource::Materialized => {
                 let table = self.table(name)?;
                 let scope = TableScope::new(self, &table, &name.own().text);
-                Changed { table, scope, through: None }
+                Changed { target: self.target(table.id.0, &scope.ids), table, scope, through: None }
             }
             _ => self.changed((name, false), alias.as_ref(), Verb::Insert)?,
         };
@@ -79,6 +81,11 @@ impl Binder<'_> {
             None => None,
         };
         let targets = self.insert_columns(&table, below.as_ref().unwrap_or(columns), parts)?;
+        self.require_change(
+            &target,
+            Privileges::INSERT,
+            targets.ordinals.iter().copied().take(source_width(source)),
+        )?;
         let source = match source {
             InsertSource::Materialized => {
                 let rows = self.materialized_query(&table, name)?;
@@ -110,7 +117,6 @@ impl Binder<'_> {
         let (mut below, mut view_checks) = (None, Vec::new());
         if let Some(through) = &through {
             view_checks = through.checks(&table, &scope)?;
-            checks.extend(view_checks.iter().cloned());
             below = on_conflict.as_ref().map(|it| through.on_conflict(&table, it)).transpose()?;
         }
         let on_conflict = below.as_ref().or(on_conflict.as_ref());
@@ -121,6 +127,22 @@ impl Binder<'_> {
         let is_several = scope.is_of_several(&table);
         let scope = scope.with_changed_by(&table, conflict_update.is_some());
         let returning = self.returning(&table, &scope, returning.as_deref())?;
+        if let Some(update) = &conflict_update {
+            self.require_change(&target, Privileges::UPDATE, update.assignments.iter().map(|it| it.0))?;
+        }
+        if let Some(secured) = self.secured(&target, &table, &scope, None) {
+            view_checks.push(self.policy_check(&secured, &scope, Privileges::INSERT, Written::Inserted)?);
+            if let Some(update) = &mut conflict_update {
+                self.secure_conflict(&secured, (&table, &scope), update)?;
+                view_checks.push(self.policy_check(
+                    &secured,
+                    &scope,
+                    Privileges::UPDATE,
+                    Written::Updated,
+                )?);
+            }
+        }
+        checks.extend(view_checks.iter().cloned());
         let mut members = None;
         if is_several {
             let (skip, conflict_update) = (skip.as_ref(), conflict_update.as_ref());
@@ -315,6 +337,7 @@ impl Binder<'_> {
             None => Ok(Expr::Literal { value: Datum::Null, ty: column.ty }),
             Some(text) => {
                 if let Some(sequence) = self.serial_sequence(text) {
+                    self.require(sequence, ObjectKind::Sequence, Privileges::USAGE | Privileges::UPDATE)?;
                     let next = self.next_value(sequence)?;
                     return self.coerce(next, column.ty, CastContext::Assignment, 0);
                 }
@@ -350,7 +373,7 @@ impl Binder<'_> {
             let Some(text) = &column.generated else { continue };
             let tree = orrery_parse::expression(text)?;
             let value = self.as_stored(|it| {
-                let value = without_positions(it.expr(&scope.scope, &tree)?);
+                let value = without_positions(it.expr(&scope.own, &tree)?);
                 it.coerce_assignment(value, &column.name, column.assigned(), 0)
             })?;
             generated.push((ordinal, scope.by_ordinal(value, table)));
@@ -414,7 +437,7 @@ impl Binder<'_> {
         }
         for check in &table.checks {
             let tree = orrery_parse::expression(&check.expression)?;
-            let predicate = self.as_stored(|it| it.condition(&scope.scope, &tree, "CHECK"))?;
+            let predicate = self.as_stored(|it| it.condition(&scope.own, &tree, "CHECK"))?;
             let predicate = without_positions(predicate);
             checks.push((Rule::Check(check.name.clone()), scope.by_ordinal(predicate, table)));
         }
@@ -469,7 +492,7 @@ impl Binder<'_> {
     fn update_body(&mut self, update: &ast::Update) -> Result<BoundChange> {
         let ast::Update { with: _, table: name, only, alias, assignments, from, filter, returning } = update;
         let changed = self.changed((name, *only), alias.as_ref(), Verb::Update)?;
-        let Changed { table, scope, through } = &changed;
+        let Changed { table, scope, through, .. } = &changed;
         let beside = self.beside(scope, from)?;
         let below = through.as_ref().map(|it| it.assignments(table, assignments)).transpose()?;
         let assignments = below.as_ref().unwrap_or(assignments);
@@ -511,9 +534,45 @@ impl Binder<'_> {
         Ok((self.current_row(table, scope, key, (cursor, keys.as_deref()))?, None))
     }
 
+    /// The rows that are there for UPDATE or DELETE, with their keys and a view's computed columns.
+    fn rows_to_change(
+        &mut self,
+        (table, scope, through): (&Arc<Table>, &TableScope, Option<&Through>),
+        key: ColumnId,
+        secured: Option<&Secured>,
+        command: Privileges,
+    ) -> Result<Logical> {
+        let mut root = self.keyed_rows(table, scope, key)?;
+        if let Some(secured) = secured {
+            root = self.visible_rows(secured, command, root)?;
+        }
+        if let Some(through) = through.filter(|it| it.is_barrier) {
+            root = through.behind_barriers(root, scope);
+        }
+        if !scope.computed.is_empty() {
+            root = Logical::Extend { input: Box::new(root), exprs: scope.computed.clone() };
+        }
+        Ok(root)
+    }
+
+    /// All rows of a table that changes, with their keys.
+    pub(crate) fn keyed_rows(
+        &mut self,
+        table: &Arc<Table>,
+        scope: &TableScope,
+        key: ColumnId,
+    ) -> Result<Logical> {
+        if scope.is_of_several(table) {
+            let (ids, row_table) = scope.ids.split_at(table.columns.len());
+            return self.whole_table(table, ids, row_table[0], Some(key));
+        }
+        let columns = scope.ids.iter().copied().enumerate().chain([(ROW_KEY, key)]).collect();
+        Ok(Logical::Scan { table: table.clone(), columns })
+    }
+
     fn change(
         &mut self,
-        Changed { table, scope, through }: Changed,
+        Changed { table, scope, through, target }: Changed,
         beside: Option<Beside>,
         filter: Option<&ast::Expr>,
         assignments: &[ast::Assignment],
@@ -522,28 +581,25 @@ impl Binder<'_> {
         let seen = beside.as_ref().map_or_else(|| scope.scope.clone(), |beside| beside.scope.clone());
         self.rows.are_inline = beside.is_none();
         let key = self.column(SqlType::Bytea);
-        let target = (&table, &scope, through.as_ref());
-        let (current, mut predicate) = self.which_rows(target, key, &seen, filter)?;
+        let changed = (&table, &scope, through.as_ref());
+        let command = if assignments.is_empty() { Privileges::DELETE } else { Privileges::UPDATE };
+        let (current, mut predicate) = self.which_rows(changed, key, &seen, filter)?;
         self.level.forbidden = Some("UPDATE");
         let assignments = self.assignments(&table, &seen, &scope.ids, assignments)?;
-        if let Some(through) = &through {
+        self.require_change(&target, command, assignments.iter().map(|it| it.0))?;
+        let given = returning.map(|items| self.returning_items(&seen, items)).transpose()?;
+        let secured = self.secured(&target, &table, &scope, Some(key));
+        let has_barrier = secured.is_some() || through.as_ref().is_some_and(|it| it.is_barrier);
+        if let Some(through) = through.as_ref().filter(|it| !it.is_barrier) {
             // What the view does not show is not there to the statement's own conditions.
             predicate = Expr::conjunction(through.conditions().chain(predicate).collect());
         }
         let mut output = scope.ids.clone();
         output.push(key);
         let mut fields = table_fields(&table);
-        let mut root = if scope.is_of_several(&table) {
+        let mut root = self.rows_to_change(changed, key, secured.as_ref(), command)?;
+        if scope.is_of_several(&table) {
             fields.push(Field { name: "tableoid".to_owned(), ty: SqlType::Reg(Reg::Oid) });
-            let (ids, row_table) = scope.ids.split_at(table.columns.len());
-            self.whole_table(&table, ids, row_table[0], Some(key))?
-        } else {
-            let mut columns: Vec<(usize, ColumnId)> = scope.ids.iter().copied().enumerate().collect();
-            columns.push((ROW_KEY, key));
-            Logical::Scan { table: table.clone(), columns }
-        };
-        if !scope.computed.is_empty() {
-            root = Logical::Extend { input: Box::new(root), exprs: scope.computed.clone() };
         }
         fields.push(Field { name: "row_key".to_owned(), ty: SqlType::Bytea });
         let (mut generated, mut checks, mut view_checks) = (Vec::new(), Vec::new(), Vec::new());
@@ -552,13 +608,15 @@ impl Binder<'_> {
             checks = self.checks(&table, &scope)?;
             if let Some(through) = &through {
                 view_checks = through.checks(&table, &scope)?;
-                checks.extend(view_checks.iter().cloned());
             }
+            if let Some(secured) = &secured {
+                view_checks.push(self.policy_check(secured, &scope, command, Written::Any)?);
+            }
+            checks.extend(view_checks.iter().cloned());
         }
         let mut predicates = current;
         // The key is no column of the row.
         let is_alone = beside.is_none() && predicate.iter().all(|it| it.columns_all(|id| id != key));
-        let mut given = None;
         let recheck = predicate.clone().filter(|_| is_alone).map(|it| scope.by_ordinal(it, &table));
         predicate.into_iter().for_each(|it| it.into_conjuncts(&mut predicates));
         let assignments = match beside {
@@ -571,7 +629,6 @@ impl Binder<'_> {
             }
             Some(beside) => {
                 // What RETURNING reads of the other tables stands behind the row, too.
-                given = returning.map(|items| self.returning_items(&beside.scope, items)).transpose()?;
                 root = self.once_each(root, beside.root, predicates, scope.row_sign(&table, key))?;
                 let mut behind = Behind { output: &mut output, fields: &mut fields };
                 let (below, placed) = self.values_behind(root, &table, assignments, &mut behind);
@@ -582,12 +639,9 @@ impl Binder<'_> {
                 placed
             }
         };
-        let returning = match given {
-            None => self.returning(&table, &scope, returning)?,
-            Some((exprs, fields)) => Some(self.returning_behind(exprs, fields, &scope, &output)),
-        };
-        // Over one relation without subqueries, a row that changed meanwhile is evaluated again by itself.
-        let recheck = (is_alone && self.statement.subqueries.is_empty()).then_some(recheck);
+        let returning = given.map(|(exprs, fields)| self.returning_behind(exprs, fields, &scope, &output));
+        // Over one relation without subqueries and barriers, a row that changed meanwhile is evaluated again by itself.
+        let recheck = (is_alone && !has_barrier && self.statement.subqueries.is_empty()).then_some(recheck);
         let mut members = None;
         if scope.is_of_several(&table) {
             let (assignments, recheck) = (assignments.as_slice(), recheck.as_ref());

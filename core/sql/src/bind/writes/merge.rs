@@ -2,6 +2,7 @@
 //! they apply to.
 
 use crate::bind::Bound;
+use crate::bind::access::{Secured, Target, in_order};
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::location;
 use crate::bind::queries::scope::Scope;
@@ -14,8 +15,9 @@ use orrery_parse::ast::{self, ExprKind, MergeAction, MergeClause, Name};
 use orrery_plan as plan;
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::optimize;
-use orrery_plan::{Field, JoinKind, ROW_KEY};
+use orrery_plan::{Field, JoinKind, Rule, Written};
 use orrery_types::catalog::Table;
+use orrery_types::catalog::access::Privileges;
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
 use std::cell::RefCell;
@@ -36,17 +38,40 @@ struct Sides {
     own: TableScope,
     source: Rc<Scope>,
     both: Rc<Scope>,
+    target: Target,
+}
+
+/// MERGE before planning.
+struct BoundMerge {
+    table: Arc<Table>,
+    source: Query,
+    actions: Vec<plan::MergeAction>,
+    /// The rows lie in several tables.
+    is_several: bool,
+    /// What row security asks of new rows.
+    policies: Vec<(Rule, Expr)>,
 }
 
 pub(crate) fn bind_merge(mut binder: Binder<'_>, merge: &ast::Merge) -> Result<Bound> {
-    let (table, mut source, actions, is_several) = binder.with(&merge.with, |binder| binder.merge(merge))?;
+    let BoundMerge { table, mut source, actions, is_several, policies } =
+        binder.with(&merge.with, |binder| binder.merge(merge))?;
     let own = TableScope::new(&mut binder, &table, &table.name);
     let generated = binder.generated(&table, &own)?;
-    let checks = binder.checks(&table, &own)?;
-    let members = match is_several {
-        true => Some(binder.members(&table, &Change { actions: &actions, ..Change::default() })?),
-        false => None,
-    };
+    let checks = [binder.checks(&table, &own)?, policies.clone()].concat();
+    let members =
+        match is_several {
+            true => Some(binder.members(
+                &table,
+                &Change { actions: &actions, view_checks: &policies, ..Change::default() },
+            )?),
+            false => None,
+        };
+    // A row that goes to another partition is inserted there, and would be held to the policies of INSERT.
+    let key = members.as_ref().and_then(|it| it.router.as_ref()).map_or(&[][..], |it| &it.columns);
+    let moves = |it: &plan::MergeAction| matches!(it, plan::MergeAction::Update(set) if set.iter().any(|it| key.contains(&it.0)));
+    if !policies.is_empty() && actions.iter().any(moves) {
+        return Err(Error::unsupported("MERGE that updates a partition key under row-level security"));
+    }
     let relations = binder.relations_of_change(&table, members.as_deref(), true)?;
     let changes = std::mem::take(&mut binder.with.changes);
     let source = optimize::plan(crate::bind::finish(binder, &mut source)?, source)?;
@@ -55,8 +80,7 @@ pub(crate) fn bind_merge(mut binder: Binder<'_>, merge: &ast::Merge) -> Result<B
 }
 
 impl Binder<'_> {
-    #[allow(clippy::type_complexity, reason = "the parts of one thing, taken apart at once")]
-    fn merge(&mut self, merge: &ast::Merge) -> Result<(Arc<Table>, Query, Vec<plan::MergeAction>, bool)> {
+    fn merge(&mut self, merge: &ast::Merge) -> Result<BoundMerge> {
         let ast::Merge { with: _, table: name, only, alias, source, on, clauses } = merge;
         check_reachable(clauses)?;
         let stored = self.stored(&name.text);
@@ -74,6 +98,7 @@ impl Binder<'_> {
         } else {
             TableScope::new(self, &table, &shown.text)
         };
+        let target = self.target(table.id.0, &own.ids);
         let (source_root, source) = self.bind_from_list(std::slice::from_ref(source))?;
         if source.tables.contains(&Rc::from(shown.text.as_str())) {
             let message = format!("name \"{}\" specified more than once", shown.text);
@@ -82,32 +107,28 @@ impl Binder<'_> {
                 .at(name.at));
         }
         let both = Rc::new((*source).clone().join((*own.scope).clone(), name.at)?);
-        let sides = Sides { table, own, source, both };
+        let sides = Sides { table, own, source, both, target };
         self.level.forbidden = Some("JOIN conditions");
-        let mut conditions = Vec::new();
-        self.condition(&sides.both, on, "JOIN/ON")?.into_conjuncts(&mut conditions);
+        let mut join = Vec::new();
+        self.condition(&sides.both, on, "JOIN/ON")?.into_conjuncts(&mut join);
         let key = self.column(SqlType::Bytea);
-        let target = if is_several {
-            let (ids, row_table) = sides.own.ids.split_at(sides.table.columns.len());
-            self.whole_table(&sides.table, ids, row_table[0], Some(key))?
-        } else {
-            let mut columns: Vec<(usize, ColumnId)> = sides.own.ids.iter().copied().enumerate().collect();
-            columns.push((ROW_KEY, key));
-            Logical::Scan { table: sides.table.clone(), columns }
-        };
-        let inserts = clauses.iter().any(|clause| !clause.matched);
-        let mut root = Logical::Join {
-            left: Box::new(source_root),
-            right: Box::new(target),
-            kind: if inserts { JoinKind::Left } else { JoinKind::Inner },
-            on: conditions,
-        };
+        let mut rows = self.keyed_rows(&sides.table, &sides.own, key)?;
         // Clause by clause, as PostgreSQL: a parameter has the type that its first use gives it.
         let (mut conditions, mut actions) = (Vec::new(), Vec::new());
         for clause in clauses {
             conditions.push((clause.matched, self.merge_condition(&sides, clause)?));
             actions.push(self.merge_action(&sides, clause)?);
         }
+        let mut policies = Vec::new();
+        if let Some(secured) = self.secured(&sides.target, &sides.table, &sides.own, None) {
+            rows = self.visible_rows(&secured, Privileges::SELECT, rows)?;
+            for ((_, condition), action) in conditions.iter_mut().zip(&actions) {
+                policies.extend(self.secure_clause(&secured, &sides.own, condition, action)?);
+            }
+        }
+        let kind =
+            if clauses.iter().any(|clause| !clause.matched) { JoinKind::Left } else { JoinKind::Inner };
+        let mut root = Logical::Join { left: Box::new(source_root), right: Box::new(rows), kind, on: join };
         let choice = self.column(SqlType::Int4);
         let chosen = self.merge_choice(key, conditions);
         root = Logical::Extend { input: Box::new(root), exprs: vec![(choice, chosen)] };
@@ -119,7 +140,35 @@ impl Binder<'_> {
             Field { name: String::new(), ty }
         });
         let fields = fields.collect();
-        Ok((sides.table, Query { root, output, fields }, actions, is_several))
+        Ok(BoundMerge {
+            table: sides.table,
+            source: Query { root, output, fields },
+            actions,
+            is_several,
+            policies,
+        })
+    }
+
+    /// Under row security a row that a clause applies to and may not change is an error. Gives the check of the rows that it writes.
+    fn secure_clause(
+        &mut self,
+        secured: &Secured,
+        own: &TableScope,
+        condition: &mut Expr,
+        action: &Action,
+    ) -> Result<Option<(Rule, Expr)>> {
+        let (command, written) = match action {
+            Action::Nothing => return Ok(None),
+            Action::Insert(_) => {
+                return self
+                    .policy_check(&secured.unread(), own, Privileges::INSERT, Written::Inserted)
+                    .map(Some);
+            }
+            Action::Update(_) => (Privileges::UPDATE, Some(Written::Updated)),
+            Action::Delete => (Privileges::DELETE, None),
+        };
+        *condition = in_order(condition.clone(), self.enforced(&secured.unread(), command, false, "target")?);
+        written.map(|written| self.policy_check(secured, own, command, written)).transpose()
     }
 
     fn merge_condition(&mut self, sides: &Sides, clause: &MergeClause) -> Result<Expr> {
@@ -154,12 +203,17 @@ impl Binder<'_> {
 
     fn merge_action(&mut self, sides: &Sides, clause: &MergeClause) -> Result<Action> {
         Ok(match &clause.action {
-            MergeAction::Nothing => Action::Nothing,
-            MergeAction::Delete => Action::Delete,
+            MergeAction::Nothing => self.open_relation(sides.table.id.0, false).map(|()| Action::Nothing)?,
+            MergeAction::Delete => {
+                self.require_change(&sides.target, Privileges::DELETE, std::iter::empty())?;
+                Action::Delete
+            }
             MergeAction::Update(assignments) => {
                 self.level.forbidden = Some("UPDATE");
                 let (table, both) = (sides.table.clone(), sides.both.clone());
-                Action::Update(self.assignments(&table, &both, &sides.own.ids, assignments)?)
+                let assignments = self.assignments(&table, &both, &sides.own.ids, assignments)?;
+                self.require_change(&sides.target, Privileges::UPDATE, assignments.iter().map(|it| it.0))?;
+                Action::Update(assignments)
             }
             MergeAction::Insert { columns, overriding, values } => {
                 Action::Insert(self.merged_row(sides, columns, *overriding, values)?)
@@ -176,6 +230,7 @@ impl Binder<'_> {
         values: &[ast::Expr],
     ) -> Result<Vec<Expr>> {
         let targets = self.target_columns(&sides.table, names)?;
+        self.require_change(&sides.target, Privileges::INSERT, targets.iter().copied().take(values.len()))?;
         if !values.is_empty() {
             let rows = std::slice::from_ref(&values.to_vec()).to_vec();
             self.check_width(&rows.as_slice(), targets.len(), !names.is_empty(), names)?;

@@ -12,7 +12,10 @@ use std::sync::Arc;
 
 /// The columns of a table by ordinal: what CHECK, RETURNING and assignments see.
 pub(crate) struct TableScope {
+    /// What the statement sees: a view's columns, if it goes through one.
     pub(crate) scope: Rc<Scope>,
+    /// What the table's own texts see: its checks, generated columns and partition keys.
+    pub(crate) own: Rc<Scope>,
     pub(crate) ids: Vec<ColumnId>,
     /// Columns of a view that are computed of the table's.
     pub(crate) computed: Vec<(ColumnId, Expr)>,
@@ -32,7 +35,7 @@ impl TableScope {
         let stored = vec![StoredTable { name: shown.clone(), id: table.id.0, ..StoredTable::default() }];
         let scope = Scope { columns: columns.collect(), tables: vec![shown], stored, ..Scope::default() };
         let scope = Rc::new(scope);
-        TableScope { scope, ids, computed: Vec::new() }
+        TableScope { own: scope.clone(), scope, ids, computed: Vec::new() }
     }
 
     /// Of a table whose rows lie in several: behind its columns comes the number of the table that a row lies in.
@@ -42,6 +45,7 @@ impl TableScope {
         let row_table = binder.column(SqlType::Reg(Reg::Oid));
         own.ids.push(row_table);
         Rc::make_mut(&mut own.scope).stored.iter_mut().for_each(|it| it.row_table = Some(row_table));
+        own.own = own.scope.clone();
         own
     }
 

@@ -4,6 +4,7 @@
 //! The statement is bound over the table. Its clauses see the view's columns: one that is the table's by that column's id, one that
 //! is computed by an id of its own, which [`TableScope::by_ordinal`] puts the expression back for.
 
+use crate::bind::access::Target;
 use crate::bind::binder::Binder;
 use crate::bind::definitions::views::column_places;
 use crate::bind::queries::scope::{Scope, ScopeColumn};
@@ -13,6 +14,7 @@ use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name, SetExpr, TableExpr};
 use orrery_plan::Field;
 use orrery_plan::Rule;
+use orrery_plan::logical::Logical;
 use orrery_types::catalog::{Catalog, CheckOption, Table, View};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -31,6 +33,7 @@ pub(crate) struct Changed {
     pub(crate) scope: TableScope,
     /// The view that stands between them.
     pub(crate) through: Option<Through>,
+    pub(crate) target: Target,
 }
 
 /// A view as a way to its table's rows.
@@ -41,6 +44,8 @@ pub(crate) struct Through {
     ordinals: Vec<Option<usize>>,
     /// Its condition and those of the views below it, the lowest first.
     conditions: Vec<Condition>,
+    /// It, or a view below it, is a security barrier.
+    pub(crate) is_barrier: bool,
 }
 
 struct Condition {
@@ -100,8 +105,10 @@ impl Binder<'_> {
             } else {
                 TableScope::new(self, &table, &shown)
             };
-            return Ok(Changed { table, scope, through: None });
+            let target = self.target(table.id.0, &scope.ids);
+            return Ok(Changed { table, scope, through: None, target });
         };
+        self.require_usage(&view.name)?;
         let parsed = orrery_parse::statements(&view.text)?.pop();
         let Some(parsed) = parsed else { return Err(Error::corrupt("a view has no query")) };
         let ast::Statement::Query(query) = &*parsed.statement else {
@@ -116,7 +123,7 @@ impl Binder<'_> {
         }
         let first_subquery = self.statement.subqueries.len();
         self.inside.views.push(view.id);
-        let bound = self.view_parts(select, below, verb);
+        let bound = self.acting(self.actor_in_view(&view), |it| it.view_parts(select, below, verb));
         self.inside.views.pop();
         for subquery in &mut self.statement.subqueries[first_subquery..] {
             crate::bind::definitions::views::without_positions(&mut subquery.root);
@@ -159,7 +166,7 @@ impl Binder<'_> {
         shown: &str,
         verb: Verb,
     ) -> Changed {
-        let Changed { table, mut scope, through } = below;
+        let Changed { table, mut scope, through, mut target } = below;
         let shown: Rc<str> = Rc::from(shown);
         let (mut columns, mut ordinals) = (Vec::new(), Vec::new());
         for (column, expr) in view.columns.iter().zip(exprs) {
@@ -176,6 +183,10 @@ impl Binder<'_> {
             let name = Rc::from(column.name.as_str());
             columns.push(ScopeColumn { table: Some(shown.clone()), name, id, ty, merged: false });
         }
+        let ids: Vec<_> = columns.iter().map(|it| it.id).collect();
+        self.pass_through(&mut target, view.id, &ids, ordinals.clone());
+        let is_barrier =
+            self.catalog.access.of(view.id).is_barrier || through.as_ref().is_some_and(|it| it.is_barrier);
         scope.scope = Rc::new(Scope { columns, tables: vec![shown], ..Scope::default() });
         let mut conditions = through.map_or_else(Vec::new, |through| through.conditions);
         if let Some(predicate) = predicate {
@@ -186,7 +197,12 @@ impl Binder<'_> {
         if view.check_option == Some(CheckOption::Cascaded) {
             conditions.iter_mut().for_each(|condition| condition.checked = true);
         }
-        Changed { table, scope, through: Some(Through { view, verb, ordinals, conditions }) }
+        Changed {
+            table,
+            scope,
+            through: Some(Through { view, verb, ordinals, conditions, is_barrier }),
+            target,
+        }
     }
 }
 
@@ -259,6 +275,13 @@ impl Through {
     /// What rows must fulfil to be seen by the statement.
     pub(crate) fn conditions(&self) -> impl Iterator<Item = Expr> + '_ {
         self.conditions.iter().map(|condition| condition.predicate.clone())
+    }
+
+    /// The rows that fulfil them, each condition behind a barrier for those above it.
+    pub(crate) fn behind_barriers(&self, rows: Logical, scope: &TableScope) -> Logical {
+        self.conditions().fold(rows, |rows, it| {
+            Logical::Filter { input: Box::new(rows), predicates: vec![scope.expanded(it)] }.barrier()
+        })
     }
 
     /// What new rows must fulfil (WITH CHECK OPTION). Errors: 0A000 for
