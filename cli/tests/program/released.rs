@@ -9,6 +9,7 @@
 //! | `refused.sql`, `refused.txt` | statements that its constraints refuse, with the SQLSTATE of each |
 //! | `pairs.txt` | what `kv db list` prints |
 //! | `export.sql` | what `export` wrote then |
+//! | `dump.sql` | what PostgreSQL's `pg_dumpall --roles-only` and `pg_dump` wrote, where it was made of that; the answers are PostgreSQL's then |
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -18,6 +19,7 @@ use std::fs::{self, File};
 use std::path::Path;
 
 const FORMAT_0: &str = "released-2f4b3e2.tar.gz";
+const FORMAT_1: &str = "released-e754d60.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -37,7 +39,7 @@ fn unpack(archive: &str, name: &str, home: &Path) {
 /// A database of its own for each question, since opening changes a file.
 fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
     let home = tempfile::tempdir().unwrap();
-    unpack(FORMAT_0, name, home.path());
+    unpack(if name == "roles" { FORMAT_1 } else { FORMAT_0 }, name, home.path());
     let options = text(home.path(), "options");
     let options: Vec<&str> = options.split_whitespace().flat_map(|option| ["-o", option]).collect();
     work(home.path(), &options)
@@ -140,4 +142,24 @@ fn pairs_beside_a_table() {
 fn a_new_database() {
     opens_whole("empty");
     old_export_is_equal("empty");
+}
+
+#[test]
+fn roles_privileges_and_policies() {
+    opens_whole("roles");
+    old_export_is_equal("roles");
+}
+
+#[test]
+fn a_dump_with_roles_loads_as_written_and_so_does_its_export() {
+    with_copy("roles", |home, _| {
+        assert_eq!(run(home, &["loaded", "-f", "dump.sql"], "").err, "");
+        assert_eq!(run(home, &["copy"], &run(home, &["export", "loaded"], "").out).err, "");
+        for database in ["loaded", "copy"] {
+            let answers = run(home, &[database, "--format", "csv"], &text(home, "queries.sql"));
+            assert_eq!(answers.ok(), text(home, "expected.txt"), "{database}");
+        }
+        let lists = run(home, &["copy", "-A", "-t"], "\\du nurse\n\\dp care.names\n").ok();
+        assert_eq!(lists, "nurse|login|staff\ncare|names|clinic|clinic=arwdDxt/clinic =r/clinic||\n");
+    });
 }
