@@ -92,6 +92,11 @@ const fn view(
     SystemView { schema: "pg_catalog", name, columns, rows }
 }
 
+/// The numbers and names of all roles.
+pub(super) fn role_names(catalog: &Catalog) -> impl Iterator<Item = (i64, String)> {
+    catalog.access.all_roles().map(|it| (oids::role(it.id), it.name.clone()))
+}
+
 /// The number of an object's owner.
 pub(super) fn owner(catalog: &Catalog, object: u32) -> Datum {
     oid(oids::role(catalog.access.of(object).owner))

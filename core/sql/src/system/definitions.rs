@@ -131,9 +131,7 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
             let views = catalog.views.values().chain(catalog.materialized.values());
             gathered(&mut views.map(|view| (oids::of(view.id), view_text(view))))
         }
-        Lookup::Role => {
-            gathered(&mut catalog.access.all_roles().map(|it| (oids::role(it.id), it.name.clone())))
-        }
+        Lookup::Role => gathered(&mut super::access::role_names(catalog)),
         Lookup::Routine
         | Lookup::VisibleRoutine
         | Lookup::Procedure

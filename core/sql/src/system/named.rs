@@ -49,7 +49,7 @@ pub fn known_names(catalog: &Catalog, kind: Reg) -> Vec<(String, i64)> {
                 }
             }
         }
-        Reg::Role => all.extend(catalog.access.all_roles().map(|it| (it.name.clone(), oids::role(it.id)))),
+        Reg::Role => all.extend(super::access::role_names(catalog).map(|(number, name)| (name, number))),
     }
     all.sort();
     // Of several with one name the first counts, but for functions, of which none is meant then.
