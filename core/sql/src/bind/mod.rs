@@ -442,9 +442,6 @@ fn bind_once(
         ast::Statement::Checkpoint => control(Control::Checkpoint),
         ast::Statement::Discard(what) => control(Control::Discard(*what)),
         ast::Statement::Channel(command) => control(Control::Channel(command.clone())),
-        ast::Statement::Database(command) => {
-            Err(Error::unsupported(format!("{} without a server", command.tag())))
-        }
         ast::Statement::AlterSystem { name, value } => {
             control(Control::AlterSystem { name: setting(name), value: value.clone() })
         }
@@ -472,6 +469,9 @@ fn bind_definition(mut binder: Binder<'_>, statement: &ast::Statement) -> Result
             binder.drop_view(names, *if_exists, *cascade)
         }
         ast::Statement::Schema(statement) => binder.schema_statement(statement),
+        ast::Statement::Database(command) => {
+            Err(Error::unsupported(format!("{} without a server", command.tag())))
+        }
         ast::Statement::Access(statement) => binder.access_statement(statement),
         ast::Statement::Comment(comment) => binder.comment(comment),
         ast::Statement::CreateType(create) => binder.create_type(create),
