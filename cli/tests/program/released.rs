@@ -160,6 +160,6 @@ fn a_dump_with_roles_loads_as_written_and_so_does_its_export() {
             assert_eq!(answers.ok(), text(home, "expected.txt"), "{database}");
         }
         let lists = run(home, &["copy", "-A", "-t"], "\\du nurse\n\\dp care.names\n").ok();
-        assert_eq!(lists, "nurse|login|staff\ncare|names|clinic|clinic=arwdDxt/clinic =r/clinic||\n");
+        assert_eq!(lists, "nurse|login|staff\ncare|names|clinic|clinic=arwdDxt/clinic =r/clinic|NULL|NULL\n");
     });
 }
