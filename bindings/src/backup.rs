@@ -4,9 +4,10 @@
 //!   TARGET is whole. A crash leaves at most the other name, which the next backup to the same place clears away.
 //! - B2: it is one snapshot: all of each transaction that was committed when it began, nothing of the others.
 
-use crate::database::{Database, Options};
+use crate::database::{Database, Engine, Options, join, open_file};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::run;
+use orrery_engine::Piece;
 use orrery_store::Durability;
 use std::fs::File;
 use std::io;
@@ -38,13 +39,13 @@ impl Database {
         Ok(summary)
     }
 
-    /// Copies the database file at `source`, whether another process has it open or not: then what that has committed is copied
-    /// as it stands in the file. Errors: as [`Database::backup`]; 58P01 when it is not there; 72000 when the other process
-    /// replaces what is to be read faster than it is read.
+    /// Copies the database file at `source`, whether another process has it open or not. A server holds a snapshot for it; of any other
+    /// process, what it has committed is copied as it stands in the file. Errors: as [`Database::backup`]; 58P01 when it is not there;
+    /// 72000 when that other process replaces what is to be read faster than it is read.
     pub fn backup_file(source: impl AsRef<Path>, target: impl AsRef<Path>) -> Result<BackupSummary> {
         let (source, target) = (source.as_ref(), target.as_ref());
         let options = Options { create: false, ..Options::default() };
-        match Database::open_with(source, &options) {
+        match open_file(source, &options) {
             Ok(database) => {
                 let summary = database.backup(target)?;
                 database.close()?;
@@ -52,6 +53,10 @@ impl Database {
             }
             Err(error) if error.code() == SqlState::OBJECT_IN_USE => {}
             Err(error) => return Err(error),
+        }
+        // Whoever the server refuses may still be able to read the file.
+        if let Ok(Some(database)) = join(source, &options) {
+            return database.backup(target);
         }
         let options = Options { read_only: true, ..options };
         let mut attempt = 1;
@@ -65,7 +70,7 @@ impl Database {
         }
     }
 
-    fn copy_to(&self, part: &Part) -> Result<BackupSummary> {
+    pub(crate) fn copy_to(&self, part: &Part) -> Result<BackupSummary> {
         let options = Options {
             durability: Durability::None,
             create: true,
@@ -73,16 +78,19 @@ impl Database {
             history_seconds: 0,
             ..Options::default()
         };
-        part.make_file(self.0.driver.permissions())?;
+        let permissions = match &self.0.engine {
+            Engine::Embedded(_) => self.0.driver.permissions(),
+            Engine::Joined(server) => Some(server.permissions()),
+        };
+        // The copy of a write-protected file has to be written, too.
+        part.make_file(permissions.map(|mode| mode | 0o600))?;
         let copy = Database::open_with(&part.path, &options)?;
         let mut summary = BackupSummary::default();
-        let mut rest = run(&*self.0.driver, self.0.engine.backup_source())?;
-        while let Some((piece, further)) = self.0.explain(run(&*self.0.driver, rest.next()))? {
+        self.each_piece(|piece| {
             summary.row_count += piece.row_count() as u64;
             summary.row_bytes += piece.byte_count() as u64;
-            run(&*copy.0.driver, copy.0.engine.take_in(piece))?;
-            rest = further;
-        }
+            run(&*copy.0.driver, copy.0.engine("taking in a copy")?.take_in(piece))
+        })?;
         copy.checkpoint()?;
         let (_, findings) = copy.check()?;
         if let Some(finding) = findings.first() {
@@ -92,6 +100,27 @@ impl Database {
         summary.file_bytes =
             std::fs::metadata(&part.path).map_err(|error| refused(&part.path, &error))?.len();
         Ok(summary)
+    }
+
+    /// Hands over all that one snapshot sees.
+    fn each_piece(&self, mut take: impl FnMut(Piece) -> Result<()>) -> Result<()> {
+        self.0.check_process()?;
+        match &self.0.engine {
+            Engine::Embedded(engine) => {
+                let mut rest = run(&*self.0.driver, engine.backup_source())?;
+                while let Some((piece, further)) = self.0.explain(run(&*self.0.driver, rest.next()))? {
+                    take(piece)?;
+                    rest = further;
+                }
+            }
+            Engine::Joined(server) => {
+                let mut rest = server.begin_backup()?;
+                while let (Some(piece), ()) = rest.next(None)? {
+                    take(piece)?;
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -108,10 +137,9 @@ pub(crate) struct Part {
 impl Part {
     /// Errors: 58030 when there is something at `target`; 55006 when another backup to it is under way.
     pub(crate) fn new(target: &Path) -> Result<Part> {
-        if target.symlink_metadata().is_ok() || with_suffix(target, "-log").exists() {
-            let message = format!("there is a file at {} already", target.display());
-            return Err(Error::new(SqlState::IO_ERROR, message));
-        }
+        refuse_existing(target)?;
+        let hint = "It is the log of an earlier database of this name. Move it away, or choose another name.";
+        refuse_existing(&with_suffix(target, "-log")).map_err(|error| error.with_hint(hint))?;
         let path = with_suffix(target, ".part");
         // Whoever is still at work there has it locked, and it is not ours to clear away.
         match File::open(&path).map(|file| file.try_lock().is_ok()) {
@@ -157,14 +185,10 @@ impl Part {
 
     /// It is whole and durable: it gets its name.
     pub(crate) fn finish(mut self, target: &Path) -> Result<()> {
-        let parent = match target.parent() {
-            Some(parent) if parent != Path::new("") => parent,
-            _ => Path::new("."),
-        };
         let renamed = File::open(&self.path)
             .and_then(|file| file.sync_all())
             .and_then(|()| give_name(&self.path, target))
-            .and_then(|()| File::open(parent)?.sync_all());
+            .and_then(|()| File::open(parent_of(target))?.sync_all());
         self.is_finished = renamed.is_ok();
         renamed.map_err(|error| refused(target, &error))
     }
@@ -190,13 +214,26 @@ fn give_name(path: &Path, target: &Path) -> io::Result<()> {
     }
 }
 
-fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+/// Errors: 58030 when there is something at `path`.
+pub(crate) fn refuse_existing(path: &Path) -> Result<()> {
+    if path.symlink_metadata().is_ok() {
+        let message = format!("there is a file at {} already", path.display());
+        return Err(Error::new(SqlState::IO_ERROR, message));
+    }
+    Ok(())
+}
+
+pub(crate) fn parent_of(path: &Path) -> &Path {
+    path.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new("."))
+}
+
+pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     PathBuf::from(name)
 }
 
-fn refused(path: &Path, error: &io::Error) -> Error {
+pub(crate) fn refused(path: &Path, error: &io::Error) -> Error {
     let code = match error.kind() {
         io::ErrorKind::NotFound => SqlState::UNDEFINED_FILE,
         _ => SqlState::IO_ERROR,

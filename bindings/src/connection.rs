@@ -4,14 +4,14 @@ use crate::database::Shared;
 use crate::moments;
 use crate::row_ref::RowRef;
 use crate::rows::Rows;
+use crate::session::{Session, Work};
 use crate::stream::{self, Link, RowStream, State as StreamState};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::Driver;
 use orrery_engine::Field;
 use orrery_engine::PointRow;
 use orrery_engine::{
-    Cancel, Execution, ForText, PointStep, Prepared, SchemaScript, Session, StatementDescription,
-    TableDescription, Tag, Task,
+    Cancel, ForText, PointStep, Prepared, SchemaScript, StatementDescription, TableDescription, Tag, Task,
 };
 use orrery_types::datum::Datum;
 use std::sync::{Arc, Mutex, Weak};
@@ -19,8 +19,8 @@ use std::time::{Duration, Instant, SystemTime};
 
 /// A session. `Send`: it may move between threads, one at a time uses it (its methods take `&mut self`).
 pub struct Connection {
-    link: Link,
-    session: Session,
+    pub(crate) link: Link,
+    pub(crate) session: Session,
     autocommit: bool,
     /// The newest result of a transaction block.
     open: Weak<Mutex<StreamState>>,
@@ -36,18 +36,21 @@ pub struct Progress {
 /// Called while statements run.
 #[derive(Clone)]
 pub(crate) struct Watch {
-    every: Duration,
+    pub(crate) every: Duration,
     call: Arc<dyn Fn(Progress) -> bool + Send + Sync>,
 }
 
 impl Watch {
     pub(crate) fn run<T>(&self, driver: &dyn Driver, task: Task<T>) -> T {
         let (start, cancel) = (Instant::now(), task.cancel_handle());
-        orrery_drivers::run_watched(driver, task, self.every, || {
-            if !(self.call)(Progress { elapsed: start.elapsed() }) {
-                cancel.cancel();
-            }
-        })
+        orrery_drivers::run_watched(driver, task, self.every, || self.look(start, &cancel))
+    }
+
+    /// One call, for work that began at `start`.
+    pub(crate) fn look(&self, start: Instant, cancel: &Cancel) {
+        if !(self.call)(Progress { elapsed: start.elapsed() }) {
+            cancel.cancel();
+        }
     }
 }
 
@@ -142,20 +145,8 @@ pub enum Answer {
 
 impl Connection {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        let session = shared.engine.session();
+        let session = Session::new(&shared);
         Connection { link: Link { shared, watch: None }, session, autocommit: true, open: Weak::new() }
-    }
-
-    pub(crate) fn drive<T>(&self, task: Task<T>) -> T {
-        self.link.drive(task)
-    }
-
-    pub(crate) fn explain<T>(&self, answer: Result<T>) -> Result<T> {
-        self.link.shared.explain(answer)
-    }
-
-    pub(crate) fn session(&self) -> &Session {
-        &self.session
     }
 
     /// Before any statement: what a result of the open block still has to give is read or ended, and a block is begun when
@@ -172,7 +163,7 @@ impl Connection {
         }
         if !self.autocommit && !statement.0.is_control() && self.transaction_status().is_none() {
             let begin = self.prepare("begin")?;
-            self.drive(self.session.execute(&begin.0, Vec::new()))?;
+            self.session.execute(&self.link, &begin.0, Vec::new())?;
         }
         Ok(())
     }
@@ -264,17 +255,13 @@ impl Connection {
                 return self.stream_of_row(statement, row.as_deref()).map(Answer::Rows);
             }
         }
-        let task = self.session.execute(&statement.0, params.to_vec());
-        match self.explain(self.drive(task))? {
-            Execution::Done(tag) => Ok(Answer::Done(tag)),
-            Execution::Rows(rows) => {
-                let stream = RowStream::new(self.link.clone(), rows, self.session.id());
-                if self.transaction_status().is_some() {
-                    self.open = Arc::downgrade(stream.state());
-                }
-                Ok(Answer::Rows(stream))
-            }
+        let answer = self.session.execute(&self.link, &statement.0, params.to_vec())?;
+        if let Answer::Rows(stream) = &answer
+            && self.transaction_status().is_some()
+        {
+            self.open = Arc::downgrade(stream.state());
         }
+        Ok(answer)
     }
 
     /// What a statement takes and gives, without running it. Errors: those of its names and types.
@@ -291,7 +278,7 @@ impl Connection {
     /// # }
     /// ```
     pub fn describe_statement(&self, statement: &Statement) -> Result<StatementDescription> {
-        self.explain(self.drive(self.session.describe_statement(&statement.0)))
+        self.session.describe_statement(&self.link, &statement.0)
     }
 
     /// Runs one statement and answers how many rows it changed (or gave).
@@ -375,7 +362,7 @@ impl Connection {
         params: &[Datum],
         found: &mut dyn FnMut(RowRef<'_>),
     ) -> Option<u64> {
-        if self.has_open_result() {
+        if self.session.embedded().is_none() || self.has_open_result() {
             return None;
         }
         self.before(statement).ok()?;
@@ -385,7 +372,7 @@ impl Connection {
         }
         let found = &mut |row: &PointRow<'_>| found(RowRef::of_point(row));
         let driver = &*self.link.shared.driver;
-        match self.session.point(&statement.0, params, &|| driver.now(), found) {
+        match self.session.embedded()?.point(&statement.0, params, &|| driver.now(), found) {
             PointStep::Done(row_count) => Some(row_count),
             PointStep::General | PointStep::Load(_) | PointStep::Commit(..) => None,
         }
@@ -393,12 +380,11 @@ impl Connection {
 
     /// The row that [`Connection::try_point`] found, or that there is none, as a result like any other.
     pub fn stream_of_row(&self, statement: &Statement, values: Option<&[Datum]>) -> Result<RowStream> {
-        RowStream::of_row(
-            self.link.clone(),
-            self.session.point_fields(&statement.0).unwrap_or_default(),
-            values,
-            self.session.format(),
-        )
+        let (fields, format) = match self.session.embedded() {
+            Some(session) => (session.point_fields(&statement.0), session.format()),
+            None => (statement.fields(), Default::default()),
+        };
+        RowStream::of_row(self.link.clone(), fields.unwrap_or_default(), values, format)
     }
 
     /// Runs a point statement on this thread's stack; `None` when it must go the general way. Errors: those of the commit, for a
@@ -409,13 +395,14 @@ impl Connection {
         params: &[Datum],
         found: &mut dyn FnMut(RowRef<'_>),
     ) -> Result<Option<u64>> {
+        let Some(session) = self.session.embedded() else { return Ok(None) };
         let driver = &*self.link.shared.driver;
         loop {
             let found = &mut |row: &PointRow<'_>| found(RowRef::of_point(row));
-            match self.session.point(&statement.0, params, &|| driver.now(), found) {
+            match session.point(&statement.0, params, &|| driver.now(), found) {
                 PointStep::Done(row_count) => return Ok(Some(row_count)),
                 PointStep::Commit(row_count, task) => {
-                    return self.explain(self.drive(task)).map(|()| Some(row_count));
+                    return self.link.answer(task).map(|()| Some(row_count));
                 }
                 PointStep::General => return Ok(None),
                 PointStep::Load(task) => {
@@ -479,7 +466,7 @@ impl Connection {
     pub fn copy_in(&mut self, sql: &str) -> Result<CopyIn<'_>> {
         let statement = self.prepare(sql)?;
         self.before(&statement)?;
-        let copy = self.drive(self.session.copy_in(&statement.0))?;
+        let copy = self.session.copy_in(&self.link, &statement.0)?;
         Ok(CopyIn { connection: self, copy: Some(copy) })
     }
 
@@ -492,22 +479,21 @@ impl Connection {
     /// The same for a prepared statement: see [`Statement::is_copy_out`].
     pub fn copy_statement_out(&mut self, statement: &Statement) -> Result<CopyOut<'_>> {
         self.before(statement)?;
-        let copy = self.drive(self.session.copy_out(&statement.0))?;
-        let tag = copy.tag();
+        let (tag, copy) = self.session.copy_out(&self.link, &statement.0)?;
         Ok(CopyOut { connection: self, copy: Some(copy), tag })
     }
 
     /// Describes the tables as this connection sees them now, by name: columns, indexes, constraints, sizes. Reads no rows.
     /// Errors: 25P02 in a failed transaction.
     pub fn describe(&self) -> Result<Vec<TableDescription>> {
-        self.drive(self.session.describe())
+        self.session.describe(&self.link)
     }
 
     /// The statements that make the schema anew in an empty database, as this connection sees it now, and how each table's rows
     /// travel: for exports. Inside a transaction of REPEATABLE READ schema and rows are of one snapshot. Errors: 25P02 in a failed
     /// transaction.
     pub fn schema_script(&self) -> Result<SchemaScript> {
-        self.drive(self.session.schema_script())
+        self.session.schema_script(&self.link)
     }
 
     /// What cancels a running statement.
@@ -579,21 +565,21 @@ impl Drop for Transaction<'_> {
 /// `COPY … FROM STDIN` under way. Dropping it unfinished undoes it.
 pub struct CopyIn<'c> {
     connection: &'c mut Connection,
-    copy: Option<orrery_engine::CopyIn>,
+    copy: Option<Work<orrery_engine::CopyIn>>,
 }
 
 impl CopyIn<'_> {
     /// Feeds bytes of the file; cut wherever you like. Errors: 22P04 and those of the rows; the COPY is over then.
     pub fn write(&mut self, bytes: &[u8]) -> Result<()> {
         let copy = self.copy.take().ok_or_else(copy_is_over)?;
-        self.copy = Some(self.connection.drive(copy.write(bytes.to_vec()))?);
+        self.copy = Some(copy.write(&self.connection.link, bytes)?);
         Ok(())
     }
 
     /// Ends it; answers how many rows were copied. Outside a transaction block this commits.
     pub fn finish(mut self) -> Result<u64> {
         let copy = self.copy.take().ok_or_else(copy_is_over)?;
-        let tag = self.connection.drive(copy.finish())?;
+        let tag = copy.finish(&self.connection.link)?;
         Ok(tag.row_count.unwrap_or(0))
     }
 }
@@ -601,7 +587,7 @@ impl CopyIn<'_> {
 /// `COPY … TO STDOUT` under way: its text in pieces of whole rows, never all of it in memory. Dropping it ends it.
 pub struct CopyOut<'c> {
     connection: &'c mut Connection,
-    copy: Option<orrery_engine::CopyOut>,
+    copy: Option<Work<orrery_engine::CopyOut>>,
     tag: Tag,
 }
 
@@ -609,12 +595,12 @@ impl CopyOut<'_> {
     /// The next bytes; `None` at the end. Errors: what the query meets; nothing comes after one.
     pub fn read(&mut self) -> Result<Option<Vec<u8>>> {
         let Some(copy) = self.copy.take() else { return Ok(None) };
-        let (copy, bytes) = self.connection.drive(copy.next())?;
-        self.tag = copy.tag();
+        let (bytes, tag, copy) = copy.read(&self.connection.link)?;
+        self.tag = tag;
         if bytes.is_some() {
             self.copy = Some(copy);
         }
-        Ok(bytes.map(|data| data.bytes))
+        Ok(bytes)
     }
 
     /// The command tag (`COPY 3`), right once all bytes were taken.

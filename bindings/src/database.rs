@@ -2,6 +2,8 @@
 
 use crate::clock::FixedClock;
 use crate::connection::Connection;
+#[cfg(unix)]
+use crate::joined::Server;
 use crate::key_value::{self, KeyValue};
 use crate::machine;
 #[cfg(unix)]
@@ -161,7 +163,7 @@ fn bytes(text: &str) -> Option<u64> {
 pub struct Database(pub(crate) Arc<Shared>);
 
 pub(crate) struct Shared {
-    pub(crate) engine: orrery_engine::Database,
+    pub(crate) engine: Engine,
     pub(crate) driver: Arc<dyn Driver>,
     housekeeping: Housekeeping,
     is_closed: AtomicBool,
@@ -171,6 +173,13 @@ pub(crate) struct Shared {
     /// The files, where the driver is ours.
     #[cfg(unix)]
     files: OnceLock<Arc<FileSlot>>,
+}
+
+/// Where statements run.
+pub(crate) enum Engine {
+    Embedded(orrery_engine::Database),
+    #[cfg(unix)]
+    Joined(Server),
 }
 
 /// Who does it.
@@ -197,6 +206,9 @@ impl Housekeeping {
 impl Database {
     /// Opens the database at `path`, making it when it is absent; `:memory:` is one that lives as long as this value. Errors:
     /// 55006 when another process has it open, XX001 for damage, 58030 and 58P01 from the system.
+    ///
+    /// *Preview:* a file that `orrery serve` has open is joined. SQL and backups then go through the server, under its options; all else
+    /// answers 0A000. Errors: 28000 for another system user than the server's.
     pub fn open(path: impl AsRef<Path>) -> Result<Database> {
         Database::open_with(path, &Options::default())
     }
@@ -207,7 +219,11 @@ impl Database {
         if path == Path::new(":memory:") {
             return Database::in_memory_with(Arc::new(MemoryDriver::new()), options);
         }
-        open_file(path, options)
+        match open_file(path, options) {
+            #[cfg(unix)]
+            Err(error) if error.code() == SqlState::OBJECT_IN_USE => join(path, options)?.ok_or(error),
+            opened => opened,
+        }
     }
 
     /// As [`Database::with_driver`], over a disk that loses everything with this value: no commit waits for it.
@@ -237,7 +253,7 @@ impl Database {
         let engine = orrery_drivers::run(&*driver, open)?;
         let housekeeping = Housekeeping::start(engine.housekeeping(), &driver, turns)?;
         Ok(Database(Arc::new(Shared {
-            engine,
+            engine: Engine::Embedded(engine),
             driver,
             housekeeping,
             is_closed: AtomicBool::new(false),
@@ -268,24 +284,30 @@ impl Database {
 
     /// Folds what is in memory into the file's trees.
     pub fn checkpoint(&self) -> Result<()> {
-        orrery_drivers::run(&*self.0.driver, self.0.engine.checkpoint())
+        match self.0.embedded() {
+            Some(engine) => orrery_drivers::run(&*self.0.driver, engine.checkpoint()),
+            None => self.connect().run("checkpoint"),
+        }
     }
 
     /// Walks every page and every free unit, decodes every row and looks up its entry in every index; an empty list of
     /// findings is a clean bill.
     pub fn check(&self) -> Result<(CheckSummary, Vec<CheckFinding>)> {
-        orrery_drivers::run(&*self.0.driver, self.0.engine.check())
+        orrery_drivers::run(&*self.0.driver, self.0.engine("check")?.check())
     }
 
     /// A hash of what the database holds: keys and values in order, of the catalog, all tables, indexes and the key-value pairs.
     /// The same state has the same hash, on any machine and through any language. Reads everything.
     pub fn state_hash(&self) -> Result<u64> {
-        orrery_drivers::run(&*self.0.driver, self.0.engine.state_hash(key_value::TREES.to_vec()))
+        orrery_drivers::run(
+            &*self.0.driver,
+            self.0.engine("the hash of the state")?.state_hash(key_value::TREES.to_vec()),
+        )
     }
 
-    /// Counters of the store.
+    /// Counters of the store; all zero where that is in a server.
     pub fn stats(&self) -> StoreStats {
-        self.0.engine.stats()
+        self.0.embedded().map(orrery_engine::Database::stats).unwrap_or_default()
     }
 
     /// Closes cleanly: a small database is one plain file afterwards, and free for others, whoever still holds connections, results or
@@ -296,6 +318,20 @@ impl Database {
 }
 
 impl Shared {
+    /// The engine, if it is in this process.
+    pub(crate) fn embedded(&self) -> Option<&orrery_engine::Database> {
+        match &self.engine {
+            Engine::Embedded(engine) => Some(engine),
+            #[cfg(unix)]
+            Engine::Joined(_) => None,
+        }
+    }
+
+    /// The same, for something that needs it here. Errors: 0A000.
+    pub(crate) fn engine(&self, for_what: &str) -> Result<&orrery_engine::Database> {
+        self.embedded().ok_or_else(|| not_through_server(for_what))
+    }
+
     /// Errors: 55000 in a process that was forked from the one that opened the database.
     #[inline]
     pub(crate) fn check_process(&self) -> Result<()> {
@@ -308,7 +344,10 @@ impl Shared {
         F: Future<Output = Result<T>> + Send + 'static,
     {
         self.check_process()?;
-        orrery_drivers::run(&*self.driver, Task::new(self.engine.world().clone(), body))
+        orrery_drivers::run(
+            &*self.driver,
+            Task::new(self.engine("the key-value interface")?.world().clone(), body),
+        )
     }
 
     fn close(&self) -> Result<()> {
@@ -316,7 +355,14 @@ impl Shared {
         if self.is_closed.swap(true, Ordering::AcqRel) {
             return Ok(());
         }
-        let mut closed = orrery_drivers::run(&*self.driver, self.engine.close());
+        let mut closed = match &self.engine {
+            Engine::Embedded(engine) => orrery_drivers::run(&*self.driver, engine.close()),
+            #[cfg(unix)]
+            Engine::Joined(server) => {
+                server.close();
+                Ok(())
+            }
+        };
         if let Housekeeping::Thread(handle) = &self.housekeeping {
             let handle = handle.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
             if handle.is_some_and(|handle| handle.join().is_err()) {
@@ -362,8 +408,33 @@ fn would_wait() -> Error {
         .with_hint("End the other transaction first, or run this statement in it.")
 }
 
+#[cold]
+fn not_through_server(what: &str) -> Error {
+    let message = format!("{what} is not available while a server has the database open");
+    Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+        .with_hint("Only SQL and backups pass through the server. Stop it, or work on a backup.")
+}
+
+/// The database of a file that a server has open; `None` when none has. Errors: the server's refusal, 0A000.
 #[cfg(unix)]
-fn open_file(path: &Path, options: &Options) -> Result<Database> {
+pub(crate) fn join(path: &Path, options: &Options) -> Result<Option<Database>> {
+    let Some(server) = Server::find(path)? else { return Ok(None) };
+    if options.seed.is_some() || options.now.is_some() {
+        return Err(not_through_server("a fixed seed or clock"));
+    }
+    Ok(Some(Database(Arc::new(Shared {
+        engine: Engine::Joined(server),
+        driver: Arc::new(FileSlot::empty()),
+        housekeeping: Housekeeping::Thread(Mutex::new(None)),
+        is_closed: AtomicBool::new(false),
+        is_read_only: false,
+        results: OpenResults::default(),
+        files: OnceLock::new(),
+    }))))
+}
+
+#[cfg(unix)]
+pub(crate) fn open_file(path: &Path, options: &Options) -> Result<Database> {
     let files = Arc::new(FileSlot::new(files(path, options)?));
     let database = Database::with_driver(files.clone(), options)?;
     database.0.files.get_or_init(|| files);
@@ -390,7 +461,7 @@ fn open_file(path: &Path, _options: &Options) -> Result<Database> {
 }
 
 #[cold]
-fn inherited() -> Error {
+pub(crate) fn inherited() -> Error {
     let message = "the database belongs to the process that this one was forked from";
     Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_hint(
         "Open the database after the fork, in one of the processes. (In Python: multiprocessing.set_start_method(\"spawn\").)",
@@ -401,7 +472,7 @@ impl Drop for Shared {
     fn drop(&mut self) {
         if self.driver.is_inherited() {
             // Threads of the parent may have held locks in here when it forked: nothing is touched, nor freed.
-            let _kept = std::mem::ManuallyDrop::new((self.engine.clone(), self.driver.clone()));
+            let _kept = std::mem::ManuallyDrop::new((self.embedded().cloned(), self.driver.clone()));
             return;
         }
         // Nobody is left to hear of an error; recovery takes care of what was not folded.

@@ -31,6 +31,10 @@ impl KeyValue {
         KeyValue { shared }
     }
 
+    fn store(&self) -> Result<&Arc<Store>> {
+        Ok(self.shared.engine("the key-value interface")?.store())
+    }
+
     fn begin(store: &Arc<Store>, read_only: bool) -> Result<Arc<Txn>> {
         store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only })
     }
@@ -43,7 +47,7 @@ impl KeyValue {
     where
         F: Future<Output = Result<T>> + Send + 'static,
     {
-        let store = self.shared.engine.store().clone();
+        let store = self.store()?.clone();
         self.shared.run(move |cx| async move {
             let txn = KeyValue::begin(&store, read_only)?;
             let answer = body(cx.clone(), txn.clone()).await?;
@@ -84,7 +88,7 @@ impl KeyValue {
     /// Writes the value of a key bit by bit, up to 1 GiB, in memory that does not grow with it. It is there once
     /// [`ValueWriter::finish`] answers; a writer that is dropped before changes nothing.
     pub fn writer(&self, key: &[u8]) -> Result<ValueWriter> {
-        let (store, key) = (self.shared.engine.store().clone(), key.to_vec());
+        let (store, key) = (self.store()?.clone(), key.to_vec());
         let opened = self.shared.run(move |cx| async move {
             let txn = KeyValue::begin(&store, false)?;
             Ok((PAIRS.write(&cx, &txn, &key).await?, txn))
@@ -156,7 +160,7 @@ impl KeyValue {
     /// # }
     /// ```
     pub fn versions(&self, prefix: &[u8], from: SystemTime, to: SystemTime) -> Result<Vec<ValueVersion>> {
-        let (store, range) = (self.shared.engine.store().clone(), KeyRange::prefix(prefix));
+        let (store, range) = (self.store()?.clone(), KeyRange::prefix(prefix));
         let period = Period { from: moments::end_of(from)?, to: moments::end_of(to)? };
         self.run(true, move |cx, txn| async move {
             let mut versions = txn.versions(PAIRS.values, range, period)?;
@@ -182,7 +186,7 @@ impl KeyValue {
     /// A reader: one snapshot, any number of reads that copy nothing.
     pub fn reader(&self) -> Result<Reader> {
         let options = TxnOptions { isolation: Isolation::RepeatableRead, read_only: true };
-        let txn = self.shared.engine.store().begin(options)?;
+        let txn = self.store()?.begin(options)?;
         Ok(Reader { shared: self.shared.clone(), txn })
     }
 }

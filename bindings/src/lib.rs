@@ -30,6 +30,10 @@ mod backup;
 mod clock;
 mod connection;
 mod database;
+#[cfg(unix)]
+mod directory;
+#[cfg(unix)]
+mod joined;
 mod key_value;
 mod lists;
 mod long_value;
@@ -40,6 +44,7 @@ mod row_ref;
 mod rows;
 #[cfg(unix)]
 mod salvage;
+mod session;
 #[cfg(unix)]
 mod slot;
 mod stream;

@@ -3,7 +3,6 @@
 use crate::connection::{Connection, Statement};
 use crate::lists::{widen, wider};
 use orrery_base::{Error, Result};
-use orrery_engine::Execution;
 use orrery_types::SqlType;
 use orrery_types::columns::Batch;
 use orrery_types::columns::array_of;
@@ -119,11 +118,8 @@ impl Connection {
         params: Batch,
     ) -> Result<u64> {
         self.before(statement)?;
-        let task = self.session().execute_many(&statement.0, types.to_vec(), params);
-        match self.explain(self.drive(task))? {
-            Execution::Done(tag) => Ok(tag.row_count.unwrap_or(0)),
-            Execution::Rows(_) => Err(Error::internal("a statement over many rows of parameters gave rows")),
-        }
+        let tag = self.session.execute_many(&self.link, &statement.0, types.to_vec(), params)?;
+        Ok(tag.row_count.unwrap_or(0))
     }
 
     /// Runs `body` in the open block, or in a transaction of its own that an error undoes.

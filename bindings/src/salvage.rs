@@ -68,12 +68,13 @@ impl Database {
 }
 
 fn fill(driver: &dyn Driver, mut salvage: Salvage, copy: &Database) -> Result<SalvageReport> {
+    let engine = copy.0.engine("salvage")?;
     loop {
         let (pieces, further) = run(driver, salvage.next(driver.world()))?;
         salvage = further;
         let Some(pieces) = pieces else { break };
         for piece in pieces {
-            run(&*copy.0.driver, copy.0.engine.take_in(piece))?;
+            run(&*copy.0.driver, engine.take_in(piece))?;
         }
     }
     let (file, mut log) = run(driver, salvage.finish(driver.world()))?;
@@ -88,9 +89,9 @@ fn fill(driver: &dyn Driver, mut salvage: Salvage, copy: &Database) -> Result<Sa
         }
     }
     for commit in std::mem::take(&mut log.commits) {
-        run(&*copy.0.driver, copy.0.engine.take_in_commit(commit))?;
+        run(&*copy.0.driver, engine.take_in_commit(commit))?;
     }
-    let tables = run(&*copy.0.driver, copy.0.engine.mend())?;
+    let tables = run(&*copy.0.driver, engine.mend())?;
     Ok(told(&file, &log, tables, commit_count, &relogged))
 }
 

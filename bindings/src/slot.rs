@@ -17,6 +17,11 @@ impl FileSlot {
         FileSlot { driver: RwLock::new(Some(Arc::new(driver))), birth: Birth::here() }
     }
 
+    /// For a database whose files another process has.
+    pub(crate) fn empty() -> FileSlot {
+        FileSlot { driver: RwLock::new(None), birth: Birth::here() }
+    }
+
     /// Closes the files, once the requests under way are done.
     pub(crate) fn close(&self) {
         let driver = self.driver.write().unwrap_or_else(PoisonError::into_inner).take();

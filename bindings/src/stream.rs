@@ -8,6 +8,7 @@
 use crate::connection::Watch;
 use crate::database::Shared;
 use crate::rows::Row;
+use crate::session::Work;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::Field;
 use orrery_engine::{Places, Tag, Task};
@@ -40,6 +41,11 @@ pub(crate) struct Link {
 }
 
 impl Link {
+    /// Drives a task whose errors may need [`Shared::explain`].
+    pub(crate) fn answer<T>(&self, task: Task<Result<T>>) -> Result<T> {
+        self.shared.explain(self.drive(task))
+    }
+
     pub(crate) fn drive<T>(&self, task: Task<T>) -> T {
         let driver = &*self.shared.driver;
         match &self.watch {
@@ -53,7 +59,7 @@ pub(crate) type SharedState = Arc<Mutex<State>>;
 
 /// The part that the connection may reach.
 pub(crate) struct State {
-    rows: Option<orrery_engine::Rows>,
+    rows: Option<Work<orrery_engine::Rows>>,
     ahead: VecDeque<Batch>,
     error: Option<Error>,
     tag: Tag,
@@ -84,7 +90,9 @@ impl OpenResults {
         let all = std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
         for result in all.iter().filter_map(Weak::upgrade) {
             // One that is being read right now will come to its end, or to its next batch.
-            if let Ok(mut state) = result.try_lock() {
+            if let Ok(mut state) = result.try_lock()
+                && !state.rows.as_ref().is_some_and(Work::is_held_up)
+            {
                 let is_ours = state.session == session || state.thread == std::thread::current().id();
                 state.read_ahead_by(link, if is_ours { usize::MAX } else { 1 });
                 if !state.is_open() {
@@ -109,9 +117,8 @@ impl State {
     fn pull(&mut self, link: &Link) -> Result<Option<Batch>> {
         link.shared.check_process()?;
         let Some(rows) = self.rows.take() else { return Ok(None) };
-        let answer = link.shared.explain(link.drive(rows.next_batch()));
-        let (rows, batch) = answer.map_err(|error| self.places.restore(error))?;
-        self.tag = rows.tag();
+        let (batch, tag, rows) = rows.next_batch(link).map_err(|error| self.places.restore(error))?;
+        self.tag = tag;
         if batch.is_some() {
             self.rows = Some(rows);
         }
@@ -154,8 +161,12 @@ impl State {
 
 impl RowStream {
     /// `session`: whose it is.
-    pub(crate) fn new(link: Link, rows: orrery_engine::Rows, session: u64) -> Self {
-        let (fields, tag, format) = (rows.fields().into(), rows.tag(), rows.format());
+    pub(crate) fn new(
+        link: Link,
+        rows: Work<orrery_engine::Rows>,
+        (fields, tag, format): (Arc<[Field]>, Tag, FormatSettings),
+        session: u64,
+    ) -> Self {
         let state = State { rows: Some(rows), session, ..State::of_tag(tag) };
         let state = Arc::new(Mutex::new(state));
         link.shared.results.add(&state);
@@ -273,7 +284,7 @@ impl Drop for RowStream {
     fn drop(&mut self) {
         // A sort or join that was not read to its end leaves files behind.
         lock(&self.state).rows = None;
-        if let Some(task) = self.link.shared.engine.tidy() {
+        if let Some(task) = self.link.shared.embedded().and_then(orrery_engine::Database::tidy) {
             self.link.drive(task);
         }
     }

@@ -90,12 +90,23 @@ pub enum Verb {
     },
     /// Copy what is committed into a new file, while others go on writing
     Backup {
-        /// The database file; another process may have it open
+        /// The database file, or a data directory with all its databases; another process may have them open
         #[arg(value_name = "DB")]
         database: String,
         /// The copy; there must be no file of this name
         #[arg(value_name = "TARGET")]
         target: String,
+    },
+    /// Check a backup and copy it into a data directory, served or not; replaces nothing
+    Restore {
+        /// A file that `backup` made, or a directory of them
+        backup: String,
+        /// The data directory (made if it is not there)
+        #[arg(long, value_name = "DIR")]
+        data: String,
+        /// The name of the database, if not that of the file
+        #[arg(long = "as", value_name = "NAME")]
+        name: Option<String>,
     },
     /// Write the database as a script of SQL that makes it anew, from one snapshot
     Export {
@@ -208,6 +219,8 @@ pub fn refuse_mistyped_verb(database: &str) -> Result<(), ShellError> {
     let distance = |verb: &str| strsim::damerau_levenshtein(verb, database);
     let near =
         command.get_subcommands().map(clap::Command::get_name).filter(|verb| distance(verb) <= MISTYPED_MAX);
+    // "store" is a word of its own, and a likely name.
+    let near = near.filter(|verb| verb.strip_prefix("re") != Some(database));
     // Of a short verb two letters are half of it.
     let near = near.filter(|verb| distance(verb) * 3 < verb.len()).min_by_key(|verb| distance(verb));
     near.map_or(Ok(()), |verb| {

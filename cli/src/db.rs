@@ -3,6 +3,7 @@
 //!
 //! It deliberately holds no logic: it opens, passes statements on, and turns errors and values into text.
 
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use orrerydb::{
@@ -302,12 +303,26 @@ pub fn copy_if_busy(path: &str) -> Result<Option<Copy>> {
     Ok(Some(copy))
 }
 
-/// Copies the database at `path` into a new file at `target`, beside whoever has it open.
+/// Files that were made, and what each holds.
+pub type Copies = Vec<(PathBuf, BackupSummary)>;
+
+/// Copies the database or the data directory at `path` to `target`, beside whoever has it open.
 ///
 /// # Errors
 /// Not a database, damaged, not there; a file at `target`.
-pub fn backup(path: &str, target: &str) -> Result<BackupSummary> {
-    Database::backup_file(path, target).map_err(from_database)
+pub fn backup(path: &str, target: &str) -> Result<Copies> {
+    if Path::new(path).is_dir() {
+        return Database::backup_directory(path, target).map_err(from_database);
+    }
+    Ok(vec![(target.into(), Database::backup_file(path, target).map_err(from_database)?)])
+}
+
+/// Copies a backup into the data directory `data`.
+///
+/// # Errors
+/// Not a database, damaged, not there; a database of the name in `data`.
+pub fn restore(backup: &str, data: &str, name: Option<&str>) -> Result<Copies> {
+    Database::restore(backup, data, name).map_err(from_database)
 }
 
 /// Writes what can be read of the damaged database at `path` into a new file at `target`.

@@ -81,10 +81,9 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         }
         Verb::Check { database, salvage: None } => run_check(&database),
         Verb::Check { database, salvage: Some(target) } => run_salvage(&database, &target),
-        Verb::Backup { database, target } => {
-            let summary = db::backup(&database, &target)?;
-            println!("{target}: {} rows, {} bytes", summary.row_count, summary.file_bytes);
-            Ok(ExitCode::SUCCESS)
+        Verb::Backup { database, target } => Ok(list_copies(&db::backup(&database, &target)?)),
+        Verb::Restore { backup, data, name } => {
+            Ok(list_copies(&db::restore(&backup, &data, name.as_deref())?))
         }
         Verb::Export { database, to } => {
             // What a writer replaces while it is read could not be written out any more: a busy database is copied first.
@@ -103,6 +102,13 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         Verb::Sim { seed, seeds, trace } => worlds::run(seed, seeds, trace),
         Verb::Demo { database } => demo::run(database.as_deref()),
     }
+}
+
+fn list_copies(copies: &db::Copies) -> ExitCode {
+    for (file, summary) in copies {
+        println!("{}: {} rows, {} bytes", file.display(), summary.row_count, summary.file_bytes);
+    }
+    ExitCode::SUCCESS
 }
 
 fn run_check(database: &str) -> Result<ExitCode> {

@@ -7,6 +7,7 @@
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// See the module.
@@ -24,6 +25,11 @@ pub fn database_name(file: &Path) -> Option<String> {
     let own = file.file_name()?.to_str()?;
     let name = percent_decode_str(own.strip_suffix(".db")?).decode_utf8().ok()?;
     (!name.is_empty() && file_name(&name) == own).then(|| name.into_owned())
+}
+
+/// What tells a file from all others of this machine, by whatever path it is reached.
+pub fn identity(file: &Path) -> io::Result<String> {
+    std::fs::metadata(file).map(|found| format!("{}:{}", found.dev(), found.ino()))
 }
 
 /// The databases of a directory, in order.

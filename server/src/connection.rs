@@ -62,6 +62,7 @@ async fn enter(
                 return Ok(None);
             }
             Ok(Opening::Login(login)) => break log_in(server, &mut channel, (peer, has_tls), login).await,
+            Ok(Opening::Join(login, option)) => break server.let_join(peer, &option, login).await,
             Err(error) => break Err(error),
         }
     };

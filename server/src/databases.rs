@@ -128,6 +128,11 @@ impl Databases {
         self.find_while_changing(name).await
     }
 
+    /// See [`Storage::identity`].
+    pub(crate) fn identity(&self, name: &str) -> Option<String> {
+        self.platform.blocking(|| self.storage.identity(name))
+    }
+
     /// Makes the role of the server's system user where there is none.
     pub(crate) async fn ensure_superuser(&self, database: &Database, role: &str) -> Result<()> {
         let _changing = self.begin_change().await?;

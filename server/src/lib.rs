@@ -10,6 +10,7 @@ mod config;
 mod connection;
 mod databases;
 mod http;
+mod joining;
 mod login;
 mod metrics;
 pub mod platform;

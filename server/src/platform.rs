@@ -98,6 +98,11 @@ pub trait Storage: Send + Sync {
     /// Makes a database with what is committed in another, which may be open.
     fn copy(&self, from: &str, to: &str) -> Result<()>;
 
+    /// What a process that wants to join a database knows its file by; `None` where there is no such file.
+    fn identity(&self, _name: &str) -> Option<String> {
+        None
+    }
+
     /// Removes, durably, whatever there is of a database that is not open.
     fn remove(&self, name: &str) -> Result<()>;
 }

@@ -18,6 +18,7 @@ pub use observe::describe::{
     TableDescription, live_relations,
 };
 pub use session::Session;
+pub use session::joined::Parser;
 pub use session::login::Credentials;
 pub use session::mailbox::{Mailbox, Notification};
 pub use session::served::Described;

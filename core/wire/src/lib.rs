@@ -12,6 +12,7 @@
 mod backend;
 mod channel;
 mod frontend;
+pub mod join;
 mod output;
 pub mod scram;
 pub mod startup;

@@ -3,14 +3,14 @@
 use crate::backend::CancelKey;
 use crate::channel::{Channel, Transport};
 use crate::frontend::SMALL_BYTES_MAX;
-use crate::violation;
+use crate::{join, violation};
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_sql::binary::Reader;
 use orrery_types::{names, text};
 
 const VERSION_3_0: u32 = 3 << 16;
-const VERSION_3_2: u32 = VERSION_3_0 + 2;
-const CANCEL_REQUEST: u32 = 1234 << 16 | 5678;
+pub(crate) const VERSION_3_2: u32 = VERSION_3_0 + 2;
+pub(crate) const CANCEL_REQUEST: u32 = 1234 << 16 | 5678;
 const TLS_REQUEST: u32 = 1234 << 16 | 5679;
 const GSS_REQUEST: u32 = 1234 << 16 | 5680;
 
@@ -20,6 +20,8 @@ pub enum Opening {
     Tls,
     Cancel(CancelKey),
     Login(Login),
+    /// With the value of [`join::OPTION`].
+    Join(Login, String),
 }
 
 /// Who a client says it is.
@@ -59,11 +61,11 @@ pub async fn opening(channel: &mut Channel<impl Transport>, offers_tls: bool) ->
                 channel.output.bytes.push(b'N');
             }
             version if version >> 16 == VERSION_3_0 >> 16 => {
-                let (login, unknown) = login(version, reader)?;
+                let (opening, unknown) = login(version, reader)?;
                 if version > VERSION_3_2 || !unknown.is_empty() {
                     channel.output.negotiate_version(version.min(VERSION_3_2), &unknown);
                 }
-                return Ok(Opening::Login(login));
+                return Ok(opening);
             }
             version => {
                 let (major, minor) = (version >> 16, version & 0xffff);
@@ -76,9 +78,9 @@ pub async fn opening(channel: &mut Channel<impl Transport>, offers_tls: bool) ->
 }
 
 /// The start-up packet, and the extensions of the protocol that it asks for.
-fn login(version: u32, mut reader: Reader<'_>) -> Result<(Login, Vec<String>)> {
+fn login(version: u32, mut reader: Reader<'_>) -> Result<(Opening, Vec<String>)> {
     let mut login = Login { secret_bytes: if version >= VERSION_3_2 { 32 } else { 4 }, ..Login::default() };
-    let mut unknown = Vec::new();
+    let (mut unknown, mut joins) = (Vec::new(), None);
     while reader.0 != [0] {
         let (name, value) = (text::from_utf8(reader.string()?)?, text::from_utf8(reader.string()?)?);
         match name {
@@ -87,6 +89,7 @@ fn login(version: u32, mut reader: Reader<'_>) -> Result<(Login, Vec<String>)> {
             "options" => drop(login.settings.splice(..0, options(value)?)),
             "replication" if matches!(value, "0" | "false" | "off" | "no") => {}
             "replication" => return Err(Error::unsupported("a replication connection")),
+            join::OPTION => joins = Some(value.to_owned()),
             _ if name.starts_with("_pq_.") => unknown.push(name.to_owned()),
             _ => login.settings.push((name.to_owned(), value.to_owned())),
         }
@@ -98,7 +101,10 @@ fn login(version: u32, mut reader: Reader<'_>) -> Result<(Login, Vec<String>)> {
     if login.database.is_empty() {
         login.database.clone_from(&login.user);
     }
-    Ok((login, unknown))
+    match joins {
+        Some(option) => Ok((Opening::Join(login, option), unknown)),
+        None => Ok((Opening::Login(login), unknown)),
+    }
 }
 
 /// `-c name=value` and `--name=value`, with a backslash before a blank that divides nothing. Errors: 42601.

@@ -82,7 +82,12 @@ impl Storage for Directory {
     }
 
     fn copy(&self, from: &str, to: &str) -> Result<()> {
+        // It joins this server, which lets it into an open database without waiting for a change or a turn.
         orrerydb::Database::backup_file(self.file_of(from), self.file_of(to)).map(drop)
+    }
+
+    fn identity(&self, name: &str) -> Option<String> {
+        served::identity(&self.file_of(name)).ok()
     }
 
     fn remove(&self, name: &str) -> Result<()> {

@@ -1,7 +1,7 @@
 //! The C interface: header, shared and static library, pkg-config file, examples in C and C++, misuse, under valgrind and gcc's
 //! address sanitizer.
 
-use super::{STEPS, blocks, compare, folder, header, hold, read, target_folder, write};
+use super::{STEPS, blocks, compare, folder, header, hold, read, served, target_folder, write};
 use crate::command::{Failure, Outcome, program};
 use crate::tools;
 use std::fs;
@@ -74,6 +74,7 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
     let run =
         |command: &[&str]| program(command[0]).args(&command[1..]).env("LD_LIBRARY_PATH", &library).output();
     gcc("capi/tests/conformance.c", "conformance", &[], &shared)?;
+    gcc("capi/tests/joined.c", "joined", &[], &shared)?;
     gcc("capi/tests/misuse.c", "misuse", &[], &shared)?;
     gcc("capi/tests/release_0_1.c", "release", &[], &shared)?;
     gcc("capi/examples/shop.c", "shop", &[], &shared)?;
@@ -96,6 +97,7 @@ fn walk(prefix: &Path) -> Result<Outcome, Failure> {
         compare(&format!("C, {name}{valgrind}"), &run(&command)?)?;
     }
     hold("C, a program of release 0.1", &run(&[&built("release")])?, "capi/tests/release_0_1.txt")?;
+    served::with_database(|file| run(&[&built("joined"), file]))?;
     run(&[&built("misuse-asan")])?;
     let misuse = built("misuse");
     run(&[&["valgrind"], VALGRIND, &[&misuse]].concat())?;

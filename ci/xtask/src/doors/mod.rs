@@ -5,6 +5,7 @@ pub mod c;
 pub mod header;
 pub mod javascript;
 pub mod python;
+mod served;
 
 use crate::command::{Failure, Outcome, cargo};
 use std::fs;

@@ -1,6 +1,6 @@
 //! The Python module: a wheel, installed into an empty virtual environment, walked there.
 
-use super::{STEPS, compare, folder, hold, target_folder};
+use super::{STEPS, compare, folder, hold, served, target_folder};
 use crate::command::{Failure, Outcome, Program, cargo, program, repository_root};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,6 +19,7 @@ pub fn run() -> Result<Outcome, Failure> {
     let released = run(&["py/tests/release_0_1.py"]).output()?;
     hold("Python, a program of release 0.1", &released, "py/tests/release_0_1.txt")?;
     run(&["py/tests/test_orrerydb.py"]).run()?;
+    served::with_database(|file| run(&["py/tests/joined.py", file]).run())?;
     let root = repository_root();
     let page = run(&[]).args([root.join("py/tests/follow.py"), root.join("docs/python.md")]);
     page.folder(folder("python-page")?).run()

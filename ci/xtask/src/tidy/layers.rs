@@ -49,7 +49,10 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-plants", &["orrery-base", "orrery-sim"]),
     ("orrery-threads", &["orrery-base"]),
     ("orrery-fuzz", &["orrery-base", "orrerydb"]),
-    ("orrerydb", &["orrery-base", "orrery-store", "orrery-types", "orrery-engine", "orrery-drivers"]),
+    (
+        "orrerydb",
+        &["orrery-base", "orrery-store", "orrery-types", "orrery-engine", "orrery-wire", "orrery-drivers"],
+    ),
     ("orrery-py", &["orrerydb"]),
     ("orrery-capi", &["orrerydb"]),
     ("orrery-wasm", &["orrerydb"]),

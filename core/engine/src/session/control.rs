@@ -127,7 +127,9 @@ async fn run_immediate(
         Control::AlterSystem { name, value } => show::alter_system(session, state, name, value)?,
         Control::Deallocate(name) => deallocate(state, name.as_deref())?,
         Control::Discard(what) => discard(state, *what)?,
-        Control::Channel(ast::ChannelCommand::Listen(_)) if !state.settings.is_served => {
+        Control::Channel(ast::ChannelCommand::Listen(_))
+            if !state.settings.is_served || state.settings.is_joined =>
+        {
             return Err(Error::unsupported("LISTEN without a server"));
         }
         Control::Channel(command) => {

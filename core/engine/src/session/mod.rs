@@ -6,6 +6,7 @@ pub(crate) mod channels;
 pub(crate) mod control;
 pub(crate) mod cursors;
 pub(crate) mod identity;
+pub(crate) mod joined;
 pub(crate) mod login;
 pub(crate) mod mailbox;
 pub(crate) mod on_commit;
@@ -30,7 +31,7 @@ use crate::session::settings::Settings;
 use crate::session::transaction::Explicit;
 use crate::session::view::{CatalogView, Viewpoint};
 use crate::statement::copy::{CopyIn, CopyOut};
-use crate::statement::params::{Params, refuse_nul};
+use crate::statement::params::Params;
 use crate::statement::plans::Prepared;
 use crate::statement::point::PointCache;
 use crate::statement::result::Execution;
@@ -41,7 +42,6 @@ use orrery_base::task::{Cancel, Task, lock};
 use orrery_base::{Cx, Error, Result, SqlState, Timestamp};
 use orrery_exec::{Batch, MemoryQuota};
 use orrery_expr::functions::SessionSequences;
-use orrery_parse as parse;
 use orrery_types::SqlType;
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU64;
@@ -281,9 +281,7 @@ impl Session {
     /// Parses a text of any number of statements. Errors: 42601, 0A000, 54001, with positions in the whole text; they fail an
     /// open transaction block.
     pub fn parse(&self, text: &str) -> Result<Vec<Arc<Prepared>>> {
-        let all = refuse_nul(text).and_then(|()| parse::statements(text));
-        let all = all.inspect_err(|_| self.slot.fail_transaction())?;
-        Ok(all.into_iter().map(|parsed| Arc::new(Prepared::new(Arc::new(parsed), Vec::new()))).collect())
+        joined::Parser::parse(text).inspect_err(|_| self.slot.fail_transaction())
     }
 
     /// Parses a text of one statement, or finds it in the plan cache. Names and types are checked at execution. Errors: as

@@ -45,6 +45,8 @@ pub struct Settings {
     pub(crate) assumed: crate::session::identity::Assumed,
     /// A client of a server has the session. The next four mean nothing to another.
     pub(crate) is_served: bool,
+    /// See [`crate::Session::join`].
+    pub is_joined: bool,
     /// `client_encoding`
     pub charset: Charset,
     /// `idle_in_transaction_session_timeout` in milliseconds; 0 is none.
@@ -81,6 +83,7 @@ impl Default for Settings {
             trusts_bodies: false,
             assumed: Default::default(),
             is_served: false,
+            is_joined: false,
             charset: Charset::Utf8,
             idle_in_transaction_timeout_ms: 0,
             idle_session_timeout_ms: 0,
@@ -338,7 +341,12 @@ impl Settings {
     /// DISCARD ALL
     pub(crate) fn discard_all(&mut self) -> Result<()> {
         let defaults = self.defaults.clone();
-        *self = Settings { is_served: self.is_served, defaults: defaults.clone(), ..Settings::default() };
+        *self = Settings {
+            is_served: self.is_served,
+            is_joined: self.is_joined,
+            defaults: defaults.clone(),
+            ..Settings::default()
+        };
         defaults.iter().try_for_each(|(name, value)| self.set(name, Some(value)))
     }
 
@@ -418,7 +426,7 @@ impl Settings {
             methods: self.methods,
             format: self.format,
             trusts_bodies: self.trusts_bodies,
-            keeps_types: self.is_served,
+            keeps_types: self.is_served && !self.is_joined,
         }
     }
 

@@ -33,6 +33,10 @@ pub struct Prepared {
     pub(crate) figures: OnceLock<Arc<StatementFigures>>,
     /// The text that it is counted by, if not its own.
     counted_as: Option<Arc<str>>,
+    /// See [`Prepared::as_of`].
+    moment: Option<u64>,
+    /// See [`Prepared::note_fields`].
+    noted_fields: Mutex<Option<Arc<[Field]>>>,
 }
 
 /// A statement bound and planned under one catalog and one session's settings.
@@ -90,7 +94,8 @@ impl Prepared {
     /// Wraps a parsed statement. `declared`: parameter types given beforehand.
     pub fn new(parsed: Arc<Parsed>, declared: Vec<SqlType>) -> Self {
         let (planned, typed, figures) = (Mutex::new(None), Mutex::default(), OnceLock::new());
-        Prepared { parsed, declared, planned, typed, variants: Mutex::default(), figures, counted_as: None }
+        let (variants, counted_as, moment, noted_fields) = Default::default();
+        Prepared { parsed, declared, planned, typed, variants, figures, counted_as, moment, noted_fields }
     }
 
     /// The statement within this one, whose parameters are its own: that of EXPLAIN or DECLARE.
@@ -274,13 +279,25 @@ impl Prepared {
         }
         let text = format!("timestamptz 'epoch' + interval '{micros} microseconds'").into();
         let parsed = Parsed { as_of: Some(AsOf { text, at: 0 }), ..(*self.parsed).clone() };
-        Ok(Prepared::new(Arc::new(parsed), self.declared.clone()))
+        Ok(Prepared { moment: Some(micros), ..Prepared::new(Arc::new(parsed), self.declared.clone()) })
+    }
+
+    /// What [`Prepared::as_of`] made it with.
+    pub fn moment(&self) -> Option<u64> {
+        self.moment
+    }
+
+    /// Another process planned it, with these columns: they stand in for a plan's in [`Prepared::fields`].
+    pub fn note_fields(&self, fields: &Arc<[Field]>) {
+        *lock(&self.noted_fields) = self.is_query().then(|| fields.clone());
     }
 
     /// The output columns of a SELECT under its latest plan, if it has one.
     pub fn fields(&self) -> Option<Vec<Field>> {
         let asked = lock(&self.planned).clone();
-        let planned = asked.or_else(|| lock(&self.typed).last().map(|it| it.1.clone()))?;
+        let Some(planned) = asked.or_else(|| lock(&self.typed).last().map(|it| it.1.clone())) else {
+            return lock(&self.noted_fields).as_deref().map(<[Field]>::to_vec);
+        };
         match &*planned.bound {
             Bound::Dml(Statement::Query(plan)) => Some(plan.root.fields.clone()),
             _ => None,
@@ -289,10 +306,10 @@ impl Prepared {
 
     /// Whether [`Prepared::fields`] are these; copies nothing.
     pub fn has_fields(&self, fields: &[Field]) -> bool {
-        matches!(
-            lock(&self.planned).as_ref().map(|planned| &*planned.bound),
-            Some(Bound::Dml(Statement::Query(plan))) if plan.root.fields == fields
-        )
+        match lock(&self.planned).as_ref().map(|planned| &*planned.bound) {
+            Some(bound) => matches!(bound, Bound::Dml(Statement::Query(plan)) if plan.root.fields == fields),
+            None => lock(&self.noted_fields).as_deref() == Some(fields),
+        }
     }
 
     /// How many parameters it has.

@@ -162,6 +162,12 @@ impl Rows {
         tag
     }
 
+    /// Whether they are a SELECT's that has run to its end, and found one row or none.
+    pub fn is_one_row_at_hand(&self) -> bool {
+        let Some(Source::Batches(batches)) = &self.source else { return false };
+        self.tag == Tag::rows("SELECT", 0) && batches.len() <= 1 && batches.iter().all(|it| it.row_count == 1)
+    }
+
     /// The client asks for more after a pause: a cancellation that came meanwhile is for nothing, and the timeout begins anew.
     pub fn resume(&mut self, deadline: Option<u64>) {
         self.link.cancel.reset();

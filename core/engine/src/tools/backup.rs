@@ -25,10 +25,10 @@ pub struct BackupSource {
 
 /// Rows of one tree, in order.
 pub struct Piece {
-    tree: TreeId,
+    pub tree: TreeId,
     /// Lengths of each key and value.
-    lengths: Vec<(u32, u32)>,
-    bytes: Vec<u8>,
+    pub lengths: Vec<(u32, u32)>,
+    pub bytes: Vec<u8>,
 }
 
 impl Piece {

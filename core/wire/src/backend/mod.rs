@@ -5,6 +5,7 @@
 
 mod copy;
 mod extended;
+mod joined;
 mod results;
 mod statement;
 
@@ -164,6 +165,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
     async fn converse(&mut self) -> Result<()> {
         let mut body = Vec::new();
         self.end_round().await?;
+        if self.settings.is_joined {
+            return Box::pin(self.answer_calls()).await;
+        }
         loop {
             let tag = self.next_message(&mut body).await?;
             let message = Message::decode(tag, &body)?;

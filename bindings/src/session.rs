@@ -1,0 +1,255 @@
+//! Where a connection's statements run: in this process, or in the server that it has joined. All above this file is the same for both.
+
+use crate::connection::Answer;
+use crate::database::{Engine, Shared};
+#[cfg(unix)]
+use crate::joined;
+use crate::stream::{Link, RowStream};
+use orrery_base::{Error, Result};
+use orrery_engine::{
+    Cancel, CopyIn, CopyOut, Execution, ForText, Prepared, Rows, SchemaScript, StatementDescription,
+    TableDescription, Tag,
+};
+use orrery_types::SqlType;
+use orrery_types::columns::Batch;
+use orrery_types::datum::Datum;
+#[cfg(unix)]
+use orrery_wire::join::{Call, Columns, Source};
+use std::sync::Arc;
+
+/// Its methods are those of [`orrery_engine::Session`], driven to their answers.
+pub(crate) enum Session {
+    Embedded(orrery_engine::Session),
+    #[cfg(unix)]
+    Joined(Box<joined::Session>),
+}
+
+impl Session {
+    pub(crate) fn new(shared: &Shared) -> Session {
+        match &shared.engine {
+            Engine::Embedded(engine) => Session::Embedded(engine.session()),
+            #[cfg(unix)]
+            Engine::Joined(server) => {
+                Session::Joined(joined::Session::new(shared.check_process().map(|()| server)).into())
+            }
+        }
+    }
+
+    /// For the point path, which only this kind has.
+    #[inline]
+    pub(crate) fn embedded(&self) -> Option<&orrery_engine::Session> {
+        match self {
+            Session::Embedded(session) => Some(session),
+            #[cfg(unix)]
+            Session::Joined(_) => None,
+        }
+    }
+
+    pub(crate) fn id(&self) -> u64 {
+        match self {
+            Session::Embedded(session) => session.id(),
+            #[cfg(unix)]
+            Session::Joined(session) => session.id,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn transaction_status(&self) -> Option<bool> {
+        match self {
+            Session::Embedded(session) => session.transaction_status(),
+            #[cfg(unix)]
+            Session::Joined(session) => session.transaction_status(),
+        }
+    }
+
+    pub(crate) fn cancel_handle(&self) -> Cancel {
+        match self {
+            Session::Embedded(session) => session.cancel_handle(),
+            #[cfg(unix)]
+            Session::Joined(session) => session.cancel_handle(),
+        }
+    }
+
+    pub(crate) fn prepare(&self, sql: &str) -> Result<Arc<Prepared>> {
+        match self {
+            Session::Embedded(session) => session.prepare(sql),
+            #[cfg(unix)]
+            Session::Joined(session) => session.prepare(sql),
+        }
+    }
+
+    pub(crate) fn parse(&self, sql: &str) -> Result<Vec<Arc<Prepared>>> {
+        match self {
+            Session::Embedded(session) => session.parse(sql),
+            #[cfg(unix)]
+            Session::Joined(session) => session.parse(sql),
+        }
+    }
+
+    pub(crate) fn prepare_text(&self, sql: &str) -> Result<ForText> {
+        match self {
+            Session::Embedded(session) => session.prepare_text(sql),
+            #[cfg(unix)]
+            Session::Joined(session) => Ok(ForText {
+                prepared: session.prepare(sql)?,
+                params: Vec::new(),
+                places: Default::default(),
+            }),
+        }
+    }
+
+    pub(crate) fn execute(
+        &self,
+        link: &Link,
+        prepared: &Arc<Prepared>,
+        params: Vec<Datum>,
+    ) -> Result<Answer> {
+        match self {
+            Session::Embedded(session) => match link.answer(session.execute(prepared, params))? {
+                Execution::Done(tag) => Ok(Answer::Done(tag)),
+                Execution::Rows(rows) => {
+                    let head = (rows.fields().into(), rows.tag(), rows.format());
+                    Ok(Answer::Rows(RowStream::new(link.clone(), Work::Embedded(rows), head, session.id())))
+                }
+            },
+            #[cfg(unix)]
+            Session::Joined(session) => session.execute(link, prepared, params),
+        }
+    }
+
+    pub(crate) fn execute_many(
+        &self,
+        link: &Link,
+        prepared: &Arc<Prepared>,
+        types: Vec<SqlType>,
+        params: Batch,
+    ) -> Result<Tag> {
+        match self {
+            Session::Embedded(session) => match link.answer(session.execute_many(prepared, types, params))? {
+                Execution::Done(tag) => Ok(tag),
+                Execution::Rows(_) => {
+                    Err(Error::internal("a statement over many rows of parameters gave rows"))
+                }
+            },
+            #[cfg(unix)]
+            Session::Joined(session) => {
+                let params = Columns::of(&params, types)?;
+                session.call(link, &Call::ExecuteMany { statement: Source::of(prepared), params })
+            }
+        }
+    }
+
+    pub(crate) fn describe_statement(
+        &self,
+        link: &Link,
+        prepared: &Arc<Prepared>,
+    ) -> Result<StatementDescription> {
+        match self {
+            Session::Embedded(session) => link.answer(session.describe_statement(prepared)),
+            #[cfg(unix)]
+            Session::Joined(session) => {
+                session.call(link, &Call::DescribeStatement { statement: Source::of(prepared) })
+            }
+        }
+    }
+
+    pub(crate) fn describe(&self, link: &Link) -> Result<Vec<TableDescription>> {
+        match self {
+            Session::Embedded(session) => link.drive(session.describe()),
+            #[cfg(unix)]
+            Session::Joined(session) => session.call(link, &Call::DescribeTables),
+        }
+    }
+
+    pub(crate) fn schema_script(&self, link: &Link) -> Result<SchemaScript> {
+        match self {
+            Session::Embedded(session) => link.drive(session.schema_script()),
+            #[cfg(unix)]
+            Session::Joined(session) => session.call(link, &Call::SchemaScript),
+        }
+    }
+
+    pub(crate) fn copy_in(&self, link: &Link, prepared: &Arc<Prepared>) -> Result<Work<CopyIn>> {
+        match self {
+            Session::Embedded(session) => link.drive(session.copy_in(prepared)).map(Work::Embedded),
+            #[cfg(unix)]
+            Session::Joined(session) => session.copy_in(link, prepared).map(Work::Joined),
+        }
+    }
+
+    pub(crate) fn copy_out(&self, link: &Link, prepared: &Arc<Prepared>) -> Result<(Tag, Work<CopyOut>)> {
+        match self {
+            Session::Embedded(session) => {
+                link.drive(session.copy_out(prepared)).map(|copy| (copy.tag(), Work::Embedded(copy)))
+            }
+            #[cfg(unix)]
+            Session::Joined(session) => {
+                session.copy_out(link, prepared).map(|(handle, tag)| (tag, Work::Joined(handle)))
+            }
+        }
+    }
+}
+
+/// A statement under way. Dropping it ends it.
+pub(crate) enum Work<T> {
+    Embedded(T),
+    #[cfg(unix)]
+    Joined(joined::Handle),
+}
+
+impl Work<Rows> {
+    pub(crate) fn next_batch(self, link: &Link) -> Result<(Option<Batch>, Tag, Self)> {
+        match self {
+            Work::Embedded(rows) => {
+                link.answer(rows.next_batch()).map(|(rows, batch)| (batch, rows.tag(), Work::Embedded(rows)))
+            }
+            #[cfg(unix)]
+            Work::Joined(mut handle) => {
+                let (columns, tag) = handle.next::<Columns, _>(link.watch.as_ref())?;
+                Ok((columns.map(|it| it.batch()).transpose()?, tag, Work::Joined(handle)))
+            }
+        }
+    }
+
+    /// Whether its next batch would wait for another statement of its session.
+    pub(crate) fn is_held_up(&self) -> bool {
+        match self {
+            Work::Embedded(_) => false,
+            #[cfg(unix)]
+            Work::Joined(handle) => handle.is_busy(),
+        }
+    }
+}
+
+impl Work<CopyIn> {
+    pub(crate) fn write(self, link: &Link, bytes: &[u8]) -> Result<Self> {
+        match self {
+            Work::Embedded(copy) => link.drive(copy.write(bytes.to_vec())).map(Work::Embedded),
+            #[cfg(unix)]
+            Work::Joined(handle) => handle.write(bytes, link.watch.as_ref()).map(|()| Work::Joined(handle)),
+        }
+    }
+
+    pub(crate) fn finish(self, link: &Link) -> Result<Tag> {
+        match self {
+            Work::Embedded(copy) => link.drive(copy.finish()),
+            #[cfg(unix)]
+            Work::Joined(handle) => handle.finish(link.watch.as_ref()),
+        }
+    }
+}
+
+impl Work<CopyOut> {
+    pub(crate) fn read(self, link: &Link) -> Result<(Option<Vec<u8>>, Tag, Self)> {
+        match self {
+            Work::Embedded(copy) => {
+                let (copy, data) = link.drive(copy.next())?;
+                Ok((data.map(|data| data.bytes), copy.tag(), Work::Embedded(copy)))
+            }
+            #[cfg(unix)]
+            Work::Joined(mut handle) => {
+                handle.next(link.watch.as_ref()).map(|(bytes, tag)| (bytes, tag, Work::Joined(handle)))
+            }
+        }
+    }
+}

@@ -1,0 +1,256 @@
+//! The conversation with a process that has joined: each call is one method of the engine (see [`crate::join`]).
+
+use super::{Backend, Host, Phase};
+use crate::channel::Transport;
+use crate::join::{ANSWER, CALL, Call, Codec, Columns, Executed, Source, frame};
+use crate::violation;
+use orrery_base::time::Micros;
+use orrery_base::{Error, Result};
+use orrery_engine::{BackupSource, CopyIn, CopyOut, Execution, Prepared, Rows, Session, Task};
+use orrery_sql::binary::Reader;
+use orrery_types::columns::datum_at;
+use orrery_types::datum::Datum;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+impl<T: Transport, H: Host> Backend<T, H> {
+    /// Errors: why the connection ended; the client just hangs up.
+    pub(super) async fn answer_calls(&mut self) -> Result<()> {
+        let (mut open, mut has_turn, mut block) = (BTreeMap::new(), false, None);
+        for number in 0..u64::MAX {
+            let mut body = Vec::new();
+            if self.next_message(&mut body).await? != CALL {
+                return Err(violation("a process that has joined sends nothing but calls"));
+            }
+            let (is_cancelled, call): (bool, Call) = Codec::decode(&mut Reader(&body))?;
+            drop(body);
+            let answer = async {
+                if call.begins_statement() && !has_turn {
+                    self.host.admit().await?;
+                    has_turn = true;
+                }
+                let (session, host) = (&self.session, &mut self.host);
+                Callee { session, host, open: &mut open, handle: number, is_cancelled, statement: None }
+                    .answer(call)
+                    .await
+            };
+            let answer = answer.await;
+            self.session.mailbox().end().map_or(Ok(()), Err)?;
+            self.refresh_settings();
+            // A COPY FROM has the session's state until it ends.
+            if self.session.settings().is_some() {
+                block = self.session.transaction_status();
+            }
+            frame(&mut self.channel.output.bytes, ANSWER, u32::MAX as usize, |into| {
+                (block, answer.as_ref().err().cloned()).encode(into);
+                into.extend(answer.unwrap_or_default());
+            })?;
+            // What is under way holds a snapshot, as a block does.
+            self.phase = if block.is_none() && open.is_empty() { Phase::Idle } else { Phase::IdleInBlock };
+            if self.phase == Phase::Idle {
+                self.host.release();
+                has_turn = false;
+            }
+            self.rest().await?;
+        }
+        Ok(())
+    }
+}
+
+/// What is under way between calls.
+enum Work {
+    Rows(Box<Rows>),
+    CopyIn(Box<CopyIn>),
+    CopyOut(Box<CopyOut>),
+    Backup(BackupSource),
+}
+
+/// The statement that a piece of work belongs to.
+struct Running {
+    prepared: Arc<Prepared>,
+    begun: Micros,
+    offset_chars: u32,
+}
+
+/// One call while it is answered.
+struct Callee<'a, H> {
+    session: &'a Session,
+    host: &'a mut H,
+    open: &'a mut BTreeMap<u64, (Work, Option<Running>)>,
+    /// Of what it leaves under way.
+    handle: u64,
+    is_cancelled: bool,
+    /// The statement that ends with it.
+    statement: Option<Running>,
+}
+
+impl<H: Host> Callee<'_, H> {
+    async fn answer(mut self, call: Call) -> Result<Vec<u8>> {
+        let answer = self.dispatch(call).await;
+        let offset_chars = self.statement.as_ref().map_or(0, |it| it.offset_chars);
+        self.observe(answer.as_ref().err());
+        answer.map_err(|error| error.shifted(offset_chars))
+    }
+
+    async fn dispatch(&mut self, call: Call) -> Result<Vec<u8>> {
+        let session = self.session;
+        match call {
+            Call::Execute { statement, params } => self.execute(&statement, params).await.map(encoded),
+            Call::ExecuteMany { statement, params } => {
+                let (prepared, batch) = (self.begin(&statement)?, params.batch()?);
+                match self.run(session.execute_many(&prepared, params.types, batch)).await? {
+                    Execution::Done(tag) => Ok(encoded(tag)),
+                    Execution::Rows(_) => {
+                        Err(Error::internal("a statement over many rows of parameters gave rows"))
+                    }
+                }
+            }
+            Call::DescribeStatement { statement } => {
+                self.run(session.describe_statement(&prepare(session, &statement)?)).await.map(encoded)
+            }
+            Call::DescribeTables => self.run(session.describe()).await.map(encoded),
+            Call::SchemaScript => self.run(session.schema_script()).await.map(encoded),
+            Call::CopyIn { statement } => {
+                let prepared = self.begin(&statement)?;
+                let copy = self.run(session.copy_in(&prepared)).await?;
+                Ok(encoded(self.keep(Work::CopyIn(copy.into()))))
+            }
+            Call::CopyOut { statement } => {
+                let prepared = self.begin(&statement)?;
+                let copy = self.run(session.copy_out(&prepared)).await?;
+                let tag = copy.tag();
+                Ok(encoded((self.keep(Work::CopyOut(copy.into())), tag)))
+            }
+            Call::Backup => {
+                let source = self.run(session.database().backup_source()).await?;
+                Ok(encoded(self.keep(Work::Backup(source))))
+            }
+            Call::Next { handle } => self.next(handle).await,
+            Call::Write { handle, bytes } => {
+                let Work::CopyIn(copy) = self.resume(handle)? else {
+                    return Err(violation("no COPY FROM has this handle"));
+                };
+                let copy = self.run(copy.write(bytes)).await?;
+                self.keep(Work::CopyIn(copy.into()));
+                Ok(Vec::new())
+            }
+            Call::Close { handles } => {
+                self.close(handles).await;
+                Ok(Vec::new())
+            }
+            Call::FailTransaction => {
+                session.fail_transaction();
+                Ok(Vec::new())
+            }
+        }
+    }
+
+    async fn execute(&mut self, statement: &Source, params: Vec<Datum>) -> Result<Executed> {
+        let (session, prepared) = (self.session, self.begin(statement)?);
+        if let Some(command) =
+            session.database_command(&prepared).inspect_err(|_| session.fail_transaction())?
+        {
+            return Ok(Executed::Done { tag: self.host.manage(session, command).await? });
+        }
+        let rows = match self.run(session.execute(&prepared, params)).await? {
+            Execution::Done(tag) => return Ok(Executed::Done { tag }),
+            Execution::Rows(rows) => rows,
+        };
+        let (fields, format, tag) = (rows.fields().to_vec(), rows.format(), rows.tag());
+        if !rows.is_one_row_at_hand() {
+            return Ok(Executed::Rows { fields, format, tag, handle: self.keep(Work::Rows(rows.into())) });
+        }
+        let (_, batch) = self.run(rows.next_batch()).await?;
+        let values = batch.map(|batch| {
+            batch
+                .columns
+                .iter()
+                .zip(&fields)
+                .map(|(column, field)| datum_at(&**column, field.ty, 0))
+                .collect::<Result<_>>()
+        });
+        Ok(Executed::Row { values: values.transpose()?, fields, format })
+    }
+
+    async fn next(&mut self, handle: u64) -> Result<Vec<u8>> {
+        let (answer, rest) = match self.resume(handle)? {
+            Work::Rows(rows) => {
+                let (rows, batch) = self.run(rows.next_batch()).await?;
+                let types = rows.fields().iter().map(|field| field.ty).collect();
+                let columns = batch.as_ref().map(|batch| Columns::of(batch, types)).transpose()?;
+                (encoded((columns, rows.tag())), batch.map(|_| Work::Rows(rows.into())))
+            }
+            Work::CopyIn(copy) => (encoded(self.run(copy.finish()).await?), None),
+            Work::CopyOut(copy) => {
+                let (copy, data) = self.run(copy.next()).await?;
+                let (tag, rest) = (copy.tag(), data.is_some().then(|| Work::CopyOut(copy.into())));
+                (encoded((data.map(|data| data.bytes), tag)), rest)
+            }
+            Work::Backup(source) => {
+                let (piece, rest) = self.run(source.next()).await?.unzip();
+                (encoded(piece), rest.map(Work::Backup))
+            }
+        };
+        if let Some(rest) = rest {
+            self.keep(rest);
+        }
+        Ok(answer)
+    }
+
+    async fn close(&mut self, handles: Vec<u64>) {
+        for handle in handles {
+            drop(self.resume(handle));
+            self.observe(None);
+        }
+        // A sort or join that was not read to its end leaves files behind.
+        if let Some(task) = self.session.database().tidy() {
+            self.host.run(task).await;
+        }
+    }
+
+    fn begin(&mut self, statement: &Source) -> Result<Arc<Prepared>> {
+        let prepared = prepare(self.session, statement)?;
+        let (begun, offset_chars) = (self.host.now(), statement.offset_chars);
+        self.statement = Some(Running { prepared: prepared.clone(), begun, offset_chars });
+        Ok(prepared)
+    }
+
+    fn keep(&mut self, work: Work) -> u64 {
+        self.open.insert(self.handle, (work, self.statement.take()));
+        self.handle
+    }
+
+    fn resume(&mut self, handle: u64) -> Result<Work> {
+        let (work, statement) =
+            self.open.remove(&handle).ok_or_else(|| violation("nothing has this handle"))?;
+        (self.handle, self.statement) = (handle, statement);
+        Ok(work)
+    }
+
+    fn observe(&mut self, error: Option<&Error>) {
+        if let Some(Running { prepared, begun, .. }) = self.statement.take() {
+            self.host.observe(&prepared, begun, &self.session.settings().unwrap_or_default(), error);
+        }
+    }
+
+    async fn run<T: Send>(&mut self, task: Task<T>) -> T {
+        if self.is_cancelled {
+            self.session.mailbox().cancel();
+        }
+        self.host.run(task).await
+    }
+}
+
+fn prepare(session: &Session, source: &Source) -> Result<Arc<Prepared>> {
+    let prepared = session.prepare(&source.text)?;
+    match source.moment {
+        Some(micros) => prepared.as_of(micros).map(Arc::new),
+        None => Ok(prepared),
+    }
+}
+
+fn encoded(answer: impl Codec) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    answer.encode(&mut bytes);
+    bytes
+}
