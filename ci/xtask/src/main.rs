@@ -5,6 +5,7 @@
 //! file except where a command says so (`tidy --shrink` lowers `ci/ratchet.txt`).
 
 mod cargo_deny;
+mod clients;
 mod command;
 mod doors;
 mod metadata;
@@ -24,6 +25,7 @@ const USAGE: &str = "usage: cargo xtask COMMAND
   doors [c|python|node|browser|quick]
                      build the C library, the Python wheel and the npm package, and walk each from a clean environment;
                      quick: Node and browser with the module that `test` builds
+  clients [ARGS...]  run PostgreSQL's clients against the server; the arguments are pytest's
   header             write capi/include/orrery.h anew
   wasm [core|package]
                      build the core for WASM, fail if it imports anything; then the npm package, and hold its size
@@ -67,6 +69,7 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         ("doors", [door]) if door == "node" => doors::javascript::node(),
         ("doors", [door]) if door == "browser" => doors::javascript::browser(),
         ("doors", [door]) if door == "quick" => doors::javascript::run_quickly(),
+        ("clients", rest) => clients::run(rest),
         ("header", []) => doors::header::update(),
         ("wasm", []) => match wasm::run()? {
             Outcome::Passed => wasm::package::run(),

@@ -4,7 +4,7 @@
 
 use crate::command::{Failure, Outcome, cargo, repository_root};
 use crate::step::{Step, run_all};
-use crate::{cargo_deny, doors, tidy, tools, wasm};
+use crate::{cargo_deny, clients, doors, tidy, tools, wasm};
 
 const STEPS: &[Step] = &[
     Step { name: "format", is_slow: false, may_lack_tools: false, run: format },
@@ -27,6 +27,7 @@ const STEPS: &[Step] = &[
         may_lack_tools: true,
         run: doors::javascript::run_quickly,
     },
+    Step { name: "clients", is_slow: false, may_lack_tools: true, run: || clients::run(&[]) },
     Step { name: "corpora", is_slow: true, may_lack_tools: false, run: corpora },
     Step { name: "differential", is_slow: true, may_lack_tools: false, run: differential },
     Step { name: "doors, as shipped", is_slow: true, may_lack_tools: true, run: doors::javascript::run },

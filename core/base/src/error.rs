@@ -228,6 +228,8 @@ pub enum Subject {
     Column,
     DataType,
     Constraint,
+    /// What was being done, as the line of a COPY.
+    Context,
 }
 
 impl Error {

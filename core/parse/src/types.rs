@@ -175,7 +175,9 @@ impl Parser<'_> {
 
     /// A cast to the type that follows.
     pub(super) fn cast_to_type(&mut self, input: Box<Expr>) -> Result<ExprKind> {
+        let is_oid = self.is_word("oid")? || self.is_word("pg_catalog")? && self.is_word_at(2, "oid")?;
         let TypeName { ty, named } = self.any_type_name()?;
+        let ty = if is_oid && ty.element().is_some() { SqlType::Array(Element::OID) } else { ty };
         Ok(match named {
             None => ExprKind::Cast { input, ty },
             Some(named) => ExprKind::NamedCast { input, named },

@@ -265,6 +265,8 @@ impl Element {
     pub const INT2_VECTOR: Element = Element { tag: SqlType::Int2.tag(), modifier: 1 };
     /// Likewise of an `oidvector`.
     pub const OID_VECTOR: Element = Element { tag: SqlType::Int8.tag(), modifier: 1 };
+    /// Of an `oid[]` in a served statement, which is a `bigint[]` to everything but the protocol. Never stored.
+    pub const OID: Element = Element { tag: SqlType::Int8.tag(), modifier: 2 };
 
     fn is_vector(self) -> bool {
         self == Element::INT2_VECTOR || self == Element::OID_VECTOR
@@ -531,7 +533,9 @@ impl SqlType {
             SqlType::Varchar(_) => SqlType::Varchar(None),
             SqlType::Char(_) => SqlType::Char(None),
             SqlType::TextBacked(own) => SqlType::TextBacked(own.base()),
-            SqlType::Array(element) => element.ty().base_of_value().array().unwrap_or(*self),
+            SqlType::Array(element) if element != Element::OID => {
+                element.ty().base_of_value().array().unwrap_or(*self)
+            }
             other => other,
         }
     }

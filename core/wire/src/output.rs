@@ -5,12 +5,15 @@ use crate::frontend::Formats;
 use orrery_base::{Error, Result, SqlState, Subject};
 use orrery_engine::{CopyLayout, Described, Field, Notification};
 use orrery_sql::binary::send_field;
-use orrery_sql::system::{type_length, type_modifier, type_oid};
+use orrery_sql::bind::{Signature, TextOf};
+use orrery_sql::system::{VOID_OID, type_length, type_modifier, type_oid};
 use orrery_types::SqlType;
+use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use orrery_types::encodings::Charset;
 use orrery_types::text::{self, FormatSettings};
 use std::fmt::{Display, Write as _};
+use std::sync::Arc;
 
 /// Bytes of one text of an error: it may quote a value of a gigabyte.
 const REPORT_BYTES_MAX: usize = 1 << 20;
@@ -60,12 +63,14 @@ pub(crate) struct Output {
     pub(crate) bytes: Vec<u8>,
     /// The client's encoding.
     pub(crate) charset: Charset,
+    /// While a portal runs: what its composite types are made of.
+    pub(crate) catalog: Option<Arc<Catalog>>,
     scratch: String,
 }
 
 impl Default for Output {
     fn default() -> Self {
-        Output { bytes: Vec::new(), charset: Charset::Utf8, scratch: String::new() }
+        Output { bytes: Vec::new(), charset: Charset::Utf8, catalog: None, scratch: String::new() }
     }
 }
 
@@ -122,21 +127,34 @@ impl Output {
         });
     }
 
-    /// RowDescription, or NoData.
-    pub(crate) fn row_description(&mut self, fields: Option<&[Field]>, formats: &Formats) {
+    /// RowDescription, or NoData. A statement has no formats yet.
+    pub(crate) fn row_description(
+        &mut self,
+        fields: Option<&[Field]>,
+        signature: Option<&Signature>,
+        formats: Option<&Formats>,
+    ) {
         let Some(fields) = fields else { return self.signal(Signal::NoData) };
         self.message(b'T', |out| {
             out.u16(fields.len() as u16);
             for (index, field) in fields.iter().enumerate() {
                 let ty = if field.ty == SqlType::Unknown { SqlType::Text } else { field.ty };
+                let source = signature.and_then(|it| it.columns.get(index));
+                let is_binary = formats.map(|it| it.is_binary(index));
+                let (oid, length) = match source.and_then(|it| it.text_of) {
+                    Some(TextOf::Void) => (VOID_OID, 4),
+                    // Its binary format is the object's number, which the result no longer has.
+                    Some(TextOf::Reg(kind)) if is_binary == Some(false) => (type_oid(SqlType::Reg(kind)), 4),
+                    _ => (type_oid(ty), type_length(ty)),
+                };
+                let (table, column) = source.and_then(|it| it.attribute).unwrap_or_default();
                 out.string(&field.name);
-                // The table and the column that it comes from are not known.
-                out.u32(0);
-                out.u16(0);
-                out.u32(type_oid(ty) as u32);
-                out.u16(type_length(ty) as u16);
-                out.u32(type_modifier(ty) as u32);
-                out.u16(formats.is_binary(index).into());
+                out.u32(table);
+                out.u16(column);
+                out.u32(oid as u32);
+                out.u16(length as u16);
+                out.u32(source.map_or_else(|| type_modifier(ty) as u32, |it| it.modifier as u32));
+                out.u16((is_binary == Some(true)).into());
             }
         });
     }
@@ -164,7 +182,7 @@ impl Output {
     fn value(&mut self, value: &Datum, index: usize, layout: RowLayout<'_>) -> Result<()> {
         let ty = layout.fields[index].ty;
         if value.is_null() || layout.formats.is_binary(index) {
-            return send_field(&mut self.bytes, value, ty, self.charset);
+            return send_field(&mut self.bytes, value, ty, self.charset, self.catalog.as_deref());
         }
         self.scratch.clear();
         text::format_into(&mut self.scratch, value, ty, layout.settings);
@@ -211,14 +229,20 @@ impl Output {
             Severity::Fatal => (b'E', "FATAL"),
         };
         let (code, position) = (error.code(), error.position().map(|it| it.to_string()));
+        let context = error.subject(Subject::Context);
+        // A detail repeats the context, alone or in parentheses at its end.
+        let detail = error.detail().filter(|it| Some(*it) != context);
+        let detail = detail
+            .map(|it| context.and_then(|context| it.strip_suffix(&format!(" ({context})"))).unwrap_or(it));
         let fields = [
             (b'S', Some(word)),
             (b'V', Some(word)),
             (b'C', Some(code.as_str())),
             (b'M', Some(error.message())),
-            (b'D', error.detail()),
+            (b'D', detail),
             (b'H', error.hint()),
             (b'P', position.as_deref()),
+            (b'W', context),
             (b's', error.subject(Subject::Schema)),
             (b't', error.subject(Subject::Table)),
             (b'c', error.subject(Subject::Column)),

@@ -112,14 +112,22 @@ fn walk_node(built: &Path) -> Result<Outcome, Failure> {
     run_node(&page, &[text(root.join("wasm/tests/follow.js")), text(root.join("docs/javascript.md"))])
 }
 
-fn walk_browser(built: &Path) -> Result<Outcome, Failure> {
-    let installed = BROWSERS.iter().find(|path| Path::new(path).exists()).copied();
-    if installed.is_none()
-        && let Outcome::Skipped(why) = tools::install_debian(&["chromium"])?
-    {
-        return Ok(Outcome::Skipped(format!("the browser door: {why}")));
+/// The browser, installed if need be; or what is missing here.
+pub fn chromium() -> Result<Result<&'static str, String>, Failure> {
+    if let Some(installed) = BROWSERS.iter().find(|path| Path::new(path).exists()) {
+        return Ok(Ok(installed));
     }
-    let chromium = installed.unwrap_or(CHROMIUM);
+    Ok(match tools::install_debian(&["chromium"])? {
+        Outcome::Passed => Ok(CHROMIUM),
+        Outcome::Skipped(why) => Err(why),
+    })
+}
+
+fn walk_browser(built: &Path) -> Result<Outcome, Failure> {
+    let chromium = match chromium()? {
+        Ok(chromium) => chromium,
+        Err(why) => return Ok(Outcome::Skipped(format!("the browser door: {why}"))),
+    };
     let tools = npm::tools()?;
     let site = site(built)?;
     copy_files("wasm/tests", &site.join("tests"))?;
@@ -158,7 +166,7 @@ fn site(built: &Path) -> Result<PathBuf, Failure> {
 }
 
 /// The shell, built like everything else of the native side.
-fn native_shell() -> Result<PathBuf, Failure> {
+pub fn native_shell() -> Result<PathBuf, Failure> {
     super::build_native()?;
     Ok(target_folder().join("debug/orrery"))
 }

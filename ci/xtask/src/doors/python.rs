@@ -31,9 +31,7 @@ pub fn installed() -> Result<Result<PathBuf, String>, Failure> {
     if let Some(python) = MADE.get() {
         return Ok(Ok(python.clone()));
     }
-    let has_python =
-        program("python3").args(["-c", "import sys, venv; assert sys.version_info >= (3, 10)"]).succeeds();
-    if !has_python {
+    if !is_installed() {
         return Ok(Err("the Python door needs python3, 3.10 or newer, with venv".into()));
     }
     // The tool that builds wheels may stay from run to run; the environment that they are installed into is new.
@@ -57,13 +55,19 @@ pub fn installed() -> Result<Result<PathBuf, String>, Failure> {
     Ok(Ok(MADE.get_or_init(|| python).clone()))
 }
 
+/// Whether a Python that is new enough is here.
+pub fn is_installed() -> bool {
+    program("python3").args(["-c", "import sys, venv; assert sys.version_info >= (3, 10)"]).succeeds()
+}
+
 /// An empty environment's interpreter.
-fn environment(path: &Path) -> Result<PathBuf, Failure> {
+pub fn environment(path: &Path) -> Result<PathBuf, Failure> {
     program("python3").args(["-m", "venv", "--clear"]).args([path]).run()?;
     Ok(path.join("bin/python"))
 }
 
-fn pip(python: &Path, arguments: &[&str]) -> Result<Outcome, Failure> {
+/// Installs into the environment of this interpreter.
+pub fn pip(python: &Path, arguments: &[&str]) -> Result<Outcome, Failure> {
     pip_of(python).args(arguments).install()
 }
 

@@ -18,6 +18,7 @@ use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec::MemoryQuota;
 use orrery_parse::ast::{DatabaseCommand, Statement};
 use orrery_plan::Field;
+use orrery_sql::bind::Signature;
 use orrery_sql::system::{type_of_oid, type_oid};
 use orrery_types::SqlType;
 use orrery_types::catalog::Catalog;
@@ -32,8 +33,9 @@ pub struct Described {
     pub description: StatementDescription,
     /// The numbers of the parameters' types.
     pub parameter_oids: Vec<u32>,
-    /// Where users' types in its parameters are found.
+    /// Where users' types in its parameters and columns are found.
     pub catalog: Arc<Catalog>,
+    pub signature: Option<Arc<Signature>>,
     pub(crate) prepared_at: Micros,
     /// PREPARE made it, not a message of the protocol.
     pub(crate) is_from_sql: bool,
@@ -47,7 +49,16 @@ impl Described {
         prepared_at: Micros,
     ) -> Self {
         let parameter_oids = description.parameters.iter().map(|&ty| type_oid(ty) as u32).collect();
-        Described { prepared, description, parameter_oids, catalog, prepared_at, is_from_sql: false }
+        let signature = prepared.as_ref().and_then(|it| it.signature(description.fields.as_deref()?));
+        Described {
+            prepared,
+            description,
+            parameter_oids,
+            catalog,
+            signature,
+            prepared_at,
+            is_from_sql: false,
+        }
     }
 
     /// The message of the error that tells a client to prepare a statement anew.
@@ -266,7 +277,7 @@ async fn declared(
         session.check_usable_for(prepared)?;
     }
     let has_parameters = prepared.as_ref().is_some_and(|it| it.param_count() > 0);
-    let catalog =
+    let mut catalog =
         if has_parameters { bind::look(session, cx).await?.2 } else { control::no_catalog().clone() };
     let mut types = oids.iter().map(|&oid| type_of_oid(&catalog, oid)).collect::<Result<Vec<_>>>()?;
     let prepared = prepared.map(|it| it.with_declared(&types));
@@ -275,6 +286,10 @@ async fn declared(
         Some(it) if has_parameters || !it.wants_tables_alone() => answer::described(session, cx, it).await?,
         _ => StatementDescription { parameters: Vec::new(), fields: None },
     };
+    let is_composite = |field: &Field| matches!(field.ty.element().unwrap_or(field.ty), SqlType::Record(1..));
+    if !has_parameters && fields.iter().flatten().any(is_composite) {
+        catalog = bind::look(session, cx).await?.2;
+    }
     types.resize(types.len().max(inferred.len()), SqlType::Unknown);
     let mut parameter_oids = oids.to_vec();
     parameter_oids.resize(types.len(), 0);

@@ -144,6 +144,7 @@ pub(crate) const FIXED: &[(&str, &str)] = &[
     ("max_identifier_length", "63"),
     ("max_index_keys", "32"),
     ("max_prepared_transactions", "0"),
+    ("password_encryption", "scram-sha-256"),
     ("server_encoding", "UTF8"),
     ("server_version", "15.0 (Orrery 0.1.0)"),
     ("server_version_num", "150000"),
@@ -221,6 +222,7 @@ pub(crate) const HINTS: &[(&str, &str)] = &[
     ("random_page_cost", "4"),
     ("row_security", "on"),
     ("seq_page_cost", "1"),
+    ("synchronize_seqscans", "on"),
     ("temp_buffers", "8MB"),
     ("vacuum_cost_delay", "0"),
 ];

@@ -6,54 +6,130 @@ use crate::session::control::set_text;
 use crate::session::settings::{Settings, on_off};
 use crate::session::{Session, StateGuard};
 use crate::statement::bind::Ready;
+use crate::statement::params::Params;
+use crate::statement::plans::Prepared;
 use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::run::Running;
 use arrow_array::{ArrayRef, Int64Array, StringArray};
 use orrery_base::{Error, Result, SqlState};
 use orrery_exec as exec;
 use orrery_exec::Batch;
-use orrery_parse::ast::SetValue;
+use orrery_parse::Parsed;
+use orrery_parse::ast::{SetValue, Statement};
 use orrery_plan::Field;
-use orrery_sql::bind::SetConfig;
+use orrery_sql::bind::{SetConfig, SetConfigItem};
 use orrery_store::MemoryBudget;
 use orrery_types::SqlType;
+use orrery_types::columns::{array_of, datum_at};
 use orrery_types::datum::Datum;
 use std::sync::Arc;
 
-/// `SELECT set_config(…)`: changes settings, one after the other, and gives what they are then. Errors: 22004 without a name.
-pub(crate) fn set_config(
+/// The arguments of all calls are held in memory.
+const CALL_COUNT_MAX: usize = 10_000;
+
+/// `SELECT set_config(…)`: changes settings, one after the other, and gives what they are then.
+pub(crate) async fn set_config(
     running: &mut Running<'_>,
     config: &SetConfig,
+    prepared: &Prepared,
     ready: &Ready,
     params: &[Datum],
 ) -> Result<Execution> {
-    let context = running.context(&ready.catalog, &config.param_types, params)?;
-    let mut columns: Vec<ArrayRef> = Vec::with_capacity(config.calls.len());
-    for [name, value, local] in &config.calls {
-        let Datum::Text(name) = exec::constant_in(&context, name)? else {
-            let message = "SET requires parameter name";
-            return Err(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, message));
-        };
-        let name = name.to_ascii_lowercase();
-        let value = exec::constant_in(&context, value)?;
-        let value = if let Datum::Text(value) = &value { Some(&**value) } else { None };
-        let local = matches!(exec::constant_in(&context, local)?, Datum::Bool(true));
-        running.state.check_setting(&ready.catalog, &name, value)?;
-        let now = if local && running.state.explicit.is_none() {
-            // Its transaction ends with it.
-            let mut settings = Settings::clone(&running.state.settings);
-            settings.set(&name, value)?;
-            settings.show(&name)?
-        } else {
-            set_text(running.state, &name, value, local)?;
-            shown(running.session, running.state, &name)?
-        };
-        columns.push(Arc::new(StringArray::from(vec![now])));
+    let before = running.state.settings.clone();
+    let mut lasting = running.state.explicit.is_none().then(|| before.clone());
+    let columns = items(running, config, prepared, ready, params, &mut lasting).await;
+    if let Some(lasting) = lasting {
+        running.state.settings = if columns.is_ok() { lasting } else { before };
     }
-    let batch = Batch { columns, row_count: 1 };
-    let rows =
-        Rows::of_batches(vec![batch], config.fields.clone(), Tag::rows("SELECT", 1), running.link(false));
-    Ok(Execution::Rows(rows))
+    let columns = columns?;
+    if running.is_implicit && !config.items.iter().all(|item| matches!(item, SetConfigItem::Call(_))) {
+        running.commit_alone().await?;
+    }
+    let row_count = columns[0].len();
+    let batches = Vec::from_iter((row_count > 0).then_some(Batch { columns, row_count }));
+    let tag = Tag::rows("SELECT", row_count as u64);
+    Ok(Execution::Rows(Rows::of_batches(batches, config.fields.clone(), tag, running.link(false))))
+}
+
+/// Outside a transaction block: the settings without the local changes, which end with the statement.
+type Lasting = Option<Arc<Settings>>;
+
+async fn items(
+    running: &mut Running<'_>,
+    config: &SetConfig,
+    prepared: &Prepared,
+    ready: &Ready,
+    params: &[Datum],
+    lasting: &mut Lasting,
+) -> Result<Vec<ArrayRef>> {
+    let context = running.context(&ready.catalog, &config.param_types, params)?;
+    let part = |statement: &Arc<Statement>| {
+        let parsed = Parsed { statement: statement.clone(), ..(*prepared.parsed).clone() };
+        Arc::new(Prepared::new(Arc::new(parsed), config.param_types.clone()))
+    };
+    let mut columns: Vec<ArrayRef> = Vec::with_capacity(config.items.len());
+    for (item, field) in config.items.iter().zip(&config.fields) {
+        let rows = match item {
+            SetConfigItem::Call(args) => {
+                vec![args.iter().map(|arg| exec::constant_in(&context, arg)).collect::<Result<_>>()?]
+            }
+            SetConfigItem::Calls(query) | SetConfigItem::Value(query) => {
+                rows_of(running, &part(query), params).await?
+            }
+        };
+        let values = match item {
+            SetConfigItem::Value(_) => rows.concat(),
+            _ => rows.iter().map(|args| set_one(running, ready, args, lasting)).collect::<Result<_>>()?,
+        };
+        columns.push(array_of(&values, field.ty)?);
+    }
+    Ok(columns)
+}
+
+async fn rows_of(
+    running: &mut Running<'_>,
+    query: &Arc<Prepared>,
+    params: &[Datum],
+) -> Result<Vec<Vec<Datum>>> {
+    let mut part = Running { is_implicit: false, ..running.reborrow() };
+    let Execution::Rows(mut rows) = Box::pin(part.prepared(query, Params::Fitted(params.to_vec()))).await?
+    else {
+        return Err(Error::internal("a query that gives no rows"));
+    };
+    let mut all = Vec::new();
+    while let Some(batch) = rows.pull(running.cx).await? {
+        if all.len() + batch.row_count > CALL_COUNT_MAX {
+            let message = format!("set_config is called for at most {CALL_COUNT_MAX} rows");
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
+        }
+        for row in 0..batch.row_count {
+            let values = batch
+                .columns
+                .iter()
+                .zip(rows.fields())
+                .map(|(column, field)| datum_at(&**column, field.ty, row));
+            all.push(values.collect::<Result<_>>()?);
+        }
+    }
+    Ok(all)
+}
+
+/// One call of `set_config`. Errors: 22004 without a name.
+fn set_one(running: &mut Running<'_>, ready: &Ready, args: &[Datum], lasting: &mut Lasting) -> Result<Datum> {
+    let [Datum::Text(name), value, local] = args else {
+        return Err(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, "SET requires parameter name"));
+    };
+    let name = name.to_ascii_lowercase();
+    let value = if let Datum::Text(value) = value { Some(&**value) } else { None };
+    running.state.check_setting(&ready.catalog, &name, value)?;
+    let is_local = *local == Datum::Bool(true);
+    if let Some(lasting) = lasting.as_mut().filter(|_| !is_local) {
+        std::mem::swap(&mut running.state.settings, lasting);
+        set_text(running.state, &name, value, false)?;
+        std::mem::swap(&mut running.state.settings, lasting);
+    }
+    set_text(running.state, &name, value, is_local && lasting.is_none())?;
+    Ok(Datum::Text(shown(running.session, running.state, &name)?.into()))
 }
 
 /// The columns of SHOW.

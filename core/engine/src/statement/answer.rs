@@ -130,7 +130,7 @@ pub(crate) fn description(
         described.map(|it| it.parameters).map_err(|error| orrery_parse::shift(error, inner.offset_chars))
     };
     let planned = bind(prepared)?;
-    let (parameters, fields) = match &*planned.bound {
+    let (mut parameters, fields) = match &*planned.bound {
         Bound::Dml(statement) => (statement.param_types().to_vec(), run::fields_of(statement).cloned()),
         Bound::Control(Control::SetConfig(config)) => {
             (config.param_types.clone(), Some(config.fields.clone()))
@@ -152,5 +152,8 @@ pub(crate) fn description(
         }
         Bound::Control(_) | Bound::Ddl(_) => (Vec::new(), None),
     };
+    for (index, ty) in parameters.iter_mut().enumerate() {
+        *ty = planned.signature.parameters.get(&index).copied().unwrap_or(*ty);
+    }
     Ok(StatementDescription { parameters, fields })
 }

@@ -59,7 +59,12 @@ pub(crate) fn is_none(what: &str) -> Error {
 }
 
 /// COPY … TO. `takes`: the client takes the bytes; the rows they are made of come then (see [`CopyOut`]).
-pub(crate) async fn to(running: &mut Running<'_>, copy: &CopyTo, takes: bool) -> Result<Execution> {
+pub(crate) async fn to(
+    running: &mut Running<'_>,
+    copy: &CopyTo,
+    ready: &Ready,
+    takes: bool,
+) -> Result<Execution> {
     let source = Arc::new(Prepared::new(copy.source.clone(), Vec::new()));
     let charset = running.state.settings.charset;
     // The binary format is that of the columns' own types.
@@ -75,7 +80,13 @@ pub(crate) async fn to(running: &mut Running<'_>, copy: &CopyTo, takes: bool) ->
         let Execution::Rows(rows) = Box::pin(running.prepared(&source, none())).await? else {
             return Err(no_rows());
         };
-        let out = copy::CopyOut::new(copy.format.clone(), rows.fields(), rows.format(), charset)?;
+        let out = copy::CopyOut::new(
+            copy.format.clone(),
+            rows.fields(),
+            rows.format(),
+            charset,
+            ready.catalog.clone(),
+        )?;
         return Ok(Execution::Rows(rows.with_copy(out)));
     };
     if takes {
@@ -86,7 +97,13 @@ pub(crate) async fn to(running: &mut Running<'_>, copy: &CopyTo, takes: bool) ->
     let Execution::Rows(mut rows) = Box::pin(whole.prepared(&source, none())).await? else {
         return Err(no_rows());
     };
-    let mut out = copy::CopyOut::new(copy.format.clone(), rows.fields(), rows.format(), charset)?;
+    let mut out = copy::CopyOut::new(
+        copy.format.clone(),
+        rows.fields(),
+        rows.format(),
+        charset,
+        ready.catalog.clone(),
+    )?;
     let cx = running.cx;
     let file = open(cx, name, true).await?;
     let outcome = async {

@@ -14,7 +14,7 @@ use orrery_expr::functions;
 use orrery_parse as parse;
 use orrery_parse::{AsOf, Parsed, ast};
 use orrery_plan::{Field, Plan, Statement};
-use orrery_sql::bind::{self, BindSettings, Bound, ParamUse};
+use orrery_sql::bind::{self, BindSettings, Bound, ParamUse, Signature};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Table};
 use std::collections::BTreeMap;
@@ -51,6 +51,7 @@ pub(crate) struct Planned {
     sizes: Arc<[(Arc<Table>, u64)]>,
     /// How each parameter came by its type.
     uses: Arc<[ParamUse]>,
+    pub(crate) signature: Arc<Signature>,
     /// No operator takes the values' own types: they are read as texts are, and must lose nothing by it.
     pub(crate) is_exact: bool,
 }
@@ -312,6 +313,16 @@ impl Prepared {
         }
     }
 
+    /// The signature of its latest plan that gives these columns.
+    pub fn signature(&self, fields: &[Field]) -> Option<Arc<Signature>> {
+        let of = |planned: &Planned| {
+            let Bound::Dml(statement) = &*planned.bound else { return None };
+            (super::run::fields_of(statement)? == fields).then(|| planned.signature.clone())
+        };
+        let asked = lock(&self.planned).as_ref().and_then(of);
+        asked.or_else(|| lock(&self.typed).iter().rev().find_map(|it| of(&it.1)))
+    }
+
     /// How many parameters it has.
     pub fn param_count(&self) -> usize {
         self.parsed.param_count as usize
@@ -398,7 +409,7 @@ impl Prepared {
     /// Binds and plans.
     fn plan(&self, catalog: &Arc<Catalog>, settings: BindSettings, types: &[SqlType]) -> Result<Planned> {
         catalog.start_memo();
-        let (bound, uses) = bind::bind_with_uses(&self.parsed, catalog, types, settings)?;
+        let (bound, uses, signature) = bind::bind_with_uses(&self.parsed, catalog, types, settings)?;
         let bound = Arc::new(bound);
         let point = match &*bound {
             // The short path reads the present.
@@ -412,8 +423,17 @@ impl Prepared {
             _ => Vec::new(),
         };
         let sizes = tables.into_iter().map(|table| (table.clone(), table.assumed_rows())).collect();
-        let uses = uses.into();
-        Ok(Planned { catalog: catalog.clone(), settings, bound, point, sizes, uses, is_exact: false })
+        let (uses, signature) = (uses.into(), Arc::new(signature));
+        Ok(Planned {
+            catalog: catalog.clone(),
+            settings,
+            bound,
+            point,
+            sizes,
+            uses,
+            signature,
+            is_exact: false,
+        })
     }
 }
 

@@ -288,7 +288,7 @@ impl Running<'_> {
             params.check_exact(&context, param_types(statement))?;
         }
         if let Bound::Control(Control::CopyTo(copy)) = &*ready.bound {
-            return copy::to(self, copy, matches!(params, Params::TakesCopy)).await;
+            return copy::to(self, copy, &ready, matches!(params, Params::TakesCopy)).await;
         }
         match (&params, &*ready.bound) {
             (Params::TakesCopy, _) => return Err(copy::is_none("COPY … TO STDOUT")),
@@ -311,7 +311,9 @@ impl Running<'_> {
                 cursors::declare(self, declare, prepared, &params).await
             }
             Bound::Control(Control::Run(run)) => functions::run(self, run, &ready, values, 0).await,
-            Bound::Control(Control::SetConfig(config)) => show::set_config(self, config, &ready, values),
+            Bound::Control(Control::SetConfig(config)) => {
+                Box::pin(show::set_config(self, config, prepared, &ready, values)).await
+            }
             Bound::Control(control) => control::in_transaction(self, control, &ready).await,
         }
     }

@@ -163,6 +163,14 @@ pub type Eval = fn(&EvalContext<'_>, &[Value], usize) -> Result<Value>;
 pub type TypedEval = fn(&TypedCall<'_>) -> Result<Value>;
 
 impl Scalar {
+    /// Whether its empty text stands for PostgreSQL's `void`.
+    pub fn is_void(&self) -> bool {
+        matches!(self.name, "pg_notify" | "setseed" | "pg_advisory_unlock_all")
+            || ["pg_sleep", "pg_advisory_lock", "pg_advisory_xact_lock"]
+                .iter()
+                .any(|it| self.name.starts_with(it))
+    }
+
     /// A function or operator that is strict and immutable, until the methods below say otherwise.
     pub const fn new(name: &'static str, args: &'static [SqlType], result: ResultType, eval: Eval) -> Scalar {
         Scalar {

@@ -107,7 +107,7 @@ mod tests {
             let ty = type_of_oid(&catalog, oid.parse().unwrap()).unwrap();
             let value = text::parse(shown, ty).unwrap();
             let mut bytes = Vec::new();
-            send(&mut bytes, &value, ty, Charset::Utf8).unwrap();
+            send(&mut bytes, &value, ty, Charset::Utf8, None).unwrap();
             assert_eq!(bytes.iter().map(|it| format!("{it:02x}")).collect::<String>(), hex, "{line}");
             let back = receive(&bytes, ty, Charset::Utf8, &catalog).unwrap();
             assert!(back.identical(&value), "{line}: {back:?}");
@@ -121,7 +121,7 @@ mod tests {
             let [oid, shown, _] = line.split('\t').collect::<Vec<_>>()[..] else { panic!("{line}") };
             let ty = type_of_oid(&catalog, oid.parse().unwrap()).unwrap();
             let mut bytes = Vec::new();
-            send(&mut bytes, &text::parse(shown, ty).unwrap(), ty, Charset::Utf8).unwrap();
+            send(&mut bytes, &text::parse(shown, ty).unwrap(), ty, Charset::Utf8, None).unwrap();
             for (at, byte) in (0..bytes.len()).flat_map(|at| [0, 0x7f, 0xff].map(|byte| (at, byte))) {
                 let mut damaged = bytes.clone();
                 damaged[at] = byte;

@@ -1,35 +1,50 @@
 //! A value to its binary format.
 
 use super::{EPOCH_DAYS, EPOCH_MICROS, IPV4, IPV6, JSON_VERSION, range_flag, sign};
-use crate::system::type_oid;
+use crate::system::{oids, type_oid};
+use orrery_types::catalog::{Catalog, UserTypeKind};
+use orrery_types::record::RecordValue;
+
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::array::ArrayValue;
 use orrery_types::datum::Datum;
 use orrery_types::encodings::Charset;
 use orrery_types::numeric::Numeric;
-use orrery_types::text::FormatSettings;
+use orrery_types::text::{self, FormatSettings};
 use orrery_types::text_backed::network::Address;
 use orrery_types::text_backed::ranges::{self, Range};
 use orrery_types::text_backed::{Span, TextBacked, money, timetz};
 use orrery_types::{Element, Reg, SqlType};
 
 /// Appends a value behind its length, or -1 for NULL. Errors: those of [`send`]; 54000.
-pub fn send_field(out: &mut Vec<u8>, value: &Datum, ty: SqlType, charset: Charset) -> Result<()> {
+pub fn send_field(
+    out: &mut Vec<u8>,
+    value: &Datum,
+    ty: SqlType,
+    charset: Charset,
+    catalog: Option<&Catalog>,
+) -> Result<()> {
     if value.is_null() {
         out.extend((-1_i32).to_be_bytes());
         return Ok(());
     }
-    with_length(out, |out| send(out, value, ty, charset))
+    with_length(out, |out| send(out, value, ty, charset, catalog))
 }
 
-/// Appends a value's bytes. Errors: 22P05 for a character that the encoding lacks.
-pub fn send(out: &mut Vec<u8>, value: &Datum, ty: SqlType, charset: Charset) -> Result<()> {
+/// Appends a value's bytes. Without a catalog, fields of rows go as their base types. Errors: 22P05 for a character that the encoding lacks.
+pub fn send(
+    out: &mut Vec<u8>,
+    value: &Datum,
+    ty: SqlType,
+    charset: Charset,
+    catalog: Option<&Catalog>,
+) -> Result<()> {
     match (value, ty) {
         (Datum::Null, _) => {}
         (Datum::Bool(value), _) => out.push(u8::from(*value)),
         (Datum::Int2(value), _) => out.extend(value.to_be_bytes()),
         (Datum::Int4(value), _) => out.extend(value.to_be_bytes()),
-        (Datum::Int8(value), SqlType::Reg(_)) => out.extend((*value as u32).to_be_bytes()),
+        (Datum::Int8(value), SqlType::Reg(_)) => out.extend((text::oid(*value)? as u32).to_be_bytes()),
         (Datum::Int8(value) | Datum::Time(value), _) => out.extend(value.to_be_bytes()),
         (Datum::Float4(value), _) => out.extend(value.to_be_bytes()),
         (Datum::Float8(value), _) => out.extend(value.to_be_bytes()),
@@ -54,15 +69,10 @@ pub fn send(out: &mut Vec<u8>, value: &Datum, ty: SqlType, charset: Charset) -> 
             out.extend(interval.days.to_be_bytes());
             out.extend(interval.months.to_be_bytes());
         }
-        (Datum::Array(value), _) => array(out, value, element_of(ty).unwrap_or(value.element), charset)?,
-        (Datum::Record(record), _) => {
-            out.extend((record.fields.len() as u32).to_be_bytes());
-            for field in &record.fields {
-                let ty = if field.ty == SqlType::Unknown { SqlType::Text } else { field.ty };
-                out.extend((type_oid(ty) as u32).to_be_bytes());
-                send_field(out, &field.value, ty, charset)?;
-            }
+        (Datum::Array(value), _) => {
+            array(out, value, element_of(ty).unwrap_or(value.element), charset, catalog)?
         }
+        (Datum::Record(value), _) => record(out, value, ty, charset, catalog)?,
     }
     Ok(())
 }
@@ -70,7 +80,7 @@ pub fn send(out: &mut Vec<u8>, value: &Datum, ty: SqlType, charset: Charset) -> 
 /// The type that an array's elements travel as.
 pub(super) fn element_of(ty: SqlType) -> Option<SqlType> {
     match ty {
-        SqlType::Array(Element::OID_VECTOR) => Some(SqlType::Reg(Reg::Oid)),
+        SqlType::Array(Element::OID_VECTOR | Element::OID) => Some(SqlType::Reg(Reg::Oid)),
         _ => ty.element().filter(|it| *it != SqlType::Unknown),
     }
 }
@@ -105,12 +115,46 @@ fn numeric(out: &mut Vec<u8>, value: &Numeric) {
     out.extend(head.into_iter().chain(groups).flat_map(u16::to_be_bytes));
 }
 
-fn array(out: &mut Vec<u8>, array: &ArrayValue, element: SqlType, charset: Charset) -> Result<()> {
+fn array(
+    out: &mut Vec<u8>,
+    array: &ArrayValue,
+    element: SqlType,
+    charset: Charset,
+    catalog: Option<&Catalog>,
+) -> Result<()> {
     let has_nulls = array.items.iter().any(Datum::is_null);
     let head = [array.dimensions.len() as u32, u32::from(has_nulls), type_oid(element) as u32];
     let bounds = array.dimensions.iter().flat_map(|it| [it.length, it.lower as u32]);
     out.extend(head.into_iter().chain(bounds).flat_map(u32::to_be_bytes));
-    array.items.iter().try_for_each(|item| send_field(out, item, element, charset))
+    array.items.iter().try_for_each(|item| send_field(out, item, element, charset, catalog))
+}
+
+/// A value knows only the base types of its fields; drivers hold what they get against the declared ones.
+fn record(
+    out: &mut Vec<u8>,
+    record: &RecordValue,
+    ty: SqlType,
+    charset: Charset,
+    catalog: Option<&Catalog>,
+) -> Result<()> {
+    let own = if let SqlType::Record(id) = ty { catalog.and_then(|it| it.types.get(&id)) } else { None };
+    let declared = match own.map(|it| &it.kind) {
+        Some(UserTypeKind::Composite(fields)) => &fields[..],
+        _ => &[],
+    };
+    let tags = |ty: SqlType| (ty.base().tag(), ty.base().element().map(|it| it.tag()));
+    out.extend((record.fields.len() as u32).to_be_bytes());
+    for (place, field) in record.fields.iter().enumerate() {
+        let (ty, domain) = match (declared.get(place), field.ty) {
+            // The type may have been altered since the statement was described.
+            (Some((_, ty, domain)), own) if tags(*ty) == tags(own) => (*ty, *domain),
+            (_, SqlType::Unknown | SqlType::Enum(0)) => (SqlType::Text, None),
+            (_, own) => (own, None),
+        };
+        out.extend((domain.map_or_else(|| type_oid(ty), oids::of) as u32).to_be_bytes());
+        send_field(out, &field.value, ty, charset, catalog)?;
+    }
+    Ok(())
 }
 
 fn text_backed(out: &mut Vec<u8>, text: &str, ty: TextBacked, charset: Charset) -> Result<()> {
@@ -163,5 +207,5 @@ fn range(out: &mut Vec<u8>, range: &Range, span: Span) -> Result<()> {
     });
     out.push(flags.sum());
     let mut values = lower.value.iter().chain(&upper.value);
-    values.try_for_each(|value| send_field(out, value, span.element(), Charset::Utf8))
+    values.try_for_each(|value| send_field(out, value, span.element(), Charset::Utf8, None))
 }

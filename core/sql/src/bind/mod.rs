@@ -11,6 +11,7 @@ mod expressions;
 mod procedures;
 mod queries;
 mod set_config;
+mod signature;
 mod state;
 mod system;
 mod system_columns;
@@ -32,7 +33,7 @@ pub(crate) use definitions::inheritance::{check_persistence, index_name, index_w
 pub(crate) use definitions::partitions::{check_bound, check_keys};
 pub(crate) use definitions::sequence::serial_default;
 pub(crate) use definitions::view_names::{
-    columns_read, still_reads, still_used, with_renamed_column, with_renamed_relation,
+    columns_read, still_reads, still_used, text_with_schemas, with_renamed_column, with_renamed_relation,
 };
 pub use definitions::view_names::{qualified_text, reads_relations};
 use definitions::{alter, lock_table};
@@ -55,8 +56,10 @@ use orrery_types::text::FormatSettings;
 pub use procedures::Run;
 pub use queries::row_marks::KEY_OF;
 use queries::scope;
-pub use set_config::SetConfig;
+pub use set_config::{SetConfig, SetConfigItem};
+pub use signature::{ColumnSource, Signature, TextOf, is_passed_as_text};
 use state::CteUses;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -301,23 +304,25 @@ pub fn bind(
     bind_with_uses(parsed, catalog, param_types, settings).map(|it| it.0)
 }
 
-/// As [`bind`]; says with it how each parameter came by its type.
+/// As [`bind`]; says with it how each parameter came by its type, and what a served session tells its client.
 pub fn bind_with_uses(
     parsed: &Parsed,
     catalog: &Catalog,
     param_types: &[SqlType],
     settings: BindSettings,
-) -> Result<(Bound, Vec<ParamUse>)> {
+) -> Result<(Bound, Vec<ParamUse>, Signature)> {
     access::admit(catalog, parsed)?;
     let mut uses = Rc::new(CteUses::default());
     let mut param_uses: Rc<ParamUses> = Rc::default();
     let mut first_error = None;
     loop {
         let known = uses.repeated_count();
-        let error = match bind_once(parsed, catalog, param_types, settings, (&uses, &param_uses)) {
+        let signature = Rc::default();
+        let error = match bind_once(parsed, catalog, param_types, settings, (&uses, &param_uses, &signature))
+        {
             Ok(bound) => {
                 let bound = access::authorize(catalog, &parsed.statement, bound)?;
-                return Ok((bound, param_uses.all(parsed.param_count as usize)));
+                return Ok((bound, param_uses.all(parsed.param_count as usize), signature.take()));
             }
             Err(error) => error,
         };
@@ -333,17 +338,26 @@ pub fn bind_with_uses(
     }
 }
 
+/// What outlives the binders of a statement.
+type Notes<'a> = (&'a Rc<CteUses>, &'a Rc<ParamUses>, &'a Rc<RefCell<Signature>>);
+
 fn binder_of<'c>(
     parsed: &Parsed,
     catalog: &'c Catalog,
     param_types: &[SqlType],
     settings: BindSettings,
-    (uses, param_uses): (&Rc<CteUses>, &Rc<ParamUses>),
+    (uses, param_uses, signature): Notes<'_>,
 ) -> Binder<'c> {
     let mut binder = Binder::new(catalog, param_types, parsed.param_count as usize);
     (binder.methods, binder.reading.format) = (settings.methods, settings.format);
     binder.reading.trusts_bodies = settings.trusts_bodies;
     binder.reading.keeps_types = settings.keeps_types;
+    if settings.keeps_types && parsed.of.is_none() {
+        use ast::Statement::{Delete, Insert, Merge, Query, Update};
+        let is_of_rows = matches!(*parsed.statement, Query(_) | Insert(_) | Update(_) | Delete(_) | Merge(_));
+        binder.reading.signature = is_of_rows.then(|| signature.clone());
+        binder.parameters.take_as_texts(is_passed_as_text);
+    }
     binder.inside.called = parsed.of.clone();
     binder.keys.marks.is_cursor = parsed.is_cursor;
     binder.with.uses = uses.clone();
@@ -357,7 +371,7 @@ fn bind_once(
     catalog: &Catalog,
     param_types: &[SqlType],
     settings: BindSettings,
-    uses: (&Rc<CteUses>, &Rc<ParamUses>),
+    uses: Notes<'_>,
 ) -> Result<Bound> {
     let new = || binder_of(parsed, catalog, param_types, settings, uses);
     if let Some(run) = procedures::run_of(catalog, &parsed.statement, new)? {
@@ -538,6 +552,7 @@ fn bind_query(mut binder: Binder<'_>, query: &ast::Query) -> Result<Bound> {
     }
     let is_cursor = binder.keys.marks.is_cursor;
     let mut query = binder.query(query)?;
+    binder.note_result(&query);
     binder.show_rows(&mut query)?;
     if is_cursor {
         binder.add_keys(&mut query);

@@ -1,79 +1,118 @@
 //! `SELECT set_config(name, value, is_local), …`: SET as a query, which clients and dumps use since its arguments may be parameters.
-//! Such a query consists of these calls alone; in any other place the function is refused (0A000).
+//! The call is an item of the statement's own SELECT: the only one, or any of a SELECT without clauses, whose items are evaluated from
+//! left to right. In any other place the function is refused (0A000).
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::names::output_name;
 use crate::bind::state::Level;
-use orrery_base::{Error, Result};
+use orrery_base::Result;
 use orrery_expr::Expr;
-use orrery_parse::ast::{self, ExprKind, FunctionCall, Select, SelectItem, SetExpr};
+use orrery_parse::ast::{self, ExprKind, Select, SelectItem, SetExpr};
 use orrery_plan::Field;
 use orrery_types::CastContext;
 use orrery_types::SqlType;
 use std::rc::Rc;
+use std::sync::Arc;
 
 const NAME: &str = "set_config";
+/// The setting's name, its value (NULL: the default), and whether it is for this transaction alone.
+const ARGUMENT_TYPES: [SqlType; 3] = [SqlType::Text, SqlType::Text, SqlType::Bool];
 
-/// Settings to change, in this order.
+/// A query that changes settings.
 #[derive(Clone, Debug)]
 pub struct SetConfig {
-    /// Of each: its name, its value (NULL: the default), and whether it is for this transaction alone.
-    pub calls: Vec<[Expr; 3]>,
-    /// What shows the values after it.
+    pub items: Vec<SetConfigItem>,
+    /// One for each item.
     pub fields: Vec<Field>,
     /// The types of the statement's parameters.
     pub param_types: Vec<SqlType>,
 }
 
-fn call_of(item: &SelectItem) -> Option<(&FunctionCall, String)> {
-    let SelectItem::Expr { expr, alias } = item else { return None };
-    let ExprKind::Function(call) = &expr.kind else { return None };
-    let label = alias.as_ref().map_or_else(|| output_name(expr), |alias| alias.text.clone());
-    (call.name.text == NAME && call.args.len() == 3).then_some((call, label))
-}
-
-/// The calls that a query consists of, with their columns' names.
-fn calls_of(query: &ast::Query) -> Option<Vec<(&FunctionCall, String)>> {
-    let ast::Query { with, body: SetExpr::Select(select), order_by, limit, offset, locks, .. } = query else {
-        return None;
-    };
-    let Select { distinct, distinct_on, items, from, filter, group_by, having, windows, .. } = &**select;
-    let is_bare = with.is_empty() && order_by.is_empty() && limit.is_none() && offset.is_none();
-    let is_plain = !distinct && distinct_on.is_empty() && from.is_empty() && filter.is_none();
-    let is_whole = group_by.is_empty() && having.is_none() && windows.is_empty() && locks.is_empty();
-    if !(is_bare && is_plain && is_whole) || items.is_empty() {
-        return None;
-    }
-    items.iter().map(call_of).collect()
+/// What gives a column of it. Queries are bound when their turn comes.
+#[derive(Clone, Debug)]
+pub enum SetConfigItem {
+    /// A call with these arguments.
+    Call(Vec<Expr>),
+    /// A call for each row of this query, whose columns are the arguments.
+    Calls(Arc<ast::Statement>),
+    /// No call: the one value of this query.
+    Value(Arc<ast::Statement>),
 }
 
 impl Binder<'_> {
     /// See the module. `None`: the query is another.
     pub(super) fn set_config(&mut self, query: &ast::Query) -> Result<Option<SetConfig>> {
-        let Some(calls) = calls_of(query) else { return Ok(None) };
-        let outside = std::mem::replace(
-            &mut self.level,
-            Level { forbidden: Some("arguments of set_config"), ..Level::default() },
-        );
-        let mut found = SetConfig { calls: Vec::new(), fields: Vec::new(), param_types: Vec::new() };
-        for (call, label) in calls {
-            let mut args = Vec::with_capacity(3);
-            let types = [SqlType::Text, SqlType::Text, SqlType::Bool];
-            for ((arg, at), ty) in self.located(&Rc::default(), &call.args)?.into_iter().zip(types) {
-                let is_subquery = arg.any(&mut |it| matches!(it, Expr::Subquery { .. }));
-                if is_subquery || arg.is_volatile() {
-                    let message = "a subquery or a volatile value as an argument of set_config";
-                    return Err(Error::unsupported(message).at(at));
-                }
-                args.push(self.coerce(arg, ty, CastContext::Implicit, at)?);
+        let Some(select) = select_of_calls(query) else { return Ok(None) };
+        let with_items = |items| {
+            let body = SetExpr::Select(Select { items, ..select.clone() }.into());
+            ast::Query { body, ..query.clone() }
+        };
+        let statement = |query: ast::Query| Arc::new(ast::Statement::Query(query));
+        let (mut items, mut fields) = (Vec::new(), Vec::new());
+        for item in &select.items {
+            let SelectItem::Expr { expr, alias } = item else { return Ok(None) };
+            let name = alias.as_ref().map_or_else(|| output_name(expr), |alias| alias.text.clone());
+            self.level = Level { forbidden: Some("a SELECT of set_config"), ..Level::default() };
+            let Some(args) = arguments_of(item) else {
+                let value = self.expr(&Rc::default(), expr)?;
+                let value = self.known(value, expr.at)?;
+                fields.push(Field { name, ty: self.shown(value)?.ty() });
+                items.push(SetConfigItem::Value(statement(with_items(vec![item.clone()]))));
+                continue;
+            };
+            fields.push(Field { name, ty: SqlType::Text });
+            if has_one_row(select)
+                && let Some(args) = self.constant_arguments(args)?
+            {
+                items.push(SetConfigItem::Call(args));
+                continue;
             }
-            let args = <[Expr; 3]>::try_from(args);
-            found.calls.push(args.map_err(|_| Error::internal("set_config without three arguments"))?);
-            found.fields.push(Field { name: label, ty: SqlType::Text });
+            let calls =
+                with_items(args.iter().zip(ARGUMENT_TYPES).map(|(arg, ty)| cast_item(arg, ty)).collect());
+            self.level = Level::default();
+            self.query(&calls)?;
+            items.push(SetConfigItem::Calls(statement(calls)));
         }
-        self.level = outside;
         self.check_params()?;
-        found.param_types.clone_from(&self.parameters.types);
-        Ok(Some(found))
+        Ok(Some(SetConfig { items, fields, param_types: self.parameters.types.clone() }))
     }
+
+    /// `None`: it takes a query to compute them.
+    fn constant_arguments(&mut self, args: &[ast::Expr]) -> Result<Option<Vec<Expr>>> {
+        let args = self.located(&Rc::default(), args)?.into_iter().zip(ARGUMENT_TYPES);
+        let args = args.map(|((arg, at), ty)| self.coerce(arg, ty, CastContext::Implicit, at));
+        let args = args.collect::<Result<Vec<_>>>()?;
+        let needs_query =
+            |arg: &Expr| arg.is_volatile() || arg.any(&mut |it| matches!(it, Expr::Subquery { .. }));
+        Ok((!args.iter().any(needs_query)).then_some(args))
+    }
+}
+
+fn arguments_of(item: &SelectItem) -> Option<&[ast::Expr]> {
+    let SelectItem::Expr { expr: ast::Expr { kind: ExprKind::Function(call), .. }, .. } = item else {
+        return None;
+    };
+    (call.name.text == NAME && call.args.len() == ARGUMENT_TYPES.len()).then_some(&call.args)
+}
+
+fn cast_item(arg: &ast::Expr, ty: SqlType) -> SelectItem {
+    let expr = ast::Expr { kind: ExprKind::Cast { input: Box::new(arg.clone()), ty }, at: arg.at };
+    SelectItem::Expr { expr, alias: None }
+}
+
+fn has_one_row(select: &Select) -> bool {
+    select.from.is_empty() && select.filter.is_none()
+}
+
+/// The SELECT of a query of this kind.
+fn select_of_calls(query: &ast::Query) -> Option<&Select> {
+    let ast::Query { with, body: SetExpr::Select(select), order_by, limit, offset, locks, .. } = query else {
+        return None;
+    };
+    let Select { distinct, distinct_on, items, group_by, having, windows, .. } = &**select;
+    let is_bare = with.is_empty() && order_by.is_empty() && limit.is_none() && offset.is_none();
+    let is_plain = !distinct && distinct_on.is_empty() && (items.len() == 1 || has_one_row(select));
+    let is_whole = group_by.is_empty() && having.is_none() && windows.is_empty() && locks.is_empty();
+    (is_bare && is_plain && is_whole && items.iter().any(|item| arguments_of(item).is_some()))
+        .then_some(select)
 }

@@ -19,6 +19,8 @@ pub(super) struct Reading {
     pub(super) trusts_bodies: bool,
     /// See [`super::BindSettings::keeps_types`].
     pub(super) keeps_types: bool,
+    /// Shared with the binders of the statement's parts.
+    pub(super) signature: Option<Rc<RefCell<super::Signature>>>,
     /// The statement defines something that is bound again later: a literal may not depend on the settings.
     pub(super) defines: bool,
     /// What is being bound was stored: its literals are read under the default settings.
@@ -38,12 +40,17 @@ pub(super) struct Parameters {
 
 impl Parameters {
     pub(super) fn new(given: &[SqlType], count: usize) -> Self {
-        let (mut types, mut read) = (given.to_vec(), Vec::new());
-        types.resize(count.max(given.len()), SqlType::Unknown);
-        for (index, ty) in types.iter_mut().enumerate().filter(|it| matches!(it.1, SqlType::Enum(_))) {
-            read.push((index, std::mem::replace(ty, SqlType::Text)));
+        let mut parameters = Parameters { types: given.to_vec(), ..Parameters::default() };
+        parameters.types.resize(count.max(given.len()), SqlType::Unknown);
+        parameters.take_as_texts(|ty| matches!(ty, SqlType::Enum(_)));
+        parameters
+    }
+
+    /// Those of such types come as texts, which the plan reads.
+    pub(super) fn take_as_texts(&mut self, is_such: fn(SqlType) -> bool) {
+        for (index, ty) in self.types.iter_mut().enumerate().filter(|it| is_such(*it.1)) {
+            self.read.push((index, std::mem::replace(ty, SqlType::Text)));
         }
-        Parameters { types, read, uses: Rc::default() }
     }
 }
 

@@ -63,7 +63,7 @@ impl Binder<'_> {
 
     /// A relation of the system with its `tableoid`.
     pub(super) fn with_number(&mut self, name: &Name, of: (Logical, Scope)) -> (Logical, Scope) {
-        let (root, mut scope) = of;
+        let (root, mut scope) = self.with_catalog_types(of);
         let own = names::last(&name.text);
         let Some((number, _)) = system::SYSTEM_RELATIONS.iter().find(|it| it.1 == own) else {
             return (root, scope);

@@ -6,7 +6,7 @@ mod tuples;
 
 use crate::binary;
 use crate::bind::CopyFrom;
-use orrery_base::{Cx, Error, Result, SqlState, limits};
+use orrery_base::{Cx, Error, Result, SqlState, Subject, limits};
 use orrery_exec as exec;
 use orrery_exec::{Batch, ExecContext};
 use orrery_expr::Expr;
@@ -224,12 +224,13 @@ impl CopyIn {
 
     fn in_line(&self, error: Error, line: u64) -> Error {
         let place = format!("COPY {}, line {line}", orrery_types::names::shown(&self.copy.table.name));
-        let detail = match error.detail() {
-            Some(column) if column.starts_with(COLUMN) => format!("{place}, {column}"),
-            Some(detail) => format!("{detail} ({place})"),
-            None => place,
+        let (place, detail) = match error.detail() {
+            Some(column) if column.starts_with(COLUMN) => (format!("{place}, {column}"), None),
+            detail => (place, detail),
         };
-        error.moved_to(None).with_detail(detail)
+        // Programs in the process see no context, so the detail says it too.
+        let detail = detail.map_or_else(|| place.clone(), |detail| format!("{detail} ({place})"));
+        error.moved_to(None).with_detail(detail).about(Subject::Context, place)
     }
 }
 

@@ -6,9 +6,11 @@ use crate::bind::{CopyFormat, ForceQuote};
 use orrery_base::{Error, Result, SqlState};
 use orrery_exec::Batch;
 use orrery_plan::Field;
+use orrery_types::catalog::Catalog;
 use orrery_types::columns::datum_at;
 use orrery_types::encodings::Charset;
 use orrery_types::text::{self, FormatSettings};
+use std::sync::Arc;
 
 /// Some rows, whole.
 #[derive(Default)]
@@ -28,6 +30,7 @@ pub struct CopyOut {
     /// The value that is being written.
     cell: String,
     charset: Charset,
+    catalog: Arc<Catalog>,
     /// The names, or the signature, are still to come.
     header: bool,
 }
@@ -39,6 +42,7 @@ impl CopyOut {
         fields: &[Field],
         settings: FormatSettings,
         client_encoding: Charset,
+        catalog: Arc<Catalog>,
     ) -> Result<Self> {
         let mut force = vec![format.force_quote == ForceQuote::All; fields.len()];
         if let ForceQuote::Of(names) = &format.force_quote {
@@ -51,7 +55,16 @@ impl CopyOut {
             }
         }
         let (header, charset) = (format.header || format.binary, format.encoding.unwrap_or(client_encoding));
-        Ok(CopyOut { format, settings, fields: fields.to_vec(), force, cell: String::new(), charset, header })
+        Ok(CopyOut {
+            format,
+            settings,
+            fields: fields.to_vec(),
+            force,
+            cell: String::new(),
+            charset,
+            catalog,
+            header,
+        })
     }
 
     pub fn is_binary(&self) -> bool {
@@ -88,7 +101,7 @@ impl CopyOut {
             into.bytes.extend((self.fields.len() as u16).to_be_bytes());
             for (column, field) in batch.columns.iter().zip(&self.fields) {
                 let value = datum_at(&**column, field.ty, row)?;
-                binary::send_field(&mut into.bytes, &value, field.ty, self.charset)?;
+                binary::send_field(&mut into.bytes, &value, field.ty, self.charset, Some(&self.catalog))?;
             }
             into.ends.push(into.bytes.len());
         }

@@ -48,7 +48,7 @@ CREATE VIEW pg_catalog.pg_type AS SELECT oid, typname, typnamespace, typowner, t
     NULL::text AS typdefaultbin, typdefault, typacl
     FROM (SELECT *, CASE typtype WHEN 'd' THEN typbasetype::bigint ELSE own END AS out
         FROM (SELECT *, CASE typtype WHEN 'c' THEN 2249 WHEN 'd' THEN 2276 WHEN 'e' THEN 3500 WHEN 'r' THEN 3831 WHEN 'm' THEN 4537
-            ELSE CASE typcategory WHEN 'A' THEN 2277 ELSE oid::bigint END END AS own FROM pg_catalog.pg_type) AS t) AS t;
+            ELSE CASE WHEN typcategory = 'A' OR typelem <> 0 THEN 2277 ELSE oid::bigint END END AS own FROM pg_catalog.pg_type) AS t) AS t;
 
 CREATE VIEW pg_catalog.pg_aggregate AS SELECT oid::regproc AS aggfnoid, 'n' AS aggkind, 0::smallint AS aggnumdirectargs,
     0::regproc AS aggtransfn, 0::regproc AS aggfinalfn, 0::regproc AS aggcombinefn, prorettype AS aggtranstype, NULL::text AS agginitval
@@ -337,6 +337,8 @@ CREATE FUNCTION pg_catalog.pg_get_ruledef(bigint) RETURNS text LANGUAGE sql STAB
     AS 'SELECT ''CREATE RULE "_RETURN" AS ON SELECT TO '' || ev_class::regclass::text || '' DO INSTEAD '' || ev_action
         FROM pg_catalog.pg_rewrite WHERE oid = $1';
 CREATE FUNCTION pg_catalog.pg_get_ruledef(bigint, boolean) RETURNS text LANGUAGE sql STABLE STRICT AS 'SELECT pg_get_ruledef($1)';
+CREATE FUNCTION pg_catalog.pg_name_character(whole text, place integer) RETURNS text LANGUAGE sql IMMUTABLE STRICT
+    AS $$ SELECT CASE WHEN place BETWEEN 0 AND 63 THEN substr(whole, place + 1, 1) END $$;
 CREATE FUNCTION pg_catalog.pg_opclass_is_visible(bigint) RETURNS boolean LANGUAGE sql STABLE STRICT AS 'SELECT true';
 CREATE FUNCTION pg_catalog.pg_operator_is_visible(bigint) RETURNS boolean LANGUAGE sql STABLE STRICT AS 'SELECT true';
 CREATE FUNCTION pg_catalog.pg_opfamily_is_visible(bigint) RETURNS boolean LANGUAGE sql STABLE STRICT AS 'SELECT true';

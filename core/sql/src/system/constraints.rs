@@ -5,6 +5,7 @@ use super::{
     BOOL, INT2, INT4, NAME, OID, SystemView, TEXT, array_of, int2, int4, numbers, oid, oids, relations, text,
 };
 use orrery_types::SqlType;
+use orrery_types::catalog::UserTypeKind;
 use orrery_types::catalog::{Action, Catalog};
 use orrery_types::datum::Datum;
 use orrery_types::names;
@@ -234,6 +235,50 @@ fn dependencies(catalog: &Catalog) -> Vec<Vec<Datum>> {
             int4(ordinal as i64 + 1),
             text(if is_identity { "i" } else { "a" }),
         ]);
+    }
+    rows.extend(order_of_creation(catalog));
+    rows
+}
+
+/// What pg_dump must write first: a type's parts, a table's parents, a default's sequence.
+fn order_of_creation(catalog: &Catalog) -> Vec<Vec<Datum>> {
+    const TYPE: i64 = 1247;
+    const CLASS: i64 = 1259;
+    const DEFAULT: i64 = 2604;
+    let mut rows = Vec::new();
+    let mut needs = |class, number, on_class, id: u32| {
+        rows.push(vec![
+            oid(class),
+            oid(number),
+            int4(0),
+            oid(on_class),
+            oid(oids::of(id)),
+            int4(0),
+            text("n"),
+        ]);
+    };
+    let id_of = |ty: SqlType| match ty.element().unwrap_or(ty) {
+        SqlType::Enum(id) | SqlType::Record(id) => Some(id),
+        _ => None,
+    };
+    for ty in catalog.types.values() {
+        let parts = match &ty.kind {
+            UserTypeKind::Enum(_) => Vec::new(),
+            UserTypeKind::Composite(fields) => fields.iter().filter_map(|it| it.2.or(id_of(it.1))).collect(),
+            UserTypeKind::Domain(domain) => Vec::from_iter(domain.parent.or(id_of(domain.base))),
+        };
+        parts.into_iter().for_each(|id| needs(TYPE, oids::of(ty.id), TYPE, id));
+    }
+    for table in catalog.tables.values().filter(|it| relations::is_seen(catalog, &it.name)) {
+        table.inheritance.parents.iter().for_each(|id| needs(CLASS, oids::of(table.id.0), CLASS, *id));
+        for (ordinal, column) in table.visible() {
+            let Some(default) = &column.default else { continue };
+            for sequence in
+                catalog.sequences.values().filter(|it| default.contains(&names::stored_name(it.id)))
+            {
+                needs(DEFAULT, oids::default(table, ordinal), CLASS, sequence.id);
+            }
+        }
     }
     rows
 }

@@ -129,7 +129,7 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
         }
         Lookup::View => {
             let views = catalog.views.values().chain(catalog.materialized.values());
-            gathered(&mut views.map(|view| (oids::of(view.id), view_text(view))))
+            gathered(&mut views.map(|view| (oids::of(view.id), restorable_text(catalog, view))))
         }
         Lookup::Role => gathered(&mut super::access::role_names(catalog)),
         Lookup::Routine
@@ -173,7 +173,8 @@ pub const PARTS: i64 = 4_096;
 pub const COLUMNS: i64 = 1 << 16;
 
 /// Numbers of relations that programs name.
-pub const SYSTEM_RELATIONS: [(i64, &str); 25] = [
+pub const SYSTEM_RELATIONS: &[(i64, &str)] = &[
+    (826, "pg_default_acl"),
     (1213, "pg_tablespace"),
     (1247, "pg_type"),
     (1249, "pg_attribute"),
@@ -181,7 +182,11 @@ pub const SYSTEM_RELATIONS: [(i64, &str); 25] = [
     (1259, "pg_class"),
     (1260, "pg_authid"),
     (1262, "pg_database"),
+    (1417, "pg_foreign_server"),
+    (2328, "pg_foreign_data_wrapper"),
     (2601, "pg_am"),
+    (2602, "pg_amop"),
+    (2603, "pg_amproc"),
     (2604, "pg_attrdef"),
     (2605, "pg_cast"),
     (2606, "pg_constraint"),
@@ -190,6 +195,7 @@ pub const SYSTEM_RELATIONS: [(i64, &str); 25] = [
     (2609, "pg_description"),
     (2610, "pg_index"),
     (2612, "pg_language"),
+    (2613, "pg_largeobject"),
     (2615, "pg_namespace"),
     (2616, "pg_opclass"),
     (2617, "pg_operator"),
@@ -197,13 +203,41 @@ pub const SYSTEM_RELATIONS: [(i64, &str); 25] = [
     (2620, "pg_trigger"),
     (2753, "pg_opfamily"),
     (3079, "pg_extension"),
+    (3256, "pg_policy"),
+    (3381, "pg_statistic_ext"),
     (3456, "pg_collation"),
+    (3466, "pg_event_trigger"),
     (3501, "pg_enum"),
+    (3576, "pg_transform"),
+    (3600, "pg_ts_dict"),
+    (3601, "pg_ts_parser"),
+    (3602, "pg_ts_config"),
+    (3764, "pg_ts_template"),
+    (6100, "pg_subscription"),
+    (6104, "pg_publication"),
+    (6106, "pg_publication_rel"),
+    (6237, "pg_publication_namespace"),
 ];
 
 /// A view's query.
 pub fn view_text(view: &View) -> String {
     format!(" {};", view.text.trim())
+}
+
+/// A query that makes the same view under this `search_path`, which pg_dump leaves empty.
+fn restorable_text(catalog: &Catalog, view: &View) -> String {
+    let is_hidden = |stored: &str| !is_visible(catalog, stored);
+    if !is_hidden(&view.name) {
+        return view_text(view);
+    }
+    // A view that this role may not bind is shown as it was written.
+    let text =
+        crate::bind::text_with_schemas(catalog, view, &is_hidden).unwrap_or_else(|_| view.text.clone());
+    if view.columns.iter().all(|it| it.name == it.inner_name) {
+        return format!(" {};", text.trim());
+    }
+    let columns: Vec<String> = view.columns.iter().map(|it| quoted(&it.name)).collect();
+    format!(" SELECT * FROM ({}) AS renamed ({});", text.trim(), columns.join(", "))
 }
 
 /// The columns of an index's key, without the one that its predicate is kept in.

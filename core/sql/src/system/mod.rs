@@ -42,7 +42,7 @@ pub use partitions::{bound_text, edges, key_definition};
 pub use routines::{function_definition, path, type_text};
 use std::sync::Arc;
 pub use texts::{Written, is_written, written_functions, written_relation};
-pub use types::{format_type, modifier as type_modifier, type_length, type_of_oid, type_oid};
+pub use types::{VOID_OID, format_type, modifier as type_modifier, type_length, type_of_oid, type_oid};
 
 /// A relation of a system schema.
 pub struct SystemView {

@@ -4,7 +4,7 @@
 //! | from | whose |
 //! |---|---|
 //! | 16,384 | what users make: eight for each id |
-//! | 2,000,000,000 | functions, casts and operators that are there from the start |
+//! | 2,000,000,000 | functions and operators that are there from the start |
 //! | 2³¹ | parts of what users make: 4,096 for each of 2¹⁹ ids, then they come again |
 
 use orrery_types::catalog::access::{self, RoleId};
@@ -26,8 +26,8 @@ pub const LIVE: i64 = 13_003;
 pub const BUILT_IN: i64 = 2_000_000_000;
 /// The first of the functions that read and write values of types.
 pub const OF_TYPES: i64 = 2_010_000_000;
-/// The first of the casts.
-pub const CASTS: i64 = 2_020_000_000;
+/// The first of the casts: pg_dump takes those from [`FIRST_USER`] on for a user's.
+pub const CASTS: i64 = 10_000;
 /// The first of the operators.
 pub const OPERATORS: i64 = 2_030_000_000;
 /// The first of what is written in SQL.

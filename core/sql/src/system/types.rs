@@ -71,6 +71,9 @@ const BUILTIN: &[Builtin] = &[
     builtin(4096, 4097, "regrole", SqlType::Reg(Reg::Role), 4, "N"),
 ];
 
+/// The number of `void`, whose one value is an empty text here.
+pub const VOID_OID: i64 = 2278;
+
 /// Where `text` is among them.
 const TEXT_PLACE: usize = 9;
 
@@ -149,6 +152,7 @@ pub fn type_oid(ty: SqlType) -> i64 {
         // A table's rows and a composite type have different numbers, and only the catalog tells them apart.
         SqlType::Record(0) | SqlType::Unknown => 2249,
         SqlType::Record(id) => oids::of(id),
+        SqlType::Array(Element::OID) => describe(OID).array,
         SqlType::Array(element) if !ty.is_vector() => match element.ty() {
             SqlType::Enum(id) | SqlType::Record(id) if id > 0 => oids::array_type(id),
             SqlType::Record(_) => 2287,
@@ -220,6 +224,8 @@ pub fn modifier(ty: SqlType) -> i64 {
             let mut parts = digits.split(',').filter_map(|it| it.trim().parse::<i64>().ok());
             match (fitted.layout(), parts.next(), parts.next()) {
                 (SqlType::Numeric, Some(precision), Some(scale)) => (precision << 16 | (scale & 0x7ff)) + 4,
+                // All fields.
+                (SqlType::Interval, Some(precision), _) => 0x7fff << 16 | precision,
                 (_, Some(precision), _) => precision,
                 _ => -1,
             }
@@ -249,7 +255,9 @@ pub(super) fn type_names(catalog: &Catalog) -> BTreeMap<i64, String> {
         all.insert(it.oid, it.name.to_owned());
         all.insert(it.array_oid, it.array_name.to_owned());
     }
-    for (number, name) in [(18, "\"char\""), (705, "unknown"), (2249, "record")] {
+    for (number, name) in
+        [(18, "\"char\""), (705, "unknown"), (2249, "record"), (2287, "record[]"), (VOID_OID, "void")]
+    {
         all.insert(number, name.to_owned());
     }
     for ty in catalog.types.values() {
@@ -291,10 +299,11 @@ pub(super) fn io_stems() -> impl Iterator<Item = (i64, String, SqlType)> {
         "bool", "bytea", "char", "name", "int8", "int2", "int4", "text", "float4", "float8", "bpchar",
         "varchar", "oid",
     ];
-    const OF_KINDS: [(i64, &str); 6] = [
+    const OF_KINDS: [(i64, &str); 7] = [
         (2249, "record"),
         (2276, "domain"),
         (2277, "array"),
+        (VOID_OID, "void"),
         (3500, "enum"),
         (3831, "range"),
         (4537, "multirange"),
@@ -335,6 +344,7 @@ pub fn format_type(number: i64, name: &str, modifier: Option<i64>) -> String {
             Some((first, rest)) => format!("{first}({modifier}) {rest}{array}"),
             None => format!("{plain}({modifier}){array}"),
         },
+        1186 | 1187 if modifier >> 16 == 0x7fff => format!("{plain}({}){array}", modifier & 0xffff),
         1186 | 1187 if modifier >> 16 != 0 => {
             let has = |place: &usize| modifier >> 16 >> INTERVAL_BITS[*place] & 1 == 1;
             let (first, last) = ((0..6).find(has).unwrap_or(0), (0..6).rfind(has).unwrap_or(5));
@@ -441,6 +451,14 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
         rows.push(row(Row { length, kind, category: it.category, array: it.array_oid, ..own }));
         rows.push(row(array(it.array_oid, it.oid, it.short, oids::PG_CATALOG, 0)));
     }
+    let pseudo = |number, name: &str| Row {
+        kind: "p",
+        category: "P",
+        ..plain(number, name.to_owned(), oids::PG_CATALOG)
+    };
+    rows.push(row(Row { array: 2287, ..pseudo(2249, "record") }));
+    rows.push(row(Row { element: 2249, ..pseudo(2287, "_record") }));
+    rows.push(row(Row { length: 4, ..pseudo(VOID_OID, "void") }));
     for ty in catalog.types.values() {
         let (number, schema) = (oids::of(ty.id), oids::schema(catalog, &ty.name));
         let name = names::last(&ty.name);

@@ -10,6 +10,7 @@ use crate::violation;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Described, Prepared, Tag};
 use orrery_sql::binary;
+use orrery_sql::bind::is_passed_as_text;
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, text};
 use std::sync::Arc;
@@ -19,6 +20,8 @@ pub(super) struct Portal {
     formats: Formats,
     /// Until it is run.
     params: Option<Vec<Datum>>,
+    /// It keeps its name until its transaction ends, but does not run again.
+    has_failed: bool,
     pub(super) cursor: Option<Box<Cursor>>,
 }
 
@@ -27,6 +30,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
         if name.is_empty() {
             self.unnamed_statement = None;
         }
+        // Binding reads the catalog in the transaction, which a suspended portal may be reading from.
+        self.set_results_aside().await;
         let statement = Arc::new(self.host.run(self.session.declare(text, oids)?).await?);
         match name {
             "" => self.unnamed_statement = Some(statement),
@@ -59,6 +64,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         };
         let params = Some((0..given).map(value).collect::<Result<_>>()?);
         if statement.prepared.as_ref().is_some_and(|prepared| prepared.borrows_fields()) {
+            self.set_results_aside().await;
             let anew =
                 self.session.declare_prepared(statement.prepared.clone(), statement.parameter_oids.clone());
             statement = Arc::new(self.host.run(anew).await?);
@@ -68,7 +74,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         }
         self.portals.insert(
             name.into_owned(),
-            Portal { statement, formats: bind.result_formats, params, cursor: None },
+            Portal { statement, formats: bind.result_formats, params, has_failed: false, cursor: None },
         );
         self.channel.output.signal(Signal::BindComplete);
         Ok(())
@@ -76,18 +82,20 @@ impl<T: Transport, H: Host> Backend<T, H> {
 
     fn parameter(&self, bytes: &[u8], is_binary: bool, statement: &Described, index: usize) -> Result<Datum> {
         let (ty, format) = (statement.description.parameters[index], self.settings.format);
-        // Plans take these as texts, and hold them against the catalog.
-        let is_users = matches!(ty.element().unwrap_or(ty), SqlType::Enum(_) | SqlType::Record(_));
+        if ty.element().unwrap_or(ty) == SqlType::Record(0) {
+            return Err(Error::unsupported("input of anonymous composite types"));
+        }
+        let stays_text = is_passed_as_text(ty);
         if is_binary {
             let value = binary::receive(bytes, ty, self.settings.charset, &statement.catalog)?;
-            return Ok(if is_users {
+            return Ok(if stays_text {
                 Datum::Text(text::format(&value, ty, format.lossless()).into())
             } else {
                 value
             });
         }
         let written = self.text(bytes)?;
-        if is_users {
+        if stays_text {
             return Ok(Datum::Text(written.into()));
         }
         text::parse_with(&written, ty, format).or_else(|_| {
@@ -102,16 +110,22 @@ impl<T: Transport, H: Host> Backend<T, H> {
             (Target::Statement, _) => {
                 let statement = self.statement(name)?;
                 self.channel.output.parameter_description(&statement.parameter_oids);
-                self.channel.output.row_description(statement.description.fields.as_deref(), &Formats::TEXT);
+                self.channel.output.row_description(
+                    statement.description.fields.as_deref(),
+                    statement.signature.as_deref(),
+                    None,
+                );
             }
             (Target::Portal, Some(portal)) => {
-                self.channel
-                    .output
-                    .row_description(portal.statement.description.fields.as_deref(), &portal.formats);
+                self.channel.output.row_description(
+                    portal.statement.description.fields.as_deref(),
+                    portal.statement.signature.as_deref(),
+                    Some(&portal.formats),
+                );
             }
             (Target::Portal, None) => {
                 let fields = self.session.cursor_fields(name).ok_or_else(|| no_portal(name))?;
-                self.channel.output.row_description(Some(&fields), &Formats::TEXT);
+                self.channel.output.row_description(Some(&fields), None, None);
             }
         }
         Ok(())
@@ -123,9 +137,14 @@ impl<T: Transport, H: Host> Backend<T, H> {
             None => self.channel.output.signal(Signal::EmptyQuery),
             Some(prepared) => {
                 let begun = self.host.now();
+                self.channel.output.catalog = Some(portal.statement.catalog.clone());
                 let outcome = self.run_portal(&name, &mut portal, &prepared, row_count_max).await;
+                self.channel.output.catalog = None;
                 self.host.observe(&prepared, begun, &self.settings, outcome.as_ref().err().map(Ends::error));
-                outcome.map_err(|ends| ends.map(|error| error.shifted(prepared.offset_chars())))?;
+                if let Err(ends) = outcome {
+                    self.portals.insert(name, Portal { cursor: None, has_failed: true, ..portal });
+                    return Err(ends.map(|error| error.shifted(prepared.offset_chars())));
+                }
             }
         }
         self.portals.insert(name, portal);
@@ -147,9 +166,10 @@ impl<T: Transport, H: Host> Backend<T, H> {
         } else if let Some(cursor) = &mut portal.cursor {
             self.session.check_usable_for(prepared)?;
             cursor.resume(self.deadline());
-        } else if prepared.is_query() {
+        } else if prepared.is_query() && !portal.has_failed {
             self.channel.output.command_complete(Tag { command: "SELECT", row_count: Some(0), notice: None });
         } else {
+            self.session.check_usable_for(prepared)?;
             let message = format!("portal \"{name}\" cannot be run");
             return Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).into());
         }

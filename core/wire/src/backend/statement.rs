@@ -41,8 +41,14 @@ impl<T: Transport, H: Host> Backend<T, H> {
     }
 
     async fn run_whole(&mut self, call: Call<'_>) -> Step {
+        let prepared = call.prepared;
         let Some(mut cursor) = self.start(call).await? else { return Ok(()) };
-        self.channel.output.row_description(Some(cursor.fields()), &Formats::TEXT);
+        let signature = prepared.signature(cursor.fields());
+        self.channel.output.row_description(
+            Some(cursor.fields()),
+            signature.as_deref(),
+            Some(&Formats::TEXT),
+        );
         self.send_rows(&mut cursor, &Formats::TEXT, None).await
     }
 

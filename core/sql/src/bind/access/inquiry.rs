@@ -42,7 +42,7 @@ static HOLDS: Scalar = typed_entry("holds", &[SqlType::Unknown; 6], SqlType::Boo
     call.rows(true, |values| {
         let [role, object, column, wanted] = [0, 1, 2, 3].map(|it| number(&values[it]));
         let is_system =
-            (1..oids::FIRST_USER).contains(&object) || (oids::BUILT_IN..oids::CASTS).contains(&object);
+            (1..oids::FIRST_USER).contains(&object) || (oids::BUILT_IN..oids::OPERATORS).contains(&object);
         let (roles, mut grants) = (rows_of::<2>(&values[4], role), rows_of::<4>(&values[5], object));
         if grants.is_empty() && is_system {
             grants = rows_of(&values[5], SYSTEM);

@@ -67,11 +67,19 @@ fn quoted(name: &str) -> String {
 /// The view's text with their schemas at the names of all that does not lie in `public`: it means the same whatever `search_path` says.
 /// Errors: what binding the text gives.
 pub fn qualified_text(catalog: &Catalog, view: &View) -> Result<String> {
+    text_with_schemas(catalog, view, &|stored| orrery_types::names::schema_of(stored).is_some())
+}
+
+/// The same, for the stored names that `is_elsewhere` picks.
+pub(crate) fn text_with_schemas(
+    catalog: &Catalog,
+    view: &View,
+    is_elsewhere: &dyn Fn(&str) -> bool,
+) -> Result<String> {
     let stored = |id: &u32| {
         let function = catalog.functions.get(id).map(|it| it.name.as_str());
         function.or_else(|| catalog.relation_name(*id))
     };
-    let is_elsewhere = |stored: &str| orrery_types::names::schema_of(stored).is_some();
     let mut read = read(catalog, view)?;
     let names = read.binder.found.in_from.take().unwrap_or_default();
     let stars = read.stars_of_then(view);

@@ -135,6 +135,12 @@ impl Binder<'_> {
             }
             return Ok(bound);
         }
+        if let (SqlType::Name, [Subscript { lower: Some(index), slice: false, .. }]) =
+            (bound.ty(), subscripts)
+        {
+            let index = (self.expr(scope, index)?, location(index));
+            return self.written_call("pg_name_character", vec![(bound, at_input), index], at);
+        }
         let Some(element) = bound.ty().element() else {
             let message = format!(
                 "cannot subscript type {} because it does not support subscripting",

@@ -117,6 +117,15 @@ impl Binder<'_> {
         context: CastContext,
         at: u32,
     ) -> Result<Expr> {
+        let parameter = self.untyped(&expr);
+        let coerced = self.convert(expr, target, context, at)?;
+        if let Some(index) = parameter {
+            self.note_asked(index, target);
+        }
+        Ok(coerced)
+    }
+
+    fn convert(&mut self, expr: Expr, target: SqlType, context: CastContext, at: u32) -> Result<Expr> {
         let from = expr.ty();
         if from == target {
             return Ok(expr);

@@ -417,6 +417,11 @@ impl Binder<'_> {
                 }
                 fields
             }
+            Expr::Param { index, ty: SqlType::Unknown } if self.reading.signature.is_some() => {
+                self.parameters.read.push((*index, target));
+                let text = self.coerce(expr, SqlType::Text, context, at)?;
+                return self.read_text(text, target, at);
+            }
             other if other.ty().base() == SqlType::Text && context == CastContext::Explicit => {
                 return self.read_text(expr, target, at);
             }

@@ -11,11 +11,11 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext, enums, records};
 use orrery_plan::logical::ColumnId;
-use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
 use orrery_types::catalog::{UserType, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::record::{Field, RecordValue};
+use orrery_types::{Element, Reg, SqlType};
 
 /// The order of a row, from those of its fields.
 fn order_of_row(fields: Vec<Datum>) -> Datum {
@@ -154,6 +154,9 @@ impl Binder<'_> {
         let ty = arg.ty();
         let is_money = matches!(ty, SqlType::TextBacked(own) if own.name() == "money");
         *arg = match (name, ty) {
+            ("array_agg", SqlType::Reg(Reg::Oid)) if self.has_catalog_types() => {
+                return Ok(Some(SqlType::Array(Element::OID)));
+            }
             ("min" | "max", ty) if is_enum(ty) => self.ranked(arg.clone())?,
             ("min" | "max" | "sum", _) if is_money => {
                 self.coerce(arg.clone(), SqlType::Numeric, CastContext::Explicit, *at)?

@@ -11,7 +11,7 @@ use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext, extremes};
 use orrery_parse::ast::{self, ExprKind, FunctionCall, Name};
 use orrery_types::datum::Datum;
-use orrery_types::{Reg, SqlType};
+use orrery_types::{Element, Reg, SqlType};
 use std::rc::Rc;
 
 /// A bound expression and where it begins.
@@ -139,6 +139,7 @@ impl Binder<'_> {
 
     fn cast(&mut self, scope: &Rc<Scope>, input: &ast::Expr, ty: SqlType, at: u32) -> Result<Expr> {
         let at_input = location(input);
+        let ty = if ty == SqlType::Array(Element::OID) && !self.has_catalog_types() { ty.base() } else { ty };
         let inner = match (&input.kind, ty) {
             // The elements are cast, not the array.
             (ExprKind::Array(items), SqlType::Array(_)) => {

@@ -150,28 +150,29 @@ impl Binder<'_> {
             let message = format!("there is no parameter ${number}");
             Error::new(SqlState::UNDEFINED_PARAMETER, message).at(at)
         })?;
-        self.as_read(found, at)
+        self.read_param(found, at)
     }
 
-    /// A parameter that another use has made the text of an enum's value, as that value.
-    fn as_read(&self, param: Expr, at: u32) -> Result<Expr> {
+    /// A parameter that another use has made the text of another type's value, as that value.
+    fn read_param(&mut self, param: Expr, at: u32) -> Result<Expr> {
         let Expr::Param { index, .. } = &param else { return Ok(param) };
         match self.parameters.read.iter().find(|it| it.0 == *index) {
-            Some(&(_, ty @ SqlType::Enum(_))) => self.read_text(param, ty, at),
-            _ => Ok(param),
+            Some(&(_, SqlType::Reg(kind))) => self.number_of_text(param, kind, false, at),
+            Some(&(_, ty)) => self.read_text(param, ty, at),
+            None => Ok(param),
         }
     }
 
     /// A parameter with the type that another use has given it since it was bound. One that was only compared with another of no type is a text
     /// that may still be read as something else.
-    pub(crate) fn settled(&self, expr: Expr, at: u32) -> Result<Expr> {
+    pub(crate) fn settled(&mut self, expr: Expr, at: u32) -> Result<Expr> {
         let Expr::Param { index, ty: SqlType::Unknown } = expr else { return Ok(expr) };
         if self.parameters.types[index] == SqlType::Text
             && !self.parameters.read.iter().any(|it| it.0 == index)
         {
             return Ok(expr);
         }
-        self.as_read(Expr::Param { index, ty: self.parameters.types[index] }, at)
+        self.read_param(Expr::Param { index, ty: self.parameters.types[index] }, at)
     }
 
     /// A window is about to be defined.

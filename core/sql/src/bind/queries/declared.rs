@@ -80,7 +80,7 @@ fn common(ty: SqlType, mut types: impl Iterator<Item = SqlType>) -> SqlType {
     if types.all(|ty| ty == first) { first } else { ty.base_of_value() }
 }
 
-enum Definition<'q> {
+pub(crate) enum Definition<'q> {
     /// An expression over the columns of an input.
     Expr(&'q Logical, &'q Expr),
     /// The columns of a set operation's inputs.
@@ -90,7 +90,7 @@ enum Definition<'q> {
 }
 
 /// Where a column is made.
-fn definition(root: &Logical, id: ColumnId) -> Option<Definition<'_>> {
+pub(crate) fn definition(root: &Logical, id: ColumnId) -> Option<Definition<'_>> {
     match root {
         Logical::Extend { input, exprs } => {
             if let Some((_, expr)) = exprs.iter().find(|it| it.0 == id) {

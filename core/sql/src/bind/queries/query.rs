@@ -65,6 +65,7 @@ impl Binder<'_> {
         (probe.reading.format, probe.with.names, probe.inside.called) =
             (self.reading.format, self.with.names.clone(), self.inside.called.clone());
         probe.with.change_names.clone_from(&self.with.change_names);
+        probe.reading.signature.clone_from(&self.reading.signature);
         probe.parameters.read.clone_from(&self.parameters.read);
         probe.parameters.uses = Rc::new(self.parameters.uses.anew());
         // What is wrong in it is said where it is used.

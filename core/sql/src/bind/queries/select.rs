@@ -10,8 +10,8 @@ use orrery_expr::{Expr, Frame, FrameBound, FrameExclude, FrameMode, WindowCall, 
 use orrery_parse::ast::{self, ExprKind, OrderItem, Select, SelectItem};
 use orrery_plan::Field;
 use orrery_plan::logical::{ColumnId, Logical, LogicalKey, Query};
-use orrery_types::SqlType;
 use orrery_types::datum::Datum;
+use orrery_types::{Element, SqlType};
 use std::rc::Rc;
 
 /// An output column before it has an id.
@@ -269,7 +269,9 @@ impl Binder<'_> {
             fields.push(Field { name, ty: expr.ty() });
             let cast = cast.filter(|_| !matches!(expr, Expr::Column { .. }));
             let id = place(self, expr);
-            self.literals.casts.extend(cast.map(|ty| (id, ty)));
+            self.literals
+                .casts
+                .extend(cast.filter(|ty| *ty != SqlType::Array(Element::OID)).map(|ty| (id, ty)));
             // DISTINCT has compared it as a text.
             self.literals.bare.extend(bare.filter(|_| !distinct).map(|value| (id, value, at)));
             output.push(id);
@@ -429,6 +431,7 @@ impl Binder<'_> {
         if self.with.is_part {
             return Ok((exprs, fields));
         }
+        self.note_returning(&exprs);
         let exprs = exprs.into_iter().map(|expr| self.shown(expr)).collect::<Result<Vec<_>>>()?;
         fields.iter_mut().zip(&exprs).for_each(|(field, expr)| field.ty = expr.ty());
         Ok((exprs, fields))

@@ -71,6 +71,7 @@ impl Binder<'_> {
         part.parameters.read.clone_from(&self.parameters.read);
         part.methods = self.methods;
         part.reading.format = self.reading.format;
+        part.reading.signature.clone_from(&self.reading.signature);
         part.keys.are_wanted = self.keys.are_wanted;
         part.inside.called.clone_from(&self.inside.called);
         part.with.is_part = true;

@@ -1,0 +1,73 @@
+//! `cargo xtask clients`: PostgreSQL's real clients against `orrery serve` (`tests/clients`), and the linters of the scripts around the
+//! server. What they need is installed once below the target directory, or from Debian.
+
+use crate::command::{Failure, Outcome, program};
+use crate::doors::{javascript, python, target_folder};
+use crate::wasm::package::{copy, copy_files};
+use crate::{npm, tools};
+use std::path::{Path, PathBuf};
+
+const TESTS: &str = "tests/clients";
+const NODE_TESTS: &str = "tests/clients/node";
+const LINT_CONFIG: &str = "tests/clients/pyproject.toml";
+
+/// Debian's packages, each with a file that says it is there.
+const PACKAGES: &[(&str, &str)] = &[
+    ("default-jdk-headless", "/usr/bin/javac"),
+    ("golang-github-jackc-pgx-v4-dev", "/usr/share/gocode/src/github.com/jackc/pgx/v4"),
+    ("golang-go", "/usr/bin/go"),
+    ("libpostgresql-jdbc-java", "/usr/share/java/postgresql.jar"),
+    ("openssl", "/usr/bin/openssl"),
+];
+
+/// Lints, then runs pytest with these arguments.
+pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
+    if !python::is_installed() || !npm::is_installed() {
+        return Ok(Outcome::Skipped("the clients need Python 3.10 with venv, and Node 20 with npm".into()));
+    }
+    let (python, node) = (python_environment()?, npm::install(NODE_TESTS, "node-clients")?);
+    let module = |name: &str| program(&python.to_string_lossy()).args(["-B", "-m", name]);
+    for path in [TESTS, "bench/server.py"].into_iter().filter(|path| Path::new(path).exists()) {
+        module("ruff").args(["check", "--no-cache", "--config", LINT_CONFIG, path]).run()?;
+        let cache = target_folder().join("doors/mypy");
+        module("mypy").args(["--config-file", LINT_CONFIG, path]).env("MYPY_CACHE_DIR", cache).run()?;
+    }
+    copy_files(NODE_TESTS, &node)?;
+    copy(Path::new("server/page/page.js"), &node.join("page.js"))?;
+    program("node").args(["node_modules/eslint/bin/eslint.js", "."]).folder(&node).run()?;
+
+    let chromium = match (install_packages()?, javascript::chromium()?) {
+        (Outcome::Skipped(why), _) | (_, Err(why)) => return Ok(Outcome::Skipped(why)),
+        (Outcome::Passed, Ok(chromium)) => chromium,
+    };
+    let tests = module("pytest").args(arguments).folder(TESTS).env("ORRERY", server()?);
+    tests.env("CHROMIUM", chromium).env("NODE_MODULES", node.join("node_modules")).run()
+}
+
+/// The program that `ORRERY` names, or the one of the other tests.
+fn server() -> Result<PathBuf, Failure> {
+    match std::env::var_os("ORRERY") {
+        Some(path) => Ok(crate::command::repository_root().join(path)),
+        None => javascript::native_shell(),
+    }
+}
+
+fn python_environment() -> Result<PathBuf, Failure> {
+    let folder = target_folder().join("doors/python-clients");
+    let python = match folder.join("bin/pytest").exists() {
+        true => folder.join("bin/python"),
+        false => python::environment(&folder)?,
+    };
+    python::pip(&python, &["-r", "tests/clients/requirements.txt"])?;
+    Ok(python)
+}
+
+fn install_packages() -> Result<Outcome, Failure> {
+    let mut missing: Vec<&str> =
+        PACKAGES.iter().filter(|it| !Path::new(it.1).exists()).map(|it| it.0).collect();
+    // Debian has pgbench in the server's package; the clients' has only a wrapper of that name.
+    if !program("pgbench").args(["--version"]).succeeds() {
+        missing.push("postgresql");
+    }
+    if missing.is_empty() { Ok(Outcome::Passed) } else { tools::install_debian(&missing) }
+}

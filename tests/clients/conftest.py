@@ -1,0 +1,46 @@
+"""One server for all tests, and a database for each."""
+
+import os
+import secrets
+from collections.abc import Iterator
+
+import psycopg
+import pytest
+from harness import HOST, Connection, Server, serve
+
+POSTGRES_PORT = os.environ.get("POSTGRES_PORT")
+
+
+def pytest_configure() -> None:
+    # The caller's settings must not lead a client to another server.
+    for name in [name for name in os.environ if name.startswith("PG")]:
+        del os.environ[name]
+
+
+@pytest.fixture(scope="session")
+def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
+    if POSTGRES_PORT:
+        pytest.skip("about Orrery's own server")
+    with serve(tmp_path_factory.mktemp("server")) as running:
+        yield running
+
+
+@pytest.fixture(autouse=True)
+def database(request: pytest.FixtureRequest) -> Iterator[str]:
+    if POSTGRES_PORT:
+        os.environ.update(PGPORT=POSTGRES_PORT, PGUSER="postgres", PGPASSWORD="")
+    else:
+        server: Server = request.getfixturevalue("server")
+        os.environ.update(PGPORT=server.port, PGUSER=server.user, PGPASSWORD=server.password)
+    name = f"clients_{secrets.token_hex(4)}"
+    os.environ.update(PGHOST=HOST, PGDATABASE=name, PGTZ="UTC", PGCLIENTENCODING="UTF8", PGGSSENCMODE="disable")
+    with psycopg.connect(dbname="postgres", autocommit=True) as connection:
+        connection.execute(f"CREATE DATABASE {name}")
+        yield name
+        connection.execute(f"DROP DATABASE {name} WITH (FORCE)")
+
+
+@pytest.fixture
+def connection() -> Iterator[Connection]:
+    with psycopg.connect(autocommit=True) as opened:
+        yield opened

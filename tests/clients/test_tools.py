@@ -1,0 +1,84 @@
+"""PostgreSQL's own programs."""
+
+import pytest
+from harness import Connection, run
+
+SCHEMA = """
+CREATE SCHEMA archive;
+CREATE TYPE mood AS ENUM ('sad', 'fine');
+CREATE DOMAIN amount AS numeric(8,2);
+CREATE TABLE author (id serial PRIMARY KEY, name varchar(20) NOT NULL UNIQUE, mood mood);
+CREATE TABLE book (id bigint GENERATED ALWAYS AS IDENTITY, author int REFERENCES author, price amount, pages int CHECK (pages > 0));
+CREATE INDEX by_author ON book (author);
+CREATE VIEW names AS SELECT name FROM author;
+CREATE MATERIALIZED VIEW counted AS SELECT count(*) FROM book;
+CREATE FUNCTION twice(n int) RETURNS int LANGUAGE sql AS 'SELECT 2 * n';
+COMMENT ON TABLE author IS 'who writes';
+INSERT INTO author (name, mood) VALUES ('Zoë', 'fine');
+INSERT INTO book (author, price, pages) VALUES (1, 9.5, 100);
+"""
+
+
+def psql(script: str) -> str:
+    return run("psql", "--no-psqlrc", "--quiet", "--no-align", "--set=ON_ERROR_STOP=1", given=script)
+
+
+def test_psql_describes(database: str) -> None:
+    psql(SCHEMA)
+    for command, expected in [
+        (r"\d", "public|author_id_seq|sequence|"),
+        (r"\d author", "name|character varying(20)||not null|"),
+        (r"\d author", 'TABLE "book" CONSTRAINT "book_author_fkey" FOREIGN KEY (author) REFERENCES author(id)'),
+        (r"\d+ book", '"book_pages_check" CHECK (pages > 0)'),
+        (r"\d by_author", 'btree, for table "public.book"'),
+        (r"\d author_id_seq", "Owned by: public.author.id"),
+        (r"\d+ names", "FROM author"),
+        (r"\dt+", "|who writes"),
+        (r"\di", "public|by_author|index|"),
+        (r"\dv", "public|names|view|"),
+        (r"\dm", "public|counted|materialized view|"),
+        (r"\ds", "public|book_id_seq|sequence|"),
+        (r"\df", "public|twice|integer|n integer|func"),
+        (r"\sf twice", "SELECT 2 * n"),
+        (r"\dT+", "|sad\nfine|"),
+        (r"\dD", "public|amount|numeric(8,2)|"),
+        (r"\dn+", "archive|"),
+        (r"\dp", "public|book|table|"),
+        (r"\du", "Superuser"),
+        (r"\l", f"{database}|"),
+        (r"\l", "\npostgres|"),
+        (r"SELECT name, mood FROM author \gdesc", "name|character varying(20)\nmood|mood"),
+    ]:
+        assert expected in psql(command), command
+
+
+def test_psql_copies_and_fetches_in_parts() -> None:
+    psql("CREATE TABLE t (n int, s text);\nCOPY t FROM STDIN;\n1\ta,b\n2\t\\N\n\\.\n")
+    assert psql(r"\copy t TO STDOUT CSV") == '1,"a,b"\n2,\n'
+    assert psql("\\set FETCH_COUNT 1\nSELECT n FROM t ORDER BY n;") == "n\n1\n2\n(2 rows)\n"
+
+
+def test_pg_dump_restores_what_it_wrote() -> None:
+    psql(SCHEMA)
+    # By name, each of these would come before what it needs.
+    psql("""CREATE TYPE entry AS (moods mood[]); CREATE SEQUENCE ticket START 7;
+        CREATE TABLE archive.log (n int DEFAULT nextval('ticket'), entry entry); CREATE TABLE archive.late () INHERITS (archive.log);
+        CREATE VIEW called (what) AS SELECT name FROM names; INSERT INTO archive.late (entry) VALUES ('({sad})');""")
+    state = "TABLE called; TABLE book; TABLE archive.log; SELECT last_value FROM ticket;\n\\d author\n\\d book"
+    before, dump = psql(state), run("pg_dump", "--clean")
+    psql("DELETE FROM book; INSERT INTO archive.log DEFAULT VALUES;")
+    psql(dump)
+    assert psql(state) == before
+
+
+@pytest.mark.parametrize(("mode", "steps"), [("simple", "dtgvp"), ("extended", "dtGvp"), ("prepared", "dtgvpf")])
+def test_pgbench(connection: Connection, mode: str, steps: str) -> None:
+    run("pgbench", "--initialize", f"--init-steps={steps}")
+    for script in ["select-only", "tpcb-like"]:
+        assert "processed: 200/200" in run("pgbench", f"--builtin={script}", f"--protocol={mode}", "--client=4", "--transactions=50")
+    assert connection.execute("SELECT count(*) FROM pgbench_history").fetchall() == [(200,)]
+    for table, count in [("accounts", 100_000), ("tellers", 10), ("branches", 1)]:
+        key, balance = f"{table[0]}id", f"{table[0]}balance"
+        balanced = f"""SELECT count(*) FROM pgbench_{table}
+            LEFT JOIN (SELECT {key}, sum(delta) FROM pgbench_history GROUP BY 1) AS h USING ({key}) WHERE {balance} = coalesce(sum, 0)"""
+        assert connection.execute(balanced).fetchall() == [(count,)]
