@@ -17,6 +17,24 @@ COMMENT ON TABLE author IS 'who writes';
 INSERT INTO author (name, mood) VALUES ('Zoë', 'fine');
 INSERT INTO book (author, price, pages) VALUES (1, 9.5, 100);
 """
+# By name and kind, most of these would come before what they need.
+HARD_TO_DUMP = """
+CREATE TYPE entry AS (moods mood[]);
+CREATE DOMAIN two AS int DEFAULT 1 + 1;
+CREATE SEQUENCE ticket START 7;
+CREATE TABLE archive.log (n int DEFAULT nextval('ticket') CHECK (n < 0) NO INHERIT, entry entry);
+CREATE TABLE archive.late () INHERITS (archive.log);
+CREATE TABLE parted (n int PRIMARY KEY, s text) PARTITION BY RANGE (n);
+CREATE TABLE part PARTITION OF parted FOR VALUES FROM (0) TO (9);
+CREATE INDEX ON parted (s);
+CREATE VIEW called (what) AS SELECT name FROM names;
+CREATE VIEW thick AS SELECT pages FROM book WHERE pages > 500 WITH LOCAL CHECK OPTION;
+CREATE MATERIALIZED VIEW unfilled AS SELECT 1 AS n WITH NO DATA;
+CREATE FUNCTION after(n int) RETURNS int RETURN n + 1;
+CREATE FUNCTION authors() RETURNS SETOF author LANGUAGE sql AS 'SELECT * FROM author';
+INSERT INTO archive.late (entry) VALUES ('({sad})');
+INSERT INTO parted VALUES (1, 'a');
+"""
 
 
 def psql(script: str) -> str:
@@ -58,17 +76,17 @@ def test_psql_copies_and_fetches_in_parts() -> None:
     assert psql("\\set FETCH_COUNT 1\nSELECT n FROM t ORDER BY n;") == "n\n1\n2\n(2 rows)\n"
 
 
-def test_pg_dump_restores_what_it_wrote() -> None:
-    psql(SCHEMA)
-    # By name, each of these would come before what it needs.
-    psql("""CREATE TYPE entry AS (moods mood[]); CREATE SEQUENCE ticket START 7;
-        CREATE TABLE archive.log (n int DEFAULT nextval('ticket'), entry entry); CREATE TABLE archive.late () INHERITS (archive.log);
-        CREATE VIEW called (what) AS SELECT name FROM names; INSERT INTO archive.late (entry) VALUES ('({sad})');""")
-    state = "TABLE called; TABLE book; TABLE archive.log; SELECT last_value FROM ticket;\n\\d author\n\\d book"
-    before, dump = psql(state), run("pg_dump", "--clean")
-    psql("DELETE FROM book; INSERT INTO archive.log DEFAULT VALUES;")
-    psql(dump)
-    assert psql(state) == before
+def test_pg_dump_restores_what_it_wrote(database: str) -> None:
+    psql(SCHEMA + HARD_TO_DUMP)
+    state = r"""TABLE called; TABLE book; TABLE archive.log; TABLE parted; SELECT last_value FROM ticket; SELECT after(id) FROM authors();
+        SELECT table_name, check_option FROM information_schema.views WHERE table_schema = 'public' ORDER BY 1;
+        SELECT matviewname, ispopulated FROM pg_matviews ORDER BY 1;
+        \d author \d book \d archive.late \d part \dD"""
+    before, dump = psql(state), run("pg_dump")
+    copy = f"{database}_copy"
+    psql(f"CREATE DATABASE {copy};\n\\connect {copy}\n{dump}")
+    assert psql(f"\\connect {copy}\n{state}") == before
+    psql(f"DROP DATABASE {copy} WITH (FORCE)")
 
 
 @pytest.mark.parametrize(("mode", "steps"), [("simple", "dtgvp"), ("extended", "dtGvp"), ("prepared", "dtgvpf")])

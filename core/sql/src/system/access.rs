@@ -5,6 +5,7 @@ use super::{
 };
 use orrery_types::array::ArrayValue;
 use orrery_types::catalog::Catalog;
+use orrery_types::catalog::CheckOption;
 use orrery_types::catalog::access::{
     Acl, DATABASE, Grant, ObjectKind, Policy, Privileges, Role, RoleId, Security, StoredSettings,
 };
@@ -125,11 +126,15 @@ pub(super) fn items(catalog: &Catalog, acl: Option<&Acl>) -> Datum {
 }
 
 /// A view's `reloptions`, a function's `proconfig`.
-pub(super) fn options(security: &Security) -> Datum {
+pub(super) fn options(security: &Security, check: Option<CheckOption>) -> Datum {
     let switches =
         [(security.is_barrier, "security_barrier=true"), (security.is_invoker, "security_invoker=true")];
     let path = search_path(security).map(|it| format!("search_path={it}"));
-    texts(switches.iter().filter(|it| it.0).map(|it| it.1.to_owned()).chain(path))
+    let check = check.map(|it| match it {
+        CheckOption::Local => "check_option=local",
+        CheckOption::Cascaded => "check_option=cascaded",
+    });
+    texts(switches.iter().filter(|it| it.0).map(|it| it.1).chain(check).map(str::to_owned).chain(path))
 }
 
 fn search_path(security: &Security) -> Option<String> {

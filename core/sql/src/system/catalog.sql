@@ -45,7 +45,7 @@ CREATE VIEW pg_catalog.pg_type AS SELECT oid, typname, typnamespace, typowner, t
     (2010000003 + 4 * out)::regproc AS typsend, 0::regproc AS typmodin, 0::regproc AS typmodout, 0::regproc AS typanalyze,
     CASE typlen WHEN 1 THEN 'c' WHEN 2 THEN 's' WHEN 8 THEN 'd' WHEN 16 THEN 'd' ELSE 'i' END AS typalign,
     CASE WHEN typlen > 0 THEN 'p' ELSE 'x' END AS typstorage, typnotnull, typbasetype, typtypmod, typndims, typcollation,
-    NULL::text AS typdefaultbin, typdefault, typacl
+    typdefault AS typdefaultbin, typdefault, typacl
     FROM (SELECT *, CASE typtype WHEN 'd' THEN typbasetype::bigint ELSE own END AS out
         FROM (SELECT *, CASE typtype WHEN 'c' THEN 2249 WHEN 'd' THEN 2276 WHEN 'e' THEN 3500 WHEN 'r' THEN 3831 WHEN 'm' THEN 4537
             ELSE CASE WHEN typcategory = 'A' OR typelem <> 0 THEN 2277 ELSE oid::bigint END END AS own FROM pg_catalog.pg_type) AS t) AS t;
@@ -330,7 +330,8 @@ CREATE FUNCTION pg_catalog.pg_describe_object(classid bigint, objid bigint, objs
         WHEN 1247 THEN ''type '' || objid::regtype::text WHEN 1255 THEN ''function '' || objid::regprocedure::text
         WHEN 2615 THEN ''schema '' || objid::regnamespace::text
         WHEN 2618 THEN ''rule _RETURN on view '' || (SELECT ev_class::regclass::text FROM pg_catalog.pg_rewrite WHERE oid = objid) END';
-CREATE FUNCTION pg_catalog.pg_get_function_sqlbody(bigint) RETURNS text LANGUAGE sql STABLE STRICT AS 'SELECT NULL::text';
+CREATE FUNCTION pg_catalog.pg_get_function_sqlbody(bigint) RETURNS text LANGUAGE sql STABLE STRICT
+    AS $$ SELECT substring(pg_get_functiondef(oid) FROM '\n(BEGIN ATOMIC\n.*END)') FROM pg_catalog.pg_proc WHERE oid = $1 AND prosrc = '' $$;
 CREATE FUNCTION pg_catalog.pg_get_keywords(OUT word text, OUT catcode text, OUT barelabel boolean, OUT catdesc text, OUT baredesc text)
     RETURNS SETOF record LANGUAGE sql STABLE AS 'SELECT * FROM pg_catalog.keywords';
 CREATE FUNCTION pg_catalog.pg_get_ruledef(bigint) RETURNS text LANGUAGE sql STABLE STRICT

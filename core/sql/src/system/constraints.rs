@@ -5,8 +5,8 @@ use super::{
     BOOL, INT2, INT4, NAME, OID, SystemView, TEXT, array_of, int2, int4, numbers, oid, oids, relations, text,
 };
 use orrery_types::SqlType;
-use orrery_types::catalog::UserTypeKind;
 use orrery_types::catalog::{Action, Catalog};
+use orrery_types::catalog::{UserTypeKind, ValueType};
 use orrery_types::datum::Datum;
 use orrery_types::names;
 
@@ -240,10 +240,11 @@ fn dependencies(catalog: &Catalog) -> Vec<Vec<Datum>> {
     rows
 }
 
-/// What pg_dump must write first: a type's parts, a table's parents, a default's sequence.
+/// What pg_dump must write first: a type's parts, a table's parents, a default's sequence, the tables in a function's signature.
 fn order_of_creation(catalog: &Catalog) -> Vec<Vec<Datum>> {
     const TYPE: i64 = 1247;
     const CLASS: i64 = 1259;
+    const FUNCTION: i64 = 1255;
     const DEFAULT: i64 = 2604;
     let mut rows = Vec::new();
     let mut needs = |class, number, on_class, id: u32| {
@@ -261,6 +262,13 @@ fn order_of_creation(catalog: &Catalog) -> Vec<Vec<Datum>> {
         SqlType::Enum(id) | SqlType::Record(id) => Some(id),
         _ => None,
     };
+    for function in catalog.functions.values() {
+        let types = function.parameters.iter().map(|it| it.ty).chain([function.result]);
+        let ids = types.filter_map(|it| if let ValueType::Plain(ty) = it { id_of(ty) } else { None });
+        for id in ids.filter(|id| catalog.relation_name(*id).is_some()) {
+            needs(FUNCTION, oids::of(function.id), CLASS, id);
+        }
+    }
     for ty in catalog.types.values() {
         let parts = match &ty.kind {
             UserTypeKind::Enum(_) => Vec::new(),

@@ -87,7 +87,7 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
                 // With the columns it is asked for in its pretty form.
                 let (full, short) = (full_name(catalog, &table.name), visible_name(catalog, &table.name));
                 for (number, _, text) in index_texts(catalog, table) {
-                    let mut text = text.replacen(&format!(" ON {full} "), &format!(" ON {short} "), 1);
+                    let mut text = text.replacen(&format!(" {full} USING "), &format!(" {short} USING "), 1);
                     if let Some((before, predicate)) = text.split_once(" WHERE (") {
                         text = format!("{before} WHERE {}", predicate.strip_suffix(')').unwrap_or(predicate));
                     }
@@ -250,7 +250,8 @@ pub fn index_texts(catalog: &Catalog, table: &Table) -> Vec<(i64, String, String
     let text = |name: &str, unique: bool, behind: &str| {
         let unique = if unique { "UNIQUE " } else { "" };
         let (name, on) = (quoted(names::last(name)), full_name(catalog, &table.name));
-        format!("CREATE {unique}INDEX {name} ON {on} {behind}")
+        let only = if table.is_partitioned() { "ONLY " } else { "" };
+        format!("CREATE {unique}INDEX {name} ON {only}{on} {behind}")
     };
     let mut all = Vec::new();
     if let Some(name) = &table.primary_key_name {
@@ -372,8 +373,9 @@ pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a
             index: 0,
             columns: check_columns(table, &check.expression),
             definition: format!(
-                "CHECK ({}){}",
+                "CHECK ({}){}{}",
                 parenthesised(&check.expression),
+                if check.no_inherit { " NO INHERIT" } else { "" },
                 if check.unchecked { " NOT VALID" } else { "" }
             ),
             timing: (false, false),
@@ -428,12 +430,12 @@ fn unique_text(table: &Table, index: &Index) -> String {
 
 /// `CHECK ((a))` as `CHECK (a)`.
 fn unwrapped(text: &str) -> String {
-    let (own, end) = text.strip_suffix(" NOT VALID").map_or((text, ""), |own| (own, " NOT VALID"));
+    let (own, end) = text.split_at(text.rfind(')').map_or(0, |at| at + 1));
     let inner = own.strip_prefix("CHECK ((").and_then(|it| it.strip_suffix("))"));
     inner.map_or_else(|| text.to_owned(), |inner| format!("CHECK ({inner}){end}"))
 }
 
-/// An expression in one pair of parentheses, which it may have brought.
+/// An expression in one pair of parentheses, however many it brought.
 fn parenthesised(text: &str) -> String {
     let (mut depth, mut quote) = (0, None);
     let mut is_whole = text.starts_with('(') && text.ends_with(')');
@@ -450,7 +452,7 @@ fn parenthesised(text: &str) -> String {
             _ => {}
         }
     }
-    if is_whole { text.to_owned() } else { format!("({text})") }
+    if is_whole { parenthesised(&text[1..text.len() - 1]) } else { format!("({text})") }
 }
 
 /// The columns that a check names.
@@ -511,6 +513,7 @@ mod tests {
         for (text, shown) in [
             ("a > 0", "(a > 0)"),
             ("(a > 0)", "(a > 0)"),
+            ("((a > 0))", "(a > 0)"),
             ("(a > 0) OR (b < 1)", "((a > 0) OR (b < 1))"),
             ("(a <> ')(')", "(a <> ')(')"),
         ] {

@@ -101,7 +101,7 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             all_of(has_outputs, SqlType::Text, &|it| text(mode(it.mode))),
             all_of(has_names, SqlType::Text, &|it| text(it.name.as_deref().unwrap_or_default())),
             text(if function.is_standard { "" } else { &function.body }),
-            access::options(catalog.access.of(function.id)),
+            access::options(catalog.access.of(function.id), None),
             access::acl(catalog, function.id),
         ]
     };

@@ -422,6 +422,7 @@ fn table_constraints(catalog: &Catalog) -> Vec<Vec<Datum>> {
 fn check_constraints(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let clause = |definition: &str| {
         let own = definition.strip_suffix(" NOT VALID").unwrap_or(definition);
+        let own = own.strip_suffix(" NO INHERIT").unwrap_or(own);
         text(own.strip_prefix("CHECK ").unwrap_or(own))
     };
     let mut rows = Vec::new();

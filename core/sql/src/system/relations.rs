@@ -311,11 +311,17 @@ fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum
         Datum::Bool(has_children),
         Datum::Bool(security.row_security),
         Datum::Bool(security.forces_row_security),
-        Datum::Bool(true),
+        Datum::Bool(
+            kind != "m"
+                || catalog
+                    .materialized
+                    .values()
+                    .any(|it| oids::of(it.id) == number && it.materialized == Some(true)),
+        ),
         text(if matches!(kind, "r" | "m" | "p") { "d" } else { "n" }),
         Datum::Bool(is_partition),
         access::items(catalog, security.acl.as_ref().filter(|_| kind != "c")),
-        access::options(security),
+        access::options(security, catalog.views.get(name).and_then(|view| view.check_option)),
         opt_text(bound.as_ref()),
     ]
 }

@@ -5,8 +5,8 @@ use super::definitions::Lookup;
 use super::oids;
 use orrery_types::SqlType;
 use orrery_types::catalog::Volatility;
-use orrery_types::catalog::full_name;
 use orrery_types::catalog::{Catalog, Function, FunctionParameter, ParameterMode, ValueType};
+use orrery_types::catalog::{full_name, is_visible};
 use orrery_types::names;
 use orrery_types::names::quoted;
 
@@ -15,11 +15,13 @@ pub fn path(catalog: &Catalog, stored: &str) -> String {
     if names::schema_of(stored).is_some() { full_name(catalog, stored) } else { quoted(stored) }
 }
 
-/// A type of a signature; what lies outside of `public` with its schema.
+/// A type of a signature; what lies outside of `public` or of `search_path` with its schema.
 pub fn type_text(catalog: &Catalog, ty: ValueType) -> String {
     let named = |id: u32| {
         let own = catalog.types.get(&id).map(|it| it.name.as_str());
-        own.or_else(|| catalog.relation_name(id)).map(|stored| path(catalog, stored))
+        own.or_else(|| catalog.relation_name(id)).map(|stored| {
+            if is_visible(catalog, stored) { path(catalog, stored) } else { full_name(catalog, stored) }
+        })
     };
     let (ty, brackets) = match ty {
         ValueType::Pseudo(pseudo) => return pseudo.name().to_owned(),
