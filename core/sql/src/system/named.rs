@@ -3,9 +3,9 @@
 use super::{SYSTEM_RELATIONS, oids, routines, types};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::ExprKind;
-use orrery_types::Reg;
 use orrery_types::catalog::Catalog;
 use orrery_types::names;
+use orrery_types::{Reg, SqlType};
 
 /// The number that stands for several functions.
 const SEVERAL: i64 = -1;
@@ -72,6 +72,17 @@ pub fn named(
     database: &str,
     find: &dyn Fn(&str) -> Result<Option<i64>>,
 ) -> Result<Option<i64>> {
+    // The grammar knows all spellings of the built-in types.
+    if kind == Reg::Type
+        && let Ok(ExprKind::Cast { input, ty }) =
+            orrery_parse::expression(&format!("NULL::{text}")).map(|it| it.kind)
+        && !matches!(input.kind, ExprKind::Cast { .. } | ExprKind::NamedCast { .. })
+    {
+        // It reads `regclass[]` as `bigint[]`, though.
+        let listed =
+            if ty.element() == Some(SqlType::Int8) { find(&key(kind, text, database)?)? } else { None };
+        return Ok(listed.or(Some(types::type_oid(ty))));
+    }
     let key = key(kind, text, database)?;
     let found = match (find(&key)?, key.split_once('(')) {
         (None, Some((name, _))) if kind == Reg::Procedure => find(name)?,
