@@ -182,8 +182,14 @@ fn interned(command: String) -> &'static str {
     command
 }
 
-const SUBJECTS: [Subject; 5] =
-    [Subject::Schema, Subject::Table, Subject::Column, Subject::DataType, Subject::Constraint];
+const SUBJECTS: [Subject; 6] = [
+    Subject::Schema,
+    Subject::Table,
+    Subject::Column,
+    Subject::DataType,
+    Subject::Constraint,
+    Subject::Context,
+];
 
 impl Codec for Error {
     fn encode(&self, into: &mut Vec<u8>) {
