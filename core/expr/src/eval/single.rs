@@ -8,7 +8,7 @@ use super::evaluate_array;
 use crate::Expr;
 use crate::functions::Operator;
 use crate::functions::compare::Comparison;
-use crate::functions::{EvalContext, Volatility, asks_running};
+use crate::functions::{EvalContext, Volatility};
 use orrery_base::time::Micros;
 use orrery_types::SqlType;
 use orrery_types::codec::RowView;
@@ -74,9 +74,7 @@ impl Single {
             Expr::Column { id, .. } => *id >= column_count,
             Expr::Call { function, .. } => match function.volatility {
                 Volatility::Immutable => false,
-                Volatility::Stable => {
-                    !knows_time || function.name == "statement_timestamp" || asks_running(function)
-                }
+                Volatility::Stable => !knows_time || function.needs_statement(),
                 Volatility::Volatile => true,
             },
             _ => false,

@@ -1,7 +1,9 @@
-//! How long functions take for a row, and which of them change something beside their result.
+//! What planner and executor know of functions beside their results: how long they take, what they change or depend on. No other file
+//! of theirs tells functions apart by name.
 
-use super::{Scalar, Volatility};
+use super::{Aggregate, Scalar};
 use orrery_types::SqlType;
+use orrery_types::datum::Datum;
 
 /// Rows over which one function that takes long is computed at once.
 pub const LONG_ROW_COUNT: usize = 1024;
@@ -22,6 +24,7 @@ impl Scalar {
     pub fn effort(&self) -> Effort {
         let is_numeric = self.args.first() == Some(&SqlType::Numeric);
         match self.name {
+            "crypt" => Effort::Rows(1),
             "factorial" | "repeat" | "lpad" | "rpad" => Effort::Rows(4),
             "^" | "power" | "exp" | "ln" | "log" if is_numeric => Effort::Rows(4),
             "replace" | "~" | "~*" | "!~" | "!~*" => Effort::Rows(64),
@@ -31,12 +34,51 @@ impl Scalar {
         }
     }
 
-    /// Whether it changes something beside its result: a sequence, a lock, what is drawn next.
+    /// Whether it asks for more of the statement than its transaction's start and the session's settings.
+    pub fn needs_statement(&self) -> bool {
+        self.name == "statement_timestamp" || super::asks_running(self)
+    }
+
+    /// Whether it changes something beside its result: a sequence, a lock, another session, what is drawn next.
     pub fn has_effect(&self) -> bool {
-        let is_one = matches!(self.name, "nextval" | "setval" | "setseed");
-        let prefixes = ["pg_advisory_", "pg_try_advisory_", "pg_sleep"];
-        self.volatility == Volatility::Volatile
-            && (is_one || prefixes.iter().any(|prefix| self.name.starts_with(prefix)))
+        matches!(self.name, "nextval" | "setval" | "setseed") || super::asks_advisory(self)
+    }
+}
+
+impl Aggregate {
+    /// Whether it can be computed over parts of the rows, and then over their results.
+    pub fn is_decomposable(&self) -> bool {
+        matches!(
+            self.name,
+            "count"
+                | "sum"
+                | "avg"
+                | "min"
+                | "max"
+                | "bool_and"
+                | "bool_or"
+                | "every"
+                | "bit_and"
+                | "bit_or"
+                | "bit_xor"
+                | "variance"
+                | "var_samp"
+                | "var_pop"
+                | "stddev"
+                | "stddev_samp"
+                | "stddev_pop"
+        )
+    }
+
+    /// Its result over no rows, where that is known.
+    pub fn of_no_rows(&self) -> Option<Datum> {
+        match self.name {
+            "count" => Some(Datum::Int8(0)),
+            "sum" | "avg" | "min" | "max" | "bool_and" | "bool_or" | "every" | "string_agg" => {
+                Some(Datum::Null)
+            }
+            _ => None,
+        }
     }
 }
 

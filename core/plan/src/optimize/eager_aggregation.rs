@@ -123,26 +123,7 @@ fn joined(leaves: Vec<Logical>, pool: Vec<Expr>) -> Option<Logical> {
 
 /// Whether an aggregate can be computed in two steps, over rows that nobody might have asked for.
 pub(super) fn is_divisible(call: &AggregateCall) -> bool {
-    let is_known = matches!(
-        call.function.name,
-        "count"
-            | "sum"
-            | "avg"
-            | "min"
-            | "max"
-            | "bool_and"
-            | "bool_or"
-            | "every"
-            | "bit_and"
-            | "bit_or"
-            | "bit_xor"
-            | "variance"
-            | "var_samp"
-            | "var_pop"
-            | "stddev"
-            | "stddev_samp"
-            | "stddev_pop"
-    );
+    let is_known = call.function.is_decomposable();
     is_known
         && !call.distinct
         && call.order_by.is_empty()

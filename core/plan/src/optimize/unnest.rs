@@ -318,14 +318,12 @@ impl Unnest<'_> {
     /// The value of an aggregate, NULL where there is no group, as that of no row.
     fn with_nothing_said(&self, id: ColumnId, call: &AggregateCall) -> Option<Expr> {
         let column = self.column_expr(id);
-        match call.function.name {
-            "count" => {
-                let zero = Expr::Literal { value: Datum::Int8(0), ty: SqlType::Int8 };
-                Some(Expr::Coalesce { args: vec![column, zero], ty: SqlType::Int8 })
-            }
-            "sum" | "avg" | "min" | "max" | "bool_and" | "bool_or" | "every" | "string_agg" => Some(column),
-            _ => None,
-        }
+        let (value, ty) = (call.function.of_no_rows()?, column.ty());
+        Some(if value.is_null() {
+            column
+        } else {
+            Expr::Coalesce { args: vec![column, Expr::Literal { value, ty }], ty }
+        })
     }
 
     /// Whether grouping all rows once is cheaper than to run the subquery for each of the values it sees outside.
