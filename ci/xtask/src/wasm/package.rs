@@ -8,7 +8,9 @@ use super::{Build, compile, find_toolchain};
 use crate::command::{Failure, Outcome, cargo, program};
 use crate::npm;
 
-const LIMIT: &str = "ci/wasm-size.txt";
+const RECORD: &str = "ci/wasm-size.txt";
+/// What a page may load first.
+const BYTES_MAX: usize = 2_500_000;
 const MODULE: &str = "orrerydb_wasm_bg.wasm";
 
 /// Builds it, as it is shipped also makes it small and holds its size; the folder, or what is missing.
@@ -91,17 +93,18 @@ fn check_size(package: &Path) -> Result<(), Failure> {
     let measured = program("node").args(["-e", MEASURE]).folder(package).output()?;
     let found: usize = measured.trim().parse().map_err(|_| Failure::new(format!("node said {measured}")))?;
     println!("a page loads {found} bytes of the package first, compressed by brotli");
-    let text = fs::read_to_string(LIMIT).map_err(|e| Failure::new(format!("{LIMIT}: {e}")))?;
-    let limit = limit(&text).ok_or_else(|| Failure::new(format!("{LIMIT} has no line of a number")))?;
-    match found > limit {
-        true => Err(Failure::new(format!("{found} bytes are more than the {limit} of {LIMIT}"))),
-        false => Ok(()),
-    }
+    let text = fs::read_to_string(RECORD).map_err(|e| Failure::new(format!("{RECORD}: {e}")))?;
+    let recorded = text.lines().find_map(|line| line.trim().parse().ok());
+    let recorded = recorded.ok_or_else(|| Failure::new(format!("{RECORD} has no line of a number")))?;
+    objection(found, recorded).map_or(Ok(()), |why| Err(Failure::new(format!("{found} bytes are {why}"))))
 }
 
-/// The number in the file's last line that is no comment.
-fn limit(text: &str) -> Option<usize> {
-    text.lines().rfind(|line| !line.starts_with('#') && !line.trim().is_empty())?.trim().parse().ok()
+fn objection(found: usize, recorded: usize) -> Option<String> {
+    if found > BYTES_MAX {
+        return Some(format!("more than {BYTES_MAX}: load a part at its first use"));
+    }
+    (found > recorded + recorded / 50)
+        .then(|| format!("over 2 % more than {RECORD} has: write them there, and say why in the commit"))
 }
 
 #[cfg(test)]
@@ -109,9 +112,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_is_its_last_number() {
-        assert_eq!(limit("# bytes\n1700\n"), Some(1700));
-        assert_eq!(limit("# bytes\n"), None);
-        assert_eq!(limit("many\n"), None);
+    fn growth_needs_a_reason_and_has_an_end() {
+        assert_eq!(objection(1020, 1000), None);
+        assert!(objection(1021, 1000).is_some());
+        assert!(objection(BYTES_MAX + 1, BYTES_MAX + 1).is_some());
     }
 }
