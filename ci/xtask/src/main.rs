@@ -25,13 +25,15 @@ const USAGE: &str = "usage: cargo xtask COMMAND
   doors [c|python|node|browser|quick]
                      build the C library, the Python wheel and the npm package, and walk each from a clean environment;
                      quick: Node and browser with the module that `test` builds
+  chaos turmoil|madsim|processes [ARGS...]
+                     the server under bad networks, disks and kills
   clients [ARGS...]  run PostgreSQL's clients against the server; the arguments are pytest's
   header             write capi/include/orrery.h anew
   wasm [core|package]
                      build the core for WASM, fail if it imports anything; then the npm package, and hold its size
   sim ARGS...        run the simulator (orrery-sim) with these arguments
-  fuzz [pages|log|sql]... [--iterations N] [--seed S]
-                     mutate data files, logs and statements
+  fuzz [pages|log|sql|protocol]... [--iterations N] [--seed S]
+                     mutate data files, logs, statements and a client's messages
   bench ARGS...      run the benchmarks against the peers (the build of packages)
   bench-js           run Orrery for JavaScript beside its peers from npm, in Node";
 
@@ -69,6 +71,7 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         ("doors", [door]) if door == "node" => doors::javascript::node(),
         ("doors", [door]) if door == "browser" => doors::javascript::browser(),
         ("doors", [door]) if door == "quick" => doors::javascript::run_quickly(),
+        ("chaos", rest) => test::chaos(&rest.iter().map(String::as_str).collect::<Vec<_>>()),
         ("clients", rest) => clients::run(rest),
         ("header", []) => doors::header::update(),
         ("wasm", []) => match wasm::run()? {

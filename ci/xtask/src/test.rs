@@ -16,6 +16,7 @@ const STEPS: &[Step] = &[
     Step { name: "sim", is_slow: false, may_lack_tools: false, run: simulate },
     Step { name: "plants", is_slow: false, may_lack_tools: false, run: hunt_quickly },
     Step { name: "fuzz", is_slow: false, may_lack_tools: false, run: fuzz_quickly },
+    Step { name: "chaos", is_slow: false, may_lack_tools: false, run: chaos_quickly },
     Step { name: "corpora, in part", is_slow: false, may_lack_tools: true, run: corpora_in_part },
     Step { name: "wasm", is_slow: false, may_lack_tools: false, run: wasm::run_quickly },
     Step { name: "wasm: traces", is_slow: false, may_lack_tools: true, run: wasm::traces::run },
@@ -35,6 +36,7 @@ const STEPS: &[Step] = &[
     Step { name: "bench", is_slow: true, may_lack_tools: false, run: build_bench },
     Step { name: "sim at length", is_slow: true, may_lack_tools: false, run: simulate_at_length },
     Step { name: "fuzz at length", is_slow: true, may_lack_tools: false, run: fuzz_at_length },
+    Step { name: "chaos at length", is_slow: true, may_lack_tools: false, run: chaos_at_length },
     Step { name: "plants, all", is_slow: true, may_lack_tools: false, run: hunt_all },
     Step { name: "threads", is_slow: true, may_lack_tools: false, run: try_orders_of_threads },
 ];
@@ -95,6 +97,37 @@ fn hunt_all() -> Result<Outcome, Failure> {
 /// The parts of the core where threads share memory.
 fn try_orders_of_threads() -> Result<Outcome, Failure> {
     cargo(&["run", "--locked", "--release", "-p", "orrery-threads"]).run()
+}
+
+/// Runs `orrery-chaos`. madsim wants its flag in every crate, so it has a build of its own, without optimisation.
+pub fn chaos(arguments: &[&str]) -> Result<Outcome, Failure> {
+    let mut run = cargo(&["run", "--locked", "--bin", "orrery-chaos"]);
+    if arguments.first() == Some(&"madsim") {
+        let settings = [
+            "build.rustflags=['--cfg=madsim']",
+            "profile.dev.opt-level=0",
+            "profile.dev.debug=0",
+            "profile.dev.package.'*'.opt-level=0",
+        ];
+        run = run.args(settings.iter().flat_map(|it| ["--config", it])).args([
+            "-p",
+            "orrery-chaos",
+            "--target-dir",
+        ]);
+        run = run.args([doors::target_folder().join("madsim")]);
+    }
+    run.args(["--"]).args(arguments).run()
+}
+
+fn chaos_quickly() -> Result<Outcome, Failure> {
+    chaos(&["turmoil", "--seeds", "10"])?;
+    chaos(&["processes"])
+}
+
+fn chaos_at_length() -> Result<Outcome, Failure> {
+    chaos(&["turmoil", "--seeds", "100"])?;
+    chaos(&["processes", "--kills", "50"])?;
+    chaos(&["madsim", "--seeds", "3"])
 }
 
 /// A few seconds of each target.

@@ -1,5 +1,5 @@
 //! Fuzzing by mutation, in this process, from a seed: an iteration is a valid input of the database (a data file, a log, the
-//! statements of a test) changed here and there, given to the database, and judged.
+//! statements of a test, a client's messages) changed here and there, given to the database, and judged.
 //!
 //! 1. No panic, no iteration without an end, no memory beyond [`MEMORY_BYTES_MAX`], no disk request without a bound.
 //! 2. Only typed errors: XX000 is a finding, whatever was changed; from statements XX001 is, too.
@@ -17,6 +17,7 @@ pub mod image;
 pub mod log;
 pub mod memory;
 pub mod mutate;
+pub mod protocol;
 pub mod statements;
 pub mod visit;
 
@@ -36,12 +37,18 @@ pub enum Target {
     Log,
     /// The text of statements.
     Sql,
+    /// A client's messages.
+    Protocol,
 }
 
 impl Target {
     /// All of them, with their names.
-    pub const ALL: [(Target, &'static str); 3] =
-        [(Target::Pages, "pages"), (Target::Log, "log"), (Target::Sql, "sql")];
+    pub const ALL: [(Target, &'static str); 4] = [
+        (Target::Pages, "pages"),
+        (Target::Log, "log"),
+        (Target::Sql, "sql"),
+        (Target::Protocol, "protocol"),
+    ];
 }
 
 /// Seeds that once found something, run first. (What they come to changes with the images and the corpus.)
@@ -100,6 +107,7 @@ impl Fuzzer {
         let run = AssertUnwindSafe(|| match target {
             Target::Pages => files::iteration(rng.pick(&self.images), &mut rng, &mut seen),
             Target::Log => log::iteration(rng.pick(&self.images), &mut rng, &mut seen),
+            Target::Protocol => protocol::iteration(&mut rng, &mut seen),
             Target::Sql => statements::iteration(&self.scripts, &mut rng, &mut seen),
         });
         let result = std::panic::catch_unwind(run).unwrap_or_else(|panic| {

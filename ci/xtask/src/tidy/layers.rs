@@ -48,11 +48,12 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-sim", &["orrery-base", "orrery-store", "orrery-types", "orrery-sql", "orrery-engine"]),
     ("orrery-plants", &["orrery-base", "orrery-sim"]),
     ("orrery-threads", &["orrery-base"]),
-    ("orrery-fuzz", &["orrery-base", "orrerydb"]),
     (
         "orrerydb",
         &["orrery-base", "orrery-store", "orrery-types", "orrery-engine", "orrery-wire", "orrery-drivers"],
     ),
+    ("orrery-chaos", &["orrery-base", "orrery-drivers", "orrery-server", "orrery-sim"]),
+    ("orrery-fuzz", &["orrery-base", "orrery-engine", "orrery-wire", "orrerydb"]),
     ("orrery-py", &["orrerydb"]),
     ("orrery-capi", &["orrerydb"]),
     ("orrery-wasm", &["orrerydb"]),

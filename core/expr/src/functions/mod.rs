@@ -39,6 +39,7 @@ mod numeric;
 mod operator;
 mod overlaps;
 pub mod partitions;
+mod passwords;
 mod pattern;
 pub mod quantified;
 mod randoms;
@@ -456,8 +457,13 @@ static SCALARS: LazyLock<Index<Scalar>> = LazyLock::new(|| {
         overlaps::ENTRIES,
     ]);
     let mut index: Index<Scalar> = BTreeMap::new();
-    for scalar in
-        all.into_iter().flatten().chain(advisory::entries()).chain(&signals::ENTRIES).chain(extras::entries())
+    for scalar in all
+        .into_iter()
+        .flatten()
+        .chain(advisory::entries())
+        .chain(&signals::ENTRIES)
+        .chain(&passwords::ENTRIES)
+        .chain(extras::entries())
     {
         index.entry(scalar.name).or_default().push(scalar);
     }

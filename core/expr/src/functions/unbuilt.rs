@@ -5,7 +5,6 @@
 const NAMES: &[&str] = &[
     "armor",
     "convert",
-    "crypt",
     "current_query",
     "dearmor",
     "decrypt",
@@ -14,7 +13,6 @@ const NAMES: &[&str] = &[
     "erfc",
     "float4send",
     "float8send",
-    "gen_salt",
     "hashint4",
     "hashint8",
     "hashtext",

@@ -1,0 +1,101 @@
+//! The real server in trouble, judged by what its clients were told: see `docs/simulation.md`.
+//!
+//! One workload ([`bank`]) runs in three worlds. In the simulated ones each seed runs twice, and both journals must be the same bytes.
+
+mod bank;
+mod client;
+#[cfg(madsim)]
+mod in_madsim;
+mod in_turmoil;
+mod journal;
+mod machine;
+mod processes;
+
+use clap::{Args, Parser};
+use journal::Journal;
+use std::process::ExitCode;
+
+/// A finding, or nothing.
+type Verdict<T = ()> = Result<T, String>;
+
+/// A simulated world: of a seed, and options of its databases.
+type Simulation = fn(u64, &str, &Journal) -> Verdict;
+
+#[derive(Parser)]
+#[command(about = "The server under bad networks, disks and kills")]
+enum World {
+    /// Delays, cuts, half-open connections, restarts, power cuts and full disks, simulated
+    Turmoil(Seeds),
+    /// Tasks in any order, clogged links and power cuts, simulated
+    #[cfg(madsim)]
+    Madsim(Seeds),
+    /// A real process: kill -9, and a full disk where one can be mounted
+    Processes {
+        #[arg(long, default_value_t = 5)]
+        kills: u64,
+    },
+    /// The server of `processes`
+    #[command(hide = true)]
+    Serve { config: String },
+}
+
+#[derive(Args)]
+struct Seeds {
+    /// The first seed
+    #[arg(long, default_value_t = 0)]
+    seed: u64,
+    #[arg(long, default_value_t = 1)]
+    seeds: u64,
+    /// Print the journals
+    #[arg(long)]
+    trace: bool,
+}
+
+fn main() -> ExitCode {
+    let verdict = match World::parse() {
+        World::Turmoil(seeds) => simulate(in_turmoil::run, &seeds),
+        #[cfg(madsim)]
+        World::Madsim(seeds) => simulate(in_madsim::run, &seeds),
+        World::Processes { kills } => processes::run(kills),
+        World::Serve { config } => {
+            config.parse().and_then(orrery_server::system::run).map_err(|it| it.to_string())
+        }
+    };
+    verdict.inspect_err(|finding| eprintln!("{finding}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+fn simulate(world: Simulation, &Seeds { seed, seeds, trace }: &Seeds) -> Verdict {
+    // A simulated task that panics would end alone, and its client would take that for a cut.
+    let report = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        report(panic);
+        std::process::abort();
+    }));
+    let mut tally = journal::Tally::default();
+    for seed in seed..seed + seeds {
+        let run = || Journal::of(|journal| world(seed, "", journal));
+        let (verdict, text) = run();
+        if trace {
+            print!("{text}");
+        }
+        verdict.map_err(|finding| format!("seed {seed}: {finding}"))?;
+        let (_, again) = run();
+        if again != text {
+            let first = text.lines().zip(again.lines()).find(|(one, other)| one != other);
+            return Err(format!("seed {seed}: two runs have different journals, first in {first:?}"));
+        }
+        tally.add(&text);
+    }
+    println!("{seeds} seeds, each twice, no finding: {tally}");
+    canary(world)
+}
+
+/// A server that does not sync must be found out.
+fn canary(world: Simulation) -> Verdict {
+    let mut findings =
+        (0..20).filter_map(|seed| Journal::of(|journal| world(seed, "durability=none", journal)).0.err());
+    match findings.any(|finding| finding.contains(bank::LOST)) {
+        true => Ok(()),
+        false => Err("a server that does not sync its log was not found out".to_owned()),
+    }
+}
