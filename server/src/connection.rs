@@ -59,7 +59,8 @@ async fn enter(
             }
             Ok(Opening::Cancel(key)) => {
                 server.clients.signal(|entry| entry.key.matches(&key), Mailbox::cancel);
-                return Ok(None);
+                // libpq takes an end without TLS's farewell for a failure.
+                return channel.into_transport().0.shutdown().await.map(|()| None).map_err(lost);
             }
             Ok(Opening::Login(login)) => break log_in(server, &mut channel, (peer, has_tls), login).await,
             Ok(Opening::Join(login, option)) => break server.let_join(peer, &option, login).await,

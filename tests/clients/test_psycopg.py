@@ -162,10 +162,7 @@ def test_notifications_come_at_commit(connection: Connection) -> None:
         assert list(connection.notifies(stop_after=1)) == [("news", "done", sender.info.backend_pid)]
 
 
-ABRUPT_CLOSE = pytest.mark.xfail(reason="the server ends a cancel request's connection without TLS's close_notify")
-
-
-@pytest.mark.parametrize("sslmode", ["disable", pytest.param("prefer", marks=ABRUPT_CLOSE)])
+@pytest.mark.parametrize("sslmode", ["disable", "prefer"])
 @pytest.mark.parametrize("version", ["3.0", "3.2"])
 def test_cancel(version: str, sslmode: str) -> None:
     with psycopg.connect(autocommit=True, max_protocol_version=version, sslmode=sslmode) as connection, ThreadPoolExecutor() as pool:

@@ -90,7 +90,7 @@ impl Run {
             &self.session.settings().unwrap_or_default(),
             outcome.as_ref().err(),
         );
-        outcome.map_err(|error| error.shifted(prepared.offset_chars()))
+        outcome
     }
 
     async fn execute(

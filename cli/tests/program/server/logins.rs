@@ -99,3 +99,15 @@ fn databases_are_made_copied_and_dropped() {
     shop.ok("create database copy");
     assert_eq!(server.login(&[("database", "copy")]).unwrap().query("table t"), "error 42P01; ready I");
 }
+
+#[test]
+fn an_error_of_copy_shows_no_value_that_the_role_may_not_read() {
+    let server = Server::start("");
+    server.connect().ok("create user ann; create table t (a int check (a > 0), b text default 'hidden'); grant insert (a) on t to ann");
+    for (user, is_shown) in [("orrery", true), ("ann", false)] {
+        let mut client = server.login(&[("user", user)]).unwrap();
+        client.begin("copy t (a) from stdin").message(b'd', &[b"0\n"]).message(b'c', &[]);
+        assert_eq!(client.answers(), "G; error 23514; ready I");
+        assert_eq!(client.error_field(b'D').contains("hidden"), is_shown, "{user}");
+    }
+}

@@ -27,7 +27,11 @@ fn a_directory_has_one_server_and_a_damaged_database_stops_no_other() {
     let second =
         run(server.home.path(), &["serve", "--data", "data", "--listen", "none", "--socket", "."], "");
     assert!(second.status == 1 && second.err.contains("another server has the directory"), "{second:?}");
-    std::fs::write(server.home.path().join("data/bad.db"), "no database").unwrap();
+    server.connect().ok("create database bad");
+    server.terminate();
+    server.child.wait().unwrap();
+    let file = std::fs::File::options().write(true).open(server.home.path().join("data/bad.db"));
+    file.unwrap().set_len(8192).unwrap();
     server.restart();
     assert_eq!(server.login(&[("database", "bad")]).err().unwrap(), "XX001");
     server.connect().ok("drop database bad");

@@ -58,6 +58,8 @@ fn errors_name_their_place_and_their_objects() {
     assert_eq!(client.error_field(b'P'), "21");
     client.parse("", "  select nope").sync();
     assert_eq!(client.error_field(b'P'), "10");
+    client.extended("  create table u (a nope)").sync();
+    assert_eq!(client.error_field(b'P'), "21");
     client.query("create schema s; create table s.u (a int constraint small check (a < 5)); insert into s.u values (7)");
     assert_eq!(b"stn".map(|kind| client.error_field(kind)), ["s", "u", "small"]);
 }
@@ -194,6 +196,6 @@ fn a_result_is_made_as_it_is_read() {
     let (server, mut reader) = with_table();
     reader.begin("select n from generate_series(1, 1000000000000) n");
     assert_eq!([reader.answer(), reader.answer()], ["T", "row 1"]);
-    server.await_true("bool_or(pg_terminate_backend) from (select pg_terminate_backend(pid) from pg_stat_activity where query like 'select n%') it");
-    server.await_true("not exists (select from pg_stat_activity where query like 'select n%')");
+    server.await_true("bool_or(pg_terminate_backend) from (select pg_terminate_backend(pid) from pg_stat_activity where query like 'select n %') it");
+    server.await_true("not exists (select from pg_stat_activity where query like 'select n %')");
 }

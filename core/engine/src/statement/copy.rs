@@ -6,6 +6,7 @@ use crate::statement::bind::{self, Ready, Scope};
 use crate::statement::params::Params;
 use crate::statement::plans::Prepared;
 use crate::statement::result::{Execution, Rows, Tag};
+use crate::statement::rights::redacted;
 use crate::statement::run::{self, Running};
 use orrery_base::AlignedBuf;
 use orrery_base::disk::{DiskOp, DiskReply, FileId};
@@ -242,7 +243,7 @@ impl CopyIn {
         let (world, cancel) = (self.session.db.world.clone(), self.session.cancel_handle());
         Task::with_cancel(world, cancel, move |cx| async move {
             let into = self.into.as_mut().ok_or_else(|| Error::internal("a COPY was used after its end"))?;
-            into.write(&cx, &bytes).await.map_err(shown_error)?;
+            into.write(&cx, &bytes).await.map_err(|error| shown_error(redacted(&self.scope.own, error)))?;
             Ok(self)
         })
     }
@@ -256,7 +257,7 @@ impl CopyIn {
                 Ok(count) => count,
                 Err(error) => {
                     self.undo();
-                    return Err(shown_error(error));
+                    return Err(shown_error(redacted(&self.scope.own, error)));
                 }
             };
             match &mut self.state.explicit {

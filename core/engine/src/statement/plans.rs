@@ -154,7 +154,7 @@ impl Prepared {
         parse::normal_text(self.counted_text(), CACHED_TEXT_BYTES_MAX)
     }
 
-    /// Characters before it in the text that it was parsed from, which positions in its errors leave out.
+    /// Characters before it in the text that it was parsed from. Errors of running it count them, those of describing it do not.
     pub fn offset_chars(&self) -> u32 {
         self.parsed.offset_chars
     }

@@ -222,7 +222,7 @@ fn refused_with_code_and_position() {
         ("create index t_a on t (a)", "42P07", 14),
         ("drop index nosuch", "42704", 12),
         ("drop table nosuch", "42P01", 12),
-        ("copy t from stdin with (format binary)", "0A000", 25),
+        ("copy t from stdin with (format binary, header)", "42601", 40),
         ("copy t from stdin with (nosuch 1)", "42601", 25),
         ("select * from (select 1)", "42601", 15),
         ("select a from t limit 'x'", "22P02", 23),

@@ -143,7 +143,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 self.host.observe(&prepared, begun, &self.settings, outcome.as_ref().err().map(Ends::error));
                 if let Err(ends) = outcome {
                     self.portals.insert(name, Portal { cursor: None, has_failed: true, ..portal });
-                    return Err(ends.map(|error| error.shifted(prepared.offset_chars())));
+                    return Err(ends);
                 }
             }
         }
