@@ -615,37 +615,28 @@ pub(crate) fn boolean(name: &str, value: &str) -> Result<bool> {
     }
 }
 
-/// Splits `64MB` into its number and unit.
-fn number_and_unit<'a>(name: &str, value: &'a str) -> Result<(u64, &'a str)> {
-    let value = value.trim();
-    let digits = value.bytes().take_while(u8::is_ascii_digit).count();
-    let number = value[..digits].parse().map_err(|_| invalid(name, value))?;
-    Ok((number, value[digits..].trim()))
+/// `1.5s` as a whole number of the unit whose factor is 1. Errors: 22023.
+fn quantity(name: &str, value: &str, factors: &[(&str, f64)]) -> Result<u64> {
+    let number = value.trim().trim_end_matches(|it: char| it.is_ascii_alphabetic());
+    let unit = &value.trim()[number.len()..];
+    let factor = factors.iter().find(|it| it.0 == unit).map(|it| it.1);
+    let quantity = number.trim().parse::<f64>().ok().zip(factor).map(|(number, factor)| number * factor);
+    let whole = quantity.map(f64::round_ties_even).filter(|it| (0.0..=u64::MAX as f64).contains(it));
+    whole.map(|it| it as u64).ok_or_else(|| invalid(name, value))
 }
 
 fn milliseconds(name: &str, value: &str) -> Result<u64> {
-    let (number, unit) = number_and_unit(name, value)?;
-    let factor = match unit {
-        "" | "ms" => 1,
-        "s" => 1000,
-        "min" => 60_000,
-        "h" => 3_600_000,
-        _ => return Err(invalid(name, value)),
-    };
-    number.checked_mul(factor).ok_or_else(|| invalid(name, value))
+    quantity(
+        name,
+        value,
+        &[("", 1.0), ("us", 1e-3), ("ms", 1.0), ("s", 1e3), ("min", 6e4), ("h", 36e5), ("d", 864e5)],
+    )
 }
 
 pub(crate) fn bytes(name: &str, value: &str) -> Result<usize> {
-    let (number, unit) = number_and_unit(name, value)?;
-    let factor: u64 = match unit {
-        "B" => 1,
-        "" | "kB" => 1 << 10,
-        "MB" => 1 << 20,
-        "GB" => 1 << 30,
-        _ => return Err(invalid(name, value)),
-    };
-    let bytes = number.checked_mul(factor).and_then(|bytes| usize::try_from(bytes).ok());
-    bytes.filter(|&bytes| bytes >= 64 << 10).ok_or_else(|| invalid(name, value))
+    let shifts = [("B", 0), ("", 10), ("kB", 10), ("MB", 20), ("GB", 30), ("TB", 40)];
+    let bytes = quantity(name, value, &shifts.map(|(unit, shift)| (unit, (1_u64 << shift) as f64)))?;
+    usize::try_from(bytes).ok().filter(|&bytes| bytes >= 64 << 10).ok_or_else(|| invalid(name, value))
 }
 
 const INTERVAL_STYLES: [(&str, IntervalStyle); 4] = [
