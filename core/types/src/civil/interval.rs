@@ -278,7 +278,14 @@ fn interval_clock(text: &str) -> Result<i64, BadMoment> {
     if minutes > 59 || seconds >= 61 * SECOND {
         return Err(BadMoment::Field);
     }
-    Ok(number(hours)? * HOUR + minutes * MINUTE + seconds)
+    // The hours of an interval may have more digits than any field of a date.
+    let hours = number(hours).or_else(|bad| {
+        hours.parse::<u32>().map(i64::from).ok().filter(|_| !hours.starts_with('+')).ok_or(bad)
+    })?;
+    hours
+        .checked_mul(HOUR)
+        .and_then(|micros| micros.checked_add(minutes * MINUTE + seconds))
+        .ok_or(BadMoment::Field)
 }
 
 fn parse_iso_interval(text: &str) -> Result<Interval, BadMoment> {
