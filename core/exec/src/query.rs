@@ -12,9 +12,9 @@ use super::probe::Matcher;
 use super::runtime_filters::RuntimeFilters;
 use super::subquery::each_sequence;
 use super::{
-    Batch, ExecContext, SubqueryResults, aggregate, append, apply, distinct, filter, hash_join, index, limit,
-    live, lock_rows, merge_join, nested_loop, parallel, project, recursive, scan, series, sort, values,
-    versions, window,
+    Batch, ExecContext, SubqueryResults, aggregate, append, apply, distinct, filter, function_scan,
+    hash_join, index, limit, live, lock_rows, merge_join, nested_loop, parallel, project, recursive, scan,
+    sort, values, versions, window,
 };
 use arrow_array::{Array, ArrayRef};
 use arrow_schema::DataType;
@@ -265,7 +265,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
     Ok(match &node.op {
         Op::Values { rows } => Box::new(values::Values::new(rows.clone(), types(node), place)),
         Op::GenerateSeries { function, args, position } => {
-            Box::new(series::Series::new(*function, args.clone(), *position, types(node), place)?)
+            Box::new(function_scan::Series::new(*function, args.clone(), *position, types(node), place)?)
         }
         Op::LiveScan { source, columns } => match source {
             LiveSource::View(view) => {

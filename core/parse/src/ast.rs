@@ -7,6 +7,7 @@
 mod access;
 mod changes;
 mod cursors;
+mod definitions;
 mod exprs;
 mod functions;
 mod partitions;
@@ -16,6 +17,7 @@ mod types;
 pub use access::*;
 pub use changes::*;
 pub use cursors::*;
+pub use definitions::*;
 pub use exprs::*;
 pub use functions::*;
 pub use partitions::*;
@@ -642,4 +644,22 @@ pub struct ExplainOptions {
     pub buffers: bool,
     /// FORMAT JSON
     pub json: bool,
+}
+
+/// LOCK TABLE
+#[derive(Clone, Debug)]
+pub struct LockTable {
+    pub names: Vec<(Name, bool)>,
+    pub mode: orrery_base::kv::TableLock,
+    /// NOWAIT
+    pub nowait: bool,
+}
+
+/// What of a session DISCARD throws away.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Discard {
+    All,
+    Plans,
+    Sequences,
+    Temporary,
 }

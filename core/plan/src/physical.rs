@@ -4,7 +4,7 @@
 use crate::checks::Rule;
 use crate::live::LiveSource;
 use crate::nodes::has_pieces;
-use crate::{Members, Relations};
+use crate::{PartitionedChange, Relations};
 use orrery_base::TreeId;
 use orrery_base::kv::{RowLock, Wait};
 use orrery_expr::functions::sets::SetFunction;
@@ -462,7 +462,7 @@ impl Statement {
     }
 
     /// The tables that have the rows of what it changes by itself.
-    pub fn members(&self) -> Option<&Arc<Members>> {
+    pub fn members(&self) -> Option<&Arc<PartitionedChange>> {
         match self {
             Statement::Insert(insert) => insert.members.as_ref(),
             Statement::Update(update) => update.members.as_ref(),
@@ -504,7 +504,7 @@ pub struct Insert {
     /// RETURNING over the table's columns.
     pub returning: Option<Returning>,
     /// The tables that have the rows, where the named one has not all of them.
-    pub members: Option<Arc<Members>>,
+    pub members: Option<Arc<PartitionedChange>>,
 }
 
 /// ON CONFLICT DO UPDATE: over the columns of the row that is there, then those of the row that was to be inserted.
@@ -566,7 +566,7 @@ pub struct Update {
     /// As in `Insert`, of the new row.
     pub returning: Option<Returning>,
     /// The tables that have the rows, where the named one has not all of them.
-    pub members: Option<Arc<Members>>,
+    pub members: Option<Arc<PartitionedChange>>,
 }
 
 /// DELETE: `source` as in `Update`.
@@ -583,7 +583,7 @@ pub struct Delete {
     /// As in `Insert`, of the old row.
     pub returning: Option<Returning>,
     /// The tables that have the rows, where the named one has not all of them.
-    pub members: Option<Arc<Members>>,
+    pub members: Option<Arc<PartitionedChange>>,
 }
 
 /// MERGE: `source` gives all table columns in order (NULL where no row matched), then [`ROW_KEY`], then the number of the action from
@@ -602,7 +602,7 @@ pub struct Merge {
     /// As in `Insert`.
     pub relations: Option<Arc<Relations>>,
     /// The tables that have the rows, where the named one has not all of them.
-    pub members: Option<Arc<Members>>,
+    pub members: Option<Arc<PartitionedChange>>,
 }
 
 /// What a clause of MERGE does; over the table's columns, then those that the source gives behind the action's number.

@@ -1,6 +1,6 @@
 //! What changes with a table: the foreign keys around it, and the tables that their actions reach.
 
-use crate::Members;
+use crate::PartitionedChange;
 use crate::checks::Rule;
 use orrery_expr::Expr;
 use orrery_types::catalog::{ForeignKey, Table};
@@ -32,7 +32,7 @@ pub struct Related {
     /// What its columns get by SET DEFAULT.
     pub defaults: Vec<Expr>,
     /// All partitions of the table that it is a partition of, where actions change it: its rows may move.
-    pub root: Option<Arc<Members>>,
+    pub root: Option<Arc<PartitionedChange>>,
 }
 
 /// A foreign key that refers to a table.

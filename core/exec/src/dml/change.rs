@@ -30,7 +30,7 @@ pub(super) async fn update(cx: &Cx, context: &ExecContext, statement: &Update) -
     if let Some(members) = &statement.members {
         let (relations, returning) = (statement.relations.as_ref(), statement.returning.as_ref());
         let source = (&statement.source, false);
-        return super::members::change(cx, context, source, members, relations, returning).await;
+        return super::partitioned::change(cx, context, source, members, relations, returning).await;
     }
     let target = Target::new(context, &statement.table);
     let lock = update_lock(&statement.table, &statement.assignments);
@@ -75,7 +75,7 @@ pub(super) async fn delete(cx: &Cx, context: &ExecContext, statement: &Delete) -
     if let Some(members) = &statement.members {
         let (relations, returning) = (statement.relations.as_ref(), statement.returning.as_ref());
         let source = (&statement.source, true);
-        return super::members::change(cx, context, source, members, relations, returning).await;
+        return super::partitioned::change(cx, context, source, members, relations, returning).await;
     }
     let target = Target::new(context, &statement.table);
     let mut source = Query::open(statement.source.clone(), context.clone());

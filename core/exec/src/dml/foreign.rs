@@ -14,7 +14,7 @@ use super::changed_concurrently;
 use super::check::of_constraint;
 use super::check::shown_key;
 use super::deferred::Deferred;
-use super::members::PartitionedWrite;
+use super::partitioned::PartitionedWrite;
 use super::target::{Newest, Target};
 use crate::query::reserve_sequences;
 use crate::{ExecContext, Shared};

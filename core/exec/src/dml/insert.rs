@@ -3,7 +3,7 @@
 use super::check::Checks;
 use super::conflict::{Outcome, Upsert};
 use super::foreign::Referential;
-use super::members::PartitionedWrite;
+use super::partitioned::PartitionedWrite;
 use super::target::Target;
 use super::unique::{Conflict, mode};
 use super::{asks_sequences, changed_concurrently, refuse_late_sequences, returned, rows_of};
@@ -28,7 +28,7 @@ use orrery_types::encode;
 
 pub(super) async fn run(cx: &Cx, context: &ExecContext, statement: &Insert) -> Result<DmlOutcome> {
     if let Some(members) = &statement.members {
-        return super::members::insert(cx, context, statement, members).await;
+        return super::partitioned::insert(cx, context, statement, members).await;
     }
     let target = Target::new(context, &statement.table);
     let mut source = Query::open(statement.source.clone(), context.clone());

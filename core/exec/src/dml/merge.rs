@@ -34,7 +34,7 @@ struct Merging<'a> {
 
 pub(super) async fn run(cx: &Cx, context: &ExecContext, statement: &Merge) -> Result<DmlOutcome> {
     if let Some(members) = &statement.members {
-        return super::members::merge(cx, context, statement, members).await;
+        return super::partitioned::merge(cx, context, statement, members).await;
     }
     let mut merging = Merging {
         statement,

@@ -225,7 +225,7 @@ pub struct CopyFrom {
     /// Foreign keys, if there are any.
     pub relations: Option<Arc<plan::Relations>>,
     /// The partitions that the rows go into.
-    pub members: Option<Arc<plan::Members>>,
+    pub members: Option<Arc<plan::PartitionedChange>>,
     /// Over the table's columns: the rows that are taken.
     pub filter: Option<Expr>,
     /// By places in the text: how NULL's text is read there.

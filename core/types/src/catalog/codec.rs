@@ -53,16 +53,17 @@ use orrery_base::{Error, Result, TreeId};
 
 mod access;
 mod comments;
+mod constraints;
 mod functions;
 mod inheritance;
-mod more;
+mod sequences;
 mod statistics;
 mod types;
 
 pub use access::{decode_role, decode_security, encode_role, encode_security};
 pub use comments::{decode_comment, decode_commented, encode_comment, encode_commented};
 pub use functions::{decode_function, encode_function};
-pub use more::{decode_sequence, encode_sequence};
+pub use sequences::{decode_sequence, encode_sequence};
 pub use statistics::{decode_statistics, encode_statistics};
 pub use types::{decode_schema, decode_type, encode_schema, encode_type};
 
@@ -162,7 +163,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
         out.str(&marked);
         out.str(expression);
     });
-    more::encode(&mut out, columns, indexes, foreign_keys);
+    constraints::encode(&mut out, columns, indexes, foreign_keys);
     if !is_alone {
         inheritance::encode(&mut out, inheritance);
     }
@@ -250,7 +251,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
         notes: Vec::new(),
     };
     if version >= VERSION_2 {
-        more::decode(&mut input, &mut table)?;
+        constraints::decode(&mut input, &mut table)?;
     }
     if version >= VERSION_3 {
         table.inheritance = inheritance::decode(&mut input)?;

@@ -7,7 +7,7 @@ use crate::bind::writes::dml::TableScope;
 use crate::ddl::NewTable;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{Name, References};
-use orrery_plan::{Members, Referrer, Related, Relations};
+use orrery_plan::{PartitionedChange, Referrer, Related, Relations};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Action, Catalog, Column, ForeignKey, Index, Table, is_temporary};
 use orrery_types::names;
@@ -45,7 +45,7 @@ impl Binder<'_> {
             return Ok(None);
         }
         let mut relations = Relations::default();
-        let mut roots: BTreeMap<u32, Arc<Members>> = BTreeMap::new();
+        let mut roots: BTreeMap<u32, Arc<PartitionedChange>> = BTreeMap::new();
         let (own, mut open) = (table.id, vec![(table.clone(), leaves)]);
         while let Some((table, leaves)) = open.pop() {
             let mut referrers = Vec::new();

@@ -62,7 +62,7 @@ impl Binder<'_> {
         let format = copy_format(options, false)?;
         let forced = self.forced(&table, &targets, options)?;
         let members = match table.is_partitioned() {
-            true => Some(self.members(&table, &crate::bind::writes::members::Change::default())?),
+            true => Some(self.members(&table, &crate::bind::writes::partitioned::Change::default())?),
             false => None,
         };
         let relations = self.relations_of_change(&table, members.as_deref(), false)?;

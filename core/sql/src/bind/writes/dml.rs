@@ -5,17 +5,17 @@ use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::location;
 use crate::bind::queries::scope::{Scope, ScopeColumn, StoredTable};
 use crate::bind::state::Level;
-use crate::bind::writes::members::Change;
+use crate::bind::writes::partitioned::Change;
 use crate::bind::writes::parts::Targets;
 pub(crate) use crate::bind::writes::table_scope::TableScope;
 use crate::bind::writes::updatable::{Changed, Through, Verb};
-use crate::bind::writes::update_from::{Behind, Beside};
+use crate::bind::writes::update_from::{Behind, FromClause};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, Volatility};
 use orrery_parse::ast::{self, ExprKind, InsertSource, Name, SelectItem, SetExpr};
 use orrery_plan::logical::{ColumnId, Logical, Query};
-use orrery_plan::{Arbiters, ConflictUpdate, Field, Members, ROW_KEY, Returning};
+use orrery_plan::{Arbiters, ConflictUpdate, Field, PartitionedChange, ROW_KEY, Returning};
 use orrery_plan::{Rule, Written};
 use orrery_types::catalog::access::{ObjectKind, Privileges};
 use orrery_types::catalog::{Column, Table};
@@ -34,7 +34,7 @@ pub(crate) struct BoundInsert {
     pub(crate) conflict_update: Option<ConflictUpdate>,
     pub(crate) returning: Option<Returning>,
     /// The tables that the rows go into, if not this one.
-    pub(crate) members: Option<Arc<Members>>,
+    pub(crate) members: Option<Arc<PartitionedChange>>,
 }
 
 /// UPDATE and DELETE before planning.
@@ -48,7 +48,7 @@ pub(crate) struct BoundChange {
     pub(crate) checks: Vec<(Rule, Expr)>,
     pub(crate) returning: Option<Returning>,
     /// The tables that have the rows, if not this one alone.
-    pub(crate) members: Option<Arc<Members>>,
+    pub(crate) members: Option<Arc<PartitionedChange>>,
 }
 
 impl Binder<'_> {
@@ -493,10 +493,10 @@ impl Binder<'_> {
         let ast::Update { with: _, table: name, only, alias, assignments, from, filter, returning } = update;
         let changed = self.changed((name, *only), alias.as_ref(), Verb::Update)?;
         let Changed { table, scope, through, .. } = &changed;
-        let beside = self.beside(scope, from)?;
+        let from_clause = self.joined_tables(scope, from)?;
         let below = through.as_ref().map(|it| it.assignments(table, assignments)).transpose()?;
         let assignments = below.as_ref().unwrap_or(assignments);
-        self.change(changed, beside, filter.as_ref(), assignments, returning.as_deref())
+        self.change(changed, from_clause, filter.as_ref(), assignments, returning.as_deref())
     }
 
     pub(crate) fn delete(&mut self, delete: &ast::Delete) -> Result<BoundChange> {
@@ -506,8 +506,8 @@ impl Binder<'_> {
     fn delete_body(&mut self, delete: &ast::Delete) -> Result<BoundChange> {
         let ast::Delete { with: _, table: name, only, alias, using, filter, returning } = delete;
         let changed = self.changed((name, *only), alias.as_ref(), Verb::Delete)?;
-        let beside = self.beside(&changed.scope, using)?;
-        self.change(changed, beside, filter.as_ref(), &[], returning.as_deref())
+        let from_clause = self.joined_tables(&changed.scope, using)?;
+        self.change(changed, from_clause, filter.as_ref(), &[], returning.as_deref())
     }
 
     /// WHERE: what finds the row of a cursor, or a condition over what `seen` shows.
@@ -573,13 +573,14 @@ impl Binder<'_> {
     fn change(
         &mut self,
         Changed { table, scope, through, target }: Changed,
-        beside: Option<Beside>,
+        from_clause: Option<FromClause>,
         filter: Option<&ast::Expr>,
         assignments: &[ast::Assignment],
         returning: Option<&[SelectItem]>,
     ) -> Result<BoundChange> {
-        let seen = beside.as_ref().map_or_else(|| scope.scope.clone(), |beside| beside.scope.clone());
-        self.rows.are_inline = beside.is_none();
+        let seen =
+            from_clause.as_ref().map_or_else(|| scope.scope.clone(), |from_clause| from_clause.scope.clone());
+        self.rows.are_inline = from_clause.is_none();
         let key = self.column(SqlType::Bytea);
         let changed = (&table, &scope, through.as_ref());
         let command = if assignments.is_empty() { Privileges::DELETE } else { Privileges::UPDATE };
@@ -616,10 +617,10 @@ impl Binder<'_> {
         }
         let mut predicates = current;
         // The key is no column of the row.
-        let is_alone = beside.is_none() && predicate.iter().all(|it| it.columns_all(|id| id != key));
+        let is_alone = from_clause.is_none() && predicate.iter().all(|it| it.columns_all(|id| id != key));
         let recheck = predicate.clone().filter(|_| is_alone).map(|it| scope.by_ordinal(it, &table));
         predicate.into_iter().for_each(|it| it.into_conjuncts(&mut predicates));
-        let assignments = match beside {
+        let assignments = match from_clause {
             None => {
                 if !predicates.is_empty() {
                     root = Logical::Filter { input: Box::new(root), predicates };
@@ -627,9 +628,9 @@ impl Binder<'_> {
                 let by_ordinal = |(ordinal, value)| (ordinal, scope.by_ordinal(value, &table));
                 assignments.into_iter().map(by_ordinal).collect()
             }
-            Some(beside) => {
+            Some(from_clause) => {
                 // What RETURNING reads of the other tables stands behind the row, too.
-                root = self.once_each(root, beside.root, predicates, scope.row_sign(&table, key))?;
+                root = self.once_each(root, from_clause.root, predicates, scope.row_sign(&table, key))?;
                 let mut behind = Behind { output: &mut output, fields: &mut fields };
                 let (below, placed) = self.values_behind(root, &table, assignments, &mut behind);
                 root = below;

@@ -8,7 +8,7 @@ use crate::bind::expressions::expr::location;
 use crate::bind::queries::scope::Scope;
 use crate::bind::state::Level;
 use crate::bind::writes::dml::{TableScope, refuse_always};
-use crate::bind::writes::members::Change;
+use crate::bind::writes::partitioned::Change;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind, MergeAction, MergeClause, Name};

@@ -14,7 +14,7 @@ use orrery_types::datum::Datum;
 use std::rc::Rc;
 
 /// What stands in UPDATE's FROM or DELETE's USING.
-pub(crate) struct Beside {
+pub(crate) struct FromClause {
     pub(crate) root: Logical,
     /// The columns of the table that changes, then these.
     pub(crate) scope: Rc<Scope>,
@@ -28,11 +28,15 @@ pub(crate) struct Behind<'a> {
 
 impl Binder<'_> {
     /// The items of UPDATE's FROM or DELETE's USING, and what the statement's clauses see with them.
-    pub(crate) fn beside(&mut self, scope: &TableScope, items: &[ast::TableExpr]) -> Result<Option<Beside>> {
+    pub(crate) fn joined_tables(
+        &mut self,
+        scope: &TableScope,
+        items: &[ast::TableExpr],
+    ) -> Result<Option<FromClause>> {
         let Some(first) = items.first() else { return Ok(None) };
         let (root, own) = self.bind_from_list(items)?;
         let joined = (*scope.scope).clone().join((*own).clone(), first.at())?;
-        Ok(Some(Beside { root, scope: Rc::new(joined) }))
+        Ok(Some(FromClause { root, scope: Rc::new(joined) }))
     }
 
     /// The rows of the table that some row beside it goes with, each once, with one such row.

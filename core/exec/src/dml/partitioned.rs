@@ -1,4 +1,4 @@
-//! Changes of a table whose rows lie in several: its partitions, or itself and those that inherit from it (see [`orrery_plan::Members`]).
+//! Changes of a table whose rows lie in several: its partitions, or itself and those that inherit from it (see [`orrery_plan::PartitionedChange`]).
 //! Each row is changed by the code for the table that it lies in; one whose new values belong to another partition goes from the one and
 //! comes into the other.
 //!
@@ -24,7 +24,8 @@ use orrery_expr::Expr;
 use orrery_expr::eval;
 use orrery_expr::functions::EvalContext;
 use orrery_plan::{
-    Insert, Member, Members, Merge, MergeAction, Next, Plan, Relations, Returning, Router, RouterNode,
+    Insert, Member, Merge, MergeAction, Next, PartitionedChange, Plan, Relations, Returning, Router,
+    RouterNode,
 };
 use orrery_types::catalog::Partitioning;
 use orrery_types::catalog::Table;
@@ -37,7 +38,7 @@ use std::sync::{Arc, OnceLock};
 /// The tables under way.
 pub(super) struct PartitionedWrite<'a> {
     context: &'a ExecContext,
-    members: &'a Members,
+    members: &'a PartitionedChange,
     targets: Vec<OnceLock<Target<'a>>>,
     upserts: BTreeMap<usize, Upsert<'a>>,
 }
@@ -49,7 +50,7 @@ pub(super) async fn insert(
     cx: &Cx,
     context: &ExecContext,
     statement: &Insert,
-    members: &Arc<Members>,
+    members: &Arc<PartitionedChange>,
 ) -> Result<DmlOutcome> {
     let mut spread = PartitionedWrite::new(context, members);
     let mut source = Query::open(statement.source.clone(), context.clone());
@@ -74,7 +75,7 @@ pub(super) async fn change(
     cx: &Cx,
     context: &ExecContext,
     (source, is_delete): (&Arc<Plan>, bool),
-    members: &Arc<Members>,
+    members: &Arc<PartitionedChange>,
     relations: Option<&Arc<Relations>>,
     returning: Option<&Returning>,
 ) -> Result<DmlOutcome> {
@@ -109,7 +110,7 @@ pub(super) async fn merge(
     cx: &Cx,
     context: &ExecContext,
     statement: &Merge,
-    members: &Arc<Members>,
+    members: &Arc<PartitionedChange>,
 ) -> Result<DmlOutcome> {
     let mut spread = PartitionedWrite::new(context, members);
     let mut source = Query::open(statement.source.clone(), context.clone());
@@ -186,7 +187,7 @@ struct Part<'p> {
 }
 
 impl<'a> PartitionedWrite<'a> {
-    pub(super) fn new(context: &'a ExecContext, members: &'a Arc<Members>) -> PartitionedWrite<'a> {
+    pub(super) fn new(context: &'a ExecContext, members: &'a Arc<PartitionedChange>) -> PartitionedWrite<'a> {
         let targets = members.tables.iter().map(|_| OnceLock::new()).collect();
         PartitionedWrite { context, members, targets, upserts: BTreeMap::new() }
     }

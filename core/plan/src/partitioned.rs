@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 /// The tables that have the rows of one.
 #[derive(Clone, Debug)]
-pub struct Members {
+pub struct PartitionedChange {
     /// Types of the named table's columns.
     pub types: Vec<SqlType>,
     /// The tables with rows.
@@ -76,7 +76,7 @@ pub enum Next {
     Node(usize),
 }
 
-impl Members {
+impl PartitionedChange {
     /// All tables that have a part in it.
     pub fn all_tables(&self) -> impl Iterator<Item = &Arc<Table>> {
         let nodes = self.router.iter().flat_map(|router| router.nodes.iter().map(|node| &node.table));

@@ -9,8 +9,8 @@ use orrery_expr::Expr;
 use orrery_plan::Rule;
 use orrery_plan::logical::{ColumnId, Logical, PartitionLevel, PartitionedScan};
 use orrery_plan::{
-    Arbiters, ConflictUpdate, Insert, Member, Members, MergeAction, Next, Op, Plan, PlanNode, ROW_KEY,
-    Recheck, Relations, Returning, Router, RouterNode,
+    Arbiters, ConflictUpdate, Insert, Member, MergeAction, Next, Op, PartitionedChange, Plan, PlanNode,
+    ROW_KEY, Recheck, Relations, Returning, Router, RouterNode,
 };
 use orrery_types::catalog::{Bound, Index, Table};
 use orrery_types::{Reg, SqlType};
@@ -150,7 +150,11 @@ impl Binder<'_> {
     }
 
     /// How a change of a table goes into those that have its rows.
-    pub(crate) fn members(&mut self, table: &Arc<Table>, change: &Change<'_>) -> Result<Arc<Members>> {
+    pub(crate) fn members(
+        &mut self,
+        table: &Arc<Table>,
+        change: &Change<'_>,
+    ) -> Result<Arc<PartitionedChange>> {
         let router = if table.is_partitioned() { Some(self.router(table)?) } else { None };
         let (router, targets) = match router {
             Some((router, targets)) => (Some(router), targets),
@@ -164,7 +168,7 @@ impl Binder<'_> {
             tables.push(self.member_of(table, &member, change, may_move)?);
         }
         let types = table.columns.iter().map(|column| column.ty).collect();
-        Ok(Arc::new(Members { types, tables, router }))
+        Ok(Arc::new(PartitionedChange { types, tables, router }))
     }
 
     fn member_of(
@@ -293,7 +297,7 @@ impl Binder<'_> {
     pub(crate) fn relations_of_change(
         &mut self,
         table: &Arc<Table>,
-        members: Option<&Members>,
+        members: Option<&PartitionedChange>,
         leaves: bool,
     ) -> Result<Option<Arc<Relations>>> {
         match members {
@@ -302,7 +306,7 @@ impl Binder<'_> {
         }
     }
 
-    fn relations_of(&mut self, members: &Members, leaves: bool) -> Result<Option<Arc<Relations>>> {
+    fn relations_of(&mut self, members: &PartitionedChange, leaves: bool) -> Result<Option<Arc<Relations>>> {
         let mut all: Option<Relations> = None;
         for member in &members.tables {
             let Some(own) = self.relations(member.table(), leaves)? else { continue };

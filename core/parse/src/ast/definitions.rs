@@ -1,0 +1,384 @@
+//! Definitions of tables, views, sequences and indexes.
+
+use super::{Expr, InheritanceClauses, Name, PartitionBound, Query};
+use orrery_types::SqlType;
+use orrery_types::catalog::{Action, CheckOption};
+
+/// CREATE VIEW
+#[derive(Clone, Debug)]
+pub struct CreateView {
+    /// TEMPORARY
+    pub temporary: bool,
+    pub name: Name,
+    /// OR REPLACE
+    pub or_replace: bool,
+    /// Names of its columns; fewer than it has, or none, keep the query's.
+    pub columns: Vec<Name>,
+    /// Its query.
+    pub query: Query,
+    /// The query's text.
+    pub text: String,
+    /// WITH CHECK OPTION
+    pub check_option: Option<CheckOption>,
+    pub security: super::ViewSecurity,
+}
+
+/// CREATE TABLE
+#[derive(Clone, Debug)]
+pub struct CreateTable {
+    pub name: Name,
+    /// TEMPORARY
+    pub temporary: bool,
+    /// IF NOT EXISTS
+    pub if_not_exists: bool,
+    pub columns: Vec<ColumnDef>,
+    /// Its constraints, those written at a column too.
+    pub constraints: Vec<Constraint>,
+    /// LIKE
+    pub likes: Vec<Like>,
+    /// INHERITS, PARTITION OF, PARTITION BY.
+    pub inheritance: InheritanceClauses,
+    /// ON COMMIT
+    pub on_commit: OnCommit,
+}
+
+/// What becomes of a temporary table when a transaction commits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OnCommit {
+    #[default]
+    PreserveRows,
+    DeleteRows,
+    Drop,
+}
+
+/// `LIKE table [INCLUDING …]` in CREATE TABLE.
+#[derive(Clone, Debug)]
+pub struct Like {
+    /// Behind how many of the written columns.
+    pub place: usize,
+    pub table: Name,
+    /// What is copied beside columns, types and NOT NULL: the words of INCLUDING.
+    pub including: Vec<String>,
+}
+
+/// CREATE TABLE AS, SELECT INTO
+#[derive(Clone, Debug)]
+pub struct CreateTableAs {
+    pub name: Name,
+    /// TEMPORARY
+    pub temporary: bool,
+    /// IF NOT EXISTS
+    pub if_not_exists: bool,
+    /// Names for its columns; the query's where there are none.
+    pub columns: Vec<Name>,
+    /// What it is made of.
+    pub query: Box<Query>,
+    /// Not WITH NO DATA.
+    pub with_data: bool,
+    /// CREATE MATERIALIZED VIEW: its query's text.
+    pub materialized: Option<String>,
+    /// ON COMMIT
+    pub on_commit: OnCommit,
+}
+
+/// A column of CREATE TABLE.
+#[derive(Clone, Debug)]
+pub struct ColumnDef {
+    pub name: Name,
+    pub ty: super::TypeName,
+    /// NOT NULL (serial too).
+    pub not_null: bool,
+    /// serial
+    pub serial: bool,
+    /// NULL was written.
+    pub null: bool,
+    /// DEFAULT: its text and tree.
+    pub default: Option<(String, Expr)>,
+    /// GENERATED … AS IDENTITY
+    pub identity: Option<IdentityDef>,
+    /// GENERATED ALWAYS AS (expression) STORED: its text and tree.
+    pub generated: Option<(String, Expr)>,
+}
+
+/// An identity column.
+#[derive(Clone, Debug)]
+pub struct IdentityDef {
+    /// ALWAYS
+    pub always: bool,
+    /// Of its sequence.
+    pub options: SequenceOptions,
+}
+
+/// Options of a sequence, as far as they were said. `Some(None)`: NO MINVALUE, NO MAXVALUE, RESTART without a value, OWNED BY
+/// NONE.
+#[derive(Clone, Debug, Default)]
+pub struct SequenceOptions {
+    /// AS, and where it stands.
+    pub ty: Option<(SqlType, u32)>,
+    /// INCREMENT BY
+    pub increment: Option<i64>,
+    /// MINVALUE
+    pub min: Option<Option<i64>>,
+    /// MAXVALUE
+    pub max: Option<Option<i64>>,
+    /// START WITH
+    pub start: Option<i64>,
+    /// RESTART
+    pub restart: Option<Option<i64>>,
+    /// CACHE: checked; the engine chooses how many values it reserves at once.
+    pub cache: Option<i64>,
+    /// CYCLE
+    pub cycle: Option<bool>,
+    /// OWNED BY table.column
+    pub owner: Option<Option<(Name, Name)>>,
+    /// SEQUENCE NAME, of an identity column's.
+    pub name: Option<Name>,
+}
+
+impl SequenceOptions {
+    /// Whether nothing was said.
+    pub fn is_empty(&self) -> bool {
+        let SequenceOptions { ty, increment, min, max, start, restart, cache, cycle, owner, name } = self;
+        let numbers = increment.is_none() && start.is_none() && cache.is_none() && restart.is_none();
+        let limits = min.is_none() && max.is_none() && cycle.is_none();
+        numbers && limits && ty.is_none() && owner.is_none() && name.is_none()
+    }
+}
+
+/// CREATE SEQUENCE
+#[derive(Clone, Debug)]
+pub struct CreateSequence {
+    /// TEMPORARY
+    pub temporary: bool,
+    pub name: Name,
+    /// IF NOT EXISTS
+    pub if_not_exists: bool,
+    /// Its options.
+    pub options: SequenceOptions,
+}
+
+/// ALTER SEQUENCE
+#[derive(Clone, Debug)]
+pub struct AlterSequence {
+    pub name: Name,
+    /// IF EXISTS
+    pub if_exists: bool,
+    pub options: SequenceOptions,
+    /// RENAME TO
+    pub rename: Option<Name>,
+    /// SET SCHEMA
+    pub schema: Option<Name>,
+}
+
+/// A constraint of CREATE TABLE.
+#[derive(Clone, Debug)]
+pub struct Constraint {
+    /// CONSTRAINT name
+    pub name: Option<Name>,
+    /// What it asks for.
+    pub kind: ConstraintKind,
+    /// DEFERRABLE, INITIALLY DEFERRED
+    pub deferrable: (bool, bool),
+    /// NOT VALID
+    pub not_valid: bool,
+    /// NO INHERIT
+    pub no_inherit: bool,
+    /// Where it stands.
+    pub at: u32,
+}
+
+impl Constraint {
+    /// Whether it makes an index.
+    pub fn is_key(&self) -> bool {
+        matches!(self.kind, ConstraintKind::PrimaryKey(_) | ConstraintKind::Unique(_))
+    }
+}
+
+/// ALTER TABLE
+#[derive(Clone, Debug)]
+pub struct AlterTable {
+    pub name: Name,
+    /// ONLY
+    pub only: bool,
+    /// IF EXISTS
+    pub if_exists: bool,
+    pub actions: Vec<AlterAction>,
+}
+
+/// One action of ALTER TABLE.
+#[derive(Clone, Debug)]
+pub enum AlterAction {
+    AddColumn {
+        definition: Box<ColumnDef>,
+        constraints: Vec<Constraint>,
+        if_not_exists: bool,
+    },
+    DropColumn {
+        name: Name,
+        if_exists: bool,
+        cascade: bool,
+    },
+    SetType {
+        name: Name,
+        ty: super::TypeName,
+        using: Option<Expr>,
+    },
+    /// `None`: DROP DEFAULT
+    SetDefault {
+        name: Name,
+        default: Option<(String, Expr)>,
+    },
+    SetNotNull {
+        name: Name,
+        on: bool,
+    },
+    AddIdentity {
+        name: Name,
+        identity: IdentityDef,
+    },
+    SetIdentity {
+        name: Name,
+        always: Option<bool>,
+        options: SequenceOptions,
+    },
+    DropIdentity {
+        name: Name,
+        if_exists: bool,
+    },
+    AddConstraint(Constraint),
+    DropConstraint {
+        name: Name,
+        if_exists: bool,
+        cascade: bool,
+    },
+    RenameColumn {
+        from: Name,
+        to: Name,
+    },
+    RenameConstraint {
+        from: Name,
+        to: Name,
+    },
+    RenameTo(Name),
+    /// SET SCHEMA; bound: the table's name there.
+    SetSchema(Name),
+    ValidateConstraint(Name),
+    /// ALTER CONSTRAINT: whether it is deferrable, and deferred at first.
+    AlterConstraint(Name, (bool, bool)),
+    DropExpression {
+        name: Name,
+        if_exists: bool,
+    },
+    /// How PostgreSQL stores the table, or a column of it: nothing here.
+    Storage(Option<Name>),
+    /// OWNER TO, ROW LEVEL SECURITY
+    Access(super::TableAccess),
+    /// INHERIT, NO INHERIT
+    Inherit(Name, bool),
+    /// ATTACH PARTITION
+    Attach(Name, PartitionBound),
+    /// DETACH PARTITION
+    Detach(Name),
+}
+
+/// FOREIGN KEY … REFERENCES
+#[derive(Clone, Debug)]
+pub struct References {
+    /// The referencing columns.
+    pub columns: Vec<Name>,
+    /// The referenced table.
+    pub table: Name,
+    /// The referenced columns; none: its primary key.
+    pub target_columns: Vec<Name>,
+    /// MATCH FULL
+    pub match_full: bool,
+    /// ON DELETE
+    pub on_delete: Action,
+    /// ON DELETE SET NULL (columns), SET DEFAULT (columns)
+    pub delete_columns: Vec<Name>,
+    /// ON UPDATE
+    pub on_update: Action,
+}
+
+/// Constraints.
+#[derive(Clone, Debug)]
+pub enum ConstraintKind {
+    /// PRIMARY KEY
+    PrimaryKey(Vec<Name>),
+    /// UNIQUE
+    Unique(UniqueKey),
+    /// CHECK: its text and tree.
+    Check(String, Expr),
+    /// FOREIGN KEY
+    ForeignKey(References),
+    /// USING INDEX, of a primary key or not.
+    UsingIndex(Name, bool),
+}
+
+/// A column of an index.
+#[derive(Clone, Debug)]
+pub struct IndexItem {
+    /// What it is of.
+    pub key: IndexKey,
+    /// DESC
+    pub descending: bool,
+    /// NULLS FIRST, said or meant
+    pub nulls_first: bool,
+    /// The operator class, if it is named.
+    pub class: Option<Name>,
+}
+
+/// UNIQUE (…)
+#[derive(Clone, Debug)]
+pub struct UniqueKey {
+    pub columns: Vec<Name>,
+    /// NULLS NOT DISTINCT
+    pub nulls_equal: bool,
+    /// INCLUDE
+    pub include: Vec<Name>,
+}
+
+/// CREATE INDEX
+#[derive(Clone, Debug)]
+pub struct CreateIndex {
+    /// Its name, if given.
+    pub name: Option<Name>,
+    /// IF NOT EXISTS
+    pub if_not_exists: bool,
+    /// On which table.
+    pub table: Name,
+    /// ONLY
+    pub only: bool,
+    /// What it is of.
+    pub columns: Vec<IndexItem>,
+    /// UNIQUE
+    pub unique: bool,
+    /// NULLS NOT DISTINCT
+    pub nulls_equal: bool,
+    /// INCLUDE
+    pub include: Vec<Name>,
+    /// WHERE: its text, and what it means.
+    pub predicate: Option<(String, Expr)>,
+    /// USING hash
+    pub hash: bool,
+    /// It is of a method that is not built.
+    pub note: Option<NotedIndex>,
+}
+
+/// An index that is kept as a note.
+#[derive(Clone, Debug)]
+pub struct NotedIndex {
+    /// The columns that it is on by their names.
+    pub columns: Vec<Name>,
+    /// Its definition from USING on.
+    pub text: String,
+}
+
+/// What an index is on.
+#[derive(Clone, Debug)]
+pub enum IndexKey {
+    /// A column.
+    Column(Name),
+    /// An expression: its text, and what it means.
+    Expr(String, Expr),
+}
