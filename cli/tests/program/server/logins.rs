@@ -45,9 +45,9 @@ fn tcp_asks_everybody_for_a_password_unless_a_rule_rejects() {
 fn a_role_comes_in_as_far_as_it_may() {
     let server = Server::start("");
     let mut owner = server.connect();
-    owner.ok("create role team; create user ann connection limit 1; create user bob; alter role ann set lock_timeout = '7s'");
+    owner.ok("create role team; create user ann connection limit 1; create user bob; alter role ann set idle_session_timeout = '7h'");
     let mut ann = server.login(&[("user", "ann")]).unwrap();
-    assert_eq!(ann.value("select current_user, current_setting('lock_timeout')"), "ann|7s");
+    assert_eq!(ann.value("select current_user, current_setting('idle_session_timeout')"), "ann|7h");
     for setting in ["role", "session_authorization"] {
         assert_eq!(server.login(&[("user", "bob"), (setting, "orrery")]).err().unwrap(), "42501");
     }

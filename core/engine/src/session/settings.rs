@@ -315,9 +315,14 @@ impl Settings {
         Ok(true)
     }
 
+    /// What a client of a server begins with.
+    pub(crate) fn of_client() -> Settings {
+        Settings { is_served: true, ..Settings::default() }
+    }
+
     /// Errors: those that a client's session would meet with these settings.
     pub fn check_for_clients(settings: &[(String, String)]) -> Result<()> {
-        Settings { is_served: true, defaults: settings.into(), ..Settings::default() }.reset_all()
+        Settings { defaults: settings.into(), ..Settings::of_client() }.reset_all()
     }
 
     /// RESET goes back to these from now on.

@@ -56,7 +56,7 @@ pub(crate) fn note(scope: &mut Scope, catalog: &Catalog, bound: &Bound) -> Resul
     if let Bound::Ddl(Ddl::Access { statement, .. }) = bound
         && let AccessStatement::Set(StoredSetting { name: Some(name), value, .. }) = &**statement
     {
-        Settings::default().set(name, value.as_deref())?;
+        Settings::of_client().set(name, value.as_deref())?;
     }
     let (access, user) = (&catalog.access, catalog.viewer.current);
     let is_open = |table: &&Arc<Table>| table.visible().all(|it| access.reveals(user, table.id.0, it.0));
