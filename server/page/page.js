@@ -101,7 +101,7 @@ function showMetrics(text) {
   const figures = [
     ["Connections", sums.connections],
     ["Statements / s", rate("statement_duration_seconds_count")],
-    ["Mean latency, ms", (1000 * added("statement_duration_seconds_sum")) / added("statement_duration_seconds_count"), 2],
+    ["Latency, ms", (1000 * added("statement_duration_seconds_sum")) / added("statement_duration_seconds_count"), 2],
     ["Commits / s", rate("commits_total")],
     ["Cache hits, %", (100 * sums.cache_hits_total) / (sums.cache_hits_total + sums.cache_misses_total), 1],
     ["Log, MiB", sums.log_bytes / 2 ** 20, 1],
