@@ -47,7 +47,7 @@ pub(super) struct Binder<'a> {
     pub(super) level: Level,
     /// TABLESAMPLE of the table that is bound next.
     pub(super) sampled_by: Option<crate::bind::queries::sampled::SampledBy>,
-    relation_count: usize,
+    pub(super) relation_count: usize,
     /// The columns of each subquery in FROM, those that it does not show, too.
     pub(super) subqueries: Vec<Vec<ColumnId>>,
     /// Sides of outer joins being bound whose rows may be made up.

@@ -66,6 +66,8 @@ pub(super) struct With {
     /// Recursive queries being bound, innermost last, and how many there were.
     pub(super) recursions: Vec<Recursion>,
     pub(super) recursion_count: usize,
+    /// How many trial bindings for the types of parameters this one is inside of.
+    pub(super) probe_depth: usize,
     /// The next WITH may hold changes of rows: it is the statement's own.
     pub(super) allows_changes: bool,
     /// Such a change is being bound: not all parameters need have a type.

@@ -56,7 +56,10 @@ impl Binder<'_> {
 
     /// A parameter gets its type where it comes first in the text, which may be in WITH; but that is bound where it is used.
     fn parameters_of(&mut self, definition: &ast::CommonTable) {
-        let is_open = self.parameters.types.contains(&SqlType::Unknown);
+        // Each trial doubles the work, and one of a WITH inside a recursive query would come back to itself.
+        const PROBE_DEPTH_MAX: usize = 2;
+        let is_open =
+            self.parameters.types.contains(&SqlType::Unknown) && self.with.probe_depth < PROBE_DEPTH_MAX;
         if !is_open || !self.outer.is_empty() || !self.inside.calls.is_empty() || definition.change.is_some()
         {
             return;
@@ -64,6 +67,7 @@ impl Binder<'_> {
         let mut probe = Binder::new(self.catalog, &self.parameters.types, self.parameters.types.len());
         (probe.reading.format, probe.with.names, probe.inside.called) =
             (self.reading.format, self.with.names.clone(), self.inside.called.clone());
+        (probe.with.probe_depth, probe.relation_count) = (self.with.probe_depth + 1, self.relation_count);
         probe.with.change_names.clone_from(&self.with.change_names);
         probe.reading.signature.clone_from(&self.reading.signature);
         probe.parameters.read.clone_from(&self.parameters.read);
