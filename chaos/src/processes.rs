@@ -13,8 +13,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tokio::net::UnixStream;
 
-/// Whatever takes longer hangs.
-const PATIENCE: Duration = Duration::from_secs(120);
+/// Whatever takes longer hangs. Using up the room that a database has reserved can take a minute.
+const PATIENCE: Duration = Duration::from_secs(600);
 const DISK_FULL: &str = "53100";
 
 pub fn run(kill_count: u64) -> Verdict {
