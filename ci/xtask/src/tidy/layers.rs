@@ -8,6 +8,7 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-features", &[]),
     ("orrery-base", &["orrery-features"]),
     ("orrery-store", &["orrery-base"]),
+    ("orrery-learn", &["orrery-base"]),
     ("orrery-types", &["orrery-base"]),
     ("orrery-parse", &["orrery-base", "orrery-types"]),
     ("orrery-expr", &["orrery-base", "orrery-types"]),
@@ -70,6 +71,7 @@ const MAP: &[(&str, &[&str])] = &[
 const CORE: &[&str] = &[
     "orrery-base",
     "orrery-store",
+    "orrery-learn",
     "orrery-types",
     "orrery-parse",
     "orrery-expr",
