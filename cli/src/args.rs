@@ -72,7 +72,7 @@ pub struct ShellArguments {
 }
 
 /// The verbs.
-#[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
+#[derive(Clone, Debug, PartialEq, Subcommand)]
 pub enum Verb {
     /// Serve the databases of a directory to PostgreSQL's clients
     #[cfg(unix)]
@@ -139,6 +139,8 @@ pub enum Verb {
         #[arg(long)]
         trace: bool,
     },
+    /// Print a synthetic workload as a script: tables, skewed data, a stream of statements (preview)
+    Workload(crate::workload::WorkloadArguments),
     /// Make a database from real data, query it, kill it in the middle of a write and recover
     Demo {
         /// Where to make the database (a temporary folder if not given)

@@ -23,6 +23,7 @@ mod split;
 #[cfg(test)]
 mod testing;
 mod variables;
+mod workload;
 mod worlds;
 
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -99,6 +100,7 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
             serve::run(arguments).map(|()| ExitCode::SUCCESS).map_err(db::from_database)
         }
         Verb::Kv { database, verb } => run_key_value(&database, &verb),
+        Verb::Workload(arguments) => workload::run(&arguments).map(|()| ExitCode::SUCCESS),
         Verb::Sim { seed, seeds, trace } => worlds::run(seed, seeds, trace),
         Verb::Demo { database } => demo::run(database.as_deref()),
     }

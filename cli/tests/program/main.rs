@@ -10,3 +10,4 @@ mod server;
 mod shell;
 mod terminal;
 mod verbs;
+mod workload;
