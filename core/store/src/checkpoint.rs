@@ -11,7 +11,7 @@ use crate::mem::merge::{AdoptedRun, MergedRun};
 use crate::mem::view::{Layer, View};
 use crate::observe::{CheckpointReason, CheckpointRecord};
 use crate::options::Durability;
-use crate::pages::{CheckpointReport, LogPosition, RunCursor, StoreState};
+use crate::pages::{Beside, CheckpointReport, LogPosition, RunCursor, StoreState};
 use crate::recovery::remove_segments;
 use crate::store::Store;
 use orrery_base::Timestamp;
@@ -70,12 +70,7 @@ impl Store {
         reason: CheckpointReason,
     ) -> Result<CheckpointReport> {
         lock(&self.sequencer).check_poison()?;
-        if self.options.read_only {
-            return Err(Error::new(
-                SqlState::READ_ONLY_SQL_TRANSACTION,
-                "the database is open for reading only",
-            ));
-        }
+        self.refuse_if_read_only()?;
         let begun = cx.now();
         let (layers, state) = self.freeze_for_checkpoint();
         self.gauges.memtables.saw(self.views.current().0.byte_count());
@@ -88,7 +83,7 @@ impl Store {
         let last = last.filter(|last| last.commit_timestamp == state.commit_timestamp);
         let mut result = match is_split {
             true => Err(Error::new(SqlState::DISK_FULL, "not tried")),
-            false => self.merge_layers(cx, &layers, last.unwrap_or_else(|| state.clone())).await,
+            false => self.merge_with_annex(cx, &layers, last.unwrap_or_else(|| state.clone())).await,
         };
         if result.as_ref().is_err_and(|error| error.code() == SqlState::DISK_FULL) && !self.is_poisoned() {
             result = Box::pin(self.merge_in_parts(cx, &layers, &state)).await;
@@ -141,10 +136,36 @@ impl Store {
         (layers, state)
     }
 
+    /// The annex is worth no commit: where there is no room for it, or its old pages are damaged, the checkpoint goes without.
+    async fn merge_with_annex(
+        &self,
+        cx: &Cx,
+        layers: &[Arc<Layer>],
+        state: StoreState,
+    ) -> Result<CheckpointReport> {
+        if let Some(annex) = self.annex.get()
+            && let Some(bytes) = annex.changed_bytes()
+        {
+            let result = self.merge_layers(cx, layers, Some((annex.tree(), &bytes)), state.clone()).await;
+            match result.as_ref().map_err(Error::code) {
+                Ok(_) => {
+                    annex.written();
+                    return result;
+                }
+                Err(SqlState::DISK_FULL | SqlState::DATA_CORRUPTED) if !self.is_poisoned() => {
+                    probe!(self.world, "checkpoint: tried again without the annex");
+                }
+                Err(_) => return result,
+            }
+        }
+        self.merge_layers(cx, layers, None, state).await
+    }
+
     async fn merge_layers(
         &self,
         cx: &Cx,
         layers: &[Arc<Layer>],
+        annex: Option<(TreeId, &[u8])>,
         state: StoreState,
     ) -> Result<CheckpointReport> {
         let mut plan = self.history_plan(cx.now(), state.commit_timestamp);
@@ -165,7 +186,8 @@ impl Store {
         let skip_sync = plant!(self.world, CheckpointWithoutLogSync);
         let before_superblock: BoxFuture<'_, Result<()>> =
             Box::pin(async move { if skip_sync { Ok(()) } else { self.sync_log(cx, batch_no).await } });
-        let report = self.pages.checkpoint(cx, &mut *run, &dropped, &plan, state, before_superblock).await?;
+        let beside = Beside { dropped_trees: &dropped, history: &plan, annex };
+        let report = self.pages.checkpoint(cx, &mut *run, beside, state, before_superblock).await?;
         self.show_merged(layers);
         Ok(report)
     }

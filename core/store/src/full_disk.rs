@@ -340,6 +340,7 @@ impl Store {
         batch_no: u64,
     ) -> Result<CheckpointReport> {
         let before_superblock: BoxFuture<'_, Result<()>> = Box::pin(self.sync_log(cx, batch_no));
-        self.pages.checkpoint(cx, part, dropped, plan, state, before_superblock).await
+        let beside = crate::pages::Beside { dropped_trees: dropped, history: plan, annex: None };
+        self.pages.checkpoint(cx, part, beside, state, before_superblock).await
     }
 }

@@ -6,6 +6,7 @@
 //!
 //! It knows no SQL type, no name and no collation: trees are numbers, keys and values are bytes.
 
+mod annex;
 mod checkpoint;
 mod commit;
 mod full_disk;
@@ -22,6 +23,8 @@ mod store;
 mod sync;
 mod txn;
 
+pub use annex::Annex;
+pub use commit::gate::Gate;
 pub use lock::list::{LockInfo, LockMode};
 pub use lock::session::SessionLocks;
 pub use observe::{CheckpointReason, CheckpointRecord, MemoryBudget};
@@ -30,3 +33,6 @@ pub use pages::{CheckFinding, CheckSummary, CheckpointReport, FileSalvage, TreeS
 pub use salvage::{LogSalvage, SalvagedChange, salvage_log};
 pub use store::Store;
 pub use txn::Txn;
+
+/// The message of the error 54000 that a write gets whose key is beyond the limit.
+pub const KEY_TOO_LONG: &str = "key is too long";

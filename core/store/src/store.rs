@@ -87,6 +87,7 @@ pub struct Store {
     pub(crate) counters: Counters,
     pub(crate) checkpoint_log: CheckpointLog,
     pub(crate) gauges: Gauges,
+    pub(crate) annex: std::sync::OnceLock<Arc<dyn crate::Annex>>,
     /// The memtables' budget: see [`StoreOptions::memtable_budget_bytes`].
     pub(crate) memtable_budget_bytes: AtomicU64,
     readers: Mutex<Vec<Reader>>,
@@ -223,6 +224,7 @@ impl Store {
             counters: Counters::default(),
             checkpoint_log: CheckpointLog::default(),
             gauges: Gauges::default(),
+            annex: Default::default(),
             memtable_budget_bytes: AtomicU64::new(options.memtable_budget_bytes),
             readers: Mutex::default(),
             options,
@@ -231,14 +233,23 @@ impl Store {
         })
     }
 
-    /// Begins a transaction. `now` is not used by its snapshot (I2: the published timestamp is) but by nothing else
-    /// either for now. Errors: 57P03 when the store is closed.
+    /// Begins a transaction. Errors: 57P03 when the store is closed.
     pub fn begin(self: &Arc<Self>, options: TxnOptions) -> Result<Arc<Txn>> {
         if self.is_closed.load(Ordering::Acquire) {
             return Err(Error::new(SqlState::CANNOT_CONNECT_NOW, "the database is closed"));
         }
         let read_only = options.read_only || self.options.read_only;
         Ok(Txn::begin(self.clone(), TxnOptions { read_only, ..options }))
+    }
+
+    /// Errors: 25006 if it was opened for reading only.
+    pub fn refuse_if_read_only(&self) -> Result<()> {
+        match self.options.read_only {
+            true => {
+                Err(Error::new(SqlState::READ_ONLY_SQL_TRANSACTION, "the database is open for reading only"))
+            }
+            false => Ok(()),
+        }
     }
 
     /// Whether a log or data sync failed, so that nothing is written any more (I5).

@@ -15,7 +15,8 @@ use super::merge::{self, ROOT_BYTES, TreeRoot};
 use super::page::{self, Header, PTR_BYTES, PageKind};
 use super::superblock::{COPY_BYTES, MetaRoot, PLACES, Superblock};
 use super::writer::PageWriter;
-use super::{CheckpointReport, PageStore, RunCursor, RunEntry, State, StoreState, TreeVersion};
+use super::{Beside, CheckpointReport, PageStore, RunCursor, RunEntry, State, StoreState, TreeVersion};
+use crate::annex::AnnexRun;
 use orrery_base::disk::FileId;
 use orrery_base::task::lock;
 use orrery_base::{
@@ -64,7 +65,7 @@ pub async fn checkpoint(
     store: &PageStore,
     cx: &Cx,
     run: &mut dyn RunCursor,
-    (dropped_trees, history): (&[TreeId], &HistoryPlan),
+    Beside { dropped_trees, history, annex }: Beside<'_>,
     state: StoreState,
     before_superblock: BoxFuture<'_, Result<()>>,
 ) -> Result<CheckpointReport> {
@@ -78,7 +79,7 @@ pub async fn checkpoint(
     let mut writer = PageWriter::new(store, cx, version);
     writer.tail = store.find_tail(cx).await;
     let report = CheckpointReport::default();
-    let mut attempt = Attempt { guard: &mut guard, base: &base, history, state, report };
+    let mut attempt = Attempt { guard: &mut guard, base: &base, history, annex, state, report };
     match attempt.write(&mut writer, run, dropped_trees, before_superblock).await {
         Ok(version) => {
             let mut report = attempt.report;
@@ -114,6 +115,7 @@ struct Attempt<'a, 's> {
     guard: &'a mut WriteGuard<'s>,
     base: &'a TreeVersion,
     history: &'a HistoryPlan,
+    annex: Option<(TreeId, &'a [u8])>,
     state: StoreState,
     report: CheckpointReport,
 }
@@ -130,6 +132,7 @@ impl Attempt<'_, '_> {
         let mut replaced = self.history.is_kept.then(|| Replaced::new(self.history.bytes_max));
         let mut changes = self.merge_trees(writer, run, dropped_trees, replaced.as_mut()).await?;
         let history = self.write_history(writer, replaced, &mut changes).await?;
+        self.write_annex(writer, &mut changes).await?;
         self.move_tail(writer, &mut changes).await?;
         let meta = self.merge_meta(writer, &changes).await?;
         let roots = apply(&self.base.roots, &changes);
@@ -215,6 +218,21 @@ impl Attempt<'_, '_> {
             changes.insert(tree, merged.root);
         }
         Ok(changes)
+    }
+
+    /// Writes the annex's tree anew, unless the run had rows of it: those of a copy that is being made.
+    async fn write_annex(
+        &mut self,
+        writer: &mut PageWriter<'_>,
+        changes: &mut BTreeMap<TreeId, Option<TreeRoot>>,
+    ) -> Result<()> {
+        let Some((tree, bytes)) = self.annex.filter(|it| !changes.contains_key(&it.0)) else { return Ok(()) };
+        if let Some(root) = self.base.root(tree) {
+            merge::free_tree(writer, *root).await?;
+        }
+        let merged = merge::merge_tree(writer, &mut AnnexRun::new(tree, bytes), tree, None, None).await?;
+        changes.insert(tree, merged.root);
+        Ok(())
     }
 
     /// Moves what lies in the file's tail of trees that did not change.

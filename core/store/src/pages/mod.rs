@@ -130,6 +130,17 @@ pub enum TreeGet<'p> {
     Missing(PagePtr),
 }
 
+/// What a checkpoint does beside merging its run.
+#[derive(Clone, Copy)]
+pub struct Beside<'a> {
+    /// Run entries of these trees start them anew.
+    pub dropped_trees: &'a [TreeId],
+    /// What becomes of replaced versions.
+    pub history: &'a HistoryPlan,
+    /// A tree, and the bytes that take the place of all its rows: see [`crate::Annex`].
+    pub annex: Option<(TreeId, &'a [u8])>,
+}
+
 /// One entry of a run.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct RunEntry<'a> {
@@ -494,7 +505,7 @@ impl PageStore {
     /// Merges a run into the trees and makes it durable: pages, sync, superblock copies, sync, publish.
     /// `before_superblock` is awaited after the pages' sync.
     ///
-    /// Run entries of a tree in `dropped_trees` start it anew. `history` says what becomes of replaced versions. Errors: 55006 when another one runs; 53100; disk errors;
+    /// Errors: 55006 when another one runs; 53100; disk errors;
     /// XX001. On any error nothing is published and the old version stays (I6). When a sync failed,
     /// [`PageStore::is_poisoned`] is true afterwards (I5). Dropping it drops the checkpoint; dropped while the superblock
     /// is being written, it poisons.
@@ -502,12 +513,11 @@ impl PageStore {
         &self,
         cx: &Cx,
         run: &mut dyn RunCursor,
-        dropped_trees: &[TreeId],
-        history: &HistoryPlan,
+        beside: Beside<'_>,
         state: StoreState,
         before_superblock: BoxFuture<'_, Result<()>>,
     ) -> Result<CheckpointReport> {
-        checkpoint::checkpoint(self, cx, run, (dropped_trees, history), state, before_superblock).await
+        checkpoint::checkpoint(self, cx, run, beside, state, before_superblock).await
     }
 
     /// Writes a run as trees that no superblock reaches; see [`SpilledTrees`]. It may run beside a checkpoint. Errors: 53100, 58030, disk errors.

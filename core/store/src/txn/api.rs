@@ -292,7 +292,7 @@ impl Txn {
         self.check_writable()?;
         if key.len() > KEY_BYTES_MAX {
             let detail = format!("it has {} bytes; the limit is {KEY_BYTES_MAX}", key.len());
-            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "key is too long").with_detail(detail));
+            return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, crate::KEY_TOO_LONG).with_detail(detail));
         }
         self.note_write(Access::Key(tree, key))?;
         let mut writes = lock(&self.writes);

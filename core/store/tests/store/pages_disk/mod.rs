@@ -231,7 +231,9 @@ pub async fn checkpoint(
     let timestamp = run.entries.iter().map(|entry| entry.2).max().unwrap_or(0);
     let state = StoreState { commit_timestamp: Timestamp(timestamp), ..StoreState::default() };
     let before: BoxFuture<'_, Result<()>> = Box::pin(async { Ok::<(), Error>(()) });
-    store.checkpoint(cx, &mut run, dropped, &HistoryPlan::default(), state, before).await
+    let history = &HistoryPlan::default();
+    let beside = orrery_store::pages::Beside { dropped_trees: dropped, history, annex: None };
+    store.checkpoint(cx, &mut run, beside, state, before).await
 }
 
 pub fn options() -> PageStoreOptions {

@@ -1,0 +1,71 @@
+//! The annex: bytes of the store's owner that ride along with checkpoints, in a tree of their own. They are in no log and no history, and
+//! cause no checkpoint: a crash takes them back to the last one, and a database that is only read stays as it is.
+//!
+//! In the tree, key n (u32, big-endian) has the n-th piece of [`PIECE_BYTES`].
+
+use crate::options::TxnOptions;
+use crate::pages::{RunCursor, RunEntry};
+use crate::store::Store;
+use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, Transaction};
+use orrery_base::limits::INLINE_VALUE_BYTES_MAX;
+use orrery_base::{Cx, Result, Timestamp, TreeId};
+use std::sync::Arc;
+
+/// Four fill a leaf of the smallest unit.
+const PIECE_BYTES: usize = 1984;
+const _: () = assert!(PIECE_BYTES <= INLINE_VALUE_BYTES_MAX);
+
+/// Who has such bytes. One checkpoint at a time asks.
+pub trait Annex: Send + Sync {
+    /// Where they lie.
+    fn tree(&self) -> TreeId;
+
+    /// All of them; `None` if those last written will do.
+    fn changed_bytes(&self) -> Option<Vec<u8>>;
+
+    /// What [`Annex::changed_bytes`] gave last is durable.
+    fn written(&self);
+}
+
+impl Store {
+    /// Checkpoints ask this one from now on.
+    ///
+    /// # Panics
+    /// When there is one already.
+    pub fn set_annex(&self, annex: Arc<dyn Annex>) {
+        assert!(self.annex.set(annex).is_ok(), "a store has one annex");
+    }
+
+    /// What a checkpoint wrote last; nothing if none did. Suspends for pages. Errors: XX001, the disk's.
+    pub async fn read_annex(self: &Arc<Self>, cx: &Cx, tree: TreeId) -> Result<Vec<u8>> {
+        let txn = self.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: true })?;
+        txn.begin_statement()?;
+        let pieces = kv::rows_of(cx, &*txn, tree, KeyRange::all(), ReadMode::Snapshot).await?;
+        Ok(pieces.into_iter().flat_map(|(_, piece)| piece).collect())
+    }
+}
+
+/// The bytes as rows for a merge.
+pub(crate) struct AnnexRun<'a> {
+    tree: TreeId,
+    rest: &'a [u8],
+    key: [u8; 4],
+}
+
+impl<'a> AnnexRun<'a> {
+    pub(crate) fn new(tree: TreeId, bytes: &'a [u8]) -> Self {
+        AnnexRun { tree, rest: bytes, key: [0; 4] }
+    }
+}
+
+impl RunCursor for AnnexRun<'_> {
+    fn entry(&self) -> Option<RunEntry<'_>> {
+        let piece = self.rest.chunks(PIECE_BYTES).next()?;
+        Some(RunEntry { tree: self.tree, key: &self.key, timestamp: Timestamp::ZERO, value: Some(piece) })
+    }
+
+    fn advance(&mut self) {
+        self.rest = self.rest.get(PIECE_BYTES..).unwrap_or_default();
+        self.key = (u32::from_be_bytes(self.key) + 1).to_be_bytes();
+    }
+}
