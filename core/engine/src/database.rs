@@ -11,6 +11,7 @@ use crate::session::view::CatalogViews;
 use crate::tools::check;
 use crate::tools::repair;
 use crate::tools::state_hash;
+use crate::tuning::{self, Tuner};
 use orrery_base::disk::{DiskOp, FileId};
 use orrery_base::gauge::Gauge;
 use orrery_base::task::{Task, lock};
@@ -45,6 +46,7 @@ pub(crate) struct Inner {
     /// See [`Database::set_other_databases`].
     pub(crate) other_databases: Mutex<Vec<(String, Arc<SchemaCache>)>>,
     pub(crate) statements: Arc<Statements>,
+    pub(crate) tuner: Arc<Tuner>,
     /// What sorts and hash tables hold.
     pub(crate) work: Arc<Gauge>,
     pub(crate) world: Arc<World>,
@@ -92,6 +94,9 @@ impl Database {
             let seed = options.store.seed;
             let is_read_only = options.store.read_only;
             let store = Store::open(&cx, options.store).await?;
+            let statements = Arc::<Statements>::default();
+            let tuner = Arc::new(Tuner::new(statements.clone()));
+            tuner.open(&store, &cx).await;
             let db = Arc::new(Inner {
                 store,
                 name: options.name.map(Arc::from),
@@ -101,7 +106,8 @@ impl Database {
                 sessions: Sessions::default(),
                 listeners: Arc::default(),
                 other_databases: Mutex::default(),
-                statements: Arc::default(),
+                statements,
+                tuner,
                 work: Arc::default(),
                 world,
                 seed,
@@ -140,16 +146,17 @@ impl Database {
     }
 
     /// The one long-running task a driver keeps polling beside the sessions: checkpoints, interval syncs, log segments made
-    /// ahead of use, statistics. It ends when the store is closed.
+    /// ahead of use, statistics, self-tuning's rounds. It ends when the store is closed.
     pub fn housekeeping(&self) -> Task<Result<()>> {
         let db = self.0.clone();
         Task::new(self.0.world.clone(), move |cx| async move {
             let mut chores = db.store.housekeeping(&cx);
             let mut statistics = std::pin::pin!(auto_analyze::keep(&db, &cx));
+            let mut rounds = std::pin::pin!(tuning::keep(&db, &cx));
             std::future::poll_fn(|context| {
                 let end = chores.as_mut().poll(context);
                 if end.is_pending() {
-                    let _never_ends = statistics.as_mut().poll(context);
+                    let _never_end = (statistics.as_mut().poll(context), rounds.as_mut().poll(context));
                 }
                 end
             })

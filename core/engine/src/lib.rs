@@ -11,6 +11,7 @@ mod observe;
 mod session;
 mod statement;
 mod tools;
+mod tuning;
 
 pub use database::{Database, DatabaseOptions};
 pub use observe::describe::{

@@ -1,5 +1,6 @@
 //! Fills a new secondary index from its table's rows.
 
+use super::entries::put_entry;
 use super::{ExecContext, scan};
 use orrery_base::kv::{Flow, Isolation, KeyRange, Lookup, ReadMode, RowRef, RowSink};
 use orrery_base::{Cx, Error, Result, SqlState};
@@ -65,7 +66,7 @@ pub async fn build_index(cx: &Cx, context: &ExecContext, table: &Table, index: &
                     return Err(duplicated(table, index, &row, context.format));
                 }
             }
-            context.txn.put(index.tree, &entry, &key)?;
+            put_entry(&*context.txn, index.tree, &entry, &key)?;
         }
     }
     Ok(())

@@ -91,6 +91,12 @@ pub trait WorkSpace: Send + Sync {
     /// So many bytes went to a temporary file.
     fn spilled(&self, _bytes: u64) {}
 
+    /// So many rows or entries of trees were read.
+    fn scanned(&self, _row_count: u64) {}
+
+    /// A query has ended, whose operators held so much at most.
+    fn held(&self, _bytes: u64) {}
+
     /// A number for `FileId::Temp` that no other statement uses while this one runs. No I/O.
     fn temp_file(&self) -> u64;
 

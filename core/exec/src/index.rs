@@ -1,7 +1,7 @@
 //! Access by secondary index, and joins that look the inner rows up by key.
 
 use super::metrics::Counters;
-use super::query::{Operator, Shared};
+use super::query::{Operator, Place, Shared};
 use super::scan::{Ranges, RowDecoder, column_type, get};
 use super::{Batch, ExecContext};
 use arrow_array::{ArrayRef, BooleanArray, UInt32Array};
@@ -152,7 +152,7 @@ async fn fetch(cx: &Cx, context: &ExecContext, table: &Table, keys: &Arena, rows
 
 /// Rows in the order of a secondary index.
 pub struct IndexScan {
-    shared: Arc<Shared>,
+    place: Place,
     table: Arc<Table>,
     columns: Vec<usize>,
     index: usize,
@@ -168,7 +168,7 @@ pub struct IndexScan {
 impl IndexScan {
     /// See `Op::IndexScan`.
     pub fn new(
-        shared: &Arc<Shared>,
+        place: Place,
         rows: Fetcher,
         index: usize,
         bounds: KeyBounds,
@@ -185,10 +185,9 @@ impl IndexScan {
                     && encode::is_invertible(table.columns[*ordinal].ty))
         };
         let covering = covering && columns.iter().all(in_key);
-        let shared = shared.clone();
         // The first run is short: a LIMIT above may want few rows.
         IndexScan {
-            shared,
+            place,
             table,
             columns,
             index,
@@ -236,7 +235,7 @@ impl IndexScan {
         let columns = builders.into_iter().map(ColumnBuilder::finish).collect::<Result<_>>()?;
         let batch = Batch { columns, row_count: keys.len() };
         let Some(filter) = &self.filter else { return Ok(batch) };
-        let mask = eval::filter_mask(filter, &batch.columns, batch.row_count, &self.shared.eval())?;
+        let mask = eval::filter_mask(filter, &batch.columns, batch.row_count, &self.place.eval())?;
         filter_batch(batch, &mask)
     }
 
@@ -257,7 +256,7 @@ impl Operator for IndexScan {
                     &self.bounds,
                     &columns,
                     self.filter.as_ref(),
-                    &self.shared.eval(),
+                    &self.place.eval(),
                 )?);
             }
             while !self.done {
@@ -266,8 +265,9 @@ impl Operator for IndexScan {
                 let keys_wanted = is_covered.then_some(&mut keys);
                 let mut entries = EntrySink { keys: keys_wanted, values: &mut row_keys, limit: self.run };
                 self.run = (self.run * 4).min(BATCH_ROW_COUNT);
-                let (context, tree) = (&self.shared.context, self.table.indexes[self.index].tree);
+                let (context, tree) = (&self.place.shared.context, self.table.indexes[self.index].tree);
                 self.done = !self.ranges.next_batch(cx, context, tree, &mut entries).await?;
+                self.place.scanned(row_keys.len());
                 if is_covered {
                     let batch = self.covered(&keys, &row_keys)?;
                     if batch.row_count > 0 {
@@ -276,11 +276,11 @@ impl Operator for IndexScan {
                     continue;
                 }
                 let mut rows = Arena::default();
-                fetch(cx, &self.shared.context, &self.table, &row_keys, &mut rows).await?;
+                fetch(cx, context, &self.table, &row_keys, &mut rows).await?;
                 self.decoder.push(
                     &rows.all(),
                     &|row, key| key.extend_from_slice(row_keys.get(row)),
-                    &self.shared.eval(),
+                    &self.place.eval(),
                 )?;
                 if self.decoder.row_count() > 0 {
                     return self.decoder.finish().map(Some);
@@ -504,6 +504,7 @@ impl IndexJoin {
                     }
                 }
             }
+            self.shared.context.environment.scanned(pending.matched.len() as u64);
             return self.finish(pending.outer, &pending.matched);
         }
         let mut found = std::mem::take(&mut self.found);
@@ -514,6 +515,7 @@ impl IndexJoin {
             }
             self.look_up(cx, &mut pending, &mut found).await?;
         }
+        self.shared.context.environment.scanned(found.rows.len() as u64);
         self.emit(cx, &found, &mut pending).await?;
         self.found = found;
         if pending.row < pending.outer.row_count {

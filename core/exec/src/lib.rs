@@ -8,6 +8,7 @@ mod catalog_scan;
 mod correlated;
 mod distinct;
 mod dml;
+mod entries;
 mod environment;
 mod filter;
 mod function_scan;

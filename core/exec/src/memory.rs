@@ -48,6 +48,7 @@ struct Pool {
     /// What there is no more than.
     limit_bytes: usize,
     used_bytes: AtomicUsize,
+    peak_bytes: AtomicUsize,
     /// Where all statements' are counted together.
     gauge: Option<Arc<Gauge>>,
     quota: Option<Arc<MemoryQuota>>,
@@ -63,7 +64,13 @@ impl Memory {
         quota: Option<Arc<MemoryQuota>>,
     ) -> Self {
         let limit_bytes = limit_bytes.max(budget_bytes.saturating_mul(2)).max(LIMIT_BYTES_MIN);
-        Memory(Arc::new(Pool { budget_bytes, limit_bytes, used_bytes: AtomicUsize::new(0), gauge, quota }))
+        let (used_bytes, peak_bytes) = Default::default();
+        Memory(Arc::new(Pool { budget_bytes, limit_bytes, used_bytes, peak_bytes, gauge, quota }))
+    }
+
+    /// The most that was reserved at once.
+    pub fn peak_bytes(&self) -> usize {
+        self.0.peak_bytes.load(Ordering::Relaxed)
     }
 
     /// What is reserved now.
@@ -94,8 +101,12 @@ impl Reservation {
     /// States what the operator holds now. Answers whether it should spill.
     pub fn set(&mut self, bytes: usize) -> bool {
         let used = &self.memory.0.used_bytes;
-        if bytes >= self.bytes {
-            used.fetch_add(bytes - self.bytes, Ordering::Relaxed);
+        if bytes > self.bytes {
+            let more = bytes - self.bytes;
+            self.memory
+                .0
+                .peak_bytes
+                .fetch_max(used.fetch_add(more, Ordering::Relaxed) + more, Ordering::Relaxed);
         } else {
             used.fetch_sub(self.bytes - bytes, Ordering::Relaxed);
         }

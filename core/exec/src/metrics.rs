@@ -1,4 +1,4 @@
-//! What the operators of a run did, for EXPLAIN ANALYZE. Nodes are numbered in pre-order: the root's tree first, then
+//! What the operators of a run did, for EXPLAIN ANALYZE and for estimates to learn from. Nodes are numbered in pre-order: the root's tree first, then
 //! each subquery's tree. Everything counted here is a function of the plan, the data and the budget: it repeats.
 
 use orrery_base::task::lock;
@@ -14,6 +14,9 @@ pub struct Counters {
     spilled_bytes: AtomicU64,
     lookups: AtomicU64,
     looked_up_rows: AtomicU64,
+    scanned_rows: AtomicU64,
+    opens: AtomicU64,
+    ends: AtomicU64,
 }
 
 impl Counters {
@@ -21,6 +24,21 @@ impl Counters {
     pub fn batch(&self, row_count: usize) {
         self.rows.fetch_add(row_count as u64, Ordering::Relaxed);
         self.batches.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// An operator was made for its node.
+    pub fn opened(&self) {
+        self.opens.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// One has given its last row.
+    pub fn ended(&self) {
+        self.ends.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// It read so many rows or entries of a tree.
+    pub fn scanned(&self, row_count: usize) {
+        self.scanned_rows.fetch_add(row_count as u64, Ordering::Relaxed);
     }
 
     /// It holds `bytes` now.
@@ -63,6 +81,9 @@ impl Metrics {
             spilled_bytes: counters.spilled_bytes.load(Ordering::Relaxed),
             lookups: counters.lookups.load(Ordering::Relaxed),
             looked_up_rows: counters.looked_up_rows.load(Ordering::Relaxed),
+            scanned_rows: counters.scanned_rows.load(Ordering::Relaxed),
+            is_complete: counters.ends.load(Ordering::Relaxed)
+                >= counters.opens.load(Ordering::Relaxed).max(1),
         };
         RunMetrics { nodes: lock(&self.0).iter().map(read).collect() }
     }
@@ -83,6 +104,10 @@ pub struct NodeMetrics {
     pub lookups: u64,
     /// Rows it found by them, before conditions that the key does not say.
     pub looked_up_rows: u64,
+    /// Rows or entries that a scan read, before its filter.
+    pub scanned_rows: u64,
+    /// It ran to its end, each time that it began.
+    pub is_complete: bool,
 }
 
 /// What all operators did, by node number. An operator that was never opened is missing or zero.

@@ -83,6 +83,14 @@ impl Place {
         self.shared.eval()
     }
 
+    /// The operator read so many rows or entries of a tree.
+    pub fn scanned(&self, row_count: usize) {
+        self.shared.context.environment.scanned(row_count as u64);
+        if let Some(counters) = &self.counters {
+            counters.scanned(row_count);
+        }
+    }
+
     /// An empty reservation of the operator's.
     pub fn reserve(&self) -> Reservation {
         self.shared.memory.reserve(self.counters.clone())
@@ -143,6 +151,9 @@ impl Query {
             cx.check_cancel()?;
             let outcome = self.pull(cx).await;
             if !matches!(outcome, Ok(Some(_))) {
+                if let State::Running { shared, .. } = &self.state {
+                    shared.context.environment.held(shared.memory.peak_bytes() as u64);
+                }
                 self.state = State::Ended;
             }
             outcome
@@ -247,7 +258,10 @@ pub fn build(node: &PlanNode, shared: &Arc<Shared>, number: usize) -> Result<Box
     };
     Ok(match counters {
         None => operator,
-        Some(counters) => Box::new(Measured { operator, counters }),
+        Some(counters) => {
+            counters.opened();
+            Box::new(Measured { operator, counters })
+        }
     })
 }
 
@@ -345,7 +359,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
         Op::IndexScan { table, index: number, columns, bounds, filter, reverse, covering } => {
             let rows = index::Fetcher::new(table.clone(), columns.clone());
             let (bounds, filter) = (bounds.clone(), filter.clone());
-            Box::new(index::IndexScan::new(&place.shared, rows, *number, bounds, filter, *reverse, *covering))
+            Box::new(index::IndexScan::new(place, rows, *number, bounds, filter, *reverse, *covering))
         }
         Op::IndexJoin { table, index: number, keys, columns, kind, residual, .. } => {
             let rows = index::Fetcher::new(table.clone(), columns.clone());
@@ -371,8 +385,9 @@ impl Operator for Measured {
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(async move {
             let batch = self.operator.next(cx).await?;
-            if let Some(batch) = &batch {
-                self.counters.batch(batch.row_count);
+            match &batch {
+                Some(batch) => self.counters.batch(batch.row_count),
+                None => self.counters.ended(),
             }
             Ok(batch)
         })

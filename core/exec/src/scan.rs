@@ -1,7 +1,7 @@
 //! Scans of a table's main tree: rows are decoded column by column straight from the pages, filter columns first.
 
 use super::filter::select;
-use super::query::{Operator, Place, Shared};
+use super::query::{Operator, Place};
 use super::runtime_filters::{self, KeySet};
 use super::{Batch, ExecContext};
 use arrow_array::BooleanArray;
@@ -266,15 +266,19 @@ fn is_decoded_anyway(table: &Table, columns: &[usize], filter: Option<&Expr>) ->
 struct DecodingSink<'a> {
     decoder: &'a mut RowDecoder,
     context: EvalContext<'a>,
+    /// Rows that came, before any filter.
+    row_count: usize,
 }
 
 impl RowSink for DecodingSink<'_> {
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
+        self.row_count += rows.len();
         self.decoder.push(rows, &|row, key| rows[row].key_into(key), &self.context)?;
         Ok(self.decoder.flow())
     }
 
     fn values(&mut self, values: &[&[u8]], ahead: Ahead) -> Result<Flow> {
+        self.row_count += values.len();
         self.decoder.ahead = ahead;
         self.decoder.push(values, &|_, _| unreachable!("no column is the row's key"), &self.context)?;
         Ok(self.decoder.flow())
@@ -295,7 +299,7 @@ impl RowSink for DecodingSink<'_> {
 
 /// Scans a table's main tree.
 pub struct TableScan {
-    shared: Arc<Shared>,
+    place: Place,
     table: Arc<Table>,
     bounds: KeyBounds,
     decoder: RowDecoder,
@@ -304,7 +308,6 @@ pub struct TableScan {
     /// Keys that rows must have one of, where whole batches are held against them.
     late_sets: Vec<(usize, Arc<KeySet>)>,
     ranges: Ranges,
-    number: usize,
 }
 
 /// The ranges of one tree that a scan goes through, one after the other.
@@ -372,20 +375,19 @@ impl TableScan {
         };
         let decoder = RowDecoder::new(&table, columns, early);
         TableScan {
-            shared: place.shared,
+            place,
             table,
             bounds,
             decoder,
             late_filter: late,
             late_sets: Vec::new(),
             ranges: Ranges::new(reverse),
-            number: place.number,
         }
     }
 
     /// Takes in what joins above know by now, and finds the ranges.
     fn begin(&mut self) -> Result<()> {
-        let sets = self.shared.runtime_filters.to_scan(self.number);
+        let sets = self.place.shared.runtime_filters.to_scan(self.place.number);
         let (table, columns) = (&self.table, &self.decoder.columns);
         if let Some((column, set)) = sets.iter().find(|it| table.primary_key.first() == Some(&columns[it.0]))
             && self.bounds.is_unbounded()
@@ -397,7 +399,7 @@ impl TableScan {
         } else {
             self.late_sets = sets;
         }
-        if let Some((_, ranges)) = self.shared.part.as_ref().filter(|it| it.0 == self.number) {
+        if let Some((_, ranges)) = self.place.shared.part.as_ref().filter(|it| it.0 == self.place.number) {
             self.ranges.set(ranges.clone());
             return Ok(());
         }
@@ -407,7 +409,7 @@ impl TableScan {
             &self.bounds,
             &key,
             condition,
-            &self.shared.eval(),
+            &self.place.shared.eval(),
         )?);
         Ok(())
     }
@@ -419,8 +421,11 @@ impl TableScan {
         }
         let mut has_more = true;
         while has_more && !self.decoder.is_full() {
-            let mut sink = DecodingSink { decoder: &mut self.decoder, context: self.shared.eval() };
-            has_more = self.ranges.next_batch(cx, &self.shared.context, self.table.tree, &mut sink).await?;
+            let mut sink =
+                DecodingSink { decoder: &mut self.decoder, context: self.place.eval(), row_count: 0 };
+            has_more =
+                self.ranges.next_batch(cx, &self.place.shared.context, self.table.tree, &mut sink).await?;
+            self.place.scanned(sink.row_count);
         }
         if self.decoder.row_count() == 0 {
             return Ok(None);
@@ -441,7 +446,7 @@ impl Operator for TableScan {
                 }
                 if let Some(filter) = self.late_filter.as_ref().filter(|_| batch.row_count > 0) {
                     cx.charge(8 * batch.row_count).await?;
-                    let context = self.shared.eval();
+                    let context = self.place.shared.eval();
                     batch = select(
                         &batch,
                         &eval::filter_mask(filter, &batch.columns, batch.row_count, &context)?,

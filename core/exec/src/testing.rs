@@ -303,6 +303,7 @@ pub fn node(op: Op, types: &[SqlType]) -> PlanNode {
         fields: types.iter().enumerate().map(field).collect(),
         row_estimate: 1.0,
         cost_estimate: 1.0,
+        estimates: Default::default(),
     }
 }
 

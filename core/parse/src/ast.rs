@@ -12,6 +12,7 @@ mod exprs;
 mod functions;
 mod partitions;
 mod server;
+mod tuning;
 mod types;
 
 pub use access::*;
@@ -22,6 +23,7 @@ pub use exprs::*;
 pub use functions::*;
 pub use partitions::*;
 pub use server::*;
+pub use tuning::*;
 pub use types::*;
 
 use super::Parsed;
@@ -186,6 +188,8 @@ pub enum Statement {
         with_data: bool,
     },
     Checkpoint,
+    /// TUNE, PIN PLAN and their kin
+    Tuning(TuningCommand),
     Discard(Discard),
     Channel(ChannelCommand),
     Database(DatabaseCommand),
@@ -644,6 +648,8 @@ pub struct ExplainOptions {
     pub buffers: bool,
     /// FORMAT JSON
     pub json: bool,
+    /// WHY: print the plans that lost, and what mattered.
+    pub why: bool,
 }
 
 /// LOCK TABLE

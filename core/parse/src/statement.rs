@@ -33,6 +33,9 @@ impl Parser<'_> {
         if let Some(statement) = self.server_statement(&word)? {
             return Ok(statement);
         }
+        if let Some(command) = self.tuning_command(&word)? {
+            return Ok(Statement::Tuning(command));
+        }
         match word.as_str() {
             "insert" => self.insert(Vec::new()).map(Statement::Insert),
             "update" => self.update(Vec::new()).map(Statement::Update),
@@ -499,6 +502,7 @@ impl Parser<'_> {
                     ("costs", _) => options.costs = on,
                     ("summary", _) => summary = Some(on),
                     ("verbose", _) => options.verbose = on,
+                    ("why", _) => options.why = on,
                     ("buffers", _) => options.buffers = on,
                     ("format", format @ ("text" | "json")) => options.json = format == "json",
                     // No node has a time of its own.
@@ -514,6 +518,7 @@ impl Parser<'_> {
         } else {
             options.analyze = self.accept("analyze")? || self.accept("analyse")?;
             options.verbose = self.accept("verbose")?;
+            options.why = self.accept("why")?;
         }
         options.summary = summary.unwrap_or(options.analyze);
         let statement = self.inner_statement()?;

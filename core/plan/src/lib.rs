@@ -2,19 +2,24 @@
 
 pub mod catalog_rows;
 mod checks;
+mod features;
 mod likeness;
 pub mod live;
 pub mod logical;
 pub mod nodes;
 pub mod optimize;
+mod outline;
 mod partitioned;
 pub mod physical;
+mod reasons;
 mod relations;
 mod walk;
 mod with;
 pub use checks::*;
-pub use live::{Live, LiveView};
+pub use live::{Live, LiveView, TuningView};
+pub use outline::Outline;
 pub use partitioned::*;
 pub use physical::*;
+pub use reasons::{Basis, Chooser, Demand, Estimates, Reasons, Rival, factor, log_of};
 pub use relations::*;
 pub use with::*;

@@ -118,6 +118,22 @@ pub enum Live {
     TimeZones,
     /// What the trees of tables and indexes are made of.
     TreeStatistics,
+    /// What self-tuning tells.
+    Tuning(TuningView),
+}
+
+/// The relations of self-tuning: each is `orrery.` and its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TuningView {
+    Advice,
+    Decisions,
+    HotStatements,
+    PlanSamples,
+    Plans,
+    SlowStatements,
+    Tuning,
+    UnusualStatements,
+    WastefulStatements,
 }
 
 /// A relation of the running database.

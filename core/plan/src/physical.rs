@@ -4,7 +4,7 @@
 use crate::checks::Rule;
 use crate::live::LiveSource;
 use crate::nodes::has_pieces;
-use crate::{PartitionedChange, Relations};
+use crate::{Estimates, PartitionedChange, Reasons, Relations};
 use orrery_base::TreeId;
 use orrery_base::kv::{RowLock, Wait};
 use orrery_expr::functions::sets::SetFunction;
@@ -44,6 +44,8 @@ pub struct Plan {
     pub has_pieces: bool,
     /// Whether some function in it changes more than its result ([`Expr::has_effect`]), so that it must run whoever takes the rows.
     pub has_effects: bool,
+    /// How the planner came to it.
+    pub reasons: Reasons,
 }
 
 /// A hash join tells a scan below its left side which keys the right one has. Nodes go by their numbers: the root's tree in
@@ -86,13 +88,20 @@ impl Plan {
             batched: Vec::new(),
             runtime_filters: Vec::new(),
             has_effects: false,
+            reasons: Reasons::default(),
         }
     }
 
     /// One without rows.
     pub fn empty() -> Plan {
         let op = Op::Values { rows: Vec::new() };
-        Plan::of(PlanNode { op, fields: Vec::new(), row_estimate: 0.0, cost_estimate: 0.0 })
+        Plan::of(PlanNode {
+            op,
+            fields: Vec::new(),
+            row_estimate: 0.0,
+            cost_estimate: 0.0,
+            estimates: Default::default(),
+        })
     }
 
     /// Whether it locks rows: FOR UPDATE and its kin.
@@ -111,7 +120,7 @@ impl Plan {
     }
 
     /// What is told of its nodes, inputs behind what reads them.
-    fn gather<T>(&self, tell: &dyn Fn(&PlanNode) -> Option<T>) -> Vec<T> {
+    pub(crate) fn gather<T>(&self, tell: &dyn Fn(&PlanNode) -> Option<T>) -> Vec<T> {
         fn add<T>(node: &PlanNode, tell: &dyn Fn(&PlanNode) -> Option<T>, into: &mut Vec<T>) {
             into.extend(tell(node));
             crate::nodes::inputs(node).into_iter().for_each(|input| add(input, tell, into));
@@ -132,6 +141,8 @@ pub struct PlanNode {
     pub row_estimate: f64,
     /// Estimated cost of producing all of them, inputs included, in PostgreSQL's units (a sequential page read = 1).
     pub cost_estimate: f64,
+    /// What else was estimated, and how.
+    pub estimates: Estimates,
 }
 
 /// What an operator does.

@@ -33,8 +33,13 @@ pub struct Run {
     pub millis: f64,
 }
 
-/// The lines of EXPLAIN; with `run` those of EXPLAIN ANALYZE. As JSON it is one text.
-pub fn text(statement: &Statement, options: ExplainOptions, run: Option<&Run>) -> Vec<String> {
+/// The lines of EXPLAIN; with `run` those of EXPLAIN ANALYZE. As JSON it is one text. `why`: lines that follow the plan.
+pub fn text(
+    statement: &Statement,
+    options: ExplainOptions,
+    run: Option<&Run>,
+    why: Vec<String>,
+) -> Vec<String> {
     let lines = match statement {
         Statement::With(with) => parts::lines(with, options),
         _ => statement_lines(statement, options, run, &[]),
@@ -42,9 +47,10 @@ pub fn text(statement: &Statement, options: ExplainOptions, run: Option<&Run>) -
     let time = run.filter(|_| options.summary).map(|run| format!("{:.3}", run.millis));
     if options.json {
         let summary = time.map(|time| ("Execution Time", time)).into_iter().collect();
-        return vec![lines::json(&lines, options.costs, summary)];
+        return vec![lines::json(&lines, options.costs, summary, why)];
     }
     let mut text = lines::text(&lines, options.costs);
+    text.extend(why);
     text.extend(time.map(|time| format!("Execution Time: {time} ms")));
     text
 }

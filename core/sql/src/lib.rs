@@ -14,6 +14,7 @@
 pub mod analyze;
 pub mod binary;
 pub mod bind;
+pub mod candidates;
 pub mod copy;
 pub mod ddl;
 pub mod explain;

@@ -60,6 +60,7 @@ fn table(
                 include: Vec::new(),
                 entries: Default::default(),
                 hash: false,
+                is_sparse: false,
             })
             .collect(),
         checks: Vec::new(),
@@ -97,7 +98,7 @@ fn shape(sql: &str) -> String {
     let bound = bind::bind(&parsed, &catalog(), &[], Default::default())
         .unwrap_or_else(|error| panic!("{sql}: {error}"));
     let Bound::Dml(statement) = bound else { panic!() };
-    explain::text(&statement, Default::default(), None).join("\n")
+    explain::text(&statement, Default::default(), None, Vec::new()).join("\n")
 }
 
 /// The golden plans: a query, then its plan.

@@ -418,7 +418,7 @@ pub struct Index {
     pub timing: (bool, bool),
     /// Whether it belongs to a UNIQUE constraint (then it cannot be dropped alone).
     pub is_constraint: bool,
-    /// WHERE: only rows that pass have an entry. SQL text.
+    /// WHERE, as SQL text: the index is about the rows that pass.
     pub predicate: Option<String>,
     /// INCLUDE: ordinals of columns that are no part of the key. Kept for what it says; entries do not hold them.
     pub include: Vec<usize>,
@@ -426,6 +426,9 @@ pub struct Index {
     pub entries: Entries,
     /// USING hash. Kept for what it says.
     pub hash: bool,
+    /// Rows that do not pass the predicate have no entry. So is every partial index that is not unique, unless it is of a file from before
+    /// format version 2.
+    pub is_sparse: bool,
 }
 
 /// How the entries of an index were made. Versions before the mark in the catalog wrote some entries of NULLS NOT DISTINCT as if NULLs

@@ -197,6 +197,7 @@ pub fn utf8(bytes: &[u8]) -> Result<&str> {
 
 /// The key of an index entry: N3. The one place that makes such keys, for whoever writes, looks for or checks entries. `push` appends
 /// a column's value and says whether it is NULL; `primary_key` are the row's key bytes. Answers whether the key alone must be unique.
+/// The key is left empty for a row that has no entry, in a sparse index.
 pub fn entry_key(
     index: &Index,
     primary_key: &[u8],
@@ -208,7 +209,12 @@ pub fn entry_key(
     let nulls_are_equal = index.nulls_equal && index.entries != Entries::Repeated;
     for (place, column) in index.columns.iter().enumerate() {
         // The last column of a partial index is NULL in the rows that it is not about.
-        has_null |= push(column, key)? && !(nulls_are_equal && place < index.key_column_count());
+        let (is_null, is_of_key) = (push(column, key)?, place < index.key_column_count());
+        if is_null && !is_of_key && index.is_sparse {
+            key.clear();
+            return Ok(false);
+        }
+        has_null |= is_null && !(nulls_are_equal && is_of_key);
     }
     let is_unique = index.is_always_unique() && !has_null;
     if !is_unique {
@@ -232,7 +238,8 @@ pub fn index_key(
     })
 }
 
-/// All index entries of a row: tree, key, and whether the key alone must be unique. The value of each is `primary_key`.
+/// A row's entry in each index: tree, key (empty: it has none), and whether the key alone must be unique. The value of each is
+/// `primary_key`.
 pub fn index_entries(
     table: &Table,
     row: &[Datum],

@@ -180,6 +180,10 @@ async fn read_table(
         let row = Row::of(&datums[..COLUMNS.split(',').count()], mix)
             .map_err(|what| Error::internal(format!("{}: {what}", table.name)))?;
         for (index, entries) in table.indexes.iter().zip(&mut entries) {
+            let passes = || index.columns.last().is_some_and(|it| !datums[it.ordinal].is_null());
+            if index.is_sparse && !passes() {
+                continue;
+            }
             if entries.insert(entry_key(index, table, &datums, &row_key)?, row_key.clone()).is_some() {
                 return Err(Error::internal(format!("{} has a value twice: row {row:?}", index.name)));
             }

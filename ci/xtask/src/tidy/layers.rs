@@ -12,7 +12,7 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-types", &["orrery-base"]),
     ("orrery-parse", &["orrery-base", "orrery-types"]),
     ("orrery-expr", &["orrery-base", "orrery-types"]),
-    ("orrery-plan", &["orrery-base", "orrery-types", "orrery-expr"]),
+    ("orrery-plan", &["orrery-base", "orrery-learn", "orrery-types", "orrery-expr"]),
     ("orrery-exec", &["orrery-base", "orrery-types", "orrery-expr", "orrery-plan"]),
     (
         "orrery-sql",
@@ -22,6 +22,7 @@ const MAP: &[(&str, &[&str])] = &[
         "orrery-engine",
         &[
             "orrery-base",
+            "orrery-learn",
             "orrery-store",
             "orrery-types",
             "orrery-parse",

@@ -215,20 +215,22 @@ pub(crate) fn tables(environment: &StatementEnvironment) -> Rows {
 pub(crate) fn indexes(environment: &StatementEnvironment) -> Rows {
     let of_table = |table: &Arc<Table>| {
         let catalog = &environment.catalog;
-        let row = |number: i64, name: &str| {
+        let row = |number: i64, name: &str, scans: Datum| {
             vec![
                 Datum::Int8(oids::of(table.id.0)),
                 Datum::Int8(number),
                 text(catalog.schema_name(&table.name)),
                 text(names::last(&table.name)),
                 text(names::last(name)),
-                Datum::Null,
+                scans,
                 Datum::Null,
                 Datum::Null,
             ]
         };
-        let key = table.primary_key_name.as_ref().map(|name| row(oids::primary_key(table), name));
-        let others = table.indexes.iter().map(|index| row(oids::of(index.tree.0), &index.name));
+        let key =
+            table.primary_key_name.as_ref().map(|name| row(oids::primary_key(table), name, Datum::Null));
+        let scans = |index| crate::observe::live::int(environment.db.tuner.scan_count(index));
+        let others = table.indexes.iter().map(|index| row(oids::of(index.tree.0), &index.name, scans(index)));
         key.into_iter().chain(others).collect::<Rows>()
     };
     known_tables(environment).filter(|table| !table.is_partitioned()).flat_map(of_table).collect()

@@ -24,8 +24,8 @@ const ROW_COUNT_MIN: u64 = 1000;
 const CHANGED_SHARE: u64 = 5;
 /// How long after a checkpoint: a load that makes several is waited for.
 const DELAY_MICROS: Micros = 10_000_000;
-/// The number of the session that analyses. Users' begin at 1.
-const SESSION_ID: u64 = 0;
+/// The number of the database's own sessions. Users' begin at 1.
+pub(crate) const SESSION_ID: u64 = 0;
 
 /// Rows that statements have changed, by table, since it was analysed. What changes its size is seen in its size.
 #[derive(Default)]

@@ -6,7 +6,7 @@ use crate::statement::bind;
 use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Result};
 use orrery_plan::Field;
-use orrery_sql::system::{self, LIVE_SCHEMA, LIVE_VIEWS};
+use orrery_sql::system::{self, LIVE_SCHEMA};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Column, Index, Table, View, is_temporary};
 
@@ -100,7 +100,7 @@ pub fn live_relations() -> Vec<TableDescription> {
         default: None,
         identity: None,
     };
-    let of_orrery = LIVE_VIEWS.iter().filter(|it| it.schema == LIVE_SCHEMA);
+    let of_orrery = system::live_views().filter(|it| it.schema == LIVE_SCHEMA);
     let all = of_orrery.map(|it| TableDescription {
         name: format!("{LIVE_SCHEMA}.{}", it.name),
         columns: it.columns.iter().map(column).collect(),

@@ -1,4 +1,4 @@
-//! The rows of the relations of the running database ([`orrery_sql::system::LIVE_VIEWS`]), made when a statement reads them. They tell
+//! The rows of the relations of the running database ([`orrery_sql::system::live_views`]), made when a statement reads them. They tell
 //! of one moment each part, not of the statement's snapshot.
 
 use crate::observe::activity::{self, Doing};
@@ -8,6 +8,7 @@ use crate::session::identity;
 use crate::session::mailbox::Mailbox;
 use crate::session::sequences::StatementEnvironment;
 use crate::session::settings::Settings;
+use crate::tuning;
 use orrery_base::kv::AdvisoryKey;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
@@ -98,7 +99,7 @@ pub(crate) fn sees_all_sessions(environment: &StatementEnvironment) -> bool {
     environment.catalog.access.inherits(environment.catalog.viewer.current, RoleId::READ_ALL_STATS)
 }
 
-fn milliseconds(micros: u64) -> Datum {
+pub(crate) fn milliseconds(micros: u64) -> Datum {
     Datum::Float8(micros as f64 / 1000.0)
 }
 
@@ -126,6 +127,7 @@ pub(crate) async fn rows(
             return sequence_rows(environment, cx, what).await.map(Some);
         }
         _ if part > 0 => return Ok(None),
+        Live::Tuning(view) => return tuning::rows(environment, cx, view).await.map(Some),
         _ => {}
     }
     Ok(Some(match what {
@@ -141,7 +143,7 @@ pub(crate) async fn rows(
         Live::CurrentSettings => shown_settings(environment)?,
         Live::Memory => budgets(environment).iter().map(budget_row).collect(),
         Live::RelationSizes => sizes(environment),
-        Live::Statements => statement_rows(environment),
+        Live::Statements => tuning::statement_rows(environment),
         Live::TimeZones => zones(cx.now()),
         _ => setting_rows(environment),
     }))
@@ -165,7 +167,7 @@ fn zones(now: Micros) -> Rows {
 
 fn shown_settings(environment: &StatementEnvironment) -> Result<Rows> {
     let row = |name: &str| {
-        let shown = match all_settings::shared(&environment.db, name) {
+        let shown = match all_settings::shared(&environment.db, &environment.settings, name) {
             Some(value) => value,
             None => environment.settings.show(name)?,
         };
@@ -326,7 +328,7 @@ pub(crate) fn memory(db: &crate::database::Inner, work_memory_bytes: usize) -> V
     let texts = MemoryBudget {
         name: "statement figures",
         limit: Some(statements::BYTES_MAX as u64),
-        used: Some(db.statements.list().1 as u64),
+        used: Some(db.statements.byte_count() as u64),
         peak: None,
         scope: "database",
     };
@@ -337,24 +339,6 @@ pub(crate) fn memory(db: &crate::database::Inner, work_memory_bytes: usize) -> V
 fn budget_row(budget: &MemoryBudget) -> Vec<Datum> {
     let bytes = |bytes: Option<u64>| bytes.map_or(Datum::Null, int);
     vec![text(budget.name), bytes(budget.limit), bytes(budget.used), bytes(budget.peak), text(budget.scope)]
-}
-
-fn statement_rows(environment: &StatementEnvironment) -> Rows {
-    let row = |(statement, it): (Arc<str>, statements::Figures)| {
-        let timed = |micros| if it.timed_calls > 0 { milliseconds(micros) } else { Datum::Null };
-        vec![
-            if sees_all_sessions(environment) { Datum::Text(statement) } else { text(HIDDEN) },
-            int(it.calls),
-            int(it.errors),
-            int(it.rows),
-            int(it.timed_calls),
-            timed(it.micros),
-            timed(it.micros_min),
-            timed(it.micros_max),
-            int(it.spilled_bytes),
-        ]
-    };
-    environment.db.statements.list().0.into_iter().map(row).collect()
 }
 
 fn setting_rows(environment: &StatementEnvironment) -> Rows {

@@ -26,7 +26,7 @@ impl About {
             "work_mem" => (settings.work_memory_bytes >> 10).to_string(),
             name => match shared_bytes(db, name) {
                 Some(bytes) => (bytes >> 10).to_string(),
-                None => settings.show(name).unwrap_or_default(),
+                None => shared(db, settings, name).or_else(|| settings.show(name).ok()).unwrap_or_default(),
             },
         }
     }
@@ -37,6 +37,7 @@ const LOCALE: &str = "Client Connection Defaults / Locale and Formatting";
 const PRESET: &str = "Preset Options";
 const MEMORY: &str = "Resource Usage / Memory";
 const PLANNER: &str = "Query Tuning / Planner Method Configuration";
+const TUNING: &str = "Query Tuning / Self-Tuning";
 const LEVELS: &[&str] = &["serializable", "repeatable read", "read committed", "read uncommitted"];
 
 const fn about_one(
@@ -73,7 +74,13 @@ pub(crate) fn about() -> Vec<About> {
     let is_told = |name: &str| ABOUT.iter().any(|it| it.name == name);
     let fixed = FIXED.iter().filter(|it| !is_told(it.0));
     let fixed = fixed.map(|(name, _)| preset(name, "It has one value here.", "string"));
-    let mut all: Vec<About> = ABOUT.iter().copied().chain(hints).chain(words).chain(fixed).collect();
+    let tuning = crate::tuning::SETTINGS.map(|(name, says, choices)| match choices {
+        Some([]) => about_one((name, TUNING, says), "bool", "", &[]),
+        Some(choices) => about_one((name, TUNING, says), "enum", "", choices),
+        None => About { context: "sighup", ..about_one((name, TUNING, says), "string", "", &[]) },
+    });
+    let mut all: Vec<About> =
+        ABOUT.iter().copied().chain(hints).chain(words).chain(fixed).chain(tuning).collect();
     all.sort_by_key(|it| it.name);
     all
 }
@@ -194,9 +201,10 @@ fn shared_bytes(db: &Inner, name: &str) -> Option<u64> {
     db.store.memory_budgets().iter().find(|it| it.name == budget).and_then(|it| it.limit)
 }
 
-/// A setting of the whole database, as SHOW has it.
-pub(crate) fn shared(db: &Inner, name: &str) -> Option<String> {
-    shared_bytes(db, name).map(|bytes| in_units(bytes >> 10, MEMORY_UNITS))
+/// A setting of the whole database, as SHOW has it in a session with these.
+pub(crate) fn shared(db: &Inner, settings: &Settings, name: &str) -> Option<String> {
+    let bytes = shared_bytes(db, name).map(|bytes| in_units(bytes >> 10, MEMORY_UNITS));
+    bytes.or_else(|| db.tuner.show(settings.tuning, name))
 }
 
 /// ALTER SYSTEM. `None`: as the database was opened. Errors: 42704, 22023, 55P02.

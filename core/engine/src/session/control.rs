@@ -16,6 +16,7 @@ use crate::statement::plans::Prepared;
 use crate::statement::result::{Execution, Rows, Tag};
 use crate::statement::rights;
 use crate::statement::run::{self, Running};
+use crate::tuning;
 use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec as exec;
@@ -124,7 +125,8 @@ async fn run_immediate(
             return identity::show(session, cx, state, name).await;
         }
         Control::Show(name) => return show::show(session, state, name.as_deref()),
-        Control::AlterSystem { name, value } => show::alter_system(session, state, name, value)?,
+        Control::AlterSystem { name, value } => show::alter_system(session, cx, state, name, value).await?,
+        Control::Tuning(command) => return Box::pin(tuning::run_command(session, cx, state, *command)).await,
         Control::Deallocate(name) => deallocate(state, name.as_deref())?,
         Control::Discard(what) => discard(state, *what)?,
         Control::Channel(ast::ChannelCommand::Listen(_))
@@ -500,6 +502,10 @@ pub(crate) async fn explain(
         return Box::pin(explain(&mut then, options, statement, outer, given)).await;
     }
     let mut prepared = Arc::new(outer.inner(statement));
+    // It gets the plan that it would run with.
+    if let Some(guided) = &mut running.scope.guided {
+        (guided.logged, guided.is_explained) = (running.session.db.statements.of(&prepared), true);
+    }
     let mut ready = bind::prepare_to_run(&running.session.db, running.cx, running.scope, &prepared, given)
         .await
         .map_err(|error| shift(error, statement.offset_chars))?;
@@ -516,6 +522,10 @@ pub(crate) async fn explain(
     if options.analyze && matches!(planned, Statement::With(_)) {
         return Err(Error::unsupported("EXPLAIN ANALYZE of a change in WITH"));
     }
+    let why = match options.why {
+        true => Box::pin(tuning::why(running, &prepared, &ready, planned.source())).await?,
+        false => Vec::new(),
+    };
     let mut run = None;
     if options.analyze {
         // Time passes between polls only.
@@ -528,7 +538,7 @@ pub(crate) async fn explain(
         let millis = running.cx.now().saturating_sub(started) as f64 / 1000.0;
         run = Some(explain::Run { metrics, page_reads, millis });
     }
-    let mut lines = explain::text(planned, options, run.as_ref());
+    let mut lines = explain::text(planned, options, run.as_ref(), why);
     if let Some(temporary) = &running.state.temporary {
         lines.iter_mut().for_each(|line| *line = temporary.shown(line));
     }

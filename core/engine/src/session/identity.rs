@@ -117,6 +117,7 @@ pub(crate) async fn authorize(
         }
         Control::Checkpoint => "do CHECKPOINT",
         Control::AlterSystem { .. } => "execute ALTER SYSTEM",
+        Control::Tuning(_) => "direct self-tuning",
         _ => return Ok(()),
     };
     if state.identity() == Identity::default() {

@@ -280,6 +280,18 @@ impl WorkSpace for StatementEnvironment {
         }
     }
 
+    fn scanned(&self, row_count: u64) {
+        if let Some(run) = &self.run {
+            run.scanned(row_count);
+        }
+    }
+
+    fn held(&self, bytes: u64) {
+        if let Some(run) = &self.run {
+            run.held(bytes);
+        }
+    }
+
     fn temp_file(&self) -> u64 {
         self.db.next_temp_file()
     }

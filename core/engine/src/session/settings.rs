@@ -33,6 +33,8 @@ pub struct Settings {
     pub format: FormatSettings,
     /// `enable_hashjoin` and the like: what plans may be made of.
     pub methods: Methods,
+    /// `orrery.tuning` and the switches of its parts, as far as they are not the database's.
+    pub(crate) tuning: crate::tuning::Overrides,
     /// `application_name`
     pub application_name: String,
     /// `search_path`, as it is shown.
@@ -77,6 +79,7 @@ impl Default for Settings {
             work_memory_bytes: 64 << 20,
             format: FormatSettings::default(),
             methods: Methods::default(),
+            tuning: Default::default(),
             application_name: String::new(),
             search_path: SEARCH_PATH.to_owned(),
             path: None,
@@ -416,7 +419,7 @@ impl Settings {
             "check_function_bodies" => {
                 self.trusts_bodies = !value.map_or(Ok(true), |value| boolean(name, value))?;
             }
-            _ if self.assumed.set(&folded, value)? => {}
+            _ if self.assumed.set(&folded, value)? || self.tuning.set(&folded, value)? => {}
             _ if self.set_hint(&folded, value)? || self.set_word(&folded, value)? => {}
             _ if self.set_custom(&folded, value)? => {}
             _ => match method(&mut self.methods, &folded) {
@@ -474,6 +477,7 @@ impl Settings {
             "role" => self.assumed.role.as_deref().unwrap_or("none").to_owned(),
             "session_authorization" => self.assumed.authorization.as_deref().unwrap_or_default().to_owned(),
             "check_function_bodies" => on_off(!self.trusts_bodies),
+            _ if let Some(switch) = self.tuning.show(&folded) => switch,
             _ if METHODS.contains(&folded.as_str()) => {
                 on_off(method(&mut { self.methods }, &folded).is_some_and(|is_on| *is_on))
             }
@@ -547,7 +551,8 @@ pub(crate) fn quoted_identifier(name: &str) -> String {
 }
 
 /// Milliseconds and up, each with how many make one of the next.
-const TIME_UNITS: &[(&str, u64)] = &[("ms", 1000), ("s", 60), ("min", 60), ("h", 24), ("d", u64::MAX)];
+pub(crate) const TIME_UNITS: &[(&str, u64)] =
+    &[("ms", 1000), ("s", 60), ("min", 60), ("h", 24), ("d", u64::MAX)];
 /// Kibibytes and up.
 pub(crate) const MEMORY_UNITS: &[(&str, u64)] = &[("kB", 1024), ("MB", 1024), ("GB", 1024), ("TB", u64::MAX)];
 
@@ -594,7 +599,7 @@ pub(crate) fn unknown(name: &str) -> Error {
     Error::new(SqlState::UNDEFINED_OBJECT, format!("unrecognized configuration parameter \"{name}\""))
 }
 
-fn invalid(name: &str, value: &str) -> Error {
+pub(crate) fn invalid(name: &str, value: &str) -> Error {
     Error::new(
         SqlState::INVALID_PARAMETER_VALUE,
         format!("invalid value for parameter \"{name}\": \"{value}\""),
@@ -630,7 +635,7 @@ fn quantity(name: &str, value: &str, factors: &[(&str, f64)]) -> Result<u64> {
     whole.map(|it| it as u64).ok_or_else(|| invalid(name, value))
 }
 
-fn milliseconds(name: &str, value: &str) -> Result<u64> {
+pub(crate) fn milliseconds(name: &str, value: &str) -> Result<u64> {
     quantity(
         name,
         value,

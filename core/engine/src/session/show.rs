@@ -155,7 +155,7 @@ pub(crate) fn show(session: &Session, state: &StateGuard, name: Option<&str>) ->
     let link = Link::detached(session, state.settings.format);
     let Some(name) = name else {
         let names = Settings::names();
-        let shown = |name: &&str| match all_settings::shared(&session.db, name) {
+        let shown = |name: &&str| match all_settings::shared(&session.db, &state.settings, name) {
             Some(value) => Ok(value),
             None => state.settings.show(name),
         };
@@ -175,7 +175,7 @@ pub(crate) fn show(session: &Session, state: &StateGuard, name: Option<&str>) ->
 
 /// The value of one setting. Errors: 42704.
 fn shown(session: &Session, state: &StateGuard, name: &str) -> Result<String> {
-    if let Some(value) = all_settings::shared(&session.db, name) {
+    if let Some(value) = all_settings::shared(&session.db, &state.settings, name) {
         return Ok(value);
     }
     Ok(match (name, &state.explicit) {
@@ -202,9 +202,11 @@ fn show_memory(session: &Session, state: &StateGuard, link: Link) -> Rows {
     Rows::of_batches(vec![batch], fields(Some("memory")), Tag::command("SHOW"), link)
 }
 
-/// ALTER SYSTEM: changes what all sessions share, at once, for as long as the database is open. Errors: 25001, 42704, 22023.
-pub(crate) fn alter_system(
+/// ALTER SYSTEM: changes what all sessions share, at once: self-tuning's settings for good, the others for as long as the database is
+/// open. Errors: 25001, 42704, 22023.
+pub(crate) async fn alter_system(
     session: &Session,
+    cx: &orrery_base::Cx,
     state: &StateGuard,
     name: &str,
     value: &SetValue,
@@ -217,6 +219,9 @@ pub(crate) fn alter_system(
         SetValue::Default => None,
         SetValue::Values(values) => Some(values.join(", ")),
     };
-    all_settings::set_shared(&session.db, name, value.as_deref())?;
+    match session.db.tuner.set(name, value.as_deref())? {
+        true => crate::tuning::Tuner::save(&session.db, cx).await?,
+        false => all_settings::set_shared(&session.db, name, value.as_deref())?,
+    }
     Ok(Tag::command("ALTER SYSTEM"))
 }

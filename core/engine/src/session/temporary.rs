@@ -95,6 +95,7 @@ pub(crate) async fn claim(session: &Session, cx: &Cx, state: &mut StateGuard) ->
         view: state.view(db).clone(),
         is_past: false,
         is_locking: false,
+        guided: None,
     };
     scope.txn.begin_statement()?;
     let (catalog, _) = bind::catalog(db, cx, &mut scope).await?;

@@ -6,7 +6,7 @@ use crate::session::{Session, cursors, show};
 use crate::statement::bind;
 use crate::statement::params::Params;
 use crate::statement::plans::{Planned, Prepared};
-use crate::statement::point::PointStep;
+use crate::statement::point::{Clock, PointStep};
 use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::rights;
 use crate::statement::run;
@@ -45,7 +45,8 @@ impl Session {
     ) -> Result<Option<Execution>> {
         loop {
             let mut row = None;
-            let step = self.point(prepared, params, &|| cx.now(), &mut |found| row = Some(values_of(found)));
+            let clock = Clock::Stopped(cx.now());
+            let step = self.point_by(prepared, params, clock, &mut |found| row = Some(values_of(found)));
             let row_count = match step {
                 PointStep::Done(row_count) => row_count,
                 PointStep::Commit(row_count, commit) => {
@@ -107,6 +108,9 @@ pub(crate) async fn described(
             let mut state = session.slot.take()?;
             state.ended_well();
             return gives(Some(state.cursors.fields(&fetch.name.text)?));
+        }
+        ast::Statement::Tuning(ast::TuningCommand::Replay(_)) => {
+            return gives(Some(crate::tuning::replay_fields()));
         }
         _ if prepared.is_control() => return gives(None),
         _ => {}

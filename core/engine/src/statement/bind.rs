@@ -7,6 +7,7 @@ use crate::session::{Session, StateGuard};
 use crate::statement::params::Params;
 use crate::statement::plans::{Planned, Prepared};
 use crate::statement::{rights, run};
+use crate::tuning::{Guided, Profile, Steering};
 use orrery_base::kv::{Isolation, TableLock, Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::point::PointPlan;
@@ -34,6 +35,8 @@ pub(crate) struct Scope {
     pub(crate) is_past: bool,
     /// The statement only locks tables, and the snapshot is taken by the first one behind it.
     pub(crate) is_locking: bool,
+    /// Self-tuning's say in the statement, if it has one.
+    pub(crate) guided: Option<Guided>,
 }
 
 /// See [`Scope::own`].
@@ -60,6 +63,7 @@ pub(crate) struct Ready {
     pub(crate) point: Option<Arc<PointPlan>>,
     /// Values of parameters must lose nothing when they are cast.
     pub(crate) is_exact: bool,
+    pub(crate) profile: Option<Arc<Profile>>,
 }
 
 /// Rounds of waiting for locks and finding the schema changed before giving up.
@@ -78,12 +82,18 @@ pub(crate) async fn prepare_to_run(
         scope.txn.begin_statement()?;
         let (base, from_cache) = catalog(db, cx, scope).await?;
         let catalog = rights::current(db, cx, scope, &base).await?;
-        let mut planned = prepared.bind_for(&catalog, scope.settings, params)?;
+        let steering = scope.guided.as_ref().map(|guided| Steering { tuner: &db.tuner, guided });
+        let mut planned = prepared.bind_for(&catalog, scope.settings, params, steering)?;
         if planned.is_outgrown(&*scope.txn) {
             prepared.forget_plans();
-            planned = prepared.bind_for(&catalog, scope.settings, params)?;
+            planned = prepared.bind_for(&catalog, scope.settings, params, steering)?;
         }
-        let Planned { bound, point, is_exact, .. } = planned;
+        let Planned { bound, point, is_exact, profile, .. } = planned;
+        if let Some(profile) =
+            profile.as_ref().filter(|_| !scope.guided.as_ref().is_some_and(|it| it.is_explained))
+        {
+            db.tuner.note_uses(profile, cx.now());
+        }
         rights::note(scope, &catalog, &bound)?;
         if scope.read_only {
             refuse_writes(&bound)?;
@@ -99,10 +109,10 @@ pub(crate) async fn prepare_to_run(
         }
         if scope.isolation != Isolation::ReadCommitted {
             check_definitions(db, cx, scope, &bound).await?;
-            return Ok(Ready { bound, catalog, point, is_exact });
+            return Ok(Ready { bound, catalog, point, is_exact, profile });
         }
         if from_cache && db.schema.is_current(&base) || is_unchanged(db, cx, scope, &bound, &base).await? {
-            return Ok(Ready { bound, catalog, point, is_exact });
+            return Ok(Ready { bound, catalog, point, is_exact, profile });
         }
     }
     Err(Error::new(

@@ -202,6 +202,7 @@ pub struct CopyIn {
     start: Savepoint,
     into: Option<copy::CopyIn>,
     layout: CopyLayout,
+    ready: bind::Ready,
 }
 
 impl CopyIn {
@@ -231,7 +232,7 @@ impl CopyIn {
         let into =
             Some(copy::CopyIn::new(copy.clone(), context, ready.catalog.clone(), state.settings.charset));
         let layout = CopyLayout { is_binary: copy.format.binary, column_count: copy.columns.len() };
-        Ok(CopyIn { session: session.clone(), state, scope, start, into, layout })
+        Ok(CopyIn { session: session.clone(), state, scope, start, into, layout, ready })
     }
 
     pub fn layout(&self) -> CopyLayout {
@@ -243,7 +244,7 @@ impl CopyIn {
         let (world, cancel) = (self.session.db.world.clone(), self.session.cancel_handle());
         Task::with_cancel(world, cancel, move |cx| async move {
             let into = self.into.as_mut().ok_or_else(|| Error::internal("a COPY was used after its end"))?;
-            into.write(&cx, &bytes).await.map_err(|error| shown_error(redacted(&self.scope.own, error)))?;
+            into.write(&cx, &bytes).await.map_err(|error| self.shown(error))?;
             Ok(self)
         })
     }
@@ -257,7 +258,7 @@ impl CopyIn {
                 Ok(count) => count,
                 Err(error) => {
                     self.undo();
-                    return Err(shown_error(redacted(&self.scope.own, error)));
+                    return Err(self.shown(error));
                 }
             };
             match &mut self.state.explicit {
@@ -272,6 +273,11 @@ impl CopyIn {
             self.state.ended_well();
             Ok(Tag::rows("COPY", count))
         })
+    }
+
+    fn shown(&self, error: Error) -> Error {
+        let error = crate::tuning::hinted(error, &self.ready.catalog, &self.ready.bound);
+        shown_error(redacted(&self.scope.own, error))
     }
 
     fn undo(&mut self) {

@@ -94,6 +94,7 @@ impl Running<'_> {
             view: self.session.db.views.at(Viewpoint { temporary: None, ..self.scope.view.from.clone() }),
             is_past: true,
             is_locking: false,
+            guided: None,
         })
     }
 }

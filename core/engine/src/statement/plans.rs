@@ -4,8 +4,9 @@
 //! Parameters have the types of their values, as a client of PostgreSQL declares them. Most statements read those as they would read values
 //! of the types that their places ask for, so one plan serves them ([`Prepared::reads`]); others have a plan for each list of types.
 
-use crate::observe::statements::StatementFigures;
+use crate::observe::statements::Logged;
 use crate::statement::params::{Params, refuse_nul};
+use crate::tuning::{Profile, Stamp, Steering};
 use orrery_base::kv::Transaction;
 use orrery_base::task::lock;
 use orrery_base::{Error, Result, SqlState};
@@ -13,6 +14,7 @@ use orrery_exec::point::PointPlan;
 use orrery_expr::functions;
 use orrery_parse as parse;
 use orrery_parse::{AsOf, Parsed, ast};
+use orrery_plan::optimize::Guide;
 use orrery_plan::{Field, Plan, Statement};
 use orrery_sql::bind::{self, BindSettings, Bound, ParamUse, Signature};
 use orrery_types::SqlType;
@@ -30,7 +32,7 @@ pub struct Prepared {
     /// The same statement with types that clients declared, the newest last.
     variants: Mutex<Vec<Arc<Prepared>>>,
     /// Where what it does is counted.
-    pub(crate) figures: OnceLock<Arc<StatementFigures>>,
+    pub(crate) logged: OnceLock<Arc<Logged>>,
     /// The text that it is counted by, if not its own.
     counted_as: Option<Arc<str>>,
     /// See [`Prepared::as_of`].
@@ -54,6 +56,9 @@ pub(crate) struct Planned {
     pub(crate) signature: Arc<Signature>,
     /// No operator takes the values' own types: they are read as texts are, and must lose nothing by it.
     pub(crate) is_exact: bool,
+    /// Where the planner had a choice.
+    pub(crate) profile: Option<Arc<Profile>>,
+    stamp: Stamp,
 }
 
 /// Lists of types that a statement keeps plans for.
@@ -67,6 +72,11 @@ const ROW_COUNT_SMALL: u64 = 250;
 impl Planned {
     fn is_of(&self, catalog: &Arc<Catalog>, settings: BindSettings) -> bool {
         Arc::ptr_eq(&self.catalog, catalog) && self.settings == settings
+    }
+
+    /// Whether it is still what self-tuning would have the planner make.
+    fn is_steered_as(&self, steering: Option<Steering<'_>>) -> bool {
+        self.profile.is_none() || self.stamp == steering.map(Steering::stamp).unwrap_or_default()
     }
 
     /// Whether there are casts from these types to those that the places of the parameters ask for.
@@ -94,9 +104,9 @@ impl Planned {
 impl Prepared {
     /// Wraps a parsed statement. `declared`: parameter types given beforehand.
     pub fn new(parsed: Arc<Parsed>, declared: Vec<SqlType>) -> Self {
-        let (planned, typed, figures) = (Mutex::new(None), Mutex::default(), OnceLock::new());
+        let (planned, typed, logged) = (Mutex::new(None), Mutex::default(), OnceLock::new());
         let (variants, counted_as, moment, noted_fields) = Default::default();
-        Prepared { parsed, declared, planned, typed, variants, figures, counted_as, moment, noted_fields }
+        Prepared { parsed, declared, planned, typed, variants, logged, counted_as, moment, noted_fields }
     }
 
     /// The statement within this one, whose parameters are its own: that of EXPLAIN or DECLARE.
@@ -130,6 +140,11 @@ impl Prepared {
     /// It stands for texts like this one.
     pub(crate) fn count_as(&mut self, text: &str) {
         self.counted_as = Some(text.into());
+    }
+
+    /// Whether it stands for texts with literals.
+    pub(crate) fn stands_for_others(&self) -> bool {
+        self.counted_as.is_some()
     }
 
     /// The text that it is counted by.
@@ -184,7 +199,11 @@ impl Prepared {
         use ast::Statement as Ast;
         matches!(
             *self.parsed.statement,
-            Ast::Vacuum { .. } | Ast::Database(_) | Ast::AlterSystem { .. } | Ast::Discard(_)
+            Ast::Vacuum { .. }
+                | Ast::Database(_)
+                | Ast::AlterSystem { .. }
+                | Ast::Discard(_)
+                | Ast::Tuning(_)
         )
     }
 
@@ -223,6 +242,7 @@ impl Prepared {
                 | Ast::Fetch(_)
                 | Ast::Close(_)
                 | Ast::Checkpoint
+                | Ast::Tuning(_)
                 | Ast::Discard(_)
                 | Ast::Channel(_)
                 | Ast::AlterSystem { .. }
@@ -337,24 +357,37 @@ impl Prepared {
     /// The statement bound and planned under this catalog and these settings, its parameters of the types that their places ask for. Errors:
     /// every error of names and types, with position.
     pub(crate) fn bind(&self, catalog: &Arc<Catalog>, settings: BindSettings) -> Result<Planned> {
+        let known = lock(&self.planned).as_ref().filter(|it| it.is_of(catalog, settings)).cloned();
+        known.map_or_else(|| self.bind_steered(catalog, settings, None), Ok)
+    }
+
+    /// As [`Prepared::bind`], to be run: self-tuning has its say, or has none.
+    pub(crate) fn bind_steered(
+        &self,
+        catalog: &Arc<Catalog>,
+        settings: BindSettings,
+        steering: Option<Steering<'_>>,
+    ) -> Result<Planned> {
         if let Some(planned) = &*lock(&self.planned)
             && planned.is_of(catalog, settings)
+            && planned.is_steered_as(steering)
         {
             return Ok(planned.clone());
         }
-        let planned = self.plan(catalog, settings, &self.declared)?;
+        let planned = self.plan(catalog, settings, &self.declared, steering)?;
         *lock(&self.planned) = Some(planned.clone());
         Ok(planned)
     }
 
-    /// As [`Prepared::bind`], for these values.
+    /// As [`Prepared::bind_steered`], for these values.
     pub(crate) fn bind_for(
         &self,
         catalog: &Arc<Catalog>,
         settings: BindSettings,
         params: &Params,
+        steering: Option<Steering<'_>>,
     ) -> Result<Planned> {
-        let asked = self.bind(catalog, settings);
+        let asked = self.bind_steered(catalog, settings, steering);
         if self.param_count() == 0 || params.count() != Some(self.param_count()) {
             return asked;
         }
@@ -372,10 +405,10 @@ impl Prepared {
             return asked;
         }
         let known = lock(&self.typed).iter().find(|it| it.0 == types).map(|it| it.1.clone());
-        if let Some(planned) = known.filter(|planned| planned.is_of(catalog, settings)) {
+        if let Some(planned) = known.filter(|it| it.is_of(catalog, settings) && it.is_steered_as(steering)) {
             return Ok(planned);
         }
-        let planned = match (self.plan(catalog, settings, &types), asked) {
+        let planned = match (self.plan(catalog, settings, &types, steering), asked) {
             (Err(error), Ok(asked)) if is_of_types(&error) && asked.casts(&types) => {
                 Planned { is_exact: true, ..asked }
             }
@@ -407,9 +440,23 @@ impl Prepared {
     }
 
     /// Binds and plans.
-    fn plan(&self, catalog: &Arc<Catalog>, settings: BindSettings, types: &[SqlType]) -> Result<Planned> {
+    fn plan(
+        &self,
+        catalog: &Arc<Catalog>,
+        settings: BindSettings,
+        types: &[SqlType],
+        steering: Option<Steering<'_>>,
+    ) -> Result<Planned> {
         catalog.start_memo();
-        let (bound, uses, signature) = bind::bind_with_uses(&self.parsed, catalog, types, settings)?;
+        let stamp = steering.map(Steering::stamp).unwrap_or_default();
+        let bind = |guide: &Guide| bind::bind_with_uses(&self.parsed, catalog, types, settings, guide);
+        let (bound, uses, signature) = match steering {
+            Some(steering) => steering.plan(&self.parsed.text, bind, |it| match &it.0 {
+                Bound::Dml(statement) => Some(statement.source()),
+                _ => None,
+            })?,
+            None => bind(&Guide::default())?,
+        };
         let bound = Arc::new(bound);
         let point = match &*bound {
             // The short path reads the present.
@@ -424,6 +471,10 @@ impl Prepared {
         };
         let sizes = tables.into_iter().map(|table| (table.clone(), table.assumed_rows())).collect();
         let (uses, signature) = (uses.into(), Arc::new(signature));
+        let profile = match &*bound {
+            Bound::Dml(statement) if point.is_none() => Profile::of(statement, catalog, stamp).map(Arc::new),
+            _ => None,
+        };
         Ok(Planned {
             catalog: catalog.clone(),
             settings,
@@ -433,6 +484,8 @@ impl Prepared {
             uses,
             signature,
             is_exact: false,
+            profile,
+            stamp,
         })
     }
 }

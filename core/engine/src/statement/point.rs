@@ -10,12 +10,14 @@
 use crate::database::Inner;
 use crate::observe::auto_analyze::ChangedRows;
 use crate::observe::statements::Statements;
+use crate::session::settings::Settings;
 use crate::session::transaction;
 use crate::session::view::CatalogView;
 use crate::session::{Session, State};
 use crate::statement::bind::OwnCatalog;
 use crate::statement::plans::Prepared;
 use crate::statement::run::POINT_LOAD_COUNT_MAX;
+use crate::tuning::Steering;
 use orrery_base::kv::{Isolation, TableLock, Transaction};
 use orrery_base::task::Task;
 use orrery_base::time::Micros;
@@ -61,6 +63,25 @@ pub(crate) struct PointCache {
 
 /// Statements counted by a session itself before it hands the counts over.
 const COUNTED_CALLS_MAX: u64 = 4096;
+/// Of so many one is timed, without its commit.
+const TIMED_ONE_IN: u64 = 64;
+
+/// What a point statement knows of the time.
+#[derive(Clone, Copy)]
+pub(crate) enum Clock<'a> {
+    Running(&'a dyn Fn() -> Micros),
+    /// That of a task's poll.
+    Stopped(Micros),
+}
+
+impl Clock<'_> {
+    fn now(self) -> Micros {
+        match self {
+            Clock::Running(now) => now(),
+            Clock::Stopped(now) => now,
+        }
+    }
+}
 
 /// Buffers that statements reuse.
 #[derive(Default)]
@@ -81,6 +102,9 @@ struct Entry {
     /// Calls that were not counted with other sessions' yet, and their rows.
     calls: u64,
     rows: u64,
+    /// The times of some of those, and the calls until the next is timed.
+    times: Vec<u64>,
+    untimed_count: u64,
 }
 
 impl PointCache {
@@ -102,7 +126,9 @@ impl PointCache {
         let Some((statements, changed)) = &self.counts else { return };
         for entry in self.entries.iter_mut().filter(|entry| entry.calls > 0) {
             let (calls, rows) = (std::mem::take(&mut entry.calls), std::mem::take(&mut entry.rows));
-            statements.add_calls(&entry.prepared, calls, rows);
+            let statement = if let Bound::Dml(statement) = &*entry.bound { Some(statement) } else { None };
+            statements.add_calls((&entry.prepared, statement), calls, rows, &entry.times);
+            entry.times.clear();
             if let Some(point) = entry.point.as_ref().filter(|point| point.is_write()) {
                 changed.add(point.table().id, rows);
             }
@@ -114,9 +140,10 @@ impl PointCache {
         &mut self,
         db: &Inner,
         prepared: &Arc<Prepared>,
-        settings: BindSettings,
+        all_settings: &Settings,
         view: &Arc<CatalogView>,
     ) -> Option<usize> {
+        let settings = all_settings.bind_settings();
         let epoch = db.schema.quiet_epoch()?;
         let known = self.entries.iter().position(|entry| Arc::ptr_eq(&entry.prepared, prepared));
         if let Some(index) = known
@@ -128,7 +155,9 @@ impl PointCache {
         }
         let (epoch, catalog) = db.schema.current_with_epoch()?;
         // The general path, if it is to run it, finds the same plan.
-        let planned = prepared.bind(&view.of(&catalog), settings).ok()?;
+        let guided = db.tuner.guided(all_settings, || db.statements.of(prepared));
+        let steering = guided.as_ref().map(|guided| Steering { tuner: &db.tuner, guided });
+        let planned = prepared.bind_steered(&view.of(&catalog), settings, steering).ok()?;
         let entry = Entry {
             prepared: prepared.clone(),
             epoch,
@@ -139,6 +168,8 @@ impl PointCache {
             point: planned.point,
             calls: 0,
             rows: 0,
+            times: Vec::new(),
+            untimed_count: 0,
         };
         if self.counts.is_none() {
             self.counts = Some((db.statements.clone(), db.changed_rows.clone()));
@@ -238,12 +269,23 @@ enum Step {
 
 impl Session {
     /// Runs a point statement at once, on the caller's thread; `found` gets the row of a SELECT, in place, at most once.
-    /// `now` is asked for at the beginning of a transaction only. Never an error: what fails is for the general path.
+    /// `now` is asked for at the beginning of a transaction, and around a few statements. Never an error: what fails is for the general path.
     pub fn point(
         &self,
         prepared: &Arc<Prepared>,
         params: &[Datum],
         now: &dyn Fn() -> Micros,
+        found: &mut dyn FnMut(&PointRow<'_>),
+    ) -> PointStep {
+        self.point_by(prepared, params, Clock::Running(now), found)
+    }
+
+    #[inline]
+    pub(crate) fn point_by(
+        &self,
+        prepared: &Arc<Prepared>,
+        params: &[Datum],
+        clock: Clock<'_>,
         found: &mut dyn FnMut(&PointRow<'_>),
     ) -> PointStep {
         if prepared.command().is_none() || buggify!(self.db.world, "point: left to the general way") {
@@ -256,13 +298,15 @@ impl Session {
         }
         state.view(&self.db);
         let State { settings, view, points, .. } = &mut *state;
-        let Some(index) = points.find(&self.db, prepared, settings.bind_settings(), view) else {
+        let Some(index) = points.find(&self.db, prepared, settings, view) else {
             return PointStep::General;
         };
         if state.points.entries[index].point.is_none() {
             return PointStep::General;
         }
-        let Some(scope) = self.scope_for(&mut state, index, now) else { return PointStep::General };
+        let is_timed = state.points.entries[index].untimed_count + 1 >= TIMED_ONE_IN;
+        let begun = (is_timed && matches!(clock, Clock::Running(_))).then(|| clock.now());
+        let Some(scope) = self.scope_for(&mut state, index, clock) else { return PointStep::General };
         let PointScope { txn, .. } = &scope;
         match run_in(&self.db, &scope, &mut state, index, params, found) {
             Step::Done(row_count) => {
@@ -273,6 +317,12 @@ impl Session {
                 let entry = &mut state.points.entries[index];
                 entry.calls += 1;
                 entry.rows += row_count;
+                entry.untimed_count += 1;
+                if let Some(begun) = begun {
+                    entry.times.push(clock.now().saturating_sub(begun));
+                    entry.untimed_count = 0;
+                    self.db.statements.set_clock(begun);
+                }
                 if entry.calls >= COUNTED_CALLS_MAX {
                     state.points.hand_over();
                 }
@@ -308,7 +358,7 @@ impl Session {
     }
 
     /// The transaction to run it in; `None` when the general path has something to say first.
-    fn scope_for(&self, state: &mut State, index: usize, now: &dyn Fn() -> Micros) -> Option<PointScope> {
+    fn scope_for(&self, state: &mut State, index: usize, clock: Clock<'_>) -> Option<PointScope> {
         let entry = &state.points.entries[index];
         let is_write = entry.point.as_ref().is_some_and(|point| point.is_write());
         let Some(explicit) = &mut state.explicit else {
@@ -320,7 +370,7 @@ impl Session {
                 read_only: state.settings.read_only,
             };
             // A SELECT leaves nothing of the transaction behind, and does not ask when it began.
-            let start = if is_write { now() } else { 0 };
+            let start = if is_write { clock.now() } else { 0 };
             let txn = self.db.store.begin(options).ok()?;
             if is_write {
                 state.facts.since.store(start, Ordering::Relaxed);

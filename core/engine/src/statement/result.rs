@@ -140,6 +140,7 @@ impl Rows {
 
     /// They are counted as this statement's.
     pub(crate) fn count_in(&mut self, run: Arc<StatementRun>) {
+        run.set_being_read(matches!(self.source, Some(Source::Query(_))));
         self.link.run = Some(run);
     }
 
@@ -221,7 +222,9 @@ impl Rows {
                 }
             }
             None => {
-                self.link.run = None;
+                if let Some(run) = self.link.run.take() {
+                    run.set_being_read(false);
+                }
                 // The end: an implicit transaction that only read has nothing to commit.
                 self.source = None;
                 self.link.txn = None;

@@ -19,6 +19,7 @@ use crate::statement::plans::Prepared;
 use crate::statement::point::{self, PointBuffers};
 use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::rights;
+use crate::tuning;
 use orrery_base::kv::{Isolation, Transaction};
 use orrery_base::{Cx, Error, Result, SqlState, probe};
 use orrery_exec as exec;
@@ -60,7 +61,7 @@ pub(crate) async fn statement(
     let deadline = deadline(&state, cx);
     cx.set_deadline(deadline);
     state.points.hand_over();
-    let run = session.db.statements.begin(prepared);
+    let run = session.db.statements.begin(prepared, cx.now());
     run.measure(cx);
     state.facts.begin(prepared, &run, cx.now());
     state.run = Some(run.clone());
@@ -181,6 +182,8 @@ async fn within_transaction(
 pub(crate) fn scope(session: &Session, cx: &Cx, state: &mut StateGuard) -> Result<Scope> {
     let settings = state.settings.bind_settings();
     let view = state.view(&session.db).clone();
+    let guided =
+        state.run.as_ref().and_then(|run| session.db.tuner.guided(&state.settings, || run.logged.clone()));
     let advisory = state.advisory.known();
     let facts = state.facts.clone();
     let lock_timeout = Some(state.settings.lock_timeout_ms.saturating_mul(1000)).filter(|&it| it > 0);
@@ -215,6 +218,7 @@ pub(crate) fn scope(session: &Session, cx: &Cx, state: &mut StateGuard) -> Resul
             view,
             is_past: false,
             is_locking: false,
+            guided,
         });
     }
     let (isolation, read_only) = (state.settings.isolation.isolation(), state.settings.read_only);
@@ -231,6 +235,7 @@ pub(crate) fn scope(session: &Session, cx: &Cx, state: &mut StateGuard) -> Resul
         view,
         is_past: false,
         is_locking: false,
+        guided,
     })
 }
 
@@ -283,16 +288,30 @@ impl Running<'_> {
         let positioned = cursors::positioned(self.state, prepared)?;
         let prepared = positioned.as_ref().unwrap_or(prepared);
         let ready = bind::prepare_to_run(&self.session.db, self.cx, self.scope, prepared, &params).await?;
+        self.watch(prepared, &ready);
+        let start = self.scope.txn.savepoint();
+        match self.ready(prepared, &ready, &params).await {
+            Err(error) if tuning::is_in_the_way(&error, &ready.bound) => {
+                self.scope.txn.undo_writes_to(start);
+                let note = Box::pin(tuning::make_way(self, &ready)).await?;
+                Box::pin(self.prepared(prepared, params)).await.inspect(|_| note(&self.session.db.tuner))
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// Runs what is bound and has its locks.
+    async fn ready(&mut self, prepared: &Arc<Prepared>, ready: &Ready, params: &Params) -> Result<Execution> {
         if let (true, Bound::Dml(statement)) = (ready.is_exact, &*ready.bound) {
             let context = self.context(&ready.catalog, &[], &[])?;
             params.check_exact(&context, param_types(statement))?;
         }
         if let Bound::Control(Control::CopyTo(copy)) = &*ready.bound {
-            return copy::to(self, copy, &ready, matches!(params, Params::TakesCopy)).await;
+            return copy::to(self, copy, ready, matches!(params, Params::TakesCopy)).await;
         }
-        match (&params, &*ready.bound) {
+        match (params, &*ready.bound) {
             (Params::TakesCopy, _) => return Err(copy::is_none("COPY … TO STDOUT")),
-            (Params::Many(types, batch), _) => return many::dml(self, &ready, types, batch).await,
+            (Params::Many(types, batch), _) => return many::dml(self, ready, types, batch).await,
             (Params::Described(_, described), Bound::Dml(statement)) => {
                 fields_of(statement).map_or(Ok(()), |fields| described.check_fields(fields))?;
             }
@@ -301,20 +320,20 @@ impl Running<'_> {
         let values = params.values();
         match &*ready.bound {
             Bound::Dml(statement) => {
-                self.dml(statement, &ready, values).await.map_err(|error| with_schema(error, &ready.catalog))
+                self.dml(statement, ready, values).await.map_err(|error| with_schema(error, &ready.catalog))
             }
-            Bound::Ddl(ddl) => self.ddl(ddl, &ready).await,
+            Bound::Ddl(ddl) => self.ddl(ddl, ready).await,
             Bound::Control(Control::Explain { options, statement }) => {
-                control::explain(self, *options, statement, prepared, &params).await
+                control::explain(self, *options, statement, prepared, params).await
             }
             Bound::Control(Control::Declare(declare)) => {
-                cursors::declare(self, declare, prepared, &params).await
+                cursors::declare(self, declare, prepared, params).await
             }
-            Bound::Control(Control::Run(run)) => functions::run(self, run, &ready, values, 0).await,
+            Bound::Control(Control::Run(run)) => functions::run(self, run, ready, values, 0).await,
             Bound::Control(Control::SetConfig(config)) => {
-                Box::pin(show::set_config(self, config, prepared, &ready, values)).await
+                Box::pin(show::set_config(self, config, prepared, ready, values)).await
             }
-            Bound::Control(control) => control::in_transaction(self, control, &ready).await,
+            Bound::Control(control) => control::in_transaction(self, control, ready).await,
         }
     }
 
@@ -376,7 +395,8 @@ impl Running<'_> {
         {
             return Ok(Execution::Done(Tag::rows(command_of(statement), row_count)));
         }
-        let context = self.context(&ready.catalog, types, params)?;
+        let mut context = self.context(&ready.catalog, types, params)?;
+        context.metrics = self.state.run.as_ref().and_then(|run| run.watch.get()?.counters_of(&ready.bound));
         if let Statement::Query(plan) = statement {
             let fields = plan.root.fields.clone();
             if plan.locks_rows() || plan.has_effects {

@@ -42,13 +42,13 @@ async fn all(
     report: &mut Vec<CheckFinding>,
 ) -> Result<()> {
     for table in catalog.tables.values() {
-        let mut look = Look { cx, txn, table, row_count: 0, wrong_count: 0, report };
+        let due_counts = vec![0; table.indexes.len()];
+        let mut look = Look { cx, txn, table, due_counts, wrong_count: 0, report };
         if let Err(error) = look.rows().await {
             damage(error, &format!("table {}", table.name), look.report)?;
             continue;
         }
-        let row_count = look.row_count;
-        for index in &table.indexes {
+        for (index, row_count) in table.indexes.iter().zip(look.due_counts) {
             match count(cx, txn, index.tree).await {
                 Ok(entries) if entries != row_count => report.push(CheckFinding {
                     place: place(table, index),
@@ -115,7 +115,8 @@ struct Look<'a> {
     cx: &'a Cx,
     txn: &'a dyn Transaction,
     table: &'a Table,
-    row_count: u64,
+    /// For each index, the rows that should have an entry in it.
+    due_counts: Vec<u64>,
     wrong_count: u64,
     report: &'a mut Vec<CheckFinding>,
 }
@@ -133,7 +134,7 @@ impl Look<'_> {
             let mut batch = Batch::default();
             let is_more = scan.next_batch(self.cx, &mut batch).await?;
             for (key, value) in &batch.0 {
-                self.row_count += 1;
+                self.due_counts.iter_mut().for_each(|count| *count += 1);
                 self.row(&layout, &old, key, value).await?;
             }
             if !is_more {
@@ -165,9 +166,12 @@ impl Look<'_> {
                 self.wrong(place, format!("its primary key is {}", hex(&expected)));
             }
         }
-        for (index, (tree, entry, _)) in
-            self.table.indexes.iter().zip(encode::index_entries(self.table, &row, key)?)
-        {
+        let entries = self.table.indexes.iter().zip(encode::index_entries(self.table, &row, key)?);
+        for (position, (index, (tree, entry, _))) in entries.enumerate() {
+            if entry.is_empty() {
+                self.due_counts[position] -= 1;
+                continue;
+            }
             let problem = match self.value_of(tree, &entry).await? {
                 None => format!("no entry for row {}", hex(key)),
                 Some(found) if found != key => {

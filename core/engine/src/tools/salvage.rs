@@ -217,7 +217,8 @@ impl Mend<'_> {
                 self.made.undecoded_count += 1;
                 continue;
             };
-            let entries = encode::index_entries(self.table, &row, key)?;
+            let mut entries = encode::index_entries(self.table, &row, key)?;
+            entries.retain(|(_, entry, _)| !entry.is_empty());
             let mut is_duplicate = false;
             for (tree, entry, _) in &entries {
                 let is_known =

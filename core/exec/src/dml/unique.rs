@@ -2,6 +2,7 @@
 
 use super::check::duplicate;
 use super::target::{Newest, Target};
+use crate::entries::{delete_entry, put_entry};
 use orrery_base::kv::{ReadMode, RowLock};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId, plant};
 use orrery_types::catalog::{Entries, Index, IndexColumn, Table};
@@ -114,7 +115,7 @@ impl Target<'_> {
                 self.lock(cx, entry.tree, &entry.key, RowLock::Update).await?;
             }
             if !plant!(cx.world(), IgnoreIndexOnDelete) {
-                self.context.txn.delete(entry.tree, &entry.key)?;
+                delete_entry(&*self.context.txn, entry.tree, &entry.key)?;
             }
         }
         Ok(())
@@ -122,7 +123,9 @@ impl Target<'_> {
 
     /// Adds index entries whose conflicts were looked for.
     pub(super) fn put_entries(&self, entries: &[Entry], primary_key: &[u8]) -> Result<()> {
-        entries.iter().try_for_each(|entry| self.context.txn.put(entry.tree, &entry.key, primary_key))
+        entries
+            .iter()
+            .try_for_each(|entry| put_entry(&*self.context.txn, entry.tree, &entry.key, primary_key))
     }
 }
 

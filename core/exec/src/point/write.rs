@@ -2,6 +2,7 @@
 //! written.
 
 use super::{Action, Operand, PointOutcome, PointPlan, PointScratch, PointWorld, constant};
+use crate::entries::{delete_entry, put_entry};
 use orrery_base::kv::{Isolation, Lookup, ReadMode, RowLock, Transaction};
 use orrery_base::{Result, TreeId, plant};
 use orrery_expr::eval::single::OneRow;
@@ -72,7 +73,7 @@ impl PointPlan {
         }
         all_or_none(at.txn, || {
             at.txn.put(self.table.tree, key, new)?;
-            self.trees().zip(&*entries).try_for_each(|(tree, entry)| at.txn.put(tree, &entry.key, key))
+            self.trees().zip(&*entries).try_for_each(|(tree, entry)| put_entry(at.txn, tree, &entry.key, key))
         })
     }
 
@@ -143,9 +144,9 @@ impl PointPlan {
             txn.put(tree, key, new)?;
             changed().try_for_each(|(tree, (old, new))| {
                 if !plant!(at.world, IgnoreIndexOnDelete) {
-                    txn.delete(tree, &old.key)?;
+                    delete_entry(txn, tree, &old.key)?;
                 }
-                txn.put(tree, &new.key, key)
+                put_entry(txn, tree, &new.key, key)
             })
         })
     }
@@ -163,7 +164,7 @@ impl PointPlan {
         all_or_none(at.txn, || {
             at.txn.delete(self.table.tree, key)?;
             let mut kept = self.trees().zip(entries).filter(|_| !plant!(at.world, IgnoreIndexOnDelete));
-            kept.try_for_each(|(tree, entry)| at.txn.delete(tree, &entry.key))
+            kept.try_for_each(|(tree, entry)| delete_entry(at.txn, tree, &entry.key))
         })
     }
 

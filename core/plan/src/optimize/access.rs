@@ -6,7 +6,7 @@ use super::paths::{Path, PathOp, cheapest};
 use super::statistics::{Tables, distinct_tuples, table_pages, table_rows};
 use super::{ColumnSet, Planner, Wanted};
 use crate::logical::{ColumnId, LogicalKey};
-use crate::{KeyBounds, ROW_KEY};
+use crate::{Basis, Estimates, KeyBounds, ROW_KEY};
 use orrery_expr::Expr;
 use orrery_expr::functions::compare::Comparison;
 use orrery_types::catalog::Table;
@@ -27,6 +27,13 @@ pub(super) struct Access {
     pub(super) filter: Vec<Expr>,
     pub(super) reverse: bool,
     pub(super) covering: bool,
+    pub(super) estimates: Estimates,
+}
+
+/// The rows that pass all predicates, whichever way they are found.
+struct Output {
+    rows: f64,
+    basis: Option<Arc<Basis>>,
 }
 
 /// Bounds found for a key, and which predicates they stand for.
@@ -37,6 +44,9 @@ struct Matched {
     said: Vec<usize>,
     /// Positions of predicates that the bounds narrow.
     narrowed: Vec<usize>,
+    /// Entries within the bounds, and what that estimate is made of.
+    visited: f64,
+    basis: Option<Arc<Basis>>,
 }
 
 /// A key column: ordinal, DESC.
@@ -80,15 +90,17 @@ impl Planner {
     ) -> Vec<Rc<Path>> {
         let scan = crate::logical::Logical::Scan { table: table.clone(), columns: columns.to_vec() };
         let tables = Tables::of(&scan, self);
-        let share = self.selectivity(predicates, &tables);
-        let rows = (table_rows(table) * share).max(1.0);
+        let output = self.passing(table, predicates, &tables);
         let mut paths = Vec::new();
-        let ways = std::iter::once(None).chain(table.readable_indexes().map(Some));
-        for index in ways {
+        let indexes = self.usable_indexes(table, columns, predicates);
+        for index in std::iter::once(None).chain(indexes.into_iter().map(Some)) {
             let keys = key_columns(table, index);
-            let matched = self.match_bounds(table, &keys, columns, predicates);
+            let mut matched = self.match_bounds(table, &keys, columns, predicates);
+            let conditions = self.conditions_of(table, index, columns).unwrap_or_default();
+            let is_whole = matched.bounds.is_unbounded() && conditions.is_empty();
+            self.count_entries(&mut matched, table, (predicates, &output), conditions, &tables);
             if index.is_some()
-                && matched.bounds.is_unbounded()
+                && is_whole
                 && wanted.order.is_empty()
                 && self.methods.seq_scan
                 && !self.covers(table, index, columns, predicates, used)
@@ -96,9 +108,8 @@ impl Planner {
                 continue;
             }
             for reverse in [false, true] {
-                let path = self.access_path(
-                    table, columns, predicates, &tables, rows, index, &keys, &matched, reverse, used,
-                );
+                let path = self
+                    .access_path(table, columns, predicates, &output, index, &keys, &matched, reverse, used);
                 let not_null = |id: ColumnId| {
                     columns.iter().any(|(ordinal, column)| {
                         *column == id && table.columns.get(*ordinal).is_some_and(|column| column.not_null)
@@ -109,18 +120,41 @@ impl Planner {
                 let useful = if reverse {
                     ordered
                 } else {
-                    index.is_none()
-                        || ordered
-                        || !matched.bounds.is_unbounded()
-                        || path.is_covering()
-                        || !self.methods.seq_scan
+                    index.is_none() || ordered || !is_whole || path.is_covering() || !self.methods.seq_scan
                 };
                 if useful {
-                    paths.push(Rc::new(path));
+                    paths.push(self.steered(path));
                 }
             }
         }
         prune(paths, wanted)
+    }
+
+    fn passing(&self, table: &Table, predicates: &[Expr], tables: &Tables<'_>) -> Output {
+        let basis = self.scan_basis(table, predicates, tables);
+        let by_statistics = || (table_rows(table) * self.selectivity(predicates, tables)).max(1.0);
+        Output { rows: basis.as_ref().map_or_else(by_statistics, |it| it.corrected()), basis }
+    }
+
+    /// Estimates the entries within the bounds. `conditions`: those of a sparse index, which need not be asked again.
+    fn count_entries(
+        &self,
+        matched: &mut Matched,
+        table: &Table,
+        (predicates, output): (&[Expr], &Output),
+        mut conditions: Vec<Expr>,
+        tables: &Tables<'_>,
+    ) {
+        let is_condition = |at: &usize| conditions.iter().any(|it| it.same(&predicates[*at]));
+        let more: Vec<usize> =
+            (0..predicates.len()).filter(is_condition).filter(|at| !matched.said.contains(at)).collect();
+        matched.said.extend(more);
+        conditions.retain(|it| !predicates.iter().any(|predicate| predicate.same(it)));
+        let bounding = matched.said.iter().chain(&matched.narrowed).map(|at| predicates[*at].clone());
+        let bounding: Vec<Expr> = bounding.chain(conditions).collect();
+        let Output { rows, basis } = self.passing(table, &bounding, tables);
+        let is_corrected = output.basis.as_ref().is_some_and(|it| it.correction != 0);
+        (matched.visited, matched.basis) = (if is_corrected { rows.max(output.rows) } else { rows }, basis);
     }
 
     #[allow(clippy::too_many_arguments, reason = "the parts of one choice")]
@@ -129,8 +163,7 @@ impl Planner {
         table: &Arc<Table>,
         columns: &[(usize, ColumnId)],
         predicates: &[Expr],
-        tables: &Tables<'_>,
-        rows: f64,
+        output: &Output,
         index: Option<usize>,
         keys: &[KeyColumn],
         matched: &Matched,
@@ -143,15 +176,7 @@ impl Planner {
             .filter(|(position, _)| !matched.said.contains(position))
             .map(|it| it.1.clone())
             .collect();
-        let bounding: Vec<Expr> = matched
-            .said
-            .iter()
-            .chain(&matched.narrowed)
-            .map(|position| predicates[*position].clone())
-            .collect();
-        let share = self.selectivity(&bounding, tables);
-        let all = table_rows(table);
-        let visited = if matched.bounds.is_unbounded() { all } else { (all * share).max(1.0) };
+        let (all, visited) = (table_rows(table), matched.visited);
         let covering = self.covers(table, index, columns, &filter, used);
         let pages = table_pages(table);
         let source = match index {
@@ -185,7 +210,7 @@ impl Planner {
         let constant = keys.iter().take(equal).filter_map(|it| id_of(it.0)).collect();
         let ids: Vec<ColumnId> = columns.iter().map(|it| it.1).filter(|id| used.contains(*id)).collect();
         Path {
-            rows,
+            rows: output.rows,
             width: self.width(&ids),
             startup: work.startup,
             total,
@@ -199,6 +224,11 @@ impl Planner {
                 filter,
                 reverse,
                 covering,
+                estimates: Estimates {
+                    visited,
+                    output: output.basis.clone(),
+                    entries: matched.basis.clone(),
+                },
             }),
         }
     }

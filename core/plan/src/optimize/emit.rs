@@ -1,11 +1,12 @@
 //! The chosen candidate as physical operators: column ids become positions, columns nobody needs are left out.
 
 use super::access::Access;
+use super::corrected::JoinBasis;
 use super::paths::{EquiJoin, Lookup, Path, PathOp};
 use super::{ColumnSet, Planner, eager_aggregation};
 use crate::logical::{ColumnId, LockRows, LogicalKey};
 use crate::nodes::{each_expr, runs_in_parts};
-use crate::{Field, JoinKind, Op, PlanNode, ROW_KEY, SortKey};
+use crate::{Estimates, Field, JoinKind, Op, PlanNode, ROW_KEY, SortKey};
 use orrery_expr::{AggregateCall, Expr};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
@@ -77,6 +78,24 @@ impl Planner {
 
     /// The operator giving at least the required columns.
     fn emit(&self, path: &Path, required: &ColumnSet) -> Emitted {
+        let mut emitted = self.emit_op(path, required);
+        let of_join = |basis: &Option<JoinBasis>, visited| Estimates {
+            visited,
+            output: basis.as_ref().map(JoinBasis::whole),
+            entries: None,
+        };
+        match &path.op {
+            PathOp::Access(access) => emitted.node.estimates = access.estimates.clone(),
+            PathOp::Equi(EquiJoin { basis, .. }) | PathOp::Loop { basis, .. } => {
+                emitted.node.estimates = of_join(basis, 0.0);
+            }
+            PathOp::Lookup(lookup) => emitted.node.estimates = of_join(&lookup.basis, lookup.visited),
+            _ => {}
+        }
+        emitted
+    }
+
+    fn emit_op(&self, path: &Path, required: &ColumnSet) -> Emitted {
         match &path.op {
             PathOp::Access(access) => self.emit_access(access, path, required),
             PathOp::Values { columns, rows } => {
@@ -103,7 +122,7 @@ impl Planner {
             }
             PathOp::Extend { input, exprs } => self.emit_extend(input, exprs, path, required),
             PathOp::Equi(join) => self.emit_equi(join, path, required),
-            PathOp::Loop { left, right, kind, on } => {
+            PathOp::Loop { left, right, kind, on, basis: _ } => {
                 let needed = with(required, on);
                 let (left, right) = (self.emit(left, &needed), self.emit(right, &needed));
                 let both = concatenated(&left.layout, &right.layout);
@@ -159,7 +178,7 @@ impl Planner {
     }
 
     fn emit_equi(&self, join: &EquiJoin, path: &Path, required: &ColumnSet) -> Emitted {
-        let EquiJoin { left, right, keys, kind, residual, sorted } = join;
+        let EquiJoin { left, right, keys, kind, residual, sorted, basis: _ } = join;
         let mut needed = with(required, residual);
         for (a, b) in keys {
             a.each_column(&mut |id| needed.insert(id));
@@ -323,7 +342,7 @@ impl Planner {
     }
 
     fn emit_lookup(&self, lookup: &Lookup, path: &Path, required: &ColumnSet) -> Emitted {
-        let Lookup { outer, table, columns, index, keys, kind, residual } = lookup;
+        let Lookup { outer, table, columns, index, keys, kind, residual, .. } = lookup;
         let needed = with(&with(required, residual), keys);
         let outer = self.emit(outer, &needed);
         // The inner side gives what is asked of it above, and what the rest of the condition looks at.
@@ -437,7 +456,13 @@ fn waits(expr: &Expr) -> bool {
 }
 
 fn node(op: Op, fields: Vec<Field>, path: &Path) -> PlanNode {
-    PlanNode { op, fields, row_estimate: path.rows, cost_estimate: path.total }
+    PlanNode {
+        op,
+        fields,
+        row_estimate: path.rows,
+        cost_estimate: path.total,
+        estimates: Estimates::default(),
+    }
 }
 
 /// The set with the columns of the expressions.

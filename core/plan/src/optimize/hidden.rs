@@ -31,6 +31,18 @@ impl Hidden {
         node.inputs_mut().into_iter().for_each(|input| self.put_in(input));
     }
 
+    /// The conjuncts of the partial index's predicate that a hidden column is of, in the form that they have in a scan's predicates.
+    pub(super) fn conditions(&self, column: ColumnId) -> Option<Vec<Expr>> {
+        let (expr, _) = self.0.iter().find(|it| matches!(it.1, Expr::Column { id, .. } if id == column))?;
+        let Expr::Case { branches, .. } = expr else { return None };
+        let [(predicate, _)] = branches.as_slice() else { return None };
+        let (mut predicate, mut conjuncts) = (predicate.clone(), Vec::new());
+        super::simplify::simplify(&mut predicate);
+        predicate.into_conjuncts(&mut conjuncts);
+        conjuncts.iter_mut().for_each(|it| self.replace(it));
+        Some(conjuncts)
+    }
+
     fn replace(&self, expr: &mut Expr) {
         if matches!(expr, Expr::Literal { .. } | Expr::Column { .. } | Expr::Param { .. }) {
             return;

@@ -2,10 +2,12 @@
 
 use super::access::{key_columns, prune, rows_per_lookup};
 use super::bounds::{as_key, column_bound};
+use super::corrected::{JoinBasis, JoinParts, Relation};
 use super::cost::{Step, switched};
 use super::join_graph::Graph;
 use super::paths::{EquiJoin, Lookup, Path, PathOp};
 use super::statistics::Tables;
+use super::steering::Steering;
 use super::{ColumnSet, Planner, Wanted, disjunct, rules};
 use crate::JoinKind;
 use crate::live::LiveSource;
@@ -44,6 +46,7 @@ struct Condition {
 struct Joined {
     paths: Vec<Rc<Path>>,
     leaves: u128,
+    /// Without corrections, where there are [`JoinParts`] to give those.
     rows: f64,
 }
 
@@ -58,6 +61,7 @@ pub(super) struct Sides<'a> {
     on: Vec<Expr>,
     pub(super) kind: JoinKind,
     pub(super) rows: f64,
+    pub(super) basis: Option<JoinBasis>,
 }
 
 impl Planner {
@@ -92,7 +96,7 @@ impl Planner {
         let (conditions, above): (Vec<_>, Vec<_>) =
             conditions.into_iter().partition(|it| it.leaves.count_ones() > 1);
         let paths = if leaves.len() <= DYNAMIC_MAX {
-            self.dynamic(&leaves, &conditions, wanted)
+            self.dynamic(&leaves, &conditions, self.parts_of(&leaves, &conditions, &tables).as_ref(), wanted)
         } else {
             self.greedy(&leaves, &conditions, wanted)
         };
@@ -120,7 +124,29 @@ impl Planner {
         Leaf { paths, columns: ColumnSet::of(part.columns()), table }
     }
 
-    fn dynamic(&self, leaves: &[Leaf], conditions: &[Condition], wanted: &Wanted) -> Vec<Rc<Path>> {
+    fn parts_of(
+        &self,
+        leaves: &[Leaf],
+        conditions: &[Condition],
+        tables: &Tables<'_>,
+    ) -> Option<Rc<JoinParts>> {
+        let tests: Vec<_> = leaves.iter().map(|leaf| |id| leaf.columns.contains(id)).collect();
+        let relations = leaves.iter().zip(&tests).map(|(leaf, has_column)| Relation {
+            rows: leaf.paths[0].rows,
+            table: leaf.table.as_ref().map(|(table, _, predicates)| (&**table, &predicates[..])),
+            has_column,
+        });
+        let conditions: Vec<_> = conditions.iter().map(|it| (&it.expr, it.leaves, it.share)).collect();
+        self.join_parts(&relations.collect::<Vec<_>>(), &conditions, tables)
+    }
+
+    fn dynamic(
+        &self,
+        leaves: &[Leaf],
+        conditions: &[Condition],
+        parts: Option<&Rc<JoinParts>>,
+        wanted: &Wanted,
+    ) -> Vec<Rc<Path>> {
         let count = leaves.len();
         let full = (1usize << count) - 1;
         let graph = Graph::new(count, conditions.iter().map(|it| it.leaves as usize).collect());
@@ -129,30 +155,30 @@ impl Planner {
         let mut best: Vec<Option<Joined>> = (0..=full).map(|_| None).collect();
         for (index, leaf) in leaves.iter().enumerate() {
             let bits = 1usize << index;
-            best[bits] =
-                Some(Joined { paths: leaf.paths.clone(), leaves: bits as u128, rows: leaf.paths[0].rows });
+            let rows = parts.map_or(leaf.paths[0].rows, |it| it.uncorrected(index, leaf.paths[0].rows));
+            best[bits] = Some(Joined { paths: leaf.paths.clone(), leaves: bits as u128, rows });
         }
         for set in 1..=full {
             if set.count_ones() < 2 {
                 continue;
             }
             let mut paths: Vec<Rc<Path>> = Vec::new();
-            let mut least = f64::INFINITY;
+            let (mut least, mut first_rows) = (f64::INFINITY, None);
             for (left, right) in graph.pairs(set) {
                 let (Some(a), Some(b)) = (&best[left], &best[right]) else { continue };
                 // A join costs no less than its outer side.
                 if is_plain && a.paths.iter().all(|path| path.total >= least) {
                     continue;
                 }
-                for path in self.join_pair(a, b, leaves, conditions, wanted) {
+                let rows = self.joined_rows(a, b, conditions);
+                first_rows.get_or_insert(rows);
+                let basis = parts.map(|parts| self.join_basis(parts, set as u128, rows));
+                for path in self.join_pair((a, b), (rows, basis), leaves, conditions, wanted) {
                     least = least.min(path.total);
                     paths.push(path);
                 }
             }
-            if paths.is_empty() {
-                continue;
-            }
-            let rows = paths.first().map_or(1.0, |it| it.rows);
+            let Some(rows) = first_rows else { continue };
             best[set] = Some(Joined { paths: prune(paths, wanted), leaves: set as u128, rows });
         }
         best[full].take().map(|it| it.paths).unwrap_or_default()
@@ -186,8 +212,8 @@ impl Planner {
             let Some((_, rows, a, b)) = choice else { break };
             let right = left.swap_remove(b);
             let first = left.swap_remove(a);
-            let mut paths = self.join_pair(&first, &right, leaves, conditions, wanted);
-            paths.extend(self.join_pair(&right, &first, leaves, conditions, wanted));
+            let mut paths = self.join_pair((&first, &right), (rows, None), leaves, conditions, wanted);
+            paths.extend(self.join_pair((&right, &first), (rows, None), leaves, conditions, wanted));
             let joined = Joined { paths: prune(paths, wanted), leaves: first.leaves | right.leaves, rows };
             left.push(joined);
         }
@@ -206,8 +232,8 @@ impl Planner {
 
     fn join_pair(
         &self,
-        a: &Joined,
-        b: &Joined,
+        (a, b): (&Joined, &Joined),
+        (rows, basis): (f64, Option<JoinBasis>),
         leaves: &[Leaf],
         conditions: &[Condition],
         wanted: &Wanted,
@@ -234,7 +260,8 @@ impl Planner {
                 right_table,
                 on,
                 kind: JoinKind::Inner,
-                rows: self.joined_rows(a, b, conditions),
+                rows: basis.as_ref().map_or(rows, JoinBasis::corrected),
+                basis,
             },
             wanted,
         )
@@ -264,6 +291,7 @@ impl Planner {
             JoinKind::Semi => matches.min(left_rows),
             JoinKind::Anti => (left_rows - matches.min(left_rows)).max(1.0),
         };
+        let basis = self.outer_basis(kind, on, rows);
         let sides = Sides {
             left: &a.paths,
             right: &b.paths,
@@ -272,7 +300,8 @@ impl Planner {
             right_table: b.table.as_ref(),
             on: on.to_vec(),
             kind,
-            rows,
+            rows: basis.as_ref().map_or(rows, JoinBasis::corrected),
+            basis,
         };
         prune(self.join_methods(&sides, wanted), wanted)
     }
@@ -287,29 +316,31 @@ impl Planner {
             }
         }
         let inner = super::paths::cheapest(sides.right, None);
+        let lookup_table = sides.right_table.filter(|_| sides.kind != JoinKind::Full);
+        let indexes =
+            lookup_table.map(|(table, columns, predicates)| self.usable_indexes(table, columns, predicates));
+        let tries_all = !self.methods.hash_join || matches!(self.steering, Steering::Only(_));
         let mut paths = Vec::new();
         for outer in sides.left {
             let ordered = !wanted.order.is_empty() && outer.satisfies(&wanted.order, |_| true);
             // A costlier outer side is worth a try only for its order.
             if !keys.is_empty() {
-                paths.push(Rc::new(self.hash_path(outer, &inner, &keys, &residual, sides)));
+                paths.push(self.steered(self.hash_path(outer, &inner, &keys, &residual, sides)));
                 let sorted = sides
                     .right
                     .iter()
-                    .filter_map(|inner| self.merge_path(outer, inner, &keys, &residual, sides).map(Rc::new));
-                paths.extend(sorted);
+                    .filter_map(|inner| self.merge_path(outer, inner, &keys, &residual, sides));
+                paths.extend(sorted.map(|path| self.steered(path)));
             }
             // System relations have no indexes: a hash join's runtime filter stands in for one.
             let is_tiny = inner.rows <= 2.0 && !begins_in_catalog(outer);
-            if keys.is_empty() || ordered || is_tiny || !self.methods.hash_join {
-                paths.push(Rc::new(self.loop_path(outer, &inner, sides)));
+            if keys.is_empty() || ordered || is_tiny || tries_all {
+                paths.push(self.steered(self.loop_path(outer, &inner, sides)));
             }
-            if let Some((table, columns, predicates)) =
-                sides.right_table.filter(|_| sides.kind != JoinKind::Full)
-            {
-                for index in std::iter::once(None).chain(table.readable_indexes().map(Some)) {
+            if let Some((table, columns, predicates)) = lookup_table {
+                for index in std::iter::once(None).chain(indexes.iter().flatten().copied().map(Some)) {
                     let path = self.lookup_path(outer, table, columns, predicates, index, sides);
-                    paths.extend(path.map(Rc::new));
+                    paths.extend(path.map(|path| self.steered(path)));
                 }
             }
         }
@@ -345,6 +376,7 @@ impl Planner {
                 kind: sides.kind,
                 residual: residual.to_vec(),
                 sorted: false,
+                basis: sides.basis.clone(),
             }),
         }
     }
@@ -365,6 +397,7 @@ impl Planner {
                 right: right.clone(),
                 kind: sides.kind,
                 on: sides.on.clone(),
+                basis: sides.basis.clone(),
             },
         }
     }
@@ -409,7 +442,11 @@ impl Planner {
             .cloned()
             .collect();
         let unique = index.is_none_or(|index| table.indexes[index].unique);
-        let found = rows_per_lookup(table, &key, keys.len(), unique);
+        let mut found = rows_per_lookup(table, &key, keys.len(), unique);
+        // What is given was found first.
+        if sides.kind == JoinKind::Inner && sides.basis.as_ref().is_some_and(JoinBasis::is_raised) {
+            found = found.max(sides.rows / outer.rows.max(1.0));
+        }
         let work = self.costs.of(Step::Lookup {
             outer: outer.rows,
             found,
@@ -434,6 +471,8 @@ impl Planner {
                 keys,
                 kind: sides.kind,
                 residual,
+                visited: outer.rows * found,
+                basis: sides.basis.clone(),
             }),
         })
     }

@@ -45,6 +45,7 @@ impl Planner {
                 kind: sides.kind,
                 residual: residual.to_vec(),
                 sorted: true,
+                basis: sides.basis.clone(),
             }),
         })
     }

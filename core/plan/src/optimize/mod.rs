@@ -1,5 +1,6 @@
 //! From what is asked for to how: subqueries become joins ([`unnest`]) or answer for many rows at once ([`batched`]), rules over the logical plan ([`rules`]), then a choice by cost among access paths, join
-//! orders and join methods ([`paths`], [`access`], [`join`]), then the physical plan ([`emit`]).
+//! orders and join methods ([`paths`], [`access`], [`join`]), then the physical plan ([`emit`]). What self-tuning has to say comes
+//! as a [`Guide`].
 //!
 //! Deterministic (L2): costs are sums and products of plain `f64` (no transcendental function but `log2` of row counts,
 //! from a table of integer logarithms), and ties go to the candidate made first.
@@ -8,37 +9,46 @@ mod access;
 mod barriers;
 mod batched;
 mod bounds;
+mod corrected;
 pub mod cost;
+mod demands;
 mod disjunct;
 mod eager_aggregation;
 mod emit;
+mod fingerprint;
+mod guide;
 mod hidden;
 mod join;
 mod join_graph;
 mod limits;
 mod merge;
 mod nullness;
+mod partial;
 mod partitions;
 mod paths;
 mod rules;
 mod runtime_filters;
 mod simplify;
 mod statistics;
+mod steering;
 mod union;
 mod unnest;
 mod unread;
 
-use crate::logical::{ColumnId, ColumnInfo, LogicalKey, Query, Statement};
+use crate::logical::{ColumnId, ColumnInfo, Logical, LogicalKey, Query, Statement};
 use crate::nodes::has_pieces;
 use crate::nodes::node_count;
 use crate::nodes::own_exprs;
-use crate::{Op, Plan, PlanNode};
+use crate::{Demand, Op, Outline, Plan, PlanNode, Reasons};
 use cost::CostModel;
-use orrery_base::{Error, Result};
+pub use guide::{Guide, is_large};
+use orrery_base::{Error, Result, TreeId};
 use orrery_types::SqlType;
 use std::sync::Arc;
+use steering::Steering;
 
 /// What the binder hands over beside the query itself.
+#[derive(Clone)]
 pub struct Input {
     /// Columns, subqueries, tables.
     pub statement: Statement,
@@ -48,6 +58,7 @@ pub struct Input {
     pub methods: Methods,
     /// What their steps cost.
     pub costs: &'static dyn CostModel,
+    pub guide: Guide,
 }
 
 /// What plans may be made of: PostgreSQL's `enable_` settings (ch. 20.7.1). What is switched off is still taken where there
@@ -92,16 +103,24 @@ impl Default for Methods {
 
 /// Plans a query and the subqueries it uses.
 pub fn plan(input: Input, query: Query) -> Result<Arc<Plan>> {
-    let Input { statement, param_types, methods, costs } = input;
+    guide::choose(input, query).map(Arc::new)
+}
+
+/// The cheapest plan that the steering allows.
+fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
+    let Input { statement, param_types, methods, costs, mut guide } = input;
     let Statement { mut columns, mut subqueries, tables, sequences, hidden } = statement;
-    let mut query = query;
+    guide.notes_bases &= tables.iter().any(|table| is_large(table));
+    let mut scanned = Vec::new();
+    subqueries.iter().chain([&query]).for_each(|it| add_scanned(&it.root, &columns, &mut scanned));
     let has_effects =
         subqueries.iter().chain([&query]).any(|it| it.root.any_expr(&mut |expr| expr.has_effect()));
     let mut batched = Vec::new();
     if methods.decorrelate {
         batched = unnest::statement(&mut columns, &mut subqueries, &mut query, costs);
     }
-    let mut planner = Planner { columns, methods, costs, hidden: hidden::Hidden::new(hidden) };
+    let hidden = hidden::Hidden::new(hidden);
+    let mut planner = Planner { methods, hidden, guide, steering, scanned, ..Planner::new(columns, costs) };
     let mut planned = Vec::with_capacity(subqueries.len());
     for subquery in subqueries {
         planned.push(planner.query(subquery));
@@ -119,7 +138,9 @@ pub fn plan(input: Input, query: Query) -> Result<Arc<Plan>> {
     }
     let has_pieces = planned.iter().chain([&root]).any(has_pieces);
     let subqueries = planned;
-    Ok(Arc::new(Plan {
+    let reasons =
+        Reasons { outline: Outline::new(planner.choices), demands: planner.demands, ..Reasons::default() };
+    Ok(Plan {
         root,
         subqueries,
         param_types,
@@ -129,7 +150,16 @@ pub fn plan(input: Input, query: Query) -> Result<Arc<Plan>> {
         runtime_filters,
         has_pieces,
         has_effects,
-    }))
+        reasons,
+    })
+}
+
+/// See [`Planner::scanned`].
+fn add_scanned(node: &Logical, all_columns: &[ColumnInfo], scanned: &mut Vec<(TreeId, usize)>) {
+    if let Logical::Scan { table, columns } = node {
+        scanned.extend(columns.iter().find_map(|it| all_columns[it.1].origin).map(|it| (table.id, it.0)));
+    }
+    node.inputs().into_iter().for_each(|input| add_scanned(input, all_columns, scanned));
 }
 
 /// Errors: 0A000 where sequence functions would not be called row by row as they are written.
@@ -151,6 +181,14 @@ struct Planner {
     methods: Methods,
     costs: &'static dyn CostModel,
     hidden: hidden::Hidden,
+    guide: Guide,
+    steering: Steering,
+    /// The tables that the statement reads, each with its occurrence.
+    scanned: Vec<(TreeId, usize)>,
+    /// Of the queries that were planned so far.
+    choices: Vec<u64>,
+    /// Likewise.
+    demands: Vec<Demand>,
 }
 
 /// What the parent would like: rows in this order, and how many of them it will take.
@@ -185,24 +223,39 @@ impl ColumnSet {
 }
 
 impl Planner {
+    /// One that is told nothing else.
+    fn new(columns: Vec<ColumnInfo>, costs: &'static dyn CostModel) -> Self {
+        let (methods, hidden, guide, steering, scanned, choices, demands) = Default::default();
+        Planner { columns, methods, costs, hidden, guide, steering, scanned, choices, demands }
+    }
+
     fn query(&mut self, query: Query) -> crate::PlanNode {
         let Query { mut root, output, fields } = query;
         simplify::tree(&mut root);
         let mut root = rules::push_down(root, Vec::new());
         barriers::remove_idle(&mut root, false);
         limits::push_down(&mut root);
+        let used = |root: &Logical| {
+            let mut used = ColumnSet::of(output.iter().copied());
+            rules::used_columns(root, &mut used);
+            used
+        };
+        if self.guide.lists_demands {
+            self.demands.extend(self.demands(&root, &used(&root)));
+        }
         self.hidden.put_in(&mut root);
         self.group_early(&mut root);
-        let mut used = ColumnSet::of(output.iter().copied());
-        rules::used_columns(&root, &mut used);
-        let paths = self.paths(&root, &Wanted::default(), &used);
+        let paths = self.paths(&root, &Wanted::default(), &used(&root));
         let best = paths::cheapest(&paths, None);
+        let mut choices = std::mem::take(&mut self.choices);
+        self.choices(&best, &mut choices);
+        self.choices = choices;
         self.emit_output(&best, &output, fields)
     }
 }
 
 /// Bytes a value takes, about.
-fn width_of(ty: SqlType) -> f64 {
+pub(crate) fn width_of(ty: SqlType) -> f64 {
     match ty {
         SqlType::Bool => 1.0,
         SqlType::Int2 => 2.0,

@@ -2,6 +2,7 @@
 //! wanted order, the one that gives its first rows soonest.
 
 use super::access::Access;
+use super::corrected::JoinBasis;
 use super::cost::{CostModel, Grouping, Size, Step, switched};
 use super::statistics::Tables;
 use super::{ColumnSet, Planner, Wanted};
@@ -64,6 +65,7 @@ pub(super) enum PathOp {
         right: Rc<Path>,
         kind: JoinKind,
         on: Vec<Expr>,
+        basis: Option<JoinBasis>,
     },
     Apply {
         left: Rc<Path>,
@@ -133,6 +135,7 @@ pub(super) struct EquiJoin {
     pub(super) kind: JoinKind,
     pub(super) residual: Vec<Expr>,
     pub(super) sorted: bool,
+    pub(super) basis: Option<JoinBasis>,
 }
 
 /// An index join.
@@ -145,6 +148,9 @@ pub(super) struct Lookup {
     pub(super) keys: Vec<Expr>,
     pub(super) kind: JoinKind,
     pub(super) residual: Vec<Expr>,
+    /// Inner rows that are found, before `residual`.
+    pub(super) visited: f64,
+    pub(super) basis: Option<JoinBasis>,
 }
 
 impl Path {

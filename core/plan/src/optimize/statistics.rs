@@ -44,6 +44,14 @@ pub(super) fn table_pages(table: &Table) -> f64 {
     (table_rows(table) * bytes_of_row / cost::PAGE_BYTES).ceil().max(1.0)
 }
 
+/// See [`Planner::quantile`].
+pub(super) struct Quantile {
+    pub(super) column: ColumnId,
+    /// Shares of all rows: those with lesser values, and those with none.
+    pub(super) below: f64,
+    pub(super) nulls: f64,
+}
+
 /// What is known of one column of a table.
 #[derive(Clone, Copy)]
 pub(super) struct Known<'a> {
@@ -225,6 +233,22 @@ impl Planner {
             };
         }
         share.clamp(0.0, 1.0)
+    }
+
+    /// Where the rows begin that a predicate on one column lets through, if it has literals and the column statistics.
+    pub(super) fn quantile(&self, predicate: &Expr, tables: &Tables<'_>) -> Option<Quantile> {
+        let (column, comparison, values) = super::partial::against_literals(predicate)?;
+        let (column, known) = self.known(column, tables)?;
+        let known = known.filter(|it| it.statistics.is_some())?;
+        let below = match comparison {
+            Comparison::NotEqual => return None,
+            Comparison::Less | Comparison::LessEqual => 0.0,
+            _ => {
+                let first = values.iter().min_by(|a, b| compare(a, b).unwrap_or(Ordering::Equal))?;
+                known.below(Some(first), comparison == Comparison::Greater)
+            }
+        };
+        Some(Quantile { column, below, nulls: known.null_fraction() })
     }
 
     /// `column < constant` and its kin: the column, whether the bound is a lower one, the share, the share of NULLs.

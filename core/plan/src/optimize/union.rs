@@ -2,10 +2,9 @@
 //! because an arm leaves out what an earlier one gave (PostgreSQL merges bitmaps of rows instead).
 
 use super::paths::{Path, PathOp, cheapest};
-use super::statistics::{Tables, table_rows};
 use super::unnest::raises;
 use super::{ColumnSet, Planner, Wanted};
-use crate::logical::{ColumnId, Logical};
+use crate::logical::ColumnId;
 use orrery_expr::Expr;
 use orrery_types::catalog::Table;
 use std::sync::Arc;
@@ -37,11 +36,7 @@ impl Planner {
                 found = Some(path);
             }
         }
-        let mut path = found?;
-        let scan = Logical::Scan { table: table.clone(), columns: columns.to_vec() };
-        let share = self.selectivity(predicates, &Tables::of(&scan, self));
-        path.rows = (table_rows(table) * share).max(1.0);
-        Some(path)
+        Some(Path { rows: best.rows, ..found? })
     }
 
     /// The arms, if together they cost less than `limit`.

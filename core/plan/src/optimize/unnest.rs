@@ -6,7 +6,7 @@
 
 use super::cost::{CostModel, FixedPrices, Step};
 use super::statistics::Tables;
-use super::{ColumnSet, Methods, Planner, Wanted, batched, paths, rules, simplify};
+use super::{ColumnSet, Planner, Wanted, batched, paths, rules, simplify};
 use crate::logical::{ColumnId, ColumnInfo, Logical, Query};
 use crate::{BatchedSubquery, JoinKind};
 use orrery_expr::eval::may_raise;
@@ -328,12 +328,7 @@ impl Unnest<'_> {
 
     /// Whether grouping all rows once is cheaper than to run the subquery for each of the values it sees outside.
     fn pays(&mut self, input: &Logical, query: &Query, grouped: &Logical, args: &Args) -> bool {
-        let planner = Planner {
-            columns: std::mem::take(self.columns),
-            methods: Methods::default(),
-            costs: self.costs,
-            hidden: Default::default(),
-        };
+        let planner = Planner::new(std::mem::take(self.columns), self.costs);
         let cost = |node: &Logical| {
             let mut node = node.clone();
             simplify::tree(&mut node);
@@ -520,12 +515,7 @@ fn order_is_nothing(root: Logical) -> Logical {
 
 /// Whether neither side of the comparison can be NULL.
 fn never_null(input: &Logical, right: &Logical, kind: &SubqueryUse, output: &[ColumnId]) -> bool {
-    let planner = Planner {
-        columns: Vec::new(),
-        methods: Methods::default(),
-        costs: &FixedPrices,
-        hidden: Default::default(),
-    };
+    let planner = Planner::new(Vec::new(), &FixedPrices);
     let inputs: &[Expr] = match kind {
         SubqueryUse::In(value) => std::slice::from_ref(&**value),
         // Its comparison may be anything.

@@ -26,6 +26,8 @@ pub(super) struct Binder<'a> {
     pub(super) catalog: &'a Catalog,
     /// What the plan may be made of.
     pub(super) methods: Methods,
+    /// What self-tuning says to the planner.
+    pub(super) guide: orrery_plan::optimize::Guide,
     /// What the planner gets.
     pub(super) statement: Statement,
     pub(super) reading: Reading,
@@ -59,6 +61,7 @@ impl<'a> Binder<'a> {
         Binder {
             catalog,
             methods: Methods::default(),
+            guide: Default::default(),
             statement: Statement::default(),
             reading: Reading::default(),
             parameters: Parameters::new(given, param_count),

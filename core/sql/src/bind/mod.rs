@@ -29,6 +29,7 @@ pub(crate) use definitions::alter::{Alter, null};
 pub use definitions::ddl::{derived_name, first_free, free_name};
 pub(crate) use definitions::foreign_key::ITSELF;
 pub(crate) use definitions::foreign_key::comparable;
+pub(crate) use definitions::index::as_made;
 pub(crate) use definitions::inheritance::{check_persistence, index_name, index_words, is_alike, same_type};
 pub(crate) use definitions::partitions::{check_bound, check_keys};
 pub(crate) use definitions::sequence::serial_default;
@@ -47,7 +48,7 @@ use orrery_parse::Parsed;
 use orrery_parse::ast::{self, SetValue, TransactionModes};
 use orrery_plan as plan;
 use orrery_plan::Rule;
-use orrery_plan::optimize::{self, Methods};
+use orrery_plan::optimize::{self, Guide, Methods};
 use orrery_types::CastContext;
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Table};
@@ -180,6 +181,8 @@ pub enum Control {
     TableAs(TableAs),
     /// CHECKPOINT
     Checkpoint,
+    /// TUNE, PIN PLAN and their kin
+    Tuning(ast::TuningCommand),
     /// DISCARD
     Discard(ast::Discard),
     /// LISTEN, UNLISTEN, NOTIFY
@@ -301,15 +304,16 @@ pub fn bind(
     param_types: &[SqlType],
     settings: BindSettings,
 ) -> Result<Bound> {
-    bind_with_uses(parsed, catalog, param_types, settings).map(|it| it.0)
+    bind_with_uses(parsed, catalog, param_types, settings, &Guide::default()).map(|it| it.0)
 }
 
-/// As [`bind`]; says with it how each parameter came by its type, and what a served session tells its client.
+/// As [`bind`], the planner guided; says with it how each parameter came by its type, and what a served session tells its client.
 pub fn bind_with_uses(
     parsed: &Parsed,
     catalog: &Catalog,
     param_types: &[SqlType],
     settings: BindSettings,
+    guide: &Guide,
 ) -> Result<(Bound, Vec<ParamUse>, Signature)> {
     access::admit(catalog, parsed)?;
     let mut uses = Rc::new(CteUses::default());
@@ -318,8 +322,8 @@ pub fn bind_with_uses(
     loop {
         let known = uses.repeated_count();
         let signature = Rc::default();
-        let error = match bind_once(parsed, catalog, param_types, settings, (&uses, &param_uses, &signature))
-        {
+        let notes = (&uses, &param_uses, &signature);
+        let error = match bind_once(parsed, catalog, param_types, (settings, guide), notes) {
             Ok(bound) => {
                 let bound = access::authorize(catalog, &parsed.statement, bound)?;
                 return Ok((bound, param_uses.all(parsed.param_count as usize), signature.take()));
@@ -370,7 +374,7 @@ fn bind_once(
     parsed: &Parsed,
     catalog: &Catalog,
     param_types: &[SqlType],
-    settings: BindSettings,
+    (settings, guide): (BindSettings, &Guide),
     uses: Notes<'_>,
 ) -> Result<Bound> {
     let new = || binder_of(parsed, catalog, param_types, settings, uses);
@@ -378,6 +382,7 @@ fn bind_once(
         return Ok(Bound::Control(Control::Run(run)));
     }
     let mut binder = new();
+    binder.guide = guide.clone();
     binder.with.allows_changes = true;
     binder.reading.defines = defines(&parsed.statement);
     let control = |control| Ok(Bound::Control(control));
@@ -454,6 +459,7 @@ fn bind_once(
             control(binder.refresh(name, *concurrently, *with_data, parsed)?)
         }
         ast::Statement::Checkpoint => control(Control::Checkpoint),
+        ast::Statement::Tuning(command) => control(Control::Tuning(*command)),
         ast::Statement::Discard(what) => control(Control::Discard(*what)),
         ast::Statement::Channel(command) => control(Control::Channel(command.clone())),
         ast::Statement::AlterSystem { name, value } => {
@@ -542,8 +548,9 @@ fn finish(mut binder: Binder<'_>, query: &mut orrery_plan::logical::Query) -> Re
         return Err(Error::unsupported("a table's row as a value in this place"));
     }
     binder.check_orders(query)?;
-    let (statement, param_types, methods) = (binder.statement, binder.parameters.types, binder.methods);
-    Ok(optimize::Input { statement, param_types, methods, costs: &optimize::cost::FixedPrices })
+    let Binder { statement, parameters, methods, guide, .. } = binder;
+    let costs = &optimize::cost::FixedPrices;
+    Ok(optimize::Input { statement, param_types: parameters.types, methods, costs, guide })
 }
 
 fn bind_query(mut binder: Binder<'_>, query: &ast::Query) -> Result<Bound> {

@@ -56,6 +56,7 @@ pub(crate) fn catalog() -> Catalog {
         include: Vec::new(),
         entries: Default::default(),
         hash: false,
+        is_sparse: false,
     });
     t.checks.push(Check {
         name: "positive".into(),

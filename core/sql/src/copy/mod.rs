@@ -272,7 +272,13 @@ fn insert_of(copy: &CopyFrom) -> Insert {
         let param = || Expr::Param { index, ty: table.columns[ordinal].ty };
         row[ordinal] = copy.read.get(&index).cloned().unwrap_or_else(param);
     }
-    let node = |op| PlanNode { op, fields: fields.clone(), row_estimate: 1.0, cost_estimate: 0.0 };
+    let node = |op| PlanNode {
+        op,
+        fields: fields.clone(),
+        row_estimate: 1.0,
+        cost_estimate: 0.0,
+        estimates: Default::default(),
+    };
     let mut root = node(Op::Values { rows: vec![row] });
     if let Some(predicate) = &copy.filter {
         root = node(Op::Filter { input: Box::new(root), predicate: predicate.clone() });

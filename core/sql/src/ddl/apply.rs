@@ -344,34 +344,7 @@ impl Change {
     }
 
     pub(super) fn new_index(&mut self, new: NewIndex) -> Result<Index> {
-        let NewIndex {
-            name,
-            columns,
-            unique,
-            nulls_equal,
-            timing,
-            is_constraint,
-            predicate,
-            include,
-            hidden: _,
-            hash,
-            note: _,
-        } = new;
-        let tree = TreeId(self.next_id()?);
-        let entries = Entries::Sound;
-        Ok(Index {
-            tree,
-            name,
-            columns,
-            unique,
-            nulls_equal,
-            timing,
-            is_constraint,
-            predicate,
-            include,
-            entries,
-            hash,
-        })
+        Ok(new.into_index(TreeId(self.next_id()?)))
     }
 
     /// Errors: 42P01; 2BP01 without CASCADE.

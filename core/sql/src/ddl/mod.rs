@@ -339,6 +339,37 @@ pub struct NewIndex {
 }
 
 impl NewIndex {
+    /// As the catalog has it, once its entries lie in this tree.
+    pub(crate) fn into_index(self, tree: orrery_base::TreeId) -> orrery_types::catalog::Index {
+        let NewIndex {
+            name,
+            columns,
+            unique,
+            nulls_equal,
+            timing,
+            is_constraint,
+            predicate,
+            include,
+            hidden: _,
+            hash,
+            note: _,
+        } = self;
+        orrery_types::catalog::Index {
+            tree,
+            name,
+            columns,
+            unique,
+            nulls_equal,
+            timing,
+            is_constraint,
+            is_sparse: predicate.is_some() && !unique,
+            predicate,
+            include,
+            entries: orrery_types::catalog::Entries::Sound,
+            hash,
+        }
+    }
+
     /// One of plain columns.
     pub fn plain(name: String, columns: Vec<IndexColumn>, unique: bool, is_constraint: bool) -> NewIndex {
         NewIndex {

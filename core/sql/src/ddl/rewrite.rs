@@ -8,8 +8,7 @@ use orrery_exec::query::reserve_sequences;
 use orrery_exec::{CopiedRows, ExecContext, Query, Shared, refuse_newer_rows, violated_domain};
 use orrery_expr::Expr;
 use orrery_expr::eval;
-use orrery_plan::Rule;
-use orrery_plan::{Op, Plan, PlanNode};
+use orrery_plan::{Plan, Rule};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Index, Table};
 use orrery_types::columns::{array_of, datum_at};
@@ -72,9 +71,7 @@ fn columns_of(rows: &[Vec<Datum>], types: &[SqlType]) -> Result<Vec<ArrayRef>> {
 
 /// What expressions outside any plan are evaluated with.
 async fn runtime(cx: &Cx, context: &ExecContext) -> Result<Arc<Shared>> {
-    let op = Op::Values { rows: Vec::new() };
-    let root = PlanNode { op, fields: Vec::new(), row_estimate: 0.0, cost_estimate: 0.0 };
-    Query::open(Arc::new(Plan::of(root)), context.clone()).start(cx).await
+    Query::open(Arc::new(Plan::empty()), context.clone()).start(cx).await
 }
 
 /// Writes the rows of `old` as rows of `new`, into its (empty) trees, and fills its indexes. `fills` has one entry for each of the

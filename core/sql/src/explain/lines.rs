@@ -76,9 +76,18 @@ impl Figures {
 }
 
 /// As PostgreSQL's JSON: a list of one object. `summary`: members beside the plan.
-pub(super) fn json(lines: &[Line], with_costs: bool, summary: Vec<(&str, String)>) -> String {
+pub(super) fn json(
+    lines: &[Line],
+    with_costs: bool,
+    summary: Vec<(&str, String)>,
+    why: Vec<String>,
+) -> String {
     let mut rest = lines.iter().peekable();
     let mut members = vec![("Plan".to_owned(), node(&mut rest, with_costs, Vec::new()))];
+    if !why.is_empty() {
+        let lines = why.into_iter().map(|line| Value::String(line).into()).collect();
+        members.push(("Why".to_owned(), Value::Array(lines).into()));
+    }
     members.extend(summary.into_iter().map(|(key, value)| (key.to_owned(), Value::Number(value).into())));
     let mut text = String::new();
     json::write_pretty(&mut text, &Value::Array(vec![Value::Object(members).into()]).into(), 0);

@@ -34,8 +34,7 @@ const SETTINGS: &[(&str, SqlType)] = &[
     ("pending_restart", BOOL),
 ];
 
-/// All of them.
-pub static LIVE_VIEWS: &[LiveView] = &[
+static LIVE_VIEWS: &[LiveView] = &[
     LiveView {
         what: Live::Checkpoints,
         schema: LIVE_SCHEMA,
@@ -119,6 +118,15 @@ pub static LIVE_VIEWS: &[LiveView] = &[
             ("min_ms", FLOAT8),
             ("max_ms", FLOAT8),
             ("spilled_bytes", INT8),
+            ("id", INT8),
+            ("mean_ms", FLOAT8),
+            ("p95_ms", FLOAT8),
+            ("rows_scanned", INT8),
+            ("memory_bytes", INT8),
+            ("plans", super::array_of(INT8)),
+            ("indexes", TEXTS),
+            ("first_seen", MOMENT),
+            ("last_seen", MOMENT),
         ],
         row_estimate: 1000.0,
     },
@@ -177,7 +185,12 @@ pub static SEQUENCE_POSITIONS: LiveView = LiveView {
     row_estimate: 10.0,
 };
 
+/// All of them. Their order gives them their numbers, so new ones go to the end.
+pub fn live_views() -> impl Iterator<Item = &'static LiveView> {
+    LIVE_VIEWS.iter().chain(super::tuning::VIEWS)
+}
+
 /// The relation of this name.
 pub fn live_view(schema: &str, name: &str) -> Option<&'static LiveView> {
-    LIVE_VIEWS.iter().chain(super::activity::VIEWS).find(|it| it.schema == schema && it.name == name)
+    live_views().chain(super::activity::VIEWS).find(|it| it.schema == schema && it.name == name)
 }

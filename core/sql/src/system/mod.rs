@@ -24,11 +24,12 @@ mod relations;
 mod routines;
 mod statistics;
 mod texts;
+mod tuning;
 mod types;
 
 pub use access::AUTHID;
 pub use definitions::{COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, lookup};
-pub use live::{LIVE_SCHEMA, LIVE_VIEWS, SEQUENCE_POSITIONS, live_view};
+pub use live::{LIVE_SCHEMA, SEQUENCE_POSITIONS, live_view, live_views};
 pub use named::{key, known_names, named};
 pub use orrery_plan::{Live, LiveView};
 use orrery_types::array::ArrayValue;

@@ -16,7 +16,7 @@
 //! column      str name, type, bool not null, opt str default, opt (bool always, u32 sequence)
 //! index       u32 tree, str name, list (u32 ordinal, bits descending and other NULLs), bool unique, bits is constraint, NULLS NOT
 //!             DISTINCT, DEFERRABLE, INITIALLY DEFERRED, and of NULLS NOT DISTINCT: entries are sound (not there: see
-//!             [`crate::catalog::Entries`]), rows repeat; USING hash
+//!             [`crate::catalog::Entries`]), rows repeat; USING hash; sparse
 //! check       str name, str expression
 //! column more bits hidden and of a domain, u32 domain if so, opt str generated, datum of rows from before the column
 //! index more  opt str predicate, list u32 included columns
@@ -142,6 +142,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
             include: _,
             entries,
             hash,
+            is_sparse,
         } = index;
         out.u32(tree.0);
         out.str(name);
@@ -152,7 +153,9 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
         out.bool(*unique);
         let is_marked = *nulls_equal && *entries != Entries::Unchecked;
         let is_repeated = *entries == Entries::Repeated;
-        out.bits(&[*is_constraint, *nulls_equal, *deferrable, *deferred, is_marked, is_repeated, *hash]);
+        let flags =
+            [*is_constraint, *nulls_equal, *deferrable, *deferred, is_marked, is_repeated, *hash, *is_sparse];
+        out.bits(&flags);
     });
     out.list(checks, |out, check| {
         let Check { name, expression, unchecked, no_inherit, inherited } = check;
@@ -209,7 +212,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
                 Ok(IndexColumn { ordinal, descending, other_nulls })
             })?;
             let unique = input.bool()?;
-            let [is_constraint, nulls_equal, deferrable, deferred, is_marked, is_repeated, hash] =
+            let [is_constraint, nulls_equal, deferrable, deferred, is_marked, is_repeated, hash, is_sparse] =
                 input.bits()?;
             let entries = match (nulls_equal, is_marked, is_repeated) {
                 (true, false, _) => Entries::Unchecked,
@@ -228,6 +231,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
                 include: Vec::new(),
                 entries,
                 hash,
+                is_sparse,
             })
         })?,
         checks: input.list(|input| {
@@ -511,7 +515,7 @@ impl<'a> Reader<'a> {
 
     fn bits<const N: usize>(&mut self) -> Result<[bool; N]> {
         let bits = self.u8()?;
-        if bits >> N != 0 {
+        if u16::from(bits) >> N != 0 {
             return Err(damaged());
         }
         Ok(std::array::from_fn(|place| bits >> place & 1 != 0))

@@ -25,6 +25,7 @@ use crate::session::sequences;
 use crate::statement::bind;
 use orrery_base::{Cx, Result};
 use orrery_types::catalog::{Catalog, Function, Table, is_temporary};
+pub(crate) use relations::create_index;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use words::{literal, name, path};

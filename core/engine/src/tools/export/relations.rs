@@ -213,7 +213,7 @@ fn unique(catalog: &Catalog, table: &Table, index: &Index) -> String {
     text + timing_words(index.timing)
 }
 
-pub(super) fn create_index(catalog: &Catalog, table: &Table, index: &Index) -> String {
+pub(crate) fn create_index(catalog: &Catalog, table: &Table, index: &Index) -> String {
     // The predicate's own column stands last.
     let key_count = index.columns.len() - usize::from(index.predicate.is_some());
     let keys = index.columns[..key_count].iter().map(|it| {

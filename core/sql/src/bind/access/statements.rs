@@ -73,7 +73,7 @@ impl Binder<'_> {
                 _ => Err(Error::internal("REINDEX of nothing")),
             },
             // These are bound without a catalog when they run, so the engine asks again.
-            Control::Checkpoint | Control::AlterSystem { .. } => {
+            Control::Checkpoint | Control::AlterSystem { .. } | Control::Tuning(_) => {
                 catalog.require_superuser("run this statement")
             }
             // The statements in them are bound by themselves.

@@ -11,6 +11,7 @@ use crate::ddl::{Ddl, NewIndex};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, IndexKey};
+use orrery_plan::logical::ColumnId;
 use orrery_types::SqlType;
 use orrery_types::catalog::Volatility;
 use orrery_types::catalog::{Column, Index, IndexColumn, Table};
@@ -200,6 +201,15 @@ impl Binder<'_> {
         Ok(bound)
     }
 
+    /// Tells the planner what the hidden columns of a table that is scanned are of. `ids`: of all its columns.
+    pub(crate) fn note_hidden(&mut self, table: &Arc<Table>, ids: &[ColumnId]) -> Result<()> {
+        for (ordinal, expr) in self.hidden_exprs(table)? {
+            let over_ids = |at: usize| Some(Expr::Column { id: ids[at], ty: table.columns[at].ty });
+            self.statement.hidden.push((ids[ordinal], expr.replace_columns(&over_ids)));
+        }
+        Ok(())
+    }
+
     /// The hidden columns of a table: ordinals, and what they are of, over the table's columns by ordinal.
     pub(crate) fn hidden_exprs(&mut self, table: &Arc<Table>) -> Result<Vec<(usize, Expr)>> {
         if !table.columns.iter().any(|column| column.hidden && column.generated.is_some()) {
@@ -214,23 +224,10 @@ impl Binder<'_> {
 }
 
 /// The table as it will be with the index, and the index.
-fn as_made(table: &Table, index: &NewIndex) -> (Table, Index) {
+pub(crate) fn as_made(table: &Table, index: &NewIndex) -> (Table, Index) {
     let mut with = table.clone();
     with.columns.extend(index.hidden.iter().cloned());
-    let made = Index {
-        tree: table.tree,
-        name: index.name.clone(),
-        columns: index.columns.clone(),
-        unique: index.unique,
-        nulls_equal: index.nulls_equal,
-        timing: index.timing,
-        is_constraint: false,
-        predicate: index.predicate.clone(),
-        include: index.include.clone(),
-        entries: Default::default(),
-        hash: index.hash,
-    };
-    (with, made)
+    (with, index.clone().into_index(table.tree))
 }
 
 fn key_at(key: &IndexKey) -> u32 {

@@ -199,10 +199,7 @@ impl Binder<'_> {
             let number = Expr::Column { id: row_table, ty: SqlType::Reg(Reg::Oid) };
             return Ok((self.readable(&table, &ids, sample(root, sampled, key, number), false)?, scope));
         }
-        for (ordinal, expr) in self.hidden_exprs(&table)? {
-            let over_ids = |at: usize| Some(Expr::Column { id: ids[at], ty: table.columns[at].ty });
-            self.statement.hidden.push((ids[ordinal], expr.replace_columns(&over_ids)));
-        }
+        self.note_hidden(&table, &ids)?;
         let mut columns: Vec<(usize, ColumnId)> = ids.iter().copied().enumerate().collect();
         let marked = self.marked(&table, shown)?;
         columns.extend(marked.into_iter().chain(key).map(|key| (ROW_KEY, key)));

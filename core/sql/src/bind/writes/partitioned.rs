@@ -9,8 +9,8 @@ use orrery_expr::Expr;
 use orrery_plan::Rule;
 use orrery_plan::logical::{ColumnId, Logical, PartitionLevel, PartitionedScan};
 use orrery_plan::{
-    Arbiters, ConflictUpdate, Insert, Member, MergeAction, Next, Op, PartitionedChange, Plan, PlanNode,
-    ROW_KEY, Recheck, Relations, Returning, Router, RouterNode,
+    Arbiters, ConflictUpdate, Insert, Member, MergeAction, Next, PartitionedChange, Plan, ROW_KEY, Recheck,
+    Relations, Returning, Router, RouterNode,
 };
 use orrery_types::catalog::{Bound, Index, Table};
 use orrery_types::{Reg, SqlType};
@@ -245,11 +245,9 @@ impl Binder<'_> {
                 other => other.clone(),
             });
         }
-        let op = Op::Values { rows: Vec::new() };
-        let root = PlanNode { op, fields: Vec::new(), row_estimate: 0.0, cost_estimate: 0.0 };
         let insert = Insert {
             table: member.clone(),
-            source: Arc::new(Plan::of(root)),
+            source: Arc::new(Plan::empty()),
             generated,
             checks,
             skip,

@@ -45,6 +45,7 @@ fn table() -> Table {
             include: vec![3],
             entries: Entries::Repeated,
             hash: true,
+            is_sparse: false,
         }],
         checks: vec![Check {
             name: "c".into(),

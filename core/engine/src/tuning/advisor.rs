@@ -1,0 +1,398 @@
+//! The index advisor. The statements that took the most time are planned again under catalogs that have a candidate, and each one's time
+//! is scaled as its cost is. The candidate that saves the most, after what it costs to keep and to build, is taken as made; and so on, until
+//! none pays. It runs only when somebody asks, and gives way between plannings.
+
+use super::Tuner;
+use super::record::{EXAMPLE_COUNT_MAX, Example, Writes, hundredths};
+use crate::observe::days::DAY_MICROS;
+use crate::observe::statements::{Figures, Logged};
+use crate::statement::plans::parse_one;
+use orrery_base::time::Micros;
+use orrery_base::{Cx, Result};
+use orrery_learn::decision::{Alternative, Facts, Question, Rule};
+use orrery_parse::Parsed;
+use orrery_plan::optimize::Guide;
+use orrery_plan::{Demand, Outline};
+use orrery_sql::bind::{self, Bound};
+use orrery_sql::candidates::{self, Candidate};
+use orrery_types::catalog::{Catalog, is_temporary};
+use orrery_types::names;
+
+/// Statements that are judged, and indexes that are advised at once, at most.
+const STATEMENT_COUNT_MAX: usize = 64;
+const ADVICE_COUNT_MAX: usize = 32;
+/// Alternatives that a question lists, beside doing nothing.
+const ALTERNATIVE_COUNT_MAX: usize = 6;
+/// What has not run for so long counts no more. A week and a day: weekly work does.
+pub(super) const MEMORY_MICROS: Micros = 8 * DAY_MICROS;
+/// In the planner's units: an entry that is written with its row, one that is written by a build, a row that is written anew.
+const UPKEEP_COST: f64 = 2.0;
+const BUILD_COST: f64 = 1.2;
+const REWRITE_COST: f64 = 3.0;
+
+/// An index that pays.
+pub(super) struct Advice {
+    pub(super) candidate: Candidate,
+    pub(super) question: Question,
+    /// The statements whose plans it changes, those that gain most first.
+    pub(super) effects: Vec<Effect>,
+    pub(super) upkeep_micros: u64,
+    pub(super) build_micros: u64,
+}
+
+/// What an index does to a statement, by the time of a call.
+#[derive(Clone)]
+pub(super) struct Effect {
+    pub(super) statement: u64,
+    pub(super) calls: u64,
+    pub(super) before_micros: u64,
+    pub(super) after_micros: u64,
+}
+orrery_learn::stored!(Effect { statement, calls, before_micros, after_micros });
+
+impl Effect {
+    pub(super) fn gain_micros(&self) -> f64 {
+        self.calls as f64 * (self.before_micros as f64 - self.after_micros as f64)
+    }
+}
+
+/// A logged statement under the catalog with all that was chosen so far.
+struct Judged {
+    id: u64,
+    figures: Figures,
+    examples: Vec<(Parsed, Example)>,
+    /// Of a call.
+    micros: f64,
+    priced: Priced,
+    /// Tables, and their [`candidates::entrances`].
+    entrances: Vec<(u32, String)>,
+}
+
+/// A statement's plans under some catalog.
+#[derive(Default)]
+struct Priced {
+    /// The mean of the examples'.
+    cost: f64,
+    /// Of the latest example.
+    outline: Outline,
+    indexes: Vec<String>,
+    /// Of each example.
+    demands: Vec<Vec<Demand>>,
+}
+
+/// A candidate, and each statement's cost with it where that is known.
+struct Tried {
+    candidate: Candidate,
+    costs: Vec<Option<f64>>,
+}
+
+struct Advisor<'a> {
+    cx: &'a Cx,
+    guide: Guide,
+    catalog: Catalog,
+    statements: Vec<Judged>,
+    writers: Vec<(Writes, Figures)>,
+    /// How long a unit of cost takes on this machine.
+    unit_micros: f64,
+    budget_bytes: u64,
+}
+
+impl Tuner {
+    /// What to build within so many bytes, the best first. Suspends to give way. Errors: 57014.
+    pub(super) async fn advise(&self, cx: &Cx, catalog: &Catalog, budget_bytes: u64) -> Result<Vec<Advice>> {
+        let guide = Guide { network: None, ..self.guide(self.switches(Default::default()).for_advice()) };
+        let (statements, writers) = Default::default();
+        let mut advisor = Advisor {
+            cx,
+            guide,
+            catalog: catalog.clone(),
+            statements,
+            writers,
+            unit_micros: 1.0,
+            budget_bytes,
+        };
+        advisor.read_log(self).await?;
+        let vetoes = self.state().vetoes.clone();
+        let mut tried = advisor.candidates();
+        tried.retain(|it| vetoes.get(&it.candidate.name).is_none_or(|until| *until < cx.now()));
+        let mut all: Vec<Advice> = Vec::new();
+        while all.len() < ADVICE_COUNT_MAX {
+            advisor.try_all(&mut tried).await?;
+            let Some(advice) = advisor.choose(&mut tried) else { break };
+            advisor.take(&advice.candidate, &mut tried).await?;
+            all.push(advice);
+        }
+        // A later one may serve all who used an earlier one.
+        all.retain(|it| {
+            advisor.statements.iter().any(|statement| statement.priced.indexes.contains(&it.candidate.name))
+        });
+        Ok(all)
+    }
+}
+
+impl Advisor<'_> {
+    async fn read_log(&mut self, tuner: &Tuner) -> Result<()> {
+        let mut all = tuner.statements.list();
+        all.retain(|it| it.record().figures.last_seen.saturating_add(MEMORY_MICROS) >= self.cx.now());
+        let writer = |it: &std::sync::Arc<Logged>| {
+            let record = it.record();
+            record.tuned.writes.clone().map(|writes| (writes, record.figures))
+        };
+        self.writers = all.iter().filter_map(writer).collect();
+        all.retain(|it| it.record().tuned.generic.is_some());
+        all.sort_by_cached_key(|it| {
+            let record = it.record();
+            let micros = record.tuned.plans.last().map_or(0, |plan| plan.times.median());
+            std::cmp::Reverse((micros.saturating_mul(record.figures.calls), record.figures.scanned_rows))
+        });
+        for logged in all.iter().take(STATEMENT_COUNT_MAX) {
+            let judged = self.judged(logged).await?;
+            self.statements.extend(judged);
+        }
+        let sum = |of: fn(&Judged) -> f64| {
+            self.statements.iter().map(|it| it.figures.calls as f64 * of(it)).sum::<f64>()
+        };
+        let (micros, cost) = (sum(|it| it.micros), sum(|it| it.priced.cost));
+        if micros > 0.0 {
+            self.unit_micros = micros / cost.max(1.0);
+        } else {
+            // The clock stands still.
+            self.statements.iter_mut().for_each(|it| it.micros = it.priced.cost);
+        }
+        Ok(())
+    }
+
+    /// `None` if it cannot be planned any more.
+    async fn judged(&self, logged: &Logged) -> Result<Option<Judged>> {
+        let record = logged.record().clone();
+        let mut examples: Vec<Example> = record.tuned.examples.into();
+        if examples.is_empty() {
+            let (param_types, from, settings) = Default::default();
+            examples.extend(record.tuned.generic.map(|text| Example {
+                text: text.into(),
+                param_types,
+                from,
+                settings,
+            }));
+        }
+        let is_settled = examples.len() >= EXAMPLE_COUNT_MAX;
+        examples.dedup_by(|a, b| a.text == b.text);
+        let examples: Vec<_> =
+            examples.into_iter().filter_map(|it| Some((parse_one(&it.text).ok()?, it))).collect();
+        let guide = Guide { lists_demands: true, ..self.guide.clone() };
+        let (Some(mut priced), Some(latest)) =
+            (self.price(&examples, &self.catalog, &guide).await?, record.tuned.plans.last())
+        else {
+            return Ok(None);
+        };
+        keep_steady(&mut priced.demands, is_settled);
+        // It may have got an index since it last ran.
+        let has_other_plan = priced.outline != latest.outline;
+        let share = if has_other_plan {
+            (hundredths(priced.cost) as f64 / latest.cost.max(1) as f64).min(1.0)
+        } else {
+            1.0
+        };
+        let keys = |it: &Demand| {
+            candidates::entrances(it).into_iter().map(|key| (it.table.id.0, key)).collect::<Vec<_>>()
+        };
+        let entrances = priced.demands.iter().flatten().flat_map(keys).collect();
+        let micros = latest.times.median() as f64 * share;
+        Ok(Some(Judged { id: logged.id, figures: record.figures, examples, micros, priced, entrances }))
+    }
+
+    async fn price(
+        &self,
+        examples: &[(Parsed, Example)],
+        catalog: &Catalog,
+        guide: &Guide,
+    ) -> Result<Option<Priced>> {
+        let mut priced = Priced::default();
+        for (parsed, Example { param_types, from, settings, .. }) in examples {
+            self.cx.yield_now().await;
+            self.cx.check_cancel()?;
+            let bound =
+                bind::bind_with_uses(parsed, &from.see(catalog.clone()), param_types, *settings, guide);
+            let Ok((Bound::Dml(statement), ..)) = bound else { return Ok(None) };
+            let plan = statement.source();
+            priced.cost += plan.cost() / examples.len() as f64;
+            priced.outline = plan.reasons.outline.clone();
+            priced
+                .indexes
+                .extend(plan.indexes().iter().map(|it| names::last(&it.0.indexes[it.1].name).to_owned()));
+            priced.demands.push(plan.reasons.demands.clone());
+        }
+        Ok(Some(priced).filter(|_| !examples.is_empty()))
+    }
+
+    fn candidates(&self) -> Vec<Tried> {
+        let demands = self.statements.iter().flat_map(|it| it.priced.demands.last()).flatten();
+        let lasting = demands.filter(|it| !is_temporary(&it.table.name));
+        let mut all: Vec<Tried> = Vec::new();
+        for candidate in lasting.flat_map(|demand| candidates::candidates(&self.catalog, demand)) {
+            if all.iter().all(|it| it.candidate.name != candidate.name) {
+                all.push(Tried { candidate, costs: vec![None; self.statements.len()] });
+            }
+        }
+        all
+    }
+
+    /// Finds the costs that are not known.
+    async fn try_all(&self, all: &mut [Tried]) -> Result<()> {
+        for Tried { candidate, costs } in all {
+            let mut catalog = None;
+            for (statement, cost) in self.statements.iter().zip(costs).filter(|it| it.1.is_none()) {
+                *cost = Some(statement.priced.cost);
+                if statement.could_use(candidate)
+                    && let Some(catalog) = catalog.get_or_insert_with(|| candidate.added_to(&self.catalog))
+                    && let Some(priced) = self.price(&statement.examples, catalog, &self.guide).await?
+                    && priced.indexes.contains(&candidate.name)
+                {
+                    *cost = Some(priced.cost);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the best out, if any pays.
+    fn choose(&self, all: &mut Vec<Tried>) -> Option<Advice> {
+        let every: Vec<usize> = (0..self.statements.len()).collect();
+        let scores = self.question(&all.iter().collect::<Vec<_>>(), &every).scores().collect::<Vec<_>>();
+        let mut ranks: Vec<usize> = (0..all.len()).collect();
+        ranks.sort_by_key(|at| (scores[at + 1], all[*at].candidate.bytes));
+        // The record has the winner and those that would serve the same statements.
+        let helped = self.changed_by(&all[*ranks.first()?]);
+        let competes = |it: &&Tried| self.changed_by(it).iter().any(|at| helped.contains(at));
+        let listed: Vec<&Tried> =
+            ranks.iter().map(|at| &all[*at]).filter(competes).take(ALTERNATIVE_COUNT_MAX).collect();
+        let concerned: Vec<usize> =
+            every.into_iter().filter(|at| listed.iter().any(|it| self.changes(it, *at))).collect();
+        let question = self.question(&listed, &concerned);
+        let chosen = listed.get(question.answer().checked_sub(1)?)?;
+        let effect = |at: usize| {
+            let Judged { id, figures, micros, priced, .. } = &self.statements[at];
+            let after = micros * chosen.costs[at].unwrap_or(priced.cost) / priced.cost.max(0.01);
+            Effect {
+                statement: *id,
+                calls: figures.calls,
+                before_micros: *micros as u64,
+                after_micros: after as u64,
+            }
+        };
+        let mut effects: Vec<Effect> = self.changed_by(chosen).into_iter().map(effect).collect();
+        effects.sort_by(|a, b| b.gain_micros().total_cmp(&a.gain_micros()));
+        let (candidate, upkeep_micros) = (chosen.candidate.clone(), self.upkeep_micros(chosen));
+        all.retain(|it| it.candidate.name != candidate.name);
+        Some(Advice {
+            build_micros: self.build_micros(&candidate),
+            candidate,
+            question,
+            effects,
+            upkeep_micros,
+        })
+    }
+
+    /// Goes on as if it had been built.
+    async fn take(&mut self, candidate: &Candidate, others: &mut [Tried]) -> Result<()> {
+        self.catalog = candidate.added_to(&self.catalog).unwrap_or_else(|| self.catalog.clone());
+        self.budget_bytes = self.budget_bytes.saturating_sub(candidate.bytes);
+        for at in 0..self.statements.len() {
+            if self.statements[at].could_use(candidate)
+                && let Some(priced) =
+                    self.price(&self.statements[at].examples, &self.catalog, &self.guide).await?
+                && priced.indexes.contains(&candidate.name)
+            {
+                let statement = &mut self.statements[at];
+                statement.micros *= priced.cost / statement.priced.cost.max(0.01);
+                statement.priced = priced;
+                others.iter_mut().for_each(|it| it.costs[at] = None);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether to build one of these, as far as the statements at these places are concerned.
+    fn question(&self, candidates: &[&Tried], places: &[usize]) -> Question {
+        let statements = || places.iter().map(|at| &self.statements[*at]);
+        let as_now = || statements().map(|it| hundredths(it.priced.cost));
+        let alternative = |it: &&Tried| {
+            let costs =
+                places.iter().map(|at| hundredths(it.costs[*at].unwrap_or(self.statements[*at].priced.cost)));
+            let facts = Facts::default().list("costs", costs).one("upkeep_micros", self.upkeep_micros(it));
+            let facts =
+                facts.one("build_micros", self.build_micros(&it.candidate)).one("bytes", it.candidate.bytes);
+            Alternative::new(it.candidate.statement(), facts)
+        };
+        let nothing = Alternative::new("no index", Facts::default().list("costs", as_now()));
+        let known = Facts::default().list("statements", statements().map(|it| it.id));
+        let known = known.list("micros", statements().map(|it| (it.micros * it.figures.calls as f64) as u64));
+        Question {
+            rule: Rule::BuildIndex,
+            known: known.list("costs", as_now()).one("budget_bytes", self.budget_bytes),
+            alternatives: std::iter::once(nothing).chain(candidates.iter().map(alternative)).collect(),
+        }
+    }
+
+    fn changes(&self, tried: &Tried, at: usize) -> bool {
+        tried.costs[at].is_some_and(|cost| hundredths(cost) != hundredths(self.statements[at].priced.cost))
+    }
+
+    fn changed_by(&self, tried: &Tried) -> Vec<usize> {
+        (0..self.statements.len()).filter(|at| self.changes(tried, *at)).collect()
+    }
+
+    /// What keeping it would have taken since the first of the statements that it serves came: the load before is not to come again.
+    fn upkeep_micros(&self, tried: &Tried) -> u64 {
+        let candidate = &tried.candidate;
+        let since = self
+            .changed_by(tried)
+            .iter()
+            .map(|at| self.statements[*at].figures.first_seen)
+            .min()
+            .unwrap_or(0);
+        let entries = |(writes, Figures { rows, first_seen, last_seen, .. }): &(Writes, Figures)| {
+            let share = match last_seen.saturating_sub(*first_seen) {
+                _ if writes.table != candidate.table.id.0 || *last_seen < since => 0.0,
+                0 => 1.0,
+                span => ((last_seen - since) as f64 / span as f64).min(1.0),
+            };
+            let each = match &writes.columns {
+                None => 1.0,
+                Some(columns) if columns.iter().any(|it| candidate.columns.contains(it)) => 2.0,
+                Some(_) => 0.0,
+            };
+            *rows as f64 * share * each
+        };
+        (self.writers.iter().map(entries).sum::<f64>() * candidate.share * UPKEEP_COST * self.unit_micros)
+            as u64
+    }
+
+    fn build_micros(&self, candidate: &Candidate) -> u64 {
+        // A longer entry takes longer: a key of 40 bytes, twice as long as one of none.
+        let entries = BUILD_COST * candidate.bytes as f64 / 48.0;
+        let rows =
+            if candidate.rewrites_rows { REWRITE_COST * candidate.table.assumed_rows() as f64 } else { 0.0 };
+        ((entries + rows) * self.unit_micros) as u64
+    }
+}
+
+impl Judged {
+    fn could_use(&self, candidate: &Candidate) -> bool {
+        let is_entered = |it: &(u32, String)| it.0 == candidate.table.id.0 && it.1 == candidate.entrance;
+        self.entrances.iter().any(is_entered)
+    }
+}
+
+/// Leaves the rare predicates of the latest example that all have, and none unless there were enough runs to tell.
+fn keep_steady(demands: &mut [Vec<Demand>], is_settled: bool) {
+    let Some((latest, earlier)) = demands.split_last_mut() else { return };
+    for (place, demand) in latest.iter_mut().enumerate() {
+        let has = |other: &Vec<Demand>, predicate: &orrery_expr::Expr| {
+            other.get(place).is_some_and(|it| it.rare.iter().any(|it| it.0.same(predicate)))
+        };
+        let steady =
+            demand.rare.iter().filter(|rare| is_settled && earlier.iter().all(|it| has(it, &rare.0)));
+        demand.rare = steady.cloned().collect();
+    }
+}

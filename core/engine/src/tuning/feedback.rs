@@ -1,0 +1,175 @@
+//! What runs teach: counted rows correct estimates, and measured times score the network and are samples to train one on. Each is
+//! judged beside what would be used in its place ([`orrery_learn::trust`]), and is put in and out of use by that.
+
+use super::decisions::{Decision, Undo};
+use super::record::hundredths;
+use super::switches::Part;
+use super::{State, Tuner};
+use orrery_base::task::lock;
+use orrery_exec::RunMetrics;
+use orrery_learn::fixed::{ONE, log2};
+use orrery_learn::stored;
+use orrery_learn::trust::Trust;
+use orrery_plan::nodes::{inputs, node_count};
+use orrery_plan::{Basis, Op, Plan, PlanNode, factor, log_of};
+
+/// Below so many rows, estimated and counted, an error changes no plan that matters.
+const ROW_COUNT_MIN: f64 = 200.0;
+/// Samples that are kept, and the operators of one, at most.
+const SAMPLE_COUNT_MAX: usize = 1024;
+const SAMPLE_NODE_COUNT_MAX: usize = 32;
+/// A first run is mostly planning, unless it takes so long.
+const FIRST_RUN_MICROS_MIN: u64 = 2000;
+/// How fast the machine is follows about so many of the last runs.
+const CALIBRATION_RUN_COUNT: i32 = 16;
+
+/// How far the corrections have moved from those that a plan was made with.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Shift {
+    /// The most, as a logarithm.
+    log: i32,
+    /// Some count was far from what had been learned.
+    pub(super) is_surprising: bool,
+}
+
+impl Shift {
+    /// Whether another plan may be the better one now.
+    pub(super) fn matters(self) -> bool {
+        self.log >= ONE
+    }
+
+    /// Whether times from before say little.
+    pub(super) fn is_far(self) -> bool {
+        self.log >= 3 * ONE
+    }
+}
+
+/// By how much this machine's times are above what the network and the costs say, as logarithms.
+#[derive(Clone, Copy)]
+pub(super) struct Calibration {
+    network: i32,
+    cost: i32,
+}
+stored!(Calibration { network, cost });
+
+/// A plan and how long it took: a row of `orrery.plan_samples`.
+pub(super) struct Sample {
+    pub(super) statement: u64,
+    /// The features of its operators, one after the other.
+    pub(super) nodes: Vec<u8>,
+    pub(super) nanos: u64,
+    /// In hundredths.
+    pub(super) cost: u64,
+}
+stored!(Sample { statement, nodes, nanos, cost });
+
+impl Tuner {
+    /// Learns from what a plan's operators counted.
+    pub(super) fn learn_rows(&self, plan: &Plan, metrics: &RunMetrics) -> Shift {
+        let mut counted = Vec::new();
+        add_counted(plan, &plan.root, 0, metrics, &mut counted);
+        let (mut shift, mut errors) = (Shift::default(), Vec::new());
+        let mut corrections = lock(&self.corrections);
+        for (basis, rows) in counted {
+            let (right, before) = (basis.correction_for(rows), corrections.of(basis.key, &basis.terms));
+            // No estimate is below one row.
+            let error = right - before.max(-log_of(basis.rows));
+            errors.push((error, right));
+            corrections.observe(basis.key, &basis.terms, right);
+            let after = corrections.of(basis.key, &basis.terms);
+            if basis.corrected().max(basis.rows * factor(after)).max(rows as f64) >= ROW_COUNT_MIN {
+                shift.log = shift.log.max((after - basis.correction).abs());
+                shift.is_surprising |= (right - after).abs() >= 2 * ONE;
+            }
+        }
+        drop(corrections);
+        let mut state = self.state();
+        errors.into_iter().for_each(|(own, other)| self.score(&mut state, Part::Estimates, own, other));
+        if state.corrections_trust.is_trusted { shift } else { Shift::default() }
+    }
+
+    /// Learns from the time of a plan's n-th run. Few count, ever fewer, so that no statement outweighs the others; and none of those that
+    /// the network was trained on.
+    pub(super) fn learn_time(&self, statement: u64, plan: &Plan, (run, micros): (u64, u64), is_known: bool) {
+        let is_scored = run.is_power_of_two() || run % 256 == 0;
+        if micros == 0
+            || run == 1 && micros < FIRST_RUN_MICROS_MIN
+            || !(is_scored || run < 8 || run % 32 == 0)
+        {
+            return;
+        }
+        let (features, nanos) = (plan.features(), micros.saturating_mul(1000));
+        let mut state = self.state();
+        if is_scored && !is_known {
+            let above = Calibration {
+                network: log2(nanos) - state.network().plan(&features),
+                cost: log2(nanos) - log_of(1.0 + plan.cost()),
+            };
+            let usual = state.calibration.get_or_insert(above);
+            let (own, other) = (above.network - usual.network, above.cost - usual.cost);
+            usual.network += own / CALIBRATION_RUN_COUNT;
+            usual.cost += other / CALIBRATION_RUN_COUNT;
+            self.score(&mut state, Part::Network, own, other);
+        }
+        if features.len() <= SAMPLE_NODE_COUNT_MAX {
+            if state.samples.len() >= SAMPLE_COUNT_MAX {
+                state.samples.pop_front();
+            }
+            let nodes = features.as_flattened().iter().map(|it| *it as u8).collect();
+            state.samples.push_back(Sample { statement, nodes, nanos, cost: hundredths(plan.cost()) });
+        }
+    }
+
+    fn score(&self, state: &mut State, part: Part, own: i32, other: i32) {
+        let trust = state.trust(part);
+        let Some(question) = trust.score(own, other) else { return };
+        let ((own, other), was_trusted) = (trust.errors(), !trust.is_trusted);
+        let instead = if part == Part::Network { "the costs" } else { "the statistics alone" };
+        state.decisions.add(Decision {
+            reason: format!(
+                "its predictions are off by a factor of {:.2}; {instead}, {:.2}",
+                factor(own),
+                factor(other)
+            ),
+            undo: Undo::Trust(part, was_trusted),
+            ..Decision::new(self.statements.clock(), part.name(), question)
+        });
+        self.replan();
+    }
+}
+
+impl State {
+    /// That of the network, or of the corrections.
+    pub(super) fn trust(&mut self, part: Part) -> &mut Trust {
+        if part == Part::Network { &mut self.network_trust } else { &mut self.corrections_trust }
+    }
+}
+
+/// The estimates of a tree whose true values were counted: not of what was cut short, ran again and again, or was thinned out by the keys
+/// of a join above it.
+fn add_counted<'p>(
+    plan: &Plan,
+    node: &'p PlanNode,
+    number: usize,
+    metrics: &RunMetrics,
+    all: &mut Vec<(&'p Basis, u64)>,
+) {
+    let once = if matches!(node.op, Op::Apply { .. } | Op::Recursive { .. }) { 1 } else { usize::MAX };
+    let mut next = number + 1;
+    for input in inputs(node).into_iter().take(once) {
+        add_counted(plan, input, next, metrics, all);
+        next += node_count(input);
+    }
+    let own = metrics.node(number);
+    let is_thinned =
+        plan.runtime_filters.iter().any(|it| it.join < number && (number..next).contains(&it.scan));
+    if own.is_complete && !is_thinned {
+        let (output, entries) = (node.estimates.output.as_deref(), node.estimates.entries.as_deref());
+        all.extend(
+            entries
+                .filter(|it| output.is_none_or(|output| output.key != it.key))
+                .map(|it| (it, own.scanned_rows)),
+        );
+        all.extend(output.map(|it| (it, own.rows)));
+    }
+}

@@ -1,0 +1,371 @@
+//! Rounds: indexes on trial are kept or dropped by what was measured, unused ones of its own go, and what the advisor says is built. TUNE is
+//! one; housekeeping makes one after statements in `auto` have run for a while.
+//!
+//! - R1: it is done by statements of a session of its own, each a transaction: a crash leaves an index whole or not at all.
+//! - R2: nobody waits for it long. It gives up where a lock is not to be had soon, is the victim of every deadlock, and a build ends at its
+//!   timeout.
+//! - R3: statements have run many times as long as the advisor took before it is asked again.
+
+use super::Tuner;
+use super::advisor::{Advice, Effect, MEMORY_MICROS};
+use super::decisions::{Decision, Standing, Undo};
+use super::own_indexes::drop_statement;
+use crate::database::Inner;
+use crate::observe::auto_analyze;
+use crate::session::{Session, schema};
+use crate::statement::plans::{Prepared, parse_one};
+use orrery_base::task::lock;
+use orrery_base::time::Micros;
+use orrery_base::{Cx, Result, SqlState};
+use orrery_learn::decision::{Alternative, Facts, Question, Rule};
+use orrery_learn::stored;
+use orrery_sql::candidates::is_own;
+use orrery_store::Gate;
+use orrery_types::catalog::{Catalog, Index, Table};
+use orrery_types::names;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use std::task::{Poll, Waker};
+
+/// Statements take at least so long between two rounds, and so many times as long as the advisor (R3).
+const WORK_MICROS_MIN: u64 = 20_000;
+const WORK_FACTOR: u64 = 20;
+/// A round waits for what else comes with the statements that called it.
+const DELAY_MICROS: Micros = 1_000_000;
+const LOCK_TIMEOUT_MS: u64 = 50;
+/// Runs of a statement with an index before it counts as measured.
+const MEASURED_RUN_COUNT: u64 = 3;
+/// What its indexes may take however small the tables are.
+const SPACE_BYTES_MIN: u64 = 64 << 20;
+
+/// What calls the next round.
+#[derive(Default)]
+pub(super) struct Alarm {
+    work_micros: AtomicU64,
+    advisor_micros: AtomicU64,
+    waker: Mutex<Option<Waker>>,
+    /// One round at a time.
+    gate: Gate,
+}
+
+impl Alarm {
+    /// A statement in `auto` has run for so long.
+    pub(super) fn add(&self, micros: u64) {
+        self.work_micros.fetch_add(micros, Ordering::Relaxed);
+        if self.is_due()
+            && let Some(waker) = lock(&self.waker).take()
+        {
+            waker.wake();
+        }
+    }
+
+    fn is_due(&self) -> bool {
+        let least = WORK_MICROS_MIN.max(WORK_FACTOR * self.advisor_micros.load(Ordering::Relaxed));
+        self.work_micros.load(Ordering::Relaxed) >= least
+    }
+}
+
+/// An index that was built, and what was expected of it.
+#[derive(Clone)]
+pub(super) struct Trial {
+    pub(super) index: String,
+    decision: u64,
+    built: Micros,
+    effects: Vec<Effect>,
+    upkeep_micros: u64,
+}
+stored!(Trial { index, decision, built, effects, upkeep_micros });
+
+/// Waits for the alarm, and makes a round each time. A part of housekeeping; never ends.
+pub(crate) async fn keep(db: &Arc<Inner>, cx: &Cx) {
+    let alarm = &db.tuner.alarm;
+    loop {
+        let mut due = None;
+        std::future::poll_fn(|context| {
+            *lock(&alarm.waker) = Some(context.waker().clone());
+            if !alarm.is_due() {
+                return Poll::Pending;
+            }
+            lock(&alarm.waker).take();
+            let latest = cx.now().saturating_add(DELAY_MICROS);
+            let at = *due.insert(due.map_or(latest, |it: Micros| it.min(latest)));
+            cx.wake_no_later_than(at);
+            if cx.now() >= at { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+        // What fails is left for the next one.
+        drop(Box::pin(round(db, cx)).await);
+    }
+}
+
+/// Gives the numbers of its decisions. Errors: 25006, 57014, the disk's.
+pub(super) async fn round(db: &Arc<Inner>, cx: &Cx) -> Result<Vec<u64>> {
+    let tuner = &*db.tuner;
+    let _passage = tuner.alarm.gate.enter().await;
+    tuner.alarm.work_micros.store(0, Ordering::Relaxed);
+    db.store.refuse_if_read_only()?;
+    let mut round = Round { db, cx, decided: Vec::new() };
+    auto_analyze::refresh(db, cx).await;
+    round.judge_trials().await?;
+    round.drop_unused().await?;
+    let (catalog, begun) = (schema::newest(db, cx).await?, cx.now());
+    let advice = tuner.advise(cx, &catalog, tuner.free_bytes(db, &catalog)).await?;
+    tuner.alarm.advisor_micros.store(cx.now().saturating_sub(begun), Ordering::Relaxed);
+    for advice in advice {
+        round.build(advice).await?;
+    }
+    if !round.decided.is_empty() {
+        // The record is then as durable as the indexes.
+        db.store.checkpoint(cx).await?;
+    }
+    Ok(round.decided)
+}
+
+struct Round<'a> {
+    db: &'a Arc<Inner>,
+    cx: &'a Cx,
+    decided: Vec<u64>,
+}
+
+impl Round<'_> {
+    async fn build(&mut self, advice: Advice) -> Result<()> {
+        let (tuner, candidate) = (&self.db.tuner, &advice.candidate);
+        let build_ms = tuner.state().budget.build_ms;
+        if tuner.obstacle(&advice).is_some() {
+            return Ok(());
+        }
+        let built = run(self.db, self.cx, &candidate.statement(), Some(build_ms)).await;
+        self.cx.check_cancel()?;
+        if built.as_ref().is_err_and(|error| is_busy(error.code())) {
+            return Ok(());
+        }
+        let (catalog, now) = (schema::newest(self.db, self.cx).await?, self.cx.now());
+        let subject = catalog.shown_name(&candidate.table.name);
+        let mut decision = Decision {
+            reason: tuner.reason(&advice),
+            before_micros: Some(mean(&advice.effects, |it| it.before_micros)),
+            predicted_micros: Some(mean(&advice.effects, |it| it.after_micros)),
+            ..Decision::new(now, &subject, advice.question)
+        };
+        let (name, mut state) = (candidate.name.clone(), tuner.state());
+        match (built, find(&catalog, &name)) {
+            (Ok(()), Some((_, index))) => {
+                (decision.state, decision.undo) =
+                    (Standing::OnTrial, Undo::Run(drop_statement(&catalog, index), name.clone()));
+                let decision = state.decisions.add(decision);
+                state.trials.push(Trial {
+                    index: name,
+                    decision,
+                    built: now,
+                    effects: advice.effects,
+                    upkeep_micros: advice.upkeep_micros,
+                });
+                self.decided.push(decision);
+            }
+            (Ok(()), None) => {}
+            (Err(error), _) => {
+                state.vetoes.insert(name, now.saturating_add(MEMORY_MICROS));
+                let reason = format!("{}; it failed: {}", decision.reason, error.message());
+                self.decided.push(state.decisions.add(Decision {
+                    reason,
+                    state: Standing::Failed,
+                    ..decision
+                }));
+            }
+        }
+        Ok(())
+    }
+
+    async fn judge_trials(&mut self) -> Result<()> {
+        let (tuner, catalog) = (&self.db.tuner, schema::newest(self.db, self.cx).await?);
+        let trials = tuner.state().trials.clone();
+        for trial in trials {
+            let Some((table, index)) = find(&catalog, &trial.index) else {
+                // Somebody has dropped it, or made it theirs.
+                let mut state = tuner.state();
+                state.trials.retain(|it| it.index != trial.index);
+                state.decisions.close_those_of(&trial.index, Standing::Reverted);
+                state.vetoes.insert(trial.index, self.cx.now().saturating_add(MEMORY_MICROS));
+                continue;
+            };
+            let Some(measured) = tuner.measured(&trial) else { continue };
+            let (before, after) =
+                (mean(&measured, |it| it.before_micros), mean(&measured, |it| it.after_micros));
+            let question =
+                keep_or_drop(&measured, trial.upkeep_micros, drop_statement(&catalog, index), &trial.index);
+            let decision = Decision {
+                reason: format!(
+                    "its statements take {:.2} ms with it, and took {:.2} ms",
+                    after as f64 / 1e3,
+                    before as f64 / 1e3
+                ),
+                before_micros: Some(before),
+                measured_micros: Some(after),
+                undo: Undo::Run(drop_statement(&catalog, index), trial.index.clone()),
+                ..Decision::new(self.cx.now(), &catalog.shown_name(&table.name), question)
+            };
+            tuner.state().decisions.measured(trial.decision, after);
+            if decision.chosen == 0 {
+                self.drop_index(&catalog, (table, index), decision).await?;
+                continue;
+            }
+            let mut state = tuner.state();
+            state.trials.retain(|it| it.index != trial.index);
+            state.decisions.close_those_of(&trial.index, Standing::Done);
+            self.decided.push(state.decisions.add(decision));
+        }
+        Ok(())
+    }
+
+    async fn drop_unused(&mut self) -> Result<()> {
+        let (catalog, now) = (schema::newest(self.db, self.cx).await?, self.cx.now());
+        for unused in self.db.tuner.unused(&catalog, now, MEMORY_MICROS) {
+            let is_kept =
+                self.db.tuner.state().vetoes.get(names::last(&unused.index.name)) == Some(&Micros::MAX);
+            if is_own(&unused.index) && !is_kept {
+                let subject = catalog.shown_name(&unused.table.name);
+                let decision =
+                    Decision { reason: unused.reason, ..Decision::new(now, &subject, unused.question) };
+                self.drop_index(&catalog, (&unused.table, &unused.index), decision).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn drop_index(
+        &mut self,
+        catalog: &Catalog,
+        of: (&Table, &Index),
+        decision: Decision,
+    ) -> Result<()> {
+        match run(self.db, self.cx, &drop_statement(catalog, of.1), Some(0)).await {
+            Ok(()) => self.decided.push(self.db.tuner.note_drop(catalog, of, decision)),
+            Err(error) if is_busy(error.code()) => {}
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+}
+
+impl Tuner {
+    /// What more its indexes may take.
+    pub(super) fn free_bytes(&self, db: &Inner, catalog: &Catalog) -> u64 {
+        let bytes = |tree| db.store.tree_stats(tree).page_bytes;
+        let own = catalog.tables.values().flat_map(|table| &table.indexes).filter(|it| is_own(it));
+        let budget = match self.state().budget.bytes {
+            0 => catalog.tables.values().map(|table| bytes(table.tree)).sum::<u64>().max(SPACE_BYTES_MIN),
+            given => given,
+        };
+        budget.saturating_sub(own.map(|index| bytes(index.tree)).sum())
+    }
+
+    /// Why an index is advised, and yet not built by itself.
+    pub(super) fn obstacle(&self, advice: &Advice) -> Option<&'static str> {
+        let build_ms = self.state().budget.build_ms;
+        match advice.candidate.is_total {
+            false => Some("its expression could fail for a row to come"),
+            true => (build_ms > 0 && advice.build_micros / 1000 > build_ms)
+                .then_some("building it would take too long"),
+        }
+    }
+
+    pub(super) fn reason(&self, advice: &Advice) -> String {
+        let Some(first) = advice.effects.first() else { return String::new() };
+        let text =
+            self.statements.list().into_iter().find(|it| it.id == first.statement).map(|it| it.text.clone());
+        let others = match advice.effects.len() - 1 {
+            0 => String::new(),
+            count => format!(" (and {count} more)"),
+        };
+        let (before, after) = (first.before_micros as f64 / 1e3, first.after_micros as f64 / 1e3);
+        let text = names::cut(text.as_deref().unwrap_or_default(), 120);
+        format!("{before:.2} ms would be {after:.2} ms, {} times{others}: {text}", first.calls)
+    }
+
+    /// A trial's effects as they are now; `None` until those that were to bring half of the gain have run often enough. A statement
+    /// that does not read the index owes it nothing.
+    fn measured(&self, trial: &Trial) -> Option<Vec<Effect>> {
+        let all = self.statements.list();
+        let (mut effects, mut expected) = (Vec::new(), 0.0);
+        for effect in &trial.effects {
+            let Some(logged) = all.iter().find(|it| it.id == effect.statement) else { continue };
+            let record = logged.record();
+            let run_count = record.figures.calls.saturating_sub(effect.calls);
+            if run_count < MEASURED_RUN_COUNT.min(effect.calls) || record.figures.last_seen < trial.built {
+                continue;
+            }
+            if !record.tuned.guard.is_calm() {
+                return None;
+            }
+            let reads_it = |it: &&super::record::PlanRecord| {
+                it.indexes.contains(&trial.index) && record.tuned.guard.in_place_of(&it.outline).is_none()
+            };
+            // Where the clock stands still, what was expected is all that there is.
+            let with = record.tuned.plans.iter().rfind(reads_it).map(|it| it.times.median());
+            let with =
+                with.map(|micros| if record.figures.micros == 0 { effect.after_micros } else { micros });
+            effects.push(Effect { after_micros: with.unwrap_or(effect.before_micros), ..effect.clone() });
+            expected += effect.gain_micros();
+        }
+        let whole: f64 = trial.effects.iter().map(Effect::gain_micros).sum();
+        (!effects.is_empty() && 2.0 * expected >= whole).then_some(effects)
+    }
+}
+
+fn keep_or_drop(effects: &[Effect], upkeep_micros: u64, drop: String, name: &str) -> Question {
+    let list = |name, of: fn(&Effect) -> u64| Facts::default().list(name, effects.iter().map(of));
+    let kept = list("micros", |it| it.after_micros).one("upkeep_micros", upkeep_micros);
+    Question {
+        rule: Rule::KeepIndex,
+        known: list("statements", |it| it.statement).list("calls", effects.iter().map(|it| it.calls)),
+        alternatives: vec![
+            Alternative::new(drop, list("micros", |it| it.before_micros)),
+            Alternative::new(format!("keep {name}"), kept),
+        ],
+    }
+}
+
+/// Over all calls.
+fn mean(effects: &[Effect], of: fn(&Effect) -> u64) -> u64 {
+    let calls: u64 = effects.iter().map(|it| it.calls).sum();
+    effects.iter().map(|it| it.calls.saturating_mul(of(it))).fold(0, u64::saturating_add) / calls.max(1)
+}
+
+fn find<'c>(catalog: &'c Catalog, name: &str) -> Option<(&'c Table, &'c Index)> {
+    let of = |table: &'c Arc<Table>| {
+        Some((&**table, table.indexes.iter().find(|it| names::last(&it.name) == name)?))
+    };
+    catalog.tables.values().find_map(of)
+}
+
+/// Whether it may well succeed another time.
+fn is_busy(code: SqlState) -> bool {
+    matches!(
+        code,
+        SqlState::LOCK_NOT_AVAILABLE | SqlState::DEADLOCK_DETECTED | SqlState::SERIALIZATION_FAILURE
+    )
+}
+
+/// Runs a statement in a session of the database's own (R1). With a timeout, be it 0 for none, it is a round's (R2). Whoever cancels the
+/// task cancels the statement.
+pub(super) async fn run(db: &Arc<Inner>, cx: &Cx, text: &str, timeout_ms: Option<u64>) -> Result<()> {
+    let session = Session::new(db.clone(), auto_analyze::SESSION_ID);
+    session.slot.with(|state| {
+        let settings = Arc::make_mut(&mut state.settings);
+        if let Some(timeout_ms) = timeout_ms {
+            (settings.lock_timeout_ms, settings.deadlock_timeout_ms) = (LOCK_TIMEOUT_MS, 1);
+            settings.statement_timeout_ms = timeout_ms;
+        }
+    });
+    let prepared = Arc::new(Prepared::new(Arc::new(parse_one(text)?), Vec::new()));
+    let mut running = std::pin::pin!(cx.run(session.execute(&prepared, Vec::new())));
+    let outcome = std::future::poll_fn(|context| {
+        cx.wake_on_cancel(context.waker());
+        if cx.check_cancel().is_err() {
+            session.cancel().cancel();
+        }
+        running.as_mut().poll(context)
+    });
+    // Its positions are in a text that the caller has not seen.
+    outcome.await.map(drop).map_err(|error| error.moved_to(None))
+}

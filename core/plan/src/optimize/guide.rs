@@ -1,0 +1,107 @@
+//! What self-tuning tells the planner, and the choice among whole plans that follows. A rival of a plan is the cheapest one without one
+//! of its choices, so each costs a planning of its own: they are made only where somebody asks.
+//!
+//! - G1: a guide changes which plan is taken, never what plans there are. Any of them gives the same answer.
+//! - G2: an outline that cannot be had (its index is gone, say) is passed over.
+
+use super::cost::switched;
+use super::steering::Steering;
+use super::{Input, steered};
+use crate::logical::Query;
+use crate::{Chooser, Outline, Plan, Rival};
+use orrery_base::Result;
+use orrery_learn::decision::{Alternative, Facts, Question, Rule};
+use orrery_learn::fixed::exp2;
+use orrery_learn::{Corrections, Network};
+use orrery_types::catalog::Table;
+use std::sync::{Arc, Mutex};
+
+/// Plans that are compared, at most.
+const PLAN_COUNT_MAX: usize = 8;
+/// From this cost on, some five milliseconds, making the rivals is a small part of a run.
+const RANKED_COST_MIN: f64 = 5000.0;
+/// The network may not choose a plan that costs more than so many times the least.
+const RANKED_FACTOR_MAX: f64 = 4.0;
+/// Up to so many rows, any plan will do.
+const SMALL_ROW_COUNT: u64 = 1000;
+
+/// The default says nothing.
+#[derive(Clone, Default)]
+pub struct Guide {
+    /// Estimates say what they are made of ([`crate::Basis`]).
+    pub notes_bases: bool,
+    /// What they are corrected by.
+    pub corrections: Option<Arc<Mutex<Corrections>>>,
+    /// What chooses among the cheapest plans.
+    pub network: Option<Arc<Network>>,
+    /// The plan to be made.
+    pub outline: Option<Outline>,
+    /// A plan to be among the rivals, if it is not the winner.
+    pub earlier: Option<Outline>,
+    /// See [`crate::Reasons::rivals`].
+    pub lists_rivals: bool,
+    /// See [`crate::Reasons::demands`].
+    pub lists_demands: bool,
+}
+
+/// Whether it matters how a table is read: nothing is learned of statements over none such.
+pub fn is_large(table: &Table) -> bool {
+    table.assumed_rows() > SMALL_ROW_COUNT
+}
+
+/// The plan, of those that the guide wants compared.
+pub(super) fn choose(input: Input, query: Query) -> Result<Plan> {
+    let guide = input.guide.clone();
+    let network = guide.network.as_deref().filter(|_| input.statement.tables.iter().any(|it| is_large(it)));
+    if guide.outline.is_none() && guide.earlier.is_none() && !guide.lists_rivals && network.is_none() {
+        return steered(input, query, Steering::Free);
+    }
+    let attempt = |steering| steered(input.clone(), query.clone(), steering);
+    let held_to = |outline: &Outline| {
+        attempt(Steering::Only(outline.clone())).ok().filter(|plan| plan.reasons.outline == *outline)
+    };
+    let mut forced = guide.outline.as_ref().and_then(held_to);
+    forced.iter_mut().for_each(|plan| plan.reasons.chooser = Chooser::Outline);
+    if let Some(plan) = forced.take_if(|_| !guide.lists_rivals) {
+        return Ok(plan);
+    }
+    let mut plans = vec![attempt(Steering::Free)?];
+    let (cheapest, cost) = (plans[0].reasons.outline.clone(), plans[0].cost());
+    plans.extend(guide.earlier.as_ref().filter(|it| **it != cheapest).and_then(held_to));
+    let ranks = network.filter(|_| cost >= RANKED_COST_MIN);
+    if guide.lists_rivals || ranks.is_some() {
+        for choice in cheapest.choices().iter().take(PLAN_COUNT_MAX - plans.len()) {
+            let is_new = |plan: &Plan| plans.iter().all(|it| it.reasons.outline != plan.reasons.outline);
+            let rival = attempt(Steering::Without(*choice)).ok();
+            plans.extend(rival.filter(|plan| plan.cost() < switched(false) && is_new(plan)));
+        }
+    }
+    plans[1..].sort_by(|a, b| a.cost().total_cmp(&b.cost()));
+    let predict = |plan: &Plan| network.map(|network| exp2(network.plan(&plan.features())));
+    let mut rivals: Vec<Rival> = plans.iter().map(|plan| as_rival(plan, predict(plan))).collect();
+    let mut winner = forced.unwrap_or_else(|| ranked(plans, &rivals, ranks.is_some()));
+    rivals.retain(|it| it.outline != winner.reasons.outline);
+    winner.reasons.rivals = rivals;
+    Ok(winner)
+}
+
+fn as_rival(plan: &Plan, predicted_nanos: Option<u64>) -> Rival {
+    Rival { outline: plan.reasons.outline.clone(), sketch: plan.sketch(), cost: plan.cost(), predicted_nanos }
+}
+
+/// The first of the plans, unless the network has a say and prefers another. `all`: the same as rivals.
+fn ranked(mut plans: Vec<Plan>, all: &[Rival], asks_network: bool) -> Plan {
+    let near = all.iter().take_while(|it| asks_network && it.cost <= RANKED_FACTOR_MAX * all[0].cost);
+    let alternative = |it: &Rival| {
+        let facts = Facts::default().one("nanos", it.predicted_nanos.unwrap_or(0));
+        Alternative::new(&it.sketch, facts.one("cost", (100.0 * it.cost) as i64))
+    };
+    let alternatives = near.map(alternative).collect();
+    let question = Question { rule: Rule::PredictedPlan, known: Facts::default(), alternatives };
+    let place = question.answer();
+    let mut winner = plans.swap_remove(place);
+    if place > 0 {
+        winner.reasons.chooser = Chooser::Network(question);
+    }
+    winner
+}

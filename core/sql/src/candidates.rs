@@ -1,0 +1,220 @@
+//! Indexes that might serve what a statement asks of a table, and catalogs that have them without entries: under those the planner says
+//! what each would be worth. Nothing that is planned under such a catalog is ever run.
+//!
+//! A candidate is the text of its CREATE INDEX, and is bound as a user's would be: what cannot be an index drops out there.
+
+use crate::bind::{self, BindSettings, Bound, as_made};
+use crate::ddl::Ddl;
+use crate::explain::print;
+use orrery_base::hash::hash64;
+use orrery_expr::Expr;
+use orrery_expr::functions::Operator;
+use orrery_plan::Demand;
+use orrery_types::SqlType;
+use orrery_types::catalog::{Catalog, Index, Table, full_name};
+use orrery_types::names::{self, quoted};
+use std::sync::Arc;
+
+/// What the name of an index ends with that self-tuning made, before four hexadecimal digits. Such are its own to drop.
+const OWN_MARK: &str = "_orrery_";
+/// Columns of equalities in one key, at most, and those that are added to cover a statement.
+const EQUAL_COUNT_MAX: usize = 3;
+const COVERED_COUNT_MAX: usize = 3;
+/// Longer keys make a poor index.
+const KEY_BYTES_MAX: f64 = 200.0;
+/// What an entry takes beside its key: slot, head, and the row's key twice.
+const ENTRY_BYTES: f64 = 44.0;
+/// Functions that give a value for all arguments.
+const TOTAL_FUNCTIONS: [&str; 10] =
+    ["lower", "upper", "btrim", "ltrim", "rtrim", "length", "md5", "left", "->>", "->"];
+
+/// An index that could be made.
+#[derive(Clone, Debug)]
+pub struct Candidate {
+    pub table: Arc<Table>,
+    /// The same for the same definition.
+    pub name: String,
+    /// From `ON` on.
+    pub definition: String,
+    /// Its predicate, or else its first key: only a demand that has it among its [`entrances`] is served.
+    pub entrance: String,
+    /// Ordinals of the columns that its entries depend on.
+    pub columns: Vec<usize>,
+    /// Of the table's rows that have an entry.
+    pub share: f64,
+    pub bytes: u64,
+    /// It has an expression or a predicate, whose values are written into all rows.
+    pub rewrites_rows: bool,
+    /// Computing its entry fails for no row: else making it could make somebody's INSERT fail.
+    pub is_total: bool,
+}
+
+/// A key over the table's columns by ordinal, and whether it descends.
+type Key = (Expr, bool);
+
+/// Those for one demand. Its rare predicates must be so in all runs of the statement.
+pub fn candidates(catalog: &Catalog, demand: &Demand) -> Vec<Candidate> {
+    let table = &demand.table;
+    let column = |ordinal: usize| Expr::Column { id: ordinal, ty: table.columns[ordinal].ty };
+    let ascending = |expr: &Expr| (expr.clone(), false);
+    let equal: Vec<Key> = demand.equal.iter().take(EQUAL_COUNT_MAX).map(ascending).collect();
+    // An index is read backwards as well: only who differs from the first descends.
+    let order = demand.order.iter().map(|it| (column(it.0), it.1 != demand.order[0].1)).collect();
+    let tails: Vec<Vec<Key>> =
+        demand.ranges.iter().take(2).map(|it| vec![ascending(it)]).chain([order, Vec::new()]).collect();
+
+    let mut own: Vec<Vec<Key>> = equal.iter().map(|it| vec![it.clone()]).collect();
+    own.extend(tails.iter().map(|tail| followed(&equal, tail)));
+    own.extend(demand.ranges.iter().take(2).map(|it| vec![ascending(it)]));
+    let read: Vec<Key> = demand.read.iter().map(|it| (column(*it), false)).collect();
+    let covering = own.iter().filter(|it| !it.is_empty()).map(|keys| (keys.len(), followed(keys, &read)));
+    let covering: Vec<Vec<Key>> =
+        covering.filter(|it| it.1.len() <= it.0 + COVERED_COUNT_MAX).map(|it| it.1).collect();
+
+    let joined: Vec<Key> = demand.joined.iter().map(|it| (column(*it), false)).collect();
+    let by_join = joined
+        .iter()
+        .map(std::slice::from_ref)
+        .flat_map(|key| [key.to_vec(), followed(key, &equal), followed(key, &joined)]);
+    let whole = own.iter().cloned().chain(covering).chain(by_join).map(|keys| (keys, None));
+
+    let partial = demand.rare.iter().flat_map(|rare| {
+        let is_free = |key: &&Key| rare.0.columns_all(|id| key.0.columns_all(|own| own != id));
+        let any = table.primary_key.first().or(demand.read.first()).map(|it| (column(*it), false));
+        let rest = own.iter().map(move |keys| keys.iter().filter(is_free).cloned().collect::<Vec<Key>>());
+        rest.map(move |keys| (if keys.is_empty() { any.iter().cloned().collect() } else { keys }, Some(rare)))
+    });
+    let mut all: Vec<Candidate> = Vec::new();
+    for found in whole.chain(partial).filter_map(|(keys, rare)| candidate(catalog, table, &keys, rare)) {
+        if all.iter().all(|it| it.name != found.name) {
+            all.push(found);
+        }
+    }
+    all
+}
+
+/// The texts of the keys and predicates by which a demand could enter an index.
+pub fn entrances(demand: &Demand) -> Vec<String> {
+    let names = column_names(&demand.table);
+    let columns =
+        demand.joined.iter().chain(demand.order.first().map(|it| &it.0)).map(|it| names[*it].clone());
+    let exprs = demand.equal.iter().chain(&demand.ranges).chain(demand.rare.iter().map(|it| &it.0));
+    exprs.map(|it| key_text(it, &names)).chain(columns).collect()
+}
+
+/// Whether self-tuning made it. One that is renamed is the user's.
+pub fn is_own(index: &Index) -> bool {
+    let digits = index.name.rsplit_once(OWN_MARK).map(|it| it.1);
+    !index.unique && digits.is_some_and(|it| it.len() == 4 && it.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
+impl Candidate {
+    /// What makes it as self-tuning's own.
+    pub fn statement(&self) -> String {
+        format!("CREATE INDEX {} {}", quoted(&self.name), self.definition)
+    }
+
+    /// The catalog as if it had been made; `None` if it cannot be.
+    pub fn added_to(&self, catalog: &Catalog) -> Option<Catalog> {
+        let parsed = orrery_parse::statements(&self.statement()).ok()?.pop()?;
+        let bound = bind::bind(&parsed, catalog, &[], BindSettings::default()).ok()?;
+        let Bound::Ddl(Ddl::CreateIndex(made)) = bound else { return None };
+        let [(table, new)] = made.as_slice() else { return None };
+        let (mut table, index) = as_made(table, new);
+        table.indexes.push(index);
+        Some(with_table(catalog, table))
+    }
+}
+
+/// The catalog as if a table's index of this place were not there.
+pub fn without_index(catalog: &Catalog, table: &Table, place: usize) -> Catalog {
+    let mut table = table.clone();
+    table.indexes.remove(place);
+    with_table(catalog, table)
+}
+
+fn with_table(catalog: &Catalog, table: Table) -> Catalog {
+    let mut catalog = catalog.clone();
+    catalog.tables.insert(table.name.clone(), Arc::new(table));
+    catalog
+}
+
+/// The keys, then those of `more` that are none of them.
+fn followed(keys: &[Key], more: &[Key]) -> Vec<Key> {
+    let is_new = |key: &&Key| keys.iter().all(|it| !it.0.same(&key.0));
+    keys.iter().chain(more.iter().filter(is_new)).cloned().collect()
+}
+
+fn candidate(
+    catalog: &Catalog,
+    table: &Arc<Table>,
+    keys: &[Key],
+    rare: Option<&(Expr, f64)>,
+) -> Option<Candidate> {
+    let names = column_names(table);
+    let entrance = key_text(rare.map_or(&keys.first()?.0, |it| &it.0), &names);
+    let key_bytes: f64 = keys.iter().map(|it| bytes_of(&it.0, table)).sum();
+    if key_bytes > KEY_BYTES_MAX {
+        return None;
+    }
+    let texts =
+        keys.iter().map(|(key, descending)| key_text(key, &names) + if *descending { " DESC" } else { "" });
+    let predicate = rare.map_or(String::new(), |it| format!(" WHERE {}", print(&it.0, &names)));
+    let texts = texts.collect::<Vec<_>>().join(", ");
+    let definition = format!("ON {} ({texts}){predicate}", full_name(catalog, &table.name));
+    let exprs = || keys.iter().map(|it| &it.0).chain(rare.map(|it| &it.0));
+    let mut columns = Vec::new();
+    exprs()
+        .for_each(|expr| expr.each_column(&mut |id| columns.extend((!columns.contains(&id)).then_some(id))));
+    let words =
+        std::iter::once(names::last(&table.name)).chain(columns.iter().map(|it| &*table.columns[*it].name));
+    let words = words.collect::<Vec<_>>().join("_");
+    let name = format!("{}{OWN_MARK}{:04x}", names::cut(&words, 50), hash64(0, definition.as_bytes()) >> 48);
+    let share = rare.map_or(1.0, |it| it.1);
+    Some(Candidate {
+        table: table.clone(),
+        name,
+        definition,
+        entrance,
+        columns,
+        share,
+        bytes: (table.assumed_rows() as f64 * share * (key_bytes + ENTRY_BYTES)) as u64,
+        rewrites_rows: rare.is_some() || keys.iter().any(|it| !matches!(it.0, Expr::Column { .. })),
+        is_total: exprs().all(|expr| !expr.any(&mut |it| may_raise(it))),
+    })
+}
+
+fn column_names(table: &Table) -> Vec<String> {
+    table.columns.iter().map(|column| quoted(&column.name)).collect()
+}
+
+fn key_text(key: &Expr, names: &[String]) -> String {
+    match (key, print(key, names)) {
+        (Expr::Column { .. } | Expr::Call { .. }, text) => text,
+        (_, text) => format!("({text})"),
+    }
+}
+
+/// Of an expression: as those of the columns that it reads.
+fn bytes_of(key: &Expr, table: &Table) -> f64 {
+    let mut bytes = 0.0;
+    key.each_column(&mut |ordinal| {
+        let statistics = table.statistics.as_ref().and_then(|it| it.columns.get(ordinal));
+        bytes += 1.0 + statistics.map_or(16.0, |it| it.mean_width_bytes);
+    });
+    if matches!(key, Expr::Column { .. }) { bytes } else { bytes.min(40.0) }
+}
+
+/// By itself, whatever its operands do.
+fn may_raise(expr: &Expr) -> bool {
+    match expr {
+        Expr::Call { function, .. } => {
+            !matches!(function.operator, Some(Operator::Compare(_)))
+                && !TOTAL_FUNCTIONS.contains(&function.name)
+        }
+        Expr::Cast { input, ty, .. } => {
+            *ty != SqlType::Text && (input.ty(), *ty) != (SqlType::Timestamp, SqlType::Date)
+        }
+        _ => false,
+    }
+}

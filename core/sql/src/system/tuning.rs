@@ -1,0 +1,106 @@
+//! The relations in which self-tuning tells what it knows and what it did. `docs/tuning.md` says what their columns mean.
+
+use super::live::LIVE_SCHEMA;
+use super::{BOOL, TEXT, array_of};
+use orrery_plan::{Live, LiveView, TuningView};
+use orrery_types::SqlType::{self, Float8, Int8, Json, Timestamptz};
+
+const fn view(what: TuningView, name: &'static str, columns: &'static [(&'static str, SqlType)]) -> LiveView {
+    LiveView { what: Live::Tuning(what), schema: LIVE_SCHEMA, name, columns, row_estimate: 100.0 }
+}
+
+pub(super) static VIEWS: &[LiveView] = &[
+    view(
+        TuningView::Advice,
+        "advice",
+        &[
+            ("statement", TEXT),
+            ("reason", TEXT),
+            ("gain_ms", Float8),
+            ("speedup", Float8),
+            ("bytes", Int8),
+            ("upkeep_ms", Float8),
+            ("relation", TEXT),
+            ("helps", array_of(Int8)),
+        ],
+    ),
+    view(
+        TuningView::Decisions,
+        "decisions",
+        &[
+            ("id", Int8),
+            ("at", Timestamptz),
+            ("kind", TEXT),
+            ("subject", TEXT),
+            ("action", TEXT),
+            ("reason", TEXT),
+            ("state", TEXT),
+            ("before_ms", Float8),
+            ("predicted_ms", Float8),
+            ("measured_ms", Float8),
+            ("known", Json),
+            ("alternatives", Json),
+        ],
+    ),
+    view(
+        TuningView::HotStatements,
+        "hot_statements",
+        &[("id", Int8), ("statement", TEXT), ("calls", Int8), ("total_ms", Float8), ("share", Float8)],
+    ),
+    view(
+        TuningView::PlanSamples,
+        "plan_samples",
+        &[("statement", Int8), ("nodes", TEXT), ("nanos", Int8), ("cost", Float8)],
+    ),
+    view(
+        TuningView::Plans,
+        "plans",
+        &[
+            ("id", Int8),
+            ("statement_id", Int8),
+            ("statement", TEXT),
+            ("plan", TEXT),
+            ("state", TEXT),
+            ("calls", Int8),
+            ("median_ms", Float8),
+            ("cost", Float8),
+            ("indexes", array_of(TEXT)),
+            ("last_seen", Timestamptz),
+        ],
+    ),
+    view(
+        TuningView::SlowStatements,
+        "slow_statements",
+        &[("id", Int8), ("statement", TEXT), ("calls", Int8), ("p95_ms", Float8), ("max_ms", Float8)],
+    ),
+    view(
+        TuningView::Tuning,
+        "tuning",
+        &[
+            ("part", TEXT),
+            ("is_on", BOOL),
+            ("state", TEXT),
+            ("predictions", Int8),
+            ("error", Float8),
+            ("error_without", Float8),
+        ],
+    ),
+    view(
+        TuningView::UnusualStatements,
+        "unusual_statements",
+        &[
+            ("id", Int8),
+            ("statement", TEXT),
+            ("reason", TEXT),
+            ("calls_today", Int8),
+            ("usual_calls", Int8),
+            ("mean_ms_today", Float8),
+            ("usual_mean_ms", Float8),
+        ],
+    ),
+    view(
+        TuningView::WastefulStatements,
+        "wasteful_statements",
+        &[("id", Int8), ("statement", TEXT), ("calls", Int8), ("rows_scanned", Int8), ("rows", Int8)],
+    ),
+];
