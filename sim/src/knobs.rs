@@ -55,11 +55,14 @@ pub enum Door {
     KeyValue,
     /// The engine's sessions.
     Sql,
+    /// Those of a database that tunes itself, with a workload and checks of their own. No seed draws it.
+    Tuning,
 }
 
 impl Door {
-    /// Both, with the names that the command line takes.
-    pub const ALL: &'static [(Door, &'static str)] = &[(Door::KeyValue, "kv"), (Door::Sql, "sql")];
+    /// All, with the names that the command line takes.
+    pub const ALL: &'static [(Door, &'static str)] =
+        &[(Door::KeyValue, "kv"), (Door::Sql, "sql"), (Door::Tuning, "tuning")];
 
     /// The door of this name.
     pub fn named(name: &str) -> Option<Door> {
@@ -177,6 +180,14 @@ impl Knobs {
         knobs.mix.truncate_per_mille = *rng.pick(&[0, 0, 5, 50]);
         knobs.mix.join_per_mille = *rng.pick(&[0, 0, 20, 100]);
         knobs
+    }
+
+    /// A world whose tables are large enough to be tuned, and whose statements take long enough to be told apart.
+    pub fn make_room_for_tuning(&mut self) {
+        self.store.memtable_budget_bytes = self.store.memtable_budget_bytes.max(256 << 10);
+        self.store.log_budget_bytes = self.store.log_budget_bytes.max(256 << 10);
+        self.pace.poll_micros_max *= 100;
+        (self.fills_up, self.injury, self.drop_per_mille) = (false, None, 0);
     }
 
     /// A world in which it is known when a commit must be durable, whatever the clock says (`workload/interval.rs`).

@@ -17,7 +17,7 @@ const USAGE: &str = "usage: orrery-sim [--seeds N] [--from S] [--seed S] [--seed
   --ops N            no more operations than this       --without X  turn off: faults full damage buggify drops checkpoints latency clock
   --shrink           find a smaller world that fails    --probes F   fail if a probe listed in F is never reached
   --keep-going       do not stop at the first failure   --hashes     print each seed's trace hash, and nothing else
-  --door D           through the door `kv` or `sql`, whatever the seed says";
+  --door D           through the door `kv` or `sql`, whatever the seed says; or `tuning`, where a database tunes itself";
 
 fn main() -> ExitCode {
     match Arguments::parse(std::env::args().skip(1)) {
@@ -73,6 +73,9 @@ impl Arguments {
                 "--keep-going" => arguments.keep_going = true,
                 other => return Err(format!("unknown argument {other:?}")),
             }
+        }
+        if !arguments.seeds.is_empty() && (from, count) != (0, 1) {
+            return Err("--seeds and --from do not go with --seed or --seeds-file".into());
         }
         if arguments.seeds.is_empty() {
             arguments.seeds = (from..from.checked_add(count).ok_or("too many seeds")?).collect();

@@ -5,6 +5,7 @@
 
 mod end;
 mod trouble;
+mod tuning;
 
 pub use trouble::Trouble;
 
@@ -103,6 +104,9 @@ impl Run {
         let mut knobs = Knobs::draw(seed);
         trouble::turn_off(&mut knobs, &options.without);
         knobs.door = options.door.unwrap_or(knobs.door);
+        if knobs.door == Door::Tuning {
+            knobs.make_room_for_tuning();
+        }
         if let Some(max) = options.op_count_max {
             knobs.op_count = knobs.op_count.min(max);
             knobs.epoch_count_min = 1;
@@ -127,6 +131,9 @@ impl Run {
     }
 
     fn run(&mut self) -> Result<(), Stop> {
+        if self.knobs.door == Door::Tuning {
+            return self.run_tuning();
+        }
         loop {
             let mut recovered = self.recover()?;
             self.judge(&mut recovered)?;
@@ -355,9 +362,9 @@ impl Run {
         self.next_txn += 1;
         let rng = Rng::fork(self.seed, &format!("txn-{number}"));
         let hooks = self.hooks.clone();
-        let task = match self.knobs.door {
-            Door::KeyValue => Task::new(hooks, |cx| kv::transaction(cx, shared, session, number, rng)),
-            Door::Sql => Task::new(hooks, |cx| sql::transaction(cx, shared, session, number, rng)),
+        let task = match self.knobs.door == Door::KeyValue {
+            true => Task::new(hooks, |cx| kv::transaction(cx, shared, session, number, rng)),
+            false => Task::new(hooks, |cx| sql::transaction(cx, shared, session, number, rng)),
         };
         let id = self.world.spawn(format!("s{session}.t{number}"), task);
         crew.actors.insert(id, (session, number));

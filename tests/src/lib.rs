@@ -7,6 +7,7 @@
 //! - [`pg_regress`]: PostgreSQL's regression files, scored statement by statement.
 //! - [`sessions`]: what tests with several sessions share.
 //! - [`tpch`]: TPC-H, its tables, queries and answers.
+//! - [`workloads`]: the tables of `orrery workload`.
 //! - [`pg_isolation`]: PostgreSQL's isolation specs, scored interleaving by interleaving.
 //! - [`history`]: what the crash and damage tests write and expect back.
 //!
@@ -22,6 +23,7 @@ pub mod pg_regress;
 pub mod sessions;
 pub mod sqlite_corpus;
 pub mod tpch;
+pub mod workloads;
 
 /// The files of a folder by their names without endings, in order.
 pub fn names_in(dir: &std::path::Path) -> Vec<String> {

@@ -7,6 +7,8 @@
 //! script.
 
 mod kill;
+mod plot;
+mod tuning;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -89,12 +91,13 @@ const EXPLAINED: &str = "EXPLAIN ANALYZE
 SELECT d.name, count(*) FROM flights f JOIN airports d ON d.faa = f.dest
 WHERE f.carrier = 'HA' GROUP BY d.name;";
 
-/// Runs the demo in a new database at `path`, or in a new folder for temporary files.
+/// Runs the demo in a new database at `path`, or in a new folder for temporary files. `tuning` is no path, but a demo of its own.
 ///
 /// # Errors
 /// The path is taken, the database fails, or something promised did not hold.
 pub fn run(path: Option<&str>) -> Result<ExitCode> {
     let path = match path {
+        Some("tuning") => return tuning::run(&new_folder()?).map(|()| ExitCode::SUCCESS),
         Some(path) => new_file(path)?,
         None => new_folder()?.join("flights.db"),
     };
@@ -225,6 +228,7 @@ fn next(database: &str, elapsed: Duration) -> Result<()> {
     let lines = [
         (format!("{program} {database}"), "the shell on these flights; \\d lists the tables, \\? helps"),
         (format!("{program} import my.db mine FILE.csv --create"), "your own data"),
+        (format!("{program} demo tuning"), "a database that tunes itself"),
         (format!("{program} sim --seed 8 --seeds 100"), "a hundred other worlds"),
     ];
     let width = lines.iter().map(|(command, _)| command.len()).max().unwrap_or(0);

@@ -87,7 +87,7 @@ impl Run {
         Ok(())
     }
 
-    fn finish(&mut self, id: ActorId, what: &str) -> Result<(), Stop> {
+    pub(super) fn finish(&mut self, id: ActorId, what: &str) -> Result<(), Stop> {
         loop {
             match self.world.step() {
                 Step::Finished(finished) if finished == id => return Ok(()),

@@ -8,6 +8,7 @@ pub mod rows;
 pub mod schema;
 pub mod sql;
 pub mod tables;
+pub mod tuning;
 
 use orrery_base::Result;
 use orrery_base::kv::{Flow, RowRef, RowSink};

@@ -27,3 +27,4 @@ mod schema_changes;
 mod serializable;
 mod states;
 mod tpch;
+mod tuning;

@@ -62,8 +62,11 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-wasm-bind", &[]),
     ("orrery-workload", &["orrery-base"]),
     ("orrery-cli", &["orrerydb", "orrery-server", "orrery-sim", "orrery-workload"]),
-    ("orrery-tests", &["orrerydb", "orrery-drivers", "orrery-engine", "orrery-sim"]),
-    ("orrery-bench", &["orrerydb", "orrery-tests"]),
+    ("orrery-tests", &["orrerydb", "orrery-drivers", "orrery-engine", "orrery-sim", "orrery-workload"]),
+    (
+        "orrery-bench",
+        &["orrery-base", "orrery-learn", "orrery-drivers", "orrerydb", "orrery-tests", "orrery-workload"],
+    ),
     ("xtask", &[]),
     ("orrery-wasm-probe", &["orrery-base", "orrery-engine"]),
     ("orrery-wasm-sim", &["orrery-sim"]),

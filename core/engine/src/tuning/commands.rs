@@ -118,15 +118,6 @@ async fn revert(db: &Arc<Inner>, cx: &Cx, id: u64) -> Result<()> {
 }
 
 impl Tuner {
-    /// A checkpoint, which takes along what was set. Of a database that is only read it lasts until that is closed.
-    pub(crate) async fn save(db: &Inner, cx: &Cx) -> Result<()> {
-        db.tuner.must_save();
-        if db.store.refuse_if_read_only().is_ok() {
-            db.store.checkpoint(cx).await?;
-        }
-        Ok(())
-    }
-
     /// Pins or unpins the plan of this number. Errors: 42704, 55000, 54000.
     fn pin(&self, id: u64, pins: bool, now: Micros) -> Result<()> {
         let found = self.statements.list().into_iter().find_map(|logged| {

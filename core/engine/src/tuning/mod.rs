@@ -38,7 +38,7 @@ use orrery_base::task::lock;
 use orrery_learn::trust::Trust;
 use orrery_learn::{Corrections, Network, stored};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 /// That of one database.
@@ -53,9 +53,7 @@ pub(crate) struct Tuner {
     /// By the numbers of their trees.
     index_uses: Mutex<BTreeMap<u32, own_indexes::IndexUse>>,
     alarm: rounds::Alarm,
-    /// See [`Statements::use_count`]: when it was last asked for its bytes, and when those that are durable were.
-    asked_at: AtomicU64,
-    saved_at: AtomicU64,
+    progress: Mutex<saved::Progress>,
 }
 
 /// What is not of one statement.
@@ -109,9 +107,9 @@ impl State {
 
 impl Tuner {
     pub(crate) fn new(statements: Arc<Statements>) -> Self {
-        let (generation, corrections, state, index_uses, alarm, asked_at, saved_at) = Default::default();
+        let (generation, corrections, state, index_uses, alarm, progress) = Default::default();
         let switches = AtomicU8::new(switches::Switches::DEFAULT.0);
-        Tuner { statements, switches, generation, corrections, state, index_uses, alarm, asked_at, saved_at }
+        Tuner { statements, switches, generation, corrections, state, index_uses, alarm, progress }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

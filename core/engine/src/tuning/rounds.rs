@@ -116,7 +116,7 @@ pub(super) async fn round(db: &Arc<Inner>, cx: &Cx) -> Result<Vec<u64>> {
     }
     if !round.decided.is_empty() {
         // The record is then as durable as the indexes.
-        db.store.checkpoint(cx).await?;
+        Tuner::save(db, cx).await?;
     }
     Ok(round.decided)
 }

@@ -11,10 +11,11 @@
 
 use super::switches::{Part, Switches};
 use super::{State, Tuner};
+use crate::database::Inner;
 use crate::observe::statements::Record;
 use orrery_base::hash::hash64;
 use orrery_base::task::lock;
-use orrery_base::{Cx, TreeId};
+use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_learn::codec::Stored;
 use orrery_store::{Annex, Store};
 use orrery_types::catalog::trees::TUNING;
@@ -22,8 +23,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 const VERSION: u8 = 1;
-/// In place of a count of uses: the next checkpoint writes, whatever the switches say.
-const FORCED: u64 = u64::MAX;
+
+/// How far what is in memory, and what is in the file, have come.
+#[derive(Default)]
+pub(super) struct Progress {
+    /// Changes that must be written, whatever the switches say.
+    demand_count: u64,
+    /// That and [`crate::observe::statements::Statements::use_count`]: when a checkpoint last asked for the bytes, and when those that
+    /// are durable were asked for.
+    asked_at: (u64, u64),
+    saved_at: (u64, u64),
+}
 
 impl Tuner {
     /// Takes in what the file has, and has checkpoints write it from now on.
@@ -32,12 +42,29 @@ impl Tuner {
             self.restore(&bytes);
         }
         self.statements.set_clock(cx.now());
-        self.saved_at.store(self.statements.use_count(), Ordering::Relaxed);
+        lock(&self.progress).saved_at.1 = self.statements.use_count();
         store.set_annex(self.clone());
     }
 
-    pub(super) fn must_save(&self) {
-        self.saved_at.store(FORCED, Ordering::Relaxed);
+    /// A checkpoint, which takes along what was set. Of a database that is only read it lasts until that is closed. Errors: the disk's;
+    /// what was set holds all the same, and the next checkpoint tries again.
+    pub(crate) async fn save(db: &Inner, cx: &Cx) -> Result<()> {
+        let demand = {
+            let mut progress = lock(&db.tuner.progress);
+            progress.demand_count += 1;
+            progress.demand_count
+        };
+        if db.store.refuse_if_read_only().is_err() {
+            return Ok(());
+        }
+        // One that is short of room leaves the annex out, and may make room for the next.
+        for _ in 0..2 {
+            db.store.checkpoint(cx).await?;
+            if lock(&db.tuner.progress).saved_at.0 >= demand {
+                return Ok(());
+            }
+        }
+        Err(Error::new(SqlState::DISK_FULL, "there is no room on the disk for what self-tuning has decided"))
     }
 
     fn to_bytes(&self) -> Vec<u8> {
@@ -80,13 +107,16 @@ impl Annex for Tuner {
     }
 
     fn changed_bytes(&self) -> Option<Vec<u8>> {
-        let (saved_at, count) = (self.saved_at.load(Ordering::Relaxed), self.statements.use_count());
         let is_kept = Switches(self.switches.load(Ordering::Relaxed)).has(Part::Log);
-        self.asked_at.store(count, Ordering::Relaxed);
-        (saved_at == FORCED || is_kept && saved_at != count).then(|| self.to_bytes())
+        let (use_count, mut progress) = (self.statements.use_count(), lock(&self.progress));
+        progress.asked_at = (progress.demand_count, use_count);
+        let Progress { asked_at, saved_at, .. } = *progress;
+        drop(progress);
+        (asked_at.0 != saved_at.0 || is_kept && asked_at.1 != saved_at.1).then(|| self.to_bytes())
     }
 
     fn written(&self) {
-        self.saved_at.store(self.asked_at.load(Ordering::Relaxed), Ordering::Relaxed);
+        let mut progress = lock(&self.progress);
+        progress.saved_at = progress.asked_at;
     }
 }

@@ -1,0 +1,108 @@
+//! The world of `--door tuning`: epochs of `workload/tuning.rs` beside the engine's own housekeeping, each ended by a crash. The decisions
+//! that a recovery finds go into the trace, so two runs of a seed have one hash only if they decide alike.
+
+use super::{Run, Slot, Stop};
+use crate::workload::tuning::{self, Findings, Shared};
+use crate::world::Step;
+use orrery_base::rng::Rng;
+use orrery_base::task::{Task, lock};
+use orrery_base::{Cx, Result};
+use orrery_engine::{Database, DatabaseOptions};
+use orrery_store::Durability;
+use std::sync::{Arc, Mutex};
+
+const EPOCH_COUNT: u64 = 3;
+/// Statements of users in an epoch, at most.
+const OP_COUNT_MAX: u64 = 200;
+/// Steps in which an epoch's statements end many times over.
+const STEP_COUNT_MAX: u64 = 5_000_000;
+
+/// What is counted of a recovery's decisions: a kind or a state, and its probe.
+const PROBES: [(&str, &str); 6] = [
+    ("create index", "tuning: an index built"),
+    ("keep index", "tuning: an index judged"),
+    ("guard", "tuning: a plan tried again"),
+    ("estimates", "tuning: a plan changed by corrections"),
+    ("undone", "tuning: a decision undone"),
+    ("reverted", "tuning: a decision reverted"),
+];
+
+impl Run {
+    pub(super) fn run_tuning(&mut self) -> Result<(), Stop> {
+        let findings = Arc::new(Mutex::new(Findings::default()));
+        lock(&findings).legal = self.legal(true);
+        loop {
+            self.set_faults(false);
+            let (shared, decisions) = self.open_tuned(&findings)?;
+            for [kind, state, all] in decisions {
+                self.world.event("tuning", format_args!("{all}"));
+                let probes = PROBES.iter().filter(|it| it.0 == kind || it.0 == state);
+                probes.for_each(|it| self.count(it.1, u64::from(self.epoch == EPOCH_COUNT)));
+            }
+            self.count("sim: recoveries checked", u64::from(self.epoch > 0));
+            if self.epoch == EPOCH_COUNT {
+                return Ok(());
+            }
+            self.epoch += 1;
+            self.set_faults(true);
+            self.work_tuned(&shared)?;
+            self.die();
+        }
+    }
+
+    fn open_tuned(&mut self, findings: &Arc<Mutex<Findings>>) -> Result<(Shared, Vec<[String; 3]>), Stop> {
+        let (slot, findings): (Slot<_>, _) = (Arc::default(), findings.clone());
+        let (into, is_new, mut store) = (slot.clone(), self.epoch == 0, self.knobs.store.clone());
+        store.durability = Durability::Full;
+        let open = async move |cx: &Cx| -> Result<_> {
+            let options = DatabaseOptions { store, ..Default::default() };
+            let shared = Shared { db: cx.run(Database::open(cx.world().clone(), options)).await?, findings };
+            if is_new {
+                tuning::prepare(cx, &shared.db).await?;
+            }
+            let decisions = tuning::inspect(cx, &shared).await?;
+            Ok((shared, decisions))
+        };
+        let task = Task::new(self.hooks.clone(), |cx| async move {
+            let answer = open(&cx).await;
+            *lock(&into) = Some(answer);
+        });
+        let actor = self.world.spawn("recovery", task);
+        self.finish(actor, "recovery")?;
+        let answer = lock(&slot).take().expect("the task has ended");
+        answer.map_err(|error| Stop::Wrong(format!("after a recovery: {error:?}")))
+    }
+
+    fn work_tuned(&mut self, shared: &Shared) -> Result<(), Stop> {
+        let (seed, epoch, count) = (self.seed, self.epoch, self.knobs.session_count);
+        let rng = |who: &str| Rng::fork(seed, &format!("{who}-{epoch}"));
+        for place in 0..count {
+            let (name, shared) = (format!("user{place}"), shared.clone());
+            let rng = rng(&name);
+            let task = Task::new(self.hooks.clone(), move |cx| tuning::user(cx, shared, (place, count), rng));
+            self.world.spawn(name, task);
+        }
+        let (own, rng) = (shared.clone(), rng("operator"));
+        self.world.spawn("operator", Task::new(self.hooks.clone(), |cx| tuning::operator(cx, own, rng)));
+        let chores = shared.db.housekeeping();
+        let task = Task::new(self.hooks.clone(), |cx| async move { drop(cx.run(chores).await) });
+        self.world.spawn("housekeeping", task);
+
+        let last = lock(&shared.findings).op_count + self.rng.range(OP_COUNT_MAX / 2..OP_COUNT_MAX);
+        for _ in 0..STEP_COUNT_MAX {
+            self.maybe_set_clock();
+            if matches!(self.world.step(), Step::Stuck | Step::Idle) {
+                break;
+            }
+            let findings = lock(&shared.findings);
+            self.log.op_count = findings.op_count;
+            if let Some(failure) = findings.failures.first() {
+                return Err(Stop::Wrong(failure.clone()));
+            }
+            if findings.op_count >= last || shared.db.store().is_poisoned() {
+                return Ok(());
+            }
+        }
+        Err(self.stuck())
+    }
+}

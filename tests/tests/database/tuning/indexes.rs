@@ -1,0 +1,208 @@
+//! The advisor, and the indexes that a database makes for itself.
+
+use super::{Bench, DAY_MICROS};
+use orrery_tests::workloads;
+use orrery_workload::{Schema, Workload};
+use orrerydb::SqlState;
+
+const BY_CUSTOMER: &str = "select * from orders where customer = #";
+const OWN: &str = "select count(*) from pg_indexes where indexname like '%orrery%'";
+
+fn advice_after(sql: &str) -> String {
+    let mut bench = Bench::with_orders();
+    bench.repeat(100, 1000, sql);
+    bench.value("select statement from orrery.advice")
+}
+
+#[test]
+fn advice_is_a_statement_to_run_and_nothing_is_built() {
+    let mut bench = Bench::with_orders();
+    bench.repeat(30, 1000, BY_CUSTOMER);
+    bench.wait(DAY_MICROS);
+    assert_eq!(bench.value(OWN), "0");
+    let figures = "select relation, speedup > 10, gain_ms > 0, bytes > 50000, upkeep_ms, reason like '%30 times%',
+        helps = array(select id from orrery.statements where statement like 'select * from orders%') from orrery.advice";
+    assert_eq!(bench.lines(figures), ["orders|t|t|t|0|t|t"]);
+    let statement = bench.value("select statement from orrery.advice");
+    bench.run(&statement);
+    assert!(bench.reads_an_index("select * from orders where customer = 3"));
+    assert_eq!(bench.value("select count(*) from orrery.advice"), "0");
+}
+
+#[test]
+fn indexes_of_each_kind_are_advised() {
+    for (sql, end) in [
+        (BY_CUSTOMER, "(customer)"),
+        ("select * from orders where city = # order by total limit 3", "(city, total)"),
+        ("select * from orders where lower(email) = 'user#@example.org'", "(lower(email))"),
+        ("select * from orders where state = 'open' order by total limit 1", "(total) WHERE state = 'open'"),
+        ("select sum(total) from orders where country = #", "(country, total)"),
+    ] {
+        let advice = advice_after(sql);
+        assert!(advice.ends_with(end) && advice.lines().count() == 1, "{sql}: {advice}");
+    }
+}
+
+#[test]
+fn what_does_not_pay_is_not_advised() {
+    assert_eq!(advice_after("select * from orders where total > #"), "");
+    assert_eq!(advice_after("select * from orders where id = #"), "");
+    let mut bench = Bench::with_orders();
+    bench.repeat(10, 1000, BY_CUSTOMER);
+    assert_eq!(bench.value("select count(*) from orrery.advice"), "1");
+    bench.repeat(5, 1000, "update orders set customer = customer + 1");
+    assert_eq!(bench.value("select count(*) from orrery.advice"), "0", "keeping it would cost more");
+}
+
+#[test]
+fn auto_builds_in_the_background_measures_and_keeps() {
+    let mut bench = Bench::with_orders();
+    bench.run("set orrery.tuning = auto");
+    bench.repeat(30, 1000, BY_CUSTOMER);
+    bench.wait(2_000_000);
+    assert_eq!(bench.decisions(), ["create index|on trial"]);
+    bench.repeat(30, 10, BY_CUSTOMER);
+    bench.run("tune");
+    assert_eq!(bench.decisions(), ["create index|done", "keep index|done"]);
+    let figures = "select predicted_ms < before_ms / 10, measured_ms < before_ms / 10 from orrery.decisions where id = 1";
+    assert_eq!(bench.value(figures), "t|t");
+    bench.replay_all();
+
+    bench.run("revert decision 1");
+    assert_eq!(bench.decisions(), ["create index|reverted", "keep index|reverted"]);
+    assert_eq!(bench.code("revert decision 1"), SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE);
+    let mut bench = bench.reopened();
+    bench.repeat(30, 1000, BY_CUSTOMER);
+    bench.run("tune");
+    assert_eq!(
+        bench.value("select count(*) from orrery.decisions where action like '%(customer)'"),
+        "1",
+        "it stays away"
+    );
+}
+
+#[test]
+fn an_index_that_measures_no_better_is_dropped() {
+    let mut bench = Bench::with_orders();
+    bench.repeat(30, 1000, BY_CUSTOMER);
+    bench.run("tune");
+    assert_eq!(bench.value(OWN), "1");
+    bench.repeat(30, 1100, BY_CUSTOMER);
+    bench.run("tune");
+    assert_eq!(bench.decisions()[..2], ["create index|undone", "drop index|done"]);
+    bench.replay_all();
+    bench.run("revert decision 2");
+    assert!(bench.reads_an_index("select * from orders where customer = 3"));
+}
+
+#[test]
+fn unused_indexes_are_proposed_for_dropping_and_only_its_own_go() {
+    let mut bench = Bench::with_orders();
+    bench.run("create index by_hand on orders (total); create unique index by_email on orders (email)");
+    bench.repeat(30, 1000, BY_CUSTOMER);
+    bench.run("tune");
+    bench.repeat(120, 10, BY_CUSTOMER);
+    bench.run("tune");
+    assert_eq!(bench.lines("select statement from orrery.advice"), ["DROP INDEX public.by_hand"]);
+    let scans = "select idx_scan from pg_stat_user_indexes where indexrelname like '%orrery%'";
+    assert_eq!(bench.value(scans), "120");
+    bench.wait(9 * DAY_MICROS);
+    bench.repeat(120, 1000, "select count(*) from orders where city <> #");
+    bench.run("tune");
+    assert_eq!(
+        bench.lines("select indexname from pg_indexes where tablename = 'orders' order by 1"),
+        ["by_email", "by_hand", "orders_pkey"]
+    );
+}
+
+#[test]
+fn budgets_hold() {
+    let mut bench = Bench::with_orders();
+    bench.repeat(30, 1000, BY_CUSTOMER);
+    bench.run("alter system set orrery.tuning_space = '64kB'; tune");
+    assert_eq!(bench.value(OWN), "0");
+    bench.run(
+        "alter system reset orrery.tuning_space; alter system set orrery.tuning_build_timeout = 1; tune",
+    );
+    assert_eq!(bench.value(OWN), "0");
+    assert!(bench.value("select reason from orrery.advice").contains("would take too long"));
+    bench.run("alter system reset orrery.tuning_build_timeout; tune");
+    assert_eq!(bench.value(OWN), "1");
+}
+
+#[test]
+fn a_build_gives_way_to_a_writer() {
+    let mut bench = Bench::with_orders();
+    bench.repeat(30, 1000, BY_CUSTOMER);
+    let mut writer = bench.db.connect();
+    writer.run("begin; update orders set total = 0 where id = 1").unwrap();
+    bench.run("tune");
+    assert_eq!(bench.value(OWN), "0");
+    writer.run("commit").unwrap();
+    bench.run("tune");
+    assert_eq!(bench.value(OWN), "1");
+}
+
+#[test]
+fn no_statement_fails_for_an_index_that_nobody_asked_for() {
+    let mut bench = Bench::with_orders();
+    bench.repeat(100, 1000, "select * from orders where email = 'User#@example.org'");
+    bench.repeat(100, 1000, "select * from orders where 5000 / (city + 1) + total = #");
+    bench.run("tune");
+    assert_eq!(bench.value(OWN), "1");
+    bench.run("insert into orders (id, city, email) values (0, -1, repeat('x', 100000))");
+    assert_eq!(bench.value("select length(email) from orders where id = 0"), "100000");
+    assert_eq!(bench.decisions().last().unwrap(), "drop index|done");
+    assert_eq!(bench.value(OWN), "0");
+}
+
+#[test]
+fn who_may_not_make_indexes_has_none_made_and_sees_nothing() {
+    let mut bench = Bench::with_orders();
+    bench.run("create role clerk; grant select on orders to clerk; set role clerk; set orrery.tuning = auto");
+    bench.repeat(30, 1000, BY_CUSTOMER);
+    bench.wait(2_000_000);
+    assert_eq!(bench.value(OWN), "0");
+    for relation in ["advice", "decisions", "plans", "plan_samples", "hot_statements"] {
+        assert_eq!(bench.value(&format!("select count(*) from orrery.{relation}")), "0");
+    }
+    for sql in [
+        "tune",
+        "pin plan 1",
+        "revert decision 1",
+        "replay decision 1",
+        "alter system set orrery.tuning = auto",
+    ] {
+        assert_eq!(bench.code(sql), SqlState::INSUFFICIENT_PRIVILEGE, "{sql}");
+    }
+}
+
+/// Rows of all queries, the state's hash, and the decisions.
+fn run_workload(schema: Schema, mode: &str) -> (Vec<Vec<String>>, u64, Vec<String>) {
+    let (workload, mut bench) = (Workload::new(schema, 3, 0.05).unwrap(), Bench::empty());
+    workloads::load(&mut bench.connection, &workload).unwrap();
+    bench.run(&format!("set orrery.tuning = {mode}"));
+    let mut answers = Vec::new();
+    for (number, statement) in workload.statements().take(400).enumerate() {
+        answers.push(bench.timed(100 + number as u64 * 7919 % 900, &statement.text));
+        bench.wait(100_000);
+        if number == 250 {
+            bench.run(&workload.drift().join(";"));
+        }
+    }
+    bench.replay_all();
+    assert!(bench.db.check().unwrap().1.is_empty());
+    (answers, bench.db.state_hash().unwrap(), bench.lines("select * from orrery.decisions"))
+}
+
+#[test]
+fn answers_are_those_without_tuning_and_decisions_repeat() {
+    for schema in [Schema::Shop, Schema::Forum, Schema::Telemetry] {
+        let [off, advise, auto, again] =
+            ["off", "advise", "auto", "auto"].map(|mode| run_workload(schema, mode));
+        assert!(off.0 == advise.0 && off.0 == auto.0, "{schema:?}");
+        assert_eq!(off.1, advise.1);
+        assert!(off.2.is_empty() && auto.2.iter().any(|it| it.contains("create index")));
+        assert_eq!(auto.2, again.2);
+    }
+}
