@@ -115,6 +115,7 @@ const KEYWORDS: &[&str] = &[
     "TO",
     "TRUE",
     "TRUNCATE",
+    "TUNE",
     "TYPE",
     "UNION",
     "UNIQUE",

@@ -1,21 +1,16 @@
 //! Measured plans: reading them from JSON Lines, and holding some out.
 
-use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 
-use orrery_base::hash::hash64;
-use orrery_learn::{FEATURE_COUNT, Features};
+use orrery_learn::{FEATURE_COUNT, Features, is_held_out};
 use serde_json::Value;
-
-/// One statement in so many is held out.
-const HELD_OUT_ONE_IN: usize = 5;
 
 /// One execution of a plan.
 #[derive(Debug)]
 pub struct Sample {
-    pub statement: i128,
+    pub statement: u64,
     /// At least one.
     pub nodes: Vec<Features>,
     /// Above 0.
@@ -46,16 +41,12 @@ pub fn read(path: &Path) -> Result<Vec<Sample>, String> {
     Ok(samples)
 }
 
-/// Holds a fifth of the statements out. Which, depends on their ids alone, so that trainings of different seeds compare.
+/// Holds a fifth of the statements out. The database knows which, and judges the model by those.
 pub fn split(samples: Vec<Sample>) -> Result<Split, String> {
-    let key = |sample: &Sample| (hash64(0, &sample.statement.to_le_bytes()), sample.statement);
-    let statements: BTreeSet<_> = samples.iter().map(key).collect();
-    let count = statements.len();
-    if count < HELD_OUT_ONE_IN {
-        return Err(format!("the samples are of {count} statements: at least {HELD_OUT_ONE_IN} are needed"));
+    let (held_out, training): (Vec<_>, Vec<_>) = samples.into_iter().partition(|it| is_held_out(it.statement));
+    if held_out.is_empty() || training.is_empty() {
+        return Err("too few statements: some must have an id that 5 divides, and some another".to_owned());
     }
-    let chosen: BTreeSet<_> = statements.into_iter().take(count / HELD_OUT_ONE_IN).collect();
-    let (held_out, training) = samples.into_iter().partition(|sample| chosen.contains(&key(sample)));
     Ok(Split { training, held_out })
 }
 
@@ -69,7 +60,7 @@ fn parse(line: &str) -> Result<Sample, String> {
     let object: Value =
         serde_json::from_str(line).map_err(|error| format!("not JSON, from column {} on", error.column()))?;
     let field = |key: &str| object.get(key).ok_or_else(|| format!("\"{key}\" is missing"));
-    let statement = field("statement")?.as_number().and_then(|number| number.as_i128());
+    let statement = field("statement")?.as_u64();
     Ok(Sample {
         statement: statement.ok_or("\"statement\" is not an integer")?,
         nodes: nodes(field("nodes")?.as_str().ok_or("\"nodes\" is not a string")?)?,

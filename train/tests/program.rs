@@ -48,7 +48,7 @@ fn the_same_samples_and_seed_give_the_same_file() {
 #[test]
 fn samples_that_are_all_alike_give_their_time() {
     let line = |id| format!(r#"{{"statement":{id},"nodes":"\\x{}","nanos":4096,"cost":0}}"#, "07".repeat(32));
-    let folder = folder("alike", &[-2, -1, 0, 1, 2].map(line).join("\n\n"));
+    let folder = folder("alike", &[0, 1, 2, 3, 4].map(line).join("\n\n"));
     assert!(train(&folder, "samples.jsonl --out model.bin --steps 5").status.success());
     let network = Network::from_bytes(&fs::read(folder.join("model.bin")).unwrap()).unwrap();
     assert_eq!(network.node(&[7; FEATURE_COUNT]), 12 * 256);
@@ -69,7 +69,7 @@ fn a_bad_line_is_named() {
     check("00", "é0", "samples.jsonl:2: \"nodes\" is not hexadecimal");
     check("00", "80", "samples.jsonl:2: \"nodes\" has a feature above 127");
     check(":5,", ":0,", "samples.jsonl:2: \"nanos\" is not a number above 0");
-    check(":1,", ":2,", "of 2 statements: at least 5");
+    check(":1,", ":2,", "too few statements");
 }
 
 #[test]

@@ -35,7 +35,10 @@ const USAGE: &str = "usage: cargo xtask COMMAND
   fuzz [pages|log|sql|protocol]... [--iterations N] [--seed S]
                      mutate data files, logs, statements and a client's messages
   bench ARGS...      run the benchmarks against the peers (the build of packages)
+  train              measure generated workloads, and train the cost model that ships (core/learn/model.bin)
   bench-js           run Orrery for JavaScript beside its peers from npm, in Node";
+
+const BENCH: &[&str] = &["run", "--locked", "--profile", "dist", "-p", "orrery-bench", "--"];
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -85,8 +88,12 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         }
         ("fuzz", rest) => cargo(&["run", "--locked", "--bin", "orrery-fuzz", "--"]).args(rest).run(),
         ("bench-js", []) => doors::javascript::bench(),
-        ("bench", rest) => {
-            cargo(&["run", "--locked", "--profile", "dist", "-p", "orrery-bench", "--"]).args(rest).run()
+        ("bench", rest) => cargo(BENCH).args(rest).run(),
+        ("train", []) => {
+            let samples = [doors::target_folder().join("plan-samples.jsonl")];
+            cargo(BENCH).args(["--samples"]).args(&samples).run()?;
+            let train = cargo(&["run", "--locked", "--manifest-path", "train/Cargo.toml", "--"]);
+            train.args(&samples).args(["--out", "core/learn/model.bin"]).run()
         }
         _ => Err(Failure::new(USAGE)),
     }

@@ -76,13 +76,16 @@ fn slow_tests() -> Result<Outcome, Failure> {
 
 /// Fixed seeds, each twice; `sim/tests` replays those that once found something.
 fn simulate() -> Result<Outcome, Failure> {
-    cargo(&["run", "--locked", "--bin", "orrery-sim", "--", "--seeds", "200", "--twice"]).run()
+    cargo(&["run", "--locked", "--bin", "orrery-sim", "--", "--seeds", "200", "--twice"]).run()?;
+    cargo(&["run", "--locked", "--bin", "orrery-sim", "--", "--door", "tuning", "--seeds", "10", "--twice"]).run()
 }
 
 /// As many seeds as an issue asks for; the rare states that a run of that length must reach are listed.
 fn simulate_at_length() -> Result<Outcome, Failure> {
     let probes = ["--probes", "tests/seeds/probes.txt"];
-    cargo(&["run", "--locked", "--release", "-p", "orrery-sim", "--", "--seeds", "20000"]).args(probes).run()
+    let sim = || cargo(&["run", "--locked", "--release", "-p", "orrery-sim", "--"]);
+    sim().args(["--seeds", "20000"]).args(probes).run()?;
+    sim().args(["--door", "tuning", "--seeds", "200", "--probes", "tests/seeds/tuning-probes.txt"]).run()
 }
 
 /// The bugs that most seeds would find.

@@ -53,7 +53,7 @@ fn a_closed_pipe_ends_it_quietly() {
 #[test]
 fn every_template_finds_rows_and_the_same_in_both_forms() {
     for schema in Schema::ALL {
-        let workload = Workload::new(schema, 2, 0.01).unwrap();
+        let workload = Workload::new(schema, 2, 0.05).unwrap();
         let (mut plain, mut indexed) = (load(&workload, &[]), load(&workload, workload.best_indexes()));
         let mut found: BTreeMap<&str, usize> = workload.templates().map(|name| (name, 0)).collect();
         for statement in samples(&workload, 8) {
@@ -89,14 +89,16 @@ fn plans_use_every_best_index() {
 }
 
 fn load(workload: &Workload, indexes: &[&str]) -> Connection {
-    let mut connection = Database::in_memory().unwrap().connect();
+    let mut connection = Database::in_memory().expect("the workload loads").connect();
     for table in workload.tables() {
-        connection.run(&table.definition()).unwrap();
-        let mut copy = connection.copy_in(&format!("COPY {} FROM stdin", table.name())).unwrap();
-        copy.write(workload.rows(table).map(|row| copy_line(&row)).collect::<String>().as_bytes()).unwrap();
-        assert_eq!(copy.finish().unwrap(), workload.row_count(table));
+        connection.run(&table.definition()).expect("the workload loads");
+        let mut copy =
+            connection.copy_in(&format!("COPY {} FROM stdin", table.name())).expect("the workload loads");
+        copy.write(workload.rows(table).map(|row| copy_line(&row)).collect::<String>().as_bytes())
+            .expect("the workload loads");
+        assert_eq!(copy.finish().expect("the workload loads"), workload.row_count(table));
     }
-    indexes.iter().chain(&["ANALYZE"]).for_each(|sql| connection.run(sql).unwrap());
+    indexes.iter().chain(&["ANALYZE"]).for_each(|sql| connection.run(sql).expect("the workload loads"));
     connection
 }
 
@@ -117,7 +119,7 @@ fn answer(connection: &mut Connection, sql: &str, values: &[Datum]) -> Vec<Vec<O
         return vec![vec![Some(connection.execute(sql, values).expect(sql).to_string())]];
     }
     let rows = connection.query(sql, values).expect(sql).map(Result::unwrap);
-    rows.map(|row| (0..row.len()).map(|column| row.text(column).unwrap()).collect()).collect()
+    rows.map(|row| (0..row.len()).map(|column| row.text(column).expect(sql)).collect()).collect()
 }
 
 fn datum(value: &Value) -> Datum {
