@@ -32,11 +32,25 @@ pub fn of_workload(schema: Schema, name: &str) {
     let mut twin = Contender::new("off", fill);
     twin.run(&own);
     run(&passes[..3], [&mut twin]);
-    [&mut auto, &mut twin].map(|it| it.run(&format!("{}; checkpoint", workload.drift().join(";"))));
+    for contender in [&mut auto, &mut twin] {
+        contender.run(&format!("{}; checkpoint", workload.drift().join(";")));
+    }
     twin.run("analyze");
     let times = run(&passes[3..], [&mut auto, &mut twin]);
     let (count, slowest) =
         times.iter().map(|(name, runs)| (slow_run_count(runs), name)).max().expect("a statement");
+    if is_verbose() {
+        for (name, runs) in &times {
+            let [ours, twins] =
+                [0, 1].map(|at| median(&mut runs.iter().map(|it| it[at]).collect::<Vec<_>>()) / 1e3);
+            println!(
+                "    {name}: {ours:.1} µs, the twin {twins:.1}; slow for {} of {} runs",
+                slow_run_count(runs),
+                runs.len()
+            );
+        }
+        show_decisions(&mut auto);
+    }
     let [ours, twins] = total(&times);
     println!("  drift: {:.2} of the twin's time; slow for longest: {slowest}, {count} runs", ours / twins);
 }
@@ -49,7 +63,10 @@ pub fn of_tpch(scale: f64) {
     let query = |number| (format!("q{number:02}"), tpch::query(&corpus, number).expect("a query"));
     let passes = vec![(1..=tpch::QUERY_COUNT).map(query).collect(); TPCH_PASS_COUNT];
     let fill = |connection: &mut Connection| tpch::load(connection, scale).expect("the load");
-    compare(&format!("tpch {scale}"), &fill, tpch::INDEXES, &passes, RUN_COUNT);
+    let mut auto = compare(&format!("tpch {scale}"), &fill, tpch::INDEXES, &passes, RUN_COUNT);
+    if is_verbose() {
+        show_decisions(&mut auto);
+    }
 }
 
 /// The first pass teaches, the second is measured, and the last ones say what lasts. Gives the database that tuned itself.
@@ -87,11 +104,17 @@ fn compare(
             println!("  the {kind} that loses most: {name}, {ratio:.2} of its time without tuning");
         }
     }
-    let listed = "select concat_ws('  ', id, kind, state, left(action, 150)) from orrery.decisions";
-    if std::env::var_os("ORRERY_DECISIONS").is_some() {
-        auto.texts(listed).iter().for_each(|it| println!("    {it}"));
-    }
     auto
+}
+
+fn is_verbose() -> bool {
+    std::env::var_os("ORRERY_DECISIONS").is_some()
+}
+
+fn show_decisions(auto: &mut Contender) {
+    let listed =
+        "select concat_ws('  ', id, kind, state, left(action, 150), left(reason, 80)) from orrery.decisions";
+    auto.texts(listed).iter().for_each(|it| println!("    {it}"));
 }
 
 /// Each statement on one contender after the other, and each time on another one first.

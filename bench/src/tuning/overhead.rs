@@ -5,7 +5,7 @@ use crate::measure::{Keys, interleaved, per_unit};
 use crate::print;
 use orrery_drivers::MemoryDriver;
 use orrery_learn::{FEATURE_COUNT, Network};
-use orrerydb::Datum;
+use orrerydb::Value;
 use std::hint::black_box;
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ pub fn run() {
             move || {
                 per_unit(count, || {
                     for _ in 0..count {
-                        let key = Datum::Int8(keys.below(ROW_COUNT) as i64);
+                        let key = Value::Int8(keys.below(ROW_COUNT) as i64);
                         let rows = contender.connection.query_prepared(&statement, &[key]).expect("rows");
                         assert_eq!(rows.count(), 1);
                     }

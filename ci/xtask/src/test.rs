@@ -77,7 +77,8 @@ fn slow_tests() -> Result<Outcome, Failure> {
 /// Fixed seeds, each twice; `sim/tests` replays those that once found something.
 fn simulate() -> Result<Outcome, Failure> {
     cargo(&["run", "--locked", "--bin", "orrery-sim", "--", "--seeds", "200", "--twice"]).run()?;
-    cargo(&["run", "--locked", "--bin", "orrery-sim", "--", "--door", "tuning", "--seeds", "10", "--twice"]).run()
+    cargo(&["run", "--locked", "--bin", "orrery-sim", "--", "--door", "tuning", "--seeds", "10", "--twice"])
+        .run()
 }
 
 /// As many seeds as an issue asks for; the rare states that a run of that length must reach are listed.

@@ -17,7 +17,7 @@ const STEP_STATEMENT_COUNT: usize = 100;
 /// A step's bar has so many characters at first.
 const BAR_LEN: f64 = 40.0;
 
-/// By the statistics, a walk along an index on the price finds ten such items at once. They are among the dearest, though.
+/// By the statistics, a walk along an index on the price finds ten such items at once. The cheaper half has none, though.
 const REPORT: &str = "SELECT * FROM items WHERE price_cents / 100 >= 150 ORDER BY price_cents, id LIMIT 10";
 /// Its runs in a step.
 const REPORT_RUN_COUNT: usize = 4;

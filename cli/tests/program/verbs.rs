@@ -248,3 +248,15 @@ fn the_demo_shows_what_it_promises() {
     let again = run(home.path(), &["demo", "demo.db"], "");
     assert!(again.status == 1 && again.err.contains("exists"), "{again:?}");
 }
+
+/// What the guard does depends on the machine's times, and is tested on a clock of its own (`tests/tests/database/tuning`).
+#[test]
+fn the_demo_of_tuning_builds_indexes_and_draws() {
+    let home = tempfile::tempdir().unwrap();
+    let output = orrery(home.path()).args(["demo", "tuning"]).env("TMPDIR", home.path()).output().unwrap();
+    let shown = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success() && shown.contains(": CREATE INDEX "), "{shown}");
+    let picture = shown.lines().find_map(|line| line.split_once("The plot: ")).unwrap().1;
+    let svg = std::fs::read_to_string(picture).unwrap();
+    assert!(svg.matches("<polyline").count() == 2 && svg.contains(" built") && !svg.contains("NaN"), "{svg}");
+}

@@ -1,6 +1,7 @@
 //! The store over disks that fail, and against models.
 
 mod adopt;
+mod annex;
 mod closing;
 mod history;
 mod long;
