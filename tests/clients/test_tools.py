@@ -27,6 +27,11 @@ CREATE TABLE archive.late () INHERITS (archive.log);
 CREATE TABLE parted (n int PRIMARY KEY, s text) PARTITION BY RANGE (n);
 CREATE TABLE part PARTITION OF parted FOR VALUES FROM (0) TO (9);
 CREATE INDEX ON parted (s);
+CREATE INDEX ON parted USING brin (n);
+CREATE INDEX ON part USING brin (n);
+CREATE INDEX by_range ON book USING gist (int4range(author, pages)) WHERE pages > 1;
+CREATE INDEX by_pages ON book USING brin (pages) WITH (pages_per_range = 4);
+COMMENT ON INDEX by_pages IS 'has no entries';
 CREATE VIEW called (what) AS SELECT name FROM names;
 CREATE VIEW thick AS SELECT pages FROM book WHERE pages > 500 WITH LOCAL CHECK OPTION;
 CREATE MATERIALIZED VIEW unfilled AS SELECT 1 AS n WITH NO DATA;
@@ -80,6 +85,7 @@ def test_pg_dump_restores_what_it_wrote(database: str) -> None:
     psql(SCHEMA + HARD_TO_DUMP)
     state = r"""TABLE called; TABLE book; TABLE archive.log; TABLE parted; SELECT last_value FROM ticket; SELECT after(id) FROM authors();
         SELECT table_name, check_option FROM information_schema.views WHERE table_schema = 'public' ORDER BY 1;
+        SELECT indexdef, obj_description(indexname::regclass) FROM pg_indexes WHERE schemaname = 'public' ORDER BY 1;
         SELECT matviewname, ispopulated FROM pg_matviews ORDER BY 1;
         \d author \d book \d archive.late \d part \dD"""
     before, dump = psql(state), run("pg_dump")

@@ -579,14 +579,13 @@ impl Parser<'_> {
             hash: false,
             note: None,
         };
-        let start = self.peek()?.start;
         if self.accept("using")? {
             let method = self.name()?.text;
             match method.as_str() {
                 "btree" => {}
                 "hash" => create.hash = true,
                 "gin" | "gist" | "spgist" | "brin" => {
-                    create.note = Some(self.noted_index(start, &method, unique)?);
+                    create.note = Some(self.noted_index(method, unique)?);
                     return Ok(create);
                 }
                 _ => {

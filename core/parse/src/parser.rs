@@ -121,7 +121,7 @@ pub(super) fn relation_name(text: &str, database: &str) -> Result<String> {
 }
 
 impl<'a> Parser<'a> {
-    fn new(text: &'a str) -> Self {
+    pub(super) fn new(text: &'a str) -> Self {
         let blank = Token { kind: Kind::End, start: 0, end: 0, at: 1 };
         Parser {
             text,

@@ -1,7 +1,7 @@
 //! Statements about security labels and extensions, as dumps have them. Nothing reads labels here, and what the
 //! extensions taken here bring is built in or indexes and watches only: such a statement does nothing, and says so.
 
-use super::ast::{NotedIndex, Statement};
+use super::ast::Statement;
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
@@ -87,37 +87,5 @@ impl Parser<'_> {
         }
         let names: Vec<String> = names.iter().map(|name| format!("\"{}\"", name.text)).collect();
         Ok(Statement::Nothing(format!("extension {} is built in and stays", names.join(", "))))
-    }
-
-    /// An index of a method that is not built, from behind USING on, of which the word stands at `start`: kept as it is written.
-    pub(super) fn noted_index(&mut self, start: usize, method: &str, unique: bool) -> Result<NotedIndex> {
-        if unique {
-            let message = format!("access method \"{method}\" does not support unique indexes");
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
-        }
-        self.expect_punct(b'(')?;
-        let (mut columns, mut depth, mut is_first) = (Vec::new(), 1_usize, true);
-        while depth > 0 {
-            let (token, next) = (self.peek()?, self.peek_at(1)?);
-            if token.kind == Kind::End {
-                return Err(self.unexpected(token));
-            }
-            if is_first && matches!(token.kind, Kind::Word | Kind::Quoted) && next.kind != Kind::Punct(b'(') {
-                columns.push(self.name()?);
-                is_first = false;
-                continue;
-            }
-            self.take()?;
-            depth = match token.kind {
-                Kind::Punct(b'(') => depth + 1,
-                Kind::Punct(b')') => depth - 1,
-                _ => depth,
-            };
-            is_first = depth == 1 && token.kind == Kind::Punct(b',');
-        }
-        self.skip_statement()?;
-        let text = self.since(start);
-        let columns_text = text.find('(').map_or("", |open| &text[open..]);
-        Ok(NotedIndex { columns, text: format!("USING {method} {columns_text}") })
     }
 }

@@ -366,12 +366,36 @@ pub struct CreateIndex {
 }
 
 /// An index that is kept as a note.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct NotedIndex {
-    /// The columns that it is on by their names.
-    pub columns: Vec<Name>,
+    pub method: String,
+    pub keys: Vec<NotedKey>,
+    /// INCLUDE
+    pub include: Vec<Name>,
+    /// WITH, each as `name=value`.
+    pub options: Vec<String>,
+    /// WHERE, as it is written.
+    pub predicate: Option<String>,
     /// Its definition from USING on.
     pub text: String,
+}
+
+/// What such an index is on.
+#[derive(Clone, Debug)]
+pub enum NotedKey {
+    Column(Name),
+    /// As it is written.
+    Expr(String),
+}
+
+impl NotedIndex {
+    /// The keys that are columns.
+    pub fn columns(&self) -> impl Iterator<Item = &Name> {
+        self.keys.iter().filter_map(|key| match key {
+            NotedKey::Column(name) => Some(name),
+            NotedKey::Expr(_) => None,
+        })
+    }
 }
 
 /// What an index is on.

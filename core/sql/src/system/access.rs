@@ -149,7 +149,7 @@ pub(super) fn is_shown(catalog: &Catalog, relation: u32, column: Option<usize>) 
 }
 
 /// An array; NULL in place of an empty one.
-fn texts(all: impl Iterator<Item = String>) -> Datum {
+pub(super) fn texts(all: impl Iterator<Item = String>) -> Datum {
     let items: Vec<Datum> = all.map(text).collect();
     if items.is_empty() { Datum::Null } else { Datum::Array(ArrayValue::of(SqlType::Text, items).into()) }
 }

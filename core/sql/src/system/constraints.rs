@@ -213,6 +213,11 @@ fn dependencies(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 depends((CLASS, oids::of(index.tree.0)), on, column.ordinal as i64 + 1, "a");
             }
         }
+        for note in super::notes::of(table) {
+            for ordinal in note.parts.iter().filter_map(|it| it.0) {
+                depends((CLASS, note.number), (CLASS, oids::of(table.id.0)), ordinal as i64 + 1, "a");
+            }
+        }
     }
     for view in relations::seen_views(catalog).chain(catalog.materialized.values()) {
         let read = view.depends.iter().filter(|id| catalog.relation_name(**id).is_some());

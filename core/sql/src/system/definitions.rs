@@ -93,18 +93,7 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
                     }
                     all.insert(number * PARTS, text);
                 }
-                for (place, &ordinal) in table.primary_key.iter().enumerate() {
-                    let name = quoted(&table.columns[ordinal].name);
-                    all.insert(oids::primary_key(table) * PARTS + place as i64 + 1, name);
-                }
-                for index in &table.indexes {
-                    let number = oids::of(index.tree.0) * PARTS;
-                    let keys = key_columns(index).iter().map(|it| key_text(table, it));
-                    let included = index.include.iter().map(|&it| quoted(&table.columns[it].name));
-                    for (place, text) in keys.chain(included).enumerate() {
-                        all.insert(number + place as i64 + 1, text.trim_end_matches(" DESC").to_owned());
-                    }
-                }
+                add_index_parts(table, &mut all);
             }
             all
         }
@@ -159,6 +148,25 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
             let all = types::type_names(catalog).into_keys().filter(|it| !hidden.contains(it));
             gathered(&mut all.map(|it| (it, String::new())))
         }
+    }
+}
+
+/// The texts of the columns and expressions of a table's indexes, by the number of the index and their place in it.
+fn add_index_parts(table: &Table, all: &mut BTreeMap<i64, String>) {
+    for (place, &ordinal) in table.primary_key.iter().enumerate() {
+        let name = quoted(&table.columns[ordinal].name);
+        all.insert(oids::primary_key(table) * PARTS + place as i64 + 1, name);
+    }
+    for index in &table.indexes {
+        let number = oids::of(index.tree.0) * PARTS;
+        let keys = key_columns(index).iter().map(|it| key_text(table, it));
+        let included = index.include.iter().map(|&it| quoted(&table.columns[it].name));
+        for (place, text) in keys.chain(included).enumerate() {
+            all.insert(number + place as i64 + 1, text.trim_end_matches(" DESC").to_owned());
+        }
+    }
+    for note in super::notes::of(table) {
+        all.extend((note.number * PARTS + 1..).zip(note.parts.into_iter().map(|it| it.1)));
     }
 }
 
@@ -275,12 +283,15 @@ pub fn index_texts(catalog: &Catalog, table: &Table) -> Vec<(i64, String, String
         }
         all.push((oids::of(index.tree.0), index.name.clone(), shown));
     }
-    all.extend(
-        table
-            .notes
-            .iter()
-            .map(|note| (oids::of(note.id), note.name.clone(), text(&note.name, false, &note.text))),
-    );
+    for note in &table.notes {
+        let mut shown = text(&note.name, false, &note.text);
+        // A note is not passed on to partitions. PostgreSQL does that for one without ONLY.
+        let has_it = |part: &std::sync::Arc<Table>| part.notes.iter().any(|it| it.text == note.text);
+        if table.is_partitioned() && !catalog.descendants(table).iter().any(has_it) {
+            shown = shown.replacen(" ON ONLY ", " ON ", 1);
+        }
+        all.push((oids::of(note.id), note.name.clone(), shown));
+    }
     all
 }
 

@@ -16,6 +16,7 @@ mod info;
 mod live;
 pub mod lookups;
 mod named;
+mod notes;
 pub mod oids;
 mod operators;
 mod partition_rules;

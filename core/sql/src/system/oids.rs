@@ -44,6 +44,11 @@ pub const ROLE: i64 = 10;
 pub const DATABASE: i64 = 5;
 /// The access method of indexes.
 pub const BTREE: i64 = 403;
+/// That of hash indexes.
+pub const HASH: i64 = 405;
+/// All of indexes, with their names.
+pub const INDEX_METHODS: [(i64, &str); 6] =
+    [(BTREE, "btree"), (HASH, "hash"), (783, "gist"), (2_742, "gin"), (3_580, "brin"), (4_000, "spgist")];
 /// That of tables.
 pub const HEAP: i64 = 2;
 

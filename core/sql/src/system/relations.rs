@@ -2,11 +2,11 @@
 
 use super::{
     BOOL, INT2, INT2_VECTOR, INT4, NAME, OID, OID_VECTOR, SystemView, TEXT, TEXTS, access, definitions, int2,
-    int4, oid, oid_vector, oids, opt_text, partitions, text, types, vector,
+    int4, notes, oid, oid_vector, oids, opt_text, partitions, text, types, vector,
 };
 use orrery_types::SqlType;
 use orrery_types::catalog::access::{DATABASE, PUBLIC_SCHEMA, Security};
-use orrery_types::catalog::{Catalog, Column, Index, IndexColumn, View, is_temporary};
+use orrery_types::catalog::{Catalog, Column, Index, IndexColumn, Table, View, is_temporary};
 use orrery_types::datum::Datum;
 use orrery_types::names;
 use std::sync::Arc;
@@ -266,6 +266,8 @@ struct Class<'a> {
     is_partition: bool,
     /// FOR VALUES
     bound: Option<String>,
+    /// WITH, of an index.
+    options: Vec<String>,
 }
 
 fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum> {
@@ -283,6 +285,7 @@ fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum
         has_children,
         is_partition,
         ref bound,
+        ref options,
     } = *class;
     let no = || Datum::Bool(false);
     let persistence = if is_temporary(name) { "t" } else { "p" };
@@ -321,7 +324,10 @@ fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum
         text(if matches!(kind, "r" | "m" | "p") { "d" } else { "n" }),
         Datum::Bool(is_partition),
         access::items(catalog, security.acl.as_ref().filter(|_| kind != "c")),
-        access::options(security, catalog.views.get(name).and_then(|view| view.check_option)),
+        match options.is_empty() {
+            true => access::options(security, catalog.views.get(name).and_then(|view| view.check_option)),
+            false => access::texts(options.iter().cloned()),
+        },
         opt_text(bound.as_ref()),
     ]
 }
@@ -332,7 +338,6 @@ fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
         |id: u32| catalog.tables.values().flat_map(|it| &it.foreign_keys).any(|key| key.target == id);
     for table in catalog.tables.values().filter(|it| is_seen(catalog, &it.name)) {
         let security = catalog.access.of(table.id.0);
-        let of_index = Security { owner: security.owner, ..Security::default() };
         rows.push(class(
             catalog,
             security,
@@ -349,33 +354,15 @@ fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 column_count: table.columns.len(),
                 check_count: table.checks.len(),
                 tuples: table.statistics.as_ref().map(|it| it.row_count),
-                has_index: table.primary_key_name.is_some() || !table.indexes.is_empty(),
+                has_index: has_indexes(table),
                 has_triggers: !table.foreign_keys.is_empty() || referred(table.id.0),
                 has_children: catalog.has_children(table),
                 is_partition: table.inheritance.bound.is_some(),
                 bound: super::bound_text(catalog, table),
+                options: Vec::new(),
             },
         ));
-        let is_tied = table.inheritance.bound.is_some() || table.is_partitioned();
-        let tied = if is_tied { partitions::partitioned_indexes(catalog, table) } else { Vec::new() };
-        let index = |number, name: &str, column_count| {
-            let kind = if table.is_partitioned() { "I" } else { "i" };
-            let (method, tuples) = (oids::BTREE, Some(0));
-            let is_partition = tied.iter().any(|it| it.number == number && it.parent.is_some());
-            let has_children = table.is_partitioned() && catalog.has_children(table);
-            let own = Class { number, name, kind, method, column_count, tuples, ..Class::default() };
-            class(catalog, &of_index, &Class { is_partition, has_children, ..own })
-        };
-        if let Some(name) = &table.primary_key_name {
-            rows.push(index(oids::primary_key(table), name, table.primary_key.len()));
-        }
-        for it in &table.indexes {
-            rows.push(index(
-                oids::of(it.tree.0),
-                &it.name,
-                definitions::key_columns(it).len() + it.include.len(),
-            ));
-        }
+        rows.extend(index_classes(catalog, table));
     }
     let plain = |id, name, kind, row_type, column_count| {
         let number = if kind == "c" { oids::row_type(id) } else { oids::of(id) };
@@ -397,6 +384,36 @@ fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
         if let orrery_types::catalog::UserTypeKind::Composite(fields) = &ty.kind {
             rows.push(plain(ty.id, &ty.name, "c", oids::of(ty.id), fields.len()));
         }
+    }
+    rows
+}
+
+fn has_indexes(table: &Table) -> bool {
+    table.primary_key_name.is_some() || table.index_names().next().is_some()
+}
+
+fn index_classes(catalog: &Catalog, table: &Table) -> Vec<Vec<Datum>> {
+    let security = Security { owner: catalog.access.of(table.id.0).owner, ..Security::default() };
+    let is_tied = table.inheritance.bound.is_some() || table.is_partitioned();
+    let tied = if is_tied { partitions::partitioned_indexes(catalog, table) } else { Vec::new() };
+    let index = |number, name: &str, column_count, method, options| {
+        let (kind, tuples) = (if table.is_partitioned() { "I" } else { "i" }, Some(0));
+        let is_partition = tied.iter().any(|it| it.number == number && it.parent.is_some());
+        let has_children = table.is_partitioned() && catalog.has_children(table);
+        let own = Class { number, name, kind, method, column_count, tuples, options, ..Class::default() };
+        class(catalog, &security, &Class { is_partition, has_children, ..own })
+    };
+    let mut rows = Vec::new();
+    if let Some(name) = &table.primary_key_name {
+        rows.push(index(oids::primary_key(table), name, table.primary_key.len(), oids::BTREE, Vec::new()));
+    }
+    for it in &table.indexes {
+        let column_count = definitions::key_columns(it).len() + it.include.len();
+        let method = if it.hash { oids::HASH } else { oids::BTREE };
+        rows.push(index(oids::of(it.tree.0), &it.name, column_count, method, Vec::new()));
+    }
+    for note in notes::of(table) {
+        rows.push(index(note.number, note.name, note.parts.len(), note.method(), note.index.options));
     }
     rows
 }
@@ -477,6 +494,13 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
             let ordinals: Vec<usize> = keys.chain(index.include.iter().copied()).collect();
             of_index(oids::of(index.tree.0), &ordinals, &mut rows);
         }
+        for note in notes::of(table) {
+            for (place, (ordinal, _)) in note.parts.iter().enumerate() {
+                let column = ordinal.map(|ordinal| &table.columns[ordinal]);
+                let (name, ty) = column.map_or(("expr", TEXT), |it| (it.name.as_str(), it.assigned()));
+                rows.push(attribute(note.number, place + 1, name, ty, None));
+            }
+        }
     }
     for view in seen_views(catalog) {
         for (place, column) in view.columns.iter().enumerate() {
@@ -543,6 +567,7 @@ fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
         for index in &table.indexes {
             add(oids::of(index.tree.0), Some(index), definitions::key_columns(index));
         }
+        rows.extend(notes::of(table).map(|note| note.index_row(table)));
     }
     rows
 }
@@ -575,7 +600,7 @@ fn materialized(catalog: &Catalog) -> Vec<Vec<Datum>> {
             text(names::last(&table.name)),
             text(catalog.access.owner_name(table.id.0)),
             Datum::Null,
-            Datum::Bool(!table.indexes.is_empty()),
+            Datum::Bool(has_indexes(table)),
             Datum::Bool(view.materialized == Some(true)),
             text(definitions::view_text(view)),
         ])
@@ -592,7 +617,7 @@ fn tables(catalog: &Catalog) -> Vec<Vec<Datum>> {
             text(names::last(&table.name)),
             text(catalog.access.owner_name(table.id.0)),
             Datum::Null,
-            Datum::Bool(table.primary_key_name.is_some() || !table.indexes.is_empty()),
+            Datum::Bool(has_indexes(table)),
             Datum::Bool(false),
             Datum::Bool(!table.foreign_keys.is_empty()),
             Datum::Bool(catalog.access.of(table.id.0).row_security),
@@ -652,5 +677,6 @@ fn tablespaces(_: &Catalog) -> Vec<Vec<Datum>> {
 
 fn access_methods(_: &Catalog) -> Vec<Vec<Datum>> {
     let row = |number, name: &str, kind: &str| vec![oid(number), text(name), oid(0), text(kind)];
-    vec![row(oids::HEAP, "heap", "t"), row(oids::BTREE, "btree", "i")]
+    let of_indexes = oids::INDEX_METHODS.map(|(number, name)| row(number, name, "i"));
+    std::iter::once(row(oids::HEAP, "heap", "t")).chain(of_indexes).collect()
 }

@@ -62,10 +62,12 @@ impl Binder<'_> {
         name: Option<&ast::Name>,
         note: &ast::NotedIndex,
     ) -> Result<Ddl> {
-        if let Some(missing) = note.columns.iter().find(|column| table.column(&column.text).is_none()) {
+        if let Some(missing) =
+            note.columns().chain(&note.include).find(|column| table.column(&column.text).is_none())
+        {
             return Err(crate::bind::queries::scope::no_column(None, missing));
         }
-        let columns: Vec<&str> = note.columns.iter().map(|column| column.text.as_str()).collect();
+        let columns: Vec<&str> = note.columns().map(|column| column.text.as_str()).collect();
         let columns = if columns.is_empty() { vec!["expr"] } else { columns };
         let name = match name {
             Some(name) => name.text.clone(),

@@ -433,7 +433,12 @@ impl Binder<'_> {
         if self.catalog.partition_parent(&partition).is_none_or(|it| it.id != table.id) {
             return refuse(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
         }
+        let is_note =
+            |table: &Table, name: &Name| table.notes.iter().any(|it| it.name == self.stored(&name.text));
         let is_like = match place.map(|at| &table.indexes[at]) {
+            _ if is_note(&table, name) || is_note(&partition, part) => {
+                is_note(&table, name) && is_note(&partition, part)
+            }
             None => of_partition.is_none() && partition.has_primary_key_of(&table),
             Some(index) => of_partition.is_some() && partition.index_like(&table, index) == of_partition,
         };

@@ -1,0 +1,63 @@
+//! Indexes that are notes (`gin`, `gist`, …), as the catalogue shows them: like others, so that tools find and dump them.
+
+use super::{int2, oid, oid_vector, oids, opt_text, types, vector};
+use orrery_parse::ast::{NotedIndex, NotedKey};
+use orrery_types::catalog::{IndexNote, Table};
+use orrery_types::datum::Datum;
+use orrery_types::names::quoted;
+
+/// A note, read.
+pub(super) struct Note<'a> {
+    pub(super) number: i64,
+    /// Its stored name.
+    pub(super) name: &'a str,
+    pub(super) index: NotedIndex,
+    /// Its keys, then what it includes: the ordinal where it is a column, and its text.
+    pub(super) parts: Vec<(Option<usize>, String)>,
+}
+
+/// Those of a table.
+pub(super) fn of(table: &Table) -> impl Iterator<Item = Note<'_>> {
+    table.notes.iter().map(|note| read(table, note))
+}
+
+fn read<'a>(table: &Table, note: &'a IndexNote) -> Note<'a> {
+    // An older version took any text in parentheses: such a note is shown without its parts.
+    let index = orrery_parse::noted_index(&note.text).unwrap_or_default();
+    let column = |name: &str| (table.visible().find(|it| it.1.name == name).map(|it| it.0), quoted(name));
+    let keys = index.keys.iter().map(|key| match key {
+        NotedKey::Column(name) => column(&name.text),
+        NotedKey::Expr(text) => (None, text.clone()),
+    });
+    let parts = keys.chain(index.include.iter().map(|name| column(&name.text))).collect();
+    Note { number: oids::of(note.id), name: &note.name, index, parts }
+}
+
+impl Note<'_> {
+    pub(super) fn method(&self) -> i64 {
+        oids::INDEX_METHODS.iter().find(|it| it.1 == self.index.method).map_or(oids::BTREE, |it| it.0)
+    }
+
+    /// Its row of `pg_index`.
+    pub(super) fn index_row(&self, table: &Table) -> Vec<Datum> {
+        let keys = &self.parts[..self.index.keys.len()];
+        let collation = |ordinal: usize| types::collation(table.columns[ordinal].ty);
+        let exprs: Vec<&str> = keys.iter().filter(|it| it.0.is_none()).map(|it| it.1.as_str()).collect();
+        let mut row =
+            vec![oid(self.number), oid(oids::of(table.id.0)), int2(self.parts.len()), int2(keys.len())];
+        // From `indisunique` to `indisreplident`: it is immediate, valid, ready and live.
+        row.extend(
+            [false, false, false, false, true, false, true, false, true, true, false].map(Datum::Bool),
+        );
+        row.extend([
+            vector(self.parts.iter().map(|it| it.0.map_or(0, |ordinal| ordinal + 1))),
+            oid_vector(keys.iter().map(|it| it.0.map_or(0, collation))),
+            // No operator class of these methods is listed.
+            oid_vector(keys.iter().map(|_| 0)),
+            vector(keys.iter().map(|_| 0)),
+            opt_text((!exprs.is_empty()).then(|| exprs.join(", "))),
+            opt_text(self.index.predicate.as_deref()),
+        ]);
+        row
+    }
+}
