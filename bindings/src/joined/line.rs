@@ -79,8 +79,18 @@ impl Line {
         Handle { line: self.clone(), number, is_open: true, block: None }
     }
 
-    /// Errors: the call's; 08006, or the server's reason for ending the session; instead 08007 when the call `commits` and may have arrived.
-    pub(super) fn call<T: Codec>(&self, call: &Call, watch: Option<&Watch>, commits: bool) -> Result<T> {
+    /// Errors: the call's; 08006, or the server's reason for ending the session.
+    pub(super) fn call<T: Codec>(&self, call: &Call, watch: Option<&Watch>) -> Result<T> {
+        self.call_that_commits(call, watch, || false)
+    }
+
+    /// The same, but 08007 when the line ends behind a call that may have arrived and that `commits`, which is asked only then.
+    pub(super) fn call_that_commits<T: Codec>(
+        &self,
+        call: &Call,
+        watch: Option<&Watch>,
+        commits: impl Fn() -> bool,
+    ) -> Result<T> {
         if self.birth.is_inherited() {
             return Err(inherited());
         }
@@ -102,7 +112,7 @@ impl Line {
         mut inbox: MutexGuard<'_, Inbox>,
         call: &Call,
         watch: Option<&Watch>,
-        commits: bool,
+        commits: impl Fn() -> bool,
     ) -> Result<T> {
         self.end.get().cloned().map_or(Ok(()), Err)?;
         if call.begins_statement() {
@@ -118,7 +128,7 @@ impl Line {
                 *lock(&self.block) = answer.block;
                 answer.outcome
             }
-            Err(error) if commits => {
+            Err(error) if commits() => {
                 let message = "the connection to the server ended, and it is not known whether the transaction committed";
                 Err(Error::new(SqlState::TRANSACTION_RESOLUTION_UNKNOWN, message)
                     .with_detail(error.message()))
@@ -159,7 +169,7 @@ impl Line {
             let Ok(inbox) = self.inbox.try_lock() else { return };
             let handles = std::mem::take(&mut *lock(&self.dropped));
             // It fails only with the line, and then all is closed.
-            drop(self.exchange::<()>(inbox, &Call::Close { handles }, None, false));
+            drop(self.exchange::<()>(inbox, &Call::Close { handles }, None, || false));
         }
     }
 
@@ -206,7 +216,7 @@ impl Handle {
 
     /// The next part, unless it is at its end, and what the server says beside it: see [`Call::Next`].
     pub(crate) fn next<T: Codec, U: Codec>(&mut self, watch: Option<&Watch>) -> Result<(Option<T>, U)> {
-        let answer: (Option<T>, U) = self.line.call(&Call::Next { handle: self.number }, watch, false)?;
+        let answer: (Option<T>, U) = self.line.call(&Call::Next { handle: self.number }, watch)?;
         self.is_open = answer.0.is_some();
         Ok(answer)
     }
@@ -215,13 +225,13 @@ impl Handle {
     pub(crate) fn write(&self, bytes: &[u8], watch: Option<&Watch>) -> Result<()> {
         let mut calls =
             bytes.chunks(WRITE_BYTES).map(|part| Call::Write { handle: self.number, bytes: part.to_vec() });
-        calls.try_for_each(|call| self.line.call(&call, watch, false))
+        calls.try_for_each(|call| self.line.call(&call, watch))
     }
 
     /// Ends a COPY FROM.
     pub(crate) fn finish(mut self, watch: Option<&Watch>) -> Result<orrery_engine::Tag> {
         self.is_open = false;
-        self.line.call(&Call::Next { handle: self.number }, watch, self.block.is_none())
+        self.line.call_that_commits(&Call::Next { handle: self.number }, watch, || self.block.is_none())
     }
 
     /// Whether its session is in a call, for whose end it would have to wait.

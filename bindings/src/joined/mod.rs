@@ -45,7 +45,7 @@ impl Server {
     /// Has the server hold a snapshot, whose pieces the handle gives.
     pub(crate) fn begin_backup(&self) -> Result<Handle> {
         let line = self.connect()?;
-        Ok(line.handle(line.call(&Call::Backup, None, false)?))
+        Ok(line.handle(line.call(&Call::Backup, None)?))
     }
 
     /// Ends all sessions.

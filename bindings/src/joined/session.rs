@@ -47,12 +47,13 @@ impl Session {
     }
 
     pub(crate) fn execute(&self, link: &Link, prepared: &Prepared, params: Vec<Datum>) -> Result<Answer> {
-        let commits = match self.transaction_status() {
+        let block = self.transaction_status();
+        let commits = || match block {
             Some(has_failed) => !has_failed && prepared.ends_block() && !prepared.is_rollback(),
-            None => !prepared.is_query() && !prepared.is_control(),
+            None => prepared.may_write(),
         };
         let call = Call::Execute { statement: Source::of(prepared), params };
-        let stream = match self.line()?.call(&call, link.watch.as_ref(), commits)? {
+        let stream = match self.line()?.call_that_commits(&call, link.watch.as_ref(), commits)? {
             Executed::Done { tag } => return Ok(Answer::Done(tag)),
             Executed::Row { fields, format, values } => {
                 RowStream::of_row(link.clone(), fields, values.as_deref(), format)?
@@ -78,7 +79,7 @@ impl Session {
 
     /// A call that commits nothing.
     pub(crate) fn call<T: Codec>(&self, link: &Link, call: &Call) -> Result<T> {
-        self.line()?.call(call, link.watch.as_ref(), false)
+        self.line()?.call(call, link.watch.as_ref())
     }
 
     fn line(&self) -> Result<&Arc<Line>> {
@@ -92,7 +93,7 @@ impl Session {
     fn fail_transaction(&self) {
         if let (Ok(line), Some(false)) = (&self.line, self.transaction_status()) {
             // Without the line the transaction has failed as well.
-            drop(line.call::<()>(&Call::FailTransaction, None, false));
+            drop(line.call::<()>(&Call::FailTransaction, None));
         }
     }
 }
@@ -105,7 +106,7 @@ impl Drop for Session {
             && let (Ok(line), Ok(rollback)) = (&self.line, self.parser.prepare("rollback"))
         {
             let call = Call::Execute { statement: Source::of(&rollback), params: Vec::new() };
-            drop(line.call::<Executed>(&call, None, false));
+            drop(line.call::<Executed>(&call, None));
         }
     }
 }

@@ -545,6 +545,9 @@ impl Parser<'_> {
     fn function(&mut self, name: Name) -> Result<Expr> {
         let at = name.at;
         self.expect_punct(b'(')?;
+        if let Some(called) = &mut self.called {
+            called.push(name.text.clone());
+        }
         let mut function = FunctionCall::plain(name, Vec::new());
         if self.accept_operator("*")? {
             function.star = true;

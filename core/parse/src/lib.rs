@@ -170,6 +170,14 @@ pub fn replace_tokens(text: &str, mut with: impl FnMut(u32) -> Option<(usize, St
     }
 }
 
+/// The names of the functions that a statement calls, as they are written; not of those that have a syntax of their own.
+pub fn called_functions(text: &str) -> Result<Vec<String>> {
+    let mut parser = parser::Parser::new(text);
+    parser.called = Some(Vec::new());
+    parser.statement()?;
+    Ok(parser.called.unwrap_or_default())
+}
+
 /// Whether a text calls a function of this name, or one of the same name in another schema.
 pub fn calls_function(text: &str, name: &str) -> bool {
     let mut lexer = lexer::Lexer::new(text);

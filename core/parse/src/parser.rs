@@ -44,6 +44,8 @@ pub(super) struct Parser<'a> {
     pub(super) notices: Vec<String>,
     /// See [`Parsed::databases`].
     databases: Vec<Name>,
+    /// The names of the functions that were called so far, if somebody wants them.
+    pub(super) called: Option<Vec<String>>,
 }
 
 /// The statement at the start of a text.
@@ -138,6 +140,7 @@ impl<'a> Parser<'a> {
             has_question_marks: false,
             notices: Vec::new(),
             databases: Vec::new(),
+            called: None,
         }
     }
 

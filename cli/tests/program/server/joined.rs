@@ -268,13 +268,25 @@ fn what_does_not_travel_is_refused() {
 fn a_server_that_dies_is_told_from_a_commit_that_failed() {
     let mut server = Server::start("");
     let db = join(&server);
-    let [mut holder, mut waiter, mut ended] = [(); 3].map(|()| db.connect());
+    let [mut holder, mut ended] = [(); 2].map(|()| db.connect());
     assert_eq!(code(ended.run("select pg_terminate_backend(pg_backend_pid())")), "57P01");
-    holder.run("create table t (id integer primary key); begin; insert into t values (1)").unwrap();
-    let waiter = std::thread::spawn(move || code(waiter.run("insert into t values (1)")));
-    server.await_true("count(*) > 0 from pg_locks where not granted");
+    holder.run("create table t (id integer primary key); create sequence s").unwrap();
+    holder.run("create function put() returns void language sql as 'insert into t values (2)'").unwrap();
+    holder.run("begin; lock table t; insert into t values (1)").unwrap();
+    let cases = [
+        ("insert into t values (1)", "08007"),
+        ("with new as (insert into t values (3) returning id) select * from new", "08007"),
+        ("select pg_catalog.nextval('s') from t", "08007"),
+        ("select * from put()", "08007"),
+        ("select count(*), pg_catalog.abs(max(id)) from t, generate_series(1, 2) as g (n)", "08006"),
+    ];
+    let waiters = cases.map(|(sql, _)| {
+        let mut waiter = db.connect();
+        std::thread::spawn(move || code(waiter.run(sql)))
+    });
+    server.await_true("count(*) = 5 from pg_locks where not granted");
     server.kill();
-    assert_eq!(waiter.join().unwrap(), "08007");
+    assert_eq!(waiters.map(|it| it.join().unwrap()), cases.map(|it| it.1));
     assert_eq!(
         [holder.run("select 1"), holder.commit(), db.connect().run("select 1")].map(code),
         ["08006"; 3]

@@ -25,6 +25,13 @@ impl Parser {
     }
 }
 
+impl Prepared {
+    /// Whether it may leave something behind outside a transaction block, as far as its text tells. It parses the text again.
+    pub fn may_write(&self) -> bool {
+        !self.is_control() && orrery_sql::bind::may_write(&self.parsed)
+    }
+}
+
 impl Session {
     /// After [`Session::serve`]: its client is a process that has joined the database, and wants the answers of an embedded one.
     pub fn join(&self) {

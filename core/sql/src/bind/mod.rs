@@ -7,6 +7,7 @@
 mod access;
 mod binder;
 mod definitions;
+mod effects;
 mod expressions;
 mod procedures;
 mod queries;
@@ -38,6 +39,7 @@ pub(crate) use definitions::view_names::{
 };
 pub use definitions::view_names::{qualified_text, reads_relations};
 use definitions::{alter, lock_table};
+pub use effects::may_write;
 use expressions::expr;
 pub use expressions::params::ParamUse;
 use expressions::params::ParamUses;

@@ -24,7 +24,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 /// The functions of [`Binder::catalog_call`].
-const FUNCTIONS: [&str; 30] = [
+pub(super) const FUNCTIONS: [&str; 30] = [
     "col_description",
     "current_setting",
     "format_type",

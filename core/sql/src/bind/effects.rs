@@ -1,0 +1,32 @@
+//! What can be told of a query's effects without a catalog.
+
+use super::expressions::window::is_window_function;
+use super::system;
+use orrery_expr::functions;
+use orrery_parse::Parsed;
+use orrery_parse::ast::{Query, SetExpr, Statement};
+
+/// Built-in functions whose work outlasts the session.
+const LASTING: [&str; 3] = ["nextval", "pg_notify", "setval"];
+
+/// Whether a statement may leave something behind. A query does by a change in WITH, by one of a few built-in functions, and for all that
+/// is known here by any function of a user's. What views call is not seen.
+pub fn may_write(parsed: &Parsed) -> bool {
+    let Statement::Query(query) = &*parsed.statement else { return true };
+    let is_harmless = |name: &String| is_built_in(name) && !LASTING.contains(&name.as_str());
+    has_change(query)
+        || !orrery_parse::called_functions(&parsed.text).is_ok_and(|all| all.iter().all(is_harmless))
+}
+
+fn has_change(query: &Query) -> bool {
+    query.with.iter().any(|it| it.change.is_some())
+        || matches!(&query.body, SetExpr::Query(inner) if has_change(inner))
+}
+
+fn is_built_in(name: &str) -> bool {
+    !functions::scalars(name).is_empty()
+        || !functions::aggregates(name).is_empty()
+        || functions::sets::is_set_function(name)
+        || is_window_function(name)
+        || system::FUNCTIONS.contains(&name)
+}
