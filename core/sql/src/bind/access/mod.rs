@@ -12,6 +12,7 @@ mod rights;
 mod roles;
 mod row_security;
 mod statements;
+mod types;
 
 pub(crate) use edit::Edit;
 pub(crate) use policies::Meaning;

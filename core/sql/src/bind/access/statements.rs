@@ -117,6 +117,7 @@ impl Binder<'_> {
             _ => own(id).and_then(|()| may_name(name)),
         };
         let may_make_schema = || catalog.require(user, DATABASE, ObjectKind::Database, Privileges::CREATE);
+        self.authorize_types(ddl)?;
         match ddl {
             Ddl::CreateTable(new) => new.inheritance.parents.iter().copied().try_for_each(own),
             Ddl::CreateSequence(new) => self.authorize_link(user, new.owner),
