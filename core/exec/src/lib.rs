@@ -39,6 +39,7 @@ mod scan;
 mod sort;
 mod sort_merge;
 pub mod spill;
+pub mod spool;
 mod subquery;
 #[cfg(test)]
 mod testing;

@@ -179,15 +179,9 @@ impl SpillReader {
             return Ok(None);
         }
         self.fill(cx, 8).await?;
-        let head = &self.buffer[self.buffer_at..self.buffer_at + 8];
-        let word = |at: usize| u32::from_le_bytes(head[at..at + 4].try_into().expect("four bytes"));
-        let (len, sum) = (word(0) as usize, word(4));
+        let len = take_word(&mut &self.buffer[self.buffer_at..])? as usize;
         self.fill(cx, 8 + len).await?;
-        let block = &self.buffer[self.buffer_at + 8..self.buffer_at + 8 + len];
-        if checksum(block) != sum {
-            return Err(damaged());
-        }
-        let batch = read_block(block, &self.file.types)?;
+        let batch = take_block(&mut &self.buffer[self.buffer_at..], &self.file.types)?;
         self.buffer_at += 8 + len;
         cx.charge(8 + len).await?;
         Ok(Some(batch))
@@ -219,7 +213,7 @@ impl SpillReader {
     }
 }
 
-fn damaged() -> Error {
+pub(crate) fn damaged() -> Error {
     Error::corrupt("a temporary file is damaged")
 }
 
@@ -227,7 +221,7 @@ fn too_long() -> Error {
     Error::internal("a spilled batch is longer than 4 GB")
 }
 
-fn write_block(into: &mut AlignedBuf, columns: &[ArrayRef], row_count: usize) -> Result<()> {
+pub(crate) fn write_block(into: &mut AlignedBuf, columns: &[ArrayRef], row_count: usize) -> Result<()> {
     let start = into.len();
     into.extend_from_slice(&[0; 8]);
     into.extend_from_slice(&(row_count as u32).to_le_bytes());
@@ -302,8 +296,18 @@ fn take<'a>(bytes: &mut &'a [u8], len: usize) -> Result<&'a [u8]> {
     Ok(head)
 }
 
-fn read_block(mut bytes: &[u8], types: &[DataType]) -> Result<Batch> {
-    let row_count = u32::from_le_bytes(take(&mut bytes, 4)?.try_into().expect("four bytes")) as usize;
+fn take_word(bytes: &mut &[u8]) -> Result<u32> {
+    Ok(u32::from_le_bytes(take(bytes, 4)?.try_into().expect("four bytes")))
+}
+
+/// The block that these bytes begin with. Errors: XX001.
+pub(crate) fn take_block(blocks: &mut &[u8], types: &[DataType]) -> Result<Batch> {
+    let (len, sum) = (take_word(blocks)?, take_word(blocks)?);
+    let mut bytes = take(blocks, len as usize)?;
+    if checksum(bytes) != sum {
+        return Err(damaged());
+    }
+    let row_count = take_word(&mut bytes)? as usize;
     let columns = types.iter().map(|ty| read_column(&mut bytes, ty, row_count)).collect::<Result<_>>()?;
     if !bytes.is_empty() {
         return Err(damaged());
@@ -364,7 +368,7 @@ fn read_strings(bytes: &mut &[u8], row_count: usize) -> Result<(OffsetBuffer<i32
         end = end.checked_add(length).filter(|_| length >= 0).ok_or_else(damaged)?;
         ends.push(end);
     }
-    let total = u32::from_le_bytes(take(bytes, 4)?.try_into().expect("four bytes"));
+    let total = take_word(bytes)?;
     Ok((OffsetBuffer::new(ScalarBuffer::from(ends)), Buffer::from(take(bytes, total as usize)?)))
 }
 

@@ -81,12 +81,18 @@ fn portals_go_on_beside_other_statements_and_end_with_their_transaction() {
 }
 
 #[test]
-fn rows_that_cannot_be_set_aside_end_with_an_error() {
+fn rows_beyond_work_mem_wait_in_a_file() {
     let (_server, mut client) = with_table();
     client.ok("begin; set work_mem = '64kB'");
-    client.parse("", "select generate_series(1, 1000000)").bind("p", "", &[]).execute("p", 1).sync();
+    client.parse("", "select generate_series(1, 100000)").bind("p", "", &[]).execute("p", 1).sync();
     client.ok("select 1");
-    assert!(client.execute("p", 0).sync().ends_with("error 53200; ready E"));
+    assert_eq!(client.execute("p", 2).sync(), "row 2; row 3; s; ready T");
+    assert!(client.execute("p", 0).sync().ends_with("row 100000; SELECT 99997; ready T"));
+    let locking = "select n from t, generate_series(1, 50000) n for update of t";
+    assert!(client.query(locking).ends_with("row 50000; SELECT 50000; ready T"));
+    client.ok("declare c scroll cursor for select generate_series(1, 50000)");
+    assert!(client.query("fetch all from c").ends_with("row 50000; FETCH 50000; ready T"));
+    assert!(client.query("fetch backward 5000 from c").ends_with("row 45001; FETCH 5000; ready T"));
 }
 
 #[test]

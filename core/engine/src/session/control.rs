@@ -85,7 +85,7 @@ async fn run_immediate(
             chain_on(state, cx, next)?;
             tag
         }
-        Control::Fetch(fetch) => return cursors::fetch(session, state, fetch),
+        Control::Fetch(fetch) => return cursors::fetch(session, cx, state, fetch).await,
         Control::Close(name) => cursors::close(state, name.as_deref())?,
         Control::Savepoint(name) => {
             let settings = state.settings.clone();

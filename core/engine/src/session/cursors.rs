@@ -1,7 +1,8 @@
 //! Cursors: a query's rows, kept, and a place among them.
 //!
 //! Invariants:
-//! 1. The rows are those of the snapshot DECLARE took: the query runs to its end there. What it keeps is bounded by `work_mem`.
+//! 1. The rows are those of the snapshot DECLARE took: the query runs to its end there. What does not fit into memory lies in a
+//!    temporary file.
 //! 2. A cursor that is not held lives in the transaction that declared it; ROLLBACK TO closes those that are younger than the
 //!    savepoint. A held one is the session's once that transaction committed.
 
@@ -10,15 +11,14 @@ use crate::statement::bind::{self, Ready};
 use crate::statement::params::Params;
 use crate::statement::plans::Prepared;
 use crate::statement::result::{Execution, Link, Rows, Tag};
-use crate::statement::run::{RESTART_COUNT_MAX, Running};
-use arrow_array::Array as _;
+use crate::statement::run::Running;
+use crate::statement::spooled::Passage;
 use arrow_array::cast::AsArray;
-use orrery_base::kv::Transaction;
-use orrery_base::{Error, Result, SqlState};
-use orrery_exec::{Batch, ExecContext, Query};
+use orrery_base::{Cx, Error, Result, SqlState};
+use orrery_exec::spool::Spool;
 use orrery_parse::ast::{self, Declare, ExprKind, Fetch, FetchStep, RowKeys};
 use orrery_parse::{Parsed, shift};
-use orrery_plan::{Field, Plan, Statement};
+use orrery_plan::{Field, Statement};
 use orrery_sql::bind::{Bound, KEY_OF};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,17 +38,23 @@ struct Cursor {
     fields: Vec<Field>,
     /// Tables' ids, and the columns behind `fields` that hold the keys of their rows.
     keys: Vec<(u32, usize)>,
-    batches: Vec<Batch>,
-    /// In all batches.
-    row_count: i64,
-    /// 0: before the first row; from 1: on a row; `row_count + 1`: behind the last.
-    position: i64,
-    forward_only: bool,
+    rows: Arc<Spool>,
+    place: Place,
+    /// The keys of the row that it stands on.
+    current: Option<RowKeys>,
     hold: bool,
     /// The transaction that declared it has committed.
     kept: bool,
     /// Its number among all that were declared.
     serial: u64,
+}
+
+/// Where a cursor stands among its rows.
+struct Place {
+    row_count: i64,
+    /// 0: before the first row; from 1: on a row; `row_count + 1`: behind the last.
+    position: i64,
+    forward_only: bool,
 }
 
 impl Cursors {
@@ -89,8 +95,7 @@ impl Cursors {
     }
 }
 
-/// DECLARE: runs the query to its end. Errors: 25P01 outside of a block, 42P03, 53200 when the rows are too many to keep, and
-/// those of the query.
+/// DECLARE: runs the query to its end. Errors: 25P01 outside of a block, 42P03, 53100, and those of the query.
 pub(crate) async fn declare(
     running: &mut Running<'_>,
     declare: &Declare,
@@ -125,29 +130,19 @@ pub(crate) async fn declare(
     let fields: Vec<Field> = fields.into_iter().map(|it| it.1).collect();
     let table = |name: &str| name.strip_prefix(KEY_OF)?.parse::<u32>().ok();
     let keys = keys.into_iter().filter_map(|(place, field)| Some((table(&field.name)?, place))).collect();
-    let mut restart_count = 0;
-    let batches = loop {
-        match kept_rows(running, plan, &context).await {
-            // As any query that locks rows: see `run`.
-            Err(error)
-                if plan.locks_rows() && running.starts_again(&error) && restart_count < RESTART_COUNT_MAX =>
-            {
-                restart_count += 1;
-                running.scope.txn.begin_statement()?;
-            }
-            batches => break batches.map_err(shifted)?,
-        }
-    };
-    let row_count = batches.iter().map(|batch| batch.row_count as i64).sum();
+    let rows = Arc::new(running.spooled(plan, &context).await.map_err(shifted)?);
     let cursors = &mut running.state.cursors;
     cursors.count += 1;
     let cursor = Cursor {
         fields,
         keys,
-        batches,
-        row_count,
-        position: 0,
-        forward_only: *scroll == Some(false),
+        place: Place {
+            row_count: rows.row_count() as i64,
+            position: 0,
+            forward_only: *scroll == Some(false),
+        },
+        rows,
+        current: None,
         hold: *hold,
         kept: running.is_implicit,
         serial: cursors.count,
@@ -156,33 +151,19 @@ pub(crate) async fn declare(
     Ok(Execution::Done(Tag::command("DECLARE CURSOR")))
 }
 
-/// The rows of a cursor's query. Errors: 53200 when they are too many to keep.
-async fn kept_rows(running: &Running<'_>, plan: &Arc<Plan>, context: &ExecContext) -> Result<Vec<Batch>> {
-    let mut query = Query::open(plan.clone(), context.clone());
-    let (mut batches, mut bytes) = (Vec::new(), 0);
-    while let Some(batch) = query.next(running.cx).await? {
-        bytes += batch.columns.iter().map(|column| column.get_array_memory_size()).sum::<usize>();
-        if bytes > running.state.work_memory_bytes() {
-            let message = "the rows of a cursor do not fit into work_mem";
-            return Err(Error::new(SqlState::OUT_OF_MEMORY, message));
-        }
-        batches.push(batch);
-    }
-    Ok(batches)
-}
-
 /// FETCH and MOVE. Errors: 34000, 55000 when the cursor goes forward only.
-pub(crate) fn fetch(session: &Session, state: &mut State, fetch: &Fetch) -> Result<Execution> {
+pub(crate) async fn fetch(session: &Session, cx: &Cx, state: &mut State, fetch: &Fetch) -> Result<Execution> {
     let Fetch { name, step, moves } = fetch;
     let format = state.settings.format;
     let cursor = state.cursors.find(&name.text)?;
-    let run = cursor.step(*step)?;
+    let run = cursor.place.step(*step)?;
+    cursor.current = cursor.keys_here(cx).await?;
     if *moves {
         return Ok(Execution::Done(Tag::rows("MOVE", run.count)));
     }
     let link = Link::detached(session, format);
     let tag = Tag::rows("FETCH", run.count);
-    Ok(Execution::Rows(Rows::of_batches(cursor.rows(&run), cursor.fields.clone(), tag, link)))
+    Ok(Execution::Rows(Rows::of_passage(cursor.passage(&run), cursor.fields.clone(), tag, link)))
 }
 
 /// The statement with the keys of the row that its `WHERE CURRENT OF` is about; `None`: it has none. Errors: 34000, 24000.
@@ -195,8 +176,11 @@ pub(crate) fn positioned(state: &mut State, prepared: &Prepared) -> Result<Optio
     let Some(ast::Expr { kind: ExprKind::CurrentOf { cursor, keys: None }, at }) = filter else {
         return Ok(None);
     };
-    let found = state.cursors.find(&cursor.text)?;
-    let keys = Some(Arc::new(found.current(&cursor.text)?));
+    let Some(keys) = state.cursors.find(&cursor.text)?.current.clone() else {
+        let message = format!("cursor \"{}\" is not positioned on a row", cursor.text);
+        return Err(Error::new(SqlState::INVALID_CURSOR_STATE, message));
+    };
+    let keys = Some(Arc::new(keys));
     let filter = Some(ast::Expr { kind: ExprKind::CurrentOf { cursor: cursor.clone(), keys }, at: *at });
     let statement = match &*prepared.parsed.statement {
         ast::Statement::Update(update) => ast::Statement::Update(ast::Update { filter, ..update.clone() }),
@@ -233,6 +217,26 @@ struct Run {
 }
 
 impl Cursor {
+    /// The keys of the row at its place, by table; `None`: there is no row.
+    async fn keys_here(&self, cx: &Cx) -> Result<Option<RowKeys>> {
+        if !(1..=self.place.row_count).contains(&self.place.position) {
+            return Ok(None);
+        }
+        let row = self.rows.rows(cx, self.place.position as u64 - 1, 1).await?;
+        let key = |(table, column): &(u32, usize)| {
+            (*table, row.columns[*column].as_binary::<i32>().value(0).to_vec())
+        };
+        Ok(Some(self.keys.iter().map(key).collect()))
+    }
+
+    fn passage(&self, run: &Run) -> Passage {
+        let Run { first, count, backward } = *run;
+        let (spool, row) = (self.rows.clone(), (first - 1).max(0) as u64);
+        Passage { spool, row, count, backward, column_count: self.fields.len(), error: None }
+    }
+}
+
+impl Place {
     /// Goes there, and says which rows that gives.
     fn step(&mut self, step: FetchStep) -> Result<Run> {
         let end = self.row_count + 1;
@@ -282,76 +286,15 @@ impl Cursor {
         let hint = "Declare it with SCROLL option to enable backward scan.";
         Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message).with_hint(hint))
     }
-
-    /// The keys of the row that it stands on, by table. Errors: 24000.
-    fn current(&self, name: &str) -> Result<RowKeys> {
-        let mut skip = self.position - 1;
-        for batch in self.batches.iter().filter(|_| self.position > 0) {
-            if skip < batch.row_count as i64 {
-                let key = |(table, column): &(u32, usize)| {
-                    let keys = batch.columns[*column].as_binary::<i32>();
-                    (*table, keys.value(skip as usize).to_vec())
-                };
-                return Ok(self.keys.iter().map(key).collect());
-            }
-            skip -= batch.row_count as i64;
-        }
-        let message = format!("cursor \"{name}\" is not positioned on a row");
-        Err(Error::new(SqlState::INVALID_CURSOR_STATE, message))
-    }
-
-    fn rows(&self, run: &Run) -> Vec<Batch> {
-        let Run { first, count, backward } = *run;
-        let count = count as i64;
-        if backward {
-            return (0..count).flat_map(|back| self.slice(first - back, 1)).collect();
-        }
-        self.slice(first, count)
-    }
-
-    /// So many rows from this one on.
-    fn slice(&self, first: i64, count: i64) -> Vec<Batch> {
-        let (mut skip, mut left) = (first as usize - usize::from(first > 0), count as usize);
-        let mut slices = Vec::new();
-        for batch in &self.batches {
-            if left == 0 {
-                break;
-            }
-            if skip >= batch.row_count {
-                skip -= batch.row_count;
-                continue;
-            }
-            let row_count = left.min(batch.row_count - skip);
-            let shown = batch.columns.iter().take(self.fields.len());
-            let columns = shown.map(|column| column.slice(skip, row_count)).collect();
-            slices.push(Batch { columns, row_count });
-            (skip, left) = (0, left - row_count);
-        }
-        slices
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn cursor(row_count: i64) -> Cursor {
-        Cursor {
-            fields: Vec::new(),
-            keys: Vec::new(),
-            batches: Vec::new(),
-            row_count,
-            position: 0,
-            forward_only: false,
-            hold: false,
-            kept: false,
-            serial: 1,
-        }
-    }
-
     #[test]
     fn steps_stop_at_the_ends() {
-        let mut it = cursor(3);
+        let mut it = Place { row_count: 3, position: 0, forward_only: false };
         let run = |first, count, backward| Run { first, count, backward };
         assert_eq!(it.step(FetchStep::Forward(2)).unwrap(), run(1, 2, false));
         assert_eq!(it.step(FetchStep::Forward(0)).unwrap(), run(2, 1, false));
@@ -370,7 +313,7 @@ mod tests {
 
     #[test]
     fn forward_only_never_goes_back() {
-        let mut it = Cursor { forward_only: true, ..cursor(3) };
+        let mut it = Place { row_count: 3, position: 0, forward_only: true };
         it.step(FetchStep::Forward(2)).unwrap();
         for step in [FetchStep::Backward(1), FetchStep::Forward(0), FetchStep::Absolute(1)] {
             let code = it.step(step).unwrap_err().code();

@@ -16,6 +16,7 @@ use orrery_base::task::Task;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec::MemoryQuota;
+use orrery_exec::spool::SpoolWriter;
 use orrery_parse::ast::{DatabaseCommand, Statement};
 use orrery_plan::Field;
 use orrery_sql::bind::Signature;
@@ -129,9 +130,11 @@ impl Session {
         self.slot.with(|state| state.settings.clone())
     }
 
-    /// What may be held for it in memory outside a statement.
-    pub fn work_memory_bytes(&self) -> usize {
-        self.slot.with(|state| state.work_memory_bytes()).unwrap_or(0)
+    /// An empty spool within its budget. Errors: 55006 while a statement runs.
+    pub(crate) fn spool(&self) -> Result<SpoolWriter> {
+        let mut state = self.slot.take()?;
+        state.ended_well();
+        Ok(state.spool(&self.db))
     }
 
     /// The statements of a text that is run once, each with the characters before it. Errors: as [`Session::parse`].

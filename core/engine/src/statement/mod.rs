@@ -14,3 +14,4 @@ pub(crate) mod point;
 pub(crate) mod result;
 pub(crate) mod rights;
 pub(crate) mod run;
+pub(crate) mod spooled;

@@ -2,11 +2,13 @@
 
 use crate::database::Inner;
 use crate::observe::statements::StatementRun;
-use crate::session::StateSlot;
+use crate::session::{Session, StateSlot};
+use crate::statement::spooled::Passage;
 use arrow_array::{ArrayRef, StringArray};
 use orrery_base::task::{Cancel, Task};
 use orrery_base::world::World;
 use orrery_base::{Cx, Result};
+use orrery_exec::spool::{Spool, SpoolWriter};
 use orrery_exec::{Batch, Query};
 use orrery_plan::Field;
 use orrery_sql::copy::CopyOut;
@@ -71,6 +73,7 @@ pub struct Rows {
 enum Source {
     Query(Box<Query>),
     Batches(VecDeque<Batch>),
+    Spooled(Box<Passage>),
 }
 
 /// What a result keeps of the session it came from.
@@ -90,7 +93,7 @@ pub(crate) struct Link {
 
 impl Link {
     /// For results that read nothing any more.
-    pub(crate) fn detached(session: &crate::session::Session, format: FormatSettings) -> Link {
+    pub(crate) fn detached(session: &Session, format: FormatSettings) -> Link {
         let (db, cancel) = (session.db.clone(), session.cancel().clone());
         Link { db, cancel, txn: None, explicit: None, deadline: None, format, run: None }
     }
@@ -121,6 +124,19 @@ impl Rows {
 
     pub(crate) fn of_batches(batches: Vec<Batch>, fields: Vec<Field>, tag: Tag, link: Link) -> Self {
         Rows { fields, tag, source: Some(Source::Batches(batches.into())), row_count: 0, link, copy: None }
+    }
+
+    /// All rows of a SELECT.
+    pub(crate) fn of_spool(spool: Spool, fields: Vec<Field>, link: Link) -> Self {
+        let tag = Tag::rows("SELECT", 0);
+        match spool.batches_in_memory() {
+            Some(batches) => Rows::of_batches(batches, fields, tag, link),
+            None => Rows::of_passage(Passage::whole(spool, None), fields, tag, link),
+        }
+    }
+
+    pub(crate) fn of_passage(passage: Passage, fields: Vec<Field>, tag: Tag, link: Link) -> Self {
+        Rows { fields, tag, source: Some(Source::Spooled(Box::new(passage))), row_count: 0, link, copy: None }
     }
 
     /// One text column.
@@ -191,11 +207,49 @@ impl Rows {
         task
     }
 
-    /// The same, in the task of whoever asks.
+    /// Whether they still read from their transaction, which runs no other statement meanwhile.
+    pub fn is_reading(&self) -> bool {
+        matches!(self.source, Some(Source::Query(_)))
+    }
+
+    /// Runs their query to its end, so that the transaction is free; the rest of the rows waits in a temporary file if it is large. An
+    /// error of the query comes behind the rows before it. Errors: 53100, the disk's; 55006 while a statement of their session runs.
+    pub fn set_aside(mut self, session: &Session) -> Task<Result<Rows>> {
+        let ((world, cancel), deadline) = (self.world_and_cancel(), self.link.deadline);
+        let spool = session.spool();
+        let task = Task::with_cancel(world, cancel, move |cx| async move {
+            if self.is_reading() {
+                self.read_into(&cx, spool?).await?;
+            }
+            Ok(self)
+        });
+        task.cx().set_deadline(deadline);
+        task
+    }
+
+    async fn read_into(&mut self, cx: &Cx, mut spool: SpoolWriter) -> Result<()> {
+        if let Some(run) = &self.link.run {
+            run.measure(cx);
+        }
+        let given_count = self.row_count;
+        let error = loop {
+            match self.pull(cx).await {
+                Ok(Some(batch)) => spool.push(cx, batch).await?,
+                end => break end.err(),
+            }
+        };
+        (self.link.run, self.link.txn, self.link.explicit) = (None, None, None);
+        let passage = Passage::whole(spool.finish(cx).await?, error);
+        (self.source, self.row_count) = (Some(Source::Spooled(Box::new(passage))), given_count);
+        Ok(())
+    }
+
+    /// [`Rows::next_batch`] in the task of whoever asks.
     pub(crate) async fn pull(&mut self, cx: &Cx) -> Result<Option<Batch>> {
         let batch = match &mut self.source {
             None => None,
             Some(Source::Batches(batches)) => batches.pop_front(),
+            Some(Source::Spooled(passage)) => passage.next(cx).await?,
             Some(Source::Query(query)) => match query.next(cx).await {
                 Ok(batch) => batch,
                 Err(error) => {

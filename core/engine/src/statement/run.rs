@@ -24,7 +24,7 @@ use orrery_base::kv::{Isolation, Transaction};
 use orrery_base::{Cx, Error, Result, SqlState, probe};
 use orrery_exec as exec;
 use orrery_exec::point::{PointOutcome, PointPlan, PointWorld};
-use orrery_exec::{Batch, DmlOutcome, ExecContext, Parts, Query};
+use orrery_exec::{DmlOutcome, ExecContext, Parts, Query};
 use orrery_expr::eval::single::Moment;
 use orrery_parse::ast::{Level, Statement as Ast};
 use orrery_plan::{Change, Field, Plan, Statement};
@@ -435,23 +435,13 @@ impl Running<'_> {
         context: ExecContext,
         fields: Vec<Field>,
     ) -> Result<Execution> {
-        let mut restart_count = 0;
-        let batches = loop {
-            match all_batches(self.cx, plan, &context).await {
-                // A row changed that cannot be judged by itself: again on a fresh snapshot, with the locks that there are.
-                Err(error) if self.starts_again(&error) && restart_count < RESTART_COUNT_MAX => {
-                    restart_count += 1;
-                    self.scope.txn.begin_statement()?;
-                }
-                batches => break batches?,
-            }
-        };
+        let spool = self.spooled(plan, &context).await?;
         if self.is_implicit {
             self.state.last_snapshot = Some(self.scope.txn.snapshot_timestamp());
             self.scope.txn.finish()?;
         }
         let link = self.link(false);
-        Ok(Execution::Rows(Rows::of_batches(batches, fields, Tag::rows("SELECT", 0), link)))
+        Ok(Execution::Rows(Rows::of_spool(spool, fields, link)))
     }
 
     /// READ COMMITTED: a statement that met what its snapshot does not see takes a fresh one.
@@ -615,16 +605,6 @@ impl Running<'_> {
         self.scope.own.changed = true;
         Ok(())
     }
-}
-
-/// Runs a query to its end.
-async fn all_batches(cx: &Cx, plan: &Arc<Plan>, context: &ExecContext) -> Result<Vec<Batch>> {
-    let mut query = Query::open(plan.clone(), context.clone());
-    let mut batches = Vec::new();
-    while let Some(batch) = query.next(cx).await? {
-        batches.push(batch);
-    }
-    Ok(batches)
 }
 
 /// Runs one statement to its end.

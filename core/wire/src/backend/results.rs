@@ -1,7 +1,7 @@
 //! Rows on their way to the client: a batch is made when the one before it was sent (W1).
 //!
 //! A transaction reads for one statement at a time. So before another runs beside a suspended portal, the rest of that portal's rows is
-//! set aside in memory, as far as `work_mem` goes; what goes wrong there is the portal's error, raised when the client comes to it.
+//! set aside ([`Rows::set_aside`]); what goes wrong there is the portal's error, raised when the client comes to it.
 
 use super::{Backend, Host, Step};
 use crate::channel::Transport;
@@ -12,17 +12,16 @@ use orrery_base::{Error, SqlState};
 use orrery_engine::{Field, Rows, Tag};
 use orrery_types::columns::{Batch, datum_at};
 use orrery_types::text::FormatSettings;
-use std::collections::VecDeque;
 
 /// A result, and how far it was sent.
 pub(super) struct Cursor {
     fields: Vec<Field>,
     settings: FormatSettings,
     tag: Tag,
-    batches: VecDeque<Batch>,
-    /// The next row of the first batch.
+    batch: Option<Batch>,
+    /// The next row of the batch.
     row: usize,
-    /// What is behind the batches; `None` at the end, and after an error.
+    /// What is behind the batch; `None` at the end, and after an error.
     rest: Option<Rows>,
     error: Option<Error>,
 }
@@ -30,7 +29,7 @@ pub(super) struct Cursor {
 impl Cursor {
     pub(super) fn new(rows: Rows) -> Self {
         let (fields, settings, tag) = (rows.fields().to_vec(), rows.format(), rows.tag());
-        Cursor { fields, settings, tag, batches: VecDeque::new(), row: 0, rest: Some(rows), error: None }
+        Cursor { fields, settings, tag, batch: None, row: 0, rest: Some(rows), error: None }
     }
 
     pub(super) fn fields(&self) -> &[Field] {
@@ -44,15 +43,13 @@ impl Cursor {
         }
     }
 
-    /// Adds a batch and says how many bytes it has; `None` when there is none.
-    async fn pull(&mut self, host: &mut impl Host) -> Option<usize> {
-        let pulled = host.run(self.rest.take()?.next_batch()).await;
-        let (rows, batch) = pulled.map_err(|error| self.error = Some(error)).ok()?;
-        let batch = batch?;
-        let bytes = batch.columns.iter().map(|column| column.get_array_memory_size()).sum();
-        self.batches.push_back(batch);
-        self.rest = Some(rows);
-        Some(bytes)
+    /// Takes the next batch, if there is one.
+    async fn pull(&mut self, host: &mut impl Host) {
+        let Some(rows) = self.rest.take() else { return };
+        match host.run(rows.next_batch()).await {
+            Ok((rows, batch)) => (self.rest, self.batch) = (batch.is_some().then_some(rows), batch),
+            Err(error) => self.error = Some(error),
+        }
     }
 }
 
@@ -66,8 +63,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
     ) -> Step {
         let mut row_count = 0;
         while Some(row_count) != row_count_max {
-            let Some(batch) = cursor.batches.front() else {
-                if cursor.pull(&mut self.host).await.is_some() {
+            let Some(batch) = &cursor.batch else {
+                cursor.pull(&mut self.host).await;
+                if cursor.batch.is_some() {
                     continue;
                 }
                 cursor.error.take().map_or(Ok(()), Err)?;
@@ -80,7 +78,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 return Ok(());
             };
             if cursor.row == batch.row_count {
-                cursor.batches.pop_front();
+                cursor.batch = None;
                 cursor.row = 0;
                 continue;
             }
@@ -99,23 +97,22 @@ impl<T: Transport, H: Host> Backend<T, H> {
     pub(super) async fn set_results_aside(&mut self) {
         let deadline = self.deadline();
         let cursors = self.portals.values_mut().filter_map(|portal| portal.cursor.as_mut());
-        for cursor in cursors.filter(|cursor| cursor.rest.is_some()).collect::<Vec<_>>() {
-            if self.session.transaction_status() == Some(true) {
-                let message = "the portal was suspended when its transaction failed";
-                (cursor.rest, cursor.error) =
-                    (None, Some(Error::new(SqlState::INVALID_CURSOR_STATE, message)));
-            }
+        for cursor in
+            cursors.filter(|cursor| cursor.rest.as_ref().is_some_and(Rows::is_reading)).collect::<Vec<_>>()
+        {
             cursor.resume(deadline);
-            let mut room = self.session.work_memory_bytes();
-            while let Some(bytes) = cursor.pull(&mut self.host).await {
-                room = room.saturating_sub(bytes);
-                if room == 0 {
-                    let message =
-                        "the rest of a portal's rows did not fit into work_mem when another statement ran";
-                    let hint = "Read the rows to their end first, use another connection, or raise work_mem.";
-                    (cursor.rest, cursor.error) =
-                        (None, Some(Error::new(SqlState::OUT_OF_MEMORY, message).with_hint(hint)));
+            let outcome = match cursor.rest.take() {
+                Some(rows) if self.session.transaction_status() != Some(true) => {
+                    self.host.run(rows.set_aside(&self.session)).await
                 }
+                _ => {
+                    let message = "the portal was suspended when its transaction failed";
+                    Err(Error::new(SqlState::INVALID_CURSOR_STATE, message))
+                }
+            };
+            match outcome {
+                Ok(rows) => cursor.rest = Some(rows),
+                Err(error) => cursor.error = Some(error),
             }
         }
     }
