@@ -119,7 +119,7 @@ impl Exchange {
 }
 
 fn hmac(key: &[u8], text: &str) -> Vec<u8> {
-    orrery_expr::functions::hmac(text.as_bytes(), key, "sha256").expect("SHA-256 is built in")
+    orrery_expr::functions::hmac_sha256(text.as_bytes(), key)
 }
 
 fn text(bytes: &[u8]) -> Result<&str> {

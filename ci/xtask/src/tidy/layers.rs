@@ -11,7 +11,8 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-learn", &["orrery-base"]),
     ("orrery-types", &["orrery-base"]),
     ("orrery-parse", &["orrery-base", "orrery-types"]),
-    ("orrery-expr", &["orrery-base", "orrery-types"]),
+    ("orrery-crypto", &["orrery-base"]),
+    ("orrery-expr", &["orrery-base", "orrery-crypto", "orrery-types"]),
     ("orrery-plan", &["orrery-base", "orrery-learn", "orrery-types", "orrery-expr"]),
     ("orrery-exec", &["orrery-base", "orrery-types", "orrery-expr", "orrery-plan"]),
     (
@@ -79,6 +80,7 @@ const CORE: &[&str] = &[
     "orrery-learn",
     "orrery-types",
     "orrery-parse",
+    "orrery-crypto",
     "orrery-expr",
     "orrery-plan",
     "orrery-exec",

@@ -14,7 +14,7 @@ const INT4_ARRAY: SqlType = match Element::new(SqlType::Int4) {
     Some(element) => SqlType::Array(element),
     None => SqlType::ANY_ARRAY,
 };
-const TEXT_ARRAY: SqlType = match Element::new(SqlType::Text) {
+pub(super) const TEXT_ARRAY: SqlType = match Element::new(SqlType::Text) {
     Some(element) => SqlType::Array(element),
     None => SqlType::ANY_ARRAY,
 };

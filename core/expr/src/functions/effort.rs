@@ -25,6 +25,8 @@ impl Scalar {
         let is_numeric = self.args.first() == Some(&SqlType::Numeric);
         match self.name {
             "crypt" => Effort::Rows(1),
+            name if name.starts_with("pgp_sym_") => Effort::Rows(4),
+            "encrypt" | "decrypt" | "encrypt_iv" | "decrypt_iv" => Effort::Rows(64),
             "factorial" | "repeat" | "lpad" | "rpad" => Effort::Rows(4),
             "^" | "power" | "exp" | "ln" | "log" if is_numeric => Effort::Rows(4),
             "replace" | "~" | "~*" | "!~" | "!~*" => Effort::Rows(64),

@@ -9,10 +9,12 @@ pub use orrery_types::catalog::Volatility;
 mod advisory;
 pub mod aggregates;
 mod arithmetic;
+mod armor;
 pub mod array_assign;
 pub mod arrays;
 mod bytes;
 pub mod cast;
+mod ciphers;
 pub mod compare;
 mod crypto;
 mod dates;
@@ -60,7 +62,7 @@ pub mod unbuilt;
 pub use advisory::{AdvisoryAction, AdvisoryCall, asks_advisory};
 pub use aggregates::{is_ordered_set, takes_order};
 use arrow_array::{Array, ArrayRef};
-pub use crypto::hmac;
+pub use crypto::hmac_sha256;
 pub use json_build::write_value as write_json;
 pub use operator::Operator;
 use orrery_base::Result;
@@ -445,6 +447,8 @@ static SCALARS: LazyLock<Index<Scalar>> = LazyLock::new(|| {
         randoms::ENTRIES,
         running::ENTRIES,
         crypto::ENTRIES,
+        ciphers::ENTRIES,
+        armor::ENTRIES,
         digests::ENTRIES,
         math::MORE,
         format::ENTRIES,
@@ -480,7 +484,11 @@ static AGGREGATES: LazyLock<Index<Aggregate>> = LazyLock::new(|| {
 
 /// Whether PostgreSQL has a function in an extension, and thus in a schema, which is built in here.
 pub fn is_of_extension(name: &str) -> bool {
-    name == "gen_random_uuid" || crypto::ENTRIES.iter().any(|it| it.name == name)
+    name == "gen_random_uuid"
+        || [crypto::ENTRIES, ciphers::ENTRIES, armor::ENTRIES, &passwords::ENTRIES]
+            .into_iter()
+            .flatten()
+            .any(|it| it.name == name)
 }
 
 /// All overloads of a function or operator; none when there is no such function.

@@ -1,5 +1,5 @@
 //! `random`, `setseed`, `gen_random_uuid`: drawn from the session's generator, which the database's seed determines (law L2).
-//! `setseed` gives the same numbers again, but not those of PostgreSQL.
+//! `setseed` gives the same numbers again, but not those of PostgreSQL. As there, it has no say in UUIDs, salts and random bytes.
 
 use super::{EvalContext, Scalar, Value, volatile};
 use arrow_array::types::{Float64Type, Int64Type};
@@ -13,7 +13,14 @@ use std::sync::{Arc, Mutex};
 
 /// A session's generator.
 #[derive(Clone, Debug)]
-pub struct Randomness(Arc<Mutex<Rng>>);
+pub struct Randomness(Arc<Mutex<Streams>>);
+
+#[derive(Debug)]
+struct Streams {
+    own: Rng,
+    /// What `setseed` has put in its place, for `random` and samples.
+    chosen: Option<Rng>,
+}
 
 impl Default for Randomness {
     fn default() -> Self {
@@ -24,11 +31,21 @@ impl Default for Randomness {
 impl Randomness {
     /// The stream of a seed.
     pub fn new(seed: u64) -> Self {
-        Randomness(Arc::new(Mutex::new(Rng::new(seed))))
+        Randomness(Arc::new(Mutex::new(Streams { own: Rng::new(seed), chosen: None })))
     }
 
     pub(super) fn draw(&self) -> u64 {
-        lock(&self.0).next_u64()
+        lock(&self.0).own.next_u64()
+    }
+
+    pub(super) fn fill(&self, bytes: &mut [u8]) {
+        lock(&self.0).own.fill(bytes);
+    }
+
+    /// A number that `setseed` can make come again.
+    pub(super) fn draw_repeatable(&self) -> u64 {
+        let Streams { own, chosen } = &mut *lock(&self.0);
+        chosen.as_mut().unwrap_or(own).next_u64()
     }
 }
 
@@ -39,7 +56,7 @@ pub(super) fn generator<'a>(context: &'a EvalContext<'_>) -> Result<&'a Randomne
 fn random(context: &EvalContext<'_>, _: &[Value], row_count: usize) -> Result<Value> {
     let generator = generator(context)?;
     // 53 bits: all that a double holds below 1.
-    let one = |_| (generator.draw() >> 11) as f64 / (1u64 << 53) as f64;
+    let one = |_| (generator.draw_repeatable() >> 11) as f64 / (1u64 << 53) as f64;
     Ok(Value::Array(columns::primitive::<Float64Type>((0..row_count).map(one).collect(), None)))
 }
 
@@ -74,7 +91,7 @@ fn setseed(context: &EvalContext<'_>, args: &[Value], row_count: usize) -> Resul
                 let message = format!("setseed parameter {seed} is out of allowed range [-1,1]");
                 return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
             }
-            Datum::Float8(seed) => *lock(&generator.0) = Rng::new((seed + 0.0).to_bits()),
+            Datum::Float8(seed) => lock(&generator.0).chosen = Some(Rng::new((seed + 0.0).to_bits())),
             _ => {}
         }
     }

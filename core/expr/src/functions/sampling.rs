@@ -14,7 +14,7 @@ pub static STATEMENT_SEED: Scalar = function("sample seed", SqlType::Float8, Vol
 
 fn seed(context: &EvalContext<'_>, _: &[Value], _: usize) -> Result<Value> {
     let generator = randoms::generator(context)?;
-    let seed = *running(context)?.sample_seed.get_or_init(|| generator.draw());
+    let seed = *running(context)?.sample_seed.get_or_init(|| generator.draw_repeatable());
     Ok(Value::Constant(array_of([&Datum::Float8((seed >> 11) as f64)], SqlType::Float8)?))
 }
 

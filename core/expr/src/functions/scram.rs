@@ -2,7 +2,7 @@
 
 use super::Randomness;
 use super::bytes::{decode_base64, encode_base64};
-use super::crypto::hmac;
+use super::crypto::hmac_sha256;
 use orrery_base::Result;
 use sha2::{Digest, Sha256};
 
@@ -27,11 +27,11 @@ fn verifier(password: &str, salt: &[u8]) -> Result<String> {
         if password.len() > 64 { Sha256::digest(&*password).to_vec() } else { password.as_bytes().to_vec() };
     let (mut round, mut salted) = ([salt, &1_u32.to_be_bytes()].concat(), [0; 32]);
     for _ in 0..ITERATIONS {
-        round = hmac(&round, &key, "sha256")?;
+        round = hmac_sha256(&round, &key);
         salted.iter_mut().zip(&round).for_each(|(sum, byte)| *sum ^= byte);
     }
-    let stored_key = encode_base64(&Sha256::digest(hmac(b"Client Key", &salted, "sha256")?));
-    let server_key = encode_base64(&hmac(b"Server Key", &salted, "sha256")?);
+    let stored_key = encode_base64(&Sha256::digest(hmac_sha256(b"Client Key", &salted)));
+    let server_key = encode_base64(&hmac_sha256(b"Server Key", &salted));
     Ok(format!("{PREFIX}{ITERATIONS}:{}${stored_key}:{server_key}", encode_base64(salt)))
 }
 

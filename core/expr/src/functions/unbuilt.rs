@@ -3,12 +3,8 @@
 
 /// Sorted.
 const NAMES: &[&str] = &[
-    "armor",
     "convert",
     "current_query",
-    "dearmor",
-    "decrypt",
-    "encrypt",
     "erf",
     "erfc",
     "float4send",
@@ -26,10 +22,12 @@ const NAMES: &[&str] = &[
     "jsonb_to_tsvector",
     "numnode",
     "pg_lsn",
+    "pgp_armor_headers",
+    "pgp_key_id",
     "pgp_pub_decrypt",
+    "pgp_pub_decrypt_bytea",
     "pgp_pub_encrypt",
-    "pgp_sym_decrypt",
-    "pgp_sym_encrypt",
+    "pgp_pub_encrypt_bytea",
     "phraseto_tsquery",
     "plainto_tsquery",
     "set_config",
