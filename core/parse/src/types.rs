@@ -365,8 +365,8 @@ impl Parser<'_> {
         let length = self.type_modifier()?;
         self.expect_punct(b')')?;
         if !(1..=10_485_760).contains(&length) {
-            let message =
-                format!("length for type {} must be at least 1", if is_varying { "varbit" } else { "bit" });
+            let name = if is_varying { "varbit" } else { "bit" };
+            let message = format!("length for type {name} must be from 1 to 10485760");
             return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message).at(at));
         }
         let length = Some(length as u32);

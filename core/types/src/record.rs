@@ -184,8 +184,19 @@ fn quote_into(into: &mut String, item: &str) {
     into.push('"');
 }
 
-/// The texts of a row value's fields; `None`: NULL. What is wrong: PostgreSQL's words for it.
-pub fn parse(text: &str) -> std::result::Result<Vec<Option<String>>, &'static str> {
+/// The texts of the `count` fields of a row value; `None`: NULL. What is wrong: PostgreSQL's words for it.
+pub fn parse(text: &str, count: usize) -> std::result::Result<Vec<Option<String>>, &'static str> {
+    let fields = fields_of(text)?;
+    match fields.len().cmp(&count) {
+        // `()` is one NULL as well as nothing.
+        _ if count == 0 && fields == [None] => Ok(Vec::new()),
+        Ordering::Less => Err("Too few columns."),
+        Ordering::Equal => Ok(fields),
+        Ordering::Greater => Err("Too many columns."),
+    }
+}
+
+fn fields_of(text: &str) -> std::result::Result<Vec<Option<String>>, &'static str> {
     let text = text.trim();
     let inner = text.strip_prefix('(').ok_or("Missing left parenthesis.")?;
     let mut chars = inner.chars().peekable();
@@ -244,6 +255,6 @@ mod tests {
         record.format_into(&mut text, FormatSettings::default());
         assert_eq!(text, "(1,,\"a \"\"b\"\"\",\"(t)\")");
         let texts = [Some("1".into()), None, Some("a \"b\"".into()), Some("(t)".into())];
-        assert_eq!(parse(&text).unwrap(), texts);
+        assert_eq!(parse(&text, texts.len()).unwrap(), texts);
     }
 }

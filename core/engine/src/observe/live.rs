@@ -182,6 +182,7 @@ fn shown_settings(environment: &StatementEnvironment) -> Result<Rows> {
         .filter(|name| !identity::DERIVED.contains(name))
         .map(row)
         .chain(derived)
+        .chain(environment.modes.shown().map(|(name, value)| Ok(vec![text(name), text(value)])))
         .chain(custom)
         .collect()
 }

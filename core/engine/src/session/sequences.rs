@@ -148,6 +148,7 @@ pub(crate) struct StatementEnvironment {
     pub(crate) quota: Option<Arc<orrery_exec::MemoryQuota>>,
     pub(crate) txn: Arc<Txn>,
     pub(crate) read_only: bool,
+    pub(crate) modes: super::transaction::Modes,
     /// It reads at a time of the statement's choice.
     pub(crate) is_past: bool,
     pub(crate) settings: Arc<Settings>,

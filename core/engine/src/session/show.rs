@@ -3,7 +3,8 @@
 use crate::observe::live;
 use crate::session::all_settings;
 use crate::session::control::set_text;
-use crate::session::settings::{Settings, on_off};
+use crate::session::settings::Settings;
+use crate::session::transaction::Modes;
 use crate::session::{Session, StateGuard};
 use crate::statement::bind::Ready;
 use crate::statement::params::Params;
@@ -178,14 +179,11 @@ fn shown(session: &Session, state: &StateGuard, name: &str) -> Result<String> {
     if let Some(value) = all_settings::shared(&session.db, &state.settings, name) {
         return Ok(value);
     }
-    Ok(match (name, &state.explicit) {
-        ("transaction_isolation", Some(explicit)) => explicit.level.name().to_owned(),
-        ("transaction_read_only", Some(explicit)) => on_off(explicit.read_only),
-        ("transaction_read_only", None) => on_off(state.settings.read_only),
-        ("transaction_deferrable", explicit) => {
-            on_off(explicit.as_ref().is_some_and(|explicit| explicit.deferrable))
-        }
-        ("durability", _) => session.db.store.durability().to_string(),
+    if let Some((_, value)) = Modes::of(state).shown().into_iter().find(|it| it.0 == name) {
+        return Ok(value);
+    }
+    Ok(match name {
+        "durability" => session.db.store.durability().to_string(),
         _ => state.settings.show(name)?,
     })
 }

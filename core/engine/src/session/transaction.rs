@@ -2,7 +2,9 @@
 
 use crate::Settings;
 use crate::database::Inner;
+use crate::session::State;
 use crate::session::schema::ChangeInFlight;
+use crate::session::settings::on_off;
 use crate::statement::bind::OwnCatalog;
 use orrery_base::kv::{Savepoint, Transaction};
 use orrery_base::{Cx, Error, Result, SqlState, Timestamp};
@@ -209,4 +211,35 @@ pub(crate) async fn commit(db: &Arc<Inner>, cx: &Cx, txn: &Arc<Txn>, own: &OwnCa
         (Some(change), ..) => change.done(),
     }
     outcome
+}
+
+/// How the transaction at hand runs.
+#[derive(Clone, Copy)]
+pub(crate) struct Modes {
+    level: Level,
+    read_only: bool,
+    deferrable: bool,
+}
+
+impl Modes {
+    /// Those of the open block, or of a statement by itself.
+    pub(crate) fn of(state: &State) -> Modes {
+        match &state.explicit {
+            Some(it) => Modes { level: it.level, read_only: it.read_only, deferrable: it.deferrable },
+            None => Modes {
+                level: state.settings.isolation,
+                read_only: state.settings.read_only,
+                deferrable: false,
+            },
+        }
+    }
+
+    /// As settings: names and values.
+    pub(crate) fn shown(self) -> [(&'static str, String); 3] {
+        [
+            ("transaction_deferrable", on_off(self.deferrable)),
+            ("transaction_isolation", self.level.name().to_owned()),
+            ("transaction_read_only", on_off(self.read_only)),
+        ]
+    }
 }

@@ -355,6 +355,7 @@ impl Running<'_> {
             quota: self.state.quota.clone(),
             txn: self.scope.txn.clone(),
             read_only: self.scope.read_only,
+            modes: transaction::Modes::of(self.state),
             is_past: self.scope.is_past,
             settings: self.state.settings.clone(),
             run: self.state.run.clone(),

@@ -96,10 +96,7 @@ fn read_row(text: &str, of: &[Field], settings: FormatSettings) -> Result<Datum>
         let message = format!("malformed record literal: \"{text}\"");
         Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message).with_detail(detail.to_owned())
     };
-    let texts = orrery_types::record::parse(text).map_err(malformed)?;
-    if texts.len() != of.len() {
-        return Err(malformed(if texts.len() < of.len() { "Too few columns." } else { "Too many columns." }));
-    }
+    let texts = orrery_types::record::parse(text, of.len()).map_err(malformed)?;
     let field = |(of, text): (&Field, Option<String>)| {
         let text = text.map_or(Datum::Null, |text| Datum::Text(text.into()));
         Ok(Field { name: of.name.clone(), ty: type_of(&of.value), value: read(&text, &of.value, settings)? })

@@ -16,7 +16,7 @@ use orrery_parse::ast::{self, ExprKind, Name, Subscript};
 use orrery_plan::logical::Logical;
 use orrery_types::array::ArrayValue;
 use orrery_types::datum::Datum;
-use orrery_types::{Element, SqlType};
+use orrery_types::{Element, Reg, SqlType};
 use std::rc::Rc;
 
 impl Binder<'_> {
@@ -53,8 +53,14 @@ impl Binder<'_> {
         for (expr, at) in bound {
             args.push(self.coerce(expr, ty, context, at)?);
         }
+        let is_of_oids = ty == SqlType::Reg(Reg::Oid) && self.has_catalog_types();
         let ty = ty.array().unwrap_or(ty);
-        self.fold(Expr::Call { function: &arrays::CONSTRUCTOR, args, ty, position: at })
+        let array = self.fold(Expr::Call { function: &arrays::CONSTRUCTOR, args, ty, position: at })?;
+        if is_of_oids {
+            self.coerce(array, SqlType::Array(Element::OID), CastContext::Explicit, at)
+        } else {
+            Ok(array)
+        }
     }
 
     /// `ARRAY(SELECT …)`: the rows in the query's order.

@@ -385,11 +385,7 @@ impl Binder<'_> {
                         .with_detail(detail.to_owned())
                         .at(at)
                 };
-                let fields = orrery_types::record::parse(text).map_err(malformed)?;
-                if fields.len() != shape.len() {
-                    let few = fields.len() < shape.len();
-                    return Err(malformed(if few { "Too few columns." } else { "Too many columns." }));
-                }
+                let fields = orrery_types::record::parse(text, shape.len()).map_err(malformed)?;
                 let literal = |field: Option<String>| Expr::Literal {
                     value: field.map_or(Datum::Null, |text| Datum::Text(text.into())),
                     ty: SqlType::Unknown,

@@ -140,7 +140,7 @@ impl Binder<'_> {
     fn cast(&mut self, scope: &Rc<Scope>, input: &ast::Expr, ty: SqlType, at: u32) -> Result<Expr> {
         let at_input = location(input);
         let ty = if ty == SqlType::Array(Element::OID) && !self.has_catalog_types() { ty.base() } else { ty };
-        let inner = match (&input.kind, ty) {
+        let mut inner = match (&input.kind, ty) {
             // The elements are cast, not the array.
             (ExprKind::Array(items), SqlType::Array(_)) => {
                 self.array_constructor(scope, items, ty.element(), at_input)?
@@ -148,6 +148,9 @@ impl Binder<'_> {
             _ => self.expr(scope, input)?,
         };
         let at = if inner.ty() == SqlType::Unknown { at_input } else { at };
+        if matches!(ty, SqlType::Reg(Reg::Oid) | SqlType::Int4 | SqlType::Int8) {
+            inner = self.type_as_number(input, inner)?;
+        }
         if let (Some(index), SqlType::Varchar(_)) = (self.untyped(&inner), ty) {
             self.parameters.types[index] = SqlType::Varchar(None);
         }
@@ -166,9 +169,14 @@ impl Binder<'_> {
             first = left;
         };
         let begin = location(first);
-        for (op, right, at) in links.into_iter().rev() {
-            let right = (self.expr(scope, right)?, location(right));
-            value = self.operator(op, vec![(value, begin), right], at)?;
+        for (place, (op, right, at)) in links.into_iter().rev().enumerate() {
+            let mut other = self.expr(scope, right)?;
+            if place == 0 && matches!(other.ty(), SqlType::Reg(Reg::Type | Reg::Oid)) {
+                value = self.type_as_number(first, value)?;
+            } else if matches!(value.ty(), SqlType::Reg(Reg::Type | Reg::Oid)) {
+                other = self.type_as_number(right, other)?;
+            }
+            value = self.operator(op, vec![(value, begin), (other, location(right))], at)?;
         }
         Ok(value)
     }

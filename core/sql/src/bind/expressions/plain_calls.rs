@@ -8,8 +8,8 @@ use orrery_base::Result;
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext};
 use orrery_parse::ast::{self, Name};
-use orrery_types::SqlType;
 use orrery_types::datum::Datum;
+use orrery_types::{Reg, SqlType};
 use std::rc::Rc;
 
 impl Binder<'_> {
@@ -38,6 +38,16 @@ impl Binder<'_> {
         }
         let types: Vec<SqlType> = bound.iter().map(|(arg, _)| arg.ty().base()).collect();
         self.function(name, bound, at)?.ok_or_else(|| no_function(name, &types, at))
+    }
+
+    /// `pg_typeof` gives a text, and a `regtype` where a number is wanted. Other values stay as they are.
+    pub(super) fn type_as_number(&mut self, written: &ast::Expr, value: Expr) -> Result<Expr> {
+        match &written.kind {
+            ast::ExprKind::Function(call) if call.name.text == "pg_typeof" => {
+                self.coerce(value, SqlType::Reg(Reg::Type), CastContext::Explicit, written.at)
+            }
+            _ => Ok(value),
+        }
     }
 
     /// Errors: 42883, 42725, and those of the arguments' casts.
