@@ -272,7 +272,7 @@ fn is_uuid(value: &str) -> bool {
     groups.iter().map(|group| group.len()).eq([8, 4, 4, 4, 12]) && groups.iter().all(is_hex)
 }
 
-/// `YYYY-MM-DD` or `YYYY/MM/DD`, then perhaps a blank or `T` and `HH:MM[:SS[.ffffff]]`, then perhaps `Z` or `±HH[:MM]`.
+/// `YYYY-MM-DD` or `YYYY/MM/DD`, then perhaps a blank or `T` and `HH:MM[:SS[.ffffff]]`, then perhaps `Z` or `±HH[[:]MM]`.
 fn time_type(value: &str) -> Option<ColumnType> {
     if !is_date(value.get(..10)?) {
         return None;
@@ -326,7 +326,8 @@ pub(super) fn is_time(text: &str) -> bool {
 
 fn is_zone(text: &str) -> bool {
     let Some(offset) = text.strip_prefix(['+', '-']) else { return text == "Z" };
-    let (hours, minutes) = offset.split_once(':').unwrap_or((offset, "00"));
+    let without_colon = || offset.split_at_checked(2).filter(|_| offset.len() == 4);
+    let (hours, minutes) = offset.split_once(':').or_else(without_colon).unwrap_or((offset, "00"));
     let is_below = |part: &str, limit: u32| {
         part.len() == 2 && digits_only(part) && part.parse().is_ok_and(|v: u32| v < limit)
     };

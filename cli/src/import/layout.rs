@@ -59,6 +59,11 @@ impl Record {
         self.fields.iter().all(|field| field.is_quoted)
     }
 
+    /// Or dates, or the like.
+    fn has_numbers(&self) -> bool {
+        self.fields.iter().any(|field| ColumnType::of(field.text.trim()) != ColumnType::Text)
+    }
+
     fn has_only_text(&self) -> bool {
         self.fields
             .iter()
@@ -113,6 +118,9 @@ pub fn judge(sample: &[u8], is_whole: bool, told: &Told, name: &str) -> Result<L
         }
         has_names
     });
+    if told.has_names.is_none() && told.skip.is_none() && has_names && width == 2 {
+        notes.extend(doubt_of_title(&records[first_index..], lines_before));
+    }
     let all_quoted = records.iter().all(Record::is_all_quoted);
     Ok(Layout { dialect, skip, group_count, has_names, width, all_quoted, notes })
 }
@@ -239,13 +247,26 @@ fn title_count(records: &[Record], width: usize) -> usize {
             // A spreadsheet gives all lines the same number of fields.
             true if width > 2 => present_count <= 1,
             true => {
-                let has_numbers = records[index + 1..].iter().any(|it| !it.has_only_text());
-                present_count <= 1 && next.is_some_and(Record::has_only_text) && has_numbers
+                let has_numbers = records[index + 1..].iter().any(Record::has_numbers);
+                let is_set_apart = present_count == 0
+                    || next.is_some_and(|next| next.present_count() == 0 || next.line > record.line + 1);
+                let is_above_names = records[index + 1..].iter().find(|it| it.present_count() > 0);
+                present_count <= 1
+                    && is_above_names.is_some_and(Record::has_only_text)
+                    && (has_numbers || is_set_apart)
             }
             false => present_count <= (width / 2).max(1),
         }
     };
     (0..records.len().min(TITLE_COUNT_MAX)).take_while(|&index| is_title(index)).count()
+}
+
+/// Above two columns of texts, one text may be a title as well as the name of the first.
+fn doubt_of_title(records: &[Record], lines_before: u64) -> Option<String> {
+    let [first, second, ..] = records else { return None };
+    let (line, has_one_name) = (lines_before + first.line, first.fields.get(1)?.is_absent(true));
+    (has_one_name && second.has_only_text())
+        .then(|| format!("line {line} was taken for the names; if it is a title, say --skip {line}"))
 }
 
 /// How many records group the columns; what is found is noted.

@@ -265,7 +265,8 @@ impl Rows {
         let text = field.text.as_str();
         let is_null = match text.is_empty() {
             true => !field.is_quoted || !is_text || self.null.as_deref() == Some(""),
-            false => !field.is_quoted && self.null.as_deref() == Some(text),
+            // Where all fields stand in quotes, these tell nothing.
+            false => (!field.is_quoted || self.layout.all_quoted) && self.null.as_deref() == Some(text),
         };
         match (is_null, is_text) {
             (true, _) => None,

@@ -74,6 +74,32 @@ fn titles_names_and_empty_rows() {
 }
 
 #[test]
+fn titles_above_two_columns_of_texts() {
+    let rows = "code,name\nAA,American\nB6,JetBlue\n";
+    check("apart.csv", format!("Airlines,\n,\n{rows}").as_bytes(), &[], rows, "lines 1 to 2 are a title");
+    check("blank.csv", format!("Airlines,\n\n{rows}").as_bytes(), &[], rows, "lines 1 to 2 are a title");
+    let close = format!("Airlines,\n{rows}");
+    check(
+        "close.csv",
+        close.as_bytes(),
+        &[],
+        &format!("airlines,column2\n{rows}"),
+        "if it is a title, say --skip 1",
+    );
+    check("told.csv", close.as_bytes(), &["--skip", "1"], rows, "");
+}
+
+#[test]
+fn long_names_are_cut_and_stay_apart() {
+    let (long, home) = ("x".repeat(70), tempfile::tempdir().unwrap());
+    let done = import(home.path(), "a.csv", format!("{long}a,{long}b\n1,2\n").as_bytes(), &["--create"]);
+    assert!(done.status == 0 && done.err.contains("NOTICE"), "{done:?}");
+    let shown = table(home.path());
+    let (first, second) = shown.strip_suffix("\n1,2\n").unwrap().split_once(',').unwrap();
+    assert!(first == &long[..63] && second != first && second.len() <= 63, "{shown}");
+}
+
+#[test]
 fn groups_above_the_names() {
     let rows = "id,name,day,amount,tax\n1,a,2024-01-01,5,2\n2,b,2024-01-02,6,3\n";
     let grouped = format!("Details,,,Values,\n{rows}");
@@ -149,6 +175,10 @@ fn dates_and_numbers_as_people_write_them() {
         "date timestamp without time zone\n"
     );
     assert_eq!(
+        types("2024-03-05T08:15:00+0530;2024-03-05 08:15-03:30\n", ""),
+        "timestamp with time zone timestamp with time zone\n"
+    );
+    assert_eq!(
         types("5 Mar 2024;1\n17 Mar 2024;2\n", "column x stays text, though it looks like dates"),
         "text integer\n"
     );
@@ -172,6 +202,8 @@ fn quotes_around_nothing() {
         "a,b,c\n1,,x\n,2024-01-01,\"\"\n",
         "",
     );
+    check("all.csv", b"\"a\",\"b\"\n\"1\",\"NA\"\n\"NA\",\"x\"\n", &["--null", "NA"], "a,b\n1,\n,x\n", "");
+    check("some.csv", b"a,b\n1,\"NA\"\n2,NA\n", &["--null", "NA"], "a,b\n1,NA\n2,\n", "");
 }
 
 #[test]
