@@ -189,6 +189,18 @@ static void arrow_through(void)
     CHECK(orrery_disconnect(connection) == ORRERY_OK && orrery_close(database) == ORRERY_OK);
 }
 
+/* The place of an error counts from the start of the whole text, whatever finds it. */
+static void places(void)
+{
+    orrery_database *database;
+    orrery_connection *connection;
+    CHECK(orrery_open(":memory:", NULL, &database) == ORRERY_OK && orrery_connect(database, &connection) == ORRERY_OK);
+    CHECK(orrery_run(connection, "select 1; selekt 2") != ORRERY_OK && orrery_error_position() == 11);
+    CHECK(orrery_run(connection, "select 1; select * from nope") != ORRERY_OK && orrery_error_position() == 25);
+    CHECK(orrery_run(connection, "select 1; select nope") != ORRERY_OK && orrery_error_position() == 18);
+    CHECK(orrery_disconnect(connection) == ORRERY_OK && orrery_close(database) == ORRERY_OK);
+}
+
 int main(void)
 {
     CHECK(orrery_error_sqlstate() == NULL && orrery_error_position() == 0);
@@ -196,6 +208,7 @@ int main(void)
     closed_handles();
     interrupts();
     arrow_through();
+    places();
     puts("misuse: fine");
     return 0;
 }

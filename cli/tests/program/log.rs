@@ -53,6 +53,32 @@ fn a_link_is_the_file_it_leads_to() {
 }
 
 #[test]
+fn the_log_stays_behind_when_the_process_changes_its_folder() {
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    fs::create_dir(home.join("elsewhere")).unwrap();
+    // Enough for further segments of the log.
+    let rows = "insert into t select repeat(md5(g::text), 30) from generate_series(1, 2000) g;";
+    let mut child =
+        left_open(home, "a.db", &format!("create table t (b text);\n\\cd elsewhere\n{}", rows.repeat(10)));
+    child.kill().and_then(|()| child.wait()).unwrap();
+    assert_eq!(fs::read_dir(home.join("elsewhere")).unwrap().count(), 0);
+    assert_eq!(count(home, "a.db").ok(), "count\n20000\n");
+}
+
+#[test]
+fn a_load_beyond_memory_leaves_one_file_of_about_its_size() {
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    let load = "create table t (i int primary key, b text);
+        insert into t select g, repeat(md5(g::text), 15) from generate_series(1, 60000) g";
+    run(home, &["a.db", "-o", "memory=16MB", "-c", load], "").ok();
+    let bytes = fs::copy(home.join("a.db"), home.join("copy.db")).unwrap();
+    assert!(bytes < 2 * 60_000 * 480, "{bytes}");
+    assert_eq!(count(home, "copy.db").ok(), "count\n60000\n");
+}
+
+#[test]
 fn a_file_without_its_log_is_refused_and_salvage_tells_the_loss() {
     let home = tempfile::tempdir().unwrap();
     let home = home.path();

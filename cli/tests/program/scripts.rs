@@ -100,3 +100,48 @@ fn a_verb_is_no_database() {
     run(home.path(), &["shop", "-c", "SELECT 1"], "").ok();
     assert!(home.path().join("shop").exists() && !home.path().join("exprot").exists());
 }
+
+#[test]
+fn names_with_a_schema_have_no_zero_byte() {
+    let home = tempfile::tempdir().unwrap();
+    let script =
+        "CREATE SCHEMA s; CREATE FUNCTION s.f() RETURNS int RETURN 1; CREATE TABLE t AS SELECT s.f();
+        SELECT f, s.f() FROM t;\nCOPY s.t FROM stdin;\n\\.\n";
+    let done = run(home.path(), &["a.db", "--csv"], script);
+    assert!(done.out == "f,f\n1,1\n" && done.err.contains("relation \"s.t\" does not exist"), "{done:?}");
+}
+
+#[test]
+fn many_columns_of_one_name_take_no_time() {
+    let (home, begun) = (tempfile::tempdir().unwrap(), std::time::Instant::now());
+    let shown =
+        run(home.path(), &[":memory:", "--format", "jsonl"], &format!("SELECT 1{};", ", 1".repeat(1599)))
+            .ok();
+    assert!(shown.ends_with("\"?column?_1600\":1}\n") && begun.elapsed().as_secs() < 10, "{shown}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn budgets_keep_to_the_limit_of_the_process() {
+    let limited = "ulimit -v 1000000; exec \"$0\" :memory: -A -t -c \"$1\"";
+    let asked = "SELECT limit_bytes < 1000000 * 1024 / 2 FROM orrery.memory WHERE name = 'pool'";
+    let done = std::process::Command::new("sh")
+        .args(["-c", limited, env!("CARGO_BIN_EXE_orrery"), asked])
+        .output()
+        .unwrap();
+    assert_eq!(done.stdout, b"t\n", "{done:?}");
+}
+
+#[test]
+fn a_new_table_costs_the_same_among_many() {
+    let home = tempfile::tempdir().unwrap();
+    let time = |count: u32| {
+        let script: String =
+            (0..count).map(|n| format!("CREATE TABLE t{n} (id int PRIMARY KEY, a text);\n")).collect();
+        let begun = std::time::Instant::now();
+        run(home.path(), &[":memory:", "-q"], &script).ok();
+        begun.elapsed()
+    };
+    // The square would be a hundred times. A busy machine gets further tries.
+    assert!((0..3).any(|_| time(3000) < 35 * time(300)));
+}

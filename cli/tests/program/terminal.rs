@@ -132,3 +132,27 @@ fn an_interrupt_cancels_the_statement_and_the_session_goes_on() {
     terminal.key("\u{4}");
     assert!(terminal.child.wait().unwrap().success());
 }
+
+#[test]
+fn lines_typed_ahead_all_run_and_are_remembered_behind_a_kill() {
+    let home = tempfile::tempdir().unwrap();
+    let mut terminal = Terminal::open(home.path());
+    terminal.key("SELECT pg_sleep(0.2);\rSELECT 100 + 1;\rSELECT 100 + 2;\rSELECT 100 + 3;\r");
+    for answer in ["101 │", "102 │", "103 │", "=> "] {
+        terminal.wait_for(answer);
+    }
+    terminal.child.kill().and_then(|()| terminal.child.wait()).unwrap();
+    let history = std::fs::read_to_string(home.path().join(".orrery_history")).unwrap();
+    assert!(history.contains("SELECT 100 + 1;") && history.contains("SELECT 100 + 3;"), "{history}");
+}
+
+#[test]
+fn whoever_wants_to_leave_can() {
+    let home = tempfile::tempdir().unwrap();
+    for keys in ["quit\r", "exit\r", "SELECT 1\r\\q\r"] {
+        let mut terminal = Terminal::open(home.path());
+        terminal.line("help", "list the tables");
+        terminal.key(keys);
+        assert!(terminal.child.wait().unwrap().success(), "{keys}");
+    }
+}

@@ -7,7 +7,7 @@ use crate::tools;
 use std::fs;
 use std::path::Path;
 
-const WARNINGS: &[&str] = &["-Wall", "-Wextra", "-Werror", "-g"];
+const WARNINGS: &[&str] = &["-Wall", "-Wextra", "-pedantic", "-Werror", "-g"];
 /// Of the C library's own allocations none may be lost; what Rust's run time keeps for the life of the process is no leak.
 const VALGRIND: &[&str] = &[
     "-q",
