@@ -25,9 +25,21 @@ const RUNTIME: Runtime = Runtime {
     spawn: |future| drop(madsim::task::spawn(future)),
 };
 
+/// Unoptimised frames are large.
+const STACK_BYTES: usize = 16 << 20;
+
+/// On a thread of its own: madsim can seed the hash tables of a thread only once.
 pub fn run(seed: u64, options: &str, journal: &Journal) -> Verdict {
-    let runtime = madsim::runtime::Runtime::with_seed_and_config(seed, madsim::Config::default());
-    runtime.block_on(scenario(seed, Machine::new(seed, options, RUNTIME), journal))
+    let log = tracing::dispatcher::get_default(Clone::clone);
+    let world = || {
+        let _logging = tracing::dispatcher::set_default(&log);
+        let runtime = madsim::runtime::Runtime::with_seed_and_config(seed, madsim::Config::default());
+        runtime.block_on(scenario(seed, Machine::new(seed, options, RUNTIME), journal))
+    };
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, world);
+        thread.expect("there is room for a thread").join().expect("a panic ends the process")
+    })
 }
 
 async fn scenario(seed: u64, machine: Machine, journal: &Journal) -> Verdict {

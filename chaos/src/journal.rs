@@ -4,6 +4,9 @@ use orrery_base::task::lock;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::{fmt, io};
+use tracing::Level;
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::layer::SubscriberExt;
 
 /// Before the part of a line that is counted.
 const MARK: &str = " => ";
@@ -16,11 +19,11 @@ impl Journal {
     pub fn of<T>(run: impl FnOnce(&Journal) -> T) -> (T, String) {
         let journal = Journal::default();
         let writer = journal.clone();
-        let log = tracing_subscriber::fmt().without_time().with_max_level(tracing::Level::DEBUG);
-        let answer =
-            tracing::subscriber::with_default(log.with_writer(move || writer.clone()).finish(), || {
-                run(&journal)
-            });
+        let log = tracing_subscriber::fmt().without_time().with_ansi(false).with_max_level(Level::DEBUG);
+        // madsim numbers its tasks through all runs of a process, so its own lines never come again.
+        let sources = Targets::new().with_default(Level::DEBUG).with_target("madsim", LevelFilter::OFF);
+        let log = log.with_writer(move || writer.clone()).finish().with(sources);
+        let answer = tracing::subscriber::with_default(log, || run(&journal));
         (answer, journal.text())
     }
 
