@@ -43,7 +43,8 @@ pub fn read(path: &Path) -> Result<Vec<Sample>, String> {
 
 /// Holds a fifth of the statements out. The database knows which, and judges the model by those.
 pub fn split(samples: Vec<Sample>) -> Result<Split, String> {
-    let (held_out, training): (Vec<_>, Vec<_>) = samples.into_iter().partition(|it| is_held_out(it.statement));
+    let (held_out, training): (Vec<_>, Vec<_>) =
+        samples.into_iter().partition(|it| is_held_out(it.statement));
     if held_out.is_empty() || training.is_empty() {
         return Err("too few statements: some must have an id that 5 divides, and some another".to_owned());
     }
