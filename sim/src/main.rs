@@ -116,13 +116,14 @@ fn run(arguments: &Arguments, output: &mut Output) -> u8 {
     let start = Instant::now();
     let mut reached: BTreeMap<&'static str, u64> = BTreeMap::new();
     let mut worst = 0;
-    let mut hashes = 0;
+    let (mut hashes, mut count) = (0, 0);
     if arguments.seeds.len() > 1 && canary_lives() {
         output.complain(format_args!("the checkers do not see a wrong row: what they pass means nothing"));
         return 1;
     }
     for &seed in &arguments.seeds {
         let report = run_watched(seed, &arguments.options());
+        count += 1;
         for line in &report.trace {
             output.line(format_args!("{line}"));
         }
@@ -151,7 +152,7 @@ fn run(arguments: &Arguments, output: &mut Output) -> u8 {
             break;
         }
     }
-    summarise(arguments, &reached, start, hashes, output);
+    summarise(arguments, &reached, (count, start), hashes, output);
     let missed: Vec<_> =
         arguments.probes.iter().filter(|probe| !reached.contains_key(probe.as_str())).collect();
     if worst == 0 && !missed.is_empty() {
@@ -164,7 +165,7 @@ fn run(arguments: &Arguments, output: &mut Output) -> u8 {
 fn summarise(
     arguments: &Arguments,
     reached: &BTreeMap<&'static str, u64>,
-    start: Instant,
+    (count, start): (u32, Instant),
     hashes: u64,
     output: &mut Output,
 ) {
@@ -175,9 +176,8 @@ fn summarise(
         output.line(format_args!("{count:>10}  {name}"));
     }
     let elapsed = start.elapsed();
-    let each = elapsed.as_secs_f64() * 1e3 / arguments.seeds.len().max(1) as f64;
+    let each = elapsed.as_secs_f64() * 1e3 / f64::from(count.max(1));
     output.line(format_args!("trace hash of all {hashes:016x}"));
-    let count = arguments.seeds.len();
     output.line(format_args!("{count} seeds in {:.1} s, {each:.1} ms each", elapsed.as_secs_f64()));
 }
 
