@@ -228,3 +228,116 @@ fn a_row_has_the_columns_of_the_plan_that_read_it() {
     let rows: Vec<_> = stream.collect::<Result<_, _>>().unwrap();
     assert_eq!(rows[0].get::<i32>(1).unwrap(), 2);
 }
+
+const WITHOUT_KEY: &str =
+    "create table h (a integer not null, b varchar(3) default 'new', c integer check (c < 9), at timestamp);
+    create index by_a on h (a); create unique index by_c on h (c)";
+
+fn texts(connection: &mut Connection, sql: &str) -> Vec<String> {
+    let rows = connection.query(sql, &[]).unwrap();
+    rows.map(|row| row.unwrap().text(0).unwrap().unwrap()).collect()
+}
+
+/// A table without a key, for which row ids are reserved.
+fn open_without_key() -> (Database, Connection) {
+    let (db, mut connection) = open();
+    connection.run(WITHOUT_KEY).unwrap();
+    connection.run("insert into h values (0, 'old', 0)").unwrap();
+    (db, connection)
+}
+
+/// Runs a change in the open block, if the point path alone can.
+fn at_once(connection: &mut Connection, sql: &str) -> Option<u64> {
+    let statement = connection.prepare(sql).unwrap();
+    connection.try_point(&statement, &[], &mut |_| {})
+}
+
+#[test]
+fn both_paths_agree_on_a_table_without_a_key() {
+    let ((db, mut one), (_db, mut other)) = (open_without_key(), open_without_key());
+    for (values, expected) in [
+        ("1, 'x', 1", Ok(1)),
+        ("1, 'x', null", Ok(1)),
+        ("1, 'x', null", Ok(1)),
+        ("2, 'x', 1", Err("23505")),
+        ("null, 'x', 2", Err("23502")),
+        ("2, 'x', 9", Err("23514")),
+        ("2, 'long', 2", Err("22001")),
+        ("2, null, 1 + 1", Ok(1)),
+    ] {
+        let expected = expected.map_err(str::to_owned);
+        assert_eq!(short(&mut one, &format!("insert into h values ({values})"), &[]), expected);
+        let general = format!("insert into h values ({values}) returning a");
+        assert_eq!(long(&mut other, &general, &[]), expected);
+    }
+    for condition in ["true", "a = 1", "c = 2", "c is null"] {
+        let sql = format!("select ctid::text || h::text from h where {condition} order by ctid");
+        assert_eq!(texts(&mut one, &sql), texts(&mut other, &sql));
+    }
+    assert!(db.check().unwrap().1.is_empty());
+}
+
+#[test]
+fn rows_without_a_key_get_defaults_and_an_id_each() {
+    const INSERT: &str = "insert into h (a, at) values (7, current_timestamp)";
+    let (db, mut one) = open_without_key();
+    let mut sessions = [db.connect(), db.connect()];
+    sessions.iter_mut().for_each(|it| it.run("begin").unwrap());
+    let mut general_count = 0;
+    for turn in 0..3000 {
+        let session = &mut sessions[turn % 2];
+        if at_once(session, INSERT).is_none() {
+            general_count += 1;
+            session.run(INSERT).unwrap();
+        }
+    }
+    assert_eq!(general_count, 2, "only to reserve more ids");
+    let own = "select count(*) from h where a = 7 and b = 'new' and at = localtimestamp";
+    assert_eq!(texts(&mut sessions[0], own), ["1500"]);
+    sessions[0].run("commit").unwrap();
+    sessions[1].run("rollback").unwrap();
+    assert_eq!(texts(&mut one, "select count(*) from h"), ["1501"]);
+    one.run("truncate h; insert into h values (1); insert into h values (1)").unwrap();
+    one.run("alter table h add column id serial primary key; alter table h drop column id").unwrap();
+    one.run("insert into h values (1); insert into h values (1)").unwrap();
+    assert_eq!(texts(&mut one, "select count(*) from h"), ["4"]);
+    assert!(db.check().unwrap().1.is_empty());
+}
+
+#[test]
+fn a_table_without_a_key_keeps_its_privileges_policies_and_references() {
+    let (_db, mut connection) = open_without_key();
+    let insert =
+        |connection: &mut Connection, a: i32| short(connection, "insert into h values ($1)", &[a.into()]);
+    assert_eq!(insert(&mut connection, 1), Ok(1));
+    connection.run("create role guest; set role guest").unwrap();
+    assert_eq!(insert(&mut connection, 1), Err("42501".into()));
+    connection
+        .run("reset role; grant insert on h to guest; alter table h enable row level security")
+        .unwrap();
+    connection.run("create policy small on h with check (a < 5); set role guest").unwrap();
+    assert_eq!(insert(&mut connection, 1), Ok(1));
+    assert_eq!(insert(&mut connection, 5), Err("42501".into()));
+    connection.run("reset role; begin read only").unwrap();
+    assert_eq!(insert(&mut connection, 1), Err("25006".into()));
+    connection.run("rollback; truncate h; alter table h add foreign key (a) references t").unwrap();
+    connection.run("insert into t values (1, 1)").unwrap();
+    assert_eq!(insert(&mut connection, 1), Ok(1));
+    assert_eq!(insert(&mut connection, 2), Err("23503".into()));
+}
+
+#[test]
+fn rows_without_a_key_are_phantoms_to_serializable() {
+    for read in ["select count(*) from h", "select count(*) from h where a = 1"] {
+        let (db, one) = open_without_key();
+        let mut sessions = [one, db.connect()];
+        for session in &mut sessions {
+            session.run(&format!("begin isolation level serializable; {read}")).unwrap();
+        }
+        for session in &mut sessions {
+            assert_eq!(at_once(session, "insert into h values (1)"), Some(1));
+        }
+        let ends = sessions.each_mut().map(|session| session.run("commit").map_err(code));
+        assert_eq!(ends, [Ok(()), Err("40001".into())], "{read}");
+    }
+}

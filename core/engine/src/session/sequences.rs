@@ -23,7 +23,7 @@ use orrery_expr::functions::{AdvisoryCall, Run, SessionSequences};
 use orrery_sql::ddl::SEQUENCE_VALUES;
 use orrery_sql::system::Live;
 use orrery_store::{Txn, TxnOptions};
-use orrery_types::catalog::{Catalog, Sequence, is_temporary};
+use orrery_types::catalog::{Catalog, Sequence, Table, is_temporary};
 use orrery_types::datum::Datum;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -60,6 +60,12 @@ impl Block {
 }
 
 impl Sequences {
+    /// Takes a row id for a table without a primary key, if one is reserved.
+    pub(crate) fn take_row_id(&self, catalog: &Catalog, table: &Table) -> Option<i64> {
+        let sequence = catalog.sequences.get(&table.row_id_sequence?)?;
+        self.take(sequence, 1).map(|run| run.0)
+    }
+
     /// Takes at most `count` consecutive values of what is reserved.
     fn take(&self, sequence: &Sequence, count: u32) -> Option<Run> {
         let mut state = lock(&self.0);

@@ -29,7 +29,7 @@ use orrery_sql::bind::BindSettings;
 use orrery_sql::bind::Bound;
 use orrery_store::{Txn, TxnOptions};
 use orrery_types::SqlType;
-use orrery_types::catalog::Catalog;
+use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -446,7 +446,8 @@ fn run_in(
         Ok(())
     };
     let moment = Moment { transaction_start: scope.start, format: entry.settings.format };
-    let at = PointWorld { world: &db.world, txn, params, moment };
+    let next_row_id = &|table: &Table| db.sequences.take_row_id(&entry.catalog, table);
+    let at = PointWorld { world: &db.world, txn, params, moment, next_row_id };
     match point.try_run(&at, &mut buffers.scratch, &mut take) {
         Ok(PointOutcome::Done(row_count)) => Step::Done(row_count),
         Ok(PointOutcome::Missing(page)) => Step::Missing(page),

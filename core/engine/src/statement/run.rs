@@ -23,7 +23,7 @@ use crate::tuning;
 use orrery_base::kv::{Isolation, Transaction};
 use orrery_base::{Cx, Error, Result, SqlState, probe};
 use orrery_exec as exec;
-use orrery_exec::point::{PointOutcome, PointPlan, PointWorld};
+use orrery_exec::point::{PointOutcome, PointWorld};
 use orrery_exec::{DmlOutcome, ExecContext, Parts, Query};
 use orrery_expr::eval::single::Moment;
 use orrery_parse::ast::{Level, Statement as Ast};
@@ -32,7 +32,7 @@ use orrery_sql::bind::{Bound, Control};
 use orrery_sql::ddl::{self, Ddl};
 use orrery_store::{Txn, TxnOptions};
 use orrery_types::SqlType;
-use orrery_types::catalog::Catalog;
+use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -391,9 +391,7 @@ impl Running<'_> {
 
     async fn dml(&mut self, statement: &Statement, ready: &Ready, params: &[Datum]) -> Result<Execution> {
         let types = param_types(statement);
-        if let Some(point) = ready.point.as_ref().filter(|point| point.is_write())
-            && let Some(row_count) = self.change_point(point, types, params).await?
-        {
+        if let Some(row_count) = self.change_point(ready, types, params).await? {
             return Ok(Execution::Done(Tag::rows(command_of(statement), row_count)));
         }
         let mut context = self.context(&ready.catalog, types, params)?;
@@ -458,9 +456,7 @@ impl Running<'_> {
         params: &[Datum],
     ) -> Result<u64> {
         let types = param_types(statement);
-        if let Some(point) = ready.point.as_ref().filter(|point| point.is_write())
-            && let Some(row_count) = self.change_point(point, types, params).await?
-        {
+        if let Some(row_count) = self.change_point(ready, types, params).await? {
             return Ok(row_count);
         }
         let context = self.context(&ready.catalog, types, params)?;
@@ -470,15 +466,17 @@ impl Running<'_> {
     /// Changes one row by its key without a plan; `None` when the general path must do it.
     async fn change_point(
         &mut self,
-        point: &PointPlan,
+        ready: &Ready,
         types: &[SqlType],
         params: &[Datum],
     ) -> Result<Option<u64>> {
+        let Some(point) = ready.point.as_ref().filter(|point| point.is_write()) else { return Ok(None) };
         let moment = Moment { transaction_start: self.scope.start, format: self.state.settings.format };
         let PointBuffers { params: widened, scratch } = self.state.points.buffers();
         let Some(params) = point::fitting(types, params, widened) else { return Ok(None) };
         let txn = &*self.scope.txn;
-        let at = PointWorld { world: self.cx.world(), txn, params, moment };
+        let next_row_id = &|table: &Table| self.session.db.sequences.take_row_id(&ready.catalog, table);
+        let at = PointWorld { world: self.cx.world(), txn, params, moment, next_row_id };
         for _ in 0..POINT_LOAD_COUNT_MAX {
             match point.try_run(&at, scratch, &mut |_| Ok(()))? {
                 PointOutcome::Done(row_count) => {

@@ -1,4 +1,4 @@
-//! The short path of point statements: SELECT, INSERT, UPDATE and DELETE of one row by its full primary key, and SELECT of the first
+//! The short path of point statements: INSERT of one row; SELECT, UPDATE and DELETE of one row by its full primary key; and SELECT of the first
 //! or last row in the key's order (the head of a queue), prepared once and run without a plan, and mostly without an array or an allocation that could be reused.
 //!
 //! [`shape`] recognises the statements, [`write`] changes rows, [`row`] is what a SELECT found.
@@ -103,6 +103,8 @@ pub struct PointWorld<'a> {
     pub params: &'a [Datum],
     /// What values may depend on beside them. A SELECT does not look at it.
     pub moment: Moment,
+    /// Takes the next row id of a table without a primary key; `None` when none is reserved, which the general path then does.
+    pub next_row_id: &'a (dyn Fn(&Table) -> Option<i64> + Sync),
 }
 
 impl PointPlan {

@@ -221,7 +221,7 @@ fn insert(statement: &Insert) -> Option<Shape> {
         && statement.returning.is_none()
         && statement.skip.is_none()
         && statement.relations.is_none();
-    if !is_plain || table.primary_key.is_empty() {
+    if !is_plain {
         return None;
     }
     let row = match &statement.source.root.op {

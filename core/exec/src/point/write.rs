@@ -56,12 +56,9 @@ impl PointPlan {
         if at.txn.wants_relief() || !self.new_row(at, values, new)? || !self.is_accepted(at, new) {
             return Ok(PointOutcome::Fallback);
         }
-        if let Some(obstacle) = obstacle(at, self.table.tree, key)? {
+        let has_key = !self.table.primary_key.is_empty();
+        if has_key && let Some(obstacle) = obstacle(at, self.table.tree, key)? {
             return Ok(obstacle);
-        }
-        if self.indexes.is_empty() {
-            at.txn.put(self.table.tree, key, new)?;
-            return Ok(PointOutcome::Done(1));
         }
         if !self.entries(new, key, entries)? {
             return Ok(PointOutcome::Fallback);
@@ -70,6 +67,16 @@ impl PointPlan {
             if let Some(obstacle) = obstacle(at, tree, &entry.key)? {
                 return Ok(obstacle);
             }
+        }
+        // Last, so that a run that is given up leaves no gap among the ids. Entries that may repeat end in the id.
+        if !has_key {
+            let Some(id) = (at.next_row_id)(&self.table) else { return Ok(PointOutcome::Fallback) };
+            encode::row_id_key(id, key);
+            self.entries(new, key, entries)?;
+        }
+        if self.indexes.is_empty() {
+            at.txn.put(self.table.tree, key, new)?;
+            return Ok(PointOutcome::Done(1));
         }
         all_or_none(at.txn, || {
             at.txn.put(self.table.tree, key, new)?;
