@@ -341,3 +341,53 @@ fn rows_without_a_key_are_phantoms_to_serializable() {
         assert_eq!(ends, [Ok(()), Err("40001".into())], "{read}");
     }
 }
+
+/// Runs `change` at this level while another transaction holds row 1 by `holder`, and ends with `end` once the change waits.
+fn behind(holder: &str, end: &str, level: &str, change: &str) -> (Result<u64, String>, Option<i64>) {
+    let (db, mut one) = open();
+    let (mut two, mut watcher) = (db.connect(), db.connect());
+    one.run("create index by_a on t (a); insert into t values (1, 1)").unwrap();
+    one.run(&format!("begin; {holder}")).unwrap();
+    two.run(&format!("begin isolation level {level}")).unwrap();
+    let outcome = std::thread::scope(|scope| {
+        let waiter = scope.spawn(|| short(&mut two, change, &[]));
+        while !waiter.is_finished()
+            && texts(&mut watcher, "select 1 from pg_locks where not granted").is_empty()
+        {
+            std::thread::yield_now();
+        }
+        one.run(end).unwrap();
+        waiter.join().unwrap()
+    });
+    two.run("commit").unwrap();
+    assert!(db.check().unwrap().1.is_empty());
+    (outcome, a_of(&mut one, 1))
+}
+
+#[test]
+fn a_change_waits_for_its_row_and_judges_the_newest_version() {
+    let (add, delete) = ("update t set a = a + 1 where id = 1", "delete from t where id = 1");
+    let (add_to_one, moved) = (&format!("{add} and a = 1"), "update t set id = 2 where id = 1");
+    let lost = || Err("40001".to_owned());
+    assert_eq!(behind(add, "commit", "read committed", add), (Ok(1), Some(3)));
+    assert_eq!(behind(add, "commit", "read committed", add_to_one), (Ok(0), Some(2)));
+    assert_eq!(behind(add, "commit", "read committed", delete), (Ok(1), None));
+    assert_eq!(behind(delete, "commit", "read committed", add), (Ok(0), None));
+    assert_eq!(behind(moved, "commit", "read committed", add), (Ok(0), None));
+    for level in ["repeatable read", "serializable"] {
+        assert_eq!(behind(add, "commit", level, add), (lost(), Some(2)));
+        assert_eq!(behind(delete, "commit", level, add), (lost(), None));
+        assert_eq!(behind(delete, "rollback", level, add), (Ok(1), Some(2)));
+    }
+}
+
+#[test]
+fn the_wait_for_a_row_ends_with_lock_timeout() {
+    let (db, mut one) = open();
+    let mut two = db.connect();
+    one.run("insert into t values (1, 1); begin; select from t for share").unwrap();
+    two.run("set lock_timeout = 1").unwrap();
+    assert_eq!(short(&mut two, "update t set a = 2 where id = 1", &[]), Err("55P03".into()));
+    one.run("commit").unwrap();
+    assert_eq!(a_of(&mut two, 1), Some(1));
+}

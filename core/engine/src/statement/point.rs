@@ -451,6 +451,6 @@ fn run_in(
     match point.try_run(&at, &mut buffers.scratch, &mut take) {
         Ok(PointOutcome::Done(row_count)) => Step::Done(row_count),
         Ok(PointOutcome::Missing(page)) => Step::Missing(page),
-        Ok(PointOutcome::Fallback) | Err(_) => Step::General,
+        Ok(PointOutcome::Locked | PointOutcome::Fallback) | Err(_) => Step::General,
     }
 }

@@ -484,6 +484,7 @@ impl Running<'_> {
                     return Ok(Some(row_count));
                 }
                 PointOutcome::Missing(page) => txn.load(self.cx, page).await?,
+                PointOutcome::Locked => point.wait_for_row(self.cx, txn, scratch).await?,
                 PointOutcome::Fallback => return Ok(None),
             }
         }

@@ -3,9 +3,10 @@
 //!
 //! [`shape`] recognises the statements, [`write`] changes rows, [`row`] is what a SELECT found.
 //!
-//! Invariant P1: this path does only what surely succeeds at once. Whatever else turns up (a lock that must wait, a row
-//! changed since the snapshot, a conflict, a NULL where none may be, a value that cannot be computed) is handed to the general
-//! path ([`PointOutcome::Fallback`]), which then raises the right error. Nothing has been written at that point.
+//! Invariant P1: this path does only what surely succeeds at once. Whatever else turns up (a row changed since the snapshot, a
+//! conflict, a NULL where none may be, a value that cannot be computed) is handed to the general path
+//! ([`PointOutcome::Fallback`]), which then raises the right error. For a page, and for the lock of the row to be changed, the
+//! caller may wait and run it again. Nothing has been written at that point.
 
 mod row;
 mod shape;
@@ -78,6 +79,8 @@ pub enum PointOutcome {
     Done(u64),
     /// A page is not in memory: load it and run again.
     Missing(PagePtr),
+    /// Another transaction holds the row to be changed: [`PointPlan::wait_for_row`] and run again.
+    Locked,
     /// The general path must run the statement.
     Fallback,
 }

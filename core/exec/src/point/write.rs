@@ -3,8 +3,8 @@
 
 use super::{Action, Operand, PointOutcome, PointPlan, PointScratch, PointWorld, constant};
 use crate::entries::{delete_entry, put_entry};
-use orrery_base::kv::{Isolation, Lookup, ReadMode, RowLock, Transaction};
-use orrery_base::{Result, TreeId, plant};
+use orrery_base::kv::{Isolation, Lookup, ReadMode, RowLock, Transaction, Wait};
+use orrery_base::{Cx, Result, TreeId, plant};
 use orrery_expr::eval::single::OneRow;
 use orrery_types::catalog::Entries;
 use orrery_types::codec::{PhysicalType, RowView, RowWriter};
@@ -45,6 +45,11 @@ fn all_or_none(txn: &dyn Transaction, write: impl FnOnce() -> Result<()>) -> Res
 }
 
 impl PointPlan {
+    /// Takes the lock that a run with this `scratch` found [`PointOutcome::Locked`]. Errors: 40P01, 55P03, 57014.
+    pub async fn wait_for_row(&self, cx: &Cx, txn: &dyn Transaction, scratch: &PointScratch) -> Result<()> {
+        txn.lock(cx, self.table.tree, &scratch.key, self.lock(), Wait::Block).await.map(drop)
+    }
+
     pub(super) fn insert(
         &self,
         at: &PointWorld<'_>,
@@ -107,7 +112,7 @@ impl PointPlan {
             return Ok(outcome);
         }
         if !txn.try_lock(tree, key, self.lock())? {
-            return Ok(PointOutcome::Fallback);
+            return Ok(PointOutcome::Locked);
         }
         if !plant!(at.world, SkipRecheckAfterLock) {
             old.clear();
