@@ -48,6 +48,8 @@ const PASSES: &[&str] = &[
     "--low-memory-unused",
     "--skip-pass=memory-packing",
     "--skip-pass=local-cse",
+    // V8 compiles a function whole at its first call: what is inlined and never runs is paid for at every start.
+    "--one-caller-inline-max-function-size=100",
     "--reorder-functions",
     "--strip-debug",
 ];
