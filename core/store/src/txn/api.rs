@@ -96,7 +96,10 @@ impl Transaction for Txn {
             && scan.restart(prefix)
         {
             self.check_open()?;
-            self.note_read(ReadMode::Snapshot, Access::Range(tree, &KeyRange::prefix(prefix)))?;
+            // The range is two allocations, for each row that a join looks up.
+            if self.is_serializable() {
+                self.note_read(ReadMode::Snapshot, Access::Range(tree, &KeyRange::prefix(prefix)))?;
+            }
             return Ok(scan);
         }
         self.scan(tree, KeyRange::prefix(prefix), ReadMode::Snapshot, false)
@@ -191,7 +194,7 @@ impl Transaction for Txn {
         self.undo_writes_to(savepoint);
         if self.is_serializable() {
             // Before others may change it.
-            let noted = std::mem::take(&mut *lock(&self.read_under_locks));
+            let noted = lock(&self.read_under_locks).take().unwrap_or_default();
             self.store.conflicts.read_under_locks(self.id, &noted);
         }
         let mut held = lock(&self.held);

@@ -67,7 +67,7 @@ pub struct Txn {
     pub(crate) has_writes: AtomicBool,
     pub(crate) held: Mutex<HeldLocks>,
     /// What a SERIALIZABLE one has read in its newest version, under locks.
-    read_under_locks: Mutex<AccessSet>,
+    read_under_locks: Mutex<Option<AccessSet>>,
     relief: relief::Relief,
     /// A table lock covers rows, or did.
     pub(crate) has_cover: AtomicBool,
@@ -354,11 +354,16 @@ impl Txn {
     /// Notes what it is about to read. Errors: 40001.
     #[inline]
     fn note_read(&self, mode: ReadMode, what: Access<'_>) -> Result<()> {
+        if self.is_serializable() { self.note_serializable_read(mode, what) } else { Ok(()) }
+    }
+
+    /// Apart, so that the other levels pay for no call.
+    #[inline(never)]
+    fn note_serializable_read(&self, mode: ReadMode, what: Access<'_>) -> Result<()> {
         match mode {
-            _ if !self.is_serializable() => Ok(()),
             ReadMode::Snapshot => self.store.conflicts.read(self.id, what),
             ReadMode::Current => {
-                lock(&self.read_under_locks).add(what);
+                lock(&self.read_under_locks).get_or_insert_default().add(what);
                 Ok(())
             }
         }
