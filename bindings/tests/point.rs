@@ -391,3 +391,20 @@ fn the_wait_for_a_row_ends_with_lock_timeout() {
     one.run("commit").unwrap();
     assert_eq!(a_of(&mut two, 1), Some(1));
 }
+
+#[test]
+fn changed_settings_make_a_new_plan() {
+    let (_db, mut connection) = open();
+    connection.run("insert into t values (1, 1); begin").unwrap();
+    let update = "update t set b = timestamptz '2020-01-01 00:00+00'::text where id = 1";
+    let update = connection.prepare(update).unwrap();
+    for (setting, shown) in [
+        ("timezone = 'UTC'", "2020-01-01 00:00:00+00"),
+        ("lock_timeout = 5", "2020-01-01 00:00:00+00"),
+        ("timezone = 'Asia/Tokyo'", "2020-01-01 09:00:00+09"),
+    ] {
+        connection.run(&format!("set {setting}")).unwrap();
+        assert_eq!(connection.try_point(&update, &[], &mut |_| {}), Some(1));
+        assert_eq!(texts(&mut connection, "select b from t"), [shown]);
+    }
+}

@@ -25,7 +25,6 @@ use orrery_base::{PagePtr, Result, buggify};
 use orrery_exec::point::{PointOutcome, PointPlan, PointRow, PointScratch, PointWorld};
 use orrery_expr::eval::single::Moment;
 use orrery_plan::{Field, Statement};
-use orrery_sql::bind::BindSettings;
 use orrery_sql::bind::Bound;
 use orrery_store::{Txn, TxnOptions};
 use orrery_types::SqlType;
@@ -93,8 +92,8 @@ pub(crate) struct PointBuffers {
 struct Entry {
     prepared: Arc<Prepared>,
     epoch: u64,
-    /// What it was planned under.
-    settings: BindSettings,
+    /// What it was planned under, or settings that give the same plans. While they are held here, SET makes others.
+    settings: Arc<Settings>,
     view: Arc<CatalogView>,
     catalog: Arc<Catalog>,
     bound: Arc<Bound>,
@@ -105,6 +104,20 @@ struct Entry {
     /// The times of some of those, and the calls until the next is timed.
     times: Vec<u64>,
     untimed_count: u64,
+}
+
+impl Entry {
+    /// Whether its plan holds under these settings: compared once for each change of them.
+    fn holds_under(&mut self, settings: &Arc<Settings>) -> bool {
+        if Arc::ptr_eq(&self.settings, settings) {
+            return true;
+        }
+        let holds = self.settings.bind_settings() == settings.bind_settings();
+        if holds {
+            self.settings = settings.clone();
+        }
+        holds
+    }
 }
 
 impl PointCache {
@@ -140,28 +153,27 @@ impl PointCache {
         &mut self,
         db: &Inner,
         prepared: &Arc<Prepared>,
-        all_settings: &Settings,
+        settings: &Arc<Settings>,
         view: &Arc<CatalogView>,
     ) -> Option<usize> {
-        let settings = all_settings.bind_settings();
         let epoch = db.schema.quiet_epoch()?;
         let known = self.entries.iter().position(|entry| Arc::ptr_eq(&entry.prepared, prepared));
         if let Some(index) = known
             && self.entries[index].epoch == epoch
-            && self.entries[index].settings == settings
             && Arc::ptr_eq(&self.entries[index].view, view)
+            && self.entries[index].holds_under(settings)
         {
             return Some(index);
         }
         let (epoch, catalog) = db.schema.current_with_epoch()?;
         // The general path, if it is to run it, finds the same plan.
-        let guided = db.tuner.guided(all_settings, || db.statements.of(prepared));
+        let guided = db.tuner.guided(settings, || db.statements.of(prepared));
         let steering = guided.as_ref().map(|guided| Steering { tuner: &db.tuner, guided });
-        let planned = prepared.bind_steered(&view.of(&catalog), settings, steering).ok()?;
+        let planned = prepared.bind_steered(&view.of(&catalog), settings.bind_settings(), steering).ok()?;
         let entry = Entry {
             prepared: prepared.clone(),
             epoch,
-            settings,
+            settings: settings.clone(),
             view: view.clone(),
             catalog,
             bound: planned.bound,
