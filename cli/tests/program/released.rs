@@ -20,6 +20,7 @@ use std::path::Path;
 
 const FORMAT_0: &str = "released-2f4b3e2.tar.gz";
 const FORMAT_1: &str = "released-e754d60.tar.gz";
+const FORMAT_2: &str = "released-a938e55.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -39,7 +40,12 @@ fn unpack(archive: &str, name: &str, home: &Path) {
 /// A database of its own for each question, since opening changes a file.
 fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
     let home = tempfile::tempdir().unwrap();
-    unpack(if name == "roles" { FORMAT_1 } else { FORMAT_0 }, name, home.path());
+    let archive = match name {
+        "roles" => FORMAT_1,
+        "tuned" => FORMAT_2,
+        _ => FORMAT_0,
+    };
+    unpack(archive, name, home.path());
     let options = text(home.path(), "options");
     let options: Vec<&str> = options.split_whitespace().flat_map(|option| ["-o", option]).collect();
     work(home.path(), &options)
@@ -148,6 +154,12 @@ fn a_new_database() {
 fn roles_privileges_and_policies() {
     opens_whole("roles");
     old_export_is_equal("roles");
+}
+
+#[test]
+fn what_self_tuning_learned_and_a_sparse_index() {
+    opens_whole("tuned");
+    old_export_is_equal("tuned");
 }
 
 #[test]

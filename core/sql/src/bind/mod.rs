@@ -446,6 +446,14 @@ fn bind_once(
         ast::Statement::Explain { options, statement } => {
             control(Control::Explain { options: *options, statement: statement.clone() })
         }
+        other => bind_utility(binder, parsed, other),
+    }
+}
+
+/// Statements that look after tables or the database.
+fn bind_utility(mut binder: Binder<'_>, parsed: &Parsed, statement: &ast::Statement) -> Result<Bound> {
+    let control = |control| Ok(Bound::Control(control));
+    match statement {
         ast::Statement::Analyze(names) if names.is_empty() => control(Control::Analyze(binder.all_tables())),
         ast::Statement::Analyze(names) => control(Control::Analyze(alter::analyzed_tables(&binder, names)?)),
         ast::Statement::Vacuum { analyze, tables: names } => {

@@ -129,34 +129,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
     out.list(primary_key, |out, ordinal| out.u32(*ordinal as u32));
     out.opt(primary_key_name.as_ref(), |out, name| out.str(name));
     out.opt(row_id_sequence.as_ref(), |out, sequence| out.u32(*sequence));
-    out.list(indexes, |out, index| {
-        let Index {
-            tree,
-            name,
-            columns,
-            unique,
-            nulls_equal,
-            timing: (deferrable, deferred),
-            is_constraint,
-            predicate: _,
-            include: _,
-            entries,
-            hash,
-            is_sparse,
-        } = index;
-        out.u32(tree.0);
-        out.str(name);
-        out.list(columns, |out, column| {
-            out.u32(column.ordinal as u32);
-            out.bits(&[column.descending, column.other_nulls]);
-        });
-        out.bool(*unique);
-        let is_marked = *nulls_equal && *entries != Entries::Unchecked;
-        let is_repeated = *entries == Entries::Repeated;
-        let flags =
-            [*is_constraint, *nulls_equal, *deferrable, *deferred, is_marked, is_repeated, *hash, *is_sparse];
-        out.bits(&flags);
-    });
+    out.list(indexes, encode_index);
     out.list(checks, |out, check| {
         let Check { name, expression, unchecked, no_inherit, inherited } = check;
         // Marks that no name begins with.
@@ -178,6 +151,35 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
         });
     }
     out.0
+}
+
+fn encode_index(out: &mut Writer, index: &Index) {
+    let Index {
+        tree,
+        name,
+        columns,
+        unique,
+        nulls_equal,
+        timing: (deferrable, deferred),
+        is_constraint,
+        predicate: _,
+        include: _,
+        entries,
+        hash,
+        is_sparse,
+    } = index;
+    out.u32(tree.0);
+    out.str(name);
+    out.list(columns, |out, column| {
+        out.u32(column.ordinal as u32);
+        out.bits(&[column.descending, column.other_nulls]);
+    });
+    out.bool(*unique);
+    let is_marked = *nulls_equal && *entries != Entries::Unchecked;
+    let is_repeated = *entries == Entries::Repeated;
+    let flags =
+        [*is_constraint, *nulls_equal, *deferrable, *deferred, is_marked, is_repeated, *hash, *is_sparse];
+    out.bits(&flags);
 }
 
 /// The other way round; XX001 for bytes that are no table.
