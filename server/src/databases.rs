@@ -228,6 +228,8 @@ impl Databases {
         let (all, mut outcome) = (self.all(), Ok(()));
         lock(&self.open).clear();
         for database in all {
+            // Closing writes nothing to one that was only read, and would forget its statement log. What fails here, closing says.
+            drop(database.runner().run(database.engine.checkpoint()).await);
             outcome = outcome.and(database.close().await);
         }
         outcome

@@ -22,6 +22,19 @@ fn a_stop_lets_open_transactions_end_and_leaves_plain_files() {
 }
 
 #[test]
+fn the_statement_log_of_a_database_that_is_only_read_outlives_a_stop() {
+    let mut server = Server::start("");
+    for _ in 0..3 {
+        server.connect().ok("select 1 as logged");
+        server.terminate();
+        server.child.wait().unwrap();
+        server.restart();
+    }
+    let calls = "select calls from orrery.statements where statement = 'select ? as logged'";
+    assert_eq!(run(server.home.path(), &["data/postgres.db", "-At", "-c", calls], "").ok(), "3\n");
+}
+
+#[test]
 fn a_directory_has_one_server_and_a_damaged_database_stops_no_other() {
     let mut server = Server::start("");
     let second =
