@@ -277,8 +277,10 @@ impl Cx {
 
     /// See [`Task::wake_at`].
     pub fn wake_at(&self) -> Option<Micros> {
-        let deadline = self.0.deadline.load(Ordering::Relaxed);
-        Some(self.0.wake_at.load(Ordering::Relaxed).min(deadline)).filter(|&at| at != u64::MAX)
+        // Who still waits after a poll beyond the deadline waits for what cannot be given up, such as a commit's sync.
+        let deadline = Some(self.0.deadline.load(Ordering::Relaxed)).filter(|&at| at > self.now());
+        Some(self.0.wake_at.load(Ordering::Relaxed).min(deadline.unwrap_or(u64::MAX)))
+            .filter(|&at| at != u64::MAX)
     }
 
     /// Submits a request without waiting. The future gives the reply; dropping it forgets the reply, not the request.
@@ -498,6 +500,16 @@ impl Future for IoReply {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_deadline_that_has_passed_asks_for_no_more_polls() {
+        let mut task = Task::new(World::quiet(), |_| std::future::pending::<()>());
+        task.cx().set_deadline(Some(10));
+        for (now, wake_at) in [(9, Some(10)), (10, None)] {
+            assert!(task.poll(Waker::noop(), now).is_pending());
+            assert_eq!(task.wake_at(), wake_at);
+        }
+    }
 
     #[test]
     fn a_deadline_is_heard_between_waits_for_the_disk() {
