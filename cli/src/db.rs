@@ -223,7 +223,7 @@ fn push_csv(into: &mut String, row: &[Option<String>]) {
 
 fn done(tag: &Tag, sink: &mut dyn RowSink) -> Result<()> {
     if let Some(notice) = &tag.notice {
-        eprintln!("NOTICE:  {notice}");
+        sink.notice(notice);
     }
     let text = tag.to_string();
     if text.is_empty() { Ok(()) } else { sink.tag(&text).map_err(ShellError::io("output")) }

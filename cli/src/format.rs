@@ -99,6 +99,10 @@ pub trait RowSink {
     fn data(&mut self, _bytes: &[u8]) -> io::Result<()> {
         Err(io::Error::other("the data of a COPY have no place here"))
     }
+    /// What the database remarks on a statement.
+    fn notice(&mut self, notice: &str) {
+        eprintln!("NOTICE:  {notice}");
+    }
     /// What a statement without rows did (`INSERT 0 3`).
     fn tag(&mut self, _tag: &str) -> io::Result<()> {
         Ok(())

@@ -11,6 +11,9 @@ use crate::samples::{Sample, Split, mean};
 
 /// The sizes of the two sets, and a line for each predictor.
 pub fn report(split: &Split, float: &FloatNetwork, network: &Network) -> String {
+    if split.held_out.is_empty() {
+        return format!("trained on {}; none is held out\n", size(&split.training));
+    }
     let line = |name: &str, predict: &dyn Fn(&Sample) -> f64| {
         let ratios = split.held_out.iter().map(|sample| predict(sample) / sample.nanos);
         let mut errors: Vec<f64> = ratios.map(|ratio| ratio.max(ratio.recip())).collect();

@@ -19,7 +19,7 @@ pub struct Sample {
     pub cost: f64,
 }
 
-/// Two sets of samples, neither empty, with no statement in common.
+/// Two sets of samples with no statement in common; `training` is not empty.
 #[derive(Debug)]
 pub struct Split {
     pub training: Vec<Sample>,
@@ -45,8 +45,8 @@ pub fn read(path: &Path) -> Result<Vec<Sample>, String> {
 pub fn split(samples: Vec<Sample>) -> Result<Split, String> {
     let (held_out, training): (Vec<_>, Vec<_>) =
         samples.into_iter().partition(|it| is_held_out(it.statement));
-    if held_out.is_empty() || training.is_empty() {
-        return Err("too few statements: some must have an id that 5 divides, and some another".to_owned());
+    if training.is_empty() {
+        return Err("too few statements: those whose ids 5 divides are held out, and there is no other".to_owned());
     }
     Ok(Split { training, held_out })
 }

@@ -69,7 +69,9 @@ fn a_bad_line_is_named() {
     check("00", "é0", "samples.jsonl:2: \"nodes\" is not hexadecimal");
     check("00", "80", "samples.jsonl:2: \"nodes\" has a feature above 127");
     check(":5,", ":0,", "samples.jsonl:2: \"nanos\" is not a number above 0");
-    check(":1,", ":2,", "too few statements");
+    let held_out = folder("held", &good.replace(":1,", ":5,"));
+    refused(&held_out, "samples.jsonl --out model.bin", 1, "too few statements");
+    assert!(train(&folder("single", &good), "samples.jsonl --out model.bin --steps 5").status.success());
 }
 
 #[test]

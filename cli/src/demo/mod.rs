@@ -261,6 +261,8 @@ fn rows(session: &mut dyn Session, sql: &str) -> Result<Vec<Vec<String>>> {
 struct Rows(Vec<Vec<String>>);
 
 impl RowSink for Rows {
+    fn notice(&mut self, _notice: &str) {}
+
     fn row(&mut self, cells: &[Option<&str>]) -> io::Result<()> {
         self.0.push(cells.iter().map(|cell| cell.unwrap_or("NULL").to_string()).collect());
         Ok(())

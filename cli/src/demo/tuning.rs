@@ -129,22 +129,23 @@ impl Shop {
     /// Tells of the decisions that are new, and marks them in the plot.
     fn explain(&mut self) -> Result<()> {
         let new = format!(
-            "SELECT id, kind, action, reason FROM orrery.decisions WHERE id > {} ORDER BY id",
+            "SELECT id, kind, action, reason, subject FROM orrery.decisions WHERE id > {} ORDER BY id",
             self.shown
         );
         let decisions = rows(self.session.as_mut(), &new)?;
         for row in &decisions {
             let reason = row[3].split(": ").next().unwrap_or_default();
-            say(format_args!("      decision {}: {}\n          {reason}", row[0], row[2]))?;
+            let about = if row[1] == "trust" { format!("the {}: ", row[4]) } else { String::new() };
+            say(format_args!("      decision {}: {about}{}\n          {reason}", row[0], row[2]))?;
             self.shown.clone_from(&row[0]);
         }
         let count = |begin: &str| decisions.iter().filter(|row| row[2].starts_with(begin)).count();
-        let marked = [("CREATE", "built"), ("go back", "gone back by the guard"), ("DROP", "dropped")];
-        let words = marked
-            .iter()
-            .filter(|it| count(it.0) > 0)
-            .map(|(begin, what)| format!("{} {what}", count(begin)));
-        let mark = words.reduce(|all, more| all + ", " + &more);
+        let mark = match ["go back", "CREATE", "DROP"].map(count) {
+            [0, 0, 0] => None,
+            [0, 0, dropped] => Some(format!("{dropped} dropped")),
+            [0, built, _] => Some(format!("{built} built")),
+            _ => Some("guard: back".to_owned()),
+        };
         self.marks.extend(mark.map(|it| (self.statement_count as f64, it)));
         Ok(())
     }

@@ -154,11 +154,10 @@ fn candidate(
     let names = column_names(table);
     let entrance = key_text(rare.map_or(&keys.first()?.0, |it| &it.0), &names);
     let key_bytes: f64 = keys.iter().map(|it| bytes_of(&it.0, table)).sum();
-    // A narrow copy of the primary key would be read a little faster, and is not worth a tree.
+    // A narrow copy of the table, in the same order, would be read a little faster, and is not worth a tree.
     let is_of_key =
         |(key, ordinal): (&Key, &usize)| matches!(key, (Expr::Column { id, .. }, false) if id == ordinal);
-    let is_primary =
-        keys.len() <= table.primary_key.len() && keys.iter().zip(&table.primary_key).all(is_of_key);
+    let is_primary = !table.primary_key.is_empty() && keys.iter().zip(&table.primary_key).all(is_of_key);
     if key_bytes > KEY_BYTES_MAX || is_primary && rare.is_none() {
         return None;
     }

@@ -55,17 +55,23 @@ pub async fn prepare(cx: &Cx, db: &Database) -> Result<()> {
             "INSERT INTO lines SELECT n, 1 + n * n % {ORDER_COUNT}, n % 5 FROM generate_series(1, 2000) AS s(n)"
         ),
         "ANALYZE",
-        "ALTER SYSTEM SET orrery.tuning = auto",
     ] {
         query(cx, &session, statement).await?;
     }
-    Ok(())
+    loop {
+        match query(cx, &session, "ALTER SYSTEM SET orrery.tuning = auto").await {
+            // Its checkpoints went in parts, as on a full disk.
+            Err(error) if error.code() == SqlState::DISK_FULL => {}
+            outcome => return outcome.map(drop),
+        }
+    }
 }
 
 /// After a recovery: holds every row against its indexes, and gives kind, state and all else of each decision.
 pub async fn inspect(cx: &Cx, shared: &Shared) -> Result<Vec<[String; 3]>> {
     let (_, findings) = cx.run(shared.db.check()).await?;
-    if let Some(finding) = findings.first() {
+    // As in `check/structure.rs`: a crash may tear one copy of a superblock.
+    if let Some(finding) = findings.iter().find(|it| !it.place.starts_with("superblock")) {
         return Err(Error::corrupt(finding.to_string()));
     }
     let text = "SELECT id, kind, state, d::text FROM orrery.decisions d ORDER BY id";
@@ -118,7 +124,9 @@ fn change(rng: &mut Rng, place: u64, count: u64) -> String {
 
 fn question(rng: &mut Rng) -> String {
     let value = rng.below(CUSTOMER_COUNT);
-    match rng.below(6) {
+    match rng.below(7) {
+        // The statistics expect few such lines, and all are so.
+        6 => "SELECT sum(o.amount) FROM lines l JOIN orders o ON o.id = l.order_id WHERE l.quantity / 7 = 0".to_owned(),
         0 => format!("SELECT id, amount FROM orders WHERE customer = {value} ORDER BY amount DESC, id LIMIT 3"),
         1 => "SELECT id FROM orders WHERE state = 1 ORDER BY amount, id LIMIT 5".to_owned(),
         2 => format!("SELECT id FROM orders WHERE lower(note) = 'note {value}' ORDER BY id"),

@@ -27,7 +27,10 @@ fn plans_and_answers_of_the_join_order_set() {
     for query in read("queries.sql").split("\n\n").map(str::trim).filter(|it| !it.is_empty()) {
         let (title, sql) = query.split_once('\n').unwrap();
         let sql = sql.trim_end_matches(';');
+        // The plan that the statistics alone give; the answer is that of one which the earlier queries have corrected.
+        connection.set("orrery.tuning", "off").unwrap();
         let plan = rows(&mut connection, &format!("explain (costs off) {sql}"));
+        connection.set("orrery.tuning", "advise").unwrap();
         let answer = rows(&mut connection, sql);
         found += &format!("{title}\n{}\n= {}\n\n", plan.join("\n"), answer.join("\n= "));
         for method in ["enable_nestloop", "enable_hashjoin", "enable_indexscan"] {

@@ -63,7 +63,9 @@ fn answers_and_plans_at_a_hundredth() {
     check_plans(&mut connection, &corpus);
 }
 
+/// Those that the statistics alone give.
 fn check_plans(connection: &mut Connection, corpus: &Path) {
+    connection.set("orrery.tuning", "off").unwrap();
     let mut failures = Vec::new();
     for number in 1..=QUERY_COUNT {
         let query = tpch::query(corpus, number).unwrap();

@@ -773,7 +773,9 @@ mod tests {
         settings.set("work_mem", None).unwrap();
         assert_eq!(settings.work_memory_bytes, Settings::default().work_memory_bytes);
         assert!(Settings::names().is_sorted());
-        for name in Settings::names().into_iter().filter(|name| ![POOL, MEMTABLES].contains(name)) {
+        let is_the_databases =
+            |name: &&str| [POOL, MEMTABLES].contains(name) || name.starts_with("orrery.tuning");
+        for name in Settings::names().into_iter().filter(|name| !is_the_databases(name)) {
             settings.show(name).unwrap();
         }
     }

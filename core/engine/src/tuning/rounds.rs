@@ -193,12 +193,12 @@ impl Round<'_> {
                 (mean(&measured, |it| it.before_micros), mean(&measured, |it| it.after_micros));
             let question =
                 keep_or_drop(&measured, trial.upkeep_micros, drop_statement(&catalog, index), &trial.index);
+            let [with, without] = [after, before].map(|micros| micros as f64 / 1e3);
             let decision = Decision {
-                reason: format!(
-                    "its statements take {:.2} ms with it, and took {:.2} ms",
-                    after as f64 / 1e3,
-                    before as f64 / 1e3
-                ),
+                reason: match measured.iter().all(|it| it.after_micros == it.before_micros) {
+                    true => "its statements do not read it, or gain nothing by it".to_owned(),
+                    false => format!("its statements take {with:.2} ms with it, and took {without:.2} ms"),
+                },
                 before_micros: Some(before),
                 measured_micros: Some(after),
                 undo: Undo::Run(drop_statement(&catalog, index), trial.index.clone()),

@@ -35,7 +35,10 @@ fn indexes_of_each_kind_are_advised() {
         (BY_CUSTOMER, "(customer)"),
         ("select * from orders where city = # order by total limit 3", "(city, total)"),
         ("select * from orders where lower(email) = 'user#@example.org'", "(lower(email))"),
-        ("select * from orders where state = 'open' order by total limit 1", "(total) WHERE state = 'open'"),
+        (
+            "select * from orders where state <> 'done' order by total limit 1",
+            "(total) WHERE (state <> 'done'::text)",
+        ),
         ("select sum(total) from orders where country = #", "(country, total)"),
     ] {
         let advice = advice_after(sql);

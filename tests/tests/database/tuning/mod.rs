@@ -9,7 +9,7 @@ mod plans;
 
 use orrery_base::disk::{DiskOp, DiskResult};
 use orrery_drivers::{Driver, MemoryDriver};
-use orrerydb::{Connection, Database, Options, SqlState};
+use orrerydb::{Connection, Database, Options, Outcome, SqlState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -90,11 +90,11 @@ impl Bench {
     }
 
     fn lines(&mut self, sql: &str) -> Vec<String> {
-        if !self.connection.prepare(sql).unwrap().is_query() {
-            self.run(sql);
+        let statement = self.connection.prepare(sql).unwrap();
+        let outcome = self.connection.execute_statement(&statement, &[]);
+        let Outcome::Rows(rows) = outcome.unwrap_or_else(|error| panic!("{sql}: {error:?}")) else {
             return Vec::new();
-        }
-        let rows = self.connection.query(sql, &[]).unwrap_or_else(|error| panic!("{sql}: {error:?}"));
+        };
         let line = |row: orrerydb::Result<orrerydb::Row>| {
             let row = row.unwrap();
             (0..row.len()).map(|at| row.text(at).unwrap().unwrap_or("-".into())).collect::<Vec<_>>().join("|")
