@@ -114,7 +114,9 @@ fn is_verbose() -> bool {
 fn show_decisions(auto: &mut Contender) {
     let listed =
         "select concat_ws('  ', id, kind, state, left(action, 150), left(reason, 80)) from orrery.decisions";
-    auto.texts(listed).iter().for_each(|it| println!("    {it}"));
+    let plans =
+        "select concat_ws('  ', left(statement, 60), state, calls, median_ms, cost, plan) from orrery.plans";
+    [listed, plans].iter().flat_map(|sql| auto.texts(sql)).for_each(|it| println!("    {it}"));
 }
 
 /// Each statement on one contender after the other, and each time on another one first.

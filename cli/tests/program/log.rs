@@ -175,11 +175,15 @@ fn a_busy_database_is_read_copied_and_exported_from_beside() {
             }
         }
     });
+    // A reader that stands still for two checkpoints is told to begin anew.
+    let read = |arguments: &[&str]| {
+        let mut tries = (0..5).map(|_| run(home, arguments, ""));
+        tries.find(|it| !it.err.contains("(72000)")).expect("one of five gets through").ok()
+    };
     for number in 0..8 {
-        let counted = run(home, &["a.db", "--read-only", "--csv", "-c", "select count(*) from t"], "");
-        assert_eq!(counted.ok(), "count\n2000\n");
+        assert_eq!(read(&["a.db", "--read-only", "--csv", "-c", "select count(*) from t"]), "count\n2000\n");
         run(home, &["backup", "a.db", &format!("copy{number}.db")], "").ok();
-        assert!(run(home, &["export", "a.db"], "").ok().ends_with("-- Orrery export complete\n"));
+        assert!(read(&["export", "a.db"]).ends_with("-- Orrery export complete\n"));
     }
     writer.kill().unwrap();
     writer.wait().unwrap();
