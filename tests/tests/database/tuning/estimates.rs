@@ -104,7 +104,6 @@ fn the_network_takes_part_only_while_it_predicts_better() {
 
 /// The counting queries on the tables of stats.stackexchange.com, where they lie beside the repository.
 #[test]
-#[ignore = "takes a minute"]
 fn real_data_are_estimated_better_after_two_hundred_queries() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/data/stats");
     let Ok(counts) = std::fs::read_to_string(folder.join("counts.tsv")) else {
