@@ -96,6 +96,14 @@ impl Program {
         self
     }
 
+    /// Sends both its outputs to a new file.
+    pub fn logged_to(mut self, path: &Path) -> Result<Self, Failure> {
+        let failure = |e| Failure::new(format!("{}: {e}", path.display()));
+        let file = std::fs::File::create(path).map_err(failure)?;
+        self.command.stderr(file.try_clone().map_err(failure)?).stdout(file);
+        Ok(self)
+    }
+
     /// Runs it with its output shown; a status other than zero is a failure.
     pub fn run(mut self) -> Result<Outcome, Failure> {
         println!("$ {}", self.shown);

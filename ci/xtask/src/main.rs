@@ -19,7 +19,8 @@ mod wasm;
 use command::{Failure, Outcome, cargo, repository_root};
 
 const USAGE: &str = "usage: cargo xtask COMMAND
-  test [--full]      every check, with the time of each step; --full adds the slow ones
+  test [--full]      every check, with the time of each step; --full adds the slow ones, a core each
+  test STEP          one step, by the name that the summary gives it
   tidy [--shrink]    layering, file heads, sizes, banned words, documents; --shrink lowers ci/ratchet.txt
   deny               licences, sources and duplicate versions of the dependencies
   doors [c|python|node|browser|quick]
@@ -45,7 +46,7 @@ fn main() {
     match run(&arguments) {
         Ok(outcome) => {
             if let Outcome::Skipped(why) = outcome {
-                println!("skipped: {why}");
+                println!("{}{why}", step::SKIPPED);
             }
         }
         Err(failure) => {
@@ -65,6 +66,7 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
     match (name, rest) {
         ("test", []) => test::run(false),
         ("test", [flag]) if flag == "--full" => test::run(true),
+        ("test", [step]) => test::run_step(step),
         ("tidy", []) => tidy::run(),
         ("tidy", [flag]) if flag == "--shrink" => tidy::shrink(),
         ("deny", []) => cargo_deny::run(),

@@ -1,8 +1,10 @@
 //! A table of steps: each runs with its time printed, all run even when one failed, and a summary closes the run.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::command::{Failure, Outcome, is_ci};
+use crate::command::{Failure, Outcome, Program, is_ci, program};
+use crate::doors::target_folder;
 
 /// One row of the step table.
 pub struct Step {
@@ -23,22 +25,76 @@ struct Line {
     result: Result<Outcome, Failure>,
 }
 
-/// Runs the steps in order, skipping the slow ones unless `full`.
-pub fn run_all(steps: &[Step], full: bool) -> Result<Outcome, Failure> {
-    let mut lines = Vec::new();
-    for step in steps.iter().filter(|step| full || !step.is_slow) {
-        println!("\n== {}", step.name);
-        let start = Instant::now();
-        let result = verdict((step.run)(), step.may_lack_tools, is_ci());
-        let took = start.elapsed();
-        match &result {
-            Ok(Outcome::Passed) => println!("== {}: passed in {:.1} s", step.name, took.as_secs_f64()),
-            Ok(Outcome::Skipped(why)) => println!("== {}: skipped: {why}", step.name),
-            Err(failure) => println!("== {}: FAILED: {failure}", step.name),
+impl Line {
+    /// What follows the step's output.
+    fn closing(&self) -> String {
+        match &self.result {
+            Ok(Outcome::Passed) => format!("== {}: passed in {:.1} s", self.name, self.took.as_secs_f64()),
+            Ok(Outcome::Skipped(why)) => format!("== {}: skipped: {why}", self.name),
+            Err(failure) => format!("== {}: FAILED: {failure}", self.name),
         }
-        lines.push(Line { name: step.name, took, result });
+    }
+}
+
+/// How the last line begins that xtask prints when what it was asked for was skipped.
+pub const SKIPPED: &str = "skipped: ";
+
+/// Runs the quick steps in order; with `full`, then the slow ones, side by side.
+pub fn run_all(steps: &[Step], full: bool) -> Result<Outcome, Failure> {
+    let (slow, quick): (Vec<&Step>, Vec<&Step>) = steps.iter().partition(|step| step.is_slow);
+    let mut lines: Vec<Line> = quick.into_iter().map(run_here).collect();
+    if full {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        lines.extend(side_by_side(&slow, cores, run_apart));
     }
     summarise(&lines)
+}
+
+/// Runs the step of this name, quick or slow.
+pub fn run_one(steps: &[Step], name: &str) -> Result<Outcome, Failure> {
+    let Some(step) = steps.iter().find(|step| step.name == name) else {
+        let names: Vec<&str> = steps.iter().map(|step| step.name).collect();
+        return Err(Failure::new(format!("there is no step {name:?}, only {names:?}")));
+    };
+    verdict((step.run)(), step.may_lack_tools, is_ci())
+}
+
+fn run_here(step: &Step) -> Line {
+    println!("\n== {}", step.name);
+    let start = Instant::now();
+    let result = verdict((step.run)(), step.may_lack_tools, is_ci());
+    let line = Line { name: step.name, took: start.elapsed(), result };
+    println!("{}", line.closing());
+    line
+}
+
+/// Most slow steps keep one core busy. Each lane takes the next step when its last has ended.
+fn side_by_side(steps: &[&Step], lanes: usize, run: fn(&Step) -> Line) -> Vec<Line> {
+    let next = AtomicUsize::new(0);
+    let lane = || -> Vec<Line> {
+        std::iter::from_fn(|| steps.get(next.fetch_add(1, Ordering::Relaxed))).map(|step| run(step)).collect()
+    };
+    std::thread::scope(|scope| {
+        let lanes: Vec<_> = (0..lanes).map(|_| scope.spawn(lane)).collect();
+        lanes.into_iter().flat_map(|lane| lane.join().expect("a lane only waits for programs")).collect()
+    })
+}
+
+/// Runs a step as a process of its own that writes to a file, so that its output stands in one piece.
+fn run_apart(step: &Step) -> Line {
+    let log = target_folder().join(format!("step-{}.log", step.name.replace([',', ' '], "-")));
+    println!("\n== {}: started, writes {}", step.name, log.display());
+    let start = Instant::now();
+    let ended = std::env::current_exe()
+        .map_err(|e| Failure::new(format!("the path of xtask: {e}")))
+        .and_then(|xtask| program(&xtask.to_string_lossy()).args(["test", step.name]).logged_to(&log))
+        .and_then(Program::run);
+    let output = String::from_utf8_lossy(&std::fs::read(&log).unwrap_or_default()).into_owned();
+    let skipped = output.lines().last().and_then(|last| last.strip_prefix(SKIPPED));
+    let result = ended.map(|passed| skipped.map_or(passed, |why| Outcome::Skipped(why.into())));
+    let line = Line { name: step.name, took: start.elapsed(), result };
+    println!("\n== {}\n{output}{}", step.name, line.closing());
+    line
 }
 
 fn verdict(result: Result<Outcome, Failure>, may_lack_tools: bool, is_ci: bool) -> Result<Outcome, Failure> {
@@ -65,7 +121,11 @@ fn summarise(lines: &[Line]) -> Result<Outcome, Failure> {
     let failed: Vec<&str> = lines.iter().filter(|line| line.result.is_err()).map(|line| line.name).collect();
     let skipped = lines.iter().filter(|line| matches!(line.result, Ok(Outcome::Skipped(_)))).count();
     let passed = lines.len() - failed.len() - skipped;
-    println!("{passed} passed, {skipped} skipped, {} failed, in {:.1} s", failed.len(), total.as_secs_f64());
+    println!(
+        "{passed} passed, {skipped} skipped, {} failed; the steps took {:.1} s",
+        failed.len(),
+        total.as_secs_f64()
+    );
     match failed.is_empty() {
         true => Ok(Outcome::Passed),
         false => Err(Failure::new(format!("failed: {}", failed.join(", ")))),
@@ -93,8 +153,19 @@ mod tests {
         ];
         let failure = run_all(&steps, false).unwrap_err();
         assert_eq!(failure.to_string(), "failed: bad");
-        assert_eq!(run_all(&steps, true).unwrap_err().to_string(), "failed: bad, slow");
+        assert_eq!(run_one(&steps, "slow").unwrap_err().to_string(), "it broke");
+        assert!(run_one(&steps, "none").unwrap_err().to_string().ends_with(r#"["good", "bad", "slow"]"#));
         assert_eq!(run_all(&steps[..1], false).unwrap(), Outcome::Passed);
+    }
+
+    #[test]
+    fn lanes_run_each_step_once() {
+        let step = |name, run| Step { name, is_slow: true, may_lack_tools: false, run };
+        let steps = [step("a", pass), step("b", fail), step("c", pass)];
+        let lines = side_by_side(&steps.each_ref(), 2, run_here);
+        let mut ran: Vec<_> = lines.iter().map(|line| (line.name, line.result.is_ok())).collect();
+        ran.sort_unstable();
+        assert_eq!(ran, [("a", true), ("b", false), ("c", true)]);
     }
 
     #[test]

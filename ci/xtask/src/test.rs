@@ -3,7 +3,7 @@
 //! To add a check, add a row to [`STEPS`]. Counts are fixed, never seconds, so that a slow machine runs the same tests.
 
 use crate::command::{Failure, Outcome, cargo, repository_root};
-use crate::step::{Step, run_all};
+use crate::step::{Step, run_all, run_one};
 use crate::{cargo_deny, clients, doors, tidy, tools, wasm};
 
 const STEPS: &[Step] = &[
@@ -29,21 +29,27 @@ const STEPS: &[Step] = &[
         run: doors::javascript::run_quickly,
     },
     Step { name: "clients", is_slow: false, may_lack_tools: true, run: || clients::run(&[]) },
-    Step { name: "corpora", is_slow: true, may_lack_tools: false, run: corpora },
-    Step { name: "differential", is_slow: true, may_lack_tools: false, run: differential },
-    Step { name: "doors, as shipped", is_slow: true, may_lack_tools: true, run: doors::javascript::run },
-    Step { name: "slow tests", is_slow: true, may_lack_tools: false, run: slow_tests },
-    Step { name: "bench", is_slow: true, may_lack_tools: false, run: build_bench },
+    // The long ones early, so that the lanes end together.
     Step { name: "sim at length", is_slow: true, may_lack_tools: false, run: simulate_at_length },
+    Step { name: "plants, all", is_slow: true, may_lack_tools: false, run: hunt_all },
+    Step { name: "corpora", is_slow: true, may_lack_tools: false, run: corpora },
+    Step { name: "doors, as shipped", is_slow: true, may_lack_tools: true, run: doors::javascript::run },
     Step { name: "fuzz at length", is_slow: true, may_lack_tools: false, run: fuzz_at_length },
     Step { name: "chaos at length", is_slow: true, may_lack_tools: false, run: chaos_at_length },
-    Step { name: "plants, all", is_slow: true, may_lack_tools: false, run: hunt_all },
+    Step { name: "slow tests", is_slow: true, may_lack_tools: false, run: slow_tests },
+    Step { name: "differential", is_slow: true, may_lack_tools: false, run: differential },
+    Step { name: "bench", is_slow: true, may_lack_tools: false, run: build_bench },
     Step { name: "threads", is_slow: true, may_lack_tools: false, run: try_orders_of_threads },
 ];
 
 /// Runs every step, the slow ones only when `full`.
 pub fn run(full: bool) -> Result<Outcome, Failure> {
     run_all(STEPS, full)
+}
+
+/// Runs one step.
+pub fn run_step(name: &str) -> Result<Outcome, Failure> {
+    run_one(STEPS, name)
 }
 
 fn format() -> Result<Outcome, Failure> {
