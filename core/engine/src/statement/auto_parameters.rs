@@ -2,7 +2,8 @@
 //! planned once.
 //!
 //! - T1: it stands for a text only if the plan of that text alone would be the same: where there is no choice (a row by its whole key,
-//!   rows of VALUES), or where [`SEEN_COUNT`] texts with literals of their own were all planned like it.
+//!   rows of VALUES), or where [`SEEN_COUNT`] texts with literals of their own were all planned like it. A text with another plan does
+//!   not count against it if both plans, for that text, cost less than planning does.
 //! - T2: a literal becomes a parameter only of a type that holds its very value; any other text is parsed as it stands, and raises its
 //!   own errors.
 //! - T3: what was learned holds in the schema epoch that it was learned in, and statistics are a part of the schema.
@@ -16,9 +17,9 @@ use orrery_base::{Error, Result};
 use orrery_expr::functions::cast::cast_datum;
 use orrery_parse as parse;
 use orrery_parse::Shape;
-use orrery_plan::optimize::Methods;
+use orrery_plan::optimize::{Guide, Methods};
 use orrery_plan::{Plan, Statement};
-use orrery_sql::bind::{BindSettings, Bound};
+use orrery_sql::bind::{BindSettings, Bound, bind_with_uses};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
@@ -29,6 +30,8 @@ use std::sync::{Arc, Mutex};
 const SHAPE_COUNT_MAX: usize = 1000;
 /// Texts of one shape whose plans must be alike before one of another origin takes their place.
 const SEEN_COUNT: usize = 5;
+/// What parsing and planning a short text take, about 100 µs, in the planner's units.
+const PLANNING_COST: f64 = 25.0;
 
 /// What was learned of texts by their shapes.
 #[derive(Default)]
@@ -177,7 +180,13 @@ fn general(
             return Some(Verdict::Wait);
         }
         let is_like = |plan: &Plan| plan.is_like(statement.source());
-        if !seen.iter().all(|it| it.has_plan(is_like)) {
+        let is_cheap = |plan: &Plan| plan.cost() < PLANNING_COST;
+        let guide = Guide { outline: Some(statement.source().reasons.outline.clone()), ..Guide::default() };
+        let is_cheap_like_it = |text: &Prepared| {
+            let held = bind_with_uses(&text.parsed, &catalog, &[], settings, &guide);
+            matches!(held, Ok((Bound::Dml(it), ..)) if is_like(it.source()) && is_cheap(it.source()))
+        };
+        if !seen.iter().all(|it| it.has_plan(is_like) || it.has_plan(is_cheap) && is_cheap_like_it(it)) {
             return None;
         }
     }
