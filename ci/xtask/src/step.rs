@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::command::{Failure, Outcome, Program, is_ci, program};
+use crate::command::{Failure, Outcome, Program, cargo, is_ci};
 use crate::doors::target_folder;
 
 /// One row of the step table.
@@ -85,10 +85,9 @@ fn run_apart(step: &Step) -> Line {
     let log = target_folder().join(format!("step-{}.log", step.name.replace([',', ' '], "-")));
     println!("\n== {}: started, writes {}", step.name, log.display());
     let start = Instant::now();
-    let ended = std::env::current_exe()
-        .map_err(|e| Failure::new(format!("the path of xtask: {e}")))
-        .and_then(|xtask| program(&xtask.to_string_lossy()).args(["test", step.name]).logged_to(&log))
-        .and_then(Program::run);
+    // By cargo: the file of this program has been replaced by the build of the tests.
+    let xtask = cargo(&["run", "-q", "--locked", "--bin", "xtask", "--", "test", step.name]);
+    let ended = xtask.logged_to(&log).and_then(Program::run);
     let output = String::from_utf8_lossy(&std::fs::read(&log).unwrap_or_default()).into_owned();
     let skipped = output.lines().last().and_then(|last| last.strip_prefix(SKIPPED));
     let result = ended.map(|passed| skipped.map_or(passed, |why| Outcome::Skipped(why.into())));
