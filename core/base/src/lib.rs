@@ -6,6 +6,7 @@
 //! SQL meets the store ([`kv`]), and the hooks by which the simulator looks inside ([`world`]).
 
 pub mod buf;
+pub mod codec;
 pub mod disk;
 pub mod error;
 pub mod gauge;

@@ -11,8 +11,8 @@
 //! - C3: deterministic. The state is a function of the observations and their order.
 
 use crate::fixed::ONE;
-use crate::stored;
 use orrery_base::hash::hash64;
+use orrery_base::stored;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 

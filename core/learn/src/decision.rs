@@ -3,8 +3,8 @@
 //!
 //! The least score wins, and of equal ones the first. The first alternative is to leave things as they are; the others carry a margin.
 
-use crate::stored;
 use crate::times::median;
+use orrery_base::stored;
 
 /// The score of what is not allowed.
 pub const REFUSED: i64 = i64::MAX;

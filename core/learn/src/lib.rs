@@ -1,7 +1,6 @@
 //! What the database learns from its own work, and the rules by which it decides. All of it is computed in integers, so that a decision
 //! has the same bits on every platform (L2). Nothing here knows SQL, a plan or a clock.
 
-pub mod codec;
 pub mod corrections;
 pub mod decision;
 pub mod fixed;

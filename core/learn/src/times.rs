@@ -1,7 +1,7 @@
 //! Measured times in bounded space: all of them as a [`Histogram`], the last few as a [`Window`].
 
 use crate::fixed::{ONE, exp2, log2};
-use crate::stored;
+use orrery_base::stored;
 use std::collections::VecDeque;
 
 /// A bucket is a quarter of a doubling wide, so a percentile is off by a tenth at most.

@@ -2,7 +2,7 @@
 //! what would be used in its place; so a part that is out of use is still judged, in shadow.
 
 use crate::decision::{Alternative, Facts, Question, Rule};
-use crate::stored;
+use orrery_base::stored;
 
 /// Predictions before the first verdict, and between two.
 const COUNT_MIN: u32 = 32;

@@ -4,7 +4,7 @@
 use crate::nodes::inputs;
 use crate::{JoinKind, Op, Plan, PlanNode};
 use orrery_base::hash::hash64;
-use orrery_learn::stored;
+use orrery_base::stored;
 use orrery_types::catalog::Table;
 use orrery_types::names;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! A statement's day beside its usual ones. Days are those of UTC.
 
+use orrery_base::stored;
 use orrery_base::time::Micros;
-use orrery_learn::stored;
 
 pub(crate) const DAY_MICROS: Micros = 86_400_000_000;
 /// What is usual is a mean over about so many days.

@@ -48,7 +48,7 @@ pub(super) struct Effect {
     pub(super) before_micros: u64,
     pub(super) after_micros: u64,
 }
-orrery_learn::stored!(Effect { statement, calls, before_micros, after_micros });
+orrery_base::stored!(Effect { statement, calls, before_micros, after_micros });
 
 impl Effect {
     pub(super) fn gain_micros(&self) -> f64 {

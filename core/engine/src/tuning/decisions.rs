@@ -1,11 +1,11 @@
 //! The record of what was decided (L7): the question as it was put, the answer, what was expected and what came, and how to take it back.
 
 use super::switches::Part;
+use orrery_base::codec::Stored;
+use orrery_base::stored;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result, SqlState};
-use orrery_learn::codec::Stored;
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
-use orrery_learn::stored;
 use orrery_plan::Outline;
 use orrery_types::names;
 use std::collections::VecDeque;

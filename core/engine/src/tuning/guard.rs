@@ -6,8 +6,8 @@
 //! literals, and are not compared. A rejection lapses when the plan that is held gets slower than the rejected one was, when estimates turn
 //! out far off, and after a number of runs that grows each time.
 
+use orrery_base::stored;
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
-use orrery_learn::stored;
 use orrery_learn::times::Window;
 use orrery_plan::Outline;
 
@@ -227,7 +227,7 @@ fn question(new: &Window, earlier: &Window) -> Question {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use orrery_learn::codec::Stored;
+    use orrery_base::codec::Stored;
 
     /// A statement whose planner comes to plan `free`, and whose plans take `micros`, by their numbers.
     #[derive(Default)]

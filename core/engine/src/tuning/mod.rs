@@ -34,9 +34,10 @@ pub(crate) use watch::Watch;
 pub(crate) use why::why;
 
 use crate::observe::statements::Statements;
+use orrery_base::stored;
 use orrery_base::task::lock;
 use orrery_learn::trust::Trust;
-use orrery_learn::{Corrections, Network, stored};
+use orrery_learn::{Corrections, Network};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU8, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -2,8 +2,8 @@
 
 use super::guard::Guard;
 use crate::session::view::Viewpoint;
+use orrery_base::stored;
 use orrery_base::time::Micros;
-use orrery_learn::stored;
 use orrery_learn::times::Window;
 use orrery_plan::{Outline, Plan, Statement};
 use orrery_sql::bind::BindSettings;

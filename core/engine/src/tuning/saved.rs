@@ -6,17 +6,17 @@
 //! | 1–8 | XXH3 of all that follows, little-endian |
 //! | 9… | the switches; [`State`]; the corrections; the uses of indexes; a list of statements, each its text and its [`Record`], the least recently seen first |
 //!
-//! The fields are those of each type's `stored!` ([`orrery_learn::codec`]). All of it can be learned again: bytes of another version, or
+//! The fields are those of each type's `stored!` ([`orrery_base::codec`]). All of it can be learned again: bytes of another version, or
 //! damaged ones, are passed over.
 
 use super::switches::{Part, Switches};
 use super::{State, Tuner};
 use crate::database::Inner;
 use crate::observe::statements::Record;
+use orrery_base::codec::Stored;
 use orrery_base::hash::hash64;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
-use orrery_learn::codec::Stored;
 use orrery_store::{Annex, Store};
 use orrery_types::catalog::trees::TUNING;
 use std::sync::Arc;

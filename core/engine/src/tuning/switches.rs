@@ -4,9 +4,10 @@ use super::Tuner;
 use crate::session::settings::{
     MEMORY_UNITS, TIME_UNITS, boolean, bytes, in_units, invalid, milliseconds, on_off,
 };
+use orrery_base::stored;
 use orrery_base::{Error, Result, SqlState};
+use orrery_learn::Network;
 use orrery_learn::trust::Trust;
-use orrery_learn::{Network, stored};
 use std::sync::atomic::Ordering;
 
 const MODE: &str = "orrery.tuning";

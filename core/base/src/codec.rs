@@ -1,7 +1,8 @@
-//! What was learned, as bytes. Numbers are LEB128, signed ones zigzagged first; a text or a list follows its length; what may be absent
-//! follows a 0 or a 1; a struct is its fields in the order of its [`stored!`](crate::stored).
+//! Small records as bytes: what was learned, and what the nodes of a cluster say and keep. Numbers are LEB128, signed ones zigzagged first; a
+//! text or a list follows its length; what may be absent follows a 0 or a 1; a struct is its fields in the order of its
+//! [`stored!`](crate::stored), and a variant its tag and then its fields.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// What has such bytes.
@@ -10,12 +11,58 @@ pub trait Stored: Sized {
     fn put(&self, out: &mut Vec<u8>);
     /// Takes them off the front; `None` if they are none of this type.
     fn take(input: &mut &[u8]) -> Option<Self>;
+
+    /// Its bytes alone.
+    fn to_bytes(&self) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        self.put(&mut bytes);
+        bytes
+    }
+
+    /// `None` also where bytes are left over.
+    fn from_bytes(mut bytes: &[u8]) -> Option<Self> {
+        Self::take(&mut bytes).filter(|_| bytes.is_empty())
+    }
 }
 
-/// Implements [`Stored`] for a struct by its fields, or for an enum without fields by the places of its variants. Fields behind a
-/// semicolon are not stored, and begin as their defaults.
+/// Bytes that are shared, and stored as they are.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Bytes(pub Arc<[u8]>);
+
+impl Stored for Bytes {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.0.len().put(out);
+        out.extend_from_slice(&self.0);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        let len = usize::take(input)?;
+        Some(Bytes(input.split_off(..len)?.into()))
+    }
+}
+
+/// Implements [`Stored`] for a struct by its fields, for an enum without fields by the places of its variants, or for one with named
+/// fields by the tags given. Fields behind a semicolon are not stored, and begin as their defaults.
 #[macro_export]
 macro_rules! stored {
+    (enum $name:ident $(<$of:ident>)? { $($tag:literal = $variant:ident { $($field:ident),* }),+ $(,)? }) => {
+        impl$(<$of: $crate::codec::Stored>)? $crate::codec::Stored for $name$(<$of>)? {
+            fn put(&self, out: &mut Vec<u8>) {
+                match self {
+                    $($name::$variant { $($field),* } => {
+                        out.push($tag);
+                        $($crate::codec::Stored::put($field, out);)*
+                    })+
+                }
+            }
+            fn take(input: &mut &[u8]) -> Option<Self> {
+                match *input.split_off_first()? {
+                    $($tag => Some($name::$variant { $($field: $crate::codec::Stored::take(input)?),* }),)+
+                    _ => None,
+                }
+            }
+        }
+    };
     (enum $name:ident { $($variant:ident),+ $(,)? }) => {
         impl $crate::codec::Stored for $name {
             fn put(&self, out: &mut Vec<u8>) {
@@ -27,8 +74,8 @@ macro_rules! stored {
             }
         }
     };
-    ($name:ident { $($field:ident),+ $(; $($passing:ident),+)? }) => {
-        impl $crate::codec::Stored for $name {
+    ($name:ident $(<$of:ident>)? { $($field:ident),+ $(; $($passing:ident),+)? }) => {
+        impl$(<$of: $crate::codec::Stored>)? $crate::codec::Stored for $name$(<$of>)? {
             fn put(&self, out: &mut Vec<u8>) {
                 $($crate::codec::Stored::put(&self.$field, out);)+
             }
@@ -159,6 +206,17 @@ impl<K: Stored + Ord, V: Stored> Stored for BTreeMap<K, V> {
 
     fn take(input: &mut &[u8]) -> Option<Self> {
         take_items::<(K, V)>(input).map(BTreeMap::from_iter)
+    }
+}
+
+impl<T: Stored + Ord> Stored for BTreeSet<T> {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.len().put(out);
+        self.iter().for_each(|it| it.put(out));
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        take_items(input).map(BTreeSet::from_iter)
     }
 }
 
