@@ -57,12 +57,14 @@ pub enum Door {
     Sql,
     /// Those of a database that tunes itself, with a workload and checks of their own. No seed draws it.
     Tuning,
+    /// The consensus alone, in a world of its own. No seed draws it.
+    Raft,
 }
 
 impl Door {
     /// All, with the names that the command line takes.
     pub const ALL: &'static [(Door, &'static str)] =
-        &[(Door::KeyValue, "kv"), (Door::Sql, "sql"), (Door::Tuning, "tuning")];
+        &[(Door::KeyValue, "kv"), (Door::Sql, "sql"), (Door::Tuning, "tuning"), (Door::Raft, "raft")];
 
     /// The door of this name.
     pub fn named(name: &str) -> Option<Door> {

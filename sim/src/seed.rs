@@ -50,18 +50,25 @@ pub struct SeedOptions {
 
 /// Runs the world of one seed from beginning to end.
 pub fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
+    if options.door == Some(Door::Raft) {
+        return crate::raft::run_seed(seed, options);
+    }
     let mut run = Run::new(seed, options);
-    let outcome = match catch_unwind(AssertUnwindSafe(|| run.run())) {
-        Ok(Ok(())) => SeedOutcome::Pass,
-        Ok(Err(Stop::Refused)) => {
+    let outcome = caught(|| match run.run() {
+        Ok(()) => SeedOutcome::Pass,
+        Err(Stop::Refused) => {
             run.count("sim: damage refused", 1);
             SeedOutcome::Pass
         }
-        Ok(Err(Stop::Wrong(what))) => SeedOutcome::Wrong(what),
-        Ok(Err(Stop::Stuck(what))) => SeedOutcome::Stuck(what),
-        Err(panic) => SeedOutcome::Panic(panic_text(panic.as_ref())),
-    };
+        Err(Stop::Wrong(what)) => SeedOutcome::Wrong(what),
+        Err(Stop::Stuck(what)) => SeedOutcome::Stuck(what),
+    });
     run.report(outcome)
+}
+
+/// What a world came to, a panic too.
+pub(crate) fn caught(run: impl FnOnce() -> SeedOutcome) -> SeedOutcome {
+    catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| SeedOutcome::Panic(panic_text(panic.as_ref())))
 }
 
 /// Why a seed ends before its time.

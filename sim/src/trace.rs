@@ -29,6 +29,14 @@ impl Trace {
         }
     }
 
+    /// Adds a line of which there are very many: `bytes` say all that it says, and it is written only if lines are kept.
+    pub fn event_of(&mut self, bytes: &[u8], micros: u64, who: &str, what: fmt::Arguments<'_>) {
+        self.hash = hash64(self.hash ^ micros, bytes);
+        if let Some(kept) = &mut self.kept {
+            kept.push(format!("0 {micros} {who} {what}"));
+        }
+    }
+
     /// The hash over all lines so far.
     pub fn hash(&self) -> u64 {
         self.hash

@@ -2,7 +2,7 @@
 //! the default members, so no other build carries a planted bug.
 
 use orrery_base::world::Plant;
-use orrery_sim::{SeedOptions, SeedOutcome, run_watched};
+use orrery_sim::{Door, SeedOptions, SeedOutcome, run_watched};
 
 /// What one plant came to.
 #[derive(Clone, Debug)]
@@ -41,7 +41,8 @@ pub const QUICK_SEED_COUNT: u64 = 100;
 /// the bug, which the ordinary runs see to.
 pub fn hunt(plant: Plant, seed_count_max: u64) -> Finding {
     let (_, name, what) = *Plant::ALL.iter().find(|(it, _, _)| *it == plant).expect("every plant is listed");
-    let options = SeedOptions { plant: Some(plant), ..SeedOptions::default() };
+    let door = name.starts_with("Raft").then_some(Door::Raft);
+    let options = SeedOptions { plant: Some(plant), door, ..SeedOptions::default() };
     let caught = (0..seed_count_max).find_map(|seed| {
         let outcome = run_watched(seed, &options).outcome;
         (outcome != SeedOutcome::Pass).then_some((seed + 1, outcome))

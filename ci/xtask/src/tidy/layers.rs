@@ -7,7 +7,8 @@ use crate::metadata::{Metadata, Package};
 const MAP: &[(&str, &[&str])] = &[
     ("orrery-features", &[]),
     ("orrery-base", &["orrery-features"]),
-    ("orrery-store", &["orrery-base"]),
+    ("orrery-raft", &["orrery-base"]),
+    ("orrery-store", &["orrery-base", "orrery-raft"]),
     ("orrery-learn", &["orrery-base"]),
     ("orrery-types", &["orrery-base"]),
     ("orrery-parse", &["orrery-base", "orrery-types"]),
@@ -48,7 +49,10 @@ const MAP: &[(&str, &[&str])] = &[
         ],
     ),
     ("orrery-drivers", &["orrery-base"]),
-    ("orrery-sim", &["orrery-base", "orrery-store", "orrery-types", "orrery-sql", "orrery-engine"]),
+    (
+        "orrery-sim",
+        &["orrery-base", "orrery-raft", "orrery-store", "orrery-types", "orrery-sql", "orrery-engine"],
+    ),
     ("orrery-plants", &["orrery-base", "orrery-sim"]),
     ("orrery-threads", &["orrery-base"]),
     (
@@ -76,6 +80,7 @@ const MAP: &[(&str, &[&str])] = &[
 /// The packages under `core/`.
 const CORE: &[&str] = &[
     "orrery-base",
+    "orrery-raft",
     "orrery-store",
     "orrery-learn",
     "orrery-types",

@@ -1,0 +1,286 @@
+//! What a leader does: appends, sends, counts, and hands over.
+
+use super::{Node, Refusal, Role};
+use crate::membership::{Change, Membership};
+use crate::message::{Body, Entry, EntryId, Index, NodeId, Payload};
+use crate::progress::{Flow, Progress, WindowLimit};
+use crate::quorum::Tally;
+use orrery_base::{plant, probe};
+use std::borrow::Cow;
+
+impl<P: Payload> Node<P> {
+    /// Whether this node leads, and a proposal would be appended.
+    pub fn takes_proposals(&self) -> bool {
+        let members = self.membership();
+        // An entry that only a removed leader has would keep it from voting for the others, which may need that vote.
+        let is_leaving = self.config.steps_down_when_removed && !members.voters.contains(&self.id);
+        self.role == Role::Leader && self.successor.is_none() && members.contains(self.id) && !is_leaving
+    }
+
+    /// Whether a change of the members may be under way: another is not taken then (N2).
+    pub fn is_changing(&self) -> bool {
+        self.last_change > self.log.applied || self.membership().is_joint()
+    }
+
+    /// The owner could not send to a follower: appends to it were probably lost.
+    pub fn report_unreachable(&mut self, id: NodeId) {
+        if let Some(progress) = self.follower(id).filter(|it| it.flow == Flow::Replicate) {
+            progress.enter(Flow::Probe);
+        }
+    }
+
+    /// The owner has shipped a snapshot, or has given up. Appends go on once the follower is heard.
+    pub fn report_snapshot(&mut self, id: NodeId, has_arrived: bool) {
+        if let Some(progress) = self.follower(id).filter(|it| matches!(it.flow, Flow::Snapshot(_))) {
+            if !has_arrived {
+                progress.flow = Flow::Snapshot(0);
+            }
+            progress.enter(Flow::Probe);
+            progress.waits = true;
+        }
+    }
+
+    pub(super) fn become_leader(&mut self) {
+        self.begin_role(Role::Leader, self.term);
+        self.leader = Some(self.id);
+        self.last_change = self.log.last().index;
+        if let Some(own) = self.peers.progress.get_mut(&self.id) {
+            (own.matched, own.is_active) = (self.last_change, true);
+            own.enter(Flow::Replicate);
+        }
+        // Only an entry of its own term can be counted: this one commits all before it.
+        self.append_own(None, P::default());
+    }
+
+    pub(super) fn tick_as_leader(&mut self) {
+        if self.timers.election >= self.config.election_ticks {
+            (self.timers.election, self.successor) = (0, None);
+            if self.config.checks_quorum && !self.hears_quorum() {
+                probe!(self.world, "raft: a leader without a quorum steps down");
+                return self.become_follower(self.term, None);
+            }
+            self.leave_joint_if_due();
+        }
+        self.timers.heartbeat += 1;
+        if self.timers.heartbeat >= self.config.heartbeat_ticks {
+            self.timers.heartbeat = 0;
+            self.send_heartbeats();
+        }
+    }
+
+    pub(super) fn step_as_leader(&mut self, from: NodeId, body: Body<P>) -> Result<(), Refusal> {
+        if let Some(progress) = self.follower(from).filter(|_| body.is_answer()) {
+            progress.is_active = true;
+        }
+        match body {
+            Body::Propose { .. } if !self.takes_proposals() => return Err(Refusal::NoLeader),
+            Body::Propose { change: Some(change), payload } => self.propose_change(change, payload),
+            Body::Propose { change: None, payload } => self.append_own(None, payload),
+            Body::Appended { index } | Body::Rejected { index, .. } if index > self.log.last().index => {
+                return Err(Refusal::Malformed);
+            }
+            Body::Appended { index } => self.on_appended(from, index),
+            Body::Rejected { index, hint } => self.on_rejected(from, index, hint),
+            Body::HeartbeatReply { round } => self.on_heartbeat_reply(from, round),
+            Body::Transfer { to } => self.hand_over(to),
+            Body::ReadIndex { id } => self.begin_read(from, id),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// The members have changed.
+    pub(super) fn lead_changed_group(&mut self) {
+        if !self.membership().is_voter(self.id) {
+            if self.config.steps_down_when_removed {
+                probe!(self.world, "raft: a leader that was removed steps down");
+                self.become_follower(self.term, None);
+            }
+            return;
+        }
+        let has_committed = self.advance_commit();
+        for id in self.others() {
+            self.send_append(id, has_committed);
+        }
+        self.successor = self.successor.filter(|id| self.membership().is_voter(*id));
+        self.confirm_reads();
+    }
+
+    pub(super) fn leave_joint_if_due(&mut self) {
+        let is_due = self.membership().leaves_by_itself && self.log.applied >= self.last_change;
+        if is_due && self.role == Role::Leader && self.successor.is_none() {
+            self.propose_change(Change::LEAVE, P::default());
+        }
+    }
+
+    /// Whose majorities decide.
+    pub(super) fn deciders(&self) -> Cow<'_, Membership> {
+        let members = self.membership();
+        if plant!(self.world, RaftLeaveUncommittedJoint) && self.role == Role::Leader {
+            let mut changes = self.entries_after(self.log.applied).filter_map(|it| it.change.as_ref());
+            if let Some(next) = changes.next().and_then(|it| members.changed(it).ok()) {
+                return Cow::Owned(Membership::of(next.voters));
+            }
+        }
+        match plant!(self.world, RaftJointIgnoresOutgoing) {
+            true => Cow::Owned(Membership::of(members.voters.iter().copied())),
+            false => Cow::Borrowed(members),
+        }
+    }
+
+    pub(super) fn send_heartbeats(&mut self) {
+        let round = self.begin_round();
+        for id in self.others() {
+            let committed = self.log.committed;
+            let Some(progress) = self.follower(id) else { continue };
+            // A follower may commit only what it is known to have.
+            let commit = committed.min(progress.matched);
+            progress.told_commit = commit;
+            self.send(id, Body::Heartbeat { commit, round });
+        }
+        self.confirm_reads();
+    }
+
+    fn follower(&mut self, id: NodeId) -> Option<&mut Progress> {
+        self.peers.progress.get_mut(&id).filter(|_| self.role == Role::Leader)
+    }
+
+    /// Whether a quorum was heard since the last time that this was asked.
+    fn hears_quorum(&mut self) -> bool {
+        let tally = self.deciders().tally(|id| self.peers.progress.get(&id).map(|it| it.is_active));
+        self.peers.progress.iter_mut().for_each(|(id, it)| it.is_active = *id == self.id);
+        tally == Tally::Won
+    }
+
+    fn propose_change(&mut self, change: Change, payload: P) {
+        let is_in_turn = self.last_change <= self.log.applied && self.membership().changed(&change).is_ok();
+        if self.config.checks_changes && !is_in_turn {
+            return self.append_own(None, P::default());
+        }
+        self.last_change = self.log.last().index + 1;
+        self.append_own(Some(change), payload);
+    }
+
+    fn append_own(&mut self, change: Option<Change>, payload: P) {
+        let index = self.log.last().index + 1;
+        self.log.put(Entry { id: EntryId { term: self.term, index }, change, payload });
+        self.send(self.id, Body::Appended { index });
+        self.send_appends();
+        if plant!(self.world, RaftLeaderCountsUnwritten) {
+            self.on_appended(self.id, index);
+        }
+    }
+
+    fn send_appends(&mut self) {
+        for id in self.others() {
+            self.send_append(id, true);
+        }
+    }
+
+    /// Sends the next entries, or a snapshot where they are gone. An empty append tells the commit index, and gets an answer where
+    /// others were lost. `false`: nothing was sent.
+    fn send_append(&mut self, to: NodeId, even_if_empty: bool) -> bool {
+        let Some(progress) = self.peers.progress.get_mut(&to).filter(|it| !it.is_paused()) else {
+            return false;
+        };
+        let index = progress.next - 1;
+        let Some(term) = self.log.term(index) else {
+            let is_withheld = progress.matched == 0 && plant!(self.world, RaftNoSnapshotForProbe);
+            if !progress.is_active || is_withheld {
+                return false;
+            }
+            progress.enter(Flow::Snapshot(self.applied.last.index));
+            self.send(to, Body::Snapshot { snapshot: self.applied.clone() });
+            return true;
+        };
+        let limit = WindowLimit { count: self.config.window_count_max, bytes: self.config.window_bytes_max };
+        let (entries, bytes) = match progress.is_full(limit) {
+            true => (Vec::new(), 0),
+            false => self.log.batch(index, Index::MAX, self.config.message_bytes_max),
+        };
+        if entries.is_empty() && !even_if_empty {
+            return false;
+        }
+        let commit = self.log.committed;
+        progress.sent(entries.len(), bytes, limit);
+        progress.told_commit = commit;
+        self.send(to, Body::Append { previous: EntryId { term, index }, entries, commit });
+        true
+    }
+
+    fn on_appended(&mut self, from: NodeId, index: Index) {
+        let (base, last, committed) = (self.log.base().index, self.log.last().index, self.log.committed);
+        let Some(progress) = self.follower(from) else { return };
+        if !(progress.accepted(index) || progress.flow == Flow::Probe && progress.matched == index) {
+            return;
+        }
+        match progress.flow {
+            Flow::Probe => progress.enter(Flow::Replicate),
+            // By whatever snapshot it came so far, the log can go on from there.
+            Flow::Snapshot(_) if index >= base => progress.enter(Flow::Replicate),
+            Flow::Snapshot(_) | Flow::Replicate => {}
+        }
+        let could_learn = progress.could_learn(committed);
+        if self.advance_commit() {
+            self.send_appends();
+        } else if could_learn && from != self.id {
+            self.send_append(from, true);
+        }
+        while from != self.id && self.send_append(from, false) {}
+        if self.successor == Some(from) && index == last {
+            self.send(from, Body::TimeoutNow);
+        }
+    }
+
+    fn on_rejected(&mut self, from: NodeId, index: Index, hint: EntryId) {
+        // Skips our entries of later terms than the follower's: a round trip for each term, not for each entry.
+        let hint = EntryId { index: hint.index.min(index), ..hint };
+        let hint = if hint.term > 0 { self.log.last_shared_at_best(hint) } else { hint };
+        if self.follower(from).is_some_and(|it| it.rejected(index, hint.index)) {
+            self.send_append(from, true);
+        }
+    }
+
+    fn on_heartbeat_reply(&mut self, from: NodeId, round: u64) {
+        let last = self.log.last().index;
+        let Some(progress) = self.follower(from) else { return };
+        (progress.waits, progress.round) = (false, progress.round.max(round));
+        if progress.matched < last || progress.flow == Flow::Probe {
+            self.send_append(from, true);
+        }
+        self.confirm_reads();
+    }
+
+    /// `false`: nothing more is committed.
+    fn advance_commit(&mut self) -> bool {
+        let matched = |id| self.peers.progress.get(&id).map_or(0, |it| it.matched);
+        let mut index = self.deciders().reached(matched);
+        if plant!(self.world, RaftUnsortedQuorum) {
+            let voters = &self.membership().voters;
+            index = voters.iter().nth(voters.len() / 2).map_or(0, |id| matched(*id));
+        }
+        // An entry of an earlier term may be overwritten although a majority has it (figure 3.7 of the thesis).
+        let is_further = index > self.log.committed && self.log.has(EntryId { term: self.term, index });
+        if is_further {
+            self.log.commit(index);
+            self.confirm_reads();
+        }
+        is_further
+    }
+
+    fn hand_over(&mut self, to: NodeId) {
+        if !self.membership().is_voter(to) || self.successor == Some(to) {
+            return;
+        }
+        self.successor = (to != self.id).then_some(to);
+        if self.successor.is_none() {
+            return;
+        }
+        self.timers.election = 0;
+        self.reads.has_offered_leadership = true;
+        match self.peers.progress[&to].matched == self.log.last().index {
+            true => self.send(to, Body::TimeoutNow),
+            false => _ = self.send_append(to, true),
+        }
+    }
+}
