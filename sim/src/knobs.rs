@@ -59,12 +59,19 @@ pub enum Door {
     Tuning,
     /// The consensus alone, in a world of its own. No seed draws it.
     Raft,
+    /// Stores as the nodes of a cluster, likewise.
+    Cluster,
 }
 
 impl Door {
     /// All, with the names that the command line takes.
-    pub const ALL: &'static [(Door, &'static str)] =
-        &[(Door::KeyValue, "kv"), (Door::Sql, "sql"), (Door::Tuning, "tuning"), (Door::Raft, "raft")];
+    pub const ALL: &'static [(Door, &'static str)] = &[
+        (Door::KeyValue, "kv"),
+        (Door::Sql, "sql"),
+        (Door::Tuning, "tuning"),
+        (Door::Raft, "raft"),
+        (Door::Cluster, "cluster"),
+    ];
 
     /// The door of this name.
     pub fn named(name: &str) -> Option<Door> {

@@ -4,6 +4,7 @@
 //! [`run_seed`] is the door: `orrery-sim`, `orrery sim` and the planted bugs' runner all go through it.
 
 pub mod check;
+pub mod cluster;
 pub mod disk;
 pub mod history;
 pub mod injure;

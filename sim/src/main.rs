@@ -17,7 +17,8 @@ const USAGE: &str = "usage: orrery-sim [--seeds N] [--from S] [--seed S] [--seed
   --ops N            no more operations than this       --without X  turn off: faults full damage buggify drops checkpoints latency clock
   --shrink           find a smaller world that fails    --probes F   fail if a probe listed in F is never reached
   --keep-going       do not stop at the first failure   --hashes     print each seed's trace hash, and nothing else
-  --door D           through the door `kv` or `sql`, whatever the seed says; or `tuning`, where a database tunes itself";
+  --door D           through the door `kv` or `sql`, whatever the seed says; `tuning`, where a database tunes itself;
+                     `raft`, the consensus alone; `cluster`, whole nodes";
 
 fn main() -> ExitCode {
     match Arguments::parse(std::env::args().skip(1)) {

@@ -50,8 +50,10 @@ pub struct SeedOptions {
 
 /// Runs the world of one seed from beginning to end.
 pub fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
-    if options.door == Some(Door::Raft) {
-        return crate::raft::run_seed(seed, options);
+    match options.door {
+        Some(Door::Raft) => return crate::raft::run_seed(seed, options),
+        Some(Door::Cluster) => return crate::cluster::run_seed(seed, options),
+        _ => {}
     }
     let mut run = Run::new(seed, options);
     let outcome = caught(|| match run.run() {

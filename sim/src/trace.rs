@@ -37,6 +37,14 @@ impl Trace {
         }
     }
 
+    /// Takes over the lines of one machine of several.
+    pub fn absorb(&mut self, other: &mut Trace, machine: usize) {
+        self.hash = hash64(self.hash, &other.hash.to_le_bytes());
+        if let Some((kept, lines)) = self.kept.as_mut().zip(other.kept.as_mut()) {
+            kept.extend(lines.drain(..).map(|line| format!("{line} (node {machine})")));
+        }
+    }
+
     /// The hash over all lines so far.
     pub fn hash(&self) -> u64 {
         self.hash

@@ -213,6 +213,26 @@ impl SimWorld {
         }
     }
 
+    /// When [`SimWorld::step`] has something to do, in the time of [`SimWorld::elapsed`]: for worlds that go in step with others.
+    pub fn next_due(&self) -> Option<Micros> {
+        let is_woken = self.actors.iter().any(|actor| actor.flag.0.load(Ordering::Acquire));
+        let at = if is_woken { Some(self.clock) } else { self.next_time() };
+        at.map(|at| self.elapsed + at.saturating_sub(self.clock))
+    }
+
+    /// Lets time pass without a step, until so much has elapsed.
+    pub fn wait_until(&mut self, elapsed: Micros) {
+        self.pass(elapsed.saturating_sub(self.elapsed));
+    }
+
+    pub fn task_count(&self) -> usize {
+        self.actors.len()
+    }
+
+    pub fn has_task(&self, name: &str) -> bool {
+        self.actors.iter().any(|actor| actor.name == name)
+    }
+
     /// Steps until no task is left, for tests. Panics when stuck.
     pub fn run_to_idle(&mut self) {
         loop {

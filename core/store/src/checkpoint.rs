@@ -6,13 +6,13 @@
 
 use crate::commit::queue::LogState;
 use crate::full_disk::Growth;
-use crate::mem::Footprint;
 use crate::mem::merge::{AdoptedRun, MergedRun};
 use crate::mem::view::{Layer, View};
 use crate::observe::{CheckpointReason, CheckpointRecord};
 use crate::options::Durability;
 use crate::pages::{Beside, CheckpointReport, LogPosition, RunCursor, StoreState};
 use crate::recovery::remove_segments;
+use crate::replica::Replica;
 use crate::store::Store;
 use orrery_base::Timestamp;
 use orrery_base::task::lock;
@@ -55,10 +55,8 @@ impl Store {
     ) -> BoxFuture<'a, Result<CheckpointReport>> {
         Box::pin(async move {
             let _passage = self.checkpointing.enter().await;
-            if self.is_closed.load(Ordering::Acquire) {
-                // The log that its superblock would name is going away.
-                return Err(Error::new(SqlState::CANNOT_CONNECT_NOW, "the database is closed"));
-            }
+            // The log that its superblock would name is going away.
+            self.refuse_if_closed()?;
             self.checkpoint_alone(cx, reason).await
         })
     }
@@ -76,8 +74,9 @@ impl Store {
         self.gauges.memtables.saw(self.views.current().0.byte_count());
         let log_batch = state.log_position.batch_no;
         // A poisoned page store answers for itself.
-        let is_split =
-            !self.is_poisoned() && buggify!(self.world, "checkpoint: in parts though there is room");
+        let may_split =
+            || !self.is_poisoned() && !self.replica.get().is_some_and(Replica::has_unlogged_layers);
+        let is_split = may_split() && buggify!(self.world, "checkpoint: in parts though there is room");
         // The last one of all says itself that no log is needed, if it is whole.
         let last = if reason == CheckpointReason::Close { self.clean_state() } else { None };
         let last = last.filter(|last| last.commit_timestamp == state.commit_timestamp);
@@ -85,7 +84,7 @@ impl Store {
             true => Err(Error::new(SqlState::DISK_FULL, "not tried")),
             false => self.merge_with_annex(cx, &layers, last.unwrap_or_else(|| state.clone())).await,
         };
-        if result.as_ref().is_err_and(|error| error.code() == SqlState::DISK_FULL) && !self.is_poisoned() {
+        if result.as_ref().is_err_and(|error| error.code() == SqlState::DISK_FULL) && may_split() {
             result = Box::pin(self.merge_in_parts(cx, &layers, &state)).await;
         }
         let outcome = result.as_ref().copied().map_err(Error::clone);
@@ -97,7 +96,7 @@ impl Store {
                 if buggify!(self.world, "checkpoint: the pool is emptied") {
                     self.pages.empty_pool();
                 }
-                let removed = self.after_superblock(&state);
+                let removed = self.after_superblock(&state, reason == CheckpointReason::Disk);
                 // A file that could not be cut is only longer than it need be.
                 let _ = self.shrink(cx).await;
                 self.measure_data(cx).await?;
@@ -114,6 +113,13 @@ impl Store {
         }
     }
 
+    /// A checkpoint after which neither generation needs anything of the log so far. Errors: as [`Store::checkpoint`].
+    pub(crate) async fn checkpoint_both(self: &Arc<Self>, cx: &Cx, reason: CheckpointReason) -> Result<()> {
+        let _passage = self.checkpointing.enter().await;
+        self.checkpoint_alone(cx, reason).await?;
+        self.write_both_generations(cx, false).await
+    }
+
     /// Freezes the active memtable; says what the superblock will say.
     fn freeze_for_checkpoint(&self) -> (Vec<Arc<Layer>>, StoreState) {
         let _installing = lock(&self.install);
@@ -124,6 +130,10 @@ impl Store {
         // Chunks of commits to come are replayed from where they begin.
         let first_chunk = sequencer.unsealed.values().copied().min_by_key(|it| it.batch_no);
         let log_position = first_chunk.filter(|it| it.batch_no < installed.batch_no).unwrap_or(installed);
+        let (log_position, group) = match self.replica.get().map(|it| it.checkpoint_state(self)) {
+            Some((position, group)) => (position, Some(group)),
+            None => (log_position, None),
+        };
         assert!(published <= sequencer.last_timestamp, "nothing is published that was not sequenced");
         let state = StoreState {
             log_position,
@@ -132,6 +142,7 @@ impl Store {
             next_txn_id: self.next_txn_id.load(Ordering::Relaxed),
             oldest_unsealed_txn: 0,
             clean: sequencer.log.as_ref().is_none_or(|log| log.is_superblock_clean),
+            group,
         };
         (layers, state)
     }
@@ -203,17 +214,16 @@ impl Store {
     }
 
     /// A superblock was written: the log before the older generation's position is free.
-    pub(crate) fn after_superblock(&self, state: &StoreState) -> Vec<u64> {
+    pub(crate) fn after_superblock(&self, state: &StoreState, is_disk_full: bool) -> Vec<u64> {
         let free_before = {
             let mut generations = lock(&self.generations);
             generations.push(state.log_position.batch_no);
             if plant!(self.world, RecycleLogEarly) { generations.newer } else { generations.older }
         };
         let mut sequencer = lock(&self.sequencer);
-        sequencer
-            .log
-            .as_mut()
-            .map_or(Vec::new(), |log| log.space.free_before(free_before, log.synced_through))
+        let Some(log) = &mut sequencer.log else { return Vec::new() };
+        let of_group = |it: &Replica| it.free_before(free_before, log.space.used_bytes(), is_disk_full);
+        log.space.free_before(self.replica.get().map_or(free_before, of_group), log.synced_through)
     }
 
     pub(crate) fn poison_if_pages_are(&self, error: &Error) {
@@ -239,6 +249,7 @@ impl Store {
                 next_txn_id: self.next_txn_id.load(Ordering::Relaxed),
                 oldest_unsealed_txn: 0,
                 clean: false,
+                group: None,
             }
         };
         let _passage = self.checkpointing.enter().await;
@@ -271,6 +282,11 @@ impl Store {
             if self.options.read_only {
                 return Ok(());
             }
+            // Whoever makes a segment, or a superblock that names it, ends first; nobody begins to any more.
+            drop(self.growing.enter().await);
+            if let Some(replica) = self.replica.get() {
+                return self.close_node(cx, replica).await;
+            }
             self.drain(cx).await?;
             if self.options.in_memory && self.views.current().0.byte_count() > FOLD_BYTES_MAX {
                 return Ok(());
@@ -300,6 +316,17 @@ impl Store {
             }
             Ok(())
         })
+    }
+
+    /// A node keeps its log: what is not applied there may be committed.
+    async fn close_node(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+        self.halt(replica, Error::new(SqlState::CANNOT_CONNECT_NOW, "the database is closed"));
+        self.drain(cx).await?;
+        let _passage = self.checkpointing.enter().await;
+        match self.checkpoint_alone(cx, CheckpointReason::Requested).await {
+            Err(error) if error.code() != SqlState::DISK_FULL || self.pages.is_poisoned() => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// A load leaves holes where its pieces and the log's folding lay: the last pages of the file move into them. What cannot be moved
@@ -347,6 +374,9 @@ impl Store {
 
     /// Waits until no commit can get a timestamp up to `at` any more, and those that have one are published (I2).
     pub(crate) async fn close_time(&self, cx: &Cx, at: Timestamp) -> Result<()> {
+        if let Some(replica) = self.replica.get() {
+            return Box::pin(self.close_time_in_group(cx, replica, at)).await;
+        }
         loop {
             let end = {
                 let mut sequencer = lock(&self.sequencer);
@@ -381,6 +411,7 @@ impl Store {
             next_txn_id: self.next_txn_id.load(Ordering::Relaxed),
             oldest_unsealed_txn: 0,
             clean: true,
+            group: None,
         })
     }
 
@@ -433,13 +464,7 @@ impl Store {
                     Chore::Grow => {
                         let bytes =
                             lock(&self.sequencer).log.as_ref().map_or(0, |log| log.space.preallocation());
-                        let growth = Growth {
-                            bytes,
-                            is_bulk: false,
-                            unfolded: Footprint::default(),
-                            makes_room: false,
-                        };
-                        if self.grow_log(cx, growth).await.is_err() {
+                        if self.grow_log(cx, Growth::of(bytes)).await.is_err() {
                             self.retry_not_before.store(cx.now() + RETRY_MICROS, Ordering::Relaxed);
                         }
                     }

@@ -20,6 +20,7 @@ use crate::mem::view::Layer;
 use crate::observe::CheckpointReason;
 use crate::pages::{CheckpointReport, HistoryPlan, PageStore, RunCursor, RunEntry, StoreState};
 use crate::recovery::remove_segments;
+use crate::replica::kept_for_a_part;
 use crate::store::Store;
 use orrery_base::disk::{DiskErrorKind, DiskOp, FileId};
 use orrery_base::task::lock;
@@ -45,6 +46,13 @@ pub(crate) struct Growth {
     pub unfolded: Footprint,
     /// The item takes away, so it may use what the log keeps.
     pub makes_room: bool,
+}
+
+impl Growth {
+    /// For an item of so many bytes, with nothing special about it.
+    pub fn of(bytes: u64) -> Growth {
+        Growth { bytes, is_bulk: false, unfolded: Footprint::default(), makes_room: false }
+    }
 }
 
 /// A part of a run.
@@ -78,7 +86,7 @@ fn is_full<T>(result: &Result<T>) -> bool {
 
 impl Store {
     /// Makes sure that the log has room for an item, and the data file for its checkpoint, before anything is sequenced;
-    /// on a full disk it folds first what is there. `true`: the item may take what is kept. Errors: 53100, the disk's.
+    /// on a full disk it folds first what is there. `true`: the item may take what is kept. Errors: 53100, 57P03, the disk's.
     pub(crate) fn grow_log<'a>(
         self: &'a Arc<Self>,
         cx: &'a Cx,
@@ -86,6 +94,7 @@ impl Store {
     ) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             let _passage = self.growing.enter().await;
+            self.refuse_if_closed()?;
             let mut grown = self.grow_alone(cx, growth).await;
             if is_full(&grown) && self.may_take_kept(growth) {
                 return Ok(true);
@@ -102,7 +111,7 @@ impl Store {
                     probe!(self.world, "log: room was made on a full disk");
                 }
             }
-            grown?;
+            grown.inspect_err(|error| self.give_way_on_full_disk(error))?;
             self.declare_log(cx).await?;
             Ok(false)
         })
@@ -258,10 +267,15 @@ impl Store {
 
     /// Puts the older generation at the newer one's root: what only it held is free. Inside the checkpoints' gate.
     async fn level_generations(&self, cx: &Cx) -> Result<()> {
+        self.write_both_generations(cx, true).await
+    }
+
+    /// The same, where the disk need not be full.
+    pub(crate) async fn write_both_generations(&self, cx: &Cx, is_disk_full: bool) -> Result<()> {
         let state = self.pages.newest_state();
         let sealed = self.pages.seal(cx, state.clone()).await;
         sealed.inspect_err(|error| self.poison_if_pages_are(error))?;
-        remove_segments(cx, self.after_superblock(&state)).await
+        remove_segments(cx, self.after_superblock(&state, is_disk_full)).await
     }
 
     /// Rule 2: merges frozen layers in as many parts as it takes. Errors: 53100 (parts may be in the trees, the layers
@@ -277,6 +291,11 @@ impl Store {
         let part_state = StoreState {
             log_position: old.log_position,
             commit_timestamp: old.commit_timestamp,
+            group: old
+                .group
+                .zip(state.group.as_deref())
+                .map(|(old, new)| kept_for_a_part(&old, new))
+                .transpose()?,
             ..state.clone()
         };
         // All that the parts hold must be replayed after a crash, so all of it is durable first.

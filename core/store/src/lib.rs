@@ -3,6 +3,7 @@
 //!
 //! - [`Store`] opens, recovers, checkpoints, closes; [`Txn`] implements [`orrery_base::kv::Transaction`].
 //! - [`kv`] is a small typed key-value interface over them.
+//! - [`Member`] is a store as a node of a cluster (*preview*).
 //!
 //! It knows no SQL type, no name and no collation: trees are numbers, keys and values are bytes.
 
@@ -18,6 +19,7 @@ mod observe;
 mod options;
 pub mod pages;
 mod recovery;
+mod replica;
 mod salvage;
 mod store;
 mod sync;
@@ -30,6 +32,10 @@ pub use lock::session::SessionLocks;
 pub use observe::{CheckpointReason, CheckpointRecord, MemoryBudget};
 pub use options::{Durability, StoreOptions, StoreStats, TxnOptions};
 pub use pages::{CheckFinding, CheckSummary, CheckpointReport, FileSalvage, TreeShape};
+pub use replica::{
+    ADDRESS_BYTES_MAX, ArchiveMark, Base, Block, Cluster, ClusterStatus, Envelope, ForArchive,
+    MEMBER_COUNT_MAX, Member, MemberStatus, NodeNumber, NodeOptions, Observer, Restorer,
+};
 pub use salvage::{LogSalvage, SalvagedChange, salvage_log};
 pub use store::Store;
 pub use txn::Txn;

@@ -72,9 +72,17 @@ pub struct StoreOptions {
     pub history_bytes_max: u64,
     /// Whether a database is made where there is none.
     pub create: bool,
+    /// A node's `seed` must be another at each opening.
+    pub cluster: crate::Cluster,
 }
 
 impl StoreOptions {
+    /// Bytes of a node's newest entries that stay in memory.
+    pub(crate) fn entry_cache_bytes(&self) -> u64 {
+        let given = Some(self.log_budget_bytes / 8).filter(|it| *it > 0);
+        given.unwrap_or(self.memory_bytes / 64).min(32 << 20)
+    }
+
     pub(crate) fn piece_count_max(&self) -> usize {
         if self.spill_piece_count_max == 0 { 16 } else { self.spill_piece_count_max }
     }
@@ -101,6 +109,7 @@ impl Default for StoreOptions {
             history_micros: HISTORY_MICROS,
             history_bytes_max: 0,
             create: true,
+            cluster: crate::Cluster::None,
         }
     }
 }

@@ -4,23 +4,21 @@
 //! A commit that the trees hold already (its timestamp is not above the superblock's) is skipped: a position may lie
 //! before such commits, because the chunks of a later one begin there. Chunks without their commit are dead.
 //!
+//! The log of a cluster's node is read to its end before anything of it is believed ([`crate::replica`]).
+//!
 //! What a process reads is not what the disk has: after a failed sync the system keeps the bytes, calls them written and forgets the
 //! failure. So whatever is read here and not known durable is written again before it is synced ([`Doubtful`]). The superblocks come first: a
 //! replayed commit that leaves memory goes to pages that are free by them, and may be in use by those on the disk.
 
-use crate::log::format::{
-    ChunkHeader, CommitHeader, FrameKind, Operation, first_operation, frames, operations, round_up_to_sector,
-};
+use crate::log::format::{ChunkHeader, CommitHeader, FrameKind, frames, round_up_to_sector};
 use crate::log::read::{LogEnd, ReadBatch, Replay, read_log};
-use crate::mem::frozen::FrozenWrites;
+use crate::log::rebuild::{Chunks, Rebuilt};
 use crate::mem::sealed::SealedWrites;
-use crate::mem::spill::Piece;
-use crate::mem::write_set::WriteSet;
 use crate::options::StoreOptions;
-use crate::pages::{PageStore, StoreState, is_history};
+use crate::pages::{PageStore, StoreState};
+use crate::replica::FoundLog;
 use crate::store::{Store, page_options};
 use orrery_base::disk::{DiskOp, FileId};
-use orrery_base::hash::checksum_chain;
 use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, Timestamp, TxnId, plant, probe};
 use std::collections::{BTreeMap, VecDeque};
@@ -52,11 +50,12 @@ impl Store {
 
     async fn replay_log(
         cx: &Cx,
-        options: StoreOptions,
+        mut options: StoreOptions,
         pages: Arc<PageStore>,
         state: &StoreState,
     ) -> Result<Arc<Store>> {
         check_time(state.commit_timestamp.max(state.clock_bound))?;
+        let group = FoundLog::behind(state, &mut options)?;
         let store = Store::assemble(cx, options, pages, state);
         store.measure_data(cx).await?;
         if store.options.in_memory {
@@ -72,13 +71,13 @@ impl Store {
         let keep_from = lock(&store.generations).older;
         let doubtful = Doubtful::default();
         let mut replay =
-            LogReplay { store: &store, cx, chunks: BTreeMap::new(), txn_id_max: TxnId(0), doubtful };
+            LogReplay { store: &store, cx, chunks: BTreeMap::new(), txn_id_max: TxnId(0), doubtful, group };
         let end = read_log(cx, state.log_position, database, state.clean, keep_from, &mut replay).await?;
         if !replay.chunks.is_empty() {
             probe!(store.world, "recovery: unsealed chunks are dead");
         }
         check_time(store.views.published())?;
-        let (txn_id_max, doubtful) = (replay.txn_id_max, replay.doubtful);
+        let LogReplay { txn_id_max, doubtful, group, .. } = replay;
         store.next_txn_id.fetch_max(txn_id_max.0 + 1, Ordering::Relaxed);
         if end.batch_count > 0 {
             probe!(store.world, "recovery: log replayed");
@@ -88,6 +87,9 @@ impl Store {
             store.make_durable(cx, &end, doubtful).await?;
         }
         store.continue_behind(end);
+        if let Some(found) = group {
+            store.resume_group(cx, found).await?;
+        }
         Ok(store)
     }
 
@@ -111,17 +113,6 @@ impl Store {
             true => Ok(()),
             false => self.pages.write_superblocks_again(cx).await,
         }
-    }
-
-    /// A piece of a commit that is being replayed, in pages that nothing on the disk uses.
-    async fn write_piece(
-        &self,
-        cx: &Cx,
-        frozen: &Arc<FrozenWrites>,
-        filter_bytes_max: usize,
-    ) -> Result<Piece> {
-        self.settle_superblocks(cx).await?;
-        Piece::write(&self.pages, cx, frozen, filter_bytes_max).await
     }
 
     /// The log goes on in a segment of its own, behind what was found.
@@ -199,89 +190,23 @@ impl Doubtful {
     }
 }
 
-/// The chunks of one transaction so far. Not whole: replay began behind its first ones, which is so only for a commit
-/// that the trees hold already.
-struct Chunks {
-    next_no: u32,
-    is_whole: bool,
-    /// The beginning of an operation that is not whole yet.
-    rest: Vec<u8>,
-    writes: WriteSet,
-    /// Of everything so far, as the seal has them.
-    checksum: u32,
-    length: u64,
-    operation_count: u64,
-    /// The disk is full: what came later stays in memory.
-    stays: bool,
-}
-
-impl Chunks {
-    fn new() -> Self {
-        Chunks {
-            next_no: 0,
-            is_whole: true,
-            rest: Vec::new(),
-            writes: WriteSet::default(),
-            checksum: 0,
-            length: 0,
-            operation_count: 0,
-            stays: false,
-        }
-    }
-
-    /// Errors: XX001 for what no commit writes.
-    fn add(&mut self, part: &[u8]) -> Result<()> {
-        self.next_no += 1;
-        self.checksum = checksum_chain(self.checksum, part);
-        self.length += part.len() as u64;
-        self.rest.extend_from_slice(part);
-        let mut bytes = &self.rest[..];
-        while let Some((operation, behind)) = first_operation(bytes) {
-            apply(&mut self.writes, operation)?;
-            self.operation_count += 1;
-            bytes = behind;
-        }
-        let done = self.rest.len() - bytes.len();
-        self.rest.drain(..done);
-        Ok(())
-    }
-
-    /// Whether the seal of `header` fits.
-    fn is_sealed_by(&self, header: &CommitHeader) -> bool {
-        self.rest.is_empty()
-            && self.checksum == header.operations_checksum
-            && self.length == header.operations_length
-            && self.operation_count == header.operation_count
-    }
-}
-
-fn apply(set: &mut WriteSet, operation: Operation<'_>) -> Result<()> {
-    let (Operation::Put { tree, .. } | Operation::Delete { tree, .. } | Operation::DropTree { tree }) =
-        operation;
-    if is_history(tree) {
-        return Err(Error::corrupt(format!("the log has a change of {tree}, which only checkpoints write")));
-    }
-    match operation {
-        Operation::Put { tree, key, value } => set.write(tree, key, Some(value), 0),
-        Operation::Delete { tree, key } => set.write(tree, key, None, 0),
-        Operation::DropTree { tree } => set.drop_tree(tree, 0),
-    }
-    Ok(())
-}
-
 struct LogReplay<'a> {
     store: &'a Arc<Store>,
     cx: &'a Cx,
     chunks: BTreeMap<TxnId, Chunks>,
     txn_id_max: TxnId,
     doubtful: Doubtful,
+    /// Of a cluster's node. Its frames are no commits yet: they are only noted.
+    group: Option<FoundLog>,
 }
 
 impl Replay for LogReplay<'_> {
     fn batch(&mut self, batch: ReadBatch) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
+            let is_plain = self.group.is_none();
             let at = |error: Error| error.with_detail(format!("in log batch {}", batch.header.batch_no));
-            for frame in frames(&batch.bytes) {
+            self.group.as_mut().map_or(Ok(()), |group| group.add(&batch)).map_err(at)?;
+            for frame in frames(&batch.bytes).filter(|_| is_plain) {
                 let frame = frame.map_err(at)?;
                 match frame.kind {
                     FrameKind::Chunk => self.chunk(frame.payload).await.map_err(at)?,
@@ -300,31 +225,12 @@ impl Replay for LogReplay<'_> {
 impl LogReplay<'_> {
     async fn chunk(&mut self, payload: &[u8]) -> Result<()> {
         let (header, part) = ChunkHeader::decode(payload)?;
-        let chunks = self.chunks.entry(header.txn).or_insert_with(Chunks::new);
-        if header.chunk_no == 0 {
-            *chunks = Chunks::new();
-        }
-        chunks.is_whole &= header.chunk_no == chunks.next_no;
-        if !chunks.is_whole {
-            return Ok(());
-        }
-        chunks.add(part)?;
-        let store = self.store;
-        if chunks.writes.byte_count() < store.spill_bytes_min() || store.options.read_only || chunks.stays {
-            return Ok(());
-        }
-        let Some(frozen) = chunks.writes.freeze() else { return Ok(()) };
-        probe!(store.world, "recovery: a replayed commit leaves memory");
-        let filter_bytes_max = store.piece_filter_bytes_max(chunks.writes.piece_bytes());
-        match store.write_piece(self.cx, &frozen, filter_bytes_max).await {
-            Ok(piece) => chunks.writes.settle(&frozen, piece),
-            // A full disk must not keep a database from being opened (I6).
-            Err(error) if error.code() == SqlState::DISK_FULL => {
-                drop(frozen);
-                chunks.writes.thaw();
-                chunks.stays = true;
-            }
-            Err(error) => return Err(error),
+        let chunks = self.chunks.entry(header.txn).or_default();
+        chunks.add(header.chunk_no, part)?;
+        if chunks.rebuilt.is_large(self.store) {
+            // The piece goes to pages that nothing on the disk uses.
+            self.store.settle_superblocks(self.cx).await?;
+            chunks.rebuilt.spill(self.store, self.cx).await?;
         }
         Ok(())
     }
@@ -336,21 +242,8 @@ impl LogReplay<'_> {
         if header.timestamp <= self.store.views.published() {
             return Ok(());
         }
-        let set = match chunks.filter(|_| header.chunk_count > 0) {
-            Some(chunks) if !chunks.is_whole || chunks.next_no != header.chunk_count => {
-                return Err(Error::corrupt("a chunk of a commit is missing from the log"));
-            }
-            Some(chunks) if !chunks.is_sealed_by(&header) => {
-                return Err(Error::corrupt("the chunks of a commit do not match its seal"));
-            }
-            Some(chunks) => chunks.writes,
-            None if header.chunk_count > 0 => {
-                return Err(Error::corrupt("a chunk of a commit is missing from the log"));
-            }
-            None => parse(inline, &header)?,
-        };
-        let is_adopted = set.has_spilled() || set.byte_count() >= ADOPT_BYTES_MIN;
-        self.install(Arc::new(set.seal(is_adopted)), is_adopted, header.timestamp);
+        let (writes, is_adopted) = Rebuilt::of_commit(&header, inline, chunks)?.seal();
+        self.install(writes, is_adopted, header.timestamp);
         Ok(())
     }
 
@@ -365,22 +258,6 @@ impl LogReplay<'_> {
         }
         self.store.views.publish(timestamp);
     }
-}
-
-fn parse(bytes: &[u8], header: &CommitHeader) -> Result<WriteSet> {
-    if bytes.len() as u64 != header.operations_length {
-        return Err(Error::corrupt("a commit of the log has another length than it says"));
-    }
-    let mut set = WriteSet::default();
-    let mut count = 0;
-    for operation in operations(bytes) {
-        apply(&mut set, operation?)?;
-        count += 1;
-    }
-    if count != header.operation_count {
-        return Err(Error::corrupt("a commit of the log holds another number of operations than it says"));
-    }
-    Ok(set)
 }
 
 /// Removes log files: those that are not needed any more, best effort after the point where it matters.

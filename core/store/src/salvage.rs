@@ -50,6 +50,8 @@ struct Collect {
     found: LogSalvage,
     /// The batch behind those that were read.
     next_batch: u64,
+    /// Of each commit that was found: its index in a cluster's log, or 0.
+    indexes: Vec<u64>,
 }
 
 impl Replay for Collect {
@@ -57,11 +59,16 @@ impl Replay for Collect {
         Box::pin(async move {
             for frame in frames(&batch.bytes) {
                 let frame = frame?;
+                // An entry of a cluster's log replaces those from its index on.
+                while frame.index > 0 && self.indexes.pop_if(|it| *it >= frame.index).is_some() {
+                    self.found.commits.pop();
+                }
                 match frame.kind {
                     FrameKind::Chunk => self.chunk(frame.payload)?,
                     FrameKind::Commit => self.commit(frame.payload, &batch.header)?,
                     _ => {}
                 }
+                self.indexes.resize(self.found.commits.len(), frame.index);
             }
             self.found.batch_count += 1;
             self.next_batch = batch.header.batch_no + 1;

@@ -15,6 +15,7 @@ use crate::options::{Durability, StoreOptions, StoreStats, TxnOptions};
 use crate::pages::{
     CheckFinding, CheckSummary, HistoryPlan, LogPosition, PageStore, PageStoreOptions, Reader, StoreState,
 };
+use crate::replica::Replica;
 use crate::txn::Txn;
 use orrery_base::disk::{DiskOp, DiskReply, FileId};
 use orrery_base::rng::Rng;
@@ -88,6 +89,10 @@ pub struct Store {
     pub(crate) checkpoint_log: CheckpointLog,
     pub(crate) gauges: Gauges,
     pub(crate) annex: std::sync::OnceLock<Arc<dyn crate::Annex>>,
+    /// Of a cluster's node, from the end of its opening on.
+    pub(crate) replica: std::sync::OnceLock<Replica>,
+    /// A timestamp before which this node lacks versions.
+    pub(crate) history_from: AtomicU64,
     /// The memtables' budget: see [`StoreOptions::memtable_budget_bytes`].
     pub(crate) memtable_budget_bytes: AtomicU64,
     readers: Mutex<Vec<Reader>>,
@@ -102,18 +107,23 @@ impl Store {
     /// Suspends on the disk. Dropping the future leaves the database as a crash would.
     pub fn open<'a>(cx: &'a Cx, options: StoreOptions) -> BoxFuture<'a, Result<Arc<Store>>> {
         Box::pin(async move {
-            if options.read_only {
-                return Store::open_beside_a_writer(cx, options).await;
-            }
-            let may_create = options.create;
-            match PageStore::open(cx, page_options(&options)).await {
-                Ok((pages, state)) => Store::recover(cx, options, pages, state).await,
-                Err(error) if error.code() == SqlState::UNDEFINED_FILE && may_create => {
-                    Store::create(cx, options).await
-                }
-                Err(error) => Err(error),
-            }
+            let store = match options.read_only {
+                true => Store::open_beside_a_writer(cx, options).await?,
+                false => Store::open_alone(cx, options).await?,
+            };
+            store.enter_group(cx).await?;
+            Ok(store)
         })
+    }
+
+    async fn open_alone(cx: &Cx, options: StoreOptions) -> Result<Arc<Store>> {
+        match PageStore::open(cx, page_options(&options)).await {
+            Ok((pages, state)) => Store::recover(cx, options, pages, state).await,
+            Err(error) if error.code() == SqlState::UNDEFINED_FILE && options.create => {
+                Store::create(cx, options).await
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Whoever writes to the file may fold the log, and use its segments again, between a look at the superblock and one at the log. Then
@@ -225,6 +235,8 @@ impl Store {
             checkpoint_log: CheckpointLog::default(),
             gauges: Gauges::default(),
             annex: Default::default(),
+            replica: Default::default(),
+            history_from: AtomicU64::new(0),
             memtable_budget_bytes: AtomicU64::new(options.memtable_budget_bytes),
             readers: Mutex::default(),
             options,
@@ -235,16 +247,40 @@ impl Store {
 
     /// Begins a transaction. Errors: 57P03 when the store is closed.
     pub fn begin(self: &Arc<Self>, options: TxnOptions) -> Result<Arc<Txn>> {
-        if self.is_closed.load(Ordering::Acquire) {
-            return Err(Error::new(SqlState::CANNOT_CONNECT_NOW, "the database is closed"));
+        self.refuse_if_closed()?;
+        let is_following = self.is_following();
+        if is_following && options.isolation == orrery_base::kv::Isolation::Serializable {
+            let message = "cannot use serializable mode on a node that does not lead";
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                .with_hint("Use REPEATABLE READ, or the leader."));
         }
-        let read_only = options.read_only || self.options.read_only;
+        let read_only = options.read_only || self.options.read_only || is_following;
         Ok(Txn::begin(self.clone(), TxnOptions { read_only, ..options }))
+    }
+
+    /// Whether it is a cluster's node on which no transaction may write now.
+    #[inline]
+    pub fn is_following(&self) -> bool {
+        self.replica.get().is_some_and(|it| !it.is_leading())
+    }
+
+    /// Errors: 57P03 once its closing has begun.
+    #[inline]
+    pub(crate) fn refuse_if_closed(&self) -> Result<()> {
+        match self.is_closed.load(Ordering::Acquire) {
+            true => Err(Error::new(SqlState::CANNOT_CONNECT_NOW, "the database is closed")),
+            false => Ok(()),
+        }
     }
 
     /// Errors: 25006 if it was opened for reading only.
     pub fn refuse_if_read_only(&self) -> Result<()> {
         match self.options.read_only {
+            true if self.pages.newest_state().group.is_some() => {
+                let message = "the database is a node of a cluster, and open for reading only";
+                let hint = "Write through the cluster's leader, or make a plain file of it with \"orrery cluster leave\".";
+                Err(Error::new(SqlState::READ_ONLY_SQL_TRANSACTION, message).with_hint(hint))
+            }
             true => {
                 Err(Error::new(SqlState::READ_ONLY_SQL_TRANSACTION, "the database is open for reading only"))
             }
@@ -264,9 +300,13 @@ impl Store {
 
     /// What a checkpoint is due for, if one is.
     pub(crate) fn due_checkpoint(&self) -> Option<CheckpointReason> {
-        let (view, _) = self.views.current();
-        let log_bytes = lock(&self.sequencer).log.as_ref().map_or(0, |log| log.space.used_bytes());
-        let has_writes = !view.active().is_empty() || view.layers.len() > 1;
+        let (view, published) = self.views.current();
+        // What a node keeps for its followers or its archive, no checkpoint frees.
+        let kept_before = self.replica.get().map_or(0, Replica::checkpointed_batch);
+        let unkept = |log: &LogState| log.space.used_bytes() - log.space.bytes_before(kept_before);
+        let log_bytes = lock(&self.sequencer).log.as_ref().map_or(0, unkept);
+        let is_ahead = || self.replica.get().is_some() && published > view.tree.state().commit_timestamp;
+        let has_writes = !view.active().is_empty() || view.layers.len() > 1 || is_ahead();
         let is_early = has_writes && orrery_base::buggify!(self.world, "checkpoint: start early");
         let is_full = view.active().byte_count() >= self.memtable_budget();
         if is_full && !orrery_base::plant!(self.world, WritersNeverWait) {

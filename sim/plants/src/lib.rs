@@ -41,7 +41,8 @@ pub const QUICK_SEED_COUNT: u64 = 100;
 /// the bug, which the ordinary runs see to.
 pub fn hunt(plant: Plant, seed_count_max: u64) -> Finding {
     let (_, name, what) = *Plant::ALL.iter().find(|(it, _, _)| *it == plant).expect("every plant is listed");
-    let door = name.starts_with("Raft").then_some(Door::Raft);
+    let doors = [("Raft", Door::Raft), ("Replica", Door::Cluster)];
+    let door = doors.into_iter().find(|it| name.starts_with(it.0)).map(|it| it.1);
     let options = SeedOptions { plant: Some(plant), door, ..SeedOptions::default() };
     let caught = (0..seed_count_max).find_map(|seed| {
         let outcome = run_watched(seed, &options).outcome;

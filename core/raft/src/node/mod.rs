@@ -206,6 +206,11 @@ impl<P: Payload> Node<P> {
         self.log.last()
     }
 
+    /// Up to where the log is known to be on the disk.
+    pub fn durable_index(&self) -> Index {
+        if self.out.snapshot.is_some() { 0 } else { self.log.durable }
+    }
+
     /// What the state machine has applied.
     pub fn applied(&self) -> &Snapshot {
         &self.applied

@@ -2,7 +2,7 @@
 //! are released and their owners woken (I2). One at a time, under the install lock; so is everything that changes the
 //! layers of a view.
 
-use super::queue::{Commit, Landed};
+use super::queue::{Commit, Item, Landed};
 use crate::mem::memtable::Memtable;
 use crate::mem::sealed::SealedWrites;
 use crate::mem::view::{Layer, View};
@@ -57,21 +57,25 @@ impl Store {
             }
             sequencer.landed.pop_front()
         };
-        for mut item in landed.items {
-            let timestamp = item.commit.as_ref().map_or(Timestamp::ZERO, |it| it.timestamp);
-            if let Some(commit) = &mut item.commit {
-                commit.locks.release_all(&self.locks, item.txn);
-                self.counters.commits.add(1);
-            }
-            if item.slot.is_abandoned() {
-                probe!(self.world, "commit: completed after its task was dropped");
-            }
-            wakers.extend(item.slot.settle(Ok(timestamp)));
-        }
+        wakers.extend(landed.items.into_iter().filter_map(|item| self.complete(item)));
         next
     }
 
-    fn install_commit(&self, commit: &Commit) {
+    /// An item is published: its locks go, and its owner is to be woken.
+    #[inline]
+    pub(crate) fn complete(&self, mut item: Item) -> Option<Waker> {
+        let timestamp = item.commit.as_ref().map_or(Timestamp::ZERO, |it| it.timestamp);
+        if let Some(commit) = &mut item.commit {
+            commit.locks.release_all(&self.locks, item.txn);
+            self.counters.commits.add(1);
+        }
+        if item.slot.is_abandoned() {
+            probe!(self.world, "commit: completed after its task was dropped");
+        }
+        item.slot.settle(Ok(timestamp))
+    }
+
+    pub(crate) fn install_commit(&self, commit: &Commit) {
         let (view, _) = self.views.current();
         let has_pieces = !commit.writes.pieces().0.is_empty();
         if has_pieces || (commit.is_adopted && view.layers.len() < LAYER_COUNT_MAX) {

@@ -1,6 +1,6 @@
 //! A commit up to its point of no return: sealing, encoding, chunks, validation, sequencing.
 
-use super::queue::{Commit, Item, Landed};
+use super::queue::{Commit, Item, Landed, LogState, NOBODY, Sequencer};
 use super::schema::WrittenUnder;
 use super::slot::CommitSlot;
 use crate::full_disk::Growth;
@@ -12,13 +12,12 @@ use crate::mem::sealed::SealedWrites;
 use crate::mem::view::Layer;
 use crate::observe::CheckpointReason;
 use crate::pages::{RunCursor, RunEntry};
+use crate::replica::{Proposer, Replica};
 use crate::store::Store;
 use orrery_base::hash::checksum_chain;
 use orrery_base::limits::CHUNK_BYTES_MAX;
 use orrery_base::task::lock;
-use orrery_base::{
-    AlignedBuf, BoxFuture, Cx, Error, Result, SqlState, Timestamp, TxnId, buggify, plant, probe,
-};
+use orrery_base::{AlignedBuf, BoxFuture, Cx, Result, Timestamp, TxnId, buggify, plant, probe};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -28,7 +27,7 @@ const INLINE_BYTES_MAX: usize = 256 << 10;
 const CHUNK_ITEM_BYTES: usize = CHUNK_BYTES_MAX;
 
 /// Bytes of log that a commit which makes room on a full disk may take of the reserve.
-const EMERGENCY_BYTES_MAX: u64 = 16 << 10;
+pub(crate) const EMERGENCY_BYTES_MAX: u64 = 16 << 10;
 
 /// What the sequencer needs of a commit.
 pub(crate) struct Prepared {
@@ -47,6 +46,36 @@ enum Sequenced {
     Done,
     /// The log needs room for this many bytes first.
     NeedsSpace(u64),
+}
+
+/// Where an item goes once it has its place in the order of commits.
+enum Destination<'a> {
+    /// Into the next batch of the local log.
+    Local,
+    /// To a cluster's group, whose entries reach the local log as those of any follower do.
+    Group(Proposer<'a>),
+}
+
+impl Destination<'_> {
+    /// Makes sure of room in the log (I6); else gives the bytes by which it must grow first.
+    #[inline]
+    fn reserve(&mut self, log: &mut Option<LogState>, bytes: u64, is_emergency: bool) -> Option<u64> {
+        let log = log.as_mut()?;
+        match self {
+            Destination::Local => {
+                (log.is_superblock_clean || !log.space.plan(bytes, is_emergency)).then_some(bytes)
+            }
+            Destination::Group(proposer) => proposer.missing_room(log, bytes, is_emergency),
+        }
+    }
+
+    #[inline]
+    fn push(self, sequencer: &mut Sequencer, item: Item) {
+        match self {
+            Destination::Local => sequencer.pending.push_back(item),
+            Destination::Group(proposer) => proposer.push(item),
+        }
+    }
 }
 
 /// All operations of sealed writes, in order.
@@ -87,15 +116,7 @@ struct Chunks<'s> {
 
 impl<'s> Chunks<'s> {
     fn new(store: &'s Arc<Store>, txn: TxnId, unfolded: Footprint) -> Self {
-        let header = CommitHeader {
-            txn,
-            timestamp: Timestamp::ZERO,
-            wall_micros: 0,
-            chunk_count: 0,
-            operations_checksum: 0,
-            operations_length: 0,
-            operation_count: 0,
-        };
+        let header = CommitHeader::of(txn);
         Chunks { store, unfolded, buffer: Vec::with_capacity(CHUNK_ITEM_BYTES + (64 << 10)), header }
     }
 
@@ -158,15 +179,8 @@ impl Store {
                 return self.encode_in_chunks(cx, txn, writes).await;
             }
         }
-        let header = CommitHeader {
-            txn,
-            timestamp: Timestamp::ZERO,
-            wall_micros: 0,
-            chunk_count: 0,
-            operations_checksum: 0,
-            operations_length: length as u64,
-            operation_count,
-        };
+        let header =
+            CommitHeader { operations_length: length as u64, operation_count, ..CommitHeader::of(txn) };
         if buggify!(self.world, "commit: a small one in chunks") {
             return self.encode_in_chunks(cx, txn, writes).await;
         }
@@ -237,22 +251,65 @@ impl Store {
         unfolded: Footprint,
     ) -> Result<()> {
         let slot = CommitSlot::new();
-        let bytes = frame.log_bytes();
-        let mut item = Some(Item { txn, frame, commit: None, slot: slot.clone(), needs_sync: false });
+        // Large writes follow at once: filling the segment first would only write everything twice.
+        let growth = Growth { bytes: frame.log_bytes(), is_bulk: true, unfolded, makes_room: false };
+        let item = Item { txn, frame, commit: None, slot: slot.clone(), needs_sync: false };
+        self.queue_item(cx, item, growth, self.replica.get()).await?;
+        self.wait_for_commit(cx, slot).await.map(drop)
+    }
+
+    /// Queues frames of a node's group for the local log. Errors: 53100, 58030, the disk's.
+    pub(crate) async fn queue_frames(
+        self: &Arc<Self>,
+        cx: &Cx,
+        frame: EncodedFrame,
+        needs_sync: bool,
+        makes_room: bool,
+    ) -> Result<Arc<CommitSlot>> {
+        let (slot, bytes) = (CommitSlot::new(), frame.log_bytes());
+        let growth = Growth { makes_room, is_bulk: bytes >= CHUNK_ITEM_BYTES as u64, ..Growth::of(bytes) };
+        let item = Item { txn: NOBODY, frame, commit: None, slot: slot.clone(), needs_sync };
+        self.queue_item(cx, item, growth, None).await.map(|()| slot)
+    }
+
+    /// An item that is no commit goes to a group, or to the local log, once that has room.
+    async fn queue_item(
+        self: &Arc<Self>,
+        cx: &Cx,
+        item: Item,
+        growth: Growth,
+        group: Option<&Replica>,
+    ) -> Result<()> {
+        let (txn, mut item, mut is_emergency) = (item.txn, Some(item), false);
         loop {
-            {
-                let mut sequencer = lock(&self.sequencer);
-                sequencer.check_poison()?;
-                let log = sequencer.log.as_mut().expect("chunks are written to a log");
-                if !log.is_superblock_clean && log.space.plan(bytes, false) {
-                    sequencer.pending.extend(item.take());
+            let missing = self.with_destination(txn, group, |sequencer, mut destination| {
+                let missing = destination.reserve(&mut sequencer.log, growth.bytes, is_emergency);
+                if let Some(item) = item.take_if(|_| missing.is_none()) {
+                    destination.push(sequencer, item);
                 }
+                Ok(missing)
+            })?;
+            let Some(bytes) = missing else { return Ok(()) };
+            is_emergency = self.grow_log(cx, Growth { bytes, ..growth }).await?;
+        }
+    }
+
+    /// Under the sequencer's lock. Errors: 58030 when the store is poisoned, 57P03 when it is closed, 40001 when the node does not lead any more, those of `then`.
+    #[inline]
+    fn with_destination<T>(
+        &self,
+        txn: TxnId,
+        group: Option<&Replica>,
+        then: impl FnOnce(&mut Sequencer, Destination<'_>) -> Result<T>,
+    ) -> Result<T> {
+        let mut sequencer = lock(&self.sequencer);
+        sequencer.check_poison()?;
+        self.refuse_if_closed()?;
+        match group {
+            Some(replica) => {
+                replica.propose(txn, |proposer| then(&mut sequencer, Destination::Group(proposer)))
             }
-            if item.is_none() {
-                return self.wait_for(cx, slot).await.map(drop);
-            }
-            // Large writes follow at once: filling the segment first would only write everything twice.
-            self.grow_log(cx, Growth { bytes, is_bulk: true, unfolded, makes_room: false }).await?;
+            None => then(&mut sequencer, Destination::Local),
         }
     }
 
@@ -263,16 +320,25 @@ impl Store {
         prepared: Prepared,
         hand_over: impl FnOnce() -> HeldLocks,
     ) -> Result<Arc<CommitSlot>> {
-        let slot = CommitSlot::new();
+        let (slot, txn) = (CommitSlot::new(), prepared.txn);
         let (mut prepared, mut hand_over) = (Some(prepared), Some(hand_over));
         let mut is_emergency = false;
         loop {
-            match self.try_sequence(cx, &mut prepared, &mut hand_over, &slot, is_emergency)? {
+            let sequenced = self.with_destination(txn, self.replica.get(), |sequencer, destination| {
+                self.try_sequence(
+                    cx,
+                    (sequencer, destination),
+                    &mut prepared,
+                    &mut hand_over,
+                    &slot,
+                    is_emergency,
+                )
+            });
+            match sequenced? {
                 Sequenced::Done => break,
                 Sequenced::NeedsSpace(bytes) => {
                     let makes_room = prepared.as_ref().is_some_and(|it| makes_room(&it.writes, bytes));
-                    let growth = Growth { bytes, is_bulk: false, unfolded: Footprint::default(), makes_room };
-                    is_emergency = self.grow_log(cx, growth).await?;
+                    is_emergency = self.grow_log(cx, Growth { makes_room, ..Growth::of(bytes) }).await?;
                 }
             }
         }
@@ -285,31 +351,29 @@ impl Store {
     fn try_sequence(
         &self,
         cx: &Cx,
+        (sequencer, mut destination): (&mut Sequencer, Destination<'_>),
         prepared: &mut Option<Prepared>,
         hand_over: &mut Option<impl FnOnce() -> HeldLocks>,
         slot: &Arc<CommitSlot>,
         is_emergency: bool,
     ) -> Result<Sequenced> {
-        let mut sequencer = lock(&self.sequencer);
-        sequencer.check_poison()?;
-        if self.is_closed.load(Ordering::Acquire) {
-            return Err(Error::new(SqlState::CANNOT_CONNECT_NOW, "the database is closed"));
-        }
         if let Some(prepared) = &prepared {
             sequencer.definitions.check(&prepared.schema, prepared.writes.trees().keys().copied())?;
         }
         let bytes = prepared.as_ref().map_or(0, |it| it.frame.log_bytes());
         let timestamp = sequencer.last_timestamp.tick(cx.now());
         // What is planned cannot be given back (I6), so everything that may refuse the commit comes before.
-        let log = &mut sequencer.log;
-        let mut plan =
-            || log.as_mut().is_none_or(|log| !log.is_superblock_clean && log.space.plan(bytes, is_emergency));
+        let mut missing = None;
+        let mut plan = || {
+            missing = destination.reserve(&mut sequencer.log, bytes, is_emergency);
+            missing.is_none()
+        };
         let is_planned = match prepared.as_ref().filter(|it| it.is_serializable) {
             Some(prepared) => self.conflicts.commit_if(prepared.txn, Some(timestamp), plan)?,
             None => plan(),
         };
         if !is_planned {
-            return Ok(Sequenced::NeedsSpace(bytes));
+            return Ok(Sequenced::NeedsSpace(missing.unwrap_or(bytes)));
         }
         let Prepared { txn, writes, mut frame, is_adopted, needs_sync, schema, .. } =
             prepared.take().expect("a commit is sequenced once");
@@ -320,7 +384,7 @@ impl Store {
         let commit = Some(Commit { timestamp, writes, locks: hand_over(), is_adopted });
         if sequencer.log.is_some() {
             frame.stamp(timestamp, cx.now());
-            sequencer.pending.push_back(Item { txn, frame, commit, slot: slot.clone(), needs_sync });
+            destination.push(sequencer, Item { txn, frame, commit, slot: slot.clone(), needs_sync });
         } else {
             let items = vec![Item { txn, frame, commit, slot: slot.clone(), needs_sync }];
             let end = sequencer.installed;

@@ -30,6 +30,9 @@ use std::task::{Context, Poll, Waker};
 /// Bytes of a batch beyond which no more items join it.
 const BATCH_BYTES_MAX: u64 = 8 << 20;
 
+/// Whose the frames are that a cluster's node writes for its group.
+pub const NOBODY: TxnId = TxnId(0);
+
 /// A sequenced commit.
 pub struct Commit {
     /// Its place in time.
@@ -229,7 +232,9 @@ impl Sequencer {
             log.unsynced.push(place.file);
         }
         // Chunks whose transaction is gone are dead: nothing need be kept for them.
-        for item in items.iter().filter(|it| it.commit.is_none() && !it.slot.is_abandoned()) {
+        for item in
+            items.iter().filter(|it| it.commit.is_none() && it.txn != NOBODY && !it.slot.is_abandoned())
+        {
             self.unsealed.entry(item.txn).or_insert(start);
         }
         let needs_sync = needs_sync || items.iter().any(|it| it.needs_sync);
@@ -516,6 +521,9 @@ impl Store {
 
     /// Forgets where an ended transaction's chunks begin.
     pub(crate) fn forget_chunks(&self, txn: TxnId) {
+        if let Some(replica) = self.replica.get() {
+            return replica.forget_chunks(txn);
+        }
         let mut sequencer = lock(&self.sequencer);
         if !sequencer.unsealed.is_empty() {
             let is_sequenced = sequencer.has_commit_of(txn);
@@ -563,12 +571,21 @@ impl Store {
     }
 
     /// Gives back what sequenced commits hold, and this answer to those who wait for them.
-    fn refuse(&self, items: Vec<Item>, error: &Error) {
+    pub(crate) fn refuse(&self, items: Vec<Item>, error: &Error) {
         for mut item in items {
             if let Some(commit) = &mut item.commit {
                 commit.locks.release_all(&self.locks, item.txn);
             }
             item.slot.settle(Err(error.clone())).into_iter().for_each(Waker::wake);
+        }
+    }
+
+    /// Waits for the outcome of a commit or its chunks. On a cluster's node the node's chores bring it about.
+    #[inline]
+    pub(crate) async fn wait_for_commit(&self, cx: &Cx, slot: Arc<CommitSlot>) -> Result<Timestamp> {
+        match self.replica.get() {
+            Some(_) => std::future::poll_fn(|context| slot.poll(context.waker())).await,
+            None => self.wait_for(cx, slot).await,
         }
     }
 

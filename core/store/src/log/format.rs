@@ -27,6 +27,9 @@ pub const BATCH_MAGIC: [u8; 4] = *b"OrLb";
 /// The format's number. It changes with the meaning of the bytes.
 pub const FORMAT_VERSION: u16 = 0;
 
+/// The consensus group of the whole database.
+const FIRST_GROUP: u32 = 1;
+
 /// What a frame is. All kinds are numbered from the start; those that nothing writes yet are reserved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -35,7 +38,7 @@ pub enum FrameKind {
     Chunk = 1,
     /// A transaction's operations, or the seal of its chunks.
     Commit = 2,
-    /// A transaction whose chunks are dead. Reserved.
+    /// A transaction whose chunks are dead. Only in a group's log.
     Abort = 3,
     /// A schema change. Reserved.
     Ddl = 4,
@@ -45,18 +48,26 @@ pub enum FrameKind {
     Prepare = 6,
     /// Two-phase commit, second phase. Reserved.
     Decide = 7,
-    /// A change of the group's members. Reserved.
+    /// A change of the group's members.
     Membership = 8,
-    /// Consensus hard state. Reserved.
+    /// A node's term, its vote, and what it knows to be committed.
     HardState = 9,
-    /// Cuts a suffix of the log. Reserved.
+    /// Cuts a suffix of the log. Reserved: an entry that is written again does that.
     TruncateSuffix = 10,
     /// Values handed out ahead of their use. Reserved.
     SequenceReservation = 11,
+    /// A new leader's first entry.
+    Empty = 12,
 }
 
 impl FrameKind {
-    fn from_byte(byte: u8) -> Option<FrameKind> {
+    /// Whether it can be an entry of a group's log.
+    pub fn is_entry(self) -> bool {
+        use FrameKind::*;
+        matches!(self, Chunk | Commit | Abort | Membership | Empty)
+    }
+
+    pub fn from_byte(byte: u8) -> Option<FrameKind> {
         use FrameKind::*;
         let all = [
             Chunk,
@@ -70,6 +81,7 @@ impl FrameKind {
             HardState,
             TruncateSuffix,
             SequenceReservation,
+            Empty,
         ];
         all.into_iter().find(|kind| *kind as u8 == byte)
     }
@@ -213,6 +225,19 @@ pub struct CommitHeader {
 }
 
 impl CommitHeader {
+    /// Without operations, and not sequenced yet.
+    pub fn of(txn: TxnId) -> CommitHeader {
+        CommitHeader {
+            txn,
+            timestamp: Timestamp::ZERO,
+            wall_micros: 0,
+            chunk_count: 0,
+            operations_checksum: 0,
+            operations_length: 0,
+            operation_count: 0,
+        }
+    }
+
     /// Writes it at the start of `into`.
     pub fn encode(&self, into: &mut [u8]) {
         into[0..8].copy_from_slice(&self.txn.0.to_le_bytes());
@@ -378,6 +403,24 @@ pub struct EncodedFrame {
 }
 
 impl EncodedFrame {
+    /// Without a frame yet.
+    pub fn empty() -> Self {
+        EncodedFrame { bytes: AlignedBuf::zeroed(BATCH_HEADER_BYTES), is_commit: false }
+    }
+
+    /// Adds a frame of a group's log, with its index and term. Gives where in the batch its payload lies.
+    pub fn push(&mut self, kind: FrameKind, (index, term): (u64, u64), payload: &[&[u8]]) -> usize {
+        let mut header = [0; FRAME_HEADER_BYTES];
+        encode_frame_header(&mut header, kind, payload.iter().map(|it| it.len()).sum());
+        header[8..12].copy_from_slice(&FIRST_GROUP.to_le_bytes());
+        header[16..24].copy_from_slice(&index.to_le_bytes());
+        header[24..32].copy_from_slice(&term.to_le_bytes());
+        self.bytes.extend_from_slice(&header);
+        let offset = self.bytes.len();
+        payload.iter().for_each(|part| self.bytes.extend_from_slice(part));
+        offset
+    }
+
     /// A commit frame. `fill` writes exactly `inline_len` bytes of operations.
     pub fn commit(header: &CommitHeader, inline_len: usize, fill: impl FnOnce(&mut [u8])) -> Self {
         let payload = BATCH_HEADER_BYTES + FRAME_HEADER_BYTES;

@@ -7,4 +7,5 @@
 
 pub mod format;
 pub mod read;
+pub mod rebuild;
 pub mod space;

@@ -324,7 +324,7 @@ impl Reader<'_> {
             }
             return Ok(false);
         }
-        Ok(header.synced_through >= missing.batch_no)
+        Ok(header.synced_through >= missing.batch_no && !plant!(self.cx.world(), ReplicaDamageIsShorterLog))
     }
 
     fn finish(self, batch_count: u64, salt_max: u64) -> LogEnd {

@@ -295,6 +295,12 @@ impl LogSpace {
         files
     }
 
+    /// Bytes of segments that lie wholly before a batch, and are not free yet.
+    pub fn bytes_before(&self, batch_no: u64) -> u64 {
+        let pairs = self.used.iter().zip(self.used.iter().skip(1));
+        pairs.take_while(|it| it.1.first_batch <= batch_no).map(|it| it.0.segment.len).sum()
+    }
+
     /// Bytes of segments that hold batches.
     pub fn used_bytes(&self) -> u64 {
         let full: u64 = self.used.iter().map(|it| it.segment.len).sum();

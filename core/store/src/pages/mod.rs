@@ -44,6 +44,7 @@ pub use pool::{Pin, Reader};
 pub use salvage::{FileSalvage, Loss, TakeRow, TreeSalvage};
 pub use shape::TreeShape;
 pub use spill::{LoneTree, SpilledTrees};
+pub use superblock::GROUP_BYTES_MAX;
 pub use tree::TreeVersion;
 
 use free_space::FreeSpace;
@@ -99,6 +100,8 @@ pub struct StoreState {
     pub oldest_unsealed_txn: u64,
     /// Clean close: both generations at one root, log empty.
     pub clean: bool,
+    /// Of a cluster's node: at most [`GROUP_BYTES_MAX`].
+    pub group: Option<Vec<u8>>,
 }
 
 /// Facts of the superblock chosen at open, or of the newest one written since.

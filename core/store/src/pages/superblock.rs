@@ -13,7 +13,7 @@
 //! | bytes | field |
 //! |---|---|
 //! | 0–7 | magic `ORRERYDB` |
-//! | 8–11 | format version: 0 |
+//! | 8–11 | format version: 0; 3 for a cluster's node |
 //! | 12–15 | page unit in bytes |
 //! | 16–31 | database id |
 //! | 32–39 | sequence: the tree version it makes current |
@@ -36,7 +36,7 @@
 //! | 200–207 | clock bound |
 //! | 208–215 | next transaction id |
 //! | 216–223 | oldest unsealed transaction: reserved, 0 |
-//! | 224–4,091 | reserved, 0 |
+//! | 224–4,091 | reserved, 0; of a node: a length (u32), and so many bytes of its state (`replica/group.rs`) |
 //! | 4,092–4,095 | CRC-32 of bytes 0–4,091 |
 
 use super::page::{self, u32_at, u64_at};
@@ -52,6 +52,10 @@ pub const PLACE_BYTES: u64 = 8192;
 pub const PLACES: [[u64; 2]; 2] = [[0, 524_288], [8_192, 532_480]];
 const MAGIC: [u8; 8] = *b"ORRERYDB";
 const FORMAT_VERSION: u32 = 0;
+/// A release that knows no clusters would take the frames of a node's log for commits.
+const NODE_FORMAT_VERSION: u32 = 3;
+/// Bytes that a node may keep here.
+pub const GROUP_BYTES_MAX: usize = COPY_BYTES - FIELD_BYTES - 8;
 /// One a nanosecond comes to this in 292 years.
 const COUNTER_MAX: u64 = u64::MAX / 2;
 /// Where the fields end and the reserved space begins.
@@ -122,6 +126,12 @@ impl Superblock {
         put(200, &self.state.clock_bound.0.to_le_bytes());
         put(208, &self.state.next_txn_id.to_le_bytes());
         put(216, &self.state.oldest_unsealed_txn.to_le_bytes());
+        if let Some(group) = &self.state.group {
+            assert!(group.len() <= GROUP_BYTES_MAX, "a node's state fits its superblock");
+            put(8, &NODE_FORMAT_VERSION.to_le_bytes());
+            put(FIELD_BYTES, &(group.len() as u32).to_le_bytes());
+            put(FIELD_BYTES + 4, group);
+        }
         let sum = checksum(&bytes[..COPY_BYTES - 4]);
         bytes[COPY_BYTES - 4..].copy_from_slice(&sum.to_le_bytes());
         bytes
@@ -144,7 +154,7 @@ impl Superblock {
             return Err(CopyFault::Damaged("its checksum is wrong".into()));
         }
         let version = u32_at(bytes, 8);
-        if version != FORMAT_VERSION {
+        if version != FORMAT_VERSION && version != NODE_FORMAT_VERSION {
             return Err(CopyFault::Version(version));
         }
         if usize::from(bytes[44]) != generation {
@@ -195,6 +205,9 @@ impl Superblock {
             next_txn_id: u64_at(bytes, 208),
             oldest_unsealed_txn: u64_at(bytes, 216),
             clean: bytes[45] == 1,
+            group: (u32_at(bytes, 8) == NODE_FORMAT_VERSION).then(|| {
+                bytes[FIELD_BYTES + 4..][..GROUP_BYTES_MAX.min(u32_at(bytes, FIELD_BYTES) as usize)].to_vec()
+            }),
         };
         Superblock {
             unit_bytes,
@@ -327,6 +340,7 @@ mod tests {
                 next_txn_id: 8,
                 oldest_unsealed_txn: 0,
                 clean: false,
+                group: None,
             },
         }
     }

@@ -276,6 +276,7 @@ impl Txn {
     fn check_writable(&self) -> Result<()> {
         self.check_open()?;
         if self.options.read_only {
+            self.store.refuse_if_read_only()?;
             return Err(Error::new(
                 SqlState::READ_ONLY_SQL_TRANSACTION,
                 "cannot write in a read-only transaction",

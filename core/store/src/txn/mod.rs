@@ -197,6 +197,12 @@ impl Txn {
         Ok(())
     }
 
+    /// Whether it may not write, and is on a cluster's node that did not lead when it began.
+    #[inline]
+    pub fn is_on_follower(&self) -> bool {
+        self.options.read_only && self.store.replica.get().is_some_and(|it| !it.lets_write(self.id))
+    }
+
     /// Whether it ever wrote something, be it undone since.
     pub fn has_written(&self) -> bool {
         self.has_writes.load(Ordering::Relaxed)
@@ -253,7 +259,7 @@ impl Txn {
         let snapshot = self.reading().as_ref().map_or(Timestamp::ZERO, |it| it.timestamp);
         if lock(&self.writes).is_empty() {
             if self.is_serializable() {
-                self.store.conflicts.commit(self.id, None)?;
+                self.commit_reads()?;
             }
             return Ok(snapshot);
         }
@@ -285,7 +291,7 @@ impl Txn {
         let slot = self.store.sequence(cx, prepared, hand_over).await?;
         // The point of no return: what is left to end here is the snapshot.
         drop(ending);
-        self.store.wait_for(cx, slot).await
+        self.store.wait_for_commit(cx, slot).await
     }
 
     /// Writes out what the write set has in memory. `false`: there is nothing, or nowhere to put it. Errors: 53100, 58030, the disk's; the writes stay
@@ -346,9 +352,17 @@ impl Txn {
     /// Ends a transaction that has changed nothing: what it read was given out, so it counts as committed. Errors: 40001.
     pub fn finish(&self) -> Result<()> {
         let is_over = !self.is_serializable() || !self.is_open() || self.has_writes.load(Ordering::Relaxed);
-        let outcome = if is_over { Ok(()) } else { self.store.conflicts.commit(self.id, None) };
+        let outcome = if is_over { Ok(()) } else { self.commit_reads() };
         self.rollback();
         outcome
+    }
+
+    /// A SERIALIZABLE one ends without writes. Errors: 40001, also where another node may have committed what it conflicts with.
+    fn commit_reads(&self) -> Result<()> {
+        match self.store.replica.get().is_some_and(|it| !it.lets_write(self.id)) {
+            true => Err(crate::replica::deposed()),
+            false => self.store.conflicts.commit(self.id, None),
+        }
     }
 
     /// Notes what it is about to read. Errors: 40001.

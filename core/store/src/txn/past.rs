@@ -35,7 +35,7 @@ impl Store {
             }
             self.close_time(cx, at).await?;
             let txn = Txn::begin_past(self.clone(), at);
-            let since = txn.reading().as_ref().map_or(Timestamp::ZERO, |it| history_since(&it.view));
+            let since = txn.reading().as_ref().map_or(Timestamp::ZERO, |it| self.history_since_in(&it.view));
             match at >= since {
                 true => Ok(txn),
                 false => Err(too_old().with_detail(format!(
@@ -48,12 +48,13 @@ impl Store {
 
     /// From when on the past can be read.
     pub fn history_since(&self) -> Timestamp {
-        history_since(&self.views.current().0)
+        self.history_since_in(&self.views.current().0)
     }
-}
 
-pub(super) fn history_since(view: &View) -> Timestamp {
-    view.tree.history().since.unwrap_or(view.tree.state().commit_timestamp)
+    pub(super) fn history_since_in(&self, view: &View) -> Timestamp {
+        let kept = view.tree.history().since.unwrap_or(view.tree.state().commit_timestamp);
+        kept.max(Timestamp(self.history_from.load(std::sync::atomic::Ordering::SeqCst)))
+    }
 }
 
 pub(super) fn too_old() -> Error {

@@ -2,7 +2,7 @@
 //! commit that counts is the snapshot's; what the transaction itself wrote has no time yet, and does not.
 
 use super::Txn;
-use super::past::{dropped_before, history_since, too_old};
+use super::past::{dropped_before, too_old};
 use super::sources::{PageSources, PastRow, Wanted};
 use crate::mem::merge::{Patches, Sources};
 use crate::mem::view::View;
@@ -32,7 +32,7 @@ impl Txn {
         let reading = self.reading();
         let reading = reading.as_ref().ok_or_else(super::not_open)?;
         let dropped = last_drop(&reading.view, tree, reading.timestamp)?;
-        Ok(history_since(&reading.view).max(dropped))
+        Ok(self.store.history_since_in(&reading.view).max(dropped))
     }
 
     /// See [`orrery_base::kv::Transaction::versions`].

@@ -2,10 +2,10 @@
 #![allow(clippy::unwrap_used, reason = "tests may unwrap")]
 
 use crate::txn_support::Disk;
-use crate::txn_support::sim::{Sim, code, small, started};
-use orrery_base::SqlState;
+use crate::txn_support::sim::{Sim, code, map, small, started};
 use orrery_base::disk::FileId;
 use orrery_base::rng::Rng;
+use orrery_base::{Result, SqlState, Timestamp};
 use orrery_store::TxnOptions;
 
 #[test]
@@ -99,6 +99,31 @@ fn a_crash_in_a_checkpoint_of_a_closed_database_leaves_a_superblock() {
             let mut sim = Sim::new(left, seed);
             let store = sim.open(small()).unwrap();
             assert_eq!(sim.get(&store, 1), Some(b"one".to_vec()), "step {step_count}, seed {seed}");
+        }
+    }
+}
+
+/// The first commit of an opening makes a log and a superblock that names it; a large one writes chunks before it is sequenced. The
+/// close must leave neither behind its own.
+#[test]
+fn a_close_beside_a_commit_leaves_one_whole_file() {
+    for (len, seed) in [3, 2 << 20].into_iter().flat_map(|len| (0..4).map(move |seed| (len, seed))) {
+        let (mut step_count, mut is_committed) = (0, false);
+        while !is_committed {
+            step_count += 1;
+            let mut sim = Sim::new(Disk::default(), seed);
+            let store = sim.open(small()).unwrap();
+            let writer = store.clone();
+            let commit =
+                sim.spawn(move |cx| async move { writer.put_one(&cx, map(), &1, &vec![7; len]).await });
+            is_committed = sim.0.run_steps(step_count);
+            sim.close(&store).unwrap();
+            sim.0.run();
+            let (answer, at) =
+                (sim.answer::<Result<Timestamp>>(commit), format!("{len} bytes, step {step_count}"));
+            assert!(sim.0.disk.log_files().is_empty(), "{at}");
+            let store = sim.open(small()).unwrap_or_else(|error| panic!("{at}: {error}"));
+            assert_eq!(sim.get(&store, 1).is_some(), answer.is_ok(), "{at}");
         }
     }
 }

@@ -1,0 +1,148 @@
+//! From the operations of the log back to a write set: for recovery, and for a replica that applies another's commit.
+
+use super::format::{CommitHeader, Operation, first_operation, operations};
+use crate::mem::sealed::SealedWrites;
+use crate::mem::spill::Piece;
+use crate::mem::write_set::WriteSet;
+use crate::pages::is_history;
+use crate::recovery::ADOPT_BYTES_MIN;
+use crate::store::Store;
+use orrery_base::hash::checksum_chain;
+use orrery_base::{Cx, Error, Result, SqlState, probe};
+use std::sync::Arc;
+
+/// A write set of any size.
+#[derive(Default)]
+pub(crate) struct Rebuilt {
+    writes: WriteSet,
+    /// The disk is full: what came later stays in memory.
+    stays: bool,
+}
+
+impl Rebuilt {
+    /// Of a commit frame, with the chunks that came before it. Errors: XX001 where they do not add up.
+    pub fn of_commit(header: &CommitHeader, inline: &[u8], chunks: Option<Chunks>) -> Result<Rebuilt> {
+        match chunks {
+            _ if header.chunk_count == 0 => Rebuilt::of_inline(header, inline),
+            Some(chunks) if chunks.next_no == Some(header.chunk_count) => match chunks.is_sealed_by(header) {
+                true => Ok(chunks.rebuilt),
+                false => Err(Error::corrupt("the chunks of a commit do not match its seal")),
+            },
+            _ => Err(Error::corrupt("a chunk of a commit is missing from the log")),
+        }
+    }
+
+    /// Errors: XX001 for what no commit writes.
+    pub fn add(&mut self, operation: Operation<'_>) -> Result<()> {
+        let (Operation::Put { tree, .. } | Operation::Delete { tree, .. } | Operation::DropTree { tree }) =
+            operation;
+        if is_history(tree) {
+            return Err(Error::corrupt(format!(
+                "the log has a change of {tree}, which only checkpoints write"
+            )));
+        }
+        match operation {
+            Operation::Put { tree, key, value } => self.writes.write(tree, key, Some(value), 0),
+            Operation::Delete { tree, key } => self.writes.write(tree, key, None, 0),
+            Operation::DropTree { tree } => self.writes.drop_tree(tree, 0),
+        }
+        Ok(())
+    }
+
+    /// Whether it should leave memory, and can.
+    pub fn is_large(&self, store: &Store) -> bool {
+        self.writes.byte_count() >= store.spill_bytes_min() && !store.options.read_only && !self.stays
+    }
+
+    /// Writes what it has in memory to free pages. Errors: the disk's, but for a full one.
+    pub async fn spill(&mut self, store: &Store, cx: &Cx) -> Result<()> {
+        let Some(frozen) = self.writes.freeze() else { return Ok(()) };
+        probe!(store.world, "recovery: a replayed commit leaves memory");
+        let filter_bytes_max = store.piece_filter_bytes_max(self.writes.piece_bytes());
+        match Piece::write(&store.pages, cx, &frozen, filter_bytes_max).await {
+            Ok(piece) => self.writes.settle(&frozen, piece),
+            // A full disk must not keep a database from being opened (I6).
+            Err(error) if error.code() == SqlState::DISK_FULL => {
+                drop(frozen);
+                self.writes.thaw();
+                self.stays = true;
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Errors: 53100 once it could not leave memory.
+    pub fn check_room(&self) -> Result<()> {
+        if self.stays { Err(Error::new(SqlState::DISK_FULL, "the disk is full")) } else { Ok(()) }
+    }
+
+    /// The writes, and whether they are to become a layer of their own.
+    pub fn seal(self) -> (Arc<SealedWrites>, bool) {
+        let is_adopted = self.writes.has_spilled() || self.writes.byte_count() >= ADOPT_BYTES_MIN;
+        (Arc::new(self.writes.seal(is_adopted)), is_adopted)
+    }
+
+    fn of_inline(header: &CommitHeader, bytes: &[u8]) -> Result<Rebuilt> {
+        if bytes.len() as u64 != header.operations_length {
+            return Err(Error::corrupt("a commit of the log has another length than it says"));
+        }
+        let (mut rebuilt, mut count) = (Rebuilt::default(), 0);
+        for operation in operations(bytes) {
+            rebuilt.add(operation?)?;
+            count += 1;
+        }
+        if count != header.operation_count {
+            return Err(Error::corrupt(
+                "a commit of the log holds another number of operations than it says",
+            ));
+        }
+        Ok(rebuilt)
+    }
+}
+
+/// The chunks of one transaction so far.
+#[derive(Default)]
+pub(crate) struct Chunks {
+    /// `None` where replay began behind its first ones, which is so only for a commit that the trees hold already.
+    next_no: Option<u32>,
+    /// The beginning of an operation that is not whole yet.
+    rest: Vec<u8>,
+    pub rebuilt: Rebuilt,
+    /// Of everything so far, as the seal has them.
+    checksum: u32,
+    length: u64,
+    operation_count: u64,
+}
+
+impl Chunks {
+    /// Errors: XX001 for what no commit writes.
+    pub fn add(&mut self, chunk_no: u32, part: &[u8]) -> Result<()> {
+        if chunk_no == 0 {
+            *self = Chunks { next_no: Some(0), ..Chunks::default() };
+        }
+        self.next_no = self.next_no.filter(|it| *it == chunk_no).and_then(|it| it.checked_add(1));
+        if self.next_no.is_none() {
+            return Ok(());
+        }
+        self.checksum = checksum_chain(self.checksum, part);
+        self.length += part.len() as u64;
+        self.rest.extend_from_slice(part);
+        let mut bytes = &self.rest[..];
+        while let Some((operation, behind)) = first_operation(bytes) {
+            self.rebuilt.add(operation)?;
+            self.operation_count += 1;
+            bytes = behind;
+        }
+        let done = self.rest.len() - bytes.len();
+        self.rest.drain(..done);
+        Ok(())
+    }
+
+    fn is_sealed_by(&self, header: &CommitHeader) -> bool {
+        self.rest.is_empty()
+            && self.checksum == header.operations_checksum
+            && self.length == header.operations_length
+            && self.operation_count == header.operation_count
+    }
+}

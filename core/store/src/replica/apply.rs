@@ -1,0 +1,266 @@
+//! Committed entries become the store's state, in the order of the log. A commit that was proposed here still has its write set and
+//! its locks; any other is rebuilt from its frames.
+
+use super::group::{Addresses, Applied};
+use super::record::{Record, load, payload_of};
+use super::{Replica, State, Topic};
+use crate::commit::queue::Commit;
+use crate::log::format::{ChunkHeader, CommitHeader, FrameKind};
+use crate::log::rebuild::{Chunks, Rebuilt};
+use crate::mem::view::Layer;
+use crate::store::Store;
+use orrery_base::codec::{Bytes, Stored};
+use orrery_base::task::lock;
+use orrery_base::{Cx, Duty, Error, Result, Timestamp, TreeId, TxnId, probe};
+use orrery_raft::{Entry, Role};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Waker;
+
+/// What is applied, beside the rows. It changes under the install lock.
+#[derive(Default)]
+pub(super) struct Machine {
+    pub applied: Applied,
+    /// Of commits to come.
+    pub chunks: BTreeMap<TxnId, Unsealed>,
+    /// Superblocks go no further than this, so that the archive finds the log behind it after a restart too.
+    pub archived: Option<Applied>,
+    /// Entries are being applied.
+    pub is_busy: bool,
+}
+
+pub(super) struct Unsealed {
+    /// What was applied before the first.
+    before: Applied,
+    records: Vec<Record>,
+}
+
+impl Machine {
+    /// G3.
+    pub fn resumable(&self) -> &Applied {
+        self.chunks.values().map(|it| &it.before).min_by_key(|it| it.index()).unwrap_or(&self.applied)
+    }
+}
+
+/// What an entry says.
+enum Content<'a> {
+    Chunk(TxnId),
+    Commit(CommitHeader, &'a [u8]),
+    Abort(TxnId),
+    Members(Addresses),
+    Nothing,
+}
+
+impl<'a> Content<'a> {
+    /// Errors: XX001.
+    fn of(entry: &Entry<Record>, bytes: &'a Bytes) -> Result<Content<'a>> {
+        let (payload, malformed) =
+            (payload_of(bytes), || Error::corrupt(format!("entry {} is malformed", entry.id.index)));
+        Ok(match entry.payload.kind() {
+            FrameKind::Chunk => Content::Chunk(ChunkHeader::decode(payload)?.0.txn),
+            FrameKind::Commit => {
+                CommitHeader::decode(payload).map(|(header, inline)| Content::Commit(header, inline))?
+            }
+            FrameKind::Abort => {
+                Content::Abort(TxnId(u64::from_le_bytes(payload.try_into().map_err(|_| malformed())?)))
+            }
+            FrameKind::Membership if !payload.is_empty() => {
+                Content::Members(Addresses::from_bytes(payload).ok_or_else(malformed)?)
+            }
+            _ => Content::Nothing,
+        })
+    }
+}
+
+impl State {
+    pub(super) fn take_committed(&mut self) -> Option<Vec<Entry<Record>>> {
+        let entries = self.committed.pop_front()?;
+        self.machine.is_busy = true;
+        Some(entries)
+    }
+
+    fn note_applied(&mut self, entry: &Entry<Record>, content: Content<'_>) {
+        let Machine { applied, chunks, .. } = &mut self.machine;
+        if entry.id.term > applied.snapshot.last.term {
+            // Their leader is gone.
+            chunks.clear();
+        }
+        let mut addresses = Addresses::new();
+        match content {
+            Content::Chunk(txn) => {
+                let first = || Unsealed { before: applied.clone(), records: Vec::new() };
+                chunks.entry(txn).or_insert_with(first).records.push(entry.payload.clone());
+            }
+            Content::Commit(CommitHeader { txn, .. }, _) | Content::Abort(txn) => _ = chunks.remove(&txn),
+            Content::Members(new) => addresses = new,
+            Content::Nothing => {}
+        }
+        applied.snapshot.last = entry.id;
+        if let Some(change) = &entry.change {
+            applied.change(entry.id, change, addresses);
+            let _ = self.node.apply_change(entry.id, change);
+        }
+    }
+}
+
+impl Store {
+    /// Runs until the node halts.
+    pub(super) async fn apply_entries(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+        loop {
+            let entries = replica.until(Topic::Apply, State::take_committed).await?;
+            let mut done_count = 0;
+            while let Err(error) = self.apply_from(cx, replica, &entries, &mut done_count, true).await {
+                self.bear(replica, Topic::Apply, error).await?;
+            }
+            self.end_applying(replica, &entries);
+            self.nudge_housekeeping();
+        }
+    }
+
+    /// Applies what is known to be committed, before anybody else works. Errors: XX001, the disk's.
+    pub(super) async fn apply_recovered(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+        replica.with(|_| ());
+        while let Some(entries) = replica.with(State::take_committed) {
+            self.apply_from(cx, replica, &entries, &mut 0, false).await?;
+            self.end_applying(replica, &entries);
+        }
+        Ok(())
+    }
+
+    /// Work has failed. Errors: where it cannot be tried again; else this waits until it can.
+    pub(super) async fn bear(&self, replica: &Replica, topic: Topic, error: Error) -> Result<()> {
+        if self.is_poisoned() || error.duty() == Duty::Corrupt {
+            return Err(error);
+        }
+        lock(&replica.state).log.is_stuck = true;
+        replica.pause(topic).await?;
+        if matches!(topic, Topic::Apply) {
+            lock(&replica.state).log.is_stuck = false;
+        }
+        Ok(())
+    }
+
+    async fn apply_from(
+        self: &Arc<Self>,
+        cx: &Cx,
+        replica: &Replica,
+        entries: &[Entry<Record>],
+        done_count: &mut usize,
+        keeps_budget: bool,
+    ) -> Result<()> {
+        let entries = &entries[*done_count..];
+        for (entry, bytes) in entries.iter().zip(load(cx, entries.iter().map(|it| &it.payload)).await?) {
+            let content = Content::of(entry, &bytes)?;
+            // One that is committed stays there, whatever happens to the reign, until the node halts.
+            let is_own = lock(&replica.state).proposed.front().is_some_and(|it| it.0 == entry.id);
+            let mut foreign = None;
+            if let Content::Commit(header, inline) = &content
+                && !is_own
+                && header.timestamp > self.views.published()
+            {
+                if keeps_budget {
+                    self.make_room(cx).await?;
+                }
+                foreign = Some(self.rebuild(cx, replica, header, inline).await?);
+            }
+            self.apply_one(replica, entry, content, foreign)?;
+            *done_count += 1;
+            cx.charge(bytes.0.len()).await?;
+        }
+        Ok(())
+    }
+
+    async fn rebuild(
+        &self,
+        cx: &Cx,
+        replica: &Replica,
+        header: &CommitHeader,
+        inline: &[u8],
+    ) -> Result<Commit> {
+        let records = lock(&replica.state).machine.chunks.get(&header.txn).map(|it| it.records.clone());
+        let mut chunks = Chunks::default();
+        for record in records.iter().flatten() {
+            let bytes = load(cx, std::iter::once(record)).await?.remove(0);
+            let (header, part) = ChunkHeader::decode(payload_of(&bytes))?;
+            chunks.add(header.chunk_no, part)?;
+            cx.charge(part.len()).await?;
+            if chunks.rebuilt.is_large(self) {
+                chunks.rebuilt.spill(self, cx).await?;
+            }
+        }
+        self.next_txn_id.fetch_max(header.txn.0.saturating_add(1), Ordering::Relaxed);
+        Ok(foreign_commit(Rebuilt::of_commit(header, inline, Some(chunks))?, header.timestamp))
+    }
+
+    /// Errors: why the node has halted.
+    fn apply_one(
+        &self,
+        replica: &Replica,
+        entry: &Entry<Record>,
+        content: Content<'_>,
+        foreign: Option<Commit>,
+    ) -> Result<()> {
+        let installing = lock(&self.install);
+        let own = replica.with(|state| {
+            state.halted.clone().map_or(Ok(()), Err)?;
+            Ok::<_, Error>(state.proposed.pop_front_if(|it| it.0 == entry.id))
+        })?;
+        if let Some(commit) = own.as_ref().and_then(|it| it.1.commit.as_ref()) {
+            self.install_commit(commit);
+            self.views.publish(commit.timestamp);
+        }
+        foreign.iter().for_each(|commit| self.install_foreign(replica, commit));
+        replica.with(|state| state.note_applied(entry, content));
+        drop(installing);
+        own.and_then(|(_, item)| self.complete(item)).into_iter().for_each(Waker::wake);
+        Ok(())
+    }
+
+    /// Under the install lock.
+    pub(super) fn install_foreign(&self, replica: &Replica, commit: &Commit) {
+        probe!(self.world, "replica: another's commit is installed");
+        let mut install = || {
+            self.install_commit(commit);
+            self.views.publish(commit.timestamp);
+        };
+        match replica.observer.get() {
+            Some(observer) => {
+                let layers = Layer::of_commit(&commit.writes, commit.timestamp);
+                observer
+                    .install(&layers.iter().flat_map(|it| it.trees()).collect::<Vec<TreeId>>(), &mut install);
+            }
+            None => install(),
+        }
+        let mut sequencer = lock(&self.sequencer);
+        sequencer.last_timestamp = sequencer.last_timestamp.max(commit.timestamp);
+        self.counters.commits.add(1);
+    }
+
+    fn end_applying(&self, replica: &Replica, entries: &[Entry<Record>]) {
+        replica.with(|state| {
+            state.node.note_applied(entries);
+            state.machine.is_busy = false;
+            let term = state.term();
+            let has_caught_up =
+                state.node.role() == Role::Leader && state.machine.applied.snapshot.last.term == term;
+            if has_caught_up && state.reign != Some(term) && state.halted.is_none() {
+                probe!(self.world, "replica: a node begins to lead");
+                replica.observer.get().inspect(|it| it.begin_leading());
+                state.reign = Some(term);
+                replica.first_writer.store(self.next_txn_id.load(Ordering::SeqCst), Ordering::SeqCst);
+            }
+            state.wake(Topic::Clients);
+            if state.receiving.waits_for_applying {
+                state.wake(Topic::Receive);
+            }
+        });
+        self.release_orphans(replica);
+    }
+}
+
+/// Nobody here waits for it, and it holds no locks.
+pub(super) fn foreign_commit(rebuilt: Rebuilt, timestamp: Timestamp) -> Commit {
+    let (writes, is_adopted) = rebuilt.seal();
+    Commit { timestamp, writes, locks: Default::default(), is_adopted }
+}

@@ -1,0 +1,102 @@
+//! What the nodes of a cluster say to each other. A driver carries the bytes; it may lose, double and reorder them, and must not let
+//! anybody forge them.
+
+use super::group::{Applied, NodeNumber, number_of};
+use orrery_base::codec::{Bytes, Stored};
+use orrery_base::stored;
+use orrery_raft::{Body, NodeId, Term};
+
+/// One message.
+#[derive(Clone, Debug)]
+pub struct Envelope {
+    /// 0 from a node that waits to be admitted.
+    pub(super) cluster: u64,
+    pub(super) from: NodeId,
+    /// Of [`Note::Join`], only the number.
+    pub(super) to: NodeId,
+    pub(super) term: Term,
+    pub(super) note: Note,
+}
+stored!(Envelope { cluster, from, to, term, note });
+
+impl Envelope {
+    /// Nodes understand each other if this is the same. It changes with the meaning of any byte here, or of an entry.
+    pub const VERSION: u32 = 1;
+    /// No message is longer.
+    pub const BYTES_MAX: usize = 4 << 20;
+
+    pub fn sender(&self) -> NodeNumber {
+        number_of(self.from)
+    }
+
+    pub fn recipient(&self) -> NodeNumber {
+        number_of(self.to)
+    }
+
+    /// `None` for bytes that are no message.
+    pub fn decode(bytes: &[u8]) -> Option<Envelope> {
+        Envelope::from_bytes(bytes)
+    }
+
+    pub fn encode(&self, onto: &mut Vec<u8>) {
+        self.put(onto);
+    }
+
+    /// What it is, in a word.
+    pub fn kind(&self) -> &'static str {
+        match &self.note {
+            Note::Raft { body: Body::Append { entries, .. } } if !entries.is_empty() => "entries",
+            Note::Raft { body: Body::Appended { .. } | Body::Rejected { .. } } => "answer",
+            Note::Raft { body: Body::PreVote { .. } | Body::Vote { .. } | Body::TimeoutNow } => "campaign",
+            Note::Raft { body: Body::PreVoteReply { .. } | Body::VoteReply { .. } } => "vote",
+            Note::Raft { body: Body::ReadIndex { .. } | Body::ReadIndexReply { .. } }
+            | Note::CloseTime { .. } => "read",
+            Note::Raft { .. } => "heartbeat",
+            Note::Join { .. } => "join",
+            Note::Piece { .. } | Note::PiecesTaken { .. } => "snapshot",
+        }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Note {
+    Raft {
+        body: Body<Bytes>,
+    },
+    /// From a node that knows no leader and does not vote, or whose address has changed.
+    Join {
+        address: String,
+    },
+    /// To the leader: commit something later than this, so that nothing can be committed before it any more.
+    CloseTime {
+        at: u64,
+    },
+    /// A snapshot comes in numbered pieces, each once the one before was taken.
+    Piece {
+        shipment: u64,
+        number: u64,
+        piece: Piece,
+    },
+    PiecesTaken {
+        shipment: u64,
+        count: u64,
+    },
+}
+stored!(enum Note {
+    1 = Raft { body },
+    2 = Join { address },
+    3 = CloseTime { at },
+    4 = Piece { shipment, number, piece },
+    5 = PiecesTaken { shipment, count },
+});
+
+#[derive(Clone, Debug)]
+pub(super) enum Piece {
+    /// All the trees that there are.
+    Begin { trees: Vec<u32> },
+    /// A part of their rows, as operations of the log in the order of tree and key; it is cut anywhere.
+    Rows { bytes: Bytes },
+    /// The rows were those at this timestamp.
+    End { timestamp: u64, applied: Applied },
+}
+stored!(enum Piece { 1 = Begin { trees }, 2 = Rows { bytes }, 3 = End { timestamp, applied } });

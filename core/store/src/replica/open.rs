@@ -1,0 +1,262 @@
+//! How a file becomes a node, is opened as one, and becomes a plain file again.
+
+use super::group::{ADDRESS_BYTES_MAX, Applied, Kept, NodeNumber, new_id, number_of};
+use super::record::{Place, Record};
+use super::{Replica, State, apply, reads, write};
+use crate::full_disk::Growth;
+use crate::log::format::{BATCH_HEADER_BYTES, FRAME_HEADER_BYTES, Frame, FrameKind, frames};
+use crate::log::read::ReadBatch;
+use crate::observe::CheckpointReason;
+use crate::options::StoreOptions;
+use crate::pages::{LogPosition, StoreState};
+use crate::store::Store;
+use orrery_base::codec::Stored;
+use orrery_base::rng::Rng;
+use orrery_base::task::lock;
+use orrery_base::{Cx, Error, Result, SqlState, Timestamp, plant, probe};
+use orrery_raft::{Change, Config, Entry, EntryId, HardState, Membership, Node, Recovered, Snapshot};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+/// What a store is to a cluster (*preview*).
+#[derive(Clone, Debug, Default)]
+pub enum Cluster {
+    /// Nothing. A node's file is opened for reading only, with all that its log has: that may be more than was committed, and less.
+    #[default]
+    None,
+    /// A node's file becomes a plain one, with all that its log has.
+    Leave,
+    /// A node. A new file asks to be admitted.
+    Node(NodeOptions),
+}
+
+/// See [`Cluster::Node`].
+#[derive(Clone, Debug, Default)]
+pub struct NodeOptions {
+    pub number: NodeNumber,
+    /// Where the others find it, in the driver's words.
+    pub address: String,
+    /// Whom it asks to be admitted.
+    pub peers: Vec<NodeNumber>,
+    /// A file that is no node yet becomes the first of a new cluster, with what it holds.
+    pub is_first: bool,
+    /// Its log is kept for an archive from the start: see [`super::Member::applied_after`].
+    pub is_archived: bool,
+}
+
+/// The group's log as recovery reads it.
+pub(crate) struct FoundLog {
+    kept: Kept,
+    entries: Vec<Entry<Record>>,
+    log: write::Log,
+    cache_bytes_max: u64,
+}
+
+impl FoundLog {
+    /// `None` for a plain file. Errors: 55000 for another node's, XX001.
+    pub fn behind(state: &StoreState, options: &mut StoreOptions) -> Result<Option<FoundLog>> {
+        let Some(kept) = state.group.as_deref().map(Kept::read).transpose()? else { return Ok(None) };
+        match &options.cluster {
+            Cluster::None => options.read_only = true,
+            Cluster::Node(node) if node.number != number_of(kept.id) => {
+                return Err(unfit(format!(
+                    "the file is that of node {}, not of node {}",
+                    number_of(kept.id),
+                    node.number
+                )));
+            }
+            Cluster::Node(_) | Cluster::Leave => {}
+        }
+        Ok(Some(FoundLog::new(kept, options)))
+    }
+
+    fn new(kept: Kept, options: &StoreOptions) -> FoundLog {
+        FoundLog {
+            kept,
+            entries: Vec::new(),
+            log: write::Log::default(),
+            cache_bytes_max: options.entry_cache_bytes(),
+        }
+    }
+
+    /// Errors: XX001.
+    pub fn add(&mut self, batch: &ReadBatch) -> Result<()> {
+        let header = &batch.header;
+        let start = LogPosition {
+            segment: batch.file,
+            salt: header.salt,
+            batch_no: header.batch_no,
+            offset: header.offset,
+            chain_checksum: header.previous,
+        };
+        let mut end = header.offset + BATCH_HEADER_BYTES as u64;
+        for frame in frames(&batch.bytes) {
+            let frame = frame?;
+            let place = Place { file: batch.file, offset: end + FRAME_HEADER_BYTES as u64 };
+            end = place.offset + frame.payload.len() as u64;
+            let added = match frame.kind {
+                FrameKind::HardState => {
+                    HardState::from_bytes(frame.payload).map(|it| self.add_hard_state(it))
+                }
+                kind if kind.is_entry() => self.add_entry(&frame, start, place),
+                other => return Err(Error::unsupported(format!("a log frame of kind {other:?}"))),
+            };
+            added.ok_or_else(|| {
+                Error::corrupt(format!("entry {} of the log is malformed, or follows a gap", frame.index))
+            })?;
+        }
+        Ok(())
+    }
+
+    /// The superblock's may be the later one.
+    fn add_hard_state(&mut self, found: HardState) {
+        let known = self.kept.hard_state;
+        let later = if (found.term, found.vote.is_some()) > (known.term, known.vote.is_some()) {
+            found
+        } else {
+            known
+        };
+        self.kept.hard_state = HardState { commit: known.commit.max(found.commit), ..later };
+    }
+
+    /// G2.
+    fn add_entry(&mut self, frame: &Frame<'_>, start: LogPosition, place: Place) -> Option<()> {
+        let before = frame.index.checked_sub(self.kept.applied.index() + 1);
+        if before.is_some_and(|it| it > self.entries.len() as u64) || frame.index == 0 {
+            return None;
+        }
+        self.entries.truncate(before.unwrap_or(0) as usize);
+        self.log.places.note(frame.index, start);
+        let mut payload = frame.payload;
+        let change =
+            if frame.kind == FrameKind::Membership { Some(Change::take(&mut payload)?) } else { None };
+        if before.is_some() {
+            let record = Record::new(frame.kind, payload);
+            self.log.cache.add(&record, place, self.cache_bytes_max);
+            self.entries.push(Entry {
+                id: EntryId { term: frame.term, index: frame.index },
+                change,
+                payload: record,
+            });
+        }
+        Some(())
+    }
+}
+
+impl Store {
+    /// Recovery has read a node's log. Errors: XX001, the disk's.
+    pub(crate) async fn resume_group(self: &Arc<Self>, cx: &Cx, mut found: FoundLog) -> Result<()> {
+        let last = found.kept.applied.index() + found.entries.len() as u64;
+        if found.kept.hard_state.commit > last {
+            return Err(Error::corrupt(format!(
+                "the log ends at entry {last}, and later ones were committed"
+            )));
+        }
+        let Cluster::Node(options) = &self.options.cluster else {
+            // What it has acknowledged may be known to be committed only on other nodes.
+            found.kept.hard_state.commit = last;
+            self.apply_recovered(cx, &self.new_replica(NodeOptions::default(), found)).await?;
+            return if self.options.read_only {
+                Ok(())
+            } else {
+                self.checkpoint_both(cx, CheckpointReason::Requested).await
+            };
+        };
+        if plant!(self.world, ReplicaRecoveryAppliesAll) {
+            found.kept.hard_state.commit = last;
+        }
+        let replica = self.new_replica(options.clone(), found);
+        let replica = self.replica.get_or_init(|| replica);
+        self.apply_recovered(cx, replica).await?;
+        // A snapshot, or the joining itself, may have reached one generation only.
+        self.write_both_generations(cx, false).await
+    }
+
+    /// Makes a node of a plain store that was opened to be one. Errors: 55000 for one with rows that is not to be the first, the disk's.
+    pub(crate) async fn enter_group(self: &Arc<Self>, cx: &Cx) -> Result<()> {
+        let Cluster::Node(options) = &self.options.cluster else { return Ok(()) };
+        if options.number == 0
+            || options.address.len() > ADDRESS_BYTES_MAX
+            || self.options.in_memory
+            || self.options.read_only
+        {
+            let message = format!(
+                "a node has a number from 1, an address of at most {ADDRESS_BYTES_MAX} bytes, and a file that it may write"
+            );
+            return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+        }
+        if self.replica.get().is_some() {
+            return Ok(());
+        }
+        if !options.is_first && self.views.published() > Timestamp::ZERO {
+            return Err(unfit("the database has data of its own, and is no node of a cluster".to_owned())
+                .with_hint("Make it the first node of a cluster, or put it away: a node that joins begins without a file."));
+        }
+        probe!(self.world, "replica: a file becomes a node");
+        let mut rng = Rng::fork(self.options.seed, "node");
+        let mut kept = Kept { id: new_id(options.number, rng.next_u64()), ..Kept::default() };
+        if options.is_first {
+            // As if a log had led here: so every other node begins with a snapshot.
+            let snapshot =
+                Snapshot { last: EntryId { term: 1, index: 1 }, membership: Membership::of([kept.id]) };
+            kept.applied = Applied { snapshot, addresses: [(kept.id, options.address.clone())].into() };
+            (kept.cluster, kept.hard_state) =
+                (rng.next_u64() | 1, HardState { term: 1, vote: None, commit: 1 });
+        }
+        // A node's superblock never says that there is no log.
+        self.grow_log(cx, Growth::of(0)).await?;
+        self.replica.get_or_init(|| self.new_replica(options.clone(), FoundLog::new(kept, &self.options)));
+        self.checkpoint_both(cx, CheckpointReason::Requested).await
+    }
+
+    fn new_replica(&self, options: NodeOptions, found: FoundLog) -> Replica {
+        let FoundLog {
+            kept: Kept { cluster, id, hard_state, applied, history_from }, entries, mut log, ..
+        } = found;
+        self.history_from.store(history_from, Ordering::Relaxed);
+        (log.places.end, log.hard_state) = (lock(&self.sequencer).installed, hard_state);
+        let mut rng = Rng::fork(self.options.seed, "replica");
+        let recovered = Recovered { hard_state, snapshot: applied.snapshot.clone(), entries };
+        let node = Node::new(id, Config::default(), recovered, self.world.clone(), Rng::new(rng.next_u64()));
+        let mut state = State {
+            has_voted: node.membership().is_voter(id),
+            node,
+            cluster,
+            log,
+            machine: apply::Machine {
+                archived: Some(applied.clone()).filter(|_| options.is_archived),
+                applied,
+                ..Default::default()
+            },
+            reads: reads::Questions::new(rng.next_u64()),
+            ticks: 0,
+            halted: None,
+            reign: None,
+            gave_way: None,
+            closed: Timestamp::ZERO,
+            proposed: Default::default(),
+            orphans: Default::default(),
+            outgoing: Default::default(),
+            committed: Default::default(),
+            chunking: Default::default(),
+            shipping: Default::default(),
+            receiving: Default::default(),
+            steward: Default::default(),
+            leaders: Default::default(),
+            wakers: Default::default(),
+        };
+        state.shipping.id = rng.next_u64();
+        Replica {
+            options,
+            state: Mutex::new(state),
+            first_writer: AtomicU64::new(u64::MAX),
+            checkpointed_batch: AtomicU64::new(0),
+            observer: Default::default(),
+        }
+    }
+}
+
+/// 55000
+pub(super) fn unfit(message: String) -> Error {
+    Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+}

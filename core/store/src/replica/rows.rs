@@ -1,0 +1,104 @@
+//! All rows of one snapshot, in the order of tree and key: what is shipped, and what a shipment is compared with.
+
+use crate::log::format::Operation;
+use crate::options::TxnOptions;
+use crate::pages::is_history;
+use crate::store::Store;
+use crate::txn::Txn;
+use orrery_base::codec::Bytes;
+use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Scan, Transaction};
+use orrery_base::{Cx, Result, Timestamp, TreeId};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// Bytes of rows that are read ahead.
+const AHEAD_BYTES: usize = 256 << 10;
+
+/// Holds its snapshot, and with it the pages, until it is dropped.
+pub(super) struct AllRows {
+    txn: Arc<Txn>,
+    /// Those not begun yet.
+    pub trees: VecDeque<TreeId>,
+    scan: Option<Box<dyn Scan>>,
+    ahead: Ahead,
+    /// Rows as bytes, and how many of those were given out.
+    encoded: Vec<u8>,
+    given: usize,
+}
+
+pub(super) struct Row {
+    pub tree: TreeId,
+    pub key: Vec<u8>,
+    pub value: Vec<u8>,
+}
+
+struct Ahead {
+    tree: TreeId,
+    rows: VecDeque<Row>,
+    byte_count: usize,
+}
+
+impl RowSink for Ahead {
+    fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
+        for row in rows {
+            let key = [row.key_prefix, row.key_suffix].concat();
+            self.byte_count += key.len() + row.value.len();
+            self.rows.push_back(Row { tree: self.tree, key, value: row.value.to_vec() });
+        }
+        Ok(if self.byte_count >= AHEAD_BYTES { Flow::Full } else { Flow::More })
+    }
+}
+
+impl AllRows {
+    /// What is each node's own is left out: the history, and the annex. Errors: 57P03 when the store is closed.
+    pub fn of(store: &Arc<Store>) -> Result<AllRows> {
+        let txn = store.begin(TxnOptions { isolation: Isolation::RepeatableRead, read_only: true })?;
+        txn.begin_statement()?;
+        let annex = store.annex.get().map(|it| it.tree());
+        let trees = txn.trees().into_iter().filter(|it| !is_history(*it) && Some(*it) != annex).collect();
+        Ok(AllRows {
+            txn,
+            trees,
+            scan: None,
+            encoded: Vec::new(),
+            given: 0,
+            ahead: Ahead { tree: TreeId(0), rows: VecDeque::new(), byte_count: 0 },
+        })
+    }
+
+    pub fn timestamp(&self) -> Timestamp {
+        self.txn.snapshot_timestamp()
+    }
+
+    /// The next bytes of the rows as operations of the log, cut anywhere; `None` at their end. Errors: XX001, the disk's.
+    pub async fn next_bytes(&mut self, cx: &Cx, len: usize) -> Result<Option<Bytes>> {
+        if self.encoded.len() - self.given < len {
+            self.encoded.drain(..std::mem::take(&mut self.given));
+        }
+        while self.encoded.len() < len
+            && let Some(row) = self.next_if(cx, |_| true).await?
+        {
+            Operation::Put { tree: row.tree, key: &row.key, value: &row.value }.append(&mut self.encoded);
+        }
+        let bytes = self.encoded[self.given..].chunks(len).next();
+        self.given += bytes.map_or(0, <[u8]>::len);
+        Ok(bytes.map(|it| Bytes(it.into())))
+    }
+
+    /// The next row, if there is one and it is wanted. Errors: XX001, the disk's.
+    pub async fn next_if(&mut self, cx: &Cx, is_wanted: impl FnOnce(&Row) -> bool) -> Result<Option<Row>> {
+        while self.ahead.rows.is_empty() {
+            self.ahead.byte_count = 0;
+            if let Some(scan) = &mut self.scan {
+                if !scan.next_batch(cx, &mut self.ahead).await? {
+                    self.scan = None;
+                }
+                continue;
+            }
+            let Some(tree) = self.trees.pop_front() else { break };
+            self.ahead.tree = tree;
+            self.scan = Some(self.txn.scan(tree, KeyRange::all(), ReadMode::Snapshot, false)?);
+        }
+        Ok(self.ahead.rows.pop_front_if(|it| is_wanted(it)))
+    }
+}

@@ -1,0 +1,72 @@
+//! What a replicated commit costs, and how long a failover takes, in virtual time.
+
+use super::clients::Errand;
+use super::*;
+
+/// A whole cluster without clients, and its leader.
+fn quiet(seed: u64, delay_micros: Micros, disk_micros_max: Micros) -> (Cluster, usize) {
+    let setup = Setup {
+        pace: Pace { disk_micros_max, slow_per_mille: 0, poll_micros_max: 0, subtask_per_mille: 0 },
+        weather: Weather { delay_micros: delay_micros..delay_micros + 1, ..Weather::FAIR },
+        store: StoreOptions { log_segment_first_bytes: 4 << 20, ..StoreOptions::default() },
+        client_micros_max: 0,
+        ..Setup::default()
+    };
+    let mut cluster = Cluster::new(seed, setup, World::simulated(seed, 0, None), false);
+    cluster.advance(5_000_000).unwrap();
+    assert!(cluster.is_whole(), "{:?}", cluster.statuses());
+    let leader = cluster.leader().unwrap();
+    (cluster, leader)
+}
+
+/// To a tenth of a millisecond.
+fn commit_micros(cluster: &mut Cluster, leader: usize) -> Micros {
+    let (begun, count) = (cluster.now(), cluster.commit_counts().0);
+    cluster.send_client(leader, Errand::Write { is_large: false });
+    while cluster.commit_counts().0 == count {
+        cluster.advance(100).unwrap();
+    }
+    let took = cluster.now() - begun;
+    cluster.advance(100_000).unwrap();
+    took
+}
+
+#[test]
+fn a_commit_takes_one_round_trip_and_one_sync_on_each_node() {
+    let (mut cluster, leader) = quiet(1, 10_000, 0);
+    commit_micros(&mut cluster, leader);
+    let syncs = |cluster: &Cluster| {
+        cluster.machines.iter().map(|it| it.store().unwrap().stats().sync_count).collect::<Vec<_>>()
+    };
+    let before = syncs(&cluster);
+    assert_eq!([(); 20].map(|()| commit_micros(&mut cluster, leader)), [20_000; 20]);
+    assert_eq!(syncs(&cluster), before.iter().map(|it| it + 20).collect::<Vec<_>>());
+}
+
+/// A write and a sync take up to 10 ms each. One node's after another's, half of the commits would take more than 20.
+#[test]
+fn the_syncs_of_a_commit_run_side_by_side() {
+    let (mut cluster, leader) = quiet(2, 0, 10_000);
+    let mut times = [(); 40].map(|()| commit_micros(&mut cluster, leader));
+    times.sort_unstable();
+    assert!(times[20] > 5_000 && times[36] <= 20_000, "{times:?}");
+}
+
+#[test]
+fn another_leads_soon_after_the_leader_is_killed() {
+    let failover = |seed| {
+        let mut cluster = Cluster::new(seed, Setup::default(), World::simulated(seed, 0, None), false);
+        cluster.advance(3_000_000).unwrap();
+        cluster.kill(cluster.leader().unwrap());
+        let (begun, count) = (cluster.now(), cluster.commit_counts().0);
+        while cluster.commit_counts().0 == count {
+            cluster.advance(10_000).unwrap();
+        }
+        let took = cluster.now() - begun;
+        cluster.heal_and_judge().unwrap();
+        took
+    };
+    let mut times: Vec<Micros> = (0..21).map(failover).collect();
+    times.sort_unstable();
+    assert!(times[10] < 1_000_000 && times[20] < 3_000_000, "{times:?}");
+}
