@@ -77,6 +77,12 @@ pub enum Verb {
     /// Serve the databases of a directory to PostgreSQL's clients
     #[cfg(unix)]
     Serve(crate::serve::ServeArguments),
+    /// Found, inspect and change a cluster of servers (preview)
+    #[cfg(unix)]
+    Cluster {
+        #[command(subcommand)]
+        verb: crate::cluster::ClusterVerb,
+    },
     /// Load a CSV file into a table, in one transaction
     Import(ImportArguments),
     /// Walk every page, index and free page, and say what is wrong where
@@ -99,7 +105,7 @@ pub enum Verb {
     },
     /// Check a backup and copy it into a data directory, served or not; replaces nothing
     Restore {
-        /// A file that `backup` made, or a directory of them
+        /// A file that `backup` made, or a directory of them; or a node's archive (preview)
         backup: String,
         /// The data directory (made if it is not there)
         #[arg(long, value_name = "DIR")]
@@ -107,6 +113,9 @@ pub enum Verb {
         /// The name of the database, if not that of the file
         #[arg(long = "as", value_name = "NAME")]
         name: Option<String>,
+        /// Of an archive: what was committed until then, as "2026-03-01 14:05:00+01"; without a zone, UTC [default: all]
+        #[arg(long, value_name = "TIME")]
+        to: Option<String>,
     },
     /// Write the database as a script of SQL that makes it anew, from one snapshot
     Export {

@@ -3,6 +3,8 @@
 //! Exit status: 0 done, 1 an error (shown on standard error), 2 a command line that makes no sense. `sim` has its own.
 
 mod args;
+#[cfg(unix)]
+mod cluster;
 mod command;
 mod copy_data;
 mod db;
@@ -16,6 +18,8 @@ mod import;
 mod interrupt;
 mod lists;
 mod output;
+#[cfg(unix)]
+mod restore;
 #[cfg(unix)]
 mod serve;
 mod shell;
@@ -83,7 +87,19 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         Verb::Check { database, salvage: None } => run_check(&database),
         Verb::Check { database, salvage: Some(target) } => run_salvage(&database, &target),
         Verb::Backup { database, target } => Ok(list_copies(&db::backup(&database, &target)?)),
-        Verb::Restore { backup, data, name } => {
+        #[cfg(unix)]
+        Verb::Restore { backup, data, name, to }
+            if orrery_server::system::archive::is_archive(backup.as_ref()) =>
+        {
+            let (made, last) = restore::of_archive(&backup, &data, name.as_deref(), to.as_deref())
+                .map_err(db::from_database)?;
+            println!("the last commit in it is of {last}");
+            Ok(list_copies(&made))
+        }
+        Verb::Restore { backup, to: Some(_), .. } => {
+            Err(ShellError::Usage(format!("--to is for a node's archive, and {backup} is none")))
+        }
+        Verb::Restore { backup, data, name, to: None } => {
             Ok(list_copies(&db::restore(&backup, &data, name.as_deref())?))
         }
         Verb::Export { database, to } => {
@@ -98,6 +114,12 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         #[cfg(unix)]
         Verb::Serve(arguments) => {
             serve::run(arguments).map(|()| ExitCode::SUCCESS).map_err(db::from_database)
+        }
+        #[cfg(unix)]
+        Verb::Cluster { verb } => {
+            let said = cluster::run(&verb).map_err(db::from_database)?;
+            io::stdout().write_all(said.as_bytes()).map_err(ShellError::io("could not write the output"))?;
+            Ok(ExitCode::SUCCESS)
         }
         Verb::Kv { database, verb } => run_key_value(&database, &verb),
         Verb::Workload(arguments) => workload::run(&arguments).map(|()| ExitCode::SUCCESS),

@@ -29,11 +29,29 @@ pub struct ServeArguments {
     /// An option of each database, as `memory=2GB`; may be given more than once
     #[arg(short = 'o', long = "option", value_name = "NAME=VALUE")]
     options: Vec<String>,
+    /// Be this node of a cluster (preview)
+    #[arg(long, value_name = "NUMBER")]
+    node: Option<u16>,
+    /// Where the nodes find each other, this one too
+    #[arg(long, value_name = "NUMBER=HOST:PORT,…", value_delimiter = ',')]
+    peers: Vec<String>,
+    /// A file with a secret that all nodes have
+    #[arg(long, value_name = "FILE")]
+    cluster_key: Option<PathBuf>,
+    /// Where to listen for the other nodes [default: this node's address among the peers]
+    #[arg(long, value_name = "HOST:PORT")]
+    cluster_listen: Option<String>,
+    /// The one database that a node serves [default: postgres]
+    #[arg(long, value_name = "NAME")]
+    database: Option<String>,
+    /// A directory in which a node keeps its whole log, for `restore --to`
+    #[arg(long, value_name = "DIR")]
+    archive: Option<PathBuf>,
 }
 
 /// Serves until it is told to stop.
 pub fn run(arguments: ServeArguments) -> Result<()> {
-    let ServeArguments { data, listen, socket, http, config, trust, options } = arguments;
+    let ServeArguments { data, listen, socket, http, config, trust, options, .. } = arguments;
     let mut config = config.as_deref().map_or_else(|| Ok(Config::default()), read)?;
     config.data = data.or(config.data);
     config.http = http.or(config.http);
@@ -41,6 +59,12 @@ pub fn run(arguments: ServeArguments) -> Result<()> {
     if !listen.is_empty() {
         config.listen = listen.into_iter().filter(|address| address != "none").collect();
     }
+    config.node = arguments.node.or(config.node);
+    config.peers = if arguments.peers.is_empty() { config.peers } else { arguments.peers };
+    config.cluster_key = arguments.cluster_key.or(config.cluster_key);
+    config.cluster_listen = arguments.cluster_listen.or(config.cluster_listen);
+    config.database = arguments.database.unwrap_or(config.database);
+    config.archive = arguments.archive.or(config.archive);
     config.trusts_loopback = trust;
     config.options = format!("{} {}", config.options, options.join(" "));
     orrery_server::system::run(config)

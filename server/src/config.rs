@@ -46,6 +46,18 @@ pub struct Config {
     pub log_format: LogFormat,
     /// `error`, `warn`, `info` or `debug`.
     pub log_level: String,
+    /// Its number in a cluster (*preview*); the next five are for a node only.
+    pub node: Option<u16>,
+    /// `NUMBER=HOST:PORT` of the nodes, this one too.
+    pub peers: Vec<String>,
+    /// A file with the secret that all nodes have.
+    pub cluster_key: Option<PathBuf>,
+    /// Where it listens for the other nodes, if not on its address among the peers.
+    pub cluster_listen: Option<String>,
+    /// The one database that it serves.
+    pub database: String,
+    /// The directory of its archive.
+    pub archive: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -77,6 +89,12 @@ impl Default for Config {
             settings: BTreeMap::new(),
             log_format: LogFormat::Text,
             log_level: "info".to_owned(),
+            node: None,
+            archive: None,
+            peers: Vec::new(),
+            cluster_key: None,
+            cluster_listen: None,
+            database: crate::databases::MAINTENANCE.to_owned(),
         }
     }
 }
@@ -113,11 +131,19 @@ impl Config {
         if !self.tokens.iter().all(is_hash) {
             return Err(invalid("a token's sha256 is 64 hexadecimal digits"));
         }
-        let options: orrerydb::Options = self.options.parse()?;
+        let (options, _) = self.database_options()?;
         if options.read_only || options.now.is_some() || !options.threads || !options.create {
             return Err(invalid("the options read_only, now, threads and create are not for a server"));
         }
+        self.cluster_peers()?;
         Settings::check_for_clients(&self.session_settings())
+    }
+
+    /// And whether unfinished formats may be written. Errors: 22023.
+    pub(crate) fn database_options(&self) -> Result<(orrerydb::Options, bool)> {
+        let (preview, others): (Vec<&str>, Vec<&str>) =
+            self.options.split_whitespace().partition(|it| *it == "format=preview");
+        Ok((others.join(" ").parse()?, !preview.is_empty()))
     }
 
     pub(crate) fn session_settings(&self) -> Vec<(String, String)> {

@@ -119,6 +119,9 @@ impl Host for Client {
     }
 
     async fn admit(&mut self) -> Result<()> {
+        if let Some(node) = &self.server.cluster {
+            Box::pin(node.catch_up(&self.database, self.max_staleness_ms)).await?;
+        }
         self.turn = self.server.turns.clone().try_acquire_owned().ok();
         if self.turn.is_none() {
             self.turn = Some(Box::pin(self.server.wait_for_turn(self.is_superuser)).await?);
@@ -149,6 +152,12 @@ impl Host for Client {
     }
 
     fn observe(&mut self, statement: &Prepared, begun: Micros, settings: &Settings, error: Option<&Error>) {
+        self.max_staleness_ms = settings.max_staleness_ms;
+        if let Some(node) =
+            self.server.cluster.as_ref().filter(|_| error.is_some_and(|it| it.duty() == Duty::Corrupt))
+        {
+            node.suspect_damage();
+        }
         let (user, database) = (&self.user, &self.database.name);
         let micros = self.now().saturating_sub(begun);
         self.server.metrics.observe(statement, micros, error.is_some());

@@ -1,12 +1,14 @@
 //! The databases of the server: opened, made and dropped, one change at a time. Each is whole by itself, with its own log and roles.
 
 use crate::clients::{Clients, Entry};
+use crate::cluster::ClusterNode;
 use crate::platform::{Platform, Storage};
 use crate::runner::Runner;
 use orrery_base::task::lock;
 use orrery_base::{Duty, Error, Result, SqlState};
 use orrery_drivers::Driver;
 use orrery_engine::{Credentials, DatabaseOptions, Mailbox, Session};
+use orrery_store::{Cluster, StoreOptions};
 use orrery_types::names::quoted;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -84,6 +86,8 @@ pub(crate) struct Databases {
     open: Mutex<BTreeMap<String, Arc<Database>>>,
     /// Held by whoever changes them; whether all were closed for good.
     changing: tokio::sync::Mutex<bool>,
+    /// On a cluster's node there is one, which the node opens and closes.
+    only: Option<(String, Arc<ClusterNode>)>,
 }
 
 impl Databases {
@@ -91,8 +95,34 @@ impl Databases {
         platform: Arc<dyn Platform>,
         storage: Box<dyn Storage>,
         options: orrerydb::Options,
+        only: Option<(String, Arc<ClusterNode>)>,
     ) -> Self {
-        Databases { platform, storage, options, open: Mutex::default(), changing: Default::default() }
+        Databases { platform, storage, options, open: Mutex::default(), changing: Default::default(), only }
+    }
+
+    /// Opens a node's database, for clients too.
+    pub(crate) async fn open_node(&self, name: &str, cluster: Cluster) -> Result<Arc<Database>> {
+        self.open_as(name, cluster).await.inspect(|database| self.publish(name, Some(database.clone())))
+    }
+
+    /// Ends its clients, and closes it.
+    pub(crate) async fn close_node(&self, database: &Database, clients: &Clients) -> Result<()> {
+        self.publish(&database.name, None);
+        database.is_closing.store(true, Ordering::SeqCst);
+        clients.signal(|_| true, Mailbox::terminate);
+        self.platform.until(|| clients.count(|_| true) == 0).await;
+        database.close().await
+    }
+
+    /// See [`Storage::set_aside`].
+    pub(crate) fn set_aside(&self, name: &str) -> Result<()> {
+        let folder = self.platform.blocking(|| self.storage.set_aside(name))?;
+        tracing::warn!(
+            database = name,
+            folder,
+            "the node's files are put aside, and it asks to join as a new one"
+        );
+        Ok(())
     }
 
     /// Opens and recovers all, and makes those that clients expect. One that does not open keeps no other from being served: its
@@ -123,6 +153,12 @@ impl Databases {
     pub(crate) async fn find(&self, name: &str) -> Result<Arc<Database>> {
         if let Some(database) = lock(&self.open).get(name) {
             return Ok(database.clone());
+        }
+        if let Some((only, node)) = &self.only {
+            let other = || {
+                no_database(name).with_hint(format!("A cluster has one database: this one's is \"{only}\"."))
+            };
+            return Err(if name == only { node.why_closed() } else { other() });
         }
         let _changing = self.begin_change().await?;
         self.find_while_changing(name).await
@@ -262,10 +298,14 @@ impl Databases {
     }
 
     async fn open_one(&self, name: &str) -> Result<Arc<Database>> {
+        self.open_as(name, Cluster::None).await
+    }
+
+    async fn open_as(&self, name: &str, cluster: Cluster) -> Result<Arc<Database>> {
         let (platform, name) = (self.platform.clone(), name.to_owned());
         let disk = platform.blocking(|| self.storage.open(&name))?;
         let store = self.options.for_store(|| u64::from_le_bytes(platform.random()));
-        let options = DatabaseOptions { store, name: Some(name.clone()) };
+        let options = DatabaseOptions { store: StoreOptions { cluster, ..store }, name: Some(name.clone()) };
         let mut runner = Runner::new(platform.clone(), disk.clone());
         let engine = runner.run(orrery_engine::Database::open(disk.world(), options)).await?;
         // Reads the catalog, from which the other databases know its owner.
@@ -299,7 +339,7 @@ impl Databases {
         self.platform.blocking(|| self.storage.names())
     }
 
-    fn remove(&self, name: &str) -> Result<()> {
+    pub(crate) fn remove(&self, name: &str) -> Result<()> {
         self.platform.blocking(|| self.storage.remove(name))
     }
 }

@@ -6,6 +6,7 @@
 //! the platform.
 
 mod clients;
+pub mod cluster;
 mod config;
 mod connection;
 mod databases;

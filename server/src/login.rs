@@ -7,7 +7,7 @@ use crate::rules::{Method, Visitor};
 use crate::runner::Runner;
 use crate::server::Server;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Credentials, Session};
+use orrery_engine::{Credentials, Session, Settings};
 use orrery_wire::scram::{self, Challenge};
 use orrery_wire::startup::Login;
 use orrery_wire::{CancelKey, Channel, Transport};
@@ -26,6 +26,8 @@ pub(crate) struct Client {
     /// Its turn to work, while it has one.
     pub(crate) turn: Option<OwnedSemaphorePermit>,
     pub(crate) is_superuser: bool,
+    /// As its session's last statement left it.
+    pub(crate) max_staleness_ms: u64,
     /// Dropped last: whoever waits for the seat to be free finds the database let go.
     _seat: Seat,
 }
@@ -53,6 +55,18 @@ impl Server {
             }
             Method::Scram => {
                 let found = self.databases.find(database).await;
+                // A node without its database knows no password. Clients try their next host on this code only.
+                if let Some(error) = found
+                    .as_ref()
+                    .err()
+                    .filter(|it| self.cluster.is_some() && it.code() == SqlState::CANNOT_CONNECT_NOW)
+                {
+                    return Err(Error::new(error.code(), "the database system is starting up"));
+                }
+                // Nor does one that lags know a new one.
+                if let Some((node, database)) = self.cluster.as_ref().zip(found.as_ref().ok()) {
+                    node.catch_up_if_led(database).await?;
+                }
                 let verifier = self.verifier_of(found.clone().ok(), user).await?;
                 let end_point =
                     self.tls.as_ref().filter(|_| has_tls).and_then(|tls| tls.end_point.as_deref());
@@ -71,6 +85,14 @@ impl Server {
         login: Login,
     ) -> Result<(Session, Client)> {
         let Login { user, settings, secret_bytes, .. } = login;
+        if let Some(node) = &self.cluster {
+            // So a client that looks for the leader waits for an election, and one that takes old rows gets in without a quorum.
+            let mut asked = Settings::default();
+            let all = [self.config.session_settings(), settings.clone()].concat();
+            let staleness = all.iter().rfind(|it| it.0.eq_ignore_ascii_case(Settings::MAX_STALENESS));
+            asked.set(Settings::MAX_STALENESS, staleness.map(|it| it.1.as_str()))?;
+            node.catch_up(&database, asked.max_staleness_ms).await?;
+        }
         let role = self.role_to_enter(&database, &user).await?;
         let session = database.engine.session_as(&user);
         let mut key = CancelKey { process: session.id() as u32, secret: vec![0; secret_bytes] };
@@ -82,7 +104,8 @@ impl Server {
             return Err(shutting_down());
         }
         if database.is_closing.load(Ordering::SeqCst) {
-            return Err(no_database(&database.name).with_detail("It is being dropped."));
+            let dropped = || no_database(&database.name).with_detail("It is being dropped.");
+            return Err(self.cluster.as_ref().map_or_else(dropped, |node| node.why_closed()));
         }
         session
             .serve(&[self.config.session_settings(), role.settings, settings].concat(), seat.quota.clone())?;
@@ -90,9 +113,21 @@ impl Server {
         runner.run(session.authorization()).await?;
         self.metrics.logins.inc();
         let Credentials { is_superuser, verifier, .. } = role;
+        let max_staleness_ms = session.settings().map_or(0, |it| it.max_staleness_ms);
         Ok((
             session,
-            Client { server, database, user, verifier, key, runner, turn: None, is_superuser, _seat: seat },
+            Client {
+                server,
+                database,
+                user,
+                verifier,
+                key,
+                runner,
+                turn: None,
+                is_superuser,
+                max_staleness_ms,
+                _seat: seat,
+            },
         ))
     }
 
@@ -114,7 +149,11 @@ impl Server {
     /// For a database that does not open, the maintenance database says who may be told so.
     async fn verifier_of(&self, mut database: Option<Arc<Database>>, user: &str) -> Result<Option<String>> {
         if database.is_none() {
-            database = self.databases.find(MAINTENANCE).await.ok();
+            database = self
+                .databases
+                .find(if self.cluster.is_some() { &self.config.database } else { MAINTENANCE })
+                .await
+                .ok();
         }
         let Some(database) = database else { return Ok(None) };
         Ok(database.runner().run(database.engine.credentials(user)).await?.and_then(|it| it.verifier))

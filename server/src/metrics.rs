@@ -2,8 +2,8 @@
 
 use crate::server::Server;
 use orrery_engine::Prepared;
-use orrery_store::StoreStats;
-use prometheus_client::metrics::counter::Counter;
+use orrery_store::{ClusterStatus, StoreStats};
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
@@ -72,6 +72,35 @@ impl Metrics {
     }
 }
 
+fn register_cluster(registry: &mut Registry, status: &ClusterStatus) {
+    for (name, help, figure) in [
+        ("is_leader", "Whether this node leads", u64::from(status.role == "leader")),
+        ("has_leader", "Whether it knows a leader", status.leader.is_some().into()),
+        ("is_stuck", "Whether its disk refuses", status.is_stuck.into()),
+        ("term", "Grows with each election", status.term),
+        ("voters", "Members that vote", status.members.iter().filter(|it| it.is_voter).count() as u64),
+        ("commit_index", "Entries that it knows to be committed", status.commit_index),
+        ("applied_index", "Entries that it has applied", status.applied_index),
+    ] {
+        registry.register(name, help, ConstGauge::new(figure as i64));
+    }
+    registry.register(
+        "leader_changes",
+        "Leaders that it has come to know",
+        ConstCounter::new(status.leader_change_count),
+    );
+    let lags = Labelled::<Gauge>::default();
+    for (number, (matched, _)) in status.members.iter().filter_map(|it| Some((it.number, it.progress?))) {
+        lags.get_or_create(&[("node", number.to_string())])
+            .set(status.commit_index.saturating_sub(matched) as i64);
+    }
+    registry.register(
+        "lag_entries",
+        "On the leader: committed entries that a node is not known to have",
+        lags,
+    );
+}
+
 /// All figures, in the text format of OpenMetrics.
 pub(crate) fn exposition(server: &Server) -> String {
     let (mut registry, own) = (Registry::with_prefix("orrery"), &server.metrics);
@@ -111,6 +140,9 @@ pub(crate) fn exposition(server: &Server) -> String {
             family.get_or_create(label).set(figure(stats) as i64);
         }
         registry.register(name, help, family);
+    }
+    if let Some(member) = server.cluster.as_ref().and_then(|node| node.member()) {
+        register_cluster(registry.sub_registry_with_prefix("cluster"), &member.status());
     }
     let mut text = String::new();
     prometheus_client::encoding::text::encode(&mut text, &registry).expect("writing to a string cannot fail");

@@ -24,6 +24,11 @@ pub trait Platform: Send + Sync {
 
     /// Bytes that nobody can guess.
     fn fill_random(&self, bytes: &mut [u8]);
+
+    /// Calls another node of a cluster, at `HOST:PORT`.
+    fn connect<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
+    }
 }
 
 impl dyn Platform + '_ {
@@ -105,4 +110,9 @@ pub trait Storage: Send + Sync {
 
     /// Removes, durably, whatever there is of a database that is not open.
     fn remove(&self, name: &str) -> Result<()>;
+
+    /// As [`Storage::remove`], but keeps it where a person finds it. Says where.
+    fn set_aside(&self, _name: &str) -> Result<String> {
+        Err(orrery_base::Error::unsupported("putting a database aside"))
+    }
 }

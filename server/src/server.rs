@@ -1,6 +1,7 @@
 //! The server's life: start, accept, drain, close.
 
 use crate::clients::{Clients, RESERVED_COUNT};
+use crate::cluster::{ClusterNode, Command};
 use crate::config::Config;
 use crate::databases::{Caller, Databases};
 use crate::metrics::Metrics;
@@ -23,6 +24,10 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub enum Protocol {
     Postgres,
     Http,
+    /// The other nodes of a cluster (*preview*).
+    Nodes,
+    /// `orrery cluster`.
+    ClusterAdmin,
 }
 
 /// See the crate.
@@ -42,6 +47,7 @@ pub struct Server {
     pub(crate) tls: Option<Tls>,
     pub(crate) decoy_key: [u8; 32],
     pub(crate) is_stopping: watch::Sender<bool>,
+    pub(crate) cluster: Option<Arc<ClusterNode>>,
 }
 
 impl Server {
@@ -55,9 +61,14 @@ impl Server {
         config.check()?;
         let files = config.tls_certificate.as_ref().zip(config.tls_key.as_ref());
         let tls = files.map(|(chain, key)| Tls::load(chain, key)).transpose()?;
-        let databases = Databases::new(platform.clone(), storage, config.options.parse()?);
-        databases.start(owner).await?;
-        Ok(Arc::new(Server {
+        let (cluster, orders) = ClusterNode::new(&config, platform.clone())?.unzip();
+        let only = cluster.clone().map(|node| (config.database.clone(), node));
+        let databases = Databases::new(platform.clone(), storage, config.database_options()?.0, only);
+        if cluster.is_none() {
+            databases.start(owner).await?;
+        }
+        let server = Arc::new(Server {
+            cluster,
             owner: owner.to_owned(),
             databases,
             clients: Arc::default(),
@@ -70,7 +81,11 @@ impl Server {
             is_stopping: watch::Sender::new(false),
             config,
             platform,
-        }))
+        });
+        if let Some((node, orders)) = server.cluster.clone().zip(orders) {
+            server.platform.spawn(Box::pin(node.live(server.clone(), orders)));
+        }
+        Ok(server)
     }
 
     /// Answers whoever connects there, until the server stops.
@@ -98,7 +113,10 @@ impl Server {
         }
         self.clients.signal(|_| true, Mailbox::terminate);
         all_gone().await;
-        self.databases.close().await
+        match &self.cluster {
+            Some(node) => node.order(Command::Stop).await,
+            None => self.databases.close().await,
+        }
     }
 
     /// Waits until the server begins to stop.
@@ -114,9 +132,14 @@ impl Server {
                 Ok((stream, peer)) => {
                     let server = self.clone();
                     self.platform.spawn(Box::pin(async move {
-                        match protocol {
-                            Protocol::Postgres => connection::serve(server, stream, peer).await,
-                            Protocol::Http => Box::pin(http::serve(server, stream, peer)).await,
+                        match (protocol, server.cluster.clone()) {
+                            (Protocol::Postgres, _) => connection::serve(server, stream, peer).await,
+                            (Protocol::Http, _) => Box::pin(http::serve(server, stream, peer)).await,
+                            (Protocol::Nodes, Some(node)) => Box::pin(node.receive_all(stream, peer)).await,
+                            (Protocol::ClusterAdmin, Some(node)) => {
+                                Box::pin(node.answer_admin(stream, peer)).await
+                            }
+                            (Protocol::Nodes | Protocol::ClusterAdmin, None) => {}
                         }
                         drop(place);
                     }));
@@ -152,6 +175,9 @@ impl Server {
     }
 
     pub(crate) async fn manage(&self, caller: Caller, command: DatabaseCommand) -> Result<Tag> {
+        if self.cluster.is_some() {
+            return Err(Error::unsupported(format!("{} on a node of a cluster", command.tag())));
+        }
         let mut tag = Tag { command: command.tag(), row_count: None, notice: None };
         match &command {
             DatabaseCommand::Create { name, owner, template } => {

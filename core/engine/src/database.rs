@@ -1,6 +1,7 @@
 //! An open database: the store, the cached catalog, the plan cache, the sequences.
 
 use crate::observe::auto_analyze::{self, ChangedRows};
+use crate::observe::cluster;
 use crate::observe::live::Sessions;
 use crate::observe::statements::Statements;
 use crate::session::Session;
@@ -92,7 +93,6 @@ impl Database {
     pub fn open(world: Arc<World>, options: DatabaseOptions) -> Task<Result<Database>> {
         Task::new(world.clone(), move |cx| async move {
             let seed = options.store.seed;
-            let is_read_only = options.store.read_only;
             let store = Store::open(&cx, options.store).await?;
             let statements = Arc::<Statements>::default();
             let tuner = Arc::new(Tuner::new(statements.clone()));
@@ -117,8 +117,10 @@ impl Database {
                 temporary: Default::default(),
                 changed_rows: Arc::default(),
             });
-            if !is_read_only {
-                repair::indexes(&db, &cx).await?;
+            match db.store.member() {
+                Some(member) => member.set_observer(Arc::new(cluster::Caches(Arc::downgrade(&db)))),
+                None if db.store.refuse_if_read_only().is_ok() => repair::indexes(&db, &cx).await?,
+                None => {}
             }
             Ok(Database(db))
         })
@@ -205,7 +207,8 @@ impl Database {
         let db = self.0.clone();
         Task::new(self.0.world.clone(), move |cx| async move {
             // Numbers that cannot be given back are lost, as after a crash; the store is closed all the same.
-            let given_back = match db.store.is_poisoned() {
+            // A cluster's node might wait for its quorum.
+            let given_back = match db.store.is_poisoned() || db.store.member().is_some() {
                 true => Ok(()),
                 false => sequences::give_back(&db, &cx).await,
             };

@@ -84,6 +84,8 @@ pub enum Live {
     Channels,
     /// The checkpoints of late.
     Checkpoints,
+    /// The members of the cluster.
+    Cluster,
     /// Settings as SHOW gives them.
     CurrentSettings,
     /// The session's cursors.

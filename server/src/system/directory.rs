@@ -39,8 +39,8 @@ impl Directory {
     }
 
     /// Says where the server is found, to processes that open one of its databases.
-    pub(super) fn announce(&self, socket: &Path) -> Result<()> {
-        let link = self.path.join(served::SOCKET_LINK);
+    pub(super) fn announce(&self, link: &str, socket: &Path) -> Result<()> {
+        let link = self.path.join(link);
         // Nothing is written where it stands already, so that a server starts again on a full disk.
         if std::fs::read_link(&link).is_ok_and(|known| known == socket) {
             return Ok(());
@@ -97,6 +97,24 @@ impl Storage for Directory {
             .and_then(|()| orrery_drivers::files::sync_dir(&self.path))
             .and_then(|()| gone(std::fs::remove_dir_all(orrery_drivers::files::log_dir_of(&file))));
         removed.map_err(failed(format!("remove {}", file.display())))
+    }
+
+    fn set_aside(&self, name: &str) -> Result<String> {
+        let file = self.file_of(name);
+        let is_free = |folder: &PathBuf| !folder.exists();
+        let folder = (1..)
+            .map(|it| self.path.join(format!("aside-{it}")))
+            .find(is_free)
+            .expect("there is no last number");
+        let set_aside = || {
+            DirBuilder::new().create(&folder)?;
+            for part in [file.clone(), orrery_drivers::files::log_dir_of(&file)] {
+                gone(std::fs::rename(&part, folder.join(part.file_name().unwrap_or_default())))?;
+                orrery_drivers::files::sync_dir(&folder).and(orrery_drivers::files::sync_dir(&self.path))?;
+            }
+            Ok(folder.display().to_string())
+        };
+        set_aside().map_err(failed(format!("move {} to {}", file.display(), folder.display())))
     }
 }
 

@@ -1,16 +1,18 @@
 //! The server as a process of a Unix system: tokio, sockets, a directory, signals, a log on standard error.
 
+pub mod archive;
 mod directory;
 mod sockets;
 
 use crate::config::{Config, LogFormat, invalid};
 use crate::http::Token;
-use crate::platform::Platform;
+use crate::platform::{Listener, Platform, Stream};
 use crate::server::{Protocol, Server};
 use directory::Directory;
 use orrery_base::task::BoxFuture;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result};
+use orrery_drivers::Driver;
 use ring::rand::{SecureRandom, SystemRandom};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sockets::{Tcp, Unix};
@@ -59,8 +61,19 @@ async fn serve(mut config: Config) -> Result<()> {
     let tcp = config.listen.iter().map(|address| Tcp::bind(address)).collect::<Result<Vec<_>>>()?;
     let port = tcp.first().map_or(DEFAULT_PORT, |first| first.address.port());
     let folder = std::path::absolute(&config.socket).map_err(failed("find the socket's directory"))?;
-    let unix = Unix::bind(&folder, port)?;
-    directory.announce(&unix.path)?;
+    // Under the name that libpq looks for.
+    let unix = Unix::bind(&folder, &format!(".s.PGSQL.{port}"))?;
+    directory.announce(orrery_drivers::served::SOCKET_LINK, &unix.path)?;
+    let mut of_cluster: Vec<(Box<dyn Listener>, Protocol)> = Vec::new();
+    if let Some((number, peers)) = config.cluster_peers()? {
+        let (nodes, admin) =
+            (config.cluster_listen.as_ref().unwrap_or(&peers[&number]), format!(".s.ORRERY.{port}"));
+        let (nodes, admin) = (Tcp::bind(nodes)?, Unix::bind(&folder, &admin)?);
+        directory.announce(crate::cluster::admin::SOCKET_LINK, &admin.path)?;
+        tracing::info!(node = number, address = %nodes.address, "listening for the other nodes");
+        of_cluster = vec![(Box::new(nodes), Protocol::Nodes), (Box::new(admin), Protocol::ClusterAdmin)];
+    }
+    let only = config.node.map_or(String::new(), |_| format!(" {}", shell_word(&config.database)));
     let name = sockets::user_name(rustix::process::geteuid().as_raw());
     let owner = name.as_deref().unwrap_or(orrery_types::names::ROLE_NAME);
     let http = config.http.as_deref().map(Tcp::bind).transpose()?;
@@ -76,6 +89,7 @@ async fn serve(mut config: Config) -> Result<()> {
     }
     tracing::info!(socket = %unix.path.display(), "listening");
     server.listen(Box::new(unix), Protocol::Postgres);
+    of_cluster.into_iter().for_each(|(listener, protocol)| server.listen(listener, protocol));
     let mut greeting = String::new();
     if let Some(http) = http {
         let url = format!("{}://{}/", if server.tls.is_some() { "https" } else { "http" }, http.address);
@@ -85,10 +99,22 @@ async fn serve(mut config: Config) -> Result<()> {
     }
     let (folder, user) = (shell_word(&folder.to_string_lossy()), shell_word(owner));
     // A server whose output nobody reads serves all the same.
-    drop(writeln!(io::stdout(), "{greeting}Ready. Connect with: psql -h {folder} -p {port} -U {user}"));
+    drop(writeln!(io::stdout(), "{greeting}Ready. Connect with: psql -h {folder} -p {port} -U {user}{only}"));
     next_signal().await;
     tracing::info!("stopping");
     server.stop(next_signal()).await.inspect(|()| tracing::info!("stopped"))
+}
+
+/// Makes the file of a node that does not run a plain database, with all that its log has. Errors: 55006 while it is open, the disk's.
+pub fn leave_cluster(file: &std::path::Path) -> Result<()> {
+    let options = orrery_drivers::FileOptions { create: false, ..Default::default() };
+    let disk = orrery_drivers::FileDriver::open(file, &options)?;
+    let store =
+        orrerydb::Options::default().for_store(|| u64::from_le_bytes((&Tokio as &dyn Platform).random()));
+    let store = orrery_store::StoreOptions { cluster: orrery_store::Cluster::Leave, create: false, ..store };
+    let opening =
+        orrery_engine::Database::open(disk.world(), orrery_engine::DatabaseOptions { store, name: None });
+    orrery_drivers::run(&disk, orrery_drivers::run(&disk, opening)?.close())
 }
 
 struct Tokio;
@@ -113,6 +139,10 @@ impl Platform for Tokio {
     fn fill_random(&self, bytes: &mut [u8]) {
         SystemRandom::new().fill(bytes).expect("the operating system has randomness");
     }
+
+    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        Box::pin(sockets::connect(address))
+    }
 }
 
 fn start_log(config: &Config) -> Result<()> {
@@ -131,7 +161,10 @@ fn start_log(config: &Config) -> Result<()> {
     // recovery can be trusted after that.
     std::panic::set_hook(Box::new(|panic| {
         tracing::error!(panic = panic.to_string(), "a defect");
-        if panic.location().is_some_and(|place| place.file().contains("store/src/")) {
+        if panic
+            .location()
+            .is_some_and(|place| ["store/src/", "raft/src/"].iter().any(|it| place.file().contains(it)))
+        {
             std::process::abort();
         }
     }));

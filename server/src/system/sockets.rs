@@ -20,6 +20,20 @@ const KEEPALIVE_IDLE: Duration = Duration::from_secs(60);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_COUNT: u32 = 6;
 
+/// What a node has sent to another and is not confirmed ends the connection after so long. Else TCP would try again ever more
+/// seldom, and a link that is mended would stay silent for as long as it was cut.
+#[cfg(target_os = "linux")]
+const UNCONFIRMED_MILLIS: u32 = 3000;
+
+/// A connection to another node.
+pub(super) async fn connect(address: &str) -> io::Result<Box<dyn Stream>> {
+    let stream = tokio::net::TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    #[cfg(target_os = "linux")]
+    sockopt::set_tcp_user_timeout(&stream, UNCONFIRMED_MILLIS)?;
+    Ok(Box::new(stream))
+}
+
 pub(super) struct Tcp {
     listener: TcpListener,
     pub(super) address: SocketAddr,
@@ -58,9 +72,9 @@ pub(super) struct Unix {
 }
 
 impl Unix {
-    /// Under the name that libpq looks for. Everybody may connect: the rules say who comes in.
-    pub(super) fn bind(folder: &Path, port: u16) -> Result<Unix> {
-        let path = folder.join(format!(".s.PGSQL.{port}"));
+    /// Everybody may connect: the rules say who comes in.
+    pub(super) fn bind(folder: &Path, name: &str) -> Result<Unix> {
+        let path = folder.join(name);
         let bind = || {
             fs::create_dir_all(folder)?;
             if is_abandoned(&path) {

@@ -139,6 +139,7 @@ pub(crate) async fn rows(
         Live::Cursors => own::cursors(environment),
         Live::OtherDatabases => own::other_databases(environment),
         Live::PreparedStatements => own::prepared_statements(environment),
+        Live::Cluster => super::cluster::rows(&environment.db),
         Live::Checkpoints => checkpoints(environment),
         Live::CurrentSettings => shown_settings(environment)?,
         Live::Memory => budgets(environment).iter().map(budget_row).collect(),

@@ -3,6 +3,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod auto_analyze;
+pub(crate) mod cluster;
 pub(crate) mod days;
 pub(crate) mod describe;
 pub(crate) mod live;

@@ -23,6 +23,7 @@ impl About {
             "statement_timeout" => settings.statement_timeout_ms.to_string(),
             "lock_timeout" => settings.lock_timeout_ms.to_string(),
             "deadlock_timeout" => settings.deadlock_timeout_ms.to_string(),
+            Settings::MAX_STALENESS => settings.max_staleness_ms.to_string(),
             "work_mem" => (settings.work_memory_bytes >> 10).to_string(),
             name => match shared_bytes(db, name) {
                 Some(bytes) => (bytes >> 10).to_string(),
@@ -147,6 +148,12 @@ static ABOUT: &[About] = &[
     of_all(MEMTABLES, "What changes may take in memory before they are folded into the trees."),
     of_all(POOL, "What pages may take in memory."),
     planner("orrery.decorrelate", "Whether subqueries may become joins."),
+    about_one(
+        (Settings::MAX_STALENESS, CLIENT, "How far behind its cluster a transaction may begin."),
+        "integer",
+        "ms",
+        &[],
+    ),
     planner("orrery.plan_for_many", "Whether plans do for few rows, too, what pays for many only."),
     about_one(
         ("search_path", CLIENT, "The schemas that are searched for names without one."),
@@ -204,7 +211,8 @@ fn shared_bytes(db: &Inner, name: &str) -> Option<u64> {
 /// A setting of the whole database, as SHOW has it in a session with these.
 pub(crate) fn shared(db: &Inner, settings: &Settings, name: &str) -> Option<String> {
     let bytes = shared_bytes(db, name).map(|bytes| in_units(bytes >> 10, MEMORY_UNITS));
-    bytes.or_else(|| db.tuner.show(settings.tuning, name))
+    let is_standby = (name == "in_hot_standby" && db.store.is_following()).then(|| "on".to_owned());
+    bytes.or(is_standby).or_else(|| db.tuner.show(settings.tuning, name))
 }
 
 /// ALTER SYSTEM. `None`: as the database was opened. Errors: 42704, 22023, 55P02.

@@ -116,6 +116,12 @@ impl Sequences {
         *state.settings.entry(value_id).or_default() += 1;
     }
 
+    /// Another node may have set any value, or reserved more.
+    pub(crate) fn forget_all(&self) {
+        let ids: Vec<u32> = lock(&self.0).blocks.keys().copied().collect();
+        ids.into_iter().for_each(|id| self.forget(id));
+    }
+
     /// Where a sequence stands that has values reserved and not used.
     fn position(&self, value_id: u32) -> Option<(i64, bool)> {
         lock(&self.0).blocks.get(&value_id)?.position()

@@ -256,6 +256,11 @@ impl Session {
         Ok(Some(command))
     }
 
+    /// Whether its database is a cluster's node that does not lead.
+    pub fn is_on_follower(&self) -> bool {
+        self.db.store.is_following()
+    }
+
     /// Fails the open transaction block, for an error that arose outside a statement.
     pub fn fail_transaction(&self) {
         self.slot.fail_transaction();

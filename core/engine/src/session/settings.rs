@@ -57,6 +57,8 @@ pub struct Settings {
     pub idle_session_timeout_ms: u64,
     /// `log_min_duration_statement` in milliseconds.
     pub slow_statement_ms: Option<u64>,
+    /// See [`Settings::MAX_STALENESS`].
+    pub max_staleness_ms: u64,
     /// What RESET goes back to, where that is not what all sessions begin with.
     defaults: Arc<[(String, String)]>,
     /// Hints for another planner that were given, and other settings of no meaning here.
@@ -91,6 +93,7 @@ impl Default for Settings {
             idle_in_transaction_timeout_ms: 0,
             idle_session_timeout_ms: 0,
             slow_statement_ms: None,
+            max_staleness_ms: 0,
             defaults: Arc::default(),
             hints: BTreeMap::new(),
             custom: BTreeMap::new(),
@@ -410,6 +413,9 @@ impl Settings {
                 path.clone_into(&mut self.search_path);
                 self.path = (path != SEARCH_PATH).then(|| names.into());
             }
+            Settings::MAX_STALENESS => {
+                self.max_staleness_ms = value.map_or(Ok(0), |it| milliseconds(name, it))?
+            }
             "application_name" => self.application_name = value.unwrap_or_default().to_owned(),
             POOL | MEMTABLES => {
                 let message = format!("parameter \"{name}\" cannot be changed for a session");
@@ -430,6 +436,9 @@ impl Settings {
         Ok(())
     }
 
+    /// On a cluster's node, a transaction sees all that was committed so long before it began (*preview*).
+    pub const MAX_STALENESS: &str = "orrery.max_staleness";
+
     /// What plans depend on.
     pub(crate) fn bind_settings(&self) -> BindSettings {
         BindSettings {
@@ -449,6 +458,7 @@ impl Settings {
             "statement_timeout" => in_units(self.statement_timeout_ms, TIME_UNITS),
             "lock_timeout" => in_units(self.lock_timeout_ms, TIME_UNITS),
             "deadlock_timeout" => in_units(self.deadlock_timeout_ms, TIME_UNITS),
+            Settings::MAX_STALENESS => in_units(self.max_staleness_ms, TIME_UNITS),
             "work_mem" => in_units(self.work_memory_bytes as u64 >> 10, MEMORY_UNITS),
             "timezone" => self.format.zone.name(),
             "datestyle" => {

@@ -179,7 +179,7 @@ fn shown(session: &Session, state: &StateGuard, name: &str) -> Result<String> {
     if let Some(value) = all_settings::shared(&session.db, &state.settings, name) {
         return Ok(value);
     }
-    if let Some((_, value)) = Modes::of(state).shown().into_iter().find(|it| it.0 == name) {
+    if let Some((_, value)) = Modes::of(state, &session.db).shown().into_iter().find(|it| it.0 == name) {
         return Ok(value);
     }
     Ok(match name {

@@ -223,15 +223,16 @@ pub(crate) struct Modes {
 
 impl Modes {
     /// Those of the open block, or of a statement by itself.
-    pub(crate) fn of(state: &State) -> Modes {
-        match &state.explicit {
+    pub(crate) fn of(state: &State, db: &Inner) -> Modes {
+        let modes = match &state.explicit {
             Some(it) => Modes { level: it.level, read_only: it.read_only, deferrable: it.deferrable },
             None => Modes {
                 level: state.settings.isolation,
                 read_only: state.settings.read_only,
                 deferrable: false,
             },
-        }
+        };
+        Modes { read_only: modes.read_only || db.store.is_following(), ..modes }
     }
 
     /// As settings: names and values.

@@ -96,7 +96,7 @@ pub(crate) async fn prepare_to_run(
         }
         rights::note(scope, &catalog, &bound)?;
         if scope.read_only {
-            refuse_writes(&bound)?;
+            refuse_writes(&bound).map_err(|error| crate::observe::cluster::with_leader(db, error))?;
         }
         // Nobody changes the past: its tables need no lock, even when they are dropped meanwhile.
         if !scope.is_past && lock_tables(cx, &scope.txn, &bound).await? {

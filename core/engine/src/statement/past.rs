@@ -22,6 +22,13 @@ impl Running<'_> {
     /// The statement's time as the clock of commits has it. Errors: those of the expression, 22023 and 22007 for what is no
     /// time, 0A000 for an expression that reads tables.
     async fn time_of(&mut self, as_of: &AsOf) -> Result<Timestamp> {
+        // To the very commit: the rest of its microsecond is not known to be over without asking the leader.
+        let store = &self.session.db.store;
+        if store.is_following()
+            && as_of.text.replace(char::is_whitespace, "").eq_ignore_ascii_case("follower_read()")
+        {
+            return Ok(store.published());
+        }
         let raw = self.constant(&as_of.text).await?;
         let is_ago = match &raw {
             Datum::Interval(_) => true,

@@ -209,9 +209,9 @@ pub(crate) fn scope(session: &Session, cx: &Cx, state: &mut StateGuard) -> Resul
             explicit.own = bind::OwnCatalog::default();
         }
         return Ok(Scope {
+            read_only: explicit.read_only || txn.is_on_follower(),
             txn,
             isolation: explicit.level.isolation(),
-            read_only: explicit.read_only,
             settings,
             start: explicit.start,
             own: explicit.own.clone(),
@@ -226,9 +226,9 @@ pub(crate) fn scope(session: &Session, cx: &Cx, state: &mut StateGuard) -> Resul
     note(&txn, cx.now());
     let own = bind::OwnCatalog::default();
     Ok(Scope {
+        read_only: read_only || txn.is_on_follower(),
         txn,
         isolation,
-        read_only,
         settings,
         start: cx.now(),
         own,
@@ -355,12 +355,12 @@ impl Running<'_> {
             quota: self.state.quota.clone(),
             txn: self.scope.txn.clone(),
             read_only: self.scope.read_only,
-            modes: transaction::Modes::of(self.state),
+            modes: transaction::Modes::of(self.state, &self.session.db),
             is_past: self.scope.is_past,
             settings: self.state.settings.clone(),
             run: self.state.run.clone(),
         };
-        let txn = self.scope.txn.id().0;
+        let (txn, store) = (self.scope.txn.id().0, &self.session.db.store);
         if self.scope.txn.has_written() {
             self.state.numbered_txn.store(txn, Ordering::Relaxed);
         }
@@ -379,6 +379,7 @@ impl Running<'_> {
                 txn,
                 numbered_txn: self.state.numbered_txn.clone(),
                 sample_seed: Arc::default(),
+                followed_until: store.is_following().then(|| store.published().micros()),
             }),
             working: Vec::new(),
             parts: None,

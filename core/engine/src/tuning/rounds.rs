@@ -17,7 +17,7 @@ use crate::statement::plans::{Prepared, parse_one};
 use orrery_base::stored;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Result, SqlState};
+use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
 use orrery_sql::candidates::is_own;
 use orrery_store::Gate;
@@ -104,6 +104,11 @@ pub(super) async fn round(db: &Arc<Inner>, cx: &Cx) -> Result<Vec<u64>> {
     let _passage = tuner.alarm.gate.enter().await;
     tuner.alarm.work_micros.store(0, Ordering::Relaxed);
     db.store.refuse_if_read_only()?;
+    if db.store.is_following() {
+        let error =
+            Error::new(SqlState::READ_ONLY_SQL_TRANSACTION, "only a cluster's leader tunes its indexes");
+        return Err(crate::observe::cluster::with_leader(db, error));
+    }
     let mut round = Round { db, cx, decided: Vec::new() };
     auto_analyze::refresh(db, cx).await;
     round.judge_trials().await?;

@@ -23,6 +23,8 @@ pub struct Running {
     pub numbered_txn: Arc<AtomicU64>,
     /// What TABLESAMPLE without REPEATABLE chooses by: drawn when it is first asked for, one for the whole statement.
     pub sample_seed: Arc<OnceLock<u64>>,
+    /// On a cluster's node that does not lead: the time of the last commit that it has applied.
+    pub followed_until: Option<u64>,
 }
 
 type Eval = fn(&EvalContext<'_>, &[Value], usize) -> Result<Value>;
@@ -72,7 +74,13 @@ pub(super) static ENTRIES: &[Scalar] = &[
             moment_pattern::moment_text(clock(context)?, context.zone(), "Dy Mon DD HH24:MI:SS.US YYYY TZ")?;
         one(&Datum::Text(text.into()), SqlType::Text)
     }),
-    function("pg_is_in_recovery", SqlType::Bool, Volatile, |_, _, _| one(&Datum::Bool(false), SqlType::Bool)),
+    function("pg_is_in_recovery", SqlType::Bool, Volatile, |context, _, _| {
+        one(&Datum::Bool(running(context)?.followed_until.is_some()), SqlType::Bool)
+    }),
+    function("follower_read", SqlType::Timestamptz, Volatile, |context, _, _| {
+        let at = running(context)?.followed_until.map_or_else(|| clock(context), |it| Ok(it as i64))?;
+        one(&Datum::Timestamptz(at), SqlType::Timestamptz)
+    }),
     function("pg_client_encoding", SqlType::Name, Stable, |_, _, _| {
         one(&Datum::Text("UTF8".into()), SqlType::Name)
     }),

@@ -54,6 +54,22 @@ static LIVE_VIEWS: &[LiveView] = &[
         row_estimate: 100.0,
     },
     LiveView {
+        what: Live::Cluster,
+        schema: LIVE_SCHEMA,
+        name: "cluster",
+        columns: &[
+            ("node", SqlType::Int4),
+            ("address", TEXT),
+            ("role", TEXT),
+            ("is_this", BOOL),
+            ("term", INT8),
+            ("log_index", INT8),
+            ("lag_entries", INT8),
+            ("flow", TEXT),
+        ],
+        row_estimate: 3.0,
+    },
+    LiveView {
         what: Live::CurrentSettings,
         schema: LIVE_SCHEMA,
         name: "current_settings",

@@ -317,7 +317,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
         for name in REPORTED {
             let before = known.as_ref().and_then(|known| known.show(name).ok());
             if let Some(value) = self.settings.show(name).ok().filter(|now| Some(now) != before.as_ref()) {
-                self.channel.output.parameter_status(name, &value);
+                // By this libpq finds a cluster's leader among its hosts.
+                let is_standby = name == "in_hot_standby" && self.session.is_on_follower();
+                self.channel.output.parameter_status(name, if is_standby { "on" } else { &value });
             }
         }
     }
