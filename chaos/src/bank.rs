@@ -40,6 +40,11 @@ pub trait Network: Send + Sync {
 
     /// Since the world began.
     fn elapsed(&self) -> Duration;
+
+    /// Further errors that leave nothing, and that this world explains.
+    fn refusals(&self) -> &'static [&'static str] {
+        &[]
+    }
 }
 
 /// What a teller knows of a transfer.
@@ -101,7 +106,9 @@ impl Bank {
             let event = match outcome {
                 Ok(verdict) => verdict?.to_owned(),
                 Err(Trouble::Cut) => "cut".to_owned(),
-                Err(Trouble::Refused(code)) if [REFUSALS, DOUBTS].concat().contains(&code.as_str()) => code,
+                Err(Trouble::Refused(code)) if self.is_refusal(&code) || DOUBTS.contains(&code.as_str()) => {
+                    code
+                }
                 Err(Trouble::Refused(code)) => return Err(format!("no fault explains the error {code}")),
             };
             self.journal.note(format!("{:?} teller {number}", self.network.elapsed()), event);
@@ -149,9 +156,7 @@ impl Bank {
         let answer = self.transfer(client, id, rng).await;
         match &answer {
             Ok(_) => lock(&self.fates)[id] = Fate::Done,
-            Err(Trouble::Refused(code)) if REFUSALS.contains(&code.as_str()) => {
-                lock(&self.fates)[id] = Fate::NotDone
-            }
+            Err(Trouble::Refused(code)) if self.is_refusal(code) => lock(&self.fates)[id] = Fate::NotDone,
             Err(_) => {}
         }
         answer.map(|_| Ok(ACKNOWLEDGED))
@@ -182,8 +187,12 @@ impl Bank {
         }
     }
 
+    fn is_refusal(&self, code: &str) -> bool {
+        REFUSALS.contains(&code) || self.network.refusals().contains(&code)
+    }
+
     /// Asks until it gets an answer, of a server that may still be recovering.
-    async fn insist(&self, sql: &str) -> Verdict<Vec<String>> {
+    pub async fn insist(&self, sql: &str) -> Verdict<Vec<String>> {
         let (begun, limit) = (self.network.elapsed(), 10 * self.patience);
         loop {
             match self.patiently(async { self.connect().await?.query(sql).await }).await {

@@ -1,9 +1,10 @@
 //! The real server in trouble, judged by what its clients were told: see `docs/simulation.md`.
 //!
-//! One workload ([`bank`]) runs in three worlds. In the simulated ones each seed runs twice, and both journals must be the same bytes.
+//! One workload ([`bank`]) runs in all worlds. In the simulated ones each seed runs twice, and both journals must be the same bytes.
 
 mod bank;
 mod client;
+mod cluster;
 #[cfg(madsim)]
 mod in_madsim;
 mod in_turmoil;
@@ -34,7 +35,15 @@ enum World {
         #[arg(long, default_value_t = 5)]
         kills: u64,
     },
-    /// The server of `processes`
+    /// Three real processes as a cluster, in network namespaces of their own
+    Cluster {
+        #[arg(long, default_value_t = 1)]
+        rounds: u64,
+        /// Those of each round [default: all]
+        #[arg(long, value_delimiter = ',')]
+        faults: Vec<cluster::Fault>,
+    },
+    /// The server of `processes` and `cluster`
     #[command(hide = true)]
     Serve { config: String },
 }
@@ -57,6 +66,7 @@ fn main() -> ExitCode {
         #[cfg(madsim)]
         World::Madsim(seeds) => simulate(in_madsim::run, &seeds),
         World::Processes { kills } => processes::run(kills),
+        World::Cluster { rounds, faults } => cluster::run(rounds, &faults),
         World::Serve { config } => {
             config.parse().and_then(orrery_server::system::run).map_err(|it| it.to_string())
         }

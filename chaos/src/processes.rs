@@ -71,7 +71,7 @@ async fn scenario(kill_count: u64, journal: &Journal) -> Result<(), Box<dyn Erro
 }
 
 /// Waits for some more of an event.
-async fn further(journal: &Journal, event: &str) -> Result<(), Box<dyn Error>> {
+pub async fn further(journal: &Journal, event: &str) -> Result<(), Box<dyn Error>> {
     let (wanted, begun) = (journal.count(event) + 10, Instant::now());
     while journal.count(event) < wanted {
         if begun.elapsed() > PATIENCE {
@@ -113,11 +113,11 @@ impl Drop for Process {
     }
 }
 
-struct SmallDisk(PathBuf);
+pub struct SmallDisk(PathBuf);
 
 impl SmallDisk {
     /// Makes the folder; `None` where nothing can be mounted on it.
-    fn mount(folder: PathBuf) -> io::Result<Option<SmallDisk>> {
+    pub fn mount(folder: PathBuf) -> io::Result<Option<SmallDisk>> {
         fs::create_dir(&folder)?;
         let mounted =
             Command::new("mount").args(["-t", "tmpfs", "-o", "size=512m", "none"]).arg(&folder).output();
