@@ -83,7 +83,8 @@ impl Server {
             platform,
         });
         if let Some((node, orders)) = server.cluster.clone().zip(orders) {
-            server.platform.spawn(Box::pin(node.live(server.clone(), orders)));
+            server.platform.spawn(Box::pin(node.clone().live(server.clone(), orders)));
+            server.platform.until(|| node.has_started.load(std::sync::atomic::Ordering::Acquire)).await;
         }
         Ok(server)
     }

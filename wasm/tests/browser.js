@@ -1,7 +1,7 @@
 // The package in headless Chromium: `browser.js PART SITE CHROMIUM [ARGUMENTS]`. SITE is a folder of static files: the package in
 // `orrerydb/`, Arrow in `arrow.js`, this folder in `tests/`, the demo page in `demo/`. Parts: `conformance STEPS` prints the transcript;
 // `walk SHELL PYTHON FILES_PY SCREENSHOT` tries what only a browser has; SHELL is the native `orrery`, PYTHON an interpreter with the
-// module, or "".
+// module, or "". `cluster` walks the page in `cluster/`, and takes the same arguments.
 
 import assert from "node:assert";
 import { execFileSync } from "node:child_process";
@@ -311,6 +311,38 @@ async function demo(browser, url) {
   await page.close();
 }
 
+/** The cluster's page: a leader is cut off and another killed by hand, the checkers pass, and the address gives the same run again. */
+async function cluster(browser, url) {
+  const page = await newPage(browser, `${url}cluster/#seed=7`);
+  await page.setViewport({ width: 1360, height: 760 });
+  const until = (holds, ...values) => page.waitForFunction(holds, { timeout: WAIT_MILLIS }, ...values);
+  const roles = (pattern) => until((pattern) => new RegExp(pattern).test([...document.querySelectorAll("#sky .node")].map((it) => it.classList[1]).join()), pattern);
+  const hasRun = async () => {
+    await page.waitForSelector(".card");
+    await page.select("#speed", "1");
+  };
+  await hasRun();
+  await roles("^leader,follower,follower$");
+  await page.click(".card:nth-child(1) [data-letter=c]");
+  await roles("^candidate,.*leader");
+  await page.screenshot({ path: path.join(path.dirname(more[3]), "cluster.png") });
+  await page.click(".card:nth-child(2) [data-letter=k]");
+  await roles(",down,");
+  await page.click("#pause");
+  await page.click("#judge");
+  await until(() => document.getElementById("verdict").textContent.startsWith("Checked"));
+  const address = await page.evaluate(() => location.hash);
+  assert.match(address, /^#seed=7&nodes=3&did=\d+c0,\d+k1,\d+j0$/);
+  const terms = () => page.$$eval(".facts", (all) => all.map((it) => it.textContent.split(", log")[0]));
+  const before = await terms();
+  await page.reload({ waitUntil: "load" });
+  await hasRun();
+  await until(() => document.getElementById("verdict").textContent.startsWith("Checked"));
+  assert.deepStrictEqual(await terms(), before);
+  console.log(`cluster: ${address}: ${before.join("; ")}`);
+  await page.close();
+}
+
 const server = await serve();
 const url = `http://127.0.0.1:${server.address().port}/`;
 const profile = fs.mkdtempSync(path.join(os.tmpdir(), "orrery-chromium-"));
@@ -319,6 +351,8 @@ try {
   const page = await newPage(browser, `${url}tests/blank.html`);
   if (part === "conformance") {
     await conformance(page);
+  } else if (part === "cluster") {
+    await cluster(browser, url);
   } else {
     await secondTab(browser, page, `${url}tests/blank.html`);
     await reload(page);

@@ -27,13 +27,16 @@ pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
     }
     let (python, node) = (python_environment()?, npm::install(NODE_TESTS, "node-clients")?);
     let module = |name: &str| program(&python.to_string_lossy()).args(["-B", "-m", name]);
-    for path in [TESTS, "bench/server.py"].into_iter().filter(|path| Path::new(path).exists()) {
+    for path in
+        [TESTS, "bench/server.py", "bench/cluster.py"].into_iter().filter(|path| Path::new(path).exists())
+    {
         module("ruff").args(["check", "--no-cache", "--config", LINT_CONFIG, path]).run()?;
         let cache = target_folder().join("doors/mypy");
         module("mypy").args(["--config-file", LINT_CONFIG, path]).env("MYPY_CACHE_DIR", cache).run()?;
     }
     copy_files(NODE_TESTS, &node)?;
     copy(Path::new("server/page/page.js"), &node.join("page.js"))?;
+    copy(Path::new("wasm/cluster/cluster.js"), &node.join("cluster.js"))?;
     program("node").args(["node_modules/eslint/bin/eslint.js", "."]).folder(&node).run()?;
 
     let chromium = match (install_packages()?, javascript::chromium()?) {

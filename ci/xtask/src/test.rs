@@ -2,7 +2,7 @@
 //!
 //! To add a check, add a row to [`STEPS`]. Counts are fixed, never seconds, so that a slow machine runs the same tests.
 
-use crate::command::{Failure, Outcome, cargo, repository_root};
+use crate::command::{Failure, Outcome, cargo, program, repository_root};
 use crate::step::{Step, run_all, run_one};
 use crate::{cargo_deny, clients, doors, tidy, tools, wasm};
 
@@ -31,6 +31,12 @@ const STEPS: &[Step] = &[
     Step { name: "clients", is_slow: false, may_lack_tools: true, run: || clients::run(&[]) },
     // The long ones early, so that the lanes end together.
     Step { name: "sim at length", is_slow: true, may_lack_tools: false, run: simulate_at_length },
+    Step {
+        name: "cluster at length",
+        is_slow: true,
+        may_lack_tools: false,
+        run: simulate_clusters_at_length,
+    },
     Step { name: "plants, all", is_slow: true, may_lack_tools: false, run: hunt_all },
     Step { name: "corpora", is_slow: true, may_lack_tools: false, run: corpora },
     Step { name: "doors, as shipped", is_slow: true, may_lack_tools: true, run: doors::javascript::run },
@@ -82,9 +88,11 @@ fn slow_tests() -> Result<Outcome, Failure> {
 
 /// Fixed seeds, each twice; `sim/tests` replays those that once found something.
 fn simulate() -> Result<Outcome, Failure> {
-    cargo(&["run", "--locked", "--bin", "orrery-sim", "--", "--seeds", "200", "--twice"]).run()?;
-    cargo(&["run", "--locked", "--bin", "orrery-sim", "--", "--door", "tuning", "--seeds", "10", "--twice"])
-        .run()
+    let sim = || cargo(&["run", "--locked", "--bin", "orrery-sim", "--", "--twice"]);
+    for (door, count) in [("tuning", "10"), ("raft", "200"), ("cluster", "30")] {
+        sim().args(["--door", door, "--seeds", count]).run()?;
+    }
+    sim().args(["--seeds", "200"]).run()
 }
 
 /// As many seeds as an issue asks for; the rare states that a run of that length must reach are listed.
@@ -93,6 +101,12 @@ fn simulate_at_length() -> Result<Outcome, Failure> {
     let sim = || cargo(&["run", "--locked", "--release", "-p", "orrery-sim", "--"]);
     sim().args(["--seeds", "20000"]).args(probes).run()?;
     sim().args(["--door", "tuning", "--seeds", "200", "--probes", "tests/seeds/tuning-probes.txt"]).run()
+}
+
+fn simulate_clusters_at_length() -> Result<Outcome, Failure> {
+    let sim = |door| cargo(&["run", "--locked", "--release", "-p", "orrery-sim", "--", "--door", door]);
+    sim("raft").args(["--seeds", "20000", "--probes", "tests/seeds/raft-probes.txt"]).run()?;
+    sim("cluster").args(["--seeds", "5000", "--probes", "tests/seeds/cluster-probes.txt"]).run()
 }
 
 /// The bugs that most seeds would find.
@@ -131,12 +145,22 @@ pub fn chaos(arguments: &[&str]) -> Result<Outcome, Failure> {
 
 fn chaos_quickly() -> Result<Outcome, Failure> {
     chaos(&["turmoil", "--seeds", "10"])?;
-    chaos(&["processes"])
+    chaos(&["processes"])?;
+    chaos_in_a_cluster("1")
+}
+
+/// It says itself where it lacks namespaces or nftables.
+fn chaos_in_a_cluster(round_count: &str) -> Result<Outcome, Failure> {
+    if !program("nft").args(["--version"]).succeeds() {
+        drop(tools::install_debian(&["iproute2", "nftables"]));
+    }
+    chaos(&["cluster", "--rounds", round_count])
 }
 
 fn chaos_at_length() -> Result<Outcome, Failure> {
     chaos(&["turmoil", "--seeds", "100"])?;
     chaos(&["processes", "--kills", "50"])?;
+    chaos_in_a_cluster("3")?;
     chaos(&["madsim", "--seeds", "3"])
 }
 

@@ -73,6 +73,9 @@ impl ClusterNode {
                 is_archived: server.config.archive.is_some(),
             };
             let opened = server.databases.open_node(name, Cluster::Node(options)).await;
+            *lock(&self.member) =
+                opened.clone().map(|it| it.engine.store().member().expect("it was opened as a node"));
+            self.has_started.store(true, Ordering::Release);
             if let Some(Order(_, answer)) = pending.take() {
                 drop(answer.send(opened.as_ref().map(drop).map_err(Error::clone)));
             }
@@ -129,9 +132,7 @@ impl ClusterNode {
         database: Arc<Database>,
         orders: &mut Orders,
     ) -> (End, Result<()>) {
-        let member = database.engine.store().member().expect("it was opened as a node");
-        self.current_at.store(0, Ordering::Release);
-        *lock(&self.member) = Ok(member.clone());
+        let member = self.member().expect("it is open");
         let (halts, mut halted) = mpsc::unbounded_channel();
         for (_, chore) in member.chores() {
             let (mut runner, halts) = (database.runner(), halts.clone());
@@ -165,6 +166,7 @@ impl ClusterNode {
         *lock(&self.member) = Err(Error::new(SqlState::CANNOT_CONNECT_NOW, "its database is being closed"));
         let (is_waiting, mut closed) =
             (member.status().cluster == 0, server.databases.close_node(&database, &server.clients).await);
+        self.current_at.store(0, Ordering::Release);
         // All of its tasks end, and let its files go.
         while halted.recv().await.is_some() {}
         drop((member, database));

@@ -17,7 +17,7 @@ use orrery_base::time::Micros;
 use orrery_base::{Error, Result, SqlState};
 use orrery_store::{ADDRESS_BYTES_MAX, MEMBER_COUNT_MAX, Member, NodeNumber};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use tokio::sync::mpsc;
 
@@ -34,6 +34,8 @@ pub(crate) struct ClusterNode {
     links: links::Links,
     /// Or why the database is not open.
     member: Mutex<Result<Member>>,
+    /// The database has been opened once, or has failed to.
+    pub(crate) has_started: AtomicBool,
     orders: mpsc::Sender<life::Order>,
     /// All that the cluster had committed by this time of our clock is applied here.
     current_at: AtomicU64,
@@ -109,6 +111,7 @@ impl ClusterNode {
                 SqlState::CANNOT_CONNECT_NOW,
                 "the database system is starting up",
             ))),
+            has_started: AtomicBool::new(false),
             orders,
             current_at: AtomicU64::new(0),
             complaints: Mutex::default(),

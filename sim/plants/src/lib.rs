@@ -33,6 +33,13 @@ pub const QUICK: &[Plant] = &[
     Plant::StaleFilter,
     Plant::HistoryForgetsDeletes,
     Plant::HistoryForgetsChains,
+    Plant::RaftLeaderCountsUnwritten,
+    Plant::RaftUnsortedQuorum,
+    Plant::RaftAppendAlwaysCuts,
+    Plant::RaftNoSnapshotForProbe,
+    Plant::RaftReadBeforeOwnCommit,
+    Plant::RaftJointIgnoresOutgoing,
+    Plant::RaftVoteIgnoresLog,
 ];
 /// Seeds for each of them.
 pub const QUICK_SEED_COUNT: u64 = 100;

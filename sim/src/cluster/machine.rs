@@ -31,9 +31,11 @@ pub(super) struct Machine {
     /// It is to found the cluster, and has not yet.
     is_first: bool,
     process: Process,
-    /// What its tasks tell the supervisor: the store is open, or the node has halted.
-    news: Arc<Mutex<Option<Result<Arc<Store>, Error>>>>,
+    news: Arc<Mutex<Option<News>>>,
 }
+
+/// What a node's tasks tell the supervisor: the store is open, or the node has halted.
+type News = Result<Arc<Store>, Error>;
 
 enum Process {
     Down,

@@ -100,6 +100,8 @@ pub struct Cluster {
     ledger: Arc<Mutex<Ledger>>,
     /// Of each term.
     leaders: BTreeMap<u64, usize>,
+    /// No client starts by itself.
+    is_healing: bool,
     now: Micros,
     rng: Rng,
     trace: Trace,
@@ -116,6 +118,7 @@ impl Cluster {
             agenda: Agenda::default(),
             ledger: Arc::default(),
             leaders: BTreeMap::new(),
+            is_healing: false,
             now: 0,
             rng: Rng::fork(seed, "cluster"),
             trace: Trace::new(keeps_trace),
@@ -135,6 +138,11 @@ impl Cluster {
     /// What each node says of itself; `None` while it is down or being opened.
     pub fn statuses(&self) -> Vec<Option<ClusterStatus>> {
         self.machines.iter().map(|it| it.member().map(|member| member.status())).collect()
+    }
+
+    /// See [`Member::last_terms`].
+    pub fn last_terms(&self, place: usize, count: u64) -> Vec<u64> {
+        self.machines[place].member().map_or(Vec::new(), |it| it.last_terms(count))
     }
 
     /// The messages on their way, with when each arrives.
@@ -202,7 +210,9 @@ impl Cluster {
             }
             Some(Event::Restart(place, life)) if self.machines[place].life == life => self.start(place),
             Some(Event::Client) if self.setup.client_micros_max > 0 => {
-                self.start_client();
+                if !self.is_healing {
+                    self.start_client();
+                }
                 self.agenda.add(self.now + self.rng.below(self.setup.client_micros_max), Event::Client);
             }
             _ => {}

@@ -65,9 +65,15 @@ pub(crate) fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
 impl Cluster {
     /// Ends all trouble, waits until the cluster is whole, and holds it against the clients' record. Errors: what is wrong.
     pub fn heal_and_judge(&mut self) -> Result<(), SeedOutcome> {
+        self.is_healing = true;
+        let verdict = self.judge_when_healed();
+        self.is_healing = false;
+        verdict
+    }
+
+    fn judge_when_healed(&mut self) -> Result<(), SeedOutcome> {
         self.network.cuts.clear();
         self.network.weather = Weather::FAIR;
-        let client_micros_max = std::mem::take(&mut self.setup.client_micros_max);
         for place in 0..self.machines.len() {
             let disk = &mut self.machines[place].world.disk;
             disk.faults = DiskFaults { sector_bytes: disk.faults.sector_bytes, ..DiskFaults::default() };
@@ -85,8 +91,6 @@ impl Cluster {
                 self.send_client(leader, Errand::Write { is_large: false });
             } else if let Some(contents) = self.same_contents().map_err(SeedOutcome::Wrong)? {
                 self.judge_archives(&contents).map_err(SeedOutcome::Wrong)?;
-                self.setup.client_micros_max = client_micros_max;
-                self.agenda.add(self.now, super::Event::Client);
                 return judge::check(&lock(&self.ledger).calls, &contents.receipts)
                     .map_err(SeedOutcome::Wrong);
             }

@@ -32,7 +32,7 @@ fn build(how: Build) -> Result<Result<PathBuf, String>, Failure> {
 /// Builds the package and walks it in Chromium.
 pub fn browser() -> Result<Outcome, Failure> {
     match build(Build::Shipped)? {
-        Ok(built) => walk_browser(&built),
+        Ok(built) => walk_browser(&built, Build::Shipped),
         Err(missing) => Ok(Outcome::Skipped(missing)),
     }
 }
@@ -53,7 +53,7 @@ fn walk(how: Build) -> Result<Outcome, Failure> {
         Err(missing) => return Ok(Outcome::Skipped(missing)),
     };
     walk_node(&built)?;
-    walk_browser(&built)
+    walk_browser(&built, how)
 }
 
 /// Builds the package and measures it beside its peers.
@@ -123,13 +123,13 @@ pub fn chromium() -> Result<Result<&'static str, String>, Failure> {
     })
 }
 
-fn walk_browser(built: &Path) -> Result<Outcome, Failure> {
+fn walk_browser(built: &Path, how: Build) -> Result<Outcome, Failure> {
     let chromium = match chromium()? {
         Ok(chromium) => chromium,
         Err(why) => return Ok(Outcome::Skipped(format!("the browser door: {why}"))),
     };
     let tools = npm::tools()?;
-    let site = site(built)?;
+    let site = site(built, how)?;
     copy_files("wasm/tests", &site.join("tests"))?;
     copy(&tools.join("node_modules/apache-arrow/Arrow.es2015.min.js"), &site.join("arrow.js"))?;
     // The script finds the browser's driver beside itself.
@@ -151,17 +151,20 @@ fn walk_browser(built: &Path) -> Result<Outcome, Failure> {
         }
     };
     let (native, files) = (native_shell()?, repository_root().join("py/tests/files.py"));
-    let walked = script("walk").args([&text(&native), &python, &text(files)]);
-    walked.args([&scripts.join("demo.png")]).run()
+    let arguments = [text(&native), python, text(files), text(scripts.join("demo.png"))];
+    script("walk").args(&arguments).run()?;
+    script("cluster").args(&arguments).run()
 }
 
-/// The static files of the demo page, with the package and its data beside.
-fn site(built: &Path) -> Result<PathBuf, Failure> {
+/// The static files of the demo page, with the package and its data beside, and those of the cluster's page.
+fn site(built: &Path, how: Build) -> Result<PathBuf, Failure> {
     let site = folder("site")?;
     copy_files(&text(built), &site.join("orrerydb"))?;
     copy_files("wasm/demo", &site.join("demo"))?;
     copy_files(&text(built), &site.join("demo/orrerydb"))?;
     copy_files("data/nycflights13", &site.join("demo/data"))?;
+    copy_files("wasm/cluster", &site.join("cluster"))?;
+    copy(&wasm::cluster_module(how)?.map_err(Failure::new)?, &site.join("cluster/cluster.wasm"))?;
     Ok(site)
 }
 

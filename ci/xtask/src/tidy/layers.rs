@@ -75,6 +75,7 @@ const MAP: &[(&str, &[&str])] = &[
     ("xtask", &[]),
     ("orrery-wasm-probe", &["orrery-base", "orrery-engine"]),
     ("orrery-wasm-sim", &["orrery-sim"]),
+    ("orrery-cluster-page", &["orrery-base", "orrery-store", "orrery-sim"]),
 ];
 
 /// The packages under `core/`.

@@ -16,6 +16,7 @@ use crate::command::{Failure, Outcome, Program, cargo, program};
 use crate::tools;
 
 const TARGET: &str = "wasm32-unknown-unknown";
+const CLUSTER_PAGE: &str = "orrery-cluster-page";
 const DEBIAN_RUSTC: &str = "/usr/bin/rustc";
 const DEBIAN_PACKAGES: &[&str] = &["rustc-web", "rust-web-src", "lld-22"];
 const DEBIAN_LINKER: &str = "wasm-ld-22";
@@ -56,6 +57,15 @@ fn look(build: Build) -> Result<Outcome, Failure> {
     }
 }
 
+/// Builds the module of the page `wasm/cluster`; or says what is missing here.
+pub fn cluster_module(build: Build) -> Result<Result<PathBuf, String>, Failure> {
+    cargo(&["clippy", "--locked", "-p", CLUSTER_PAGE, "--", "-D", "warnings"]).run()?;
+    match find_toolchain()? {
+        Ok(toolchain) => Ok(Ok(compile(&toolchain, build, CLUSTER_PAGE)?.join("orrery_cluster_page.wasm"))),
+        Err(missing) => Ok(Err(missing)),
+    }
+}
+
 /// Looks at what depends on the target, where the compiler that has the lints can build for it.
 pub fn clippy() -> Result<(), Failure> {
     if has_std("rustc") {
@@ -74,7 +84,8 @@ fn compile(toolchain: &Toolchain, build: Build, package: &str) -> Result<PathBuf
             ("wasm", "wasm", vec!["-p", package, "-p", "orrery-base", "--features", "orrery-base/quiet"])
         }
         Build::Tests => {
-            ("dev", "debug", vec!["-p", "orrery-wasm-probe", "-p", "orrery-wasm", "-p", "orrery-wasm-sim"])
+            let all = ["orrery-wasm-probe", "orrery-wasm", "orrery-wasm-sim", CLUSTER_PAGE];
+            ("dev", "debug", all.into_iter().flat_map(|it| ["-p", it]).collect())
         }
     };
     let target_dir = target_dir();

@@ -272,6 +272,12 @@ impl Member {
         }
     }
 
+    /// The terms of the last entries of its log, as far as that reaches back.
+    pub fn last_terms(&self, count: u64) -> Vec<u64> {
+        let node = &lock(&self.replica().state).node;
+        node.entries_after(node.last_entry().index.saturating_sub(count)).map(|it| it.id.term).collect()
+    }
+
     pub(super) fn replica(&self) -> &Replica {
         self.0.replica.get().expect("a member has one")
     }
