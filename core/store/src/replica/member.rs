@@ -267,7 +267,7 @@ impl Member {
             applied_index: state.machine.applied.index(),
             published: self.0.views.published(),
             is_stuck: state.log.is_stuck,
-            is_changing: node.is_changing(),
+            is_changing: node.is_changing() || state.log.unwritten_change.is_some(),
             members: listed,
         }
     }

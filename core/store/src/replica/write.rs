@@ -34,6 +34,9 @@ pub(super) struct Log {
     pub is_stuck: bool,
     /// As of the last write that was taken from the queue.
     pub hard_state: HardState,
+    /// The commit index of the last write that came; of the last that told of a committed change of members, until that is durable.
+    seen_commit: Index,
+    pub unwritten_change: Option<Index>,
     pub places: Places,
     pub cache: Cache,
 }
@@ -84,8 +87,20 @@ struct Batch {
 }
 
 impl State {
-    pub(super) fn queue_write(&mut self, write: Write<Record>) {
+    pub(super) fn queue_write(&mut self, mut write: Write<Record>) {
         let log = &mut self.log;
+        if let Some(HardState { commit, .. }) = write.hard_state {
+            let before = std::mem::replace(&mut log.seen_commit, commit);
+            // Else all nodes could go back to the members before it in one power cut, and wait for a vote of one that is long gone.
+            if self
+                .node
+                .entries_after(before)
+                .take_while(|it| it.id.index <= commit)
+                .any(|it| it.change.is_some())
+            {
+                (write.must_sync, log.unwritten_change) = (true, Some(commit));
+            }
+        }
         log.unplanned_bytes += bytes_of(&write.entries);
         let is_answers_only = !write.must_sync && write.snapshot.is_none();
         match log.queue.back_mut() {
@@ -215,6 +230,7 @@ impl Store {
             }
             replica.with(|state| {
                 (state.log.is_stuck, state.log.is_writing) = (false, false);
+                state.log.unwritten_change.take_if(|it| *it <= hard_state.commit);
                 batch.done.into_iter().for_each(|it| state.node.note_written(it.answers, it.receipt));
             });
         }
