@@ -70,3 +70,46 @@ fn another_leads_soon_after_the_leader_is_killed() {
     times.sort_unstable();
     assert!(times[10] < 1_000_000 && times[20] < 3_000_000, "{times:?}");
 }
+
+#[test]
+fn a_removed_node_stays_out_though_it_runs_and_restarts() {
+    let (mut cluster, leader) = quiet(3, 200, 100);
+    let (gone, member) = ((leader + 1) % 3, cluster.machines[leader].member().unwrap());
+    cluster.spawn(leader, "remove", move |_| async move { member.remove(gone as u16 + 1).await.unwrap() });
+    for _ in 0..2 {
+        cluster.advance(5_000_000).unwrap();
+        let statuses = cluster.statuses();
+        assert_eq!(statuses[leader].as_ref().map(|it| (it.role, it.members.len())), Some(("leader", 2)));
+        assert_eq!(statuses[gone].as_ref().map(|it| it.role), Some("removed"));
+        cluster.kill(gone);
+        cluster.start(gone);
+    }
+}
+
+/// Those of a cluster that is being founded, so snapshots and changes of members too.
+#[test]
+fn changed_messages_are_read_or_refused() {
+    let mut cluster = Cluster::new(4, Setup::default(), World::simulated(4, 0, None), false);
+    let (mut rng, mut read_count, mut refused_count) = (Rng::new(4), 0, 0);
+    while cluster.now() < 1_500_000 {
+        cluster.advance(100).unwrap();
+        for (_, packet) in cluster.packets().flat_map(|it| [it; 20]) {
+            let mut bytes = packet.bytes.to_vec();
+            let at = rng.below(bytes.len().min(80) as u64) as usize;
+            match rng.below(3) {
+                0 => bytes.truncate(at),
+                1 => bytes[at] = rng.next_u64() as u8,
+                _ => drop(bytes.splice(at..at, [0xff; 8])),
+            }
+            let Some(envelope) = Envelope::decode(&bytes) else {
+                refused_count += 1;
+                continue;
+            };
+            let mut again = Vec::new();
+            envelope.encode(&mut again);
+            assert!(again.len() <= bytes.len() && Envelope::decode(&again).is_some());
+            read_count += 1;
+        }
+    }
+    assert!(read_count > 1000 && refused_count > 1000, "{read_count} {refused_count}");
+}

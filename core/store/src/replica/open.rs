@@ -219,7 +219,8 @@ impl Store {
         let recovered = Recovered { hard_state, snapshot: applied.snapshot.clone(), entries };
         let node = Node::new(id, Config::default(), recovered, self.world.clone(), Rng::new(rng.next_u64()));
         let mut state = State {
-            has_voted: node.membership().is_voter(id),
+            // One that has applied something and is no learner votes, or was removed.
+            has_voted: applied.index() > 0 && !node.membership().learners.contains(&id),
             node,
             cluster,
             log,
