@@ -69,7 +69,10 @@ impl<P: Payload> Node<P> {
     }
 
     pub(super) fn step_as_leader(&mut self, from: NodeId, body: Body<P>) -> Result<(), Refusal> {
-        if let Some(progress) = self.follower(from).filter(|_| body.is_answer()) {
+        // A vote that comes late says nothing of whether its sender hears this leader.
+        let follows =
+            matches!(body, Body::Appended { .. } | Body::Rejected { .. } | Body::HeartbeatReply { .. });
+        if let Some(progress) = self.follower(from).filter(|_| follows) {
             progress.is_active = true;
         }
         match body {
