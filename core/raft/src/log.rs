@@ -47,6 +47,13 @@ impl<P: Payload> Log<P> {
         self.entries.back().map_or(self.base, |it| it.id)
     }
 
+    pub fn last_committed(&self) -> EntryId {
+        EntryId {
+            term: self.term(self.committed).expect("it is in the log, or its base"),
+            index: self.committed,
+        }
+    }
+
     /// `None` before the base and behind the end.
     pub fn term(&self, index: Index) -> Option<Term> {
         match index.checked_sub(self.base.index)? {

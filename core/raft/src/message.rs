@@ -78,12 +78,14 @@ stored!(Message<P> { from, to, term, body });
 /// See [`Message`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Body<P> {
-    /// Would you vote for me? Nobody's term changes by it.
+    /// Would you vote for me? Nobody's term changes by it. Question and answer name the last entry that the sender knows to be committed.
     PreVote {
         last: EntryId,
+        committed: EntryId,
     },
     PreVoteReply {
         is_granted: bool,
+        committed: EntryId,
     },
     /// `is_transfer`: the leader has asked for this election, so that it is alive is no reason to refuse.
     Vote {
@@ -139,8 +141,8 @@ pub enum Body<P> {
     },
 }
 stored!(enum Body<P> {
-    1 = PreVote { last },
-    2 = PreVoteReply { is_granted },
+    1 = PreVote { last, committed },
+    2 = PreVoteReply { is_granted, committed },
     3 = Vote { last, is_transfer },
     4 = VoteReply { is_granted },
     5 = Append { previous, entries, commit },
@@ -183,8 +185,8 @@ impl<P> Message<P> {
                 Append { previous, entries: entries.into_iter().map(entry).collect(), commit }
             }
             Propose { change, payload } => Propose { change, payload: of(payload) },
-            PreVote { last } => PreVote { last },
-            PreVoteReply { is_granted } => PreVoteReply { is_granted },
+            PreVote { last, committed } => PreVote { last, committed },
+            PreVoteReply { is_granted, committed } => PreVoteReply { is_granted, committed },
             Vote { last, is_transfer } => Vote { last, is_transfer },
             VoteReply { is_granted } => VoteReply { is_granted },
             Appended { index } => Appended { index },

@@ -64,7 +64,7 @@ impl<P: Payload> Node<P> {
         let (question, own_answer) = if campaign == Campaign::Asking {
             (self.role, self.leader) = (Role::PreCandidate, None);
             self.votes.clear();
-            (Body::PreVote { last }, Body::PreVoteReply { is_granted: true })
+            (Body::PreVote { last, committed: self.log.last_committed() }, self.pre_vote_reply(true))
         } else {
             self.begin_role(Role::Candidate, term);
             self.vote = Some(self.id);
@@ -81,7 +81,7 @@ impl<P: Payload> Node<P> {
 
     pub(super) fn step_as_candidate(&mut self, from: NodeId, body: &Body<P>) -> Result<(), Refusal> {
         match (self.role, body) {
-            (Role::PreCandidate, &Body::PreVoteReply { is_granted })
+            (Role::PreCandidate, &Body::PreVoteReply { is_granted, .. })
             | (Role::Candidate, &Body::VoteReply { is_granted }) => self.count_vote(from, is_granted),
             (_, Body::Propose { .. } | Body::Transfer { .. } | Body::ReadIndex { .. }) => {
                 return Err(Refusal::NoLeader);
@@ -114,7 +114,27 @@ impl<P: Payload> Node<P> {
     pub(super) fn answer_pre_vote(&mut self, from: NodeId, term: Term, last: EntryId) {
         let is_later = term > self.term && !plant!(self.world, RaftPreVotesRefuseForEver);
         let is_granted = (is_later || self.is_free_for(from)) && self.finds_fit(last);
-        self.send_in(if is_granted { term } else { self.term }, from, Body::PreVoteReply { is_granted });
+        self.send_in(if is_granted { term } else { self.term }, from, self.pre_vote_reply(is_granted));
+    }
+
+    pub(super) fn pre_vote_reply(&self, is_granted: bool) -> Body<P> {
+        Body::PreVoteReply { is_granted, committed: self.log.last_committed() }
+    }
+
+    /// A leader may die before all know that a change of the members is committed. Then the node with the longest log may not know
+    /// that it could campaign, or the others that they need its vote no more: so they tell each other.
+    pub(super) fn learn_of_change(&mut self, committed: EntryId) {
+        if self.role == Role::Leader || !self.log.has(committed) {
+            return;
+        }
+        let news = self.log.after(self.log.committed).take_while(|it| it.id.index <= committed.index);
+        if news.into_iter().any(|it| it.change.is_some()) {
+            probe!(self.world, "raft: a campaign brings word of a change");
+            self.log.commit(committed.index);
+            if self.role != Role::Follower {
+                self.become_follower(self.term, None);
+            }
+        }
     }
 
     pub(super) fn answer_vote(&mut self, from: NodeId, last: EntryId) {

@@ -255,6 +255,9 @@ impl<P: Payload> Node<P> {
         if is_removed && plant!(self.world, RaftRemovedIsSilent) {
             return Ok(());
         }
+        if let Body::PreVote { committed, .. } | Body::PreVoteReply { committed, .. } = message.body {
+            self.learn_of_change(committed);
+        }
         let is_passed_on = matches!(message.body, Body::Propose { .. } | Body::ReadIndex { .. });
         let is_current = match message.term.cmp(&self.term) {
             _ if is_passed_on => true,
@@ -264,10 +267,10 @@ impl<P: Payload> Node<P> {
         };
         match message.body {
             _ if !is_current => {}
-            Body::PreVote { last } => self.answer_pre_vote(message.from, message.term, last),
+            Body::PreVote { last, .. } => self.answer_pre_vote(message.from, message.term, last),
             Body::Vote { last, .. } => self.answer_vote(message.from, last),
             // A grant names the term that it was asked for.
-            Body::PreVoteReply { is_granted: true } if message.term != self.term + 1 => {}
+            Body::PreVoteReply { is_granted: true, .. } if message.term != self.term + 1 => {}
             body => return self.step_here(message.from, body),
         }
         Ok(())
@@ -304,7 +307,7 @@ impl<P: Payload> Node<P> {
     fn meet_later_term(&mut self, message: &Message<P>) -> bool {
         match message.body {
             Body::PreVote { .. } | Body::Vote { is_transfer: false, .. } if self.is_loyal() => return false,
-            Body::PreVote { .. } | Body::PreVoteReply { is_granted: true } => {}
+            Body::PreVote { .. } | Body::PreVoteReply { is_granted: true, .. } => {}
             _ => self.become_follower(message.term, message.body.is_of_leader().then_some(message.from)),
         }
         true
@@ -317,7 +320,7 @@ impl<P: Payload> Node<P> {
             Body::Append { .. } | Body::Heartbeat { .. } if is_needed => {
                 self.send(message.from, Body::Appended { index: 0 });
             }
-            Body::PreVote { .. } => self.send(message.from, Body::PreVoteReply { is_granted: false }),
+            Body::PreVote { .. } => self.send(message.from, self.pre_vote_reply(false)),
             Body::Appended { index } => {
                 return plant!(self.world, RaftOldAnswerCounts) && index <= self.log.last().index;
             }

@@ -51,8 +51,8 @@ pub fn parts(body: &Body<Text>) -> (&'static str, EntryId, String) {
     let rejected = |hint: u64| format!(" Rejected (Hint: {hint})");
     let verdict = |is_granted: &bool| if *is_granted { String::new() } else { rejected(0) };
     match body {
-        Body::PreVote { last } => ("MsgPreVote", *last, String::new()),
-        Body::PreVoteReply { is_granted } => ("MsgPreVoteResp", at(0), verdict(is_granted)),
+        Body::PreVote { last, .. } => ("MsgPreVote", *last, String::new()),
+        Body::PreVoteReply { is_granted, .. } => ("MsgPreVoteResp", at(0), verdict(is_granted)),
         Body::Vote { last, .. } => ("MsgVote", *last, String::new()),
         Body::VoteReply { is_granted } => ("MsgVoteResp", at(0), verdict(is_granted)),
         Body::Append { previous, entries: all, commit } => {
