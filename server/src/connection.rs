@@ -153,11 +153,6 @@ impl Host for Client {
 
     fn observe(&mut self, statement: &Prepared, begun: Micros, settings: &Settings, error: Option<&Error>) {
         self.max_staleness_ms = settings.max_staleness_ms;
-        if let Some(node) =
-            self.server.cluster.as_ref().filter(|_| error.is_some_and(|it| it.duty() == Duty::Corrupt))
-        {
-            node.suspect_damage();
-        }
         let (user, database) = (&self.user, &self.database.name);
         let micros = self.now().saturating_sub(begun);
         self.server.metrics.observe(statement, micros, error.is_some());

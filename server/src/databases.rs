@@ -102,6 +102,10 @@ impl Databases {
 
     /// Opens a node's database, for clients too.
     pub(crate) async fn open_node(&self, name: &str, cluster: Cluster) -> Result<Arc<Database>> {
+        if matches!(&cluster, Cluster::Node(node) if node.is_first) {
+            // What older versions left wrong is put right only in a plain file.
+            self.open_one(name).await?.close().await?;
+        }
         self.open_as(name, cluster).await.inspect(|database| self.publish(name, Some(database.clone())))
     }
 

@@ -1,5 +1,6 @@
 """A cluster as docs/cluster.md has its users run it, through libpq."""
 
+import gzip
 import re
 import shutil
 import subprocess
@@ -123,24 +124,39 @@ def test_nodes_are_restarted_in_turn_and_removed(cluster: Cluster) -> None:
     assert cluster.value("SELECT count(*) FROM orrery.cluster") == 2
 
 
-def test_a_node_with_a_damaged_page_gets_the_rows_anew(cluster: Cluster) -> None:
-    cluster.value("INSERT INTO t (v) VALUES ('a text that is in no other page')")
+@pytest.mark.parametrize(("damaged", "logged"), [(b"in no other page", "pages were replaced"), (b"a_name_in_the_catalog", "put aside")])
+def test_a_damaged_node_gets_rows_from_the_others(cluster: Cluster, damaged: bytes, logged: str) -> None:
+    cluster.value("INSERT INTO t (v) VALUES ('a text that is in no other page'); CREATE TABLE a_name_in_the_catalog ()")
+    cluster.value(LARGE.format(2, 3000))
     node = cluster.follower()
     cluster.value("SELECT 1", node)
     cluster.stop(node)
     file = cluster.home / f"data{node}/postgres.db"
-    assert b"in no other page" in file.read_bytes()
-    file.write_bytes(file.read_bytes().replace(b"in no other page", b"in no other cage"))
+    assert damaged in file.read_bytes()
+    file.write_bytes(file.read_bytes().replace(damaged, damaged.upper()))
     cluster.start(node)
 
     def read() -> str | None:
         try:
-            return str(cluster.value("SELECT v FROM t", node))
+            return str(cluster.value("SELECT v FROM t WHERE id = 1", node))
         except (errors.DataCorrupted, psycopg.OperationalError):
             return None
 
     assert until(read) == "a text that is in no other page"
-    assert "put aside" in cluster.log(node)
+    until(lambda: logged in cluster.log(node))
+    assert (cluster.home / f"data{node}/aside-1").exists() == (logged == "put aside")
+    assert len({cluster.value(HASH, it) for it in NODES}) == 1
+    cluster.stop(node)
+    assert cluster.orrery("check", str(file)).returncode == 0
+
+
+def test_the_indexes_of_an_older_release_are_put_right_before_they_are_everybodys(unfounded: Cluster) -> None:
+    (unfounded.home / "data1").mkdir()
+    (unfounded.home / "data1/postgres.db").write_bytes(gzip.decompress((HERE / "../files/nulls-not-distinct.db.gz").read_bytes()))
+    unfounded.found()
+    with pytest.raises(errors.UniqueViolation):
+        unfounded.value("INSERT INTO a VALUES (9, NULL)")
+    unfounded.value("DELETE FROM a; INSERT INTO a VALUES (9, NULL)")
 
 
 def test_a_node_with_another_key_stays_out(unfounded: Cluster) -> None:

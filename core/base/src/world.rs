@@ -219,5 +219,6 @@ plants! {
     ReplicaAnswersUnsynced = "answer for entries when they are written, not when they are synced",
     ReplicaRecoveryAppliesAll = "apply at recovery what the log has, committed or not",
     ReplicaDamageIsShorterLog = "take a damaged batch that was synced for the end of the log",
+    ReplicaMendsWithOldRows = "replace a damaged page by rows that are older than the tree",
     ReplicaStaysFull = "never write again once the disk was full",
 }

@@ -121,7 +121,7 @@ impl Store {
     }
 
     /// Freezes the active memtable; says what the superblock will say.
-    fn freeze_for_checkpoint(&self) -> (Vec<Arc<Layer>>, StoreState) {
+    pub(crate) fn freeze_for_checkpoint(&self) -> (Vec<Arc<Layer>>, StoreState) {
         let _installing = lock(&self.install);
         let layers = self.freeze();
         let published = self.views.published();
@@ -197,7 +197,7 @@ impl Store {
         let skip_sync = plant!(self.world, CheckpointWithoutLogSync);
         let before_superblock: BoxFuture<'_, Result<()>> =
             Box::pin(async move { if skip_sync { Ok(()) } else { self.sync_log(cx, batch_no).await } });
-        let beside = Beside { dropped_trees: &dropped, history: &plan, annex };
+        let beside = Beside { dropped_trees: &dropped, history: &plan, annex, damage: None };
         let report = self.pages.checkpoint(cx, &mut *run, beside, state, before_superblock).await?;
         self.show_merged(layers);
         Ok(report)

@@ -359,7 +359,8 @@ impl Store {
         batch_no: u64,
     ) -> Result<CheckpointReport> {
         let before_superblock: BoxFuture<'_, Result<()>> = Box::pin(self.sync_log(cx, batch_no));
-        let beside = crate::pages::Beside { dropped_trees: dropped, history: plan, annex: None };
+        let beside =
+            crate::pages::Beside { dropped_trees: dropped, history: plan, annex: None, damage: None };
         self.pages.checkpoint(cx, part, beside, state, before_superblock).await
     }
 }

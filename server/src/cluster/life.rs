@@ -1,7 +1,7 @@
 //! A node's database is opened, runs until it halts or is told to, is closed, and is opened again.
 //!
 //! - After a failed write or sync it is recovered, as at a restart.
-//! - Damaged files are put aside, never removed, and the node asks to be admitted as a new one: it gets the rows from the leader, and
+//! - Files whose damage the store cannot mend are put aside, never removed, and the node asks to be admitted as a new one: it gets the rows from the leader, and
 //!   votes once it has them. That takes a quorum of the others, so with fewer than three nodes it stays closed instead.
 //! - When it ceases to lead, its sessions end as soon as they are idle: their locks mean nothing any more, and their clients are to look
 //!   for the new leader.
@@ -9,7 +9,7 @@
 use super::ClusterNode;
 use crate::databases::{Database, shutting_down};
 use crate::server::Server;
-use orrery_base::task::{Task, lock};
+use orrery_base::task::lock;
 use orrery_base::{Duty, Error, Result, SqlState};
 use orrery_engine::Mailbox;
 use orrery_store::{Cluster, Member, NodeOptions};
@@ -30,8 +30,6 @@ pub(crate) enum Command {
     Init,
     /// Put the files aside, and ask to be admitted.
     Join,
-    /// A statement has met damage: look for it.
-    Examine,
     Stop,
 }
 
@@ -50,11 +48,6 @@ impl ClusterNode {
         let (answer, answered) = oneshot::channel();
         self.orders.send(Order(command, answer)).await.map_err(|_| shutting_down())?;
         answered.await.map_err(|_| shutting_down())?
-    }
-
-    /// As [`Command::Examine`], without waiting.
-    pub(crate) fn suspect_damage(&self) {
-        drop(self.orders.try_send(Order(Command::Examine, oneshot::channel().0)));
     }
 
     /// Until it is told to stop.
@@ -87,7 +80,7 @@ impl ClusterNode {
             let prepared = match order.0 {
                 Command::Stop => return drop(order.1.send(closed)),
                 Command::Join => server.databases.set_aside(name),
-                Command::Init | Command::Examine => Ok(()),
+                Command::Init => Ok(()),
             };
             match prepared {
                 Ok(()) => pending = Some(order),
@@ -145,19 +138,11 @@ impl ClusterNode {
                 Some(error) = halted.recv() => break End::Failed(error),
                 Some(order) = orders.recv() => order,
             };
-            match order.0 {
-                Command::Examine => match self.examine(&database).await {
-                    Err(error) if error.duty() == Duty::Corrupt && self.peers.len() >= 3 => {
-                        break End::Failed(error);
-                    }
-                    _ => {}
-                },
-                command => match refusal(command, &member) {
-                    Some(why) => {
-                        drop(order.1.send(Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, why))))
-                    }
-                    None => break End::Told(order),
-                },
+            match refusal(order.0, &member) {
+                Some(why) => {
+                    drop(order.1.send(Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, why))))
+                }
+                None => break End::Told(order),
             }
         };
         if member.is_leading() {
@@ -187,8 +172,17 @@ impl ClusterNode {
         let (node, own, alive) = (self.clone(), member.clone(), running.clone());
         self.platform.spawn(Box::pin(async move {
             let ticks = async {
+                let mut logged_count = 0;
                 loop {
                     own.tick();
+                    let count = own.status().mended_page_count;
+                    if count > logged_count {
+                        tracing::warn!(
+                            pages = count - logged_count,
+                            "damaged pages were replaced: look after the disk"
+                        );
+                        logged_count = count;
+                    }
                     node.platform.sleep(Duration::from_micros(Member::TICK_MICROS)).await;
                 }
             };
@@ -223,18 +217,6 @@ impl ClusterNode {
             drop((database, member));
             drop(running);
         }));
-    }
-
-    /// Only checksums count: what is wrong in the rows themselves is wrong on every node. Errors: XX001.
-    async fn examine(&self, database: &Database) -> Result<()> {
-        let store = database.engine.store().clone();
-        let task = Task::new(database.engine.world().clone(), |cx| async move {
-            store.checkpoint(&cx).await?;
-            let mut first = None;
-            store.check(&cx, &mut |finding| _ = first.get_or_insert(finding)).await?;
-            first.map_or(Ok(()), |it| Err(Error::corrupt(format!("{}: {}", it.place, it.message))))
-        });
-        database.runner().run(task).await
     }
 }
 

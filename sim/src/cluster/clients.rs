@@ -14,9 +14,10 @@ use orrery_base::{Cx, Duty, Error, Result, SqlState, Timestamp, TreeId};
 use orrery_store::{Store, Txn, TxnOptions};
 use std::sync::{Arc, Mutex};
 
-pub(super) const REGISTERS: TreeId = TreeId(1000);
-pub(super) const RECEIPTS: TreeId = TreeId(1001);
-const FIRST_SCRATCH: u32 = 1010;
+/// Far behind the trees of SQL's tables.
+pub(super) const REGISTERS: TreeId = TreeId(1_000_000);
+pub(super) const RECEIPTS: TreeId = TreeId(1_000_001);
+const FIRST_SCRATCH: u32 = 1_000_010;
 pub(super) const REGISTER_COUNT: u8 = 4;
 /// More are not started on one node.
 const CLIENT_COUNT_MAX: usize = 12;
@@ -36,6 +37,7 @@ pub(super) struct Ledger {
     pub failure: Option<String>,
     /// A disk was damaged: XX001 is legal.
     pub may_rot: bool,
+    pub sql: super::sql::Acknowledged,
 }
 
 pub(super) struct Call {
@@ -93,8 +95,16 @@ impl Cluster {
             19 if self.setup.store.history_micros > 0 => (anybody, Errand::ReadPast),
             _ => (anybody, Errand::ReadLocally),
         };
-        if self.machines[place].world.task_count() < CLIENT_COUNT_MAX + 7 {
-            self.send_client(place, errand);
+        let machine = &self.machines[place];
+        if machine.world.task_count() >= CLIENT_COUNT_MAX + 9 {
+            return;
+        }
+        match machine.opened().and_then(|it| it.engine.clone()).filter(|_| self.rng.chance(2, 3)) {
+            Some(engine) => {
+                let (ledger, rng) = (self.ledger.clone(), Rng::new(self.rng.next_u64()));
+                self.spawn(place, "client", |cx| async move { engine.serve(&cx, rng, &ledger).await });
+            }
+            None => self.send_client(place, errand),
         }
     }
 
@@ -209,7 +219,7 @@ impl Client {
 }
 
 /// What a node that does not lead, is cut off, or has a bad disk may say.
-fn is_legal(error: &Error, may_rot: bool) -> bool {
+pub(super) fn is_legal(error: &Error, may_rot: bool) -> bool {
     let codes = [
         SqlState::READ_ONLY_SQL_TRANSACTION,
         SqlState::TRANSACTION_RESOLUTION_UNKNOWN,

@@ -12,13 +12,14 @@ use orrery_base::hash::hash64;
 use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, Transaction};
 use orrery_base::{Cx, Error};
 use orrery_store::{Store, TxnOptions};
+use orrery_types::catalog::trees::TUNING;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// What a node holds.
 #[derive(PartialEq)]
 pub(super) struct Contents {
-    /// Of all rows.
+    /// Of all rows but those that are each node's own.
     pub hash: u64,
     pub receipts: BTreeMap<usize, Receipt>,
 }
@@ -35,7 +36,7 @@ pub(super) async fn contents(cx: &Cx, store: &Arc<Store>) -> orrery_base::Result
     let txn = store.begin(TxnOptions { isolation: Isolation::RepeatableRead, read_only: true })?;
     txn.begin_statement()?;
     let mut contents = Contents { hash: 0, receipts: BTreeMap::new() };
-    for tree in txn.trees().into_iter().filter(|it| !orrery_store::pages::is_history(*it)) {
+    for tree in txn.trees().into_iter().filter(|it| !orrery_store::pages::is_history(*it) && *it != TUNING) {
         for (key, value) in kv::rows_of(cx, &*txn, tree, KeyRange::all(), ReadMode::Snapshot).await? {
             contents.hash = [&tree.0.to_le_bytes()[..], &key, &value].into_iter().fold(contents.hash, hash64);
             if tree == RECEIPTS {

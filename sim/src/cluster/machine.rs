@@ -1,7 +1,8 @@
 //! One machine of a simulated cluster: its process, and a supervisor that does what the server and systemd do. A node whose disk has
-//! failed is started again; one whose files are damaged begins anew without them.
+//! failed is started again; one whose files cannot be mended begins anew without them.
 
 use super::archive::{self, Archive};
+use super::clients::Ledger;
 use super::{Cluster, Event, Setup};
 use crate::disk::{Disk, DiskFaults};
 use crate::trace::Trace;
@@ -10,7 +11,7 @@ use orrery_base::hash::hash64;
 use orrery_base::rng::Rng;
 use orrery_base::task::{Task, lock};
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Duty, Error, SqlState};
+use orrery_base::{BoxFuture, Cx, Duty, Error, SqlState};
 use orrery_store::{Envelope, Member, NodeOptions, Store, StoreOptions};
 use std::sync::{Arc, Mutex};
 
@@ -35,12 +36,41 @@ pub(super) struct Machine {
 }
 
 /// What a node's tasks tell the supervisor: the store is open, or the node has halted.
-type News = Result<Arc<Store>, Error>;
+type News = Result<Opened, Error>;
+
+/// What a node's process opens. It is a function so that the page, which opens stores only, is built without SQL.
+#[derive(Clone, Copy, Debug)]
+pub struct Opener(pub(super) fn(&Cx, StoreOptions) -> BoxFuture<'_, Result<Opened, Error>>);
+
+impl Opener {
+    /// The store alone.
+    pub const STORE: Opener = Opener(|cx, options| {
+        Box::pin(async { Ok(Opened { store: Store::open(cx, options).await?, engine: None }) })
+    });
+}
+
+#[derive(Clone)]
+pub(super) struct Opened {
+    pub store: Arc<Store>,
+    pub engine: Option<Arc<dyn Engine>>,
+}
+
+/// What runs on top of a node's store.
+pub(super) trait Engine: Send + Sync {
+    /// In place of the store's.
+    fn housekeeping(&self) -> Task<Result<(), Error>>;
+
+    /// One client, who notes in the ledger what is wrong.
+    fn serve<'a>(&'a self, cx: &'a Cx, rng: Rng, ledger: &'a Mutex<Ledger>) -> BoxFuture<'a, ()>;
+
+    /// Holds a node that has all commits against what clients were told.
+    fn check<'a>(&'a self, cx: &'a Cx, ledger: &'a Mutex<Ledger>) -> BoxFuture<'a, Result<(), Error>>;
+}
 
 enum Process {
     Down,
     Opening,
-    Running(Arc<Store>),
+    Running(Opened),
 }
 
 impl Machine {
@@ -65,8 +95,12 @@ impl Machine {
         }
     }
 
+    pub fn opened(&self) -> Option<&Opened> {
+        if let Process::Running(opened) = &self.process { Some(opened) } else { None }
+    }
+
     pub fn store(&self) -> Option<&Arc<Store>> {
-        if let Process::Running(store) = &self.process { Some(store) } else { None }
+        self.opened().map(|it| &it.store)
     }
 
     pub fn member(&self) -> Option<Member> {
@@ -92,10 +126,10 @@ impl Cluster {
         };
         let options =
             StoreOptions { seed, cluster: orrery_store::Cluster::Node(node), ..self.setup.store.clone() };
-        let news = machine.news.clone();
+        let (news, Opener(open)) = (machine.news.clone(), self.setup.opener);
         machine.process = Process::Opening;
-        self.spawn(place, "open", |cx| async move {
-            let opened = Store::open(&cx, options).await;
+        self.spawn(place, "open", move |cx| async move {
+            let opened = open(&cx, options).await;
             *lock(&news) = Some(opened);
         });
         self.note(format_args!("node {number} starts"));
@@ -142,7 +176,7 @@ impl Cluster {
         let machine = &self.machines[place];
         let Some(news) = lock(&machine.news).take() else { return Ok(()) };
         let error = match news {
-            Ok(store) => return self.run(place, &store),
+            Ok(opened) => return self.run(place, opened),
             Err(error) => error,
         };
         let counts = &machine.world.disk.counts;
@@ -161,9 +195,10 @@ impl Cluster {
         Ok(())
     }
 
-    fn run(&mut self, place: usize, store: &Arc<Store>) -> Result<(), String> {
-        let (machine, member) = (&mut self.machines[place], store.member().ok_or("the store is no node")?);
-        (machine.process, machine.is_first) = (Process::Running(store.clone()), false);
+    fn run(&mut self, place: usize, opened: Opened) -> Result<(), String> {
+        let (machine, member) =
+            (&mut self.machines[place], opened.store.member().ok_or("the store is no node")?);
+        (machine.process, machine.is_first) = (Process::Running(opened.clone()), false);
         let (news, outgoing, life) = (machine.news.clone(), machine.outgoing.clone(), machine.life);
         for (name, chore) in member.chores() {
             let news = news.clone();
@@ -176,8 +211,13 @@ impl Cluster {
             let member = member.clone();
             self.spawn(place, "archive", |cx| archive::keep(cx, member, archive));
         }
-        let (store, sender) = (store.clone(), member.clone());
-        self.spawn(place, "housekeeping", |cx| async move { drop(store.housekeeping(&cx).await) });
+        let (Opened { store, engine }, sender) = (opened, member.clone());
+        self.spawn(place, "housekeeping", |cx| async move {
+            match engine {
+                Some(engine) => drop(cx.run(engine.housekeeping()).await),
+                None => drop(store.housekeeping(&cx).await),
+            }
+        });
         self.spawn(place, "send", |_| async move {
             while let Ok(envelopes) = sender.outgoing().await {
                 lock(&outgoing).extend(envelopes);

@@ -1,5 +1,5 @@
 //! The door `cluster`: whole stores as the nodes of a cluster, each on a [`SimWorld`](crate::world::SimWorld) of its own with its disk
-//! and its clock, and a [`Network`] between them. Clients write and read throughout ([`clients`]); [`judge`] says what must hold.
+//! and its clock, and a [`Network`] between them. Clients write and read throughout ([`clients`], [`sql`]); [`judge`] says what must hold.
 //!
 //! [`Cluster`] can be driven by hand, as the page that shows it does. [`script`] drives it from a seed.
 
@@ -8,9 +8,11 @@ mod clients;
 mod judge;
 mod machine;
 mod script;
+mod sql;
 #[cfg(test)]
 mod tests;
 
+pub use machine::Opener;
 pub(crate) use script::run_seed;
 
 use crate::disk::DiskFaults;
@@ -41,6 +43,7 @@ pub struct Setup {
     pub large_per_mille: u64,
     /// The place of a node that keeps an archive.
     pub archiving_node: Option<usize>,
+    pub opener: Opener,
 }
 
 impl Default for Setup {
@@ -65,6 +68,7 @@ impl Default for Setup {
             client_micros_max: 100_000,
             large_per_mille: 0,
             archiving_node: None,
+            opener: Opener::STORE,
         }
     }
 }

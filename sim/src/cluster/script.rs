@@ -5,7 +5,8 @@
 
 use super::clients::Errand;
 use super::judge::{self, Contents};
-use super::{Cluster, Setup};
+use super::machine::Opened;
+use super::{Cluster, Opener, Setup, sql};
 use crate::disk::DiskFaults;
 use crate::injure::Injury;
 use crate::knobs::Knobs;
@@ -51,6 +52,7 @@ pub(crate) fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
         client_micros_max: *rng.pick(&[30_000, 100_000, 100_000]),
         large_per_mille: *rng.pick(&[0, 0, 0, 20]),
         archiving_node: *rng.pick(&[None, None, Some(0), Some(1)]),
+        opener: if rng.chance(1, 4) { Opener(sql::open) } else { Opener::STORE },
     };
     let hooks = World::simulated(seed, knobs.buggify_per_mille, options.plant);
     let mut cluster = Cluster::new(seed, setup, hooks, options.keep_trace);
@@ -110,22 +112,31 @@ impl Cluster {
     fn is_at_rest(&self) -> bool {
         let statuses: Vec<_> = self.statuses().into_iter().flatten().collect();
         let last = statuses.iter().map(|it| it.last_index).max();
-        statuses.iter().all(|it| Some(it.applied_index) == last)
+        statuses.iter().all(|it| Some(it.applied_index) == last && !it.is_mending)
             && self.machines.iter().all(|it| !it.world.has_task("client"))
     }
 
-    /// `None` where a damaged node has to begin anew first.
+    /// `None` where a damaged node has to be mended first, or to begin anew.
     fn same_contents(&mut self) -> Result<Option<Contents>, String> {
         let mut all = Vec::new();
         for place in 0..self.machines.len() {
-            let Some(store) = self.machines[place].store().cloned() else { return Ok(None) };
+            let Some(Opened { store, engine }) = self.machines[place].opened().cloned() else {
+                return Ok(None);
+            };
             let (slot, life) = (Arc::new(Mutex::new(None)), self.machines[place].life);
-            let into = slot.clone();
+            let (into, ledger) = (slot.clone(), self.ledger.clone());
             self.spawn(place, "judge", |cx| async move {
-                let contents = judge::contents(&cx, &store).await;
+                let mut contents = judge::contents(&cx, &store).await;
+                if let Some(engine) = engine.filter(|_| contents.is_ok()) {
+                    contents = engine.check(&cx, &ledger).await.and(contents);
+                }
                 *lock(&into) = Some(contents);
             });
+            let end = self.now + 10 * HEALING_MICROS;
             while lock(&slot).is_none() && self.machines[place].life == life {
+                if self.now > end {
+                    return Err(format!("node {} is never read to its end", place + 1));
+                }
                 self.advance(10_000)?;
             }
             match lock(&slot).take() {
@@ -133,12 +144,7 @@ impl Cluster {
                 Some(Err(error)) if error.duty() != Duty::Corrupt || !self.machines[place].is_injured => {
                     return Err(format!("node {} cannot be read: {error:?}", place + 1));
                 }
-                Some(Err(_)) => {
-                    self.replace_disk(place);
-                    self.start(place);
-                    return Ok(None);
-                }
-                None => return Ok(None),
+                Some(Err(_)) | None => return Ok(None),
             }
         }
         match all.iter().position(|it| *it != all[0]) {

@@ -2,6 +2,7 @@
 
 use super::clients::Errand;
 use super::*;
+use crate::injure::Injury;
 
 /// A whole cluster without clients, and its leader.
 fn quiet(seed: u64, delay_micros: Micros, disk_micros_max: Micros) -> (Cluster, usize) {
@@ -83,6 +84,28 @@ fn a_removed_node_stays_out_though_it_runs_and_restarts() {
         assert_eq!(statuses[gone].as_ref().map(|it| it.role), Some("removed"));
         cluster.kill(gone);
         cluster.start(gone);
+    }
+}
+
+#[test]
+fn damaged_pages_are_mended_by_a_node_that_keeps_its_files() {
+    for seed in 0..12 {
+        let store = StoreOptions { history_micros: seed % 2 * 60_000_000, ..Setup::default().store };
+        let setup = Setup { store, client_micros_max: 10_000, ..Setup::default() };
+        let mut cluster = Cluster::new(seed, setup, World::simulated(seed, 0, None), false);
+        cluster.advance(3_000_000).unwrap();
+        let place = (cluster.leader().unwrap() + seed as usize) % 3;
+        lock(&cluster.ledger).may_rot = true;
+        cluster.machines[place].is_injured = true;
+        for _ in 0..20 {
+            Injury::DataBit.while_running(&mut cluster.machines[place].world.disk, &mut cluster.rng);
+        }
+        let store = cluster.machines[place].store().unwrap().clone();
+        cluster.spawn(place, "check", |cx| async move { drop(store.check(&cx, &mut drop).await) });
+        cluster.advance(2_000_000).unwrap();
+        cluster.heal_and_judge().unwrap();
+        assert_eq!(cluster.machines[place].life, 0, "seed {seed}");
+        assert!(cluster.statuses()[place].as_ref().unwrap().mended_page_count > 0, "seed {seed}");
     }
 }
 

@@ -211,11 +211,13 @@ fn note(shared: &Shared, who: &str, error: &Error, refusals: &[SqlState]) {
     }
 }
 
-fn number(datum: &Datum) -> u64 {
+/// A bigint without its sign; 0 for anything else.
+pub(crate) fn number(datum: &Datum) -> u64 {
     if let Datum::Int8(it) = datum { it.unsigned_abs() } else { 0 }
 }
 
-async fn query(cx: &Cx, session: &Session, text: &str) -> Result<Vec<Vec<Datum>>> {
+/// All rows of a statement.
+pub(crate) async fn query(cx: &Cx, session: &Session, text: &str) -> Result<Vec<Vec<Datum>>> {
     let mut all = Vec::new();
     let Execution::Rows(mut rows) = cx.run(session.execute(&session.prepare(text)?, vec![])).await? else {
         return Ok(all);

@@ -97,6 +97,7 @@ struct Todo {
 impl<'c> Check<'c, '_> {
     fn found(&mut self, place: impl Into<String>, message: impl Into<String>) {
         self.summary.finding_count += 1;
+        self.store.set_suspect(true);
         (self.report)(CheckFinding { place: place.into(), message: message.into() });
     }
 
@@ -158,15 +159,7 @@ impl<'c> Check<'c, '_> {
         }
         let loader = self.loader();
         if let Some(meta) = superblock.meta {
-            let root = TreeRoot {
-                ptr: meta.ptr,
-                height: meta.height,
-                entry_count: meta.entry_count,
-                unit_count: meta.unit_count,
-                overflow_unit_count: 0,
-                timestamp_max: Timestamp::ZERO,
-            };
-            self.tree(META_TREE, &root).await?;
+            self.tree(META_TREE, &meta.root()).await?;
         }
         let roots = match loader.roots(superblock).await {
             Ok(roots) => roots,
@@ -248,7 +241,7 @@ impl<'c> Check<'c, '_> {
             let ptr = todo.ptr;
             let place = format!("{tree}, page {}", ptr.page_no.0);
             counts.unit_count += u64::from(ptr.unit_count);
-            if !self.reach(extent_of(&ptr), &place) {
+            if !self.reach(Extent::of(&ptr), &place) {
                 continue;
             }
             let Some(page) = self.page(&ptr, tree, &place).await? else { continue };
@@ -333,7 +326,7 @@ impl<'c> Check<'c, '_> {
             let units = u64::from(ptr.unit_count);
             counts.unit_count += units;
             counts.overflow_unit_count += units;
-            if !self.reach(extent_of(&ptr), place) {
+            if !self.reach(Extent::of(&ptr), place) {
                 continue;
             }
             let Some(value) = self.page(&ptr, tree, place).await? else { continue };
@@ -371,8 +364,4 @@ impl<'c> Check<'c, '_> {
             lower = upper.unwrap_or_default();
         }
     }
-}
-
-fn extent_of(ptr: &PagePtr) -> Extent {
-    Extent { start: ptr.page_no.0, count: u64::from(ptr.unit_count) }
 }

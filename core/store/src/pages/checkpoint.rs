@@ -22,7 +22,7 @@ use orrery_base::task::lock;
 use orrery_base::{
     AlignedBuf, BoxFuture, Cx, Error, PagePtr, Result, SqlState, Timestamp, TreeId, buggify, plant, probe,
 };
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -65,7 +65,7 @@ pub async fn checkpoint(
     store: &PageStore,
     cx: &Cx,
     run: &mut dyn RunCursor,
-    Beside { dropped_trees, history, annex }: Beside<'_>,
+    Beside { dropped_trees, history, annex, damage }: Beside<'_>,
     state: StoreState,
     before_superblock: BoxFuture<'_, Result<()>>,
 ) -> Result<CheckpointReport> {
@@ -74,10 +74,18 @@ pub async fn checkpoint(
         let mut state = lock(&store.state);
         state.last_version += 1;
         release(store, &mut state, cx);
-        (state.current.clone(), state.last_version)
+        let base = damage.map_or(&state.current, |it| &it.remains).clone();
+        assert_eq!(base.sequence, state.current.sequence, "no checkpoint has come since the survey");
+        (base, state.last_version)
     };
     let mut writer = PageWriter::new(store, cx, version);
-    writer.tail = store.find_tail(cx).await;
+    match damage {
+        Some(damage) => {
+            writer.damage = Some(damage);
+            writer.free_extents(&damage.freed);
+        }
+        None => writer.tail = store.find_tail(cx).await,
+    }
     let report = CheckpointReport::default();
     let mut attempt = Attempt { guard: &mut guard, base: &base, history, annex, state, report };
     match attempt.write(&mut writer, run, dropped_trees, before_superblock).await {
@@ -131,6 +139,7 @@ impl Attempt<'_, '_> {
         let (store, cx) = (writer.store(), writer.cx());
         let mut replaced = self.history.is_kept.then(|| Replaced::new(self.history.bytes_max));
         let mut changes = self.merge_trees(writer, run, dropped_trees, replaced.as_mut()).await?;
+        self.keep_remains(writer, &mut changes).await?;
         let history = self.write_history(writer, replaced, &mut changes).await?;
         self.write_annex(writer, &mut changes).await?;
         self.move_tail(writer, &mut changes).await?;
@@ -220,6 +229,24 @@ impl Attempt<'_, '_> {
         Ok(changes)
     }
 
+    /// After damage the meta tree begins anew, and trees that the run has no rows for may have lost pages too.
+    async fn keep_remains(
+        &mut self,
+        writer: &mut PageWriter<'_>,
+        changes: &mut BTreeMap<TreeId, Option<TreeRoot>>,
+    ) -> Result<()> {
+        let Some(damage) = writer.damage else { return Ok(()) };
+        for &(tree, root) in &self.base.roots {
+            let Entry::Vacant(change) = changes.entry(tree) else { continue };
+            let mut nothing = MetaRun { entries: Vec::new(), index: 0 };
+            change.insert(match damage.lost.iter().any(|it| it.tree == tree) {
+                true => merge::merge_tree(writer, &mut nothing, tree, Some(root), None).await?.root,
+                false => Some(root),
+            });
+        }
+        Ok(())
+    }
+
     /// Writes the annex's tree anew, unless the run had rows of it: those of a copy that is being made.
     async fn write_annex(
         &mut self,
@@ -272,7 +299,7 @@ impl Attempt<'_, '_> {
                 replaced.is_over()
             }
             // A part of a checkpoint has versions of commits behind the state's.
-            None => new.since.is_some() || plan.to > self.state.commit_timestamp,
+            None => new.since.is_some() || plan.to > self.state.commit_timestamp || writer.damage.is_some(),
         };
         if everything_goes {
             gone.extend(new.runs.iter().map(|run| run.tree));
@@ -338,14 +365,7 @@ impl Attempt<'_, '_> {
         writer: &mut PageWriter<'_>,
         changes: &BTreeMap<TreeId, Option<TreeRoot>>,
     ) -> Result<Option<MetaRoot>> {
-        let old = self.base.meta.map(|meta| TreeRoot {
-            ptr: meta.ptr,
-            height: meta.height,
-            entry_count: meta.entry_count,
-            unit_count: meta.unit_count,
-            overflow_unit_count: 0,
-            timestamp_max: Timestamp::ZERO,
-        });
+        let old = self.base.meta.map(MetaRoot::root);
         if changes.is_empty() && !writer.tail.trees().contains(&META_TREE) {
             return Ok(self.base.meta);
         }

@@ -26,6 +26,13 @@ pub struct Extent {
     pub count: u64,
 }
 
+impl Extent {
+    /// A page's.
+    pub fn of(ptr: &orrery_base::PagePtr) -> Extent {
+        Extent { start: ptr.page_no.0, count: u64::from(ptr.unit_count) }
+    }
+}
+
 /// A growing bitmap of units with a count for each group of 4,096.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Bitmap {
@@ -442,7 +449,7 @@ impl FreeSpace {
 }
 
 /// The runs of units set in `of` and not in `without`.
-fn difference(of: &Bitmap, without: &Bitmap) -> Vec<Extent> {
+pub fn difference(of: &Bitmap, without: &Bitmap) -> Vec<Extent> {
     in_runs((0..of.words.len()).flat_map(|index| units_of(index, of.word(index) & !without.word(index))))
 }
 

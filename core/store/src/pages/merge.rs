@@ -9,6 +9,7 @@
 //! - M3: the counts kept for the tree (rows, units) change by exactly what was done.
 //!
 //! - M4: a page in the tail that the file is to lose is not adopted, as far as the walk comes by it.
+//! - M5: a lost page ([`super::Damage`]) is not read: it counts as empty, and is neither counted nor freed here.
 //!
 //! Old pages are read into buffers of the merge's own (from the pool's copy where there is one), so a checkpoint neither
 //! pins pages across awaits nor washes the pool out.
@@ -20,8 +21,9 @@ use super::history::{self, KEY_PREFIX_BYTES, Replaced, VERSION_HEAD_BYTES};
 use super::inner::InnerView;
 use super::leaf::{LeafValue, LeafView};
 use super::page::{self, PTR_BYTES, PageKind};
+use super::superblock::MetaRoot;
 use super::writer::{PageWriter, Stream};
-use super::{RunCursor, RunEntry};
+use super::{LostPage, RunCursor, RunEntry};
 use orrery_base::disk::FileId;
 use orrery_base::limits::{INLINE_VALUE_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use orrery_base::{AlignedBuf, Error, PagePtr, Result, SqlState, Timestamp, TreeId, buggify, plant, probe};
@@ -74,6 +76,21 @@ impl TreeRoot {
             overflow_unit_count: page::u64_at(bytes, 48),
             timestamp_max: Timestamp(page::u64_at(bytes, 56)),
         })
+    }
+}
+
+impl MetaRoot {
+    /// As that of any tree.
+    pub fn root(self) -> TreeRoot {
+        let MetaRoot { ptr, height, entry_count, unit_count } = self;
+        TreeRoot {
+            ptr,
+            height,
+            entry_count,
+            unit_count,
+            overflow_unit_count: 0,
+            timestamp_max: Timestamp::ZERO,
+        }
     }
 }
 
@@ -148,6 +165,8 @@ pub struct TreeMerge<'a, 's> {
     adopted_leaf_count: u64,
     /// Keys that lead to pages in the file's tail, which are not adopted but written anew elsewhere.
     tail_keys: VecDeque<Vec<u8>>,
+    /// Lost pages that the walk has still to come by.
+    holes: VecDeque<LostPage>,
 }
 
 /// What a merge of one tree gave.
@@ -175,6 +194,7 @@ pub async fn merge_tree(
         old.map(|root| (root.entry_count, root.unit_count, root.overflow_unit_count, root.timestamp_max));
     let (entry_count, unit_count, overflow_unit_count, timestamp_max) = counts.unwrap_or_default();
     let tail_keys = writer.tail.take_keys(tree);
+    let holes = writer.damage.map(|it| it.holes_of(tree)).unwrap_or_default();
     let is_thin = buggify!(writer.cx().world(), "pages: three items a page");
     let leaves = Assembler::new(0, unit_bytes).with_item_count_max(if is_thin { 3 } else { usize::MAX });
     let merge = TreeMerge {
@@ -193,6 +213,7 @@ pub async fn merge_tree(
         leaf_count: 0,
         adopted_leaf_count: 0,
         tail_keys,
+        holes,
     };
     merge.merge(old).await
 }
@@ -239,8 +260,13 @@ impl TreeMerge<'_, '_> {
                 }
                 continue;
             };
-            let leads_to_tail = self.leads_to_tail(&child);
-            let touched = leads_to_tail || self.entry_below(child.upper.as_deref()).is_some();
+            if self.holes.pop_front_if(|it| it.ptr == child.ptr).is_some() {
+                self.fill_hole(&child).await?;
+                continue;
+            }
+            let is_below = |hole: &LostPage| child.upper.as_ref().is_none_or(|upper| hole.lower < *upper);
+            let must_go = self.leads_to_tail(&child) || self.holes.front().is_some_and(is_below);
+            let touched = must_go || self.entry_below(child.upper.as_deref()).is_some();
             if !touched && self.is_clean_up_to(child.level) {
                 node.was_touched = false;
                 self.adopt(&child)?;
@@ -265,6 +291,14 @@ impl TreeMerge<'_, '_> {
             self.writer.cx().charge(256).await?;
         }
         Ok(edge)
+    }
+
+    /// M5.
+    #[cold]
+    async fn fill_hole(&mut self, child: &Child) -> Result<()> {
+        self.levels[0].begin_at(&child.lower);
+        self.insert_below(child.upper.as_deref()).await?;
+        self.emit_at_boundary(0, Next::Kept).await
     }
 
     async fn open_node(

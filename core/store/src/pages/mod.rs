@@ -15,6 +15,7 @@ mod assemble;
 mod check;
 mod checkpoint;
 mod cursor;
+mod damage;
 mod epoch;
 mod frame;
 mod free_space;
@@ -35,6 +36,7 @@ mod tree;
 mod writer;
 
 pub use cursor::{LeafRows, TreeCursor};
+pub use damage::{Damage, LostPage};
 pub use history::{History, HistoryPlan, HistoryRun, is_history};
 pub(crate) use history::{
     KEY_PREFIX_BYTES as HISTORY_KEY_PREFIX_BYTES, encode_version, version_at, versions,
@@ -142,6 +144,8 @@ pub struct Beside<'a> {
     pub history: &'a HistoryPlan,
     /// A tree, and the bytes that take the place of all its rows: see [`crate::Annex`].
     pub annex: Option<(TreeId, &'a [u8])>,
+    /// The checkpoint goes on from what this has left of the trees.
+    pub damage: Option<&'a Damage>,
 }
 
 /// One entry of a run.
@@ -301,6 +305,7 @@ pub struct PageStore {
     resizing: size::Resizing,
     is_writing: AtomicBool,
     is_poisoned: AtomicBool,
+    is_suspect: AtomicBool,
 }
 
 struct State {
@@ -544,6 +549,15 @@ impl PageStore {
         self.is_poisoned.load(Ordering::Acquire)
     }
 
+    /// Whether a reader, a checkpoint or a check has met damage.
+    pub(crate) fn is_suspect(&self) -> bool {
+        self.is_suspect.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn set_suspect(&self, is_suspect: bool) {
+        self.is_suspect.store(is_suspect, Ordering::SeqCst);
+    }
+
     /// Walks every page of both generations and says what is wrong where. Reads from the disk, past the pool. Errors:
     /// disk errors and cancellation; damage is reported, not an error. A checkpoint may run beside it.
     pub async fn check(
@@ -600,5 +614,6 @@ impl PageStore {
 
     fn verify(&self, cx: &Cx, page: &mut [u8], ptr: &PagePtr) -> Result<()> {
         page::verify(page, ptr, self.unit_bytes, plant!(cx.world(), IgnorePageChecksum))
+            .inspect_err(|_| self.set_suspect(true))
     }
 }

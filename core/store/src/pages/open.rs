@@ -248,6 +248,7 @@ fn store(
         resizing: Resizing::default(),
         is_writing: AtomicBool::new(false),
         is_poisoned: AtomicBool::new(false),
+        is_suspect: AtomicBool::new(false),
     })
 }
 
@@ -279,7 +280,8 @@ impl Loader<'_> {
         Ok(page)
     }
 
-    async fn page_of_kind(&self, ptr: &PagePtr, kind: PageKind) -> Result<AlignedBuf> {
+    /// Errors: XX001, the disk's.
+    pub async fn page_of_kind(&self, ptr: &PagePtr, kind: PageKind) -> Result<AlignedBuf> {
         let page = self.page(ptr).await?;
         if page::kind_byte(&page) != kind as u8 {
             return Err(page::wrong_kind(ptr, &page));
@@ -298,7 +300,7 @@ impl Loader<'_> {
             return Err(page::damaged(&root, "its list of parts is cut".into()));
         }
         let unit_count = page::u64_at(payload, 0);
-        let mut extents = vec![Extent { start: root.page_no.0, count: u64::from(root.unit_count) }];
+        let mut extents = vec![Extent::of(&root)];
         let chunks = &payload[8..];
         if (chunks.len() / page::PTR_BYTES) as u64 != unit_count.div_ceil(CHUNK_UNIT_COUNT) {
             return Err(page::damaged(&root, "its list of parts has another length than the file".into()));
@@ -313,7 +315,7 @@ impl Loader<'_> {
             if !bitmap.load_chunk(index as u64, page::payload(&chunk)) {
                 return Err(page::damaged(&ptr, "it covers more than the file".into()));
             }
-            extents.push(Extent { start: ptr.page_no.0, count: u64::from(ptr.unit_count) });
+            extents.push(Extent::of(&ptr));
         }
         Ok((bitmap, extents))
     }

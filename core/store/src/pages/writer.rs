@@ -71,6 +71,8 @@ pub struct PageWriter<'s> {
     pub bytes_written: u64,
     /// What of the file is to be left.
     pub tail: Tail,
+    /// What the old version has lost.
+    pub damage: Option<&'s super::Damage>,
     /// Whether pages enter the pool when written.
     pub is_pooled: bool,
     is_settled: bool,
@@ -91,6 +93,7 @@ impl<'s> PageWriter<'s> {
             adopted: vec![],
             bytes_written: 0,
             tail: Tail::default(),
+            damage: None,
             is_pooled: true,
             is_settled: false,
         }
@@ -111,7 +114,7 @@ impl<'s> PageWriter<'s> {
         if plant!(self.cx.world(), LeakReplacedPages) {
             return;
         }
-        self.freed.push(Extent { start: ptr.page_no.0, count: u64::from(ptr.unit_count) });
+        self.freed.push(Extent::of(ptr));
     }
 
     /// Frees whole extents of the old version.

@@ -11,7 +11,7 @@ use crate::mem::view::Layer;
 use crate::store::Store;
 use orrery_base::codec::{Bytes, Stored};
 use orrery_base::task::lock;
-use orrery_base::{Cx, Duty, Error, Result, Timestamp, TreeId, TxnId, probe};
+use orrery_base::{Cx, Error, Result, Timestamp, TreeId, TxnId, probe};
 use orrery_raft::{Entry, Role};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -130,7 +130,7 @@ impl Store {
 
     /// Work has failed. Errors: where it cannot be tried again; else this waits until it can.
     pub(super) async fn bear(&self, replica: &Replica, topic: Topic, error: Error) -> Result<()> {
-        if self.is_poisoned() || error.duty() == Duty::Corrupt {
+        if self.is_fatal(replica, &error) {
             return Err(error);
         }
         lock(&replica.state).log.is_stuck = true;

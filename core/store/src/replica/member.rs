@@ -45,6 +45,10 @@ pub struct ClusterStatus {
     pub published: Timestamp,
     /// Its disk refuses.
     pub is_stuck: bool,
+    /// It has met damage, and looks for it or mends it.
+    pub is_mending: bool,
+    /// Damaged pages that it has replaced since it was opened.
+    pub mended_page_count: u64,
     /// A change of the members is under way.
     pub is_changing: bool,
     pub members: Vec<MemberStatus>,
@@ -91,7 +95,7 @@ impl Member {
             let member = self.clone();
             (name, Task::new(self.0.world.clone(), move |cx| async move { member.work(&cx, name).await }))
         };
-        ["write", "apply", "load", "ship", "receive"].map(chore).into()
+        ["write", "apply", "load", "ship", "receive", "mend", "lend"].map(chore).into()
     }
 
     /// There is one, from before the chores begin.
@@ -144,6 +148,8 @@ impl Member {
                     state.note_piece(from, term, shipment, number, piece)
                 }
                 Note::PiecesTaken { shipment, count } => state.note_pieces_taken(shipment, count),
+                Note::Borrow { request } => state.note_request(from, request),
+                Note::Lend { loan, number, lent } => state.note_lent(loan, number, lent),
                 Note::Join { .. } => {}
             }
             Ok(())
@@ -267,6 +273,8 @@ impl Member {
             applied_index: state.machine.applied.index(),
             published: self.0.views.published(),
             is_stuck: state.log.is_stuck,
+            is_mending: self.0.is_mending(&state),
+            mended_page_count: state.mending.page_count,
             is_changing: node.is_changing() || state.log.unwritten_change.is_some(),
             members: listed,
         }
@@ -296,6 +304,8 @@ impl Member {
             "apply" => store.apply_entries(cx, replica).await,
             "load" => store.send_from_log(cx, replica).await,
             "ship" => store.ship_snapshots(cx, replica).await,
+            "mend" => store.mend_pages(cx, replica).await,
+            "lend" => store.lend_rows(cx, replica).await,
             _ => store.receive_snapshots(cx, replica).await,
         };
         store.halt(replica, ended.err().unwrap_or_else(|| Error::internal("a chore of the node has ended")));

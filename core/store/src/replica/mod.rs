@@ -2,7 +2,8 @@
 //!
 //! The leader runs transactions as a single node does, and [`propose`]s their frames. [`write`] puts the group's entries and votes into
 //! the local log; [`apply`] installs what is committed. A node that lags beyond the log gets a snapshot ([`ship`], [`receive`]). The
-//! leader admits and promotes members ([`steward`]). [`reads`] wait until they are up to date; [`archive`] keeps what is applied. A driver holds a [`Member`].
+//! leader admits and promotes members ([`steward`]). [`reads`] wait until they are up to date; [`archive`] keeps what is applied; [`mend`]
+//! replaces damaged pages. A driver holds a [`Member`].
 //!
 //! - G1: a frame in the log is no commit. Nothing is installed, so nothing is checkpointed, that the group has not committed and this node
 //!   does not have durably.
@@ -18,7 +19,9 @@
 mod apply;
 mod archive;
 mod group;
+mod loan;
 mod member;
+mod mend;
 mod note;
 mod open;
 mod propose;
@@ -93,6 +96,8 @@ struct State {
     reads: reads::Questions,
     shipping: ship::Shipping,
     receiving: receive::Receiving,
+    mending: mend::Mending,
+    loans: loan::Loans,
     steward: steward::Steward,
     /// The leader as last known, and how often another came.
     leaders: (Option<(NodeId, Term)>, u64),
@@ -107,6 +112,8 @@ enum Topic {
     Load,
     Ship,
     Receive,
+    Mend,
+    Lend,
     Send,
     Clients,
 }

@@ -2,6 +2,7 @@
 //! anybody forge them.
 
 use super::group::{Applied, NodeNumber, number_of};
+use super::loan::Range;
 use orrery_base::codec::{Bytes, Stored};
 use orrery_base::stored;
 use orrery_raft::{Body, NodeId, Term};
@@ -53,7 +54,9 @@ impl Envelope {
             | Note::CloseTime { .. } => "read",
             Note::Raft { .. } => "heartbeat",
             Note::Join { .. } => "join",
-            Note::Piece { .. } | Note::PiecesTaken { .. } => "snapshot",
+            Note::Piece { .. } | Note::PiecesTaken { .. } | Note::Borrow { .. } | Note::Lend { .. } => {
+                "snapshot"
+            }
         }
     }
 }
@@ -81,6 +84,15 @@ pub(super) enum Note {
         shipment: u64,
         count: u64,
     },
+    /// From a node with damaged pages.
+    Borrow {
+        request: Request,
+    },
+    Lend {
+        loan: u64,
+        number: u64,
+        lent: Lent,
+    },
 }
 stored!(enum Note {
     1 = Raft { body },
@@ -88,7 +100,36 @@ stored!(enum Note {
     3 = CloseTime { at },
     4 = Piece { shipment, number, piece },
     5 = PiecesTaken { shipment, count },
+    6 = Borrow { request },
+    7 = Lend { loan, number, lent },
 });
+
+/// For the piece with this number of the rows in some ranges.
+#[derive(Clone, Debug)]
+pub(super) struct Request {
+    pub loan: u64,
+    pub number: u64,
+    /// In order; named in the first request only.
+    pub ranges: Vec<Range>,
+    /// The rows as they were at this timestamp; unless `is_exact`, at any later one will do.
+    pub since: u64,
+    pub is_exact: bool,
+}
+stored!(Request { loan, number, ranges, since, is_exact });
+
+#[derive(Clone, Debug)]
+pub(super) enum Lent {
+    /// As [`Piece::Rows`].
+    Rows {
+        bytes: Bytes,
+    },
+    /// The rows were those at this timestamp.
+    End {
+        timestamp: u64,
+    },
+    Refused,
+}
+stored!(enum Lent { 1 = Rows { bytes }, 2 = End { timestamp }, 3 = Refused {} });
 
 #[derive(Clone, Debug)]
 pub(super) enum Piece {

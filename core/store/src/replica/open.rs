@@ -242,11 +242,13 @@ impl Store {
             chunking: Default::default(),
             shipping: Default::default(),
             receiving: Default::default(),
+            mending: Default::default(),
+            loans: Default::default(),
             steward: Default::default(),
             leaders: Default::default(),
             wakers: Default::default(),
         };
-        state.shipping.id = rng.next_u64();
+        (state.shipping.id, state.loans.asked.0) = (rng.next_u64(), rng.next_u64());
         Replica {
             options,
             state: Mutex::new(state),

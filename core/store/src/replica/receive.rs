@@ -13,7 +13,7 @@ use crate::log::rebuild::Rebuilt;
 use crate::observe::CheckpointReason;
 use crate::store::Store;
 use orrery_base::task::lock;
-use orrery_base::{Cx, Duty, Error, Result, Timestamp, TreeId, probe};
+use orrery_base::{Cx, Error, Result, Timestamp, TreeId, probe};
 use orrery_raft::{Body, Message, NodeId, Term};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -96,11 +96,11 @@ impl Difference {
     fn begin(store: &Arc<Store>, trees: &[u32]) -> Result<Difference> {
         let (mut own, mut changes) = (AllRows::of(store)?, Rebuilt::default());
         let is_kept = |tree: &TreeId| trees.binary_search(&tree.0).is_ok();
-        own.trees
+        own.ranges
             .iter()
-            .filter(|it| !is_kept(it))
-            .try_for_each(|&tree| changes.add(Operation::DropTree { tree }))?;
-        own.trees.retain(is_kept);
+            .filter(|it| !is_kept(&it.0))
+            .try_for_each(|&(tree, _)| changes.add(Operation::DropTree { tree }))?;
+        own.ranges.retain(|it| is_kept(&it.0));
         Ok(Difference { own, changes, rest: Vec::new() })
     }
 
@@ -159,7 +159,7 @@ impl Store {
             replica.with(|state| state.end_piece(taken.is_ok()));
             match taken {
                 Ok(rest) => difference = rest,
-                Err(error) if error.duty() == Duty::Corrupt => return Err(error),
+                Err(error) if self.is_fatal(replica, &error) => return Err(error),
                 Err(_) => probe!(self.world, "replica: a snapshot is dropped half way"),
             }
         }

@@ -1,4 +1,4 @@
-//! All rows of one snapshot, in the order of tree and key: what is shipped, and what a shipment is compared with.
+//! The rows of one snapshot, in the order of tree and key: what is shipped or lent, and what a shipment is compared with.
 
 use crate::log::format::Operation;
 use crate::options::TxnOptions;
@@ -18,7 +18,7 @@ const AHEAD_BYTES: usize = 256 << 10;
 pub(super) struct AllRows {
     txn: Arc<Txn>,
     /// Those not begun yet.
-    pub trees: VecDeque<TreeId>,
+    pub ranges: VecDeque<(TreeId, KeyRange)>,
     scan: Option<Box<dyn Scan>>,
     ahead: Ahead,
     /// Rows as bytes, and how many of those were given out.
@@ -49,16 +49,29 @@ impl RowSink for Ahead {
     }
 }
 
+impl Store {
+    /// Errors: 57P03 when the store is closed.
+    pub(super) fn begin_reading(self: &Arc<Self>) -> Result<Arc<Txn>> {
+        self.begin(TxnOptions { isolation: Isolation::RepeatableRead, read_only: true })
+    }
+}
+
 impl AllRows {
     /// What is each node's own is left out: the history, and the annex. Errors: 57P03 when the store is closed.
     pub fn of(store: &Arc<Store>) -> Result<AllRows> {
-        let txn = store.begin(TxnOptions { isolation: Isolation::RepeatableRead, read_only: true })?;
-        txn.begin_statement()?;
+        let mut rows = AllRows::within(store.begin_reading()?, VecDeque::new())?;
         let annex = store.annex.get().map(|it| it.tree());
-        let trees = txn.trees().into_iter().filter(|it| !is_history(*it) && Some(*it) != annex).collect();
+        let trees = rows.txn.trees().into_iter().filter(|it| !is_history(*it) && Some(*it) != annex);
+        rows.ranges.extend(trees.map(|tree| (tree, KeyRange::all())));
+        Ok(rows)
+    }
+
+    /// Of a transaction that has read nothing yet.
+    pub fn within(txn: Arc<Txn>, ranges: VecDeque<(TreeId, KeyRange)>) -> Result<AllRows> {
+        txn.begin_statement()?;
         Ok(AllRows {
             txn,
-            trees,
+            ranges,
             scan: None,
             encoded: Vec::new(),
             given: 0,
@@ -95,9 +108,9 @@ impl AllRows {
                 }
                 continue;
             }
-            let Some(tree) = self.trees.pop_front() else { break };
+            let Some((tree, range)) = self.ranges.pop_front() else { break };
             self.ahead.tree = tree;
-            self.scan = Some(self.txn.scan(tree, KeyRange::all(), ReadMode::Snapshot, false)?);
+            self.scan = Some(self.txn.scan(tree, range, ReadMode::Snapshot, false)?);
         }
         Ok(self.ahead.rows.pop_front_if(|it| is_wanted(it)))
     }

@@ -10,7 +10,7 @@ use super::{Replica, State, Topic};
 use crate::store::Store;
 use orrery_base::limits::CHUNK_BYTES_MAX;
 use orrery_base::task::lock;
-use orrery_base::{Cx, Duty, Result, SqlState, buggify, probe};
+use orrery_base::{Cx, Result, SqlState, buggify, probe};
 use orrery_raft::{Body, Entry, Flow, Index, Message, NodeId, Role, Term};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -144,7 +144,7 @@ impl Store {
                 .until(Topic::Ship, |state| Some((state.shipping.wanted.pop_front()?, state.term())))
                 .await?;
             let shipped = self.ship(cx, Shipment { replica, to, term, sent_count: 0 }).await;
-            if shipped.as_ref().is_err_and(|it| it.duty() == Duty::Corrupt) {
+            if shipped.as_ref().is_err_and(|it| self.is_fatal(replica, it)) {
                 return shipped.map(drop);
             }
             replica.with(|state| {
@@ -169,7 +169,7 @@ impl Store {
                 (shipping.id.wrapping_add(1), 0, Some(applied.index()));
             (rows, applied)
         };
-        let trees = rows.trees.iter().map(|it| it.0).collect();
+        let trees = rows.ranges.iter().map(|(tree, _)| tree.0).collect();
         if !applied.snapshot.membership.contains(shipment.to)
             || !shipment.send(Piece::Begin { trees }).await?
         {

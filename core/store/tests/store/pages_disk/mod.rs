@@ -232,7 +232,7 @@ pub async fn checkpoint(
     let state = StoreState { commit_timestamp: Timestamp(timestamp), ..StoreState::default() };
     let before: BoxFuture<'_, Result<()>> = Box::pin(async { Ok::<(), Error>(()) });
     let history = &HistoryPlan::default();
-    let beside = orrery_store::pages::Beside { dropped_trees: dropped, history, annex: None };
+    let beside = orrery_store::pages::Beside { dropped_trees: dropped, history, annex: None, damage: None };
     store.checkpoint(cx, &mut run, beside, state, before).await
 }
 
