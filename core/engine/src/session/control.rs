@@ -603,14 +603,12 @@ async fn analyze_tables(
     ready: &Ready,
 ) -> Result<Execution> {
     let context = running.context(&ready.catalog, &[], &[])?;
-    let epoch = running.session.db.schema.quiet_epoch();
     let mut catalog = (*ready.catalog).clone();
     for table in tables {
         let statistics = analyze::analyze(running.cx, &context, table).await?;
         catalog = ddl::set_statistics(running.cx, &context, &catalog, table, statistics).await?;
     }
     running.scope.own.catalog = Some(Arc::new(catalog));
-    running.scope.own.epoch = epoch;
     running.scope.own.changed = true;
     Ok(Execution::Done(Tag::command("ANALYZE")))
 }

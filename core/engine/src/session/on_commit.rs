@@ -25,7 +25,7 @@ pub(crate) async fn settle(running: &mut Running<'_>) -> Result<()> {
         return Ok(());
     }
     running.scope.txn.begin_statement()?;
-    let catalog = bind::catalog(&running.session.db, running.cx, running.scope).await?.0;
+    let catalog = bind::catalog(&running.session.db, running.cx, running.scope).await?;
     if !running.scope.own.changed {
         running.state.on_commit.retain(|(id, _)| catalog.table_by_id(id.0).is_some());
     }

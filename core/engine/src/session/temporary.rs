@@ -98,7 +98,7 @@ pub(crate) async fn claim(session: &Session, cx: &Cx, state: &mut StateGuard) ->
         guided: None,
     };
     scope.txn.begin_statement()?;
-    let (catalog, _) = bind::catalog(db, cx, &mut scope).await?;
+    let catalog = bind::catalog(db, cx, &mut scope).await?;
     let names = temporary_names(&catalog);
     let (number, is_left) = {
         let mut numbers = lock(&db.temporary.0);

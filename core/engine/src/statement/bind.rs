@@ -44,8 +44,6 @@ pub(crate) struct Scope {
 pub(crate) struct OwnCatalog {
     /// The catalog as the transaction sees it.
     pub(crate) catalog: Option<Arc<Catalog>>,
-    /// The epoch at which it was right (READ COMMITTED after DDL of its own).
-    pub(crate) epoch: Option<u64>,
     /// The epoch at which the committed part of it was right: if no other moved since, it is the newest once the transaction commits.
     pub(crate) base_epoch: Option<u64>,
     /// What the snapshot of a higher level saw, before DDL of its own.
@@ -78,9 +76,10 @@ pub(crate) async fn prepare_to_run(
     prepared: &Prepared,
     params: &Params,
 ) -> Result<Ready> {
+    let mut held = Vec::new();
     for _ in 0..ROUND_COUNT_MAX {
         scope.txn.begin_statement()?;
-        let (base, from_cache) = catalog(db, cx, scope).await?;
+        let base = catalog(db, cx, scope).await?;
         let catalog = rights::current(db, cx, scope, &base).await?;
         let steering = scope.guided.as_ref().map(|guided| Steering { tuner: &db.tuner, guided });
         let mut planned = prepared.bind_for(&catalog, scope.settings, params, steering)?;
@@ -111,9 +110,13 @@ pub(crate) async fn prepare_to_run(
             check_definitions(db, cx, scope, &bound).await?;
             return Ok(Ready { bound, catalog, point, is_exact, profile });
         }
-        if from_cache && db.schema.is_current(&base) || is_unchanged(db, cx, scope, &bound, &base).await? {
+        // The schema may have changed between the snapshot and the locks. Then all is done again under the locks: a newer snapshot alone
+        // would not fit the views, functions and policies that the plan was made of.
+        let needed = if is_newest(db, &scope.own, &base) { Vec::new() } else { locks_on_definitions(&bound) };
+        if needed.iter().all(|it| held.contains(it)) {
             return Ok(Ready { bound, catalog, point, is_exact, profile });
         }
+        held.extend(needed);
     }
     Err(Error::new(
         SqlState::SERIALIZATION_FAILURE,
@@ -132,22 +135,21 @@ pub(crate) async fn look(session: &Session, cx: &Cx) -> Result<(StateGuard, Scop
     run::refuse_open_rows(&state)?;
     let mut scope = run::scope(session, cx, &mut state)?;
     scope.txn.begin_statement()?;
-    let (catalog, _) = catalog(&session.db, cx, &mut scope).await?;
+    let catalog = catalog(&session.db, cx, &mut scope).await?;
     Ok((state, scope, catalog))
 }
 
-/// The catalog of the statement's snapshot, and whether it is the cached one. It may be a session's view already, when the
+/// The catalog of the statement's snapshot. It may be a session's view already, when the
 /// transaction changed the schema.
-pub(crate) async fn catalog(db: &Arc<Inner>, cx: &Cx, scope: &mut Scope) -> Result<(Arc<Catalog>, bool)> {
+pub(crate) async fn catalog(db: &Arc<Inner>, cx: &Cx, scope: &mut Scope) -> Result<Arc<Catalog>> {
     let read_committed = scope.isolation == Isolation::ReadCommitted;
     if !scope.own.changed {
         scope.own.base_epoch = db.schema.quiet_epoch();
     }
     if let Some(own) = &scope.own.catalog
-        && (!read_committed
-            || scope.own.changed && scope.own.epoch.is_some() && scope.own.epoch == db.schema.quiet_epoch())
+        && (!read_committed || scope.own.changed && is_newest(db, &scope.own, own))
     {
-        return Ok((own.clone(), false));
+        return Ok(own.clone());
     }
     if !scope.own.changed
         && let Some(cached) = db.schema.current(scope.txn.snapshot_timestamp())
@@ -156,21 +158,21 @@ pub(crate) async fn catalog(db: &Arc<Inner>, cx: &Cx, scope: &mut Scope) -> Resu
             scope.own.catalog = Some(cached.clone());
             scope.own.snapshot = Some(cached.clone());
         }
-        return Ok((cached, true));
+        return Ok(cached);
     }
     let epoch = db.schema.quiet_epoch();
     scope.txn.begin_statement()?;
     let loaded = Arc::new(ddl::load_catalog(cx, &*scope.txn).await?);
     if scope.own.changed {
         scope.own.catalog = Some(loaded.clone());
-        (scope.own.epoch, scope.own.base_epoch) = (epoch, epoch);
+        scope.own.base_epoch = epoch;
     } else if !read_committed {
         scope.own.catalog = Some(loaded.clone());
         scope.own.snapshot = Some(loaded.clone());
     } else if let Some(epoch) = epoch {
         db.schema.offer(epoch, scope.txn.snapshot_timestamp(), &loaded);
     }
-    Ok((loaded, false))
+    Ok(loaded)
 }
 
 /// Takes the statement's table locks; whether any had to wait.
@@ -284,34 +286,20 @@ fn sequences_of(bound: &Bound) -> Vec<u32> {
     }
 }
 
-/// READ COMMITTED, now that the locks are held: whether the definitions of the statement's tables are still the newest.
-async fn is_unchanged(
-    db: &Arc<Inner>,
-    cx: &Cx,
-    scope: &Scope,
-    bound: &Bound,
-    planned_under: &Arc<Catalog>,
-) -> Result<bool> {
-    let (written, read) = tables_of(bound);
-    let sequences = sequences_of(bound);
-    if written.is_empty() && read.is_empty() && sequences.is_empty() {
-        return Ok(true);
+/// Whether no schema change was committed, or began to be, since `catalog` was right.
+fn is_newest(db: &Inner, own: &OwnCatalog, catalog: &Arc<Catalog>) -> bool {
+    match own.changed {
+        true => own.base_epoch.is_some() && own.base_epoch == db.schema.quiet_epoch(),
+        false => db.schema.is_current(catalog),
     }
-    let epoch = db.schema.quiet_epoch();
-    scope.txn.begin_statement()?;
-    let newest = ddl::load_catalog(cx, &*scope.txn).await?;
-    let same =
-        |table: &&Arc<Table>| newest.table(&table.name).is_some_and(|newest| same_definition(newest, table));
-    let same_sequence = |id: &u32| newest.sequences.get(id) == planned_under.sequences.get(id);
-    let unchanged = written.iter().chain(&read).all(same) && sequences.iter().all(same_sequence);
-    if let (true, Some(epoch), false) = (unchanged, epoch, scope.own.changed)
-        && newest.version == planned_under.version
-        && planned_under.temporary.is_none()
-        && planned_under.path.is_none()
-    {
-        db.schema.offer(epoch, scope.txn.snapshot_timestamp(), planned_under);
-    }
-    Ok(unchanged)
+}
+
+/// Of a statement's locks, those that keep the definitions as they are on which it relies.
+fn locks_on_definitions(bound: &Bound) -> Vec<(TreeId, TableLock)> {
+    let ((written, read), sequences) = (tables_of(bound), sequences_of(bound));
+    let is_relied_on =
+        |id: TreeId| written.iter().chain(&read).any(|it| it.id == id) || sequences.contains(&id.0);
+    table_locks(bound).into_iter().filter(|it| is_relied_on(it.0)).collect()
 }
 
 /// Higher levels read by their snapshot's schema, but may write only under the newest: an index that the snapshot does not

@@ -55,7 +55,7 @@ impl Running<'_> {
     async fn constant(&mut self, text: &str) -> Result<Datum> {
         let parsed = parse::statements(&format!("select {text}"))?.pop();
         let parsed = parsed.ok_or_else(|| Error::internal("a SELECT is a statement"))?;
-        let (catalog, _) = crate::statement::bind::catalog(&self.session.db, self.cx, self.scope).await?;
+        let catalog = crate::statement::bind::catalog(&self.session.db, self.cx, self.scope).await?;
         let catalog = self.scope.view.of(&catalog);
         let Bound::Dml(Statement::Query(plan)) = bind::bind(&parsed, &catalog, &[], self.scope.settings)?
         else {

@@ -595,14 +595,12 @@ impl Running<'_> {
                 deferred.refuse_change(table.id.0, &table.name, ddl.tag())?;
             }
         }
-        let epoch = self.session.db.schema.quiet_epoch();
         for table in ddl.changed_tables() {
             self.scope.txn.redefine(table.tree);
         }
         let catalog = ddl::execute(self.cx, &context, catalog, ddl.clone()).await?;
         on_commit::note(self, ddl, &catalog);
         self.scope.own.catalog = Some(Arc::new(catalog));
-        self.scope.own.epoch = epoch;
         self.scope.own.changed = true;
         Ok(())
     }
