@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import psycopg
-from nodes import Cluster, cluster_in
+from nodes import NODES, Cluster, cluster_in
 
 ROUND_COUNT, RUN_COUNT = 10, 100
 KILL_COUNT = 10
@@ -83,6 +83,8 @@ def load(cluster: Cluster, seconds: int) -> subprocess.Popen[str]:
 def lag(cluster: Cluster) -> None:
     """From a commit's answer until a follower shows it without asking the leader."""
     leader, follower, lags = cluster.connect(), cluster.connect(cluster.follower(), "-c orrery.max_staleness=1h"), []
+    for node in NODES:
+        cluster.value(READ, node)  # It has applied the load.
     with load(cluster, LOAD_SECONDS) as pgbench:
         while pgbench.poll() is None:
             written, begun = leader.execute(WRITE).fetchall(), time.perf_counter()

@@ -5,6 +5,8 @@
 
 pub mod check;
 pub mod cluster;
+#[cfg(test)]
+mod creation_tests;
 pub mod disk;
 pub mod history;
 pub mod injure;

@@ -131,6 +131,13 @@ impl Store {
     }
 
     async fn grow_alone(&self, cx: &Cx, growth: Growth) -> Result<()> {
+        // Whoever made the file may have died before its sync, and a log without its data file is taken for damage.
+        if self.pages.is_as_created() {
+            let _passage = self.checkpointing.enter().await;
+            if self.pages.is_as_created() {
+                self.pages.write_superblocks_again(cx).await?;
+            }
+        }
         if let Some(segment) = self.segment_to_allocate(growth)? {
             let segment = self.allocate_segment(cx, segment, growth).await?;
             let mut sequencer = lock(&self.sequencer);

@@ -80,7 +80,11 @@ fn a_removed_node_stays_out_though_it_runs_and_restarts() {
     for _ in 0..2 {
         cluster.advance(5_000_000).unwrap();
         let statuses = cluster.statuses();
-        assert_eq!(statuses[leader].as_ref().map(|it| (it.role, it.members.len())), Some(("leader", 2)));
+        assert_eq!(
+            statuses[leader].as_ref().map(|it| (it.role, it.members.len())),
+            Some(("leader", 2)),
+            "{statuses:?}"
+        );
         assert_eq!(statuses[gone].as_ref().map(|it| it.role), Some("removed"));
         cluster.kill(gone);
         cluster.start(gone);

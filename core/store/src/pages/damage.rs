@@ -14,7 +14,7 @@ use super::open::Loader;
 use super::page::{self, PageKind};
 use super::{PageStore, TreeVersion};
 use orrery_base::task::lock;
-use orrery_base::{AlignedBuf, Cx, PagePtr, Result, SqlState, TreeId};
+use orrery_base::{AlignedBuf, Cx, PagePtr, Result, SqlState, TreeId, probe};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -90,6 +90,9 @@ async fn walk(loader: &Loader<'_>, tree: TreeId, root: TreeRoot) -> Result<Walke
     while let Some((place, height)) = stack.pop() {
         let kind = if height > 1 { PageKind::Inner } else { PageKind::RowLeaf };
         let Some(page) = read(loader, &place.ptr, kind).await? else {
+            if height > 1 {
+                probe!(loader.cx.world(), "pages: an inner page is lost");
+            }
             walked.lost.push(place);
             continue;
         };
@@ -105,6 +108,7 @@ async fn walk(loader: &Loader<'_>, tree: TreeId, root: TreeRoot) -> Result<Walke
             walked.root.overflow_unit_count += long_values.iter().map(|it| it.count).sum::<u64>();
             walked.whole.extend(long_values);
         } else {
+            probe!(loader.cx.world(), "pages: a long value is lost");
             walked.lost.push(place);
             continue;
         }

@@ -358,6 +358,11 @@ impl PageStore {
         Ok(())
     }
 
+    /// Whether it has no superblocks but the two that [`PageStore::create`] writes.
+    pub(crate) fn is_as_created(&self) -> bool {
+        lock(&self.state).newest.sequence <= 2
+    }
+
     /// Facts for recovery and for freeing the log.
     pub fn superblock_info(&self) -> SuperblockInfo {
         let state = lock(&self.state);

@@ -100,6 +100,7 @@ impl State {
         if let Some(change) = &entry.change {
             applied.change(entry.id, change, addresses);
             let _ = self.node.apply_change(entry.id, change);
+            self.has_voted |= self.node.membership().is_voter(self.node.id());
         }
     }
 }

@@ -36,9 +36,9 @@ pub(super) struct Loans {
 /// The keys from `lower` up to `upper`, which is not among them.
 #[derive(Clone, Debug)]
 pub(super) struct Range {
-    tree: u32,
-    lower: Bytes,
-    upper: Option<Bytes>,
+    pub tree: u32,
+    pub lower: Bytes,
+    pub upper: Option<Bytes>,
 }
 stored!(Range { tree, lower, upper });
 

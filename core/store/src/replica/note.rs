@@ -22,7 +22,7 @@ stored!(Envelope { cluster, from, to, term, note });
 
 impl Envelope {
     /// Nodes understand each other if this is the same. It changes with the meaning of any byte here, or of an entry.
-    pub const VERSION: u32 = 1;
+    pub const VERSION: u32 = 2;
     /// No message is longer.
     pub const BYTES_MAX: usize = 4 << 20;
 
@@ -141,3 +141,55 @@ pub(super) enum Piece {
     End { timestamp: u64, applied: Applied },
 }
 stored!(enum Piece { 1 = Begin { trees }, 2 = Rows { bytes }, 3 = End { timestamp, applied } });
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use orrery_base::hash::hash64;
+    use orrery_raft::{EntryId, Membership, Snapshot};
+
+    /// Nodes of two releases run side by side if their versions are the same: so other bytes need another version.
+    #[test]
+    fn the_bytes_are_those_of_the_version() {
+        let (last, committed) = (EntryId { term: 3, index: 130 }, EntryId { term: 2, index: 7 });
+        let snapshot = Snapshot { last, membership: Membership::of([1, 2]) };
+        let applied = Applied { snapshot, addresses: [(1, "one".to_owned())].into() };
+        let bytes = || Bytes([0xff, 0].into());
+        let bodies = [
+            Body::PreVote { last, committed },
+            Body::PreVoteReply { is_granted: true, committed },
+            Body::Vote { last, is_transfer: true },
+            Body::VoteReply { is_granted: true },
+            Body::Append { previous: last, entries: Vec::new(), commit: 1 },
+            Body::Appended { index: 1 },
+            Body::Rejected { index: 1, hint: last },
+            Body::Heartbeat { commit: 1, round: 2 },
+            Body::HeartbeatReply { round: 1 },
+            Body::TimeoutNow,
+            Body::Transfer { to: 1 },
+            Body::ReadIndex { id: 1 },
+            Body::ReadIndexReply { id: 1, index: 2 },
+        ];
+        let pieces = [
+            Piece::Begin { trees: vec![1] },
+            Piece::Rows { bytes: bytes() },
+            Piece::End { timestamp: 1, applied },
+        ];
+        let loans = [Lent::Rows { bytes: bytes() }, Lent::End { timestamp: 1 }, Lent::Refused];
+        let ranges = vec![Range { tree: 1, lower: bytes(), upper: None }];
+        let mut notes = vec![
+            Note::Join { address: "one".to_owned() },
+            Note::CloseTime { at: 1 },
+            Note::PiecesTaken { shipment: 1, count: 2 },
+            Note::Borrow { request: Request { loan: 1, number: 2, ranges, since: 3, is_exact: true } },
+        ];
+        notes.extend(bodies.map(|body| Note::Raft { body }));
+        notes.extend(pieces.map(|piece| Note::Piece { shipment: 1, number: 2, piece }));
+        notes.extend(loans.map(|lent| Note::Lend { loan: 1, number: 2, lent }));
+        let mut all = Vec::new();
+        notes
+            .into_iter()
+            .for_each(|note| Envelope { cluster: 1, from: 2, to: 3, term: 4, note }.encode(&mut all));
+        assert_eq!((Envelope::VERSION, hash64(0, &all)), (2, 4_801_506_825_578_896_878));
+    }
+}
