@@ -92,6 +92,27 @@ fn a_removed_node_stays_out_though_it_runs_and_restarts() {
 }
 
 #[test]
+fn a_late_request_to_join_does_no_harm_whenever_it_comes() {
+    for millis in (0..900).step_by(60) {
+        let (mut cluster, leader) = quiet(5, 10_000, 10_000);
+        let place = (leader + 1) % 3;
+        cluster.replace_disk(place);
+        cluster.start(place);
+        let request = loop {
+            cluster.advance(1_000).unwrap();
+            if let Some((_, packet)) = cluster.packets().find(|it| it.1.kind == "join") {
+                break Envelope::decode(&packet.bytes).unwrap();
+            }
+        };
+        cluster.replace_disk(place);
+        cluster.start(place);
+        cluster.advance(millis * 1000).unwrap();
+        cluster.machines[leader].member().unwrap().deliver(request);
+        assert_eq!(cluster.heal_and_judge(), Ok(()), "after {millis} ms");
+    }
+}
+
+#[test]
 fn damaged_pages_are_mended_by_a_node_that_keeps_its_files() {
     for seed in 0..12 {
         let store = StoreOptions { history_micros: seed % 2 * 60_000_000, ..Setup::default().store };

@@ -31,6 +31,11 @@ impl<P: Payload> Node<P> {
         }
     }
 
+    /// Whether it leads, or has heard a leader within the least election timeout. [`Node::leader`] does not say: a learner never forgets.
+    pub fn hears_leader(&self) -> bool {
+        self.leader.is_some() && self.timers.election < self.config.election_ticks
+    }
+
     /// Takes the place of the timeout that was drawn, until the role or the term changes.
     pub fn set_election_timeout(&mut self, ticks: u32) {
         self.timers.election_timeout = ticks;
@@ -106,9 +111,8 @@ impl<P: Payload> Node<P> {
 
     /// Whether it has heard a leader too lately to help another.
     pub(super) fn is_loyal(&self) -> bool {
-        let has_leader = self.leader.is_some() && self.timers.election < self.config.election_ticks;
         let has_promised = self.config.reads_by_lease && self.timers.ticks < self.timers.promised_until;
-        self.config.checks_quorum && (has_leader || has_promised)
+        self.config.checks_quorum && (self.hears_leader() || has_promised)
     }
 
     pub(super) fn answer_pre_vote(&mut self, from: NodeId, term: Term, last: EntryId) {

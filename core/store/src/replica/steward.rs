@@ -11,11 +11,15 @@ use orrery_raft::{Action, Change, Index, NodeId, Transition};
 
 /// Ticks between two requests to join.
 const ASKING_TICKS: u64 = 4;
+/// Ticks for which a learner may be silent while the voter with its number answers.
+const SILENT_TICKS_MAX: u64 = 40;
 
 #[derive(Default)]
 pub(super) struct Steward {
     /// The commit index at the last tick: a learner that has this has caught up.
     commit: Index,
+    /// See [`SILENT_TICKS_MAX`].
+    silent_ticks: u64,
 }
 
 impl State {
@@ -30,8 +34,27 @@ impl State {
             actions.push((Action::AddVoter, id));
             self.propose_change(actions, &Addresses::new());
         }
+        self.remove_outlived_learner();
         if self.ticks.is_multiple_of(ASKING_TICKS) {
             self.ask_to_join(options);
+        }
+    }
+
+    /// The request of an earlier life may come when the present one votes already. Its learner never catches up, and log is kept for it.
+    fn remove_outlived_learner(&mut self) {
+        let (members, progress) = (self.node.membership(), self.node.peers().progress());
+        let answers = |id: &NodeId| progress.get(id).is_some_and(|it| it.is_active);
+        let with_namesake = |id: &NodeId| {
+            members.voters.iter().find(|it| number_of(**it) == number_of(*id)).map(|voter| (*id, voter))
+        };
+        let silent = members.learners.iter().filter(|id| !answers(id)).find_map(with_namesake);
+        let Some((learner, voter)) = silent.filter(|_| self.reign.is_some()) else {
+            self.steward.silent_ticks = 0;
+            return;
+        };
+        self.steward.silent_ticks += u64::from(answers(voter));
+        if self.steward.silent_ticks > SILENT_TICKS_MAX {
+            self.propose_change(vec![(Action::Remove, learner)], &Addresses::new());
         }
     }
 
@@ -91,8 +114,7 @@ impl State {
     fn ask_to_join(&mut self, options: &NodeOptions) {
         let (id, known) = (self.node.id(), &self.machine.applied.addresses);
         let has_moved = known.get(&id).is_some_and(|it| *it != options.address);
-        let is_waiting =
-            self.node.leader().is_none() && !self.node.membership().is_voter(id) && !self.has_voted;
+        let is_waiting = !self.node.hears_leader() && !self.node.membership().is_voter(id) && !self.has_voted;
         self.has_voted |= self.node.membership().is_voter(id);
         if has_moved && self.reign.is_some() {
             self.admit(id, options.address.clone());
