@@ -192,10 +192,15 @@ def test_an_archive_is_restored_to_any_moment(unfounded: Cluster) -> None:
 
     assert "begins after that time" in refusal("--to", "2001-01-01")
     assert "invalid input syntax" in refusal("--to", "teatime")
-    parts = sorted((cluster.home / "archive").iterdir(), key=lambda it: it.stat().st_size)
-    parts[-1].write_bytes(parts[-1].read_bytes().replace(b"c4ca4238", b"c4ca4239", 1))
-    assert "is damaged" in refusal()
-    parts[-1].unlink()
+    # Wherever the kill has cut the large commit, the largest file begins with a megabyte of it, and goes on behind that block.
+    parts = sorted((cluster.home / "archive").iterdir())
+    largest = max(parts, key=lambda it: it.stat().st_size)
+    for part, offset in ((largest, 100_000), (parts[-1], 2)):  # In a row; in the length of a block.
+        whole = part.read_bytes()
+        part.write_bytes(whole[:offset] + bytes([whole[offset] ^ 0x20]) + whole[offset + 1 :])
+        assert "is damaged" in refusal()
+        part.write_bytes(whole)
+    largest.unlink()
     assert "lacks what comes before" in refusal()
     assert not (cluster.home / "restored/postgres.db").exists()
 

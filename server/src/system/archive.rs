@@ -18,7 +18,7 @@ use orrery_drivers::{Driver, FileDriver, FileOptions};
 use orrery_store::{Block, ForArchive, Member, Restorer, Store, StoreOptions};
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
-use std::io::{self, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -225,33 +225,43 @@ fn create(path: &Path) -> io::Result<File> {
 }
 
 /// Gives how many bytes that were.
-fn write_block(file: &mut File, block: &Block) -> io::Result<u64> {
+fn write_block(file: &mut impl Write, block: &Block) -> io::Result<u64> {
     let bytes = block.to_bytes();
     let framed = [&(bytes.len() as u32).to_le_bytes()[..], &checksum(&bytes).to_le_bytes(), &bytes].concat();
     file.write_all(&framed).map(|()| framed.len() as u64)
 }
 
-/// Up to the file's end, or to a block that is cut off there. Errors: `InvalidData` for one that is damaged before the end.
+/// Up to the file's end, or to a block that is torn there. Errors: `InvalidData` for one that is damaged.
 fn blocks(path: &Path) -> io::Result<impl Iterator<Item = io::Result<Block>>> {
     let (mut file, name) = (BufReader::new(File::open(path)?), path.display().to_string());
-    let mut next = move || {
-        let (mut len, mut sum) = ([0; 4], [0; 4]);
-        file.read_exact(&mut len).and_then(|()| file.read_exact(&mut sum))?;
-        let mut bytes = vec![0; Block::BYTES_MAX.min(u32::from_le_bytes(len) as usize)];
-        file.read_exact(&mut bytes)?;
-        if let Some(block) = Block::from_bytes(&bytes).filter(|_| checksum(&bytes) == u32::from_le_bytes(sum))
-        {
-            return Ok(block);
-        }
-        // A crash may leave zeros where the last one was to be.
-        match (&mut file).bytes().find(|it| !matches!(it, Ok(0))) {
-            None => Err(io::ErrorKind::UnexpectedEof.into()),
-            Some(_) => Err(io::Error::new(io::ErrorKind::InvalidData, format!("{name} is damaged"))),
-        }
-    };
-    Ok(std::iter::from_fn(move || {
-        Some(next()).filter(|it| !it.as_ref().is_err_and(|it| it.kind() == io::ErrorKind::UnexpectedEof))
-    }))
+    Ok(std::iter::from_fn(move || read_block(&mut file, &name).transpose()))
+}
+
+/// `None` at the end, and for what a crash can leave of a block there: it is cut off, or has zeros in places.
+fn read_block(file: &mut impl BufRead, name: &str) -> io::Result<Option<Block>> {
+    let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("{name} is damaged"));
+    let (mut len, mut sum) = ([0; 4], [0; 4]);
+    match file.read_exact(&mut len).and_then(|()| file.read_exact(&mut sum)) {
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
+        read => read?,
+    }
+    let (len, sum) = (u32::from_le_bytes(len) as usize, u32::from_le_bytes(sum));
+    if len > Block::BYTES_MAX {
+        return Err(damaged());
+    }
+    let mut bytes = Vec::with_capacity(len);
+    file.take(len as u64).read_to_end(&mut bytes)?;
+    // The checksum does not cover the length, and one that is too large would pass for a tear. A block tells its own end.
+    let mut rest = &bytes[..];
+    let block = Block::take(&mut rest);
+    let own_len = bytes.len() - rest.len();
+    if let Some(block) = block.filter(|_| checksum(&bytes[..own_len]) == sum) {
+        return if own_len == len { Ok(Some(block)) } else { Err(damaged()) };
+    }
+    match file.bytes().find(|it| !matches!(it, Ok(0))).transpose()? {
+        None => Ok(None),
+        Some(_) => Err(damaged()),
+    }
 }
 
 /// Whether a directory has an archive's files.
@@ -311,4 +321,52 @@ pub fn restore(folder: &Path, until: Option<Micros>, target: &Path) -> Result<Mi
     drop(restorer);
     orrery_drivers::run(&disk, Task::new(disk.world(), |cx| async move { store.close(&cx).await }))
         .map(|()| restored)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use orrery_base::codec::Bytes;
+
+    /// Three blocks, and where each ends.
+    fn part() -> (Vec<u8>, Vec<usize>) {
+        let (mut bytes, mut ends) = (Vec::new(), Vec::new());
+        for first_index in 1..=3 {
+            let entries = vec![(1, Bytes(b"an entry"[..].into()))];
+            let block = Block::Entries { cluster: 7, first_index, entries, timestamp: 9 };
+            write_block(&mut bytes, &block).unwrap();
+            ends.push(bytes.len());
+        }
+        (bytes, ends)
+    }
+
+    fn block_count(mut bytes: &[u8]) -> Result<usize, io::ErrorKind> {
+        std::iter::from_fn(|| read_block(&mut bytes, "it").transpose())
+            .try_fold(0, |count, block| block.map(|_| count + 1).map_err(|error| error.kind()))
+    }
+
+    #[test]
+    fn a_torn_part_has_the_blocks_before_the_tear() {
+        let (bytes, ends) = part();
+        for cut in 0..=bytes.len() {
+            let whole = ends.partition_point(|end| *end <= cut);
+            let mut torn = bytes[..cut].to_vec();
+            assert_eq!(block_count(&torn), Ok(whole), "cut at {cut}");
+            torn.resize(bytes.len(), 0);
+            assert_eq!(block_count(&torn), Ok(whole), "zeros from {cut}");
+        }
+    }
+
+    #[test]
+    fn damage_before_the_last_block_never_passes_for_a_tear() {
+        let (bytes, ends) = part();
+        for bit in 0..ends[1] * 8 {
+            let mut damaged = bytes.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(block_count(&damaged), Err(io::ErrorKind::InvalidData), "bit {bit}");
+        }
+        let mut overwritten = bytes;
+        overwritten[ends[0]..][..12].fill(0xa5);
+        assert_eq!(block_count(&overwritten), Err(io::ErrorKind::InvalidData));
+    }
 }
