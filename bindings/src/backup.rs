@@ -4,7 +4,7 @@
 //!   TARGET is whole. A crash leaves at most the other name, which the next backup to the same place clears away.
 //! - B2: it is one snapshot: all of each transaction that was committed when it began, nothing of the others.
 
-use crate::database::{Database, Engine, Options, join, open_file};
+use crate::database::{Database, Engine, Options, attach, open_file};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::run;
 use orrery_engine::Piece;
@@ -55,7 +55,7 @@ impl Database {
             Err(error) => return Err(error),
         }
         // Whoever the server refuses may still be able to read the file.
-        if let Ok(Some(database)) = join(source, &options) {
+        if let Ok(Some(database)) = attach(source, &options) {
             return database.backup(target);
         }
         let options = Options { read_only: true, ..options };
@@ -80,7 +80,7 @@ impl Database {
         };
         let permissions = match &self.0.engine {
             Engine::Embedded(_) => self.0.driver.permissions(),
-            Engine::Joined(server) => Some(server.permissions()),
+            Engine::Attached(server) => Some(server.permissions()),
         };
         // The copy of a write-protected file has to be written, too.
         part.make_file(permissions.map(|mode| mode | 0o600))?;
@@ -113,7 +113,7 @@ impl Database {
                     rest = further;
                 }
             }
-            Engine::Joined(server) => {
+            Engine::Attached(server) => {
                 let mut rest = server.begin_backup()?;
                 while let (Some(piece), ()) = rest.next(None)? {
                     take(piece)?;

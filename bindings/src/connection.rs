@@ -1,11 +1,11 @@
 //! Connections: one session each, driven on the caller's thread.
 
 use crate::database::Shared;
-use crate::moments;
 use crate::row_ref::RowRef;
 use crate::rows::Rows;
 use crate::session::{Session, Work};
 use crate::stream::{self, Link, RowStream, State as StreamState};
+use crate::timestamps;
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::Driver;
 use orrery_engine::Field;
@@ -123,7 +123,7 @@ impl Statement {
     /// # }
     /// ```
     pub fn as_of(&self, time: SystemTime) -> Result<Statement> {
-        self.0.as_of(moments::micros_of(time)?).map(|prepared| Statement(Arc::new(prepared)))
+        self.0.as_of(timestamps::micros_of(time)?).map(|prepared| Statement(Arc::new(prepared)))
     }
 }
 

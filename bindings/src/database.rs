@@ -1,16 +1,16 @@
 //! Opening and closing.
 
+#[cfg(unix)]
+use crate::attached::Server;
 use crate::clock::FixedClock;
 use crate::connection::Connection;
-#[cfg(unix)]
-use crate::joined::Server;
 use crate::key_value::{self, KeyValue};
 use crate::machine;
 #[cfg(unix)]
 use crate::slot::FileSlot;
 use crate::stream::OpenResults;
 use orrery_base::{Cx, Error, Result, SqlState};
-use orrery_drivers::{Driver, MemoryDriver, Turns};
+use orrery_drivers::{CooperativeDriver, Driver, MemoryDriver};
 #[cfg(unix)]
 use orrery_drivers::{FileDriver, FileOptions};
 use orrery_engine::{DatabaseOptions, Task};
@@ -179,20 +179,24 @@ pub(crate) struct Shared {
 pub(crate) enum Engine {
     Embedded(orrery_engine::Database),
     #[cfg(unix)]
-    Joined(Server),
+    Attached(Server),
 }
 
 /// Who does it.
 enum Housekeeping {
     Thread(Mutex<Option<JoinHandle<()>>>),
-    Turns(Arc<Turns>),
+    CooperativeDriver(Arc<CooperativeDriver>),
 }
 
 impl Housekeeping {
-    fn start(task: Task<Result<()>>, driver: &Arc<dyn Driver>, turns: Option<Arc<Turns>>) -> Result<Self> {
+    fn start(
+        task: Task<Result<()>>,
+        driver: &Arc<dyn Driver>,
+        turns: Option<Arc<CooperativeDriver>>,
+    ) -> Result<Self> {
         if let Some(turns) = turns {
             turns.adopt(task);
-            return Ok(Housekeeping::Turns(turns));
+            return Ok(Housekeeping::CooperativeDriver(turns));
         }
         let driver = driver.clone();
         // Its errors are the engine's state (poisoned): sessions hear of them.
@@ -221,7 +225,7 @@ impl Database {
         }
         match open_file(path, options) {
             #[cfg(unix)]
-            Err(error) if error.code() == SqlState::OBJECT_IN_USE => join(path, options)?.ok_or(error),
+            Err(error) if error.code() == SqlState::OBJECT_IN_USE => attach(path, options)?.ok_or(error),
             opened => opened,
         }
     }
@@ -246,10 +250,10 @@ impl Database {
             Some(now) => Arc::new(FixedClock { inner: driver, now }),
             None => driver,
         };
-        let turns = (!options.threads).then(|| Arc::new(Turns::new(driver.clone())));
+        let turns = (!options.threads).then(|| Arc::new(CooperativeDriver::new(driver.clone())));
         let driver: Arc<dyn Driver> = turns.clone().map_or(driver, |turns| turns);
         let store = StoreOptions { in_memory, ..options.for_store(|| driver.entropy()) };
-        let open = orrery_engine::Database::open(driver.world(), DatabaseOptions { store, name: None });
+        let open = orrery_engine::Database::open(driver.hooks(), DatabaseOptions { store, name: None });
         let engine = orrery_drivers::run(&*driver, open)?;
         let housekeeping = Housekeeping::start(engine.housekeeping(), &driver, turns)?;
         Ok(Database(Arc::new(Shared {
@@ -267,7 +271,7 @@ impl Database {
     /// Does the housekeeping that is due, where there are no threads; answers when it wants the next turn although no statement
     /// runs, in microseconds since the Unix epoch. With threads: nothing, never.
     pub fn housekeep(&self) -> Option<u64> {
-        let Housekeeping::Turns(turns) = &self.0.housekeeping else { return None };
+        let Housekeeping::CooperativeDriver(turns) = &self.0.housekeeping else { return None };
         turns.turn();
         turns.wake_at()
     }
@@ -323,7 +327,7 @@ impl Shared {
         match &self.engine {
             Engine::Embedded(engine) => Some(engine),
             #[cfg(unix)]
-            Engine::Joined(_) => None,
+            Engine::Attached(_) => None,
         }
     }
 
@@ -346,7 +350,7 @@ impl Shared {
         self.check_process()?;
         orrery_drivers::run(
             &*self.driver,
-            Task::new(self.engine("the key-value interface")?.world().clone(), body),
+            Task::new(self.engine("the key-value interface")?.hooks().clone(), body),
         )
     }
 
@@ -358,7 +362,7 @@ impl Shared {
         let mut closed = match &self.engine {
             Engine::Embedded(engine) => orrery_drivers::run(&*self.driver, engine.close()),
             #[cfg(unix)]
-            Engine::Joined(server) => {
+            Engine::Attached(server) => {
                 server.close();
                 Ok(())
             }
@@ -383,10 +387,12 @@ impl Shared {
                 SqlState::DATA_CORRUPTED => replaced(&error),
                 _ => error,
             }),
-            Housekeeping::Turns(turns) if turns.take_stuck() => answer.map_err(|error| match error.code() {
-                SqlState::QUERY_CANCELED => would_wait(),
-                _ => error,
-            }),
+            Housekeeping::CooperativeDriver(turns) if turns.take_stuck() => {
+                answer.map_err(|error| match error.code() {
+                    SqlState::QUERY_CANCELED => would_wait(),
+                    _ => error,
+                })
+            }
             _ => answer,
         }
     }
@@ -417,13 +423,13 @@ fn not_through_server(what: &str) -> Error {
 
 /// The database of a file that a server has open; `None` when none has. Errors: the server's refusal, 0A000.
 #[cfg(unix)]
-pub(crate) fn join(path: &Path, options: &Options) -> Result<Option<Database>> {
+pub(crate) fn attach(path: &Path, options: &Options) -> Result<Option<Database>> {
     let Some(server) = Server::find(path)? else { return Ok(None) };
     if options.seed.is_some() || options.now.is_some() {
         return Err(not_through_server("a fixed seed or clock"));
     }
     Ok(Some(Database(Arc::new(Shared {
-        engine: Engine::Joined(server),
+        engine: Engine::Attached(server),
         driver: Arc::new(FileSlot::empty()),
         housekeeping: Housekeeping::Thread(Mutex::new(None)),
         is_closed: AtomicBool::new(false),

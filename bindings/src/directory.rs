@@ -3,9 +3,9 @@
 //! - D1: a directory is copied under another name (`TARGET.part`) and then renamed: what lies at TARGET is whole.
 //! - D2: a restore only reads the backup, and replaces nothing. No database gets its name before all are checked and copied.
 
+use crate::attached::Server;
 use crate::backup::{BackupSummary, Part, parent_of, refuse_existing, refused, with_suffix};
 use crate::database::{Database, Options};
-use crate::joined::Server;
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_drivers::files::sync_dir;
 use orrery_drivers::served;

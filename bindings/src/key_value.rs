@@ -2,7 +2,7 @@
 
 use crate::database::Shared;
 use crate::long_value::{ValueReader, ValueWriter};
-use crate::moments;
+use crate::timestamps;
 use orrery_base::kv::{
     Flow, Isolation, KeyRange, Lookup, Period, ReadMode, RowRef, RowSink, RowVersion, Transaction,
 };
@@ -138,7 +138,7 @@ impl KeyValue {
 
     /// From when on [`KeyValue::versions`] knows all of them. Errors: 0A000 for a database that keeps no history.
     pub fn history_since(&self) -> Result<SystemTime> {
-        self.run(true, |_, txn| async move { Ok(moments::time_of(txn.versions_since(PAIRS.values)?)) })
+        self.run(true, |_, txn| async move { Ok(timestamps::time_of(txn.versions_since(PAIRS.values)?)) })
     }
 
     /// Every value that the keys which begin with `prefix` had at some time from `from` to `to`: by key, the oldest first. Errors:
@@ -161,7 +161,7 @@ impl KeyValue {
     /// ```
     pub fn versions(&self, prefix: &[u8], from: SystemTime, to: SystemTime) -> Result<Vec<ValueVersion>> {
         let (store, range) = (self.store()?.clone(), KeyRange::prefix(prefix));
-        let period = Period { from: moments::end_of(from)?, to: moments::end_of(to)? };
+        let period = Period { from: timestamps::end_of(from)?, to: timestamps::end_of(to)? };
         self.run(true, move |cx, txn| async move {
             let mut versions = txn.versions(PAIRS.values, range, period)?;
             let mut all = Vec::new();
@@ -215,8 +215,8 @@ pub struct ValueVersion {
 impl ValueVersion {
     fn of(version: RowVersion) -> ValueVersion {
         let RowVersion { key, value, since, until } = version;
-        let until = (until != Timestamp::MAX).then(|| moments::time_of(until));
-        ValueVersion { key, value, since: moments::time_of(since), until }
+        let until = (until != Timestamp::MAX).then(|| timestamps::time_of(until));
+        ValueVersion { key, value, since: timestamps::time_of(since), until }
     }
 }
 

@@ -26,20 +26,19 @@
 mod arrow;
 mod arrow_in;
 #[cfg(unix)]
+mod attached;
+#[cfg(unix)]
 mod backup;
 mod clock;
 mod connection;
 mod database;
 #[cfg(unix)]
 mod directory;
-#[cfg(unix)]
-mod joined;
 mod key_value;
 mod lists;
 mod long_value;
 mod machine;
 mod many;
-mod moments;
 mod row_ref;
 mod rows;
 #[cfg(unix)]
@@ -48,6 +47,7 @@ mod session;
 #[cfg(unix)]
 mod slot;
 mod stream;
+mod timestamps;
 
 pub use arrow::ArrowReader;
 #[cfg(unix)]
@@ -84,9 +84,11 @@ pub use orrery_drivers::FileDriver;
 pub use orrery_drivers::{Driver, MemoryDriver, TestDriver};
 pub use orrery_engine::Field;
 pub use orrery_engine::Tag;
+/// The former name of [`system_views`].
+pub use orrery_engine::describe_system_views as live_relations;
 pub use orrery_engine::{
     CheckDescription, ColumnDescription, IdentityDescription, IndexDescription, SchemaScript,
-    StatementDescription, TableDescription, TableRows, live_relations,
+    StatementDescription, TableDescription, TableRows, describe_system_views as system_views,
 };
 pub use orrery_store::{CheckFinding, CheckSummary};
 pub use orrery_types::SqlType;

@@ -7,7 +7,7 @@ use crate::backup::Part;
 use crate::database::{Database, Options, file_driver};
 use orrery_base::{Error, Result, TreeId};
 use orrery_drivers::{Driver, run};
-use orrery_engine::{MendedTable, Salvage};
+use orrery_engine::{RepairedTable, Salvage};
 use orrery_store::{Durability, FileSalvage, LogSalvage, SalvagedChange};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -50,7 +50,7 @@ impl Database {
         let target = target.as_ref();
         let options = Options { create: false, read_only: true, threads: false, ..Options::default() };
         let driver = file_driver(source.as_ref(), &options)?;
-        let salvage = run(&*driver, Salvage::open(driver.world()))?;
+        let salvage = run(&*driver, Salvage::open(driver.hooks()))?;
         let part = Part::new(target)?;
         let options =
             Options { durability: Durability::None, create: true, history_seconds: 0, ..Options::default() };
@@ -70,14 +70,14 @@ impl Database {
 fn fill(driver: &dyn Driver, mut salvage: Salvage, copy: &Database) -> Result<SalvageReport> {
     let engine = copy.0.engine("salvage")?;
     loop {
-        let (pieces, further) = run(driver, salvage.next(driver.world()))?;
+        let (pieces, further) = run(driver, salvage.next(driver.hooks()))?;
         salvage = further;
         let Some(pieces) = pieces else { break };
         for piece in pieces {
             run(&*copy.0.driver, engine.take_in(piece))?;
         }
     }
-    let (file, mut log) = run(driver, salvage.finish(driver.world()))?;
+    let (file, mut log) = run(driver, salvage.finish(driver.hooks()))?;
     let commit_count = log.commits.len() as u64;
     let mut relogged: BTreeMap<TreeId, BTreeSet<Vec<u8>>> = BTreeMap::new();
     for change in log.commits.iter().flatten() {
@@ -91,7 +91,7 @@ fn fill(driver: &dyn Driver, mut salvage: Salvage, copy: &Database) -> Result<Sa
     for commit in std::mem::take(&mut log.commits) {
         run(&*copy.0.driver, engine.take_in_commit(commit))?;
     }
-    let tables = run(&*copy.0.driver, engine.mend())?;
+    let tables = run(&*copy.0.driver, engine.repair())?;
     Ok(told(&file, &log, tables, commit_count, &relogged))
 }
 
@@ -99,7 +99,7 @@ fn fill(driver: &dyn Driver, mut salvage: Salvage, copy: &Database) -> Result<Sa
 fn told(
     file: &FileSalvage,
     log: &LogSalvage,
-    tables: Vec<MendedTable>,
+    tables: Vec<RepairedTable>,
     commit_count: u64,
     relogged: &BTreeMap<TreeId, BTreeSet<Vec<u8>>>,
 ) -> SalvageReport {
@@ -148,7 +148,7 @@ fn told(
             table: table.table.clone(),
             row_count: table.row_count,
             lost_count,
-            is_mended: table.is_mended,
+            is_mended: table.is_repaired,
         });
     }
     let is_known =

@@ -1,9 +1,9 @@
 //! Where a connection's statements run: in this process, or in the server that it has joined. All above this file is the same for both.
 
+#[cfg(unix)]
+use crate::attached;
 use crate::connection::Answer;
 use crate::database::{Engine, Shared};
-#[cfg(unix)]
-use crate::joined;
 use crate::stream::{Link, RowStream};
 use orrery_base::{Error, Result};
 use orrery_engine::{
@@ -14,14 +14,14 @@ use orrery_types::SqlType;
 use orrery_types::columns::Batch;
 use orrery_types::datum::Datum;
 #[cfg(unix)]
-use orrery_wire::join::{Call, Columns, Source};
+use orrery_wire::attach::{Call, Columns, Source};
 use std::sync::Arc;
 
 /// Its methods are those of [`orrery_engine::Session`], driven to their answers.
 pub(crate) enum Session {
     Embedded(orrery_engine::Session),
     #[cfg(unix)]
-    Joined(Box<joined::Session>),
+    Attached(Box<attached::Session>),
 }
 
 impl Session {
@@ -29,8 +29,8 @@ impl Session {
         match &shared.engine {
             Engine::Embedded(engine) => Session::Embedded(engine.session()),
             #[cfg(unix)]
-            Engine::Joined(server) => {
-                Session::Joined(joined::Session::new(shared.check_process().map(|()| server)).into())
+            Engine::Attached(server) => {
+                Session::Attached(attached::Session::new(shared.check_process().map(|()| server)).into())
             }
         }
     }
@@ -41,7 +41,7 @@ impl Session {
         match self {
             Session::Embedded(session) => Some(session),
             #[cfg(unix)]
-            Session::Joined(_) => None,
+            Session::Attached(_) => None,
         }
     }
 
@@ -49,7 +49,7 @@ impl Session {
         match self {
             Session::Embedded(session) => session.id(),
             #[cfg(unix)]
-            Session::Joined(session) => session.id,
+            Session::Attached(session) => session.id,
         }
     }
 
@@ -58,7 +58,7 @@ impl Session {
         match self {
             Session::Embedded(session) => session.transaction_status(),
             #[cfg(unix)]
-            Session::Joined(session) => session.transaction_status(),
+            Session::Attached(session) => session.transaction_status(),
         }
     }
 
@@ -66,7 +66,7 @@ impl Session {
         match self {
             Session::Embedded(session) => session.cancel_handle(),
             #[cfg(unix)]
-            Session::Joined(session) => session.cancel_handle(),
+            Session::Attached(session) => session.cancel_handle(),
         }
     }
 
@@ -74,7 +74,7 @@ impl Session {
         match self {
             Session::Embedded(session) => session.prepare(sql),
             #[cfg(unix)]
-            Session::Joined(session) => session.prepare(sql),
+            Session::Attached(session) => session.prepare(sql),
         }
     }
 
@@ -82,7 +82,7 @@ impl Session {
         match self {
             Session::Embedded(session) => session.parse(sql),
             #[cfg(unix)]
-            Session::Joined(session) => session.parse(sql),
+            Session::Attached(session) => session.parse(sql),
         }
     }
 
@@ -90,7 +90,7 @@ impl Session {
         match self {
             Session::Embedded(session) => session.prepare_text(sql),
             #[cfg(unix)]
-            Session::Joined(session) => Ok(ForText {
+            Session::Attached(session) => Ok(ForText {
                 prepared: session.prepare(sql)?,
                 params: Vec::new(),
                 places: Default::default(),
@@ -113,7 +113,7 @@ impl Session {
                 }
             },
             #[cfg(unix)]
-            Session::Joined(session) => session.execute(link, prepared, params),
+            Session::Attached(session) => session.execute(link, prepared, params),
         }
     }
 
@@ -132,7 +132,7 @@ impl Session {
                 }
             },
             #[cfg(unix)]
-            Session::Joined(session) => {
+            Session::Attached(session) => {
                 let params = Columns::of(&params, types)?;
                 session.call(link, &Call::ExecuteMany { statement: Source::of(prepared), params })
             }
@@ -147,7 +147,7 @@ impl Session {
         match self {
             Session::Embedded(session) => link.answer(session.describe_statement(prepared)),
             #[cfg(unix)]
-            Session::Joined(session) => {
+            Session::Attached(session) => {
                 session.call(link, &Call::DescribeStatement { statement: Source::of(prepared) })
             }
         }
@@ -157,7 +157,7 @@ impl Session {
         match self {
             Session::Embedded(session) => link.drive(session.describe()),
             #[cfg(unix)]
-            Session::Joined(session) => session.call(link, &Call::DescribeTables),
+            Session::Attached(session) => session.call(link, &Call::DescribeTables),
         }
     }
 
@@ -165,7 +165,7 @@ impl Session {
         match self {
             Session::Embedded(session) => link.drive(session.schema_script()),
             #[cfg(unix)]
-            Session::Joined(session) => session.call(link, &Call::SchemaScript),
+            Session::Attached(session) => session.call(link, &Call::SchemaScript),
         }
     }
 
@@ -173,7 +173,7 @@ impl Session {
         match self {
             Session::Embedded(session) => link.drive(session.copy_in(prepared)).map(Work::Embedded),
             #[cfg(unix)]
-            Session::Joined(session) => session.copy_in(link, prepared).map(Work::Joined),
+            Session::Attached(session) => session.copy_in(link, prepared).map(Work::Attached),
         }
     }
 
@@ -183,8 +183,8 @@ impl Session {
                 link.drive(session.copy_out(prepared)).map(|copy| (copy.tag(), Work::Embedded(copy)))
             }
             #[cfg(unix)]
-            Session::Joined(session) => {
-                session.copy_out(link, prepared).map(|(handle, tag)| (tag, Work::Joined(handle)))
+            Session::Attached(session) => {
+                session.copy_out(link, prepared).map(|(handle, tag)| (tag, Work::Attached(handle)))
             }
         }
     }
@@ -194,7 +194,7 @@ impl Session {
 pub(crate) enum Work<T> {
     Embedded(T),
     #[cfg(unix)]
-    Joined(joined::Handle),
+    Attached(attached::Handle),
 }
 
 impl Work<Rows> {
@@ -204,9 +204,9 @@ impl Work<Rows> {
                 link.answer(rows.next_batch()).map(|(rows, batch)| (batch, rows.tag(), Work::Embedded(rows)))
             }
             #[cfg(unix)]
-            Work::Joined(mut handle) => {
+            Work::Attached(mut handle) => {
                 let (columns, tag) = handle.next::<Columns, _>(link.watch.as_ref())?;
-                Ok((columns.map(|it| it.batch()).transpose()?, tag, Work::Joined(handle)))
+                Ok((columns.map(|it| it.batch()).transpose()?, tag, Work::Attached(handle)))
             }
         }
     }
@@ -216,7 +216,7 @@ impl Work<Rows> {
         match self {
             Work::Embedded(_) => false,
             #[cfg(unix)]
-            Work::Joined(handle) => handle.is_busy(),
+            Work::Attached(handle) => handle.is_busy(),
         }
     }
 }
@@ -226,7 +226,9 @@ impl Work<CopyIn> {
         match self {
             Work::Embedded(copy) => link.drive(copy.write(bytes.to_vec())).map(Work::Embedded),
             #[cfg(unix)]
-            Work::Joined(handle) => handle.write(bytes, link.watch.as_ref()).map(|()| Work::Joined(handle)),
+            Work::Attached(handle) => {
+                handle.write(bytes, link.watch.as_ref()).map(|()| Work::Attached(handle))
+            }
         }
     }
 
@@ -234,7 +236,7 @@ impl Work<CopyIn> {
         match self {
             Work::Embedded(copy) => link.drive(copy.finish()),
             #[cfg(unix)]
-            Work::Joined(handle) => handle.finish(link.watch.as_ref()),
+            Work::Attached(handle) => handle.finish(link.watch.as_ref()),
         }
     }
 }
@@ -247,8 +249,8 @@ impl Work<CopyOut> {
                 Ok((data.map(|data| data.bytes), copy.tag(), Work::Embedded(copy)))
             }
             #[cfg(unix)]
-            Work::Joined(mut handle) => {
-                handle.next(link.watch.as_ref()).map(|(bytes, tag)| (bytes, tag, Work::Joined(handle)))
+            Work::Attached(mut handle) => {
+                handle.next(link.watch.as_ref()).map(|(bytes, tag)| (bytes, tag, Work::Attached(handle)))
             }
         }
     }

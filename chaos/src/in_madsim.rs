@@ -31,21 +31,21 @@ const STACK_BYTES: usize = 16 << 20;
 /// On a thread of its own: madsim can seed the hash tables of a thread only once.
 pub fn run(seed: u64, options: &str, journal: &Journal) -> Verdict {
     let log = tracing::dispatcher::get_default(Clone::clone);
-    let world = || {
+    let sim = || {
         let _logging = tracing::dispatcher::set_default(&log);
         let runtime = madsim::runtime::Runtime::with_seed_and_config(seed, madsim::Config::default());
         runtime.block_on(scenario(seed, Machine::new(seed, options, RUNTIME), journal))
     };
     std::thread::scope(|scope| {
-        let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, world);
+        let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, sim);
         thread.expect("there is room for a thread").join().expect("a panic ends the process")
     })
 }
 
 async fn scenario(seed: u64, machine: Machine, journal: &Journal) -> Verdict {
-    let (world, booted) = (Handle::current(), machine.clone());
-    let server = world.create_node().ip(SERVER.ip()).init(move || serve(booted.clone())).build().id();
-    let clients = world.create_node().ip(CLIENTS).build();
+    let (sim, booted) = (Handle::current(), machine.clone());
+    let server = sim.create_node().ip(SERVER.ip()).init(move || serve(booted.clone())).build().id();
+    let clients = sim.create_node().ip(CLIENTS).build();
     let bank = Bank::new(Madsim, journal, Duration::from_millis(600), 1500);
     clients.spawn(bank.clone().open()).await.expect("clients are not killed")?;
     let tellers: Vec<_> =
@@ -58,11 +58,11 @@ async fn scenario(seed: u64, machine: Machine, journal: &Journal) -> Verdict {
         a_while().await;
         NetSim::current().unclog_node(server);
         a_while().await;
-        world.kill(server);
+        sim.kill(server);
         machine.reboot();
         journal.note(round, "PowerCut");
         a_while().await;
-        world.restart(server);
+        sim.restart(server);
     }
     bank.close();
     for teller in tellers {

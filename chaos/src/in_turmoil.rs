@@ -52,19 +52,19 @@ pub fn run(seed: u64, options: &str, journal: &Journal) -> Verdict {
         .simulation_duration(Duration::from_secs(600))
         .build();
     let (machine, rng) = (Machine::new(seed, options, RUNTIME), Rng::fork(seed, "faults"));
-    World { sim, machine, stop: Arc::default(), rng }
+    SimHooks { sim, machine, stop: Arc::default(), rng }
         .run(seed, journal)
         .map_err(|finding| finding.to_string())
 }
 
-struct World {
+struct SimHooks {
     sim: Sim<'static>,
     machine: Machine,
     stop: Arc<Notify>,
     rng: Rng,
 }
 
-impl World {
+impl SimHooks {
     fn run(&mut self, seed: u64, journal: &Journal) -> turmoil::Result {
         use Fault::{Cut, Deafness, Delay, FullDisk, Kill, PowerCut, Restart};
         let (machine, stop) = (self.machine.clone(), self.stop.clone());

@@ -24,7 +24,7 @@ type Simulation = fn(u64, &str, &Journal) -> Verdict;
 
 #[derive(Parser)]
 #[command(about = "The server under bad networks, disks and kills")]
-enum World {
+enum SimHooks {
     /// Delays, cuts, half-open connections, restarts, power cuts and full disks, simulated
     Turmoil(Seeds),
     /// Tasks in any order, clogged links and power cuts, simulated
@@ -61,20 +61,20 @@ struct Seeds {
 }
 
 fn main() -> ExitCode {
-    let verdict = match World::parse() {
-        World::Turmoil(seeds) => simulate(in_turmoil::run, &seeds),
+    let verdict = match SimHooks::parse() {
+        SimHooks::Turmoil(seeds) => simulate(in_turmoil::run, &seeds),
         #[cfg(madsim)]
-        World::Madsim(seeds) => simulate(in_madsim::run, &seeds),
-        World::Processes { kills } => processes::run(kills),
-        World::Cluster { rounds, faults } => cluster::run(rounds, &faults),
-        World::Serve { config } => {
+        SimHooks::Madsim(seeds) => simulate(in_madsim::run, &seeds),
+        SimHooks::Processes { kills } => processes::run(kills),
+        SimHooks::Cluster { rounds, faults } => cluster::run(rounds, &faults),
+        SimHooks::Serve { config } => {
             config.parse().and_then(orrery_server::system::run).map_err(|it| it.to_string())
         }
     };
     verdict.inspect_err(|finding| eprintln!("{finding}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
-fn simulate(world: Simulation, &Seeds { seed, seeds, trace }: &Seeds) -> Verdict {
+fn simulate(sim: Simulation, &Seeds { seed, seeds, trace }: &Seeds) -> Verdict {
     // A simulated task that panics would end alone, and its client would take that for a cut.
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -83,7 +83,7 @@ fn simulate(world: Simulation, &Seeds { seed, seeds, trace }: &Seeds) -> Verdict
     }));
     let mut tally = journal::Tally::default();
     for seed in seed..seed + seeds {
-        let run = || Journal::of(|journal| world(seed, "", journal));
+        let run = || Journal::of(|journal| sim(seed, "", journal));
         let (verdict, text) = run();
         if trace {
             print!("{text}");
@@ -97,13 +97,13 @@ fn simulate(world: Simulation, &Seeds { seed, seeds, trace }: &Seeds) -> Verdict
         tally.add(&text);
     }
     println!("{seeds} seeds, each twice, no finding: {tally}");
-    canary(world)
+    canary(sim)
 }
 
 /// A server that does not sync must be found out.
-fn canary(world: Simulation) -> Verdict {
+fn canary(sim: Simulation) -> Verdict {
     let mut findings =
-        (0..20).filter_map(|seed| Journal::of(|journal| world(seed, "durability=none", journal)).0.err());
+        (0..20).filter_map(|seed| Journal::of(|journal| sim(seed, "durability=none", journal)).0.err());
     match findings.any(|finding| finding.contains(bank::LOST)) {
         true => Ok(()),
         false => Err("a server that does not sync its log was not found out".to_owned()),

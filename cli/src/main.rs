@@ -23,12 +23,12 @@ mod restore;
 #[cfg(unix)]
 mod serve;
 mod shell;
+mod sim;
 mod split;
 #[cfg(test)]
 mod testing;
 mod variables;
 mod workload;
-mod worlds;
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::process::ExitCode;
@@ -123,7 +123,7 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         }
         Verb::Kv { database, verb } => run_key_value(&database, &verb),
         Verb::Workload(arguments) => workload::run(&arguments).map(|()| ExitCode::SUCCESS),
-        Verb::Sim { seed, seeds, trace } => worlds::run(seed, seeds, trace),
+        Verb::Sim { seed, seeds, trace } => sim::run(seed, seeds, trace),
         Verb::Demo { database } => demo::run(database.as_deref()),
     }
 }

@@ -23,7 +23,7 @@ impl Birth {
         WATCH.call_once(|| {
             // SAFETY: the function is static and does nothing but add to an atomic, which is allowed between fork and exec.
             // Not being able to register it (no memory) leaves things as they are without it.
-            let _ = unsafe { libc::pthread_atfork(None, None, Some(note_child)) };
+            let _ = unsafe { libc::pthread_atfork(None, None, Some(record_child)) };
         });
         Birth(GENERATION.load(Ordering::Relaxed))
     }
@@ -35,6 +35,6 @@ impl Birth {
     }
 }
 
-extern "C" fn note_child() {
+extern "C" fn record_child() {
     GENERATION.fetch_add(1, Ordering::Relaxed);
 }

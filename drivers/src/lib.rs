@@ -3,13 +3,14 @@
 //! - [`FileDriver`] (unix): files, positioned I/O, `fdatasync`, an exclusive lock, a pool of threads for sub-tasks.
 //! - [`MemoryDriver`]: a disk that lives as long as the process.
 //! - [`TestDriver`]: wraps another; suspends, reorders, fails or shortens requests.
-//! - [`Turns`]: wraps another where there are no threads; background work is done in turns with the tasks.
+//! - [`CooperativeDriver`]: wraps another where there are no threads; background work is done in turns with the tasks.
 //!
 //! All of them may be used by many threads at once: each thread calls [`Driver::run`] with its own task, and performs
 //! the requests that came out of its own polls. So the leader of a group commit writes and syncs on its own thread.
 //!
 //! Nothing here knows a page, a log batch or a statement.
 
+mod cooperative;
 #[cfg(unix)]
 mod direct;
 #[cfg(unix)]
@@ -25,8 +26,8 @@ mod pool;
 pub mod served;
 mod streams;
 pub mod test;
-mod turns;
 
+pub use cooperative::CooperativeDriver;
 #[cfg(unix)]
 pub use files::{FileDriver, FileOptions};
 #[cfg(unix)]
@@ -34,9 +35,8 @@ pub use fork::Birth;
 pub use huge_pages::HUGE_PAGES;
 pub use memory::MemoryDriver;
 pub use test::{Nastiness, TestDriver};
-pub use turns::Turns;
 
-use orrery_base::World;
+use orrery_base::SimHooks;
 use orrery_base::disk::{DiskOp, DiskResult};
 use orrery_base::task::{Cancel, IoRequest, SubTask, Task};
 use orrery_base::time::Micros;
@@ -95,8 +95,8 @@ pub trait Driver: Send + Sync {
     }
 
     /// The world that tasks of this driver are made with.
-    fn world(&self) -> Arc<World> {
-        self.inner().map_or_else(World::quiet, |inner| inner.world())
+    fn hooks(&self) -> Arc<SimHooks> {
+        self.inner().map_or_else(SimHooks::quiet, |inner| inner.hooks())
     }
 
     /// Blocks this thread until the wall clock says `until`, or shorter.
@@ -152,8 +152,8 @@ impl<D: Driver + ?Sized> Driver for Arc<D> {
     fn entropy(&self) -> u64 {
         (**self).entropy()
     }
-    fn world(&self) -> Arc<World> {
-        (**self).world()
+    fn hooks(&self) -> Arc<SimHooks> {
+        (**self).hooks()
     }
     fn sleep(&self, until: Micros) {
         (**self).sleep(until);

@@ -5,7 +5,7 @@
 //! before it was performed, or perform it twice.
 
 use crate::Driver;
-use orrery_base::World;
+use orrery_base::SimHooks;
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult};
 use orrery_base::rng::Rng;
 use orrery_base::task::{IoRequest, lock};
@@ -106,10 +106,10 @@ impl<D: Driver> Driver for TestDriver<D> {
         self.inner.now()
     }
 
-    fn world(&self) -> Arc<World> {
+    fn hooks(&self) -> Arc<SimHooks> {
         match self.nastiness {
-            Nastiness::Shorten { .. } => World::shortening(),
-            _ => self.inner.world(),
+            Nastiness::Shorten { .. } => SimHooks::shortening(),
+            _ => self.inner.hooks(),
         }
     }
 }
@@ -123,7 +123,7 @@ pub fn exercise(driver: &impl Driver) {
     let log = FileId::Log(7);
     let pattern: Vec<u8> = (0..20_000u32).map(|i| ((i * i) >> 3) as u8).collect();
     let expected = pattern.clone();
-    let answer = driver.run(Task::new(driver.world(), move |cx| async move {
+    let answer = driver.run(Task::new(driver.hooks(), move |cx| async move {
         let absent = cx.disk(DiskOp::Len { file: log }).await;
         assert!(matches!(absent, Err(DiskError { kind: DiskErrorKind::NotFound, .. })), "{absent:?}");
         cx.disk(DiskOp::Allocate { file: log, len: 10_000, fill: true }).await?;
@@ -176,7 +176,7 @@ mod tests {
         for failing in 0..5 {
             let nastiness = Nastiness::Fail { nth: failing, kind: DiskErrorKind::Full };
             let driver = TestDriver::new(MemoryDriver::new(), nastiness);
-            let outcomes = driver.run(Task::new(driver.world(), |cx| async move {
+            let outcomes = driver.run(Task::new(driver.hooks(), |cx| async move {
                 let mut outcomes = vec![];
                 for _ in 0..5 {
                     outcomes.push(
@@ -208,7 +208,7 @@ mod tests {
             }
         }
         let driver = TestDriver::new(Noting(Mutex::default()), Nastiness::Shuffle { seed });
-        driver.run(Task::new(driver.world(), |cx| async move {
+        driver.run(Task::new(driver.hooks(), |cx| async move {
             let replies: Vec<_> = (0..4).map(|i| cx.submit(DiskOp::Len { file: FileId::Log(i) })).collect();
             for reply in replies {
                 reply.await.expect("performed");

@@ -4,7 +4,7 @@
 
 use orrery_base::disk::{DiskErrorKind, DiskOp, DiskReply, FileId};
 use orrery_base::task::{SubTaskBody, Task, lock};
-use orrery_base::{AlignedBuf, SqlState, World};
+use orrery_base::{AlignedBuf, SimHooks, SqlState};
 use orrery_drivers::{Driver, FileDriver, FileOptions, Nastiness, TestDriver};
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -136,7 +136,7 @@ fn threads_wake_each_other() {
         .map(|me| {
             let (driver, turn) = (driver.clone(), turn.clone());
             std::thread::spawn(move || {
-                driver.run(Task::new(World::quiet(), move |cx| async move {
+                driver.run(Task::new(SimHooks::quiet(), move |cx| async move {
                     for _ in 0..ROUND_COUNT {
                         std::future::poll_fn(|context| {
                             let mut turn = lock(&turn);
@@ -168,7 +168,7 @@ fn subtasks_run_on_other_threads_and_do_io() {
     let threads = Arc::new(Mutex::new(BTreeSet::new()));
     let round = || {
         let seen = threads.clone();
-        let results = driver.run(Task::new(World::quiet(), |cx| async move {
+        let results = driver.run(Task::new(SimHooks::quiet(), |cx| async move {
             let parts: Vec<SubTaskBody<u64>> = (0..64u64)
                 .map(|i| {
                     let seen = seen.clone();
@@ -198,7 +198,7 @@ fn a_timer_wakes_the_task() {
     let dir = tempfile::tempdir().unwrap();
     let driver = FileDriver::open(dir.path().join("db"), &options()).unwrap();
     let start = driver.now();
-    driver.run(Task::new(World::quiet(), |cx| async move {
+    driver.run(Task::new(SimHooks::quiet(), |cx| async move {
         let until = cx.now() + 20_000;
         std::future::poll_fn(|_| {
             if cx.now() >= until {

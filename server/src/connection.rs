@@ -124,7 +124,7 @@ impl Host for Client {
         }
         self.turn = self.server.turns.clone().try_acquire_owned().ok();
         if self.turn.is_none() {
-            self.turn = Some(Box::pin(self.server.wait_for_turn(self.is_superuser)).await?);
+            self.turn = Some(Box::pin(self.server.wait_for_admission(self.is_superuser)).await?);
         }
         Ok(())
     }

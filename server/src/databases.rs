@@ -311,7 +311,7 @@ impl Databases {
         let store = self.options.for_store(|| u64::from_le_bytes(platform.random()));
         let options = DatabaseOptions { store: StoreOptions { cluster, ..store }, name: Some(name.clone()) };
         let mut runner = Runner::new(platform.clone(), disk.clone());
-        let engine = runner.run(orrery_engine::Database::open(disk.world(), options)).await?;
+        let engine = runner.run(orrery_engine::Database::open(disk.hooks(), options)).await?;
         // Reads the catalog, from which the other databases know its owner.
         runner.run(engine.credentials(&name)).await?;
         let housekeeping = Arc::<tokio::sync::Mutex<()>>::default();

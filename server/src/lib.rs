@@ -5,13 +5,13 @@
 //! ([`system`]). Outside `system`: every `select!` is biased, no map is ordered by a hash, and time, threads and randomness come from
 //! the platform.
 
+mod attach;
 mod clients;
 pub mod cluster;
 mod config;
 mod connection;
 mod databases;
 mod http;
-mod joining;
 mod login;
 mod metrics;
 pub mod platform;

@@ -92,7 +92,7 @@ fn register_cluster(registry: &mut Registry, status: &ClusterStatus) {
     registry.register(
         "mended_pages",
         "Damaged pages that it has replaced",
-        ConstCounter::new(status.mended_page_count),
+        ConstCounter::new(status.repaired_page_count),
     );
     let lags = Labelled::<Gauge>::default();
     for (number, (matched, _)) in status.members.iter().filter_map(|it| Some((it.number, it.progress?))) {

@@ -41,7 +41,7 @@ pub struct Server {
     /// One for each session that may work at a time.
     pub(crate) turns: Arc<Semaphore>,
     /// A few more for superusers, who may have to end those that have the others.
-    reserved_turns: Arc<Semaphore>,
+    reserved_permits: Arc<Semaphore>,
     pub(crate) metrics: Metrics,
     pub(crate) started: orrery_base::time::Micros,
     pub(crate) tls: Option<Tls>,
@@ -73,7 +73,7 @@ impl Server {
             databases,
             clients: Arc::default(),
             turns: Arc::new(Semaphore::new(config.max_active)),
-            reserved_turns: Arc::new(Semaphore::new(RESERVED_COUNT)),
+            reserved_permits: Arc::new(Semaphore::new(RESERVED_COUNT)),
             metrics: Metrics::default(),
             started: platform.now(),
             tls,
@@ -157,15 +157,15 @@ impl Server {
     pub(crate) fn active_count(&self) -> usize {
         self.config.max_active + RESERVED_COUNT
             - self.turns.available_permits()
-            - self.reserved_turns.available_permits()
+            - self.reserved_permits.available_permits()
     }
 
     /// First come, first served. Errors: 53400 after `admission_timeout_seconds`.
-    pub(crate) async fn wait_for_turn(&self, is_superuser: bool) -> Result<OwnedSemaphorePermit> {
+    pub(crate) async fn wait_for_admission(&self, is_superuser: bool) -> Result<OwnedSemaphorePermit> {
         let turn = tokio::select! {
             biased;
             turn = self.turns.clone().acquire_owned() => turn.ok(),
-            turn = self.reserved_turns.clone().acquire_owned(), if is_superuser => turn.ok(),
+            turn = self.reserved_permits.clone().acquire_owned(), if is_superuser => turn.ok(),
             () = self.platform.sleep(Duration::from_secs(self.config.admission_timeout_seconds)) => None,
         };
         turn.ok_or_else(|| {

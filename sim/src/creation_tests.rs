@@ -1,11 +1,11 @@
 //! The making of a database is cut off twice, which the seeds seldom do.
 
 use crate::disk::{Disk, DiskFaults};
+use crate::simulator::{Pace, Simulator};
 use crate::trace::Trace;
-use crate::world::{Pace, SimWorld};
 use orrery_base::kv::Transaction;
 use orrery_base::task::{Task, lock};
-use orrery_base::{Cx, Result, TreeId, World};
+use orrery_base::{Cx, Result, SimHooks, TreeId};
 use orrery_store::{Store, TxnOptions};
 use std::sync::{Arc, Mutex};
 
@@ -18,16 +18,16 @@ async fn open_and_commit(cx: &Cx) -> Result<()> {
 }
 
 /// `None` unless it ends within so many steps.
-fn run(world: &mut SimWorld, step_count: u64) -> Option<Result<()>> {
+fn run(sim: &mut Simulator, step_count: u64) -> Option<Result<()>> {
     let slot = Arc::new(Mutex::new(None));
     let into = slot.clone();
-    let task = Task::new(World::shortening(), |cx| async move {
+    let task = Task::new(SimHooks::shortening(), |cx| async move {
         let outcome = open_and_commit(&cx).await;
         *lock(&into) = Some(outcome);
     });
-    world.spawn("first commit", task);
+    sim.spawn("first commit", task);
     (0..step_count).find_map(|_| {
-        world.step();
+        sim.step();
         lock(&slot).take()
     })
 }
@@ -36,13 +36,13 @@ fn run(world: &mut SimWorld, step_count: u64) -> Option<Result<()>> {
 fn a_database_opens_after_a_kill_in_its_making_and_a_power_cut() {
     for (kill, cut) in (0..20).flat_map(|kill| (0..50).map(move |cut| (kill, cut))) {
         let seed = kill * 100 + cut;
-        let mut world =
-            SimWorld::new(seed, Disk::new(seed, DiskFaults::default()), Pace::default(), Trace::new(false));
-        run(&mut world, kill);
-        world.kill();
-        run(&mut world, cut);
-        world.crash();
-        let outcome = run(&mut world, 10_000);
+        let mut sim =
+            Simulator::new(seed, Disk::new(seed, DiskFaults::default()), Pace::default(), Trace::new(false));
+        run(&mut sim, kill);
+        sim.kill();
+        run(&mut sim, cut);
+        sim.crash();
+        let outcome = run(&mut sim, 10_000);
         assert!(matches!(outcome, Some(Ok(()))), "killed at step {kill}, cut at {cut}: {outcome:?}");
     }
 }

@@ -263,7 +263,7 @@ impl History {
     }
 
     /// A row was read that says which write it replaced.
-    pub fn note_previous(&mut self, key: Key, value: ValueId, previous: Option<ValueId>) {
+    pub fn record_previous(&mut self, key: Key, value: ValueId, previous: Option<ValueId>) {
         self.previous.insert((key, value), previous);
     }
 

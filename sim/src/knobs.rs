@@ -3,7 +3,7 @@
 
 use crate::disk::DiskFaults;
 use crate::injure::Injury;
-use crate::world::Pace;
+use crate::simulator::Pace;
 use orrery_base::rng::Rng;
 use orrery_store::{Durability, StoreOptions};
 
@@ -43,14 +43,14 @@ pub struct Knobs {
     /// Ends in a thousand at which only the process dies, and the machine goes on.
     pub kill_per_mille: u64,
     /// Through which door.
-    pub door: Door,
+    pub workload: Workload,
     /// What transactions do.
     pub mix: Mix,
 }
 
 /// Where the workload enters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Door {
+pub enum Workload {
     /// The store's transactions.
     KeyValue,
     /// The engine's sessions.
@@ -63,19 +63,19 @@ pub enum Door {
     Cluster,
 }
 
-impl Door {
+impl Workload {
     /// All, with the names that the command line takes.
-    pub const ALL: &'static [(Door, &'static str)] = &[
-        (Door::KeyValue, "kv"),
-        (Door::Sql, "sql"),
-        (Door::Tuning, "tuning"),
-        (Door::Raft, "raft"),
-        (Door::Cluster, "cluster"),
+    pub const ALL: &'static [(Workload, &'static str)] = &[
+        (Workload::KeyValue, "kv"),
+        (Workload::Sql, "sql"),
+        (Workload::Tuning, "tuning"),
+        (Workload::Raft, "raft"),
+        (Workload::Cluster, "cluster"),
     ];
 
     /// The door of this name.
-    pub fn named(name: &str) -> Option<Door> {
-        Door::ALL.iter().find(|(_, known)| *known == name).map(|(door, _)| *door)
+    pub fn named(name: &str) -> Option<Workload> {
+        Workload::ALL.iter().find(|(_, known)| *known == name).map(|(workload, _)| *workload)
     }
 }
 
@@ -103,7 +103,7 @@ pub struct Mix {
     /// Statements in a thousand that roll back to one.
     pub rollback_to_per_mille: u64,
     /// Of the writes that may send those before them out of memory, how many in a thousand do. Through the key-value door only.
-    pub relief_per_mille: u64,
+    pub spill_per_mille: u64,
     /// Transactions in a thousand that roll back at their end.
     pub rollback_per_mille: u64,
     /// Locks in a thousand that do not wait.
@@ -156,7 +156,7 @@ impl Knobs {
         let rng = &mut Rng::fork(seed, "relief knobs");
         if knobs.store.spill_bytes_min > 0 && rng.chance(1, 2) {
             // Savepoints in the middle of what leaves memory together.
-            knobs.mix.relief_per_mille = 300;
+            knobs.mix.spill_per_mille = 300;
             (knobs.mix.savepoint_per_mille, knobs.mix.rollback_to_per_mille) = (300, 300);
         }
         let rng = &mut Rng::fork(seed, "watch knobs");
@@ -241,7 +241,7 @@ impl Knobs {
             clock_step_micros_max: 0,
             kill_per_mille: 0,
             mix: draw_mix(rng),
-            door: *rng.pick(&[Door::KeyValue, Door::Sql]),
+            workload: *rng.pick(&[Workload::KeyValue, Workload::Sql]),
         }
     }
 }
@@ -291,7 +291,7 @@ fn draw_mix(rng: &mut Rng) -> Mix {
         levels: [0; 3].map(|_| rng.range(1..5)),
         savepoint_per_mille: *rng.pick(&[0, 100, 300]),
         rollback_to_per_mille: *rng.pick(&[100, 300]),
-        relief_per_mille: 1000,
+        spill_per_mille: 1000,
         rollback_per_mille: *rng.pick(&[10, 100]),
         nowait_per_mille: *rng.pick(&[0, 50, 300]),
         table_lock_per_mille: *rng.pick(&[0, 10, 50]),

@@ -16,12 +16,12 @@ pub mod output;
 mod raft;
 pub mod report;
 pub mod seed;
+pub mod simulator;
 pub mod trace;
 pub mod watch;
 pub mod workload;
-pub mod world;
 
-pub use knobs::Door;
+pub use knobs::Workload;
 pub use output::Output;
 pub use report::{SeedOutcome, SeedReport, rerun_command};
 pub use seed::{SeedOptions, Trouble, run_seed};

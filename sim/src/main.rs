@@ -3,7 +3,7 @@
 
 use orrery_base::hash::hash64;
 use orrery_sim::{
-    Door, Output, SeedOptions, SeedReport, Trouble, canary_lives, rerun_command, run_seed, run_watched,
+    Output, SeedOptions, SeedReport, Trouble, Workload, canary_lives, rerun_command, run_seed, run_watched,
 };
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -45,7 +45,7 @@ struct Arguments {
     op_count_max: Option<u64>,
     without: Vec<Trouble>,
     probes: Vec<String>,
-    door: Option<Door>,
+    workload: Option<Workload>,
 }
 
 impl Arguments {
@@ -65,7 +65,8 @@ impl Arguments {
                 "--probes" => arguments.probes = read_lines(&value()?)?,
                 "--door" => {
                     let name = value()?;
-                    arguments.door = Some(Door::named(&name).ok_or(format!("there is no door {name:?}"))?);
+                    arguments.workload =
+                        Some(Workload::named(&name).ok_or(format!("there is no door {name:?}"))?);
                 }
                 "--twice" => arguments.twice = true,
                 "--trace" => arguments.trace = true,
@@ -87,8 +88,8 @@ impl Arguments {
     fn options(&self) -> SeedOptions {
         SeedOptions {
             keep_trace: self.trace,
-            plant: None,
-            door: self.door,
+            bug: None,
+            workload: self.workload,
             op_count_max: self.op_count_max,
             without: self.without.clone(),
             canary: false,

@@ -1,6 +1,6 @@
 //! What running a seed came to, and how it is said.
 
-use crate::knobs::Door;
+use crate::knobs::Workload;
 use crate::seed::{SeedOptions, Trouble};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -60,11 +60,11 @@ impl SeedReport {
 
 /// The command that runs the world of `seed` again. A cut-down world is for those who have the source at hand.
 pub fn rerun_command(seed: u64, options: &SeedOptions) -> String {
-    if options.op_count_max.is_none() && options.without.is_empty() && options.door.is_none() {
+    if options.op_count_max.is_none() && options.without.is_empty() && options.workload.is_none() {
         return format!("orrery sim --seed {seed}");
     }
     let mut command = format!("cargo run --release -p orrery-sim -- --seed {seed}");
-    for (_, name) in Door::ALL.iter().filter(|(door, _)| options.door == Some(*door)) {
+    for (_, name) in Workload::ALL.iter().filter(|(workload, _)| options.workload == Some(*workload)) {
         command += &format!(" --door {name}");
     }
     if let Some(max) = options.op_count_max {

@@ -13,17 +13,17 @@ use crate::check;
 use crate::disk::Disk;
 use crate::history::{History, Key, State, ValueId};
 use crate::injure::Injury;
-use crate::knobs::{Door, Knobs};
+use crate::knobs::{Knobs, Workload};
 use crate::report::{SeedOutcome, SeedReport};
+use crate::simulator::{ActorId, Simulator, Step};
 use crate::trace::Trace;
 use crate::workload::kv::{self, Log, Shared};
 use crate::workload::{Everything, interval, rows, schema, sql, tables};
-use crate::world::{ActorId, SimWorld, Step};
 use orrery_base::kv::{Isolation, KeyRange, ReadMode, Transaction};
 use orrery_base::rng::Rng;
+use orrery_base::sim_hooks::InjectedBug;
 use orrery_base::task::{Task, lock};
-use orrery_base::world::Plant;
-use orrery_base::{Cx, Error, Result, Timestamp, World};
+use orrery_base::{Cx, Error, Result, SimHooks, Timestamp};
 use orrery_engine::{Database, DatabaseOptions};
 use orrery_store::{Durability, Store, TxnOptions};
 use std::collections::BTreeMap;
@@ -36,10 +36,10 @@ use std::sync::{Arc, Mutex};
 pub struct SeedOptions {
     /// Keep the lines of the trace.
     pub keep_trace: bool,
-    /// The planted bug; none is planted without the feature `orrery-base/plants`.
-    pub plant: Option<Plant>,
+    /// The planted bug; none is planted without the feature `orrery-base/injected_bugs`.
+    pub bug: Option<InjectedBug>,
     /// Enter here, whatever the seed says.
-    pub door: Option<Door>,
+    pub workload: Option<Workload>,
     /// Run no more operations than this: shrinking.
     pub op_count_max: Option<u64>,
     /// Turn one source of trouble off: shrinking.
@@ -50,9 +50,9 @@ pub struct SeedOptions {
 
 /// Runs the world of one seed from beginning to end.
 pub fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
-    match options.door {
-        Some(Door::Raft) => return crate::raft::run_seed(seed, options),
-        Some(Door::Cluster) => return crate::cluster::run_seed(seed, options),
+    match options.workload {
+        Some(Workload::Raft) => return crate::raft::run_seed(seed, options),
+        Some(Workload::Cluster) => return crate::cluster::run_seed(seed, options),
         _ => {}
     }
     let mut run = Run::new(seed, options);
@@ -85,8 +85,8 @@ struct Run {
     seed: u64,
     knobs: Knobs,
     options: SeedOptions,
-    world: SimWorld,
-    hooks: Arc<World>,
+    sim: Simulator,
+    hooks: Arc<SimHooks>,
     rng: Rng,
     next_txn: u64,
     epoch: u64,
@@ -112,8 +112,8 @@ impl Run {
     fn new(seed: u64, options: &SeedOptions) -> Run {
         let mut knobs = Knobs::draw(seed);
         trouble::turn_off(&mut knobs, &options.without);
-        knobs.door = options.door.unwrap_or(knobs.door);
-        if knobs.door == Door::Tuning {
+        knobs.workload = options.workload.unwrap_or(knobs.workload);
+        if knobs.workload == Workload::Tuning {
             knobs.make_room_for_tuning();
         }
         if let Some(max) = options.op_count_max {
@@ -121,13 +121,13 @@ impl Run {
             knobs.epoch_count_min = 1;
         }
         let disk = Disk::new(seed, knobs.faults.clone());
-        let mut world = SimWorld::new(seed, disk, knobs.pace.clone(), Trace::new(options.keep_trace));
-        world.event("world", format_args!("{knobs:?}"));
+        let mut sim = Simulator::new(seed, disk, knobs.pace.clone(), Trace::new(options.keep_trace));
+        sim.event("world", format_args!("{knobs:?}"));
         Run {
             seed,
-            hooks: World::simulated(seed, knobs.buggify_per_mille, options.plant),
+            hooks: SimHooks::simulated(seed, knobs.buggify_per_mille, options.bug),
             options: options.clone(),
-            world,
+            sim,
             rng: Rng::fork(seed, "run"),
             next_txn: 1,
             epoch: 0,
@@ -140,7 +140,7 @@ impl Run {
     }
 
     fn run(&mut self) -> Result<(), Stop> {
-        if self.knobs.door == Door::Tuning {
+        if self.knobs.workload == Workload::Tuning {
             return self.run_tuning();
         }
         loop {
@@ -194,19 +194,19 @@ impl Run {
     fn try_recover(&mut self, crash_in: Option<u64>) -> Result<Option<Result<Recovered>>, Stop> {
         let slot: Slot<Recovered> = Arc::default();
         let (into, options) = (slot.clone(), self.knobs.store.clone());
-        let knobs = (self.knobs.door, self.knobs.mix.clone());
+        let knobs = (self.knobs.workload, self.knobs.mix.clone());
         let task = Task::new(self.hooks.clone(), |cx| async move {
             let answer = recover_task(&cx, options, knobs).await;
             *lock(&into) = Some(answer);
         });
-        let actor = self.world.spawn("recovery", task);
+        let actor = self.sim.spawn("recovery", task);
         let mut left = crash_in;
         loop {
             if left == Some(0) {
                 return Ok(None);
             }
             left = left.map(|left| left - 1);
-            match self.world.step() {
+            match self.sim.step() {
                 Step::Finished(id) if id == actor => break,
                 Step::Stuck | Step::Idle => return Err(Stop::Stuck("recovery waits for ever".into())),
                 _ => {}
@@ -225,7 +225,7 @@ impl Run {
         }
         let wrong = |what| Stop::Wrong(what);
         for (key, value, previous) in &recovered.previous {
-            self.log.history.note_previous(key.clone(), *value, *previous);
+            self.log.history.record_previous(key.clone(), *value, *previous);
         }
         let happened = check::durability::resolve(&self.log.history, &recovered.state).map_err(wrong)?;
         check::durability::settle(&mut self.log.history, &happened);
@@ -266,7 +266,7 @@ impl Run {
         let drains = self.rng.chance(1, 3);
         let closes = drains && self.epoch > 1 && self.rng.chance(1, 2);
         let injury_at = self.knobs.injury.filter(|_| !self.injured).map(|_| self.rng.below(steps));
-        let failed_syncs = self.world.disk.counts.sync_error_count;
+        let failed_syncs = self.sim.disk.counts.sync_error_count;
         let memtable_bytes = shared.store.stats().memtable_bytes;
         let mut step = 0;
         while step < steps {
@@ -289,7 +289,7 @@ impl Run {
                 self.count("sim: steps with a poisoned store", 1);
                 steps = steps.min(step + 200);
             }
-            match self.world.step() {
+            match self.sim.step() {
                 Step::Stuck | Step::Idle => return Err(self.stuck()),
                 Step::Finished(id) => {
                     if let Some((session, _)) = crew.actors.remove(&id) {
@@ -298,7 +298,7 @@ impl Run {
                 }
                 Step::Progress => self.maybe_drop_one(crew, shared),
             }
-            if self.world.disk.counts.sync_error_count > failed_syncs {
+            if self.sim.disk.counts.sync_error_count > failed_syncs {
                 lock(&shared.legal).sync_failed = true;
             }
         }
@@ -321,12 +321,12 @@ impl Run {
 
     /// The power goes, or the process alone.
     fn die(&mut self) {
-        let mut of_ends = Rng::fork(self.seed, &format!("end-{}", self.world.crash_count()));
+        let mut of_ends = Rng::fork(self.seed, &format!("end-{}", self.sim.crash_count()));
         if of_ends.chance(self.knobs.kill_per_mille, 1000) {
             self.count("sim: killed processes", 1);
-            self.world.kill();
+            self.sim.kill();
         } else {
-            self.world.crash();
+            self.sim.crash();
         }
     }
 
@@ -339,7 +339,7 @@ impl Run {
             let rng = Rng::fork(self.seed, &format!("schema-{}-{number}", self.epoch));
             let shared = shared.clone();
             let task = Task::new(self.hooks.clone(), move |cx| schema::run(cx, shared, rng, pause_max));
-            self.world.spawn("schema", task);
+            self.sim.spawn("schema", task);
         }
     }
 
@@ -353,17 +353,17 @@ impl Run {
         let disk_micros = 200 * (self.knobs.pace.disk_micros_max + self.knobs.pace.poll_micros_max);
         let (shared, interval_micros) = (shared.clone(), u64::from(ms) * 1000 + disk_micros);
         let task = Task::new(self.hooks.clone(), move |cx| interval::watch(cx, shared, interval_micros));
-        self.world.spawn("interval", task);
+        self.sim.spawn("interval", task);
     }
 
     fn start_housekeeping(&mut self, shared: &Arc<Shared>) {
         let shared = shared.clone();
         let task = Task::new(self.hooks.clone(), |cx| async move {
             if let Err(error) = shared.store.housekeeping(&cx).await {
-                kv::note_error(&shared, "housekeeping", &error);
+                kv::record_error(&shared, "housekeeping", &error);
             }
         });
-        self.world.spawn("housekeeping", task);
+        self.sim.spawn("housekeeping", task);
     }
 
     fn start_transaction(&mut self, crew: &mut Crew, shared: &Arc<Shared>, session: u64) {
@@ -371,11 +371,11 @@ impl Run {
         self.next_txn += 1;
         let rng = Rng::fork(self.seed, &format!("txn-{number}"));
         let hooks = self.hooks.clone();
-        let task = match self.knobs.door == Door::KeyValue {
+        let task = match self.knobs.workload == Workload::KeyValue {
             true => Task::new(hooks, |cx| kv::transaction(cx, shared, session, number, rng)),
             false => Task::new(hooks, |cx| sql::transaction(cx, shared, session, number, rng)),
         };
-        let id = self.world.spawn(format!("s{session}.t{number}"), task);
+        let id = self.sim.spawn(format!("s{session}.t{number}"), task);
         crew.actors.insert(id, (session, number));
     }
 
@@ -387,8 +387,8 @@ impl Run {
         let ids: Vec<_> = crew.actors.keys().copied().collect();
         let Some(&id) = (!ids.is_empty()).then(|| self.rng.pick(&ids)) else { return };
         let (session, number) = crew.actors.remove(&id).expect("picked from the crew");
-        kv::note_dropped(shared, number);
-        self.world.drop_actor(id);
+        kv::record_dropped(shared, number);
+        self.sim.drop_actor(id);
         self.count("sim: task dropped in the middle", 1);
         self.start_transaction(crew, shared, session);
     }
@@ -404,16 +404,16 @@ impl Run {
                 kv::pause(&cx, rng.range(1..pause_max)).await;
                 let acked = lock(&shared.log).history.newest_acked;
                 match shared.store.checkpoint(&cx).await {
-                    Ok(_) => kv::note_durable(&shared, acked),
-                    Err(error) => kv::note_error(&shared, "checkpoint", &error),
+                    Ok(_) => kv::record_durable(&shared, acked),
+                    Err(error) => kv::record_error(&shared, "checkpoint", &error),
                 }
             }
         });
-        self.world.spawn("checkpointer", task);
+        self.sim.spawn("checkpointer", task);
     }
 
     fn stuck(&self) -> Stop {
-        Stop::Stuck(format!("these wait for ever: {}", self.world.waiting_names().join(", ")))
+        Stop::Stuck(format!("these wait for ever: {}", self.sim.waiting_names().join(", ")))
     }
 
     fn count(&mut self, name: &'static str, times: u64) {
@@ -421,14 +421,14 @@ impl Run {
     }
 
     fn report(mut self, outcome: SeedOutcome) -> SeedReport {
-        let disk = self.world.disk.counts.clone();
+        let disk = self.sim.disk.counts.clone();
         let mut reached = std::mem::take(&mut self.counts);
         reached.extend([
-            ("sim: crashes", self.world.crash_count()),
+            ("sim: crashes", self.sim.crash_count()),
             ("sim: epochs", self.epoch),
             ("sim: operations", self.log.op_count),
-            ("sim: steps", self.world.step_count()),
-            ("sim: virtual milliseconds", self.world.elapsed() / 1000),
+            ("sim: steps", self.sim.step_count()),
+            ("sim: virtual milliseconds", self.sim.elapsed() / 1000),
             ("sim: transactions", self.next_txn - 1),
             ("disk: failed requests", disk.error_count),
             ("disk: failed syncs", disk.sync_error_count),
@@ -441,8 +441,8 @@ impl Run {
         ]);
         reached.extend(self.hooks.probes());
         reached.retain(|_, count| *count > 0);
-        self.world.event("world", format_args!("{outcome:?}"));
-        let trace = std::mem::replace(&mut self.world.trace, Trace::new(false));
+        self.sim.event("world", format_args!("{outcome:?}"));
+        let trace = std::mem::replace(&mut self.sim.trace, Trace::new(false));
         SeedReport {
             seed: self.seed,
             trace_hash: trace.hash(),
@@ -467,12 +467,12 @@ const MEMORY_CHECK_STEPS: u64 = 64;
 async fn recover_task(
     cx: &Cx,
     options: orrery_store::StoreOptions,
-    knobs: (Door, crate::knobs::Mix),
+    knobs: (Workload, crate::knobs::Mix),
 ) -> Result<Recovered> {
-    let (door, mix) = knobs;
-    if door == Door::Sql {
+    let (workload, mix) = knobs;
+    if workload == Workload::Sql {
         let db = cx
-            .run(Database::open(cx.world().clone(), DatabaseOptions { store: options, ..Default::default() }))
+            .run(Database::open(cx.hooks().clone(), DatabaseOptions { store: options, ..Default::default() }))
             .await?;
         check_structure(cx, db.store()).await?;
         let tables::Contents { state, previous, snapshot } = tables::read_all(cx, &db, &mix).await?;

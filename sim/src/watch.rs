@@ -1,7 +1,7 @@
 //! What keeps an eye on the worlds themselves: a world that never gives its thread back, and a canary: a world with a wrong row in it,
 //! which the checkers must find.
 
-use crate::knobs::Door;
+use crate::knobs::Workload;
 use crate::report::{SeedOutcome, SeedReport};
 use crate::seed::{SeedOptions, run_seed};
 use std::collections::BTreeMap;
@@ -12,8 +12,8 @@ use std::time::Duration;
 ///
 /// The clock is the wall's, so the slowest seed must end well within this on a slow and busy machine. A tuning world has real tables and
 /// plans, and takes many times as long as the others.
-fn patience(door: Option<Door>) -> Duration {
-    Duration::from_secs(if door == Some(Door::Tuning) { 600 } else { 60 })
+fn patience(workload: Option<Workload>) -> Duration {
+    Duration::from_secs(if workload == Some(Workload::Tuning) { 600 } else { 60 })
 }
 
 /// Runs a seed on a thread of its own, which is left behind if it never ends.
@@ -24,7 +24,7 @@ pub fn run_watched(seed: u64, options: &SeedOptions) -> SeedReport {
         // Nobody listens any more when it took too long.
         drop(sender.send(run_seed(seed, &its_options)));
     });
-    let patience = patience(options.door);
+    let patience = patience(options.workload);
     receiver.recv_timeout(patience).unwrap_or_else(|_| SeedReport {
         seed,
         trace_hash: 0,

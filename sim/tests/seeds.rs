@@ -1,14 +1,14 @@
 //! Whole worlds: seeds that once found something, and the promise that a seed is one run.
 
-use orrery_sim::{Door, SeedOptions, SeedOutcome, canary_lives, run_seed};
+use orrery_sim::{SeedOptions, SeedOutcome, Workload, canary_lives, run_seed};
 
 /// The lines of `tests/seeds/found.txt`: a seed and a door.
-fn found() -> Vec<(u64, Door)> {
+fn found() -> Vec<(u64, Workload)> {
     let text = include_str!("../../tests/seeds/found.txt");
     let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
     let parse = |line: &str| {
-        let (seed, door) = line.split_once(' ').expect("a seed and a door");
-        (seed.parse().expect("a seed"), Door::named(door.trim()).expect("a door"))
+        let (seed, workload) = line.split_once(' ').expect("a seed and a door");
+        (seed.parse().expect("a seed"), Workload::named(workload.trim()).expect("a door"))
     };
     lines.filter(|line| !line.is_empty()).map(parse).collect()
 }
@@ -16,8 +16,8 @@ fn found() -> Vec<(u64, Door)> {
 #[test]
 fn seeds_that_found_something_pass() {
     assert!(!found().is_empty());
-    for (seed, door) in found() {
-        let report = run_seed(seed, &SeedOptions { door: Some(door), ..SeedOptions::default() });
+    for (seed, workload) in found() {
+        let report = run_seed(seed, &SeedOptions { workload: Some(workload), ..SeedOptions::default() });
         assert_eq!(report.outcome, SeedOutcome::Pass, "{report}");
     }
 }

@@ -6,7 +6,7 @@
 #![allow(unsafe_code, reason = "an exported symbol needs `#[unsafe(no_mangle)]`")]
 
 use orrery_base::disk::DiskReply;
-use orrery_base::{Error, Result, World};
+use orrery_base::{Error, Result, SimHooks};
 use orrery_engine::{Database, DatabaseOptions, Execution, Session, Task};
 use std::task::{Poll, Waker};
 
@@ -25,7 +25,7 @@ pub extern "C" fn orrery_probe(seed: u64) -> u64 {
 
 /// Goes through every door: open, statements, results, the chores, close.
 fn visit(seed: u64) -> Result<u64> {
-    let db = drive(Database::open(World::quiet(), DatabaseOptions::default()), seed)?;
+    let db = drive(Database::open(SimHooks::quiet(), DatabaseOptions::default()), seed)?;
     let session = db.session();
     let rows = statements(&session, seed)?;
     drive(db.housekeeping(), seed)?;

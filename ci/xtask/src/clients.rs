@@ -1,8 +1,8 @@
 //! `cargo xtask clients`: PostgreSQL's real clients against `orrery serve` (`tests/clients`), and the linters of the scripts around the
 //! server. What they need is installed once below the target directory, or from Debian.
 
+use crate::bindings::{javascript, python, target_folder};
 use crate::command::{Failure, Outcome, program};
-use crate::doors::{javascript, python, target_folder};
 use crate::wasm::package::{copy, copy_files};
 use crate::{npm, tools};
 use std::path::{Path, PathBuf};

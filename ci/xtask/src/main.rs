@@ -4,10 +4,10 @@
 //! It deliberately depends on none of our packages, so that it builds when they do not, and it never edits a source
 //! file except where a command says so (`tidy --shrink` lowers `ci/ratchet.txt`).
 
+mod bindings;
 mod cargo_deny;
 mod clients;
 mod command;
-mod doors;
 mod metadata;
 mod npm;
 mod step;
@@ -70,15 +70,15 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         ("tidy", []) => tidy::run(),
         ("tidy", [flag]) if flag == "--shrink" => tidy::shrink(),
         ("deny", []) => cargo_deny::run(),
-        ("doors", []) => doors::run(),
-        ("doors", [door]) if door == "c" => doors::c::run(),
-        ("doors", [door]) if door == "python" => doors::python::run(),
-        ("doors", [door]) if door == "node" => doors::javascript::node(),
-        ("doors", [door]) if door == "browser" => doors::javascript::browser(),
-        ("doors", [door]) if door == "quick" => doors::javascript::run_quickly(),
+        ("doors", []) => bindings::run(),
+        ("doors", [binding]) if binding == "c" => bindings::c::run(),
+        ("doors", [binding]) if binding == "python" => bindings::python::run(),
+        ("doors", [binding]) if binding == "node" => bindings::javascript::node(),
+        ("doors", [binding]) if binding == "browser" => bindings::javascript::browser(),
+        ("doors", [binding]) if binding == "quick" => bindings::javascript::run_quickly(),
         ("chaos", rest) => test::chaos(&rest.iter().map(String::as_str).collect::<Vec<_>>()),
         ("clients", rest) => clients::run(rest),
-        ("header", []) => doors::header::update(),
+        ("header", []) => bindings::header::update(),
         ("wasm", []) => match wasm::run()? {
             Outcome::Passed => wasm::package::run(),
             skipped => Ok(skipped),
@@ -89,10 +89,10 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
             cargo(&["run", "--locked", "-p", "orrery-sim", "--bin", "orrery-sim", "--"]).args(rest).run()
         }
         ("fuzz", rest) => cargo(&["run", "--locked", "--bin", "orrery-fuzz", "--"]).args(rest).run(),
-        ("bench-js", []) => doors::javascript::bench(),
+        ("bench-js", []) => bindings::javascript::bench(),
         ("bench", rest) => cargo(BENCH).args(rest).run(),
         ("train", []) => {
-            let samples = [doors::target_folder().join("plan-samples.jsonl")];
+            let samples = [bindings::target_folder().join("plan-samples.jsonl")];
             cargo(BENCH).args(["--samples"]).args(&samples).run()?;
             let train = cargo(&["run", "--locked", "--manifest-path", "train/Cargo.toml", "--"]);
             train.args(&samples).args(["--out", "core/learn/model.bin"]).run()

@@ -3,8 +3,8 @@
 use std::fs;
 use std::path::PathBuf;
 
+use crate::bindings::target_folder;
 use crate::command::{Failure, program};
-use crate::doors::target_folder;
 use crate::wasm::package::copy;
 
 /// Whether Node and npm are here.

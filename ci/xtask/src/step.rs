@@ -3,8 +3,8 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::bindings::target_folder;
 use crate::command::{Failure, Outcome, Program, cargo, is_ci};
-use crate::doors::target_folder;
 
 /// One row of the step table.
 pub struct Step {

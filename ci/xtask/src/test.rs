@@ -4,7 +4,7 @@
 
 use crate::command::{Failure, Outcome, cargo, program, repository_root};
 use crate::step::{Step, run_all, run_one};
-use crate::{cargo_deny, clients, doors, tidy, tools, wasm};
+use crate::{bindings, cargo_deny, clients, tidy, tools, wasm};
 
 const STEPS: &[Step] = &[
     Step { name: "format", is_slow: false, may_lack_tools: false, run: format },
@@ -20,13 +20,13 @@ const STEPS: &[Step] = &[
     Step { name: "corpora, in part", is_slow: false, may_lack_tools: true, run: corpora_in_part },
     Step { name: "wasm", is_slow: false, may_lack_tools: false, run: wasm::run_quickly },
     Step { name: "wasm: traces", is_slow: false, may_lack_tools: true, run: wasm::traces::run },
-    Step { name: "door: C", is_slow: false, may_lack_tools: true, run: doors::c::run },
-    Step { name: "door: Python", is_slow: false, may_lack_tools: true, run: doors::python::run },
+    Step { name: "door: C", is_slow: false, may_lack_tools: true, run: bindings::c::run },
+    Step { name: "door: Python", is_slow: false, may_lack_tools: true, run: bindings::python::run },
     Step {
         name: "doors: Node, browser",
         is_slow: false,
         may_lack_tools: true,
-        run: doors::javascript::run_quickly,
+        run: bindings::javascript::run_quickly,
     },
     Step { name: "clients", is_slow: false, may_lack_tools: true, run: || clients::run(&[]) },
     // The long ones early, so that the lanes end together.
@@ -39,7 +39,7 @@ const STEPS: &[Step] = &[
     },
     Step { name: "plants, all", is_slow: true, may_lack_tools: false, run: hunt_all },
     Step { name: "corpora", is_slow: true, may_lack_tools: false, run: corpora },
-    Step { name: "doors, as shipped", is_slow: true, may_lack_tools: true, run: doors::javascript::run },
+    Step { name: "doors, as shipped", is_slow: true, may_lack_tools: true, run: bindings::javascript::run },
     Step { name: "fuzz at length", is_slow: true, may_lack_tools: false, run: fuzz_at_length },
     Step { name: "chaos at length", is_slow: true, may_lack_tools: false, run: chaos_at_length },
     Step { name: "slow tests", is_slow: true, may_lack_tools: false, run: slow_tests },
@@ -89,8 +89,8 @@ fn slow_tests() -> Result<Outcome, Failure> {
 /// Fixed seeds, each twice; `sim/tests` replays those that once found something.
 fn simulate() -> Result<Outcome, Failure> {
     let sim = || cargo(&["run", "--locked", "--bin", "orrery-sim", "--", "--twice"]);
-    for (door, count) in [("tuning", "10"), ("raft", "200"), ("cluster", "30")] {
-        sim().args(["--door", door, "--seeds", count]).run()?;
+    for (binding, count) in [("tuning", "10"), ("raft", "200"), ("cluster", "30")] {
+        sim().args(["--door", binding, "--seeds", count]).run()?;
     }
     sim().args(["--seeds", "200"]).run()
 }
@@ -104,18 +104,18 @@ fn simulate_at_length() -> Result<Outcome, Failure> {
 }
 
 fn simulate_clusters_at_length() -> Result<Outcome, Failure> {
-    let sim = |door| cargo(&["run", "--locked", "--release", "-p", "orrery-sim", "--", "--door", door]);
+    let sim = |binding| cargo(&["run", "--locked", "--release", "-p", "orrery-sim", "--", "--door", binding]);
     sim("raft").args(["--seeds", "20000", "--probes", "tests/seeds/raft-probes.txt"]).run()?;
     sim("cluster").args(["--seeds", "5000", "--probes", "tests/seeds/cluster-probes.txt"]).run()
 }
 
 /// The bugs that most seeds would find.
 fn hunt_quickly() -> Result<Outcome, Failure> {
-    cargo(&["run", "--locked", "-p", "orrery-plants", "--", "--quick"]).run()
+    cargo(&["run", "--locked", "-p", "orrery-mutation", "--", "--quick"]).run()
 }
 
 fn hunt_all() -> Result<Outcome, Failure> {
-    cargo(&["run", "--locked", "--release", "-p", "orrery-plants"]).run()
+    cargo(&["run", "--locked", "--release", "-p", "orrery-mutation"]).run()
 }
 
 /// The parts of the core where threads share memory.
@@ -138,7 +138,7 @@ pub fn chaos(arguments: &[&str]) -> Result<Outcome, Failure> {
             "orrery-chaos",
             "--target-dir",
         ]);
-        run = run.args([doors::target_folder().join("madsim")]);
+        run = run.args([bindings::target_folder().join("madsim")]);
     }
     run.args(["--"]).args(arguments).run()
 }

@@ -163,8 +163,8 @@ pub trait RowSink: Send {
 /// Rows of one [`RowSink::rows`] call, at most.
 pub const SINK_ROW_COUNT_MAX: usize = 256;
 
-/// Keys of one [`Transaction::foresee`] call, at most: what the processor can ask memory for at once.
-pub const FORESEEN_COUNT_MAX: usize = 16;
+/// Keys of one [`Transaction::prefetch_keys`] call, at most: what the processor can ask memory for at once.
+pub const PREFETCH_KEY_COUNT_MAX: usize = 16;
 
 /// Whether a sink wants more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -315,9 +315,9 @@ pub trait Transaction: Send + Sync {
         Ok(None)
     }
 
-    /// Says which keys are looked for next, at most [`FORESEEN_COUNT_MAX`]: one after the other they would wait for memory, together
+    /// Says which keys are looked for next, at most [`PREFETCH_KEY_COUNT_MAX`]: one after the other they would wait for memory, together
     /// they wait once. A hint; it changes nothing but speed.
-    fn foresee(&self, tree: TreeId, keys: &[&[u8]]) {
+    fn prefetch_keys(&self, tree: TreeId, keys: &[&[u8]]) {
         let _ = (tree, keys);
     }
 
@@ -378,22 +378,22 @@ pub trait Transaction: Send + Sync {
     /// Drops the whole tree at commit. The caller holds an `AccessExclusive` lock on its table.
     fn drop_tree(&self, tree: TreeId) -> Result<()>;
 
-    /// Whether the write set should leave memory ([`Transaction::relieve`]), or row locks should become one table lock
-    /// ([`Transaction::cover_rows`]).
-    fn wants_relief(&self) -> bool {
+    /// Whether the write set should leave memory ([`Transaction::spill_writes`]), or row locks should become one table lock
+    /// ([`Transaction::escalate_locks`]).
+    fn needs_spill_or_escalation(&self) -> bool {
         false
     }
 
     /// If the transaction has very many row locks and an `Exclusive` lock on this table can be had at once, takes that: from then on, until
     /// it is rolled back to before, row locks in these trees, which are the table's, are as good as held. Whoever locks rows of the table holds a table lock that this one keeps out.
-    fn cover_rows(&self, table: TreeId, trees: &[TreeId]) -> Result<()> {
+    fn escalate_locks(&self, table: TreeId, trees: &[TreeId]) -> Result<()> {
         let _ = (table, trees);
         Ok(())
     }
 
     /// Writes the write set out if it has grown large. To be called now and then by whoever writes much, between writes. Errors:
     /// 53100, the disk's; the writes stay where they are, and more may follow until the budget is used up.
-    fn relieve<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+    fn spill_writes<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         let _ = cx;
         Box::pin(async { Ok(()) })
     }

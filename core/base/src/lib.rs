@@ -3,7 +3,7 @@
 //! Nothing here does I/O, reads a clock or draws entropy (L1, L2): this crate only names things. It holds the error
 //! type with its SQLSTATE codes, ids and timestamps, the seeded generator and the one hash function, the task
 //! machinery by which the core asks the world for disk requests ([`task`], [`disk`]), the key-value traits at which
-//! SQL meets the store ([`kv`]), and the hooks by which the simulator looks inside ([`world`]).
+//! SQL meets the store ([`kv`]), and the hooks by which the simulator looks inside ([`sim_hooks`]).
 
 pub mod buf;
 pub mod codec;
@@ -16,14 +16,14 @@ pub mod kv;
 pub mod limits;
 pub mod prefetch;
 pub mod rng;
+pub mod sim_hooks;
 mod sync;
 pub mod task;
 pub mod time;
-pub mod world;
 
 pub use buf::AlignedBuf;
 pub use error::{Duty, Error, Result, SqlState, Subject};
 pub use ids::{PageNo, PagePtr, TreeId, TxnId};
+pub use sim_hooks::SimHooks;
 pub use task::{BoxFuture, Cx};
 pub use time::Timestamp;
-pub use world::World;

@@ -2,8 +2,8 @@
 
 use crate::observe::auto_analyze::{self, ChangedRows};
 use crate::observe::cluster;
-use crate::observe::live::Sessions;
 use crate::observe::statements::Statements;
+use crate::observe::system_views::Sessions;
 use crate::session::Session;
 use crate::session::channels::Listeners;
 use crate::session::schema::SchemaCache;
@@ -16,7 +16,7 @@ use crate::tuning::{self, Tuner};
 use orrery_base::disk::{DiskOp, FileId};
 use orrery_base::gauge::Gauge;
 use orrery_base::task::{Task, lock};
-use orrery_base::{Cx, Result, TreeId, World};
+use orrery_base::{Cx, Result, SimHooks, TreeId};
 use orrery_store::{CheckFinding, CheckSummary, Store, StoreOptions, StoreStats};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -50,7 +50,7 @@ pub(crate) struct Inner {
     pub(crate) tuner: Arc<Tuner>,
     /// What sorts and hash tables hold.
     pub(crate) work: Arc<Gauge>,
-    pub(crate) world: Arc<World>,
+    pub(crate) hooks: Arc<SimHooks>,
     /// See `StoreOptions::seed`.
     pub(crate) seed: u64,
     next_session: AtomicU64,
@@ -90,8 +90,8 @@ impl Inner {
 impl Database {
     /// Opens, makes or recovers a database on the files that the polling driver stands for. Errors: XX001 for damage, the
     /// disk's refusals.
-    pub fn open(world: Arc<World>, options: DatabaseOptions) -> Task<Result<Database>> {
-        Task::new(world.clone(), move |cx| async move {
+    pub fn open(hooks: Arc<SimHooks>, options: DatabaseOptions) -> Task<Result<Database>> {
+        Task::new(hooks.clone(), move |cx| async move {
             let seed = options.store.seed;
             let store = Store::open(&cx, options.store).await?;
             let statements = Arc::<Statements>::default();
@@ -109,7 +109,7 @@ impl Database {
                 statements,
                 tuner,
                 work: Arc::default(),
-                world,
+                hooks,
                 seed,
                 next_session: AtomicU64::new(1),
                 next_temp_file: AtomicU64::new(1),
@@ -143,20 +143,20 @@ impl Database {
     }
 
     /// The world's hooks.
-    pub fn world(&self) -> &Arc<World> {
-        &self.0.world
+    pub fn hooks(&self) -> &Arc<SimHooks> {
+        &self.0.hooks
     }
 
     /// The one long-running task a driver keeps polling beside the sessions: checkpoints, interval syncs, log segments made
     /// ahead of use, statistics, self-tuning's rounds. It ends when the store is closed.
     pub fn housekeeping(&self) -> Task<Result<()>> {
         let db = self.0.clone();
-        Task::new(self.0.world.clone(), move |cx| async move {
-            let mut chores = db.store.housekeeping(&cx);
+        Task::new(self.0.hooks.clone(), move |cx| async move {
+            let mut background_tasks = db.store.housekeeping(&cx);
             let mut statistics = std::pin::pin!(auto_analyze::keep(&db, &cx));
             let mut rounds = std::pin::pin!(tuning::keep(&db, &cx));
             std::future::poll_fn(|context| {
-                let end = chores.as_mut().poll(context);
+                let end = background_tasks.as_mut().poll(context);
                 if end.is_pending() {
                     let _never_end = (statistics.as_mut().poll(context), rounds.as_mut().poll(context));
                 }
@@ -169,13 +169,13 @@ impl Database {
     /// Folds the memtable into the trees. Statistics follow with the next housekeeping.
     pub fn checkpoint(&self) -> Task<Result<()>> {
         let store = self.0.store.clone();
-        Task::new(self.0.world.clone(), move |cx| async move { store.checkpoint(&cx).await.map(drop) })
+        Task::new(self.0.hooks.clone(), move |cx| async move { store.checkpoint(&cx).await.map(drop) })
     }
 
     /// Walks every page, holds every row against its indexes, and says what is wrong where (I8).
     pub fn check(&self) -> Task<Result<(CheckSummary, Vec<CheckFinding>)>> {
         let store = self.0.store.clone();
-        Task::new(self.0.world.clone(), move |cx| async move {
+        Task::new(self.0.hooks.clone(), move |cx| async move {
             let mut findings = Vec::new();
             let mut summary = store.check(&cx, &mut |finding| findings.push(finding)).await?;
             check::tables(&cx, &store, &mut findings).await?;
@@ -188,7 +188,7 @@ impl Database {
     /// the same state, whatever machine and driver made it. Reads everything.
     pub fn state_hash(&self, others: Vec<TreeId>) -> Task<Result<u64>> {
         let store = self.0.store.clone();
-        Task::new(self.0.world.clone(), move |cx| async move {
+        Task::new(self.0.hooks.clone(), move |cx| async move {
             state_hash::state_hash(&cx, &store, &others).await
         })
     }
@@ -199,13 +199,13 @@ impl Database {
         let db = self.0.clone();
         self.0
             .has_temp_trash()
-            .then(|| Task::new(self.0.world.clone(), move |cx| async move { db.empty_temp_trash(&cx) }))
+            .then(|| Task::new(self.0.hooks.clone(), move |cx| async move { db.empty_temp_trash(&cx) }))
     }
 
     /// Closes cleanly. Sessions still open get 57P03 afterwards.
     pub fn close(&self) -> Task<Result<()>> {
         let db = self.0.clone();
-        Task::new(self.0.world.clone(), move |cx| async move {
+        Task::new(self.0.hooks.clone(), move |cx| async move {
             // Numbers that cannot be given back are lost, as after a crash; the store is closed all the same.
             // A cluster's node might wait for its quorum.
             let given_back = match db.store.is_poisoned() || db.store.member().is_some() {

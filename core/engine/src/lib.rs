@@ -16,10 +16,10 @@ mod tuning;
 pub use database::{Database, DatabaseOptions};
 pub use observe::describe::{
     CheckDescription, ColumnDescription, IdentityDescription, IndexDescription, StatementDescription,
-    TableDescription, live_relations,
+    TableDescription, describe_system_views,
 };
 pub use session::Session;
-pub use session::joined::Parser;
+pub use session::attached::Parser;
 pub use session::login::Credentials;
 pub use session::mailbox::{Mailbox, Notification};
 pub use session::served::Described;
@@ -31,7 +31,7 @@ pub use statement::point::PointStep;
 pub use statement::result::{Execution, Rows, Tag};
 pub use tools::backup::{BackupSource, Piece};
 pub use tools::export::{SchemaScript, TableRows};
-pub use tools::salvage::{MendedTable, Salvage};
+pub use tools::salvage::{RepairedTable, Salvage};
 
 pub use orrery_base::task::{Cancel, IoRequest, SubTask, Task};
 pub use orrery_exec::MemoryQuota;

@@ -17,7 +17,7 @@ use orrery_base::kv::KeyRange;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result};
 use orrery_expr::eval::subquery::{Answers, Key, Probe, Question, any, too_many_rows};
-use orrery_expr::functions::{EvalContext, SequenceRequest, not_yet_defined};
+use orrery_expr::functions::{Effect, EvalContext, not_yet_defined};
 use orrery_plan::nodes::node_count;
 use orrery_plan::{BatchedSubquery, Plan, PlanNode};
 use orrery_types::columns::{array_of, datum_at};
@@ -220,12 +220,12 @@ impl Shared {
     }
 
     /// Does what an evaluation asks of a sequence.
-    async fn sequence(&self, cx: &Cx, request: &SequenceRequest) -> Result<Vec<i64>> {
+    async fn sequence(&self, cx: &Cx, request: &Effect) -> Result<Vec<i64>> {
         let environment = &self.context.environment;
         let session = environment.session_sequences();
         let undefined = |name: Option<String>| not_yet_defined(name.as_deref());
         Ok(match request {
-            SequenceRequest::Next(sequence, count) => {
+            Effect::Next(sequence, count) => {
                 let runs = environment.reserve(cx, *sequence, *count).await?;
                 let step = environment.sequence_step(*sequence);
                 let values: Vec<i64> = runs
@@ -237,16 +237,16 @@ impl Shared {
                 }
                 values
             }
-            SequenceRequest::Current(sequence) => {
+            Effect::Current(sequence) => {
                 let name = || Some(environment.sequence_name(*sequence));
                 vec![session.current(*sequence).ok_or_else(|| undefined(name()))?]
             }
-            SequenceRequest::Advisory(call) => environment.advisory(cx, call).await?,
-            SequenceRequest::Signals(signals) => {
+            Effect::Advisory(call) => environment.advisory(cx, call).await?,
+            Effect::Signals(signals) => {
                 signals.iter().map(|it| environment.signal(it).map(i64::from)).collect::<Result<_>>()?
             }
-            SequenceRequest::Last => vec![session.last().ok_or_else(|| undefined(None))?],
-            SequenceRequest::Set(sequence, values) => {
+            Effect::Last => vec![session.last().ok_or_else(|| undefined(None))?],
+            Effect::Set(sequence, values) => {
                 environment.set_value(cx, *sequence, values).await?;
                 for (value, _) in values.iter().filter(|it| it.1) {
                     session.set(*sequence, *value);

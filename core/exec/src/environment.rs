@@ -5,7 +5,7 @@ use orrery_base::gauge::Gauge;
 use orrery_base::task::BoxFuture;
 use orrery_base::{Cx, Error, Result};
 use orrery_expr::functions::{AdvisoryCall, Run, Signal};
-use orrery_plan::Live;
+use orrery_plan::SystemViewKind;
 use orrery_types::catalog::Sequence;
 use orrery_types::datum::Datum;
 use std::sync::Arc;
@@ -57,13 +57,13 @@ pub trait Signals: Send + Sync {
 }
 
 /// What the database tells of itself while it runs.
-pub trait LiveRelations: Send + Sync {
+pub trait SystemViews: Send + Sync {
     /// Rows of a relation of the running database, part by part, from part 0 on; `None` behind the last. Columns that are not
     /// `wanted` may be NULL. Suspends. Errors: those of whoever knows them.
-    fn live_rows<'a>(
+    fn system_view_rows<'a>(
         &'a self,
         _cx: &'a Cx,
-        _what: Live,
+        _what: SystemViewKind,
         _wanted: &'a [usize],
         _part: u64,
     ) -> BoxFuture<'a, Result<Option<Vec<Vec<Datum>>>>> {
@@ -106,6 +106,6 @@ pub trait WorkSpace: Send + Sync {
 }
 
 /// All of it.
-pub trait Environment: SequenceSource + AdvisoryLocks + Signals + LiveRelations + WorkSpace {}
+pub trait Environment: SequenceSource + AdvisoryLocks + Signals + SystemViews + WorkSpace {}
 
-impl<T: SequenceSource + AdvisoryLocks + Signals + LiveRelations + WorkSpace> Environment for T {}
+impl<T: SequenceSource + AdvisoryLocks + Signals + SystemViews + WorkSpace> Environment for T {}

@@ -5,7 +5,7 @@ use super::query::{Operator, Place, Shared};
 use super::scan::{Ranges, RowDecoder, column_type, get};
 use super::{Batch, ExecContext};
 use arrow_array::{ArrayRef, BooleanArray, UInt32Array};
-use orrery_base::kv::{FORESEEN_COUNT_MAX, Flow, Lookup, ReadMode, RowRef, RowSink, Scan};
+use orrery_base::kv::{Flow, Lookup, PREFETCH_KEY_COUNT_MAX, ReadMode, RowRef, RowSink, Scan};
 use orrery_base::limits::BATCH_ROW_COUNT;
 use orrery_base::prefetch::Ahead;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, TreeId};
@@ -119,8 +119,8 @@ impl RowSink for First {
 }
 
 /// Says which keys are looked for next, as many as can be said at once.
-fn foresee<'k>(context: &ExecContext, tree: TreeId, next: impl Iterator<Item = &'k [u8]>) {
-    let mut keys: [&[u8]; FORESEEN_COUNT_MAX] = [&[]; FORESEEN_COUNT_MAX];
+fn prefetch_keys<'k>(context: &ExecContext, tree: TreeId, next: impl Iterator<Item = &'k [u8]>) {
+    let mut keys: [&[u8]; PREFETCH_KEY_COUNT_MAX] = [&[]; PREFETCH_KEY_COUNT_MAX];
     let mut count = 0;
     for (place, key) in keys.iter_mut().zip(next) {
         *place = key;
@@ -128,15 +128,15 @@ fn foresee<'k>(context: &ExecContext, tree: TreeId, next: impl Iterator<Item = &
     }
     // A single one waits as long either way.
     if count > 1 {
-        context.txn.foresee(tree, &keys[..count]);
+        context.txn.prefetch_keys(tree, &keys[..count]);
     }
 }
 
 /// Fetches rows by primary key, in order. Errors: XX002 when an entry has no row.
 async fn fetch(cx: &Cx, context: &ExecContext, table: &Table, keys: &Arena, rows: &mut Arena) -> Result<()> {
     for index in 0..keys.len() {
-        if index % FORESEEN_COUNT_MAX == 0 {
-            foresee(context, table.tree, (index..keys.len()).map(|index| keys.get(index)));
+        if index % PREFETCH_KEY_COUNT_MAX == 0 {
+            prefetch_keys(context, table.tree, (index..keys.len()).map(|index| keys.get(index)));
         }
         let found =
             get(cx, context, table.tree, keys.get(index), ReadMode::Snapshot, &mut |row| rows.push(row))
@@ -459,11 +459,11 @@ impl IndexJoin {
     }
 
     /// Before row `row` is looked up: says the next keys, every so many rows.
-    fn foresee(&self, prefixes: &Arena, row: usize) {
-        if row.is_multiple_of(FORESEEN_COUNT_MAX) {
-            let rows = row..prefixes.len().min(row + FORESEEN_COUNT_MAX);
+    fn prefetch_keys(&self, prefixes: &Arena, row: usize) {
+        if row.is_multiple_of(PREFETCH_KEY_COUNT_MAX) {
+            let rows = row..prefixes.len().min(row + PREFETCH_KEY_COUNT_MAX);
             let next = rows.map(|row| prefixes.get(row)).filter(|prefix| !prefix.is_empty());
-            foresee(&self.shared.context, self.tree, next);
+            prefetch_keys(&self.shared.context, self.tree, next);
         }
     }
 
@@ -495,7 +495,7 @@ impl IndexJoin {
     async fn join(&mut self, cx: &Cx, mut pending: Pending) -> Result<()> {
         if self.residual.is_none() && matches!(self.kind, JoinKind::Semi | JoinKind::Anti) {
             for (row, matched) in pending.matched.iter_mut().enumerate() {
-                self.foresee(&pending.prefixes, row);
+                self.prefetch_keys(&pending.prefixes, row);
                 let prefix = pending.prefixes.get(row);
                 if !prefix.is_empty() {
                     *matched = self.exists(cx, prefix).await?;
@@ -511,7 +511,7 @@ impl IndexJoin {
         found.clear();
         while pending.row < pending.outer.row_count && found.rows.len() < BATCH_ROW_COUNT {
             if pending.scan.is_none() {
-                self.foresee(&pending.prefixes, pending.row);
+                self.prefetch_keys(&pending.prefixes, pending.row);
             }
             self.look_up(cx, &mut pending, &mut found).await?;
         }

@@ -18,7 +18,6 @@ mod index;
 mod key_ranges;
 mod keys;
 mod limit;
-mod live;
 mod lock_rows;
 pub mod memory;
 mod merge_join;
@@ -41,6 +40,7 @@ mod sort_merge;
 pub mod spill;
 pub mod spool;
 mod subquery;
+mod system_view_scan;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
@@ -54,7 +54,7 @@ pub use dml::violated_domain;
 pub use dml::{
     ConstraintModes, Deferred, Parts, check_foreign_key, delete, insert, insert_many, merge, repeated, update,
 };
-pub use environment::{AdvisoryLocks, Environment, LiveRelations, SequenceSource, Signals, WorkSpace};
+pub use environment::{AdvisoryLocks, Environment, SequenceSource, Signals, SystemViews, WorkSpace};
 pub use memory::MemoryQuota;
 pub use metrics::{NodeMetrics, RunMetrics};
 use orrery_base::kv::Transaction;
@@ -104,14 +104,14 @@ pub struct ExecContext {
 impl ExecContext {
     /// To be called now and then by whoever writes much to a table: lets the transaction's writes leave memory, and makes very many row locks
     /// one of the table, if nobody minds (I7). Errors: 53100, the disk's. Suspends.
-    pub async fn relieve(&self, cx: &Cx, table: &Table) -> Result<()> {
-        if !self.txn.wants_relief() {
+    pub async fn spill_writes(&self, cx: &Cx, table: &Table) -> Result<()> {
+        if !self.txn.needs_spill_or_escalation() {
             return Ok(());
         }
         let trees: Vec<TreeId> =
             std::iter::once(table.tree).chain(table.indexes.iter().map(|index| index.tree)).collect();
-        self.txn.cover_rows(table.id, &trees)?;
-        self.txn.relieve(cx).await
+        self.txn.escalate_locks(table.id, &trees)?;
+        self.txn.spill_writes(cx).await
     }
 
     /// Counts what the operators do. Clones made afterwards count into the same place.

@@ -13,8 +13,8 @@ use super::runtime_filters::RuntimeFilters;
 use super::subquery::each_sequence;
 use super::{
     Batch, ExecContext, SubqueryResults, aggregate, append, apply, distinct, filter, function_scan,
-    hash_join, index, limit, live, lock_rows, merge_join, nested_loop, parallel, project, recursive, scan,
-    sort, values, versions, window,
+    hash_join, index, limit, lock_rows, merge_join, nested_loop, parallel, project, recursive, scan, sort,
+    system_view_scan, values, versions, window,
 };
 use arrow_array::{Array, ArrayRef};
 use arrow_schema::DataType;
@@ -22,8 +22,8 @@ use orrery_base::kv::KeyRange;
 use orrery_base::{BoxFuture, Cx, Error, Result, buggify};
 use orrery_expr::Expr;
 use orrery_expr::functions::{EvalContext, SequencePool};
-use orrery_plan::live::LiveSource;
 use orrery_plan::nodes::{inputs, node_count, own_exprs};
+use orrery_plan::virtual_table::VirtualTable;
 use orrery_plan::{Field, Op, Plan, PlanNode};
 use orrery_types::SqlType;
 use std::sync::Arc;
@@ -173,7 +173,7 @@ impl Query {
 }
 
 async fn open(plan: &Arc<Plan>, context: ExecContext, cx: &Cx) -> Result<(BoxOperator, Arc<Shared>)> {
-    let is_short = buggify!(cx.world(), "exec: next to no memory");
+    let is_short = buggify!(cx.hooks(), "exec: next to no memory");
     let work_memory_bytes = if is_short { 1 } else { context.work_memory_bytes };
     let memory = Memory::new(
         work_memory_bytes,
@@ -281,12 +281,12 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
         Op::GenerateSeries { function, args, position } => {
             Box::new(function_scan::Series::new(*function, args.clone(), *position, types(node), place)?)
         }
-        Op::LiveScan { source, columns } => match source {
-            LiveSource::View(view) => {
-                Box::new(live::LiveScan::new(view, columns.clone(), types(node), place))
+        Op::SystemViewScan { source, columns } => match source {
+            VirtualTable::View(view) => {
+                Box::new(system_view_scan::SystemViewScan::new(view, columns.clone(), types(node), place))
             }
-            LiveSource::Catalog(rows) => Box::new(CatalogScan::new(rows.clone(), columns.clone(), place)),
-            LiveSource::Versions(of) => Box::new(versions::VersionScan::new(of.clone(), columns, place)),
+            VirtualTable::Catalog(rows) => Box::new(CatalogScan::new(rows.clone(), columns.clone(), place)),
+            VirtualTable::Versions(of) => Box::new(versions::VersionScan::new(of.clone(), columns, place)),
         },
         Op::Filter { predicate, .. } => Box::new(filter::Filter::new(input()?, predicate.clone(), place)),
         Op::Project { exprs, .. } => Box::new(project::Project::new(input()?, exprs.clone(), place)),

@@ -24,7 +24,7 @@ pub async fn reduce(
     place: &Place,
 ) -> Result<Vec<SpillReader>> {
     while runs.len() > FAN_IN {
-        cx.world().probe("exec: sort merged runs in passes");
+        cx.hooks().probe("exec: sort merged runs in passes");
         let mut longer = Vec::new();
         let mut rest = runs.into_iter();
         loop {

@@ -57,7 +57,7 @@ impl SpillFile {
     pub fn new(place: &Place, types: Vec<DataType>, cx: &Cx) -> Self {
         let environment = place.shared.context.environment.clone();
         let file = environment.temp_file();
-        cx.world().probe("exec: spill file made");
+        cx.hooks().probe("exec: spill file made");
         SpillFile {
             file,
             environment,

@@ -1,13 +1,13 @@
 //! What the operators' tests run in: an in-memory disk, plans over literal rows, random rows, and naive comparisons.
 
-use super::{AdvisoryLocks, Batch, ExecContext, LiveRelations, Query, RunMetrics, SequenceSource, WorkSpace};
+use super::{AdvisoryLocks, Batch, ExecContext, Query, RunMetrics, SequenceSource, SystemViews, WorkSpace};
 use orrery_base::disk::{DiskOp, DiskReply, DiskResult, FileId};
 use orrery_base::kv::{
     Isolation, KeyRange, Lookup, ReadMode, RowLock, Savepoint, Scan, TableLock, Transaction, Wait,
 };
 use orrery_base::rng::Rng;
 use orrery_base::task::Task;
-use orrery_base::{AlignedBuf, BoxFuture, Cx, Error, PagePtr, Result, Timestamp, TreeId, TxnId, World};
+use orrery_base::{AlignedBuf, BoxFuture, Cx, Error, PagePtr, Result, SimHooks, Timestamp, TreeId, TxnId};
 use orrery_expr::Expr;
 use orrery_expr::functions;
 use orrery_expr::functions::SessionSequences;
@@ -141,7 +141,7 @@ impl AdvisoryLocks for Counting {
     }
 }
 
-impl LiveRelations for Counting {}
+impl SystemViews for Counting {}
 
 impl WorkSpace for Counting {
     fn temp_file(&self) -> u64 {
@@ -265,7 +265,7 @@ pub fn run_on(disk: &mut Disk, plan: Plan, budget: usize) -> Result<Outcome> {
     let environment = Arc::new(Counting::default());
     let context = ExecContext { environment: environment.clone(), ..context(budget) };
     let counting = context.clone();
-    let task: Task<Result<Vec<Batch>>> = Task::new(World::shortening(), |cx| async move {
+    let task: Task<Result<Vec<Batch>>> = Task::new(SimHooks::shortening(), |cx| async move {
         let mut query = Query::open(Arc::new(plan), context);
         let mut batches = Vec::new();
         while let Some(batch) = query.next(&cx).await? {

@@ -10,7 +10,7 @@ use orrery_base::limits::BATCH_ROW_COUNT;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, Timestamp};
 use orrery_expr::Expr;
 use orrery_expr::eval;
-use orrery_plan::live::TableVersions;
+use orrery_plan::virtual_table::TableVersions;
 use orrery_types::SqlType;
 use orrery_types::catalog::{Table, codec, trees};
 use orrery_types::columns::ColumnBuilder;

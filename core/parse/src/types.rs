@@ -6,7 +6,7 @@ use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::civil::IntervalFields;
 use orrery_types::text_backed::TextBacked;
-use orrery_types::{Element, Fitted, Reg, SqlType};
+use orrery_types::{Element, Reg, SqlType, Typmod};
 
 /// Types PostgreSQL has and we do not.
 const UNSUPPORTED: &[&str] = &[
@@ -223,7 +223,7 @@ impl Parser<'_> {
             "interval" => {
                 if let Some(IntervalFields { first, last, precision }) = self.interval_fields()? {
                     let digits = precision.unwrap_or(6).min(6) as u8;
-                    return Ok(SqlType::Fitted(Fitted::interval(first, last, digits)));
+                    return Ok(SqlType::Typmod(Typmod::interval(first, last, digits)));
                 }
                 Ok(rounded(SqlType::Interval, self.digits_of_seconds("INTERVAL")?))
             }
@@ -290,7 +290,7 @@ impl Parser<'_> {
             return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message).at(at));
         }
         if precision > 38 || !(0..=precision).contains(&scale) {
-            return Ok(SqlType::Fitted(Fitted::numeric(precision as u16, scale as i16)));
+            return Ok(SqlType::Typmod(Typmod::numeric(precision as u16, scale as i16)));
         }
         Ok(SqlType::Decimal { precision: precision as u8, scale: scale as u8 })
     }
@@ -400,5 +400,5 @@ impl Parser<'_> {
 
 /// A type with so many digits of seconds.
 pub(super) fn rounded(ty: SqlType, digits: u8) -> SqlType {
-    Fitted::seconds(ty, digits).map_or(ty, SqlType::Fitted)
+    Typmod::seconds(ty, digits).map_or(ty, SqlType::Typmod)
 }

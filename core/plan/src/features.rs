@@ -105,7 +105,7 @@ fn kind(op: &Op) -> usize {
         Op::Window { .. } => 13,
         Op::Apply { .. } | Op::Recursive { .. } | Op::LockRows { .. } => 14,
         Op::Values { .. }
-        | Op::LiveScan { .. }
+        | Op::SystemViewScan { .. }
         | Op::GenerateSeries { .. }
         | Op::Working { .. }
         | Op::Limit { .. }

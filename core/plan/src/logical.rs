@@ -2,7 +2,7 @@
 //! every node passes its input's columns on; so moving a predicate or a projection never renumbers anything. What the
 //! user gets is a list of ids ([`Query::output`]); nobody reads the rest, and the optimizer drops it.
 
-use crate::live::LiveSource;
+use crate::virtual_table::VirtualTable;
 use crate::{Field, JoinKind};
 use orrery_base::kv::{RowLock, Wait};
 use orrery_expr::functions::sets::SetFunction;
@@ -59,8 +59,8 @@ pub enum Logical {
         columns: Vec<(usize, ColumnId)>,
     },
     /// A relation of the running database: its rows are made when the statement runs.
-    Live {
-        source: LiveSource,
+    VirtualScan {
+        source: VirtualTable,
         /// All its columns.
         columns: Vec<ColumnId>,
     },
@@ -240,7 +240,7 @@ impl Logical {
             | Logical::Distinct { columns, .. }
             | Logical::Recursive { columns, .. }
             | Logical::Working { columns, .. }
-            | Logical::Live { columns, .. }
+            | Logical::VirtualScan { columns, .. }
             | Logical::Append { columns, .. } => {
                 all.extend(columns);
             }

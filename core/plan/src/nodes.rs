@@ -55,7 +55,7 @@ pub fn own_exprs(node: &PlanNode, f: &mut dyn FnMut(&Expr)) {
         | Op::Append { .. }
         | Op::Recursive { .. }
         | Op::Working { .. }
-        | Op::LiveScan { .. } => {}
+        | Op::SystemViewScan { .. } => {}
     }
 }
 
@@ -66,7 +66,7 @@ pub fn inputs(node: &PlanNode) -> Vec<&PlanNode> {
         | Op::TableScan { .. }
         | Op::IndexScan { .. }
         | Op::GenerateSeries { .. }
-        | Op::LiveScan { .. }
+        | Op::SystemViewScan { .. }
         | Op::Working { .. } => Vec::new(),
         Op::Recursive { anchor, step, .. } => vec![anchor, step],
         Op::Filter { input, .. }

@@ -2,8 +2,8 @@
 //! executor runs and EXPLAIN prints.
 
 use crate::checks::Rule;
-use crate::live::LiveSource;
 use crate::nodes::has_pieces;
+use crate::virtual_table::VirtualTable;
 use crate::{Estimates, PartitionedChange, Reasons, Relations};
 use orrery_base::TreeId;
 use orrery_base::kv::{RowLock, Wait};
@@ -179,8 +179,8 @@ pub enum Op {
         covering: bool,
     },
     /// A relation of the running database: its rows are made when the statement runs.
-    LiveScan {
-        source: LiveSource,
+    SystemViewScan {
+        source: VirtualTable,
         /// Its columns by ordinal.
         columns: Vec<usize>,
     },

@@ -12,7 +12,7 @@ macro_rules! parts {
                 Logical::Values { .. }
                 | Logical::Scan { .. }
                 | Logical::Series { .. }
-                | Logical::Live { .. }
+                | Logical::VirtualScan { .. }
                 | Logical::Working { .. } => Vec::new(),
                 Logical::Filter { input, .. }
                 | Logical::Extend { input, .. }
@@ -36,7 +36,7 @@ macro_rules! parts {
                 | Logical::Distinct { .. }
                 | Logical::Recursive { .. }
                 | Logical::Working { .. }
-                | Logical::Live { .. }
+                | Logical::VirtualScan { .. }
                 | Logical::Append { .. } => Vec::new(),
                 Logical::Values { rows, .. } => rows.$iter().flatten().collect(),
                 Logical::Series { args, .. } => args.$iter().collect(),

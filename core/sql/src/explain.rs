@@ -318,7 +318,7 @@ impl<'a> Printer<'a> {
             Op::GenerateSeries { function, .. } => {
                 format!("Function Scan on {}", function.map_or("generate_series", |it| it.signature.name))
             }
-            Op::LiveScan { source, .. } => source.to_string(),
+            Op::SystemViewScan { source, .. } => source.to_string(),
             Op::Window { .. } => "WindowAgg".to_owned(),
             Op::Recursive { .. } => "Recursive Union".to_owned(),
             Op::Working { working, .. } => match self.parts.get(working) {
@@ -558,7 +558,7 @@ impl<'a> Printer<'a> {
                 parts::columns(self.parts[working], columns)
             }
             Op::Working { .. } => (1..=node.fields.len()).map(|n| format!("column{n}")).collect(),
-            Op::LiveScan { source, columns } => {
+            Op::SystemViewScan { source, columns } => {
                 columns.iter().map(|&ordinal| source.column_name(ordinal).to_owned()).collect()
             }
             Op::Recursive { .. } => input(0),

@@ -17,7 +17,7 @@ use crate::store::Store;
 use orrery_base::Timestamp;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
-use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, TreeId, buggify, plant, probe};
+use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, TreeId, buggify, injected_bug, probe};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,7 +34,7 @@ pub(crate) fn not_before(retry_at: &AtomicU64, now: Micros) -> Micros {
     retry_at.fetch_min(latest, Ordering::Relaxed).min(latest)
 }
 
-enum Chore {
+enum BackgroundTask {
     Checkpoint(CheckpointReason),
     Sync(u64),
     Grow,
@@ -54,7 +54,7 @@ impl Store {
         reason: CheckpointReason,
     ) -> BoxFuture<'a, Result<CheckpointReport>> {
         Box::pin(async move {
-            let _passage = self.checkpointing.enter().await;
+            let _guard = self.checkpointing.enter().await;
             // The log that its superblock would name is going away.
             self.refuse_if_closed()?;
             self.checkpoint_alone(cx, reason).await
@@ -76,13 +76,13 @@ impl Store {
         // A poisoned page store answers for itself.
         let may_split =
             || !self.is_poisoned() && !self.replica.get().is_some_and(Replica::has_unlogged_layers);
-        let is_split = may_split() && buggify!(self.world, "checkpoint: in parts though there is room");
+        let is_split = may_split() && buggify!(self.hooks, "checkpoint: in parts though there is room");
         // The last one of all says itself that no log is needed, if it is whole.
         let last = if reason == CheckpointReason::Close { self.clean_state() } else { None };
         let last = last.filter(|last| last.commit_timestamp == state.commit_timestamp);
         let mut result = match is_split {
             true => Err(Error::new(SqlState::DISK_FULL, "not tried")),
-            false => self.merge_with_annex(cx, &layers, last.unwrap_or_else(|| state.clone())).await,
+            false => self.merge_with_metadata(cx, &layers, last.unwrap_or_else(|| state.clone())).await,
         };
         if result.as_ref().is_err_and(|error| error.code() == SqlState::DISK_FULL) && may_split() {
             result = Box::pin(self.merge_in_parts(cx, &layers, &state)).await;
@@ -93,7 +93,7 @@ impl Store {
             Ok(report) => {
                 self.counters.checkpoints.add(1);
                 self.starved_not_before.store(0, Ordering::Relaxed);
-                if buggify!(self.world, "checkpoint: the pool is emptied") {
+                if buggify!(self.hooks, "checkpoint: the pool is emptied") {
                     self.pages.empty_pool();
                 }
                 let removed = self.after_superblock(&state, reason == CheckpointReason::Disk);
@@ -106,7 +106,7 @@ impl Store {
             Err(error) => {
                 self.poison_if_pages_are(&error);
                 if error.code() == SqlState::DISK_FULL {
-                    probe!(self.world, "checkpoint: dropped on a full disk");
+                    probe!(self.hooks, "checkpoint: dropped on a full disk");
                 }
                 Err(error)
             }
@@ -115,7 +115,7 @@ impl Store {
 
     /// A checkpoint after which neither generation needs anything of the log so far. Errors: as [`Store::checkpoint`].
     pub(crate) async fn checkpoint_both(self: &Arc<Self>, cx: &Cx, reason: CheckpointReason) -> Result<()> {
-        let _passage = self.checkpointing.enter().await;
+        let _guard = self.checkpointing.enter().await;
         self.checkpoint_alone(cx, reason).await?;
         self.write_both_generations(cx, false).await
     }
@@ -148,23 +148,25 @@ impl Store {
     }
 
     /// The annex is worth no commit: where there is no room for it, or its old pages are damaged, the checkpoint goes without.
-    async fn merge_with_annex(
+    async fn merge_with_metadata(
         &self,
         cx: &Cx,
         layers: &[Arc<Layer>],
         state: StoreState,
     ) -> Result<CheckpointReport> {
-        if let Some(annex) = self.annex.get()
-            && let Some(bytes) = annex.changed_bytes()
+        if let Some(checkpoint_metadata) = self.checkpoint_metadata.get()
+            && let Some(bytes) = checkpoint_metadata.changed_bytes()
         {
-            let result = self.merge_layers(cx, layers, Some((annex.tree(), &bytes)), state.clone()).await;
+            let result = self
+                .merge_layers(cx, layers, Some((checkpoint_metadata.tree(), &bytes)), state.clone())
+                .await;
             match result.as_ref().map_err(Error::code) {
                 Ok(_) => {
-                    annex.written();
+                    checkpoint_metadata.written();
                     return result;
                 }
                 Err(SqlState::DISK_FULL | SqlState::DATA_CORRUPTED) if !self.is_poisoned() => {
-                    probe!(self.world, "checkpoint: tried again without the annex");
+                    probe!(self.hooks, "checkpoint: tried again without the annex");
                 }
                 Err(_) => return result,
             }
@@ -176,7 +178,7 @@ impl Store {
         &self,
         cx: &Cx,
         layers: &[Arc<Layer>],
-        annex: Option<(TreeId, &[u8])>,
+        checkpoint_metadata: Option<(TreeId, &[u8])>,
         state: StoreState,
     ) -> Result<CheckpointReport> {
         let mut plan = self.history_plan(cx.now(), state.commit_timestamp);
@@ -194,10 +196,10 @@ impl Store {
         };
         let dropped: Vec<TreeId> = plan.dropped_at.keys().copied().collect();
         let batch_no = state.log_position.batch_no;
-        let skip_sync = plant!(self.world, CheckpointWithoutLogSync);
+        let skip_sync = injected_bug!(self.hooks, CheckpointWithoutLogSync);
         let before_superblock: BoxFuture<'_, Result<()>> =
             Box::pin(async move { if skip_sync { Ok(()) } else { self.sync_log(cx, batch_no).await } });
-        let beside = Beside { dropped_trees: &dropped, history: &plan, annex, damage: None };
+        let beside = Beside { dropped_trees: &dropped, history: &plan, checkpoint_metadata, damage: None };
         let report = self.pages.checkpoint(cx, &mut *run, beside, state, before_superblock).await?;
         self.show_merged(layers);
         Ok(report)
@@ -218,7 +220,7 @@ impl Store {
         let free_before = {
             let mut generations = lock(&self.generations);
             generations.push(state.log_position.batch_no);
-            if plant!(self.world, RecycleLogEarly) { generations.newer } else { generations.older }
+            if injected_bug!(self.hooks, RecycleLogEarly) { generations.newer } else { generations.older }
         };
         let mut sequencer = lock(&self.sequencer);
         let Some(log) = &mut sequencer.log else { return Vec::new() };
@@ -252,7 +254,7 @@ impl Store {
                 group: None,
             }
         };
-        let _passage = self.checkpointing.enter().await;
+        let _guard = self.checkpointing.enter().await;
         let sealed = self.pages.seal(cx, state.clone()).await;
         if let Err(error) = sealed {
             self.poison_if_pages_are(&error);
@@ -297,7 +299,7 @@ impl Store {
             // A close that was cut off may have left one generation clean, and the other not or damaged.
             let is_behind = is_log_needed || !self.is_clean_throughout();
             if is_behind {
-                let _passage = self.checkpointing.enter().await;
+                let _guard = self.checkpointing.enter().await;
                 match self.checkpoint_alone(cx, CheckpointReason::Close).await {
                     Ok(_) => self.seal_clean(cx).await?,
                     // Nothing is lost: the log holds what was not folded, and stays.
@@ -322,7 +324,7 @@ impl Store {
     async fn close_node(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
         self.halt(replica, Error::new(SqlState::CANNOT_CONNECT_NOW, "the database is closed"));
         self.drain(cx).await?;
-        let _passage = self.checkpointing.enter().await;
+        let _guard = self.checkpointing.enter().await;
         match self.checkpoint_alone(cx, CheckpointReason::Requested).await {
             Err(error) if error.code() != SqlState::DISK_FULL || self.pages.is_poisoned() => Err(error),
             _ => Ok(()),
@@ -335,8 +337,8 @@ impl Store {
         if !self.pages.expect_no_more() {
             return Ok(());
         }
-        probe!(self.world, "close: the file is made shorter");
-        let _passage = self.checkpointing.enter().await;
+        probe!(self.hooks, "close: the file is made shorter");
+        let _guard = self.checkpointing.enter().await;
         match self.checkpoint_alone(cx, CheckpointReason::Close).await {
             Ok(_) => self.seal_clean(cx).await,
             Err(error) if error.code() == SqlState::DISK_FULL && !self.pages.is_poisoned() => Ok(()),
@@ -389,7 +391,7 @@ impl Store {
             // Who takes commits off the queue installs them under this lock.
             self.install_landed();
             let Some(end) = end else { return Ok(()) };
-            probe!(self.world, "history: a commit on its way is waited for");
+            probe!(self.hooks, "history: a commit on its way is waited for");
             // What is pending may be more than one batch: what this round leaves comes with the next.
             self.sync_log(cx, end).await?;
         }
@@ -443,25 +445,25 @@ impl Store {
             // When the interval's sync is due: other chores in between must not put it off.
             let mut sync_due = None;
             loop {
-                let chore = std::future::poll_fn(|context| {
+                let background_task = std::future::poll_fn(|context| {
                     *lock(&self.housekeeping_waker) = Some(context.waker().clone());
                     self.drive_if_orphaned(cx, context.waker());
-                    self.next_chore(cx, &mut sync_due).map_or(Poll::Pending, Poll::Ready)
+                    self.next_background_task(cx, &mut sync_due).map_or(Poll::Pending, Poll::Ready)
                 })
                 .await;
                 self.has_sync_timer.store(false, Ordering::Relaxed);
-                match chore {
-                    Chore::Stop => return Ok(()),
-                    Chore::Checkpoint(reason) => {
+                match background_task {
+                    BackgroundTask::Stop => return Ok(()),
+                    BackgroundTask::Checkpoint(reason) => {
                         if self.checkpoint_for(cx, reason).await.is_err() {
                             self.retry_not_before.store(cx.now() + RETRY_MICROS, Ordering::Relaxed);
                         }
                     }
-                    Chore::Sync(batch_no) => {
+                    BackgroundTask::Sync(batch_no) => {
                         sync_due = None;
                         let _ = self.sync_log(cx, batch_no).await;
                     }
-                    Chore::Grow => {
+                    BackgroundTask::Grow => {
                         let bytes =
                             lock(&self.sequencer).log.as_ref().map_or(0, |log| log.space.preallocation());
                         if self.grow_log(cx, Growth::of(bytes)).await.is_err() {
@@ -475,9 +477,9 @@ impl Store {
         })
     }
 
-    fn next_chore(&self, cx: &Cx, sync_due: &mut Option<u64>) -> Option<Chore> {
+    fn next_background_task(&self, cx: &Cx, sync_due: &mut Option<u64>) -> Option<BackgroundTask> {
         if self.is_closed.load(Ordering::Acquire) {
-            return Some(Chore::Stop);
+            return Some(BackgroundTask::Stop);
         }
         if self.is_poisoned() || self.options.read_only {
             return None;
@@ -487,7 +489,7 @@ impl Store {
             && let Some(reason) = self.due_checkpoint()
         {
             if cx.now() >= not_before {
-                return Some(Chore::Checkpoint(reason));
+                return Some(BackgroundTask::Checkpoint(reason));
             }
             cx.wake_no_later_than(not_before);
         }
@@ -495,7 +497,7 @@ impl Store {
         let log = sequencer.log.as_ref()?;
         if log.space.wants_ready() {
             if cx.now() >= not_before {
-                return Some(Chore::Grow);
+                return Some(BackgroundTask::Grow);
             }
             cx.wake_no_later_than(not_before);
         }
@@ -505,12 +507,12 @@ impl Store {
             let latest = cx.now() + u64::from(ms) * 1000;
             let mut due = sync_due.unwrap_or(latest);
             // The clock was set back, and nobody knows how long ago that was: the interval may be over.
-            if due > latest && !plant!(self.world, ClockPutsSyncOff) {
+            if due > latest && !injected_bug!(self.hooks, ClockPutsSyncOff) {
                 due = cx.now();
             }
             *sync_due = Some(due);
             if cx.now() >= due {
-                return Some(Chore::Sync(log.end.batch_no));
+                return Some(BackgroundTask::Sync(log.end.batch_no));
             }
             self.has_sync_timer.store(true, Ordering::Relaxed);
             cx.wake_no_later_than(due);

@@ -93,7 +93,7 @@ impl Store {
         growth: Growth,
     ) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
-            let _passage = self.growing.enter().await;
+            let _guard = self.growing.enter().await;
             self.refuse_if_closed()?;
             let mut grown = self.grow_alone(cx, growth).await;
             if is_full(&grown) && self.may_take_kept(growth) {
@@ -108,7 +108,7 @@ impl Store {
                         return Ok(true);
                     }
                 } else {
-                    probe!(self.world, "log: room was made on a full disk");
+                    probe!(self.hooks, "log: room was made on a full disk");
                 }
             }
             grown.inspect_err(|error| self.give_way_on_full_disk(error))?;
@@ -125,7 +125,7 @@ impl Store {
             .as_ref()
             .is_some_and(|log| !log.is_superblock_clean && log.space.has_room(growth.bytes, true));
         if growth.makes_room && has_room {
-            probe!(self.world, "log: what is kept for a full disk is used");
+            probe!(self.hooks, "log: what is kept for a full disk is used");
         }
         growth.makes_room && has_room
     }
@@ -133,7 +133,7 @@ impl Store {
     async fn grow_alone(&self, cx: &Cx, growth: Growth) -> Result<()> {
         // Whoever made the file may have died before its sync, and a log without its data file is taken for damage.
         if self.pages.is_as_created() {
-            let _passage = self.checkpointing.enter().await;
+            let _guard = self.checkpointing.enter().await;
             if self.pages.is_as_created() {
                 self.pages.write_superblocks_again(cx).await?;
             }
@@ -170,7 +170,7 @@ impl Store {
                 sequencer.log.as_mut().expect("the log stays").space.admit(admitted);
                 return Ok(());
             }
-            probe!(self.world, "log: less is admitted on a full disk");
+            probe!(self.hooks, "log: less is admitted on a full disk");
         }
         Err(Error::internal("the last amount is tried and answered"))
     }
@@ -178,7 +178,7 @@ impl Store {
     /// After a checkpoint: gives back what of the data file neither it nor the log that is admitted needs. Errors: the disk's.
     pub(crate) async fn shrink(&self, cx: &Cx) -> Result<()> {
         // Whoever makes room is inside, and needs it himself.
-        let Some(_passage) = self.growing.try_enter() else { return Ok(()) };
+        let Some(_guard) = self.growing.try_enter() else { return Ok(()) };
         let mut unfolded = self.views.current().0.footprint();
         let admitted = {
             let sequencer = lock(&self.sequencer);
@@ -231,7 +231,7 @@ impl Store {
         if error.kind != DiskErrorKind::Full || removed.is_err() || len_min >= segment.len {
             return Err(error.into());
         }
-        probe!(self.world, "log: smaller segment on a full disk");
+        probe!(self.hooks, "log: smaller segment on a full disk");
         segment.len = len_min;
         match cx.disk(DiskOp::Allocate { file, len: segment.len, fill }).await {
             Ok(_) => Ok(segment),
@@ -248,7 +248,7 @@ impl Store {
         if !is_urgent && cx.now() < not_before(&self.starved_not_before, cx.now()) {
             return Ok(false);
         }
-        let _passage = self.checkpointing.enter().await;
+        let _guard = self.checkpointing.enter().await;
         let has_writes = {
             let (view, _) = self.views.current();
             !view.active().is_empty() || view.layers.len() > 1
@@ -293,7 +293,7 @@ impl Store {
         layers: &[Arc<Layer>],
         state: &StoreState,
     ) -> Result<CheckpointReport> {
-        probe!(self.world, "checkpoint: in parts on a full disk");
+        probe!(self.hooks, "checkpoint: in parts on a full disk");
         let old = self.pages.newest_state();
         let part_state = StoreState {
             log_position: old.log_position,
@@ -314,7 +314,7 @@ impl Store {
         let mut dropped: Vec<TreeId> = run.dropped_trees().keys().copied().collect();
         // The history goes first: it is what the disk can do without.
         let plan = HistoryPlan { to: state.commit_timestamp, ..HistoryPlan::default() };
-        let is_small = buggify!(self.world, "checkpoint: small parts");
+        let is_small = buggify!(self.hooks, "checkpoint: small parts");
         let (mut done_count, mut part_count) = (0, if is_small { 3 } else { FIRST_PART_ENTRIES });
         while run.entry().is_some() || !dropped.is_empty() {
             let mut part = PartOf { run: &mut run, left: part_count };
@@ -366,8 +366,12 @@ impl Store {
         batch_no: u64,
     ) -> Result<CheckpointReport> {
         let before_superblock: BoxFuture<'_, Result<()>> = Box::pin(self.sync_log(cx, batch_no));
-        let beside =
-            crate::pages::Beside { dropped_trees: dropped, history: plan, annex: None, damage: None };
+        let beside = crate::pages::Beside {
+            dropped_trees: dropped,
+            history: plan,
+            checkpoint_metadata: None,
+            damage: None,
+        };
         self.pages.checkpoint(cx, part, beside, state, before_superblock).await
     }
 }

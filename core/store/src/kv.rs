@@ -161,8 +161,8 @@ impl<K: Key, V: Value> Map<K, V> {
         self.lock_newest(cx, txn, &key, &mut |_| {}).await?;
         let mut bytes = Vec::new();
         value.encode(&mut bytes);
-        if txn.wants_relief() {
-            txn.relieve(cx).await?;
+        if txn.needs_spill_or_escalation() {
+            txn.spill_writes(cx).await?;
         }
         txn.put(self.tree, &key, &bytes)?;
         txn.begin_own_statement()
@@ -173,8 +173,8 @@ impl<K: Key, V: Value> Map<K, V> {
         let key = encoded(key);
         let existed = self.lock_newest(cx, txn, &key, &mut |_| {}).await?;
         if existed {
-            if txn.wants_relief() {
-                txn.relieve(cx).await?;
+            if txn.needs_spill_or_escalation() {
+                txn.spill_writes(cx).await?;
             }
             txn.delete(self.tree, &key)?;
             txn.begin_own_statement()?;

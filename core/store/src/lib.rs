@@ -7,8 +7,8 @@
 //!
 //! It knows no SQL type, no name and no collation: trees are numbers, keys and values are bytes.
 
-mod annex;
 mod checkpoint;
+mod checkpoint_metadata;
 mod commit;
 mod full_disk;
 pub mod kv;
@@ -25,8 +25,8 @@ mod store;
 mod sync;
 mod txn;
 
-pub use annex::Annex;
-pub use commit::gate::Gate;
+pub use checkpoint_metadata::CheckpointMetadata;
+pub use commit::async_mutex::AsyncMutex;
 pub use lock::list::{LockInfo, LockMode};
 pub use lock::session::SessionLocks;
 pub use observe::{CheckpointReason, CheckpointRecord, MemoryBudget};

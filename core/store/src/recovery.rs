@@ -20,7 +20,7 @@ use crate::replica::FoundLog;
 use crate::store::{Store, page_options};
 use orrery_base::disk::{DiskOp, FileId};
 use orrery_base::task::lock;
-use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, Timestamp, TxnId, plant, probe};
+use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, Timestamp, TxnId, injected_bug, probe};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -38,7 +38,7 @@ impl Store {
         let recovered = Store::replay_log(cx, options.clone(), pages, &state).await;
         match recovered {
             Err(error)
-                if plant!(cx.world(), FallBackToOldSuperblock)
+                if injected_bug!(cx.hooks(), FallBackToOldSuperblock)
                     && error.code() == SqlState::DATA_CORRUPTED =>
             {
                 let (pages, state) = PageStore::open_older(cx, page_options(&options)).await?;
@@ -74,13 +74,13 @@ impl Store {
             LogReplay { store: &store, cx, chunks: BTreeMap::new(), txn_id_max: TxnId(0), doubtful, group };
         let end = read_log(cx, state.log_position, database, state.clean, keep_from, &mut replay).await?;
         if !replay.chunks.is_empty() {
-            probe!(store.world, "recovery: unsealed chunks are dead");
+            probe!(store.hooks, "recovery: unsealed chunks are dead");
         }
         check_time(store.views.published())?;
         let LogReplay { txn_id_max, doubtful, group, .. } = replay;
         store.next_txn_id.fetch_max(txn_id_max.0 + 1, Ordering::Relaxed);
         if end.batch_count > 0 {
-            probe!(store.world, "recovery: log replayed");
+            probe!(store.hooks, "recovery: log replayed");
         }
         // After a clean close nothing is left of the log, and the first commit writes a superblock of its own.
         if !store.options.read_only && (!state.clean || end.has_segments()) {
@@ -96,7 +96,7 @@ impl Store {
     /// What was found may have been read from the page cache of a process that died before its sync, or whose sync failed: it becomes
     /// durable before anyone sees it, and before anything of the log is used again.
     async fn make_durable(&self, cx: &Cx, end: &LogEnd, mut doubtful: Doubtful) -> Result<()> {
-        if !plant!(self.world, RecoveryOnlySyncs) {
+        if !injected_bug!(self.hooks, RecoveryOnlySyncs) {
             doubtful.write_all(cx).await?;
         }
         self.settle_superblocks(cx).await?;
@@ -109,7 +109,7 @@ impl Store {
     }
 
     async fn settle_superblocks(&self, cx: &Cx) -> Result<()> {
-        match plant!(self.world, RecoveryOnlySyncs) {
+        match injected_bug!(self.hooks, RecoveryOnlySyncs) {
             true => Ok(()),
             false => self.pages.write_superblocks_again(cx).await,
         }
@@ -254,7 +254,7 @@ impl LogReplay<'_> {
         } else {
             let (view, published) = self.store.views.current();
             let oldest = if self.store.keeps_history() { Timestamp::ZERO } else { published };
-            view.active().install(&writes, timestamp, oldest, &self.store.world);
+            view.active().install(&writes, timestamp, oldest, &self.store.hooks);
         }
         self.store.views.publish(timestamp);
     }

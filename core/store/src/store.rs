@@ -2,8 +2,8 @@
 //!
 //! Lock order: `install`, then `sequencer`, then `conflicts`, then the views' and the lock table's own. None is held across an await.
 
+use crate::commit::async_mutex::AsyncMutex;
 use crate::commit::conflict::Conflicts;
-use crate::commit::gate::Gate;
 use crate::commit::queue::{LogState, Sequencer};
 use crate::commit::schema::Definitions;
 use crate::lock::LockTable;
@@ -21,7 +21,7 @@ use orrery_base::disk::{DiskOp, DiskReply, FileId};
 use orrery_base::rng::Rng;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
-use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, Timestamp, World, probe};
+use orrery_base::{BoxFuture, Cx, Error, Result, SimHooks, SqlState, Timestamp, probe};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -65,7 +65,7 @@ impl Generations {
 /// See the file's head.
 pub struct Store {
     pub(crate) options: StoreOptions,
-    pub(crate) world: Arc<World>,
+    pub(crate) hooks: Arc<SimHooks>,
     pub(crate) pages: Arc<PageStore>,
     pub(crate) views: Views,
     pub(crate) locks: LockTable,
@@ -73,8 +73,8 @@ pub struct Store {
     pub(crate) conflicts: Conflicts,
     pub(crate) sequencer: Mutex<Sequencer>,
     pub(crate) install: Mutex<()>,
-    pub(crate) growing: Gate,
-    pub(crate) checkpointing: Gate,
+    pub(crate) growing: AsyncMutex,
+    pub(crate) checkpointing: AsyncMutex,
     pub(crate) generations: Mutex<Generations>,
     /// How many schema changes were sequenced since the database was opened.
     pub(crate) schema_version: AtomicU64,
@@ -88,7 +88,7 @@ pub struct Store {
     pub(crate) counters: Counters,
     pub(crate) checkpoint_log: CheckpointLog,
     pub(crate) gauges: Gauges,
-    pub(crate) annex: std::sync::OnceLock<Arc<dyn crate::Annex>>,
+    pub(crate) checkpoint_metadata: std::sync::OnceLock<Arc<dyn crate::CheckpointMetadata>>,
     /// Of a cluster's node, from the end of its opening on.
     pub(crate) replica: std::sync::OnceLock<Replica>,
     /// A timestamp before which this node lacks versions.
@@ -144,7 +144,7 @@ impl Store {
                 Err(error)
                     if error.code() == SqlState::DATA_CORRUPTED && is_new && attempt < ATTEMPT_COUNT_MAX =>
                 {
-                    probe!(cx.world(), "recovery: a writer went on while it was read");
+                    probe!(cx.hooks(), "recovery: a writer went on while it was read");
                 }
                 recovered => return recovered,
             }
@@ -175,7 +175,7 @@ impl Store {
         pages: Arc<PageStore>,
         state: &StoreState,
     ) -> Arc<Store> {
-        let world = cx.world().clone();
+        let hooks = cx.hooks().clone();
         let info = pages.superblock_info();
         let position = state.log_position;
         let older =
@@ -210,18 +210,18 @@ impl Store {
         };
         let budget = budget_of(&options, options.memtable_budget_bytes, 0);
         let layers = vec![Arc::new(Layer::Memtable(Memtable::new(budget)))];
-        if orrery_base::plant!(world, PoolForgetsBudget) {
+        if orrery_base::injected_bug!(hooks, PoolForgetsBudget) {
             pages.set_pool_budget(u64::MAX);
         }
         let row_count_max = (options.memory_bytes / 8 / 24).max(1 << 16) as usize;
         Arc::new(Store {
             views: Views::new(View { layers, tree: pages.current() }, published),
-            locks: LockTable::new(row_count_max, world.clone()),
-            conflicts: Conflicts::new((options.memory_bytes / 16) as usize, world.clone()),
+            locks: LockTable::new(row_count_max, hooks.clone()),
+            conflicts: Conflicts::new((options.memory_bytes / 16) as usize, hooks.clone()),
             sequencer: Mutex::new(sequencer),
             install: Mutex::default(),
-            growing: Gate::default(),
-            checkpointing: Gate::default(),
+            growing: AsyncMutex::default(),
+            checkpointing: AsyncMutex::default(),
             generations: Mutex::new(Generations { newer: position.batch_no, older }),
             schema_version: AtomicU64::new(0),
             next_txn_id: AtomicU64::new(state.next_txn_id.max(1)),
@@ -234,13 +234,13 @@ impl Store {
             counters: Counters::default(),
             checkpoint_log: CheckpointLog::default(),
             gauges: Gauges::default(),
-            annex: Default::default(),
+            checkpoint_metadata: Default::default(),
             replica: Default::default(),
             history_from: AtomicU64::new(0),
             memtable_budget_bytes: AtomicU64::new(options.memtable_budget_bytes),
             readers: Mutex::default(),
             options,
-            world,
+            hooks,
             pages,
         })
     }
@@ -307,9 +307,9 @@ impl Store {
         let log_bytes = lock(&self.sequencer).log.as_ref().map_or(0, unkept);
         let is_ahead = || self.replica.get().is_some() && published > view.tree.state().commit_timestamp;
         let has_writes = !view.active().is_empty() || view.layers.len() > 1 || is_ahead();
-        let is_early = has_writes && orrery_base::buggify!(self.world, "checkpoint: start early");
+        let is_early = has_writes && orrery_base::buggify!(self.hooks, "checkpoint: start early");
         let is_full = view.active().byte_count() >= self.memtable_budget();
-        if is_full && !orrery_base::plant!(self.world, WritersNeverWait) {
+        if is_full && !orrery_base::injected_bug!(self.hooks, WritersNeverWait) {
             Some(CheckpointReason::Memtable)
         } else if view.layers.len() > 1 {
             Some(CheckpointReason::Layer)
@@ -337,7 +337,7 @@ impl Store {
         report: &mut (dyn FnMut(CheckFinding) + Send),
     ) -> Result<CheckSummary> {
         // A checkpoint would change what is reachable while it is looked at.
-        let _passage = self.checkpointing.enter().await;
+        let _guard = self.checkpointing.enter().await;
         self.pages.check(cx, report).await
     }
 
@@ -413,7 +413,7 @@ impl Store {
 
     /// Bytes that the filter of one more piece may take beside those that there are.
     pub(crate) fn piece_filter_bytes_max(&self, piece_bytes: usize) -> usize {
-        if orrery_base::buggify!(self.world, "spill: no room for a filter") {
+        if orrery_base::buggify!(self.hooks, "spill: no room for a filter") {
             return 0;
         }
         (self.write_set_budget() / 8).saturating_sub(piece_bytes)
@@ -431,7 +431,7 @@ impl Store {
             bytes => bytes,
         };
         let expire_before = Timestamp::from_micros(now.saturating_sub(self.options.history_micros));
-        let hides_expiry = orrery_base::plant!(self.world, HistoryHidesExpiry);
+        let hides_expiry = orrery_base::injected_bug!(self.hooks, HistoryHidesExpiry);
         HistoryPlan {
             is_kept: self.keeps_history(),
             to,

@@ -13,7 +13,7 @@ mod visible;
 
 use crate::datum::Datum;
 use crate::shared_map::SharedMap;
-use crate::{Fitted, SqlType};
+use crate::{SqlType, Typmod};
 pub use functions::{
     Function, FunctionParameter, PSEUDO_TYPES, ParameterMode, Pseudo, ValueType, Volatility,
 };
@@ -248,7 +248,7 @@ pub struct Column {
     pub name: String,
     pub ty: SqlType,
     /// What of the declared type only counts when a value is given to the column.
-    pub modifier: Option<Fitted>,
+    pub modifier: Option<Typmod>,
     /// The domain that it is of; `ty` is the type under it. Its constraints and its default are looked up where they are needed.
     pub domain: Option<u32>,
     /// NOT NULL (primary key columns too).
@@ -325,7 +325,7 @@ impl Column {
 
     /// The declared type: what is given to the column is cast to it.
     pub fn assigned(&self) -> SqlType {
-        self.modifier.map_or(self.ty, SqlType::Fitted)
+        self.modifier.map_or(self.ty, SqlType::Typmod)
     }
 
     /// Gives it another type, or a domain over it.
@@ -334,9 +334,9 @@ impl Column {
     }
 }
 
-fn modifier_of(ty: SqlType) -> Option<Fitted> {
+fn modifier_of(ty: SqlType) -> Option<Typmod> {
     match ty {
-        SqlType::Fitted(fitted) => Some(fitted),
+        SqlType::Typmod(fitted) => Some(fitted),
         _ => None,
     }
 }

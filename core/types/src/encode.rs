@@ -47,7 +47,7 @@ pub fn physical_type(ty: SqlType) -> PhysicalType {
         | SqlType::TextBacked(_)
         | SqlType::Bytea
         | SqlType::Unknown => PhysicalType::Bytes,
-        SqlType::Fitted(fitted) => physical_type(fitted.layout()),
+        SqlType::Typmod(fitted) => physical_type(fitted.layout()),
     }
 }
 

@@ -97,7 +97,7 @@ pub enum SqlType {
     Array(Element),
     /// A type with a modifier that counts when a value is given to a column or cast, and nowhere else: no column and no
     /// expression is of it, but of its [`SqlType::layout`].
-    Fitted(Fitted),
+    Typmod(Typmod),
 }
 
 /// What a number of the catalog is of.
@@ -121,7 +121,7 @@ pub enum Reg {
 
 /// A modifier that rounds: `numeric(p, s)` that is no [`SqlType::Decimal`], fewer than six digits of seconds, or an interval's fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Fitted {
+pub struct Typmod {
     tag: u8,
     precision: u16,
     scale: i16,
@@ -130,27 +130,27 @@ pub struct Fitted {
 /// The fields of an interval that its type may name.
 pub const INTERVAL_FIELDS: [&str; 6] = ["year", "month", "day", "hour", "minute", "second"];
 
-impl Fitted {
+impl Typmod {
     /// `numeric(precision, scale)`
-    pub const fn numeric(precision: u16, scale: i16) -> Fitted {
-        Fitted { tag: SqlType::Numeric.tag(), precision, scale }
+    pub const fn numeric(precision: u16, scale: i16) -> Typmod {
+        Typmod { tag: SqlType::Numeric.tag(), precision, scale }
     }
 
     /// `timestamp(digits)` and its kin, `digits` below 6. `None` for another type.
-    pub const fn seconds(ty: SqlType, digits: u8) -> Option<Fitted> {
+    pub const fn seconds(ty: SqlType, digits: u8) -> Option<Typmod> {
         match ty {
             SqlType::Time | SqlType::Timestamp | SqlType::Timestamptz | SqlType::Interval if digits < 6 => {
-                Some(Fitted { tag: ty.tag(), precision: digits as u16, scale: 0 })
+                Some(Typmod { tag: ty.tag(), precision: digits as u16, scale: 0 })
             }
             _ => None,
         }
     }
 
     /// `interval FIRST TO LAST (digits)`: the places of its fields in [`INTERVAL_FIELDS`].
-    pub const fn interval(first: usize, last: usize, digits: u8) -> Fitted {
+    pub const fn interval(first: usize, last: usize, digits: u8) -> Typmod {
         let count = INTERVAL_FIELDS.len();
         let fields = (first * count + last) as i16 + 1;
-        Fitted { tag: SqlType::Interval.tag(), precision: digits as u16, scale: fields }
+        Typmod { tag: SqlType::Interval.tag(), precision: digits as u16, scale: fields }
     }
 
     /// The places of an interval's first and last field, where they are said.
@@ -171,20 +171,20 @@ impl Fitted {
     }
 
     /// The other way round; `None` when there is no such modifier.
-    pub fn of_parts(tag: u8, precision: u16, scale: i16) -> Option<Fitted> {
+    pub fn of_parts(tag: u8, precision: u16, scale: i16) -> Option<Typmod> {
         if tag == SqlType::Numeric.tag() {
             let is_one = (1..=1000).contains(&precision) && (-1000..=1000).contains(&scale);
-            return is_one.then_some(Fitted::numeric(precision, scale));
+            return is_one.then_some(Typmod::numeric(precision, scale));
         }
         let digits = u8::try_from(precision).ok()?;
         if tag == SqlType::Interval.tag() && scale > 0 {
-            let fitted = Fitted { tag, precision, scale };
+            let fitted = Typmod { tag, precision, scale };
             return fitted
                 .interval_fields()
                 .filter(|it| it.0 <= it.1 && it.1 < 6 && digits <= 6)
                 .map(|_| fitted);
         }
-        Fitted::seconds(SqlType::of_tag(tag)?, digits)
+        Typmod::seconds(SqlType::of_tag(tag)?, digits)
     }
 
     /// The type without it.
@@ -275,7 +275,7 @@ impl Element {
     /// For elements of a type; `None` for arrays, which have no arrays.
     pub const fn new(ty: SqlType) -> Option<Element> {
         let (tag, modifier) = match ty {
-            SqlType::Unknown | SqlType::Array(_) | SqlType::Fitted(_) => return None,
+            SqlType::Unknown | SqlType::Array(_) | SqlType::Typmod(_) => return None,
             SqlType::Decimal { precision, scale } => (8, (precision as u32) << 8 | scale as u32),
             SqlType::Varchar(None) => (10, 0),
             SqlType::Varchar(Some(limit)) => (10, limit + 1),
@@ -342,7 +342,7 @@ impl SqlType {
             SqlType::Jsonb => 20,
             SqlType::Array(_) => 21,
             SqlType::Name => 22,
-            SqlType::Fitted(_) => 23,
+            SqlType::Typmod(_) => 23,
             SqlType::Record(_) => 24,
             SqlType::Enum(_) => 25,
             SqlType::QuotedChar => 26,
@@ -409,7 +409,7 @@ impl SqlType {
 
     /// A number that says which type it is, with its modifier. Of no array.
     pub fn code(&self) -> i64 {
-        if let SqlType::Fitted(fitted) = self {
+        if let SqlType::Typmod(fitted) = self {
             let (tag, precision, scale) = fitted.parts();
             return 1 << 48 | i64::from(tag) << 32 | i64::from(precision) << 16 | i64::from(scale as u16);
         }
@@ -422,8 +422,8 @@ impl SqlType {
         if code >> 48 == 0 {
             return Element { tag, modifier }.ty();
         }
-        let fitted = Fitted::of_parts(tag, (modifier >> 16) as u16, modifier as i16);
-        fitted.map_or(SqlType::Unknown, SqlType::Fitted)
+        let fitted = Typmod::of_parts(tag, (modifier >> 16) as u16, modifier as i16);
+        fitted.map_or(SqlType::Unknown, SqlType::Typmod)
     }
 
     /// PostgreSQL's full name, with the modifier.
@@ -433,7 +433,7 @@ impl SqlType {
             SqlType::Varchar(Some(limit)) => format!("character varying({limit})"),
             SqlType::Char(Some(limit)) => format!("character({limit})"),
             SqlType::Array(element) if !element.is_vector() => format!("{}[]", element.ty().name()),
-            SqlType::Fitted(fitted) => fitted.name(),
+            SqlType::Typmod(fitted) => fitted.name(),
             SqlType::TextBacked(own) => own.name(),
             other => other.base_name().to_owned(),
         }
@@ -475,7 +475,7 @@ impl SqlType {
             SqlType::Reg(Reg::Proc) => "regproc",
             SqlType::Reg(Reg::Procedure) => "regprocedure",
             SqlType::Reg(Reg::Role) => "regrole",
-            SqlType::Fitted(fitted) => fitted.layout().base_name(),
+            SqlType::Typmod(fitted) => fitted.layout().base_name(),
             SqlType::Array(Element::INT2_VECTOR) => "int2vector",
             SqlType::Array(Element::OID_VECTOR) => "oidvector",
             SqlType::Array(element) => match element.ty() {
@@ -505,7 +505,7 @@ impl SqlType {
                 SqlType::Record(_) => "record[]",
                 SqlType::Enum(_) => "enum[]",
                 SqlType::TextBacked(own) => own.about().array_name,
-                SqlType::Array(_) | SqlType::Fitted(_) | SqlType::Reg(_) => "array of arrays",
+                SqlType::Array(_) | SqlType::Typmod(_) | SqlType::Reg(_) => "array of arrays",
             },
         }
     }
@@ -520,7 +520,7 @@ impl SqlType {
             SqlType::Record(_) => SqlType::Record(0),
             SqlType::Reg(_) => SqlType::Int8,
             SqlType::TextBacked(own) => SqlType::TextBacked(own.base()),
-            SqlType::Fitted(fitted) => fitted.layout(),
+            SqlType::Typmod(fitted) => fitted.layout(),
             SqlType::Array(element) => element.ty().base().array().unwrap_or(*self),
             other => *other,
         }
@@ -543,7 +543,7 @@ impl SqlType {
     /// The type that columns and expressions have of it.
     pub const fn layout(self) -> SqlType {
         match self {
-            SqlType::Fitted(fitted) => fitted.layout(),
+            SqlType::Typmod(fitted) => fitted.layout(),
             other => other,
         }
     }
@@ -579,7 +579,7 @@ impl SqlType {
             SqlType::Date => DataType::Date32,
             SqlType::Timestamp | SqlType::Timestamptz => DataType::Timestamp(TimeUnit::Microsecond, None),
             SqlType::Interval | SqlType::Uuid => DataType::FixedSizeBinary(16),
-            SqlType::Fitted(fitted) => fitted.layout().arrow(),
+            SqlType::Typmod(fitted) => fitted.layout().arrow(),
         }
     }
 

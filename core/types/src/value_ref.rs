@@ -125,7 +125,7 @@ impl<'a> ValueRef<'a> {
             SqlType::Bytea | SqlType::Unknown => ValueRef::Bytea(view.bytes(column)?),
             SqlType::Interval => ValueRef::Interval(crate::columns::interval_from(&view.fixed::<16>(column))),
             SqlType::Uuid => ValueRef::Uuid(view.fixed(column)),
-            SqlType::Fitted(fitted) => ValueRef::of(view, column, fitted.layout())?,
+            SqlType::Typmod(fitted) => ValueRef::of(view, column, fitted.layout())?,
         })
     }
 }

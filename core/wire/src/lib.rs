@@ -9,10 +9,10 @@
 //! - W2: memory for a message grows as its bytes arrive, never by the length that it claims.
 //! - W3: a message that cannot be taken apart ends its connection; any other error ends the statement.
 
+pub mod attach;
 mod backend;
 mod channel;
 mod frontend;
-pub mod join;
 mod output;
 pub mod scram;
 pub mod startup;

@@ -3,7 +3,7 @@
 use crate::backend::CancelKey;
 use crate::channel::{Channel, Transport};
 use crate::frontend::SMALL_BYTES_MAX;
-use crate::{join, violation};
+use crate::{attach, violation};
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_sql::binary::Reader;
 use orrery_types::{names, text};
@@ -89,7 +89,7 @@ fn login(version: u32, mut reader: Reader<'_>) -> Result<(Opening, Vec<String>)>
             "options" => drop(login.settings.splice(..0, options(value)?)),
             "replication" if matches!(value, "0" | "false" | "off" | "no") => {}
             "replication" => return Err(Error::unsupported("a replication connection")),
-            join::OPTION => joins = Some(value.to_owned()),
+            attach::OPTION => joins = Some(value.to_owned()),
             _ if name.starts_with("_pq_.") => unknown.push(name.to_owned()),
             _ => login.settings.push((name.to_owned(), value.to_owned())),
         }

@@ -127,9 +127,9 @@ impl ClusterNode {
     ) -> (End, Result<()>) {
         let member = self.member().expect("it is open");
         let (halts, mut halted) = mpsc::unbounded_channel();
-        for (_, chore) in member.chores() {
+        for (_, background_task) in member.background_tasks() {
             let (mut runner, halts) = (database.runner(), halts.clone());
-            self.platform.spawn(Box::pin(async move { drop(halts.send(runner.run(chore).await)) }));
+            self.platform.spawn(Box::pin(async move { drop(halts.send(runner.run(background_task).await)) }));
         }
         self.spawn_drivers(server, &database, &member, halts);
         let end = loop {
@@ -175,7 +175,7 @@ impl ClusterNode {
                 let mut logged_count = 0;
                 loop {
                     own.tick();
-                    let count = own.status().mended_page_count;
+                    let count = own.status().repaired_page_count;
                     if count > logged_count {
                         tracing::warn!(
                             pages = count - logged_count,

@@ -141,7 +141,7 @@ impl ClusterNode {
             return Ok(());
         }
         let member = database.engine.store().member().ok_or_else(|| self.why_closed())?;
-        let task = Task::new(database.engine.world().clone(), |cx| async move { member.catch_up(&cx).await });
+        let task = Task::new(database.engine.hooks().clone(), |cx| async move { member.catch_up(&cx).await });
         database.runner().run(task).await?;
         self.current_at.store(now, Ordering::Release);
         Ok(())

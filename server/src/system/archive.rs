@@ -93,7 +93,7 @@ impl Archiver<'_> {
     async fn catch_up(&self, writer: &mut Writer, index: u64) -> Result<bool> {
         while writer.index < index {
             let (member, after) = (self.member.clone(), writer.index);
-            let task = Task::new(self.database.engine.world().clone(), |cx| async move {
+            let task = Task::new(self.database.engine.hooks().clone(), |cx| async move {
                 member.applied_after(&cx, after).await
             });
             match self.database.runner().run(task).await? {
@@ -101,7 +101,7 @@ impl Archiver<'_> {
                 ForArchive::Gone => return Ok(false),
                 ForArchive::Block(block, mark) => {
                     self.blocking(|| writer.append(self.folder, &block))?;
-                    self.member.note_archived(mark);
+                    self.member.record_archived(mark);
                 }
             }
         }
@@ -121,7 +121,7 @@ impl Archiver<'_> {
         loop {
             let task =
                 Task::new(
-                    self.database.engine.world().clone(),
+                    self.database.engine.hooks().clone(),
                     |cx| async move { (base.next(&cx).await, base) },
                 );
             let (block, rest) = self.database.runner().run(task).await;
@@ -288,14 +288,14 @@ pub fn restore(folder: &Path, until: Option<Micros>, target: &Path) -> Result<Mi
     let options = StoreOptions { history_micros: 0, ..options };
     let store = orrery_drivers::run(
         &disk,
-        Task::new(disk.world(), |cx| async move { Store::open(&cx, options).await }),
+        Task::new(disk.hooks(), |cx| async move { Store::open(&cx, options).await }),
     )?;
     let (mut restorer, mut has_base) = (Restorer::new(store.clone(), until), false);
     'parts: for path in parts.values() {
         for block in blocks(path).map_err(unreadable)? {
             let (block, store) = (block.map_err(unreadable)?, store.clone());
             has_base |= matches!(block, Block::Base { .. });
-            let task = Task::new(disk.world(), |cx| async move {
+            let task = Task::new(disk.hooks(), |cx| async move {
                 restorer.add(&cx, block).await?;
                 if store.wants_checkpoint() {
                     store.checkpoint(&cx).await?;
@@ -319,7 +319,7 @@ pub fn restore(folder: &Path, until: Option<Micros>, target: &Path) -> Result<Mi
     }
     let restored = restorer.restored.micros();
     drop(restorer);
-    orrery_drivers::run(&disk, Task::new(disk.world(), |cx| async move { store.close(&cx).await }))
+    orrery_drivers::run(&disk, Task::new(disk.hooks(), |cx| async move { store.close(&cx).await }))
         .map(|()| restored)
 }
 

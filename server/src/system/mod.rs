@@ -113,7 +113,7 @@ pub fn leave_cluster(file: &std::path::Path) -> Result<()> {
         orrerydb::Options::default().for_store(|| u64::from_le_bytes((&Tokio as &dyn Platform).random()));
     let store = orrery_store::StoreOptions { cluster: orrery_store::Cluster::Leave, create: false, ..store };
     let opening =
-        orrery_engine::Database::open(disk.world(), orrery_engine::DatabaseOptions { store, name: None });
+        orrery_engine::Database::open(disk.hooks(), orrery_engine::DatabaseOptions { store, name: None });
     orrery_drivers::run(&disk, orrery_drivers::run(&disk, opening)?.close())
 }
 

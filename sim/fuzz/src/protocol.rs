@@ -27,7 +27,7 @@ const VALUES: &str = include_str!("../../../core/sql/src/binary/golden.tsv");
 pub fn iteration(rng: &mut Rng, tally: &mut Tally) -> Result<(), String> {
     let disk = MemoryDriver::new();
     let database =
-        disk.run(Database::open(disk.world(), DatabaseOptions::default())).map_err(|it| it.to_string())?;
+        disk.run(Database::open(disk.hooks(), DatabaseOptions::default())).map_err(|it| it.to_string())?;
     let talk = |input: &[u8], rng: &mut Rng| {
         let mut output = Vec::new();
         let channel = Channel::new(Pipe { input, output: &mut output, rng });

@@ -1,7 +1,7 @@
 //! The simulator's cluster for the page `wasm/cluster`: numbers go in, and a picture comes out as JSON. It imports nothing.
 #![allow(unsafe_code, reason = "an exported symbol needs `#[unsafe(no_mangle)]`")]
 
-use orrery_base::World;
+use orrery_base::SimHooks;
 use orrery_sim::cluster::{Cluster, Setup};
 use orrery_sim::network::Weather;
 use std::cell::RefCell;
@@ -33,7 +33,7 @@ pub extern "C" fn cluster_begin(seed: u64, node_count: u32) {
         client_micros_max: 400_000,
         ..Setup::default()
     };
-    let cluster = Cluster::new(seed, setup, World::simulated(seed, 0, None), false);
+    let cluster = Cluster::new(seed, setup, SimHooks::simulated(seed, 0, None), false);
     PAGE.set(Some(Page { cluster, verdict: String::new(), picture: String::new() }));
 }
 

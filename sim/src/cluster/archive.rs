@@ -5,10 +5,10 @@ use super::Cluster;
 use super::clients::Answer;
 use super::judge::{self, Contents};
 use crate::disk::{Disk, DiskFaults};
+use crate::simulator::{Pace, Simulator};
 use crate::trace::Trace;
-use crate::world::{Pace, SimWorld};
 use orrery_base::task::{Task, lock};
-use orrery_base::{Cx, Result, Timestamp, World, probe};
+use orrery_base::{Cx, Result, SimHooks, Timestamp, probe};
 use orrery_store::{Block, ForArchive, Member, Restorer, Store, StoreOptions};
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
@@ -40,10 +40,10 @@ async fn add(cx: &Cx, member: &Member, archive: &Mutex<Archive>) -> Result<bool>
         None => {}
         Some((_, index)) => match member.applied_after(cx, index).await? {
             ForArchive::None => return Ok(false),
-            ForArchive::Gone => probe!(cx.world(), "archive: the log is gone, a generation begins"),
+            ForArchive::Gone => probe!(cx.hooks(), "archive: the log is gone, a generation begins"),
             ForArchive::Block(block, mark) => {
                 lock(archive).0.push(block);
-                member.note_archived(mark);
+                member.record_archived(mark);
                 return Ok(true);
             }
         },
@@ -85,7 +85,7 @@ impl Cluster {
 
 /// In a world of its own.
 fn restored(blocks: &[Block], until: Timestamp) -> Result<Contents, String> {
-    let mut world = SimWorld::new(0, Disk::new(0, DiskFaults::default()), Pace::default(), Trace::new(false));
+    let mut sim = Simulator::new(0, Disk::new(0, DiskFaults::default()), Pace::default(), Trace::new(false));
     let (blocks, slot) = (blocks.to_vec(), Arc::new(Mutex::new(None)));
     let restore = move |cx: Cx| async move {
         let store =
@@ -97,14 +97,14 @@ fn restored(blocks: &[Block], until: Timestamp) -> Result<Contents, String> {
         judge::contents(&cx, &store).await
     };
     let into = slot.clone();
-    world.spawn(
+    sim.spawn(
         "restore",
-        Task::new(World::shortening(), |cx| async move {
+        Task::new(SimHooks::shortening(), |cx| async move {
             let contents = restore(cx).await;
             *lock(&into) = Some(contents);
         }),
     );
-    world.run_to_idle();
+    sim.run_to_idle();
     let contents = lock(&slot).take().ok_or("the restore has no end")?;
     contents.map_err(|error| format!("the archive cannot be restored: {error:?}"))
 }

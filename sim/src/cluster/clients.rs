@@ -96,7 +96,7 @@ impl Cluster {
             _ => (anybody, Errand::ReadLocally),
         };
         let machine = &self.machines[place];
-        if machine.world.task_count() >= CLIENT_COUNT_MAX + 9 {
+        if machine.sim.task_count() >= CLIENT_COUNT_MAX + 9 {
             return;
         }
         match machine.opened().and_then(|it| it.engine.clone()).filter(|_| self.rng.chance(2, 3)) {
@@ -182,8 +182,8 @@ impl Client {
                 0 => txn.delete(tree, &key)?,
                 _ => txn.put(tree, &key, &vec![count as u8; self.rng.below(len_max) as usize])?,
             }
-            if txn.wants_relief() {
-                txn.relieve(&self.cx).await?;
+            if txn.needs_spill_or_escalation() {
+                txn.spill_writes(&self.cx).await?;
             }
         }
         Ok(())

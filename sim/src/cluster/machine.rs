@@ -5,8 +5,8 @@ use super::archive::{self, Archive};
 use super::clients::Ledger;
 use super::{Cluster, Event, Setup};
 use crate::disk::{Disk, DiskFaults};
+use crate::simulator::Simulator;
 use crate::trace::Trace;
-use crate::world::SimWorld;
 use orrery_base::hash::hash64;
 use orrery_base::rng::Rng;
 use orrery_base::task::{Task, lock};
@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex};
 const RESTART_MICROS: Micros = 200_000;
 
 pub(super) struct Machine {
-    pub world: SimWorld,
+    pub sim: Simulator,
     /// Counts the ends of its process: what was due to an earlier one is void.
     pub life: u64,
     pub tick_micros: Micros,
@@ -77,7 +77,7 @@ impl Machine {
     pub fn new(seed: u64, place: usize, setup: &Setup, keeps_trace: bool) -> Machine {
         let seed = hash64(seed, &[place as u8]);
         Machine {
-            world: SimWorld::new(
+            sim: Simulator::new(
                 seed,
                 Disk::new(seed, setup.faults.clone()),
                 setup.pace.clone(),
@@ -137,20 +137,20 @@ impl Cluster {
 
     /// kill -9: the system keeps what was written.
     pub fn kill(&mut self, place: usize) {
-        self.end_process(place, SimWorld::kill);
+        self.end_process(place, Simulator::kill);
     }
 
     /// The power goes.
     pub fn crash(&mut self, place: usize) {
-        self.end_process(place, SimWorld::crash);
+        self.end_process(place, Simulator::crash);
     }
 
     /// The machine is down, and has a new, empty disk.
     pub fn replace_disk(&mut self, place: usize) {
         self.crash(place);
         let machine = &mut self.machines[place];
-        let faults = DiskFaults { capacity_bytes: u64::MAX, ..machine.world.disk.faults.clone() };
-        (machine.world.disk, machine.is_injured, machine.kept_index) =
+        let faults = DiskFaults { capacity_bytes: u64::MAX, ..machine.sim.disk.faults.clone() };
+        (machine.sim.disk, machine.is_injured, machine.kept_index) =
             (Disk::new(self.rng.next_u64(), faults), false, 0);
         self.hooks.probe("cluster: a node begins anew");
     }
@@ -166,9 +166,9 @@ impl Cluster {
         name: &str,
         body: impl FnOnce(Cx) -> F,
     ) {
-        let world = &mut self.machines[place].world;
-        world.wait_until(self.now);
-        world.spawn(name, Task::new(self.hooks.clone(), body));
+        let sim = &mut self.machines[place].sim;
+        sim.wait_until(self.now);
+        sim.spawn(name, Task::new(self.hooks.clone(), body));
     }
 
     /// Errors: the node has ended for no reason that its disk has given.
@@ -179,7 +179,7 @@ impl Cluster {
             Ok(opened) => return self.run(place, opened),
             Err(error) => error,
         };
-        let counts = &machine.world.disk.counts;
+        let counts = &machine.sim.disk.counts;
         let has_failed = counts.error_count + counts.sync_error_count + counts.full_count > 0;
         match error.code() {
             _ if error.duty() == Duty::Corrupt && machine.is_injured => self.replace_disk(place),
@@ -200,10 +200,10 @@ impl Cluster {
             (&mut self.machines[place], opened.store.member().ok_or("the store is no node")?);
         (machine.process, machine.is_first) = (Process::Running(opened.clone()), false);
         let (news, outgoing, life) = (machine.news.clone(), machine.outgoing.clone(), machine.life);
-        for (name, chore) in member.chores() {
+        for (name, background_task) in member.background_tasks() {
             let news = news.clone();
             self.spawn(place, name, |cx| async move {
-                let error = cx.run(chore).await;
+                let error = cx.run(background_task).await;
                 *lock(&news) = Some(Err(error));
             });
         }
@@ -227,9 +227,9 @@ impl Cluster {
         self.look_at(place, &member.status())
     }
 
-    fn end_process(&mut self, place: usize, end: fn(&mut SimWorld)) {
+    fn end_process(&mut self, place: usize, end: fn(&mut Simulator)) {
         let machine = &mut self.machines[place];
-        end(&mut machine.world);
+        end(&mut machine.sim);
         (machine.process, machine.life) = (Process::Down, machine.life + 1);
         lock(&machine.outgoing).clear();
         lock(&machine.news).take();

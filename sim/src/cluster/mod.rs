@@ -1,4 +1,4 @@
-//! The door `cluster`: whole stores as the nodes of a cluster, each on a [`SimWorld`](crate::world::SimWorld) of its own with its disk
+//! The door `cluster`: whole stores as the nodes of a cluster, each on a [`Simulator`](crate::simulator::Simulator) of its own with its disk
 //! and its clock, and a [`Network`] between them. Clients write and read throughout ([`clients`], [`sql`]); [`judge`] says what must hold.
 //!
 //! [`Cluster`] can be driven by hand, as the page that shows it does. [`script`] drives it from a seed.
@@ -17,11 +17,11 @@ pub(crate) use script::run_seed;
 
 use crate::disk::DiskFaults;
 use crate::network::{Agenda, Network, Weather};
+use crate::simulator::Pace;
 use crate::trace::Trace;
-use crate::world::Pace;
 use clients::Ledger;
 use machine::Machine;
-use orrery_base::World;
+use orrery_base::SimHooks;
 use orrery_base::rng::Rng;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
@@ -97,7 +97,7 @@ enum Event {
 /// See the module.
 pub struct Cluster {
     setup: Setup,
-    hooks: Arc<World>,
+    hooks: Arc<SimHooks>,
     machines: Vec<Machine>,
     pub network: Network,
     agenda: Agenda<Event>,
@@ -113,7 +113,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// The first node founds it, and the others ask to join.
-    pub fn new(seed: u64, setup: Setup, hooks: Arc<World>, keeps_trace: bool) -> Cluster {
+    pub fn new(seed: u64, setup: Setup, hooks: Arc<SimHooks>, keeps_trace: bool) -> Cluster {
         let mut cluster = Cluster {
             machines: (0..setup.node_count)
                 .map(|place| Machine::new(seed, place, &setup, keeps_trace))
@@ -179,7 +179,7 @@ impl Cluster {
                 .machines
                 .iter()
                 .enumerate()
-                .filter_map(|(place, it)| Some((it.world.next_due()?, Some(place))))
+                .filter_map(|(place, it)| Some((it.sim.next_due()?, Some(place))))
                 .min();
             let event = self.agenda.next_time().map(|at| (at, None));
             let Some((at, place)) = machine.into_iter().chain(event).min().filter(|it| it.0 <= end) else {
@@ -226,15 +226,15 @@ impl Cluster {
 
     /// The node there, if it runs, with its machine's time brought up to now.
     fn awake(&mut self, place: usize) -> Option<Member> {
-        self.machines[place].world.wait_until(self.now);
+        self.machines[place].sim.wait_until(self.now);
         self.machines[place].member()
     }
 
     fn step(&mut self, place: usize) -> Result<(), String> {
         let machine = &mut self.machines[place];
-        machine.world.wait_until(self.now);
-        machine.world.step();
-        self.trace.absorb(&mut machine.world.trace, place + 1);
+        machine.sim.wait_until(self.now);
+        machine.sim.step();
+        self.trace.absorb(&mut machine.sim.trace, place + 1);
         let sent = std::mem::take(&mut *lock(&machine.outgoing));
         for envelope in sent {
             let (mut bytes, to) = (Vec::new(), usize::from(envelope.recipient()) - 1);

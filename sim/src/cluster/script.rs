@@ -16,7 +16,7 @@ use crate::seed::{SeedOptions, caught};
 use orrery_base::rng::Rng;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
-use orrery_base::{Duty, World};
+use orrery_base::{Duty, SimHooks};
 use orrery_store::StoreOptions;
 use std::sync::{Arc, Mutex};
 
@@ -31,7 +31,7 @@ enum Trouble {
     Blackout,
     Restart,
     Cut,
-    Mend,
+    Repair,
     Transfer,
     FillDisk,
     FreeDisks,
@@ -54,7 +54,7 @@ pub(crate) fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
         archiving_node: *rng.pick(&[None, None, Some(0), Some(1)]),
         opener: if rng.chance(1, 4) { Opener(sql::open) } else { Opener::STORE },
     };
-    let hooks = World::simulated(seed, knobs.buggify_per_mille, options.plant);
+    let hooks = SimHooks::simulated(seed, knobs.buggify_per_mille, options.bug);
     let mut cluster = Cluster::new(seed, setup, hooks, options.keep_trace);
     let outcome = caught(|| cluster.follow_script().err().unwrap_or(SeedOutcome::Pass));
     let mut reached = cluster.hooks.probes();
@@ -77,7 +77,7 @@ impl Cluster {
         self.network.cuts.clear();
         self.network.weather = Weather::FAIR;
         for place in 0..self.machines.len() {
-            let disk = &mut self.machines[place].world.disk;
+            let disk = &mut self.machines[place].sim.disk;
             disk.faults = DiskFaults { sector_bytes: disk.faults.sector_bytes, ..DiskFaults::default() };
             self.start(place);
         }
@@ -112,8 +112,8 @@ impl Cluster {
     fn is_at_rest(&self) -> bool {
         let statuses: Vec<_> = self.statuses().into_iter().flatten().collect();
         let last = statuses.iter().map(|it| it.last_index).max();
-        statuses.iter().all(|it| Some(it.applied_index) == last && !it.is_mending)
-            && self.machines.iter().all(|it| !it.world.has_task("client"))
+        statuses.iter().all(|it| Some(it.applied_index) == last && !it.is_repairing)
+            && self.machines.iter().all(|it| !it.sim.has_task("client"))
     }
 
     /// `None` where a damaged node has to be mended first, or to begin anew.
@@ -155,7 +155,7 @@ impl Cluster {
 
     fn follow_script(&mut self) -> Result<(), SeedOutcome> {
         use Trouble::*;
-        let mut kinds = vec![Restart, Restart, Restart, Mend, Mend, FreeDisks];
+        let mut kinds = vec![Restart, Restart, Restart, Repair, Repair, FreeDisks];
         for kind in
             [Kill, Crash, Blackout, Cut, Transfer, FillDisk, SetClock, Checkpoint, ReplaceDisk, Injure]
         {
@@ -186,7 +186,7 @@ impl Cluster {
             }),
             Trouble::Restart => (0..count).for_each(|place| self.start(place)),
             Trouble::Cut => self.network.cut_anew(victim, count),
-            Trouble::Mend => self.network.cuts.clear(),
+            Trouble::Repair => self.network.cuts.clear(),
             Trouble::Transfer => {
                 if let Some(member) = self.machines[victim].member() {
                     self.spawn(victim, "transfer", |_| async move {
@@ -195,16 +195,16 @@ impl Cluster {
                 }
             }
             Trouble::FillDisk => {
-                let disk = &mut self.machines[victim].world.disk;
+                let disk = &mut self.machines[victim].sim.disk;
                 disk.faults.capacity_bytes = disk.used_bytes() + self.rng.below(100_000);
             }
             Trouble::FreeDisks => {
-                self.machines.iter_mut().for_each(|it| it.world.disk.faults.capacity_bytes = u64::MAX)
+                self.machines.iter_mut().for_each(|it| it.sim.disk.faults.capacity_bytes = u64::MAX)
             }
             Trouble::SetClock => {
-                let (world, step) =
-                    (&mut self.machines[victim].world, *self.rng.pick(&[1_000_000, 3_600_000_000]));
-                world.set_clock(world.now() + self.rng.below(2 * step) - step);
+                let (sim, step) =
+                    (&mut self.machines[victim].sim, *self.rng.pick(&[1_000_000, 3_600_000_000]));
+                sim.set_clock(sim.now() + self.rng.below(2 * step) - step);
             }
             Trouble::Checkpoint => {
                 if let Some(store) = self.machines[victim].store().cloned() {
@@ -222,9 +222,9 @@ impl Cluster {
 
     fn injure(&mut self, place: usize) {
         let injury = *self.rng.pick(Injury::ALL);
-        if !injury.while_running(&mut self.machines[place].world.disk, &mut self.rng) {
+        if !injury.while_running(&mut self.machines[place].sim.disk, &mut self.rng) {
             self.crash(place);
-            injury.while_down(&mut self.machines[place].world.disk, &mut self.rng);
+            injury.while_down(&mut self.machines[place].sim.disk, &mut self.rng);
             self.start(place);
         }
         self.machines[place].is_injured = true;

@@ -48,7 +48,7 @@ struct Sql {
 
 pub(super) fn open(cx: &Cx, store: StoreOptions) -> BoxFuture<'_, Result<Opened>> {
     Box::pin(async move {
-        let db = cx.run(Database::open(cx.world().clone(), DatabaseOptions { store, name: None })).await?;
+        let db = cx.run(Database::open(cx.hooks().clone(), DatabaseOptions { store, name: None })).await?;
         Ok(Opened { store: db.store().clone(), engine: Some(Arc::new(Sql { db, idle: Mutex::default() })) })
     })
 }
@@ -130,7 +130,7 @@ impl Client<'_> {
         match self.run(&[TEXT]).await {
             Ok(found) if matches!(found[..], [rows, view, 0, 20] if rows == view && rows >= change_count_min) =>
             {
-                self.cx.world().probe("cluster: a session reads");
+                self.cx.hooks().probe("cluster: a session reads");
                 Ok(())
             }
             Err(error) if error.code() != SqlState::UNDEFINED_TABLE || change_count_min == 0 => Err(error),
@@ -160,7 +160,7 @@ impl Client<'_> {
         let count = self.run(&["BEGIN", "UPDATE changes SET n = n + 1 RETURNING n"]).await?[0];
         self.run(&[change, &format!("CREATE OR REPLACE VIEW told AS SELECT {count}::bigint AS n"), "COMMIT"])
             .await?;
-        self.cx.world().probe("cluster: the schema changes");
+        self.cx.hooks().probe("cluster: the schema changes");
         let told = &mut lock(self.ledger).sql;
         told.change_count = told.change_count.max(count);
         Ok(())

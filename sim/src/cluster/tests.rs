@@ -13,7 +13,7 @@ fn quiet(seed: u64, delay_micros: Micros, disk_micros_max: Micros) -> (Cluster, 
         client_micros_max: 0,
         ..Setup::default()
     };
-    let mut cluster = Cluster::new(seed, setup, World::simulated(seed, 0, None), false);
+    let mut cluster = Cluster::new(seed, setup, SimHooks::simulated(seed, 0, None), false);
     cluster.advance(5_000_000).unwrap();
     assert!(cluster.is_whole(), "{:?}", cluster.statuses());
     let leader = cluster.leader().unwrap();
@@ -56,7 +56,7 @@ fn the_syncs_of_a_commit_run_side_by_side() {
 #[test]
 fn another_leads_soon_after_the_leader_is_killed() {
     let failover = |seed| {
-        let mut cluster = Cluster::new(seed, Setup::default(), World::simulated(seed, 0, None), false);
+        let mut cluster = Cluster::new(seed, Setup::default(), SimHooks::simulated(seed, 0, None), false);
         cluster.advance(3_000_000).unwrap();
         cluster.kill(cluster.leader().unwrap());
         let (begun, count) = (cluster.now(), cluster.commit_counts().0);
@@ -117,27 +117,27 @@ fn damaged_pages_are_mended_by_a_node_that_keeps_its_files() {
     for seed in 0..12 {
         let store = StoreOptions { history_micros: seed % 2 * 60_000_000, ..Setup::default().store };
         let setup = Setup { store, client_micros_max: 10_000, ..Setup::default() };
-        let mut cluster = Cluster::new(seed, setup, World::simulated(seed, 0, None), false);
+        let mut cluster = Cluster::new(seed, setup, SimHooks::simulated(seed, 0, None), false);
         cluster.advance(3_000_000).unwrap();
         let place = (cluster.leader().unwrap() + seed as usize) % 3;
         lock(&cluster.ledger).may_rot = true;
         cluster.machines[place].is_injured = true;
         for _ in 0..20 {
-            Injury::DataBit.while_running(&mut cluster.machines[place].world.disk, &mut cluster.rng);
+            Injury::DataBit.while_running(&mut cluster.machines[place].sim.disk, &mut cluster.rng);
         }
         let store = cluster.machines[place].store().unwrap().clone();
         cluster.spawn(place, "check", |cx| async move { drop(store.check(&cx, &mut drop).await) });
         cluster.advance(2_000_000).unwrap();
         cluster.heal_and_judge().unwrap();
         assert_eq!(cluster.machines[place].life, 0, "seed {seed}");
-        assert!(cluster.statuses()[place].as_ref().unwrap().mended_page_count > 0, "seed {seed}");
+        assert!(cluster.statuses()[place].as_ref().unwrap().repaired_page_count > 0, "seed {seed}");
     }
 }
 
 /// Those of a cluster that is being founded, so snapshots and changes of members too.
 #[test]
 fn changed_messages_are_read_or_refused() {
-    let mut cluster = Cluster::new(4, Setup::default(), World::simulated(4, 0, None), false);
+    let mut cluster = Cluster::new(4, Setup::default(), SimHooks::simulated(4, 0, None), false);
     let (mut rng, mut read_count, mut refused_count) = (Rng::new(4), 0, 0);
     while cluster.now() < 1_500_000 {
         cluster.advance(100).unwrap();

@@ -11,7 +11,7 @@ use crate::report::{SeedOutcome, SeedReport};
 use crate::seed::{SeedOptions, caught};
 use crate::trace::Trace;
 use judge::Judge;
-use orrery_base::World;
+use orrery_base::SimHooks;
 use orrery_base::codec::Stored;
 use orrery_base::rng::Rng;
 use orrery_base::time::Micros;
@@ -81,7 +81,7 @@ enum Own {
 
 struct Run {
     config: Config,
-    hooks: Arc<World>,
+    hooks: Arc<SimHooks>,
     machines: Vec<Machine>,
     network: Network,
     agenda: Agenda<Event>,
@@ -129,7 +129,7 @@ impl Run {
         });
         Run {
             config,
-            hooks: World::simulated(seed, 0, options.plant),
+            hooks: SimHooks::simulated(seed, 0, options.bug),
             machines: machines.collect(),
             network: Network::new(seed, Weather::draw(&mut rng)),
             agenda: Agenda::default(),
@@ -230,11 +230,11 @@ impl Run {
                     self.later(place, after, Own::Written(write.answers, write.receipt));
                 }
             }
-            Own::Written(answers, receipt) => node.note_written(answers, receipt),
+            Own::Written(answers, receipt) => node.record_written(answers, receipt),
             Own::Apply => {
                 let entries = applies.pop_front().expect("entries were due");
                 entries.iter().try_for_each(|entry| self.judge.apply(node, disk, entry))?;
-                node.note_applied(&entries);
+                node.record_applied(&entries);
             }
             Own::Shipped(to, has_arrived) => node.report_snapshot(to, has_arrived),
         }

@@ -13,7 +13,7 @@ enum Kind {
     /// A crash of one or of all, and a start at once.
     Bounce,
     Cut,
-    Mend,
+    Repair,
     Transfer,
     /// The leader is cut off just after it began to hand over.
     TransferAndCut,
@@ -34,7 +34,7 @@ pub(super) struct Habits {
 impl Habits {
     pub fn draw(rng: &mut Rng) -> Habits {
         use Kind::*;
-        let mut kinds = vec![Restart, Restart, Mend];
+        let mut kinds = vec![Restart, Restart, Repair];
         for kind in [Crash, Bounce, Cut, Transfer, TransferAndCut, Change, Compact, Campaign] {
             kinds.extend(std::iter::repeat_n(kind, *rng.pick(&[0, 1, 1, 3])));
         }
@@ -71,7 +71,7 @@ impl Run {
                 }
             }
             Kind::Cut => self.network.cut_anew(victim, count),
-            Kind::Mend => self.network.cuts.clear(),
+            Kind::Repair => self.network.cuts.clear(),
             Kind::Transfer => self.on(leader, |node| _ = node.transfer_leadership(anybody as u64 + 1)),
             Kind::TransferAndCut => {
                 self.on(leader, |node| _ = node.transfer_leadership(anybody as u64 + 1));

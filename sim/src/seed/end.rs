@@ -2,8 +2,8 @@
 
 use super::{Crew, Run, Stop};
 use crate::check;
+use crate::simulator::{ActorId, Step};
 use crate::workload::kv::{self, Shared};
-use crate::world::{ActorId, Step};
 use orrery_base::task::{Task, lock};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
@@ -17,20 +17,20 @@ impl Run {
     /// Lets the sessions finish; each of them must.
     pub(super) fn drain(&mut self, crew: &mut Crew, shared: &Shared) -> Result<(), Stop> {
         shared.stop_checkpoints.store(true, Ordering::Relaxed);
-        let mut patience_end = self.world.now() + PATIENCE_MICROS;
-        let last_step = self.world.step_count() + DRAIN_STEP_COUNT_MAX;
+        let mut patience_end = self.sim.now() + PATIENCE_MICROS;
+        let last_step = self.sim.step_count() + DRAIN_STEP_COUNT_MAX;
         while !crew.actors.is_empty() {
-            match self.world.step() {
+            match self.sim.step() {
                 Step::Stuck | Step::Idle => return Err(self.stuck()),
                 Step::Finished(id) => drop(crew.actors.remove(&id)),
                 Step::Progress => {}
             }
-            if self.world.newest_poll(|id| crew.actors.contains_key(&id)) == self.world.step_count() {
-                patience_end = self.world.now() + PATIENCE_MICROS;
-            } else if self.world.now() > patience_end {
+            if self.sim.newest_poll(|id| crew.actors.contains_key(&id)) == self.sim.step_count() {
+                patience_end = self.sim.now() + PATIENCE_MICROS;
+            } else if self.sim.now() > patience_end {
                 return Err(self.stuck());
             }
-            if self.world.step_count() > last_step {
+            if self.sim.step_count() > last_step {
                 return Err(self.stuck());
             }
         }
@@ -50,12 +50,12 @@ impl Run {
                     None => shared.store.close(&cx).await,
                 };
                 match closed {
-                    Ok(()) => kv::note_durable(&shared, acked),
-                    Err(error) => kv::note_error(&shared, "close", &error),
+                    Ok(()) => kv::record_durable(&shared, acked),
+                    Err(error) => kv::record_error(&shared, "close", &error),
                 }
             })
         };
-        let id = self.world.spawn("close", task);
+        let id = self.sim.spawn("close", task);
         self.finish(id, "closing")?;
         self.count("sim: clean closes", 1);
         Ok(())
@@ -63,8 +63,8 @@ impl Run {
 
     /// When nobody works any more, every page unit belongs to one of the two newest tree versions, or is free.
     pub(super) fn look_for_leaks(&mut self, shared: &Arc<Shared>) -> Result<(), Stop> {
-        while self.world.waiting_names().iter().any(|name| name != "housekeeping") {
-            if matches!(self.world.step(), Step::Stuck | Step::Idle) {
+        while self.sim.waiting_names().iter().any(|name| name != "housekeeping") {
+            if matches!(self.sim.step(), Step::Stuck | Step::Idle) {
                 return Err(self.stuck());
             }
         }
@@ -74,14 +74,14 @@ impl Run {
             let answer = check::leaks::unit_count(&cx, &store).await;
             *lock(&into) = answer;
         });
-        let id = self.world.spawn("leaks", task);
+        let id = self.sim.spawn("leaks", task);
         self.finish(id, "the search for leaks")?;
         match &*lock(&found) {
             Ok(0) => {}
             Ok(count) => {
                 return Err(Stop::Wrong(format!("{count} page units are taken, and nothing reaches them")));
             }
-            Err(error) => kv::note_error(shared, "the search for leaks", error),
+            Err(error) => kv::record_error(shared, "the search for leaks", error),
         }
         self.count("sim: epochs without a leak", 1);
         Ok(())
@@ -89,7 +89,7 @@ impl Run {
 
     pub(super) fn finish(&mut self, id: ActorId, what: &str) -> Result<(), Stop> {
         loop {
-            match self.world.step() {
+            match self.sim.step() {
                 Step::Finished(finished) if finished == id => return Ok(()),
                 Step::Stuck | Step::Idle => return Err(Stop::Stuck(format!("{what} waits for ever"))),
                 _ => {}

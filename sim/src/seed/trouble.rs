@@ -47,23 +47,23 @@ impl Run {
         if !self.knobs.fills_up || !self.rng.chance(1, 200) {
             return;
         }
-        let faults = &mut self.world.disk.faults;
+        let faults = &mut self.sim.disk.faults;
         if faults.capacity_bytes == u64::MAX {
             let free = self.rng.below(100_000);
-            self.world.disk.faults.capacity_bytes = self.world.disk.used_bytes() + free;
-            self.world.event("disk", format_args!("has {free} bytes left"));
+            self.sim.disk.faults.capacity_bytes = self.sim.disk.used_bytes() + free;
+            self.sim.event("disk", format_args!("has {free} bytes left"));
         } else {
             faults.capacity_bytes = u64::MAX;
-            self.world.event("disk", format_args!("has space again"));
+            self.sim.event("disk", format_args!("has space again"));
         }
     }
 
     pub(super) fn injure(&mut self, how: impl Fn(Injury, &mut Disk, &mut Rng) -> bool) {
         let Some(injury) = self.knobs.injury.filter(|_| !self.injured) else { return };
-        if how(injury, &mut self.world.disk, &mut self.rng) {
+        if how(injury, &mut self.sim.disk, &mut self.rng) {
             self.injured = true;
             self.damaged = injury.may_refuse();
-            self.world.event("disk", format_args!("{injury:?}"));
+            self.sim.event("disk", format_args!("{injury:?}"));
         }
     }
 
@@ -74,7 +74,7 @@ impl Run {
             copies_on_write: self.knobs.faults.copies_on_write,
             ..Default::default()
         };
-        self.world.disk.faults = if on { self.knobs.faults.clone() } else { quiet };
+        self.sim.disk.faults = if on { self.knobs.faults.clone() } else { quiet };
     }
 
     pub(super) fn legal(&self, faults_on: bool) -> Legal {
@@ -102,9 +102,9 @@ impl Run {
         if step_max == 0 || !self.rng.chance(1, 300) {
             return;
         }
-        let (now, step) = (self.world.now(), self.rng.below(step_max));
+        let (now, step) = (self.sim.now(), self.rng.below(step_max));
         let is_back = self.rng.chance(1, 2);
-        self.world.set_clock(if is_back { now - step } else { now + step });
+        self.sim.set_clock(if is_back { now - step } else { now + step });
         self.count("sim: clock set", 1);
     }
 }

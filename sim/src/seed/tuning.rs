@@ -1,9 +1,9 @@
-//! The world of `--door tuning`: epochs of `workload/tuning.rs` beside the engine's own housekeeping, each ended by a crash. The decisions
+//! The world of `--workload tuning`: epochs of `workload/tuning.rs` beside the engine's own housekeeping, each ended by a crash. The decisions
 //! that a recovery finds go into the trace, so two runs of a seed have one hash only if they decide alike.
 
 use super::{Run, Slot, Stop};
+use crate::simulator::Step;
 use crate::workload::tuning::{self, Findings, Shared};
-use crate::world::Step;
 use orrery_base::rng::Rng;
 use orrery_base::task::{Task, lock};
 use orrery_base::{Cx, Result};
@@ -35,7 +35,7 @@ impl Run {
             self.set_faults(false);
             let (shared, decisions) = self.open_tuned(&findings)?;
             for [kind, state, all] in decisions {
-                self.world.event("tuning", format_args!("{all}"));
+                self.sim.event("tuning", format_args!("{all}"));
                 let probes = PROBES.iter().filter(|it| it.0 == kind || it.0 == state);
                 probes.for_each(|it| self.count(it.1, u64::from(self.epoch == EPOCH_COUNT)));
             }
@@ -56,7 +56,7 @@ impl Run {
         store.durability = Durability::Full;
         let open = async move |cx: &Cx| -> Result<_> {
             let options = DatabaseOptions { store, ..Default::default() };
-            let shared = Shared { db: cx.run(Database::open(cx.world().clone(), options)).await?, findings };
+            let shared = Shared { db: cx.run(Database::open(cx.hooks().clone(), options)).await?, findings };
             if is_new {
                 tuning::prepare(cx, &shared.db).await?;
             }
@@ -67,7 +67,7 @@ impl Run {
             let answer = open(&cx).await;
             *lock(&into) = Some(answer);
         });
-        let actor = self.world.spawn("recovery", task);
+        let actor = self.sim.spawn("recovery", task);
         self.finish(actor, "recovery")?;
         let answer = lock(&slot).take().expect("the task has ended");
         answer.map_err(|error| Stop::Wrong(format!("after a recovery: {error:?}")))
@@ -80,18 +80,18 @@ impl Run {
             let (name, shared) = (format!("user{place}"), shared.clone());
             let rng = rng(&name);
             let task = Task::new(self.hooks.clone(), move |cx| tuning::user(cx, shared, (place, count), rng));
-            self.world.spawn(name, task);
+            self.sim.spawn(name, task);
         }
         let (own, rng) = (shared.clone(), rng("operator"));
-        self.world.spawn("operator", Task::new(self.hooks.clone(), |cx| tuning::operator(cx, own, rng)));
-        let chores = shared.db.housekeeping();
-        let task = Task::new(self.hooks.clone(), |cx| async move { drop(cx.run(chores).await) });
-        self.world.spawn("housekeeping", task);
+        self.sim.spawn("operator", Task::new(self.hooks.clone(), |cx| tuning::operator(cx, own, rng)));
+        let background_tasks = shared.db.housekeeping();
+        let task = Task::new(self.hooks.clone(), |cx| async move { drop(cx.run(background_tasks).await) });
+        self.sim.spawn("housekeeping", task);
 
         let last = lock(&shared.findings).op_count + self.rng.range(OP_COUNT_MAX / 2..OP_COUNT_MAX);
         for _ in 0..STEP_COUNT_MAX {
             self.maybe_set_clock();
-            if matches!(self.world.step(), Step::Stuck | Step::Idle) {
+            if matches!(self.sim.step(), Step::Stuck | Step::Idle) {
                 break;
             }
             let findings = lock(&shared.findings);

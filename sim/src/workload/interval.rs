@@ -23,7 +23,7 @@ pub async fn watch(cx: Cx, shared: Arc<Shared>, interval_micros: u64) {
         })
         .await;
         if !shared.store.is_poisoned() {
-            kv::note_durable(&shared, acked);
+            kv::record_durable(&shared, acked);
         }
     }
 }

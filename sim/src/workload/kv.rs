@@ -105,7 +105,7 @@ pub async fn transaction(cx: Cx, shared: Arc<Shared>, session: u64, number: u64,
     let txn = match shared.store.begin(options) {
         Ok(txn) => txn,
         Err(error) => {
-            note_error(&shared, "begin", &error);
+            record_error(&shared, "begin", &error);
             // A store that refuses everything must not spin: time passes between attempts.
             return pause(&cx, 1_000).await;
         }
@@ -133,7 +133,7 @@ pub async fn pause(cx: &Cx, micros: u64) {
 }
 
 /// Counts an error; one that this world may not answer is a failure.
-pub fn note_error(shared: &Shared, what: &str, error: &Error) {
+pub fn record_error(shared: &Shared, what: &str, error: &Error) {
     let legal = lock(&shared.legal).allows(error);
     let mut log = lock(&shared.log);
     *log.errors.entry(error.code()).or_default() += 1;
@@ -143,13 +143,13 @@ pub fn note_error(shared: &Shared, what: &str, error: &Error) {
 }
 
 /// Commits up to `timestamp` are durable from now on, whatever the durability level.
-pub fn note_durable(shared: &Shared, timestamp: Timestamp) {
+pub fn record_durable(shared: &Shared, timestamp: Timestamp) {
     let mut log = lock(&shared.log);
     log.history.durable_floor = timestamp.max(log.history.durable_floor);
 }
 
 /// Notes that the task of transaction `number` was dropped.
-pub fn note_dropped(shared: &Shared, number: u64) {
+pub fn record_dropped(shared: &Shared, number: u64) {
     let history = &mut lock(&shared.log).history;
     if let Some(index) = history.find(number) {
         history.txns[index].dropped = true;
@@ -214,7 +214,7 @@ impl Client {
         let statement_count = self.rng.range(1..self.shared.mix.statement_count_max + 1);
         for _ in 0..statement_count {
             if let Err(error) = self.statement().await {
-                note_error(&self.shared, "statement", &error);
+                record_error(&self.shared, "statement", &error);
                 if !self.recover() {
                     return self.roll_back();
                 }
@@ -243,7 +243,7 @@ impl Client {
 
     async fn commit(mut self) {
         if let Err(error) = self.check_shared().await {
-            note_error(&self.shared, "statement", &error);
+            record_error(&self.shared, "statement", &error);
             return self.roll_back();
         }
         self.advisory.ends();
@@ -271,7 +271,7 @@ impl Client {
                 log.history.txns[self.record].outcome = Outcome::Committed(timestamp);
             }
             Err(error) => {
-                note_error(&self.shared, "commit", &error);
+                record_error(&self.shared, "commit", &error);
                 let unknown = error.code() == SqlState::TRANSACTION_RESOLUTION_UNKNOWN;
                 let outcome = if unknown { Outcome::Unknown } else { Outcome::RolledBack };
                 self.with_record(|record| record.outcome = outcome);
@@ -386,7 +386,7 @@ impl Client {
         match self.own_value(&key, ReadMode::Snapshot) {
             Some(own) if own != value => self.fail(format!("{key:?}: own write {own:?} reads as {value:?}")),
             Some(_) => {}
-            None => self.note_read(ReadMode::Snapshot, 0, Seen::Point { key, value, newer: Some(false) }),
+            None => self.record_read(ReadMode::Snapshot, 0, Seen::Point { key, value, newer: Some(false) }),
         }
         Ok(())
     }
@@ -399,7 +399,7 @@ impl Client {
             Some(own) if own != value => self.fail(format!("{key:?}: own write {own:?} is now {value:?}")),
             Some(_) => {}
             None => {
-                self.note_read(
+                self.record_read(
                     ReadMode::Current,
                     commit_order,
                     Seen::Point { key: key.clone(), value, newer: Some(newer) },
@@ -417,9 +417,9 @@ impl Client {
             }
         }
         let Some(puts) = decide(value.is_some()) else { return Ok(()) };
-        let relief = mix.relief_per_mille;
-        if self.txn.wants_relief() && (relief >= 1000 || self.rng.chance(relief, 1000)) {
-            self.txn.relieve(&self.cx).await?;
+        let relief = mix.spill_per_mille;
+        if self.txn.needs_spill_or_escalation() && (relief >= 1000 || self.rng.chance(relief, 1000)) {
+            self.txn.spill_writes(&self.cx).await?;
         }
         self.write_count += 1;
         let id = ValueId(self.number << 16 | self.write_count);
@@ -519,12 +519,12 @@ impl Client {
         if reverse {
             found.reverse();
         }
-        self.note_range(tree, range, found);
+        self.record_range(tree, range, found);
         Ok(())
     }
 
     /// Compares own writes with the rows, and notes the others.
-    fn note_range(&mut self, tree: TreeId, range: KeyRange, found: Vec<(Vec<u8>, Vec<u8>)>) {
+    fn record_range(&mut self, tree: TreeId, range: KeyRange, found: Vec<(Vec<u8>, Vec<u8>)>) {
         let mut own: BTreeMap<Vec<u8>, Option<ValueId>> = BTreeMap::new();
         for write in self.own.iter().filter(|it| it.statement < self.statement) {
             if write.key.0 == tree && range.contains(&write.key.1) {
@@ -547,7 +547,7 @@ impl Client {
             }
         }
         let own = own.into_keys().collect();
-        self.note_read(ReadMode::Snapshot, 0, Seen::Range { tree, range, rows, own });
+        self.record_read(ReadMode::Snapshot, 0, Seen::Range { tree, range, rows, own });
     }
 
     /// The own write that a read in this statement must see, if there is one.
@@ -556,7 +556,7 @@ impl Client {
         self.own.iter().filter(is_seen).rfind(|own| own.key == *key).map(|own| own.value)
     }
 
-    fn note_read(&self, mode: ReadMode, commit_order: u64, seen: Seen) {
+    fn record_read(&self, mode: ReadMode, commit_order: u64, seen: Seen) {
         let statement = self.statement - 1;
         self.with_record(|record| record.reads.push(Read { statement, mode, commit_order, seen }));
     }

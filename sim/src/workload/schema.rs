@@ -44,7 +44,7 @@ pub async fn run(cx: Cx, shared: Arc<Shared>, mut rng: Rng, pause_max: u64) {
         if let Err(error) = outcome
             && error.code() != SqlState::DUPLICATE_TABLE
         {
-            kv::note_error(&shared, "schema", &error);
+            kv::record_error(&shared, "schema", &error);
         }
     }
 }

@@ -85,7 +85,7 @@ impl Client {
         match self.run_to_end().await {
             Ok(outcome) => outcome,
             Err(error) => {
-                kv::note_error(&self.shared, "statement", &error);
+                kv::record_error(&self.shared, "statement", &error);
                 let outcome = match error.code() {
                     SqlState::TRANSACTION_RESOLUTION_UNKNOWN => Outcome::Unknown,
                     _ => Outcome::RolledBack,
@@ -125,7 +125,7 @@ impl Client {
                     self.control("ROLLBACK").await?;
                     return Err(error);
                 }
-                kv::note_error(&self.shared, "statement", &error);
+                kv::record_error(&self.shared, "statement", &error);
                 self.roll_back_to().await?;
             }
         }
@@ -238,7 +238,7 @@ impl Client {
         match self.own_value(&key) {
             Some(own) if own != value => self.fail(format!("{key:?}: own write {own:?} reads as {value:?}")),
             Some(_) => {}
-            None => self.note_read(ReadMode::Snapshot, Seen::Point { key, value, newer: None }),
+            None => self.record_read(ReadMode::Snapshot, Seen::Point { key, value, newer: None }),
         }
         Ok(())
     }
@@ -260,7 +260,7 @@ impl Client {
         }
         rows.sort_by_key(|row| row.id);
         self.check_unique(&rows);
-        self.note_range(table, (low, high), rows.iter().map(|row| (row.id, row.value)).collect());
+        self.record_range(table, (low, high), rows.iter().map(|row| (row.id, row.value)).collect());
         Ok(())
     }
 
@@ -274,7 +274,7 @@ impl Client {
             (text, vec![Datum::Int8(low), Datum::Int8(high)])
         };
         let answer = self.query(&text, params).await?;
-        self.note_where(table, Predicate::K(low, high), &answer);
+        self.record_where(table, Predicate::K(low, high), &answer);
         Ok(())
     }
 
@@ -285,7 +285,7 @@ impl Client {
         if answer.rows.len() > 1 {
             self.fail(format!("u = {u} is unique, and yet: {:?}", answer.rows));
         }
-        self.note_where(table, Predicate::U(u), &answer);
+        self.record_where(table, Predicate::U(u), &answer);
         Ok(())
     }
 
@@ -306,7 +306,7 @@ impl Client {
         self.announce(&key, Some(value));
         let params = self.row_params(id, value);
         let answer = self.change(&text, params).await?;
-        self.note_found(&key, answer.row_count, Some(value));
+        self.record_found(&key, answer.row_count, Some(value));
         Ok(())
     }
 
@@ -316,7 +316,7 @@ impl Client {
         self.announce(&key, None);
         let answer =
             self.change(&format!("DELETE FROM t{table} WHERE id = $1"), vec![Datum::Int8(id)]).await?;
-        self.note_found(&key, answer.row_count, None);
+        self.record_found(&key, answer.row_count, None);
         Ok(())
     }
 
@@ -345,9 +345,8 @@ impl Client {
         match own {
             Some(Some(own)) => self.fail(format!("{key:?}: inserted over the own write {own:?}")),
             Some(None) => {}
-            None => {
-                self.note_read(ReadMode::Current, Seen::Point { key: key.clone(), value: None, newer: None })
-            }
+            None => self
+                .record_read(ReadMode::Current, Seen::Point { key: key.clone(), value: None, newer: None }),
         }
         self.own.push(OwnWrite { key, value: Some(value) });
         Ok(())
@@ -370,11 +369,11 @@ impl Client {
             && let [Datum::Int8(id), Datum::Null] = row[..]
         {
             let key = tables::key(tables::table_id(table), id);
-            self.note_read(ReadMode::Current, Seen::Point { key: key.clone(), value: None, newer: None });
+            self.record_read(ReadMode::Current, Seen::Point { key: key.clone(), value: None, newer: None });
             self.own.push(OwnWrite { key, value: Some(value) });
             return Ok(());
         }
-        self.note_changed(table, &answer, Some(value));
+        self.record_changed(table, &answer, Some(value));
         Ok(())
     }
 
@@ -385,7 +384,7 @@ impl Client {
         );
         let params = self.row_params(id, value);
         let answer = self.change(&text, params).await?;
-        self.note_changed(table, &answer, Some(value));
+        self.record_changed(table, &answer, Some(value));
         Ok(())
     }
 
@@ -408,13 +407,13 @@ impl Client {
         let text = format!("UPDATE t{table} SET prev = v, {new} WHERE {condition} RETURNING id, prev");
         let before: Vec<Key> = self.own.iter().map(|own| own.key.clone()).collect();
         let answer = self.change(&text, vec![]).await?;
-        let found = self.note_changed(table, &answer, Some(value));
+        let found = self.record_changed(table, &answer, Some(value));
         if let (Some(range), true) = (range, self.isolation != Isolation::ReadCommitted) {
             // One snapshot, and nothing newer: what was changed is what a scan would have given.
             let id = tables::table_id(table);
             let others =
                 found.into_iter().filter(|(row, _)| !before.contains(&tables::key(id, *row))).collect();
-            self.note_others(table, range, others, before);
+            self.record_others(table, range, others, before);
         }
         Ok(())
     }
@@ -426,7 +425,7 @@ impl Client {
         };
         let text = format!("DELETE FROM t{table} WHERE {condition} RETURNING id, v");
         let answer = self.change(&text, vec![]).await?;
-        self.note_changed(table, &answer, None);
+        self.record_changed(table, &answer, None);
         Ok(())
     }
 
@@ -471,7 +470,7 @@ impl Client {
     }
 
     /// An UPDATE or DELETE of one row that does not say what it found.
-    fn note_found(&mut self, key: &Key, row_count: u64, value: Option<ValueId>) {
+    fn record_found(&mut self, key: &Key, row_count: u64, value: Option<ValueId>) {
         if row_count > 1 {
             self.fail(format!("{key:?}: {row_count} rows have one primary key"));
         }
@@ -481,7 +480,7 @@ impl Client {
             }
             None if row_count == 0 && self.isolation != Isolation::ReadCommitted => {
                 let seen = Seen::Point { key: key.clone(), value: None, newer: None };
-                self.note_read(ReadMode::Snapshot, seen);
+                self.record_read(ReadMode::Snapshot, seen);
             }
             _ => {}
         }
@@ -498,7 +497,7 @@ impl Client {
     }
 
     /// Rows of `RETURNING id, <the write before>`: each was seen under its lock.
-    fn note_changed(&mut self, table: u64, answer: &Answer, value: Option<ValueId>) -> Vec<(i64, ValueId)> {
+    fn record_changed(&mut self, table: u64, answer: &Answer, value: Option<ValueId>) -> Vec<(i64, ValueId)> {
         let mut found = vec![];
         for row in &answer.rows {
             let [Datum::Int8(id), Datum::Int8(before)] = row[..] else {
@@ -513,9 +512,9 @@ impl Client {
                 Some(_) => {}
                 None => {
                     let seen = Seen::Point { key: key.clone(), value: Some(before), newer: None };
-                    self.note_read(ReadMode::Current, seen.clone());
+                    self.record_read(ReadMode::Current, seen.clone());
                     if self.isolation != Isolation::ReadCommitted {
-                        self.note_read(ReadMode::Snapshot, seen);
+                        self.record_read(ReadMode::Snapshot, seen);
                     }
                 }
             }
@@ -540,7 +539,7 @@ impl Client {
         }
         let history = &mut lock(&self.shared.log).history;
         for row in &rows {
-            history.note_previous(tables::key(tables::table_id(table), row.id), row.value, row.previous);
+            history.record_previous(tables::key(tables::table_id(table), row.id), row.value, row.previous);
         }
         rows
     }
@@ -556,7 +555,7 @@ impl Client {
     }
 
     /// Compares own writes with the rows of a range, and notes the others.
-    fn note_range(&mut self, table: u64, range: (i64, i64), rows: Vec<(i64, ValueId)>) {
+    fn record_range(&mut self, table: u64, range: (i64, i64), rows: Vec<(i64, ValueId)>) {
         let id = tables::table_id(table);
         let found: BTreeMap<Key, ValueId> =
             rows.into_iter().map(|(row, value)| (tables::key(id, row), value)).collect();
@@ -573,10 +572,10 @@ impl Client {
         }
         let others = found.iter().filter(|(key, _)| !own.contains_key(*key));
         let others = others.map(|(key, value)| (tables::id_of(&key.1), *value)).collect();
-        self.note_others(table, range, others, own.into_keys().collect());
+        self.record_others(table, range, others, own.into_keys().collect());
     }
 
-    fn note_others(&mut self, table: u64, range: (i64, i64), rows: Vec<(i64, ValueId)>, own: Vec<Key>) {
+    fn record_others(&mut self, table: u64, range: (i64, i64), rows: Vec<(i64, ValueId)>, own: Vec<Key>) {
         let tree = tables::table_id(table);
         let bytes = |id: i64| id.to_be_bytes().to_vec();
         if let Some((stray, _)) = rows.iter().find(|(id, _)| !(range.0..=range.1).contains(id)) {
@@ -586,11 +585,11 @@ impl Client {
         own.sort_unstable();
         let range = KeyRange { start: Bound::Included(bytes(range.0)), end: Bound::Included(bytes(range.1)) };
         let rows = rows.into_iter().map(|(id, value)| (bytes(id), value)).collect();
-        self.note_read(ReadMode::Snapshot, Seen::Range { tree, range, rows, own });
+        self.record_read(ReadMode::Snapshot, Seen::Range { tree, range, rows, own });
     }
 
     /// Rows found by a condition on other columns than the key.
-    fn note_where(&mut self, table: u64, predicate: Predicate, answer: &Answer) {
+    fn record_where(&mut self, table: u64, predicate: Predicate, answer: &Answer) {
         let tree = tables::table_id(table);
         let rows = self.rows(table, answer);
         let mut own: BTreeMap<Vec<u8>, Option<ValueId>> = BTreeMap::new();
@@ -622,7 +621,7 @@ impl Client {
             self.fail(format!("{predicate:?} gave a row twice: {others:?}"));
         }
         let own = own.into_keys().collect();
-        self.note_read(ReadMode::Snapshot, Seen::Where { tree, predicate, rows: others, own });
+        self.record_read(ReadMode::Snapshot, Seen::Where { tree, predicate, rows: others, own });
     }
 
     fn own_value(&self, key: &Key) -> Option<Option<ValueId>> {
@@ -630,7 +629,7 @@ impl Client {
     }
 
     /// Notes a read of the statement that just ended.
-    fn note_read(&self, mode: ReadMode, seen: Seen) {
+    fn record_read(&self, mode: ReadMode, seen: Seen) {
         let history = &mut lock(&self.shared.log).history;
         let count = history.commit_count;
         let record = &mut history.txns[self.record];

@@ -1,10 +1,10 @@
 //! The core's own files, compiled a second time: what they name as `crate::…` is what this package has there. Nothing of them is copied.
 #![allow(dead_code, missing_docs, unused_imports, reason = "the models use a part of them")]
 
+#[path = "../../../core/store/src/commit/async_mutex.rs"]
+pub mod async_mutex;
 #[path = "../../../core/store/src/pages/epoch.rs"]
 pub mod epoch;
-#[path = "../../../core/store/src/commit/gate.rs"]
-pub mod gate;
 #[path = "../../../core/store/src/lock/mod.rs"]
 pub mod lock;
 #[path = "../../../core/base/src/task/mod.rs"]

@@ -24,7 +24,7 @@ struct Opened {
 impl Opened {
     fn new() -> Opened {
         let driver = Arc::new(MemoryDriver::new());
-        let open = Database::open(driver.world(), DatabaseOptions::default());
+        let open = Database::open(driver.hooks(), DatabaseOptions::default());
         let database = run(&*driver, open).unwrap();
         let opened = Opened { driver, database };
         opened.sql(
@@ -45,7 +45,7 @@ impl Opened {
     /// Everything in one of the trees of `t`: its rows (`None`) or an index.
     fn entries(&self, index: Option<&'static str>) -> (TreeId, Vec<Entry>) {
         let store = self.database.store().clone();
-        let task = Task::new(self.driver.world(), move |cx| async move {
+        let task = Task::new(self.driver.hooks(), move |cx| async move {
             let options = TxnOptions { isolation: Isolation::RepeatableRead, read_only: true };
             let txn = store.begin(options)?;
             txn.begin_statement()?;
@@ -66,7 +66,7 @@ impl Opened {
     /// Writes past SQL.
     fn change(&self, changes: Vec<Change>) {
         let store = self.database.store().clone();
-        let task = Task::new(self.driver.world(), move |cx| async move {
+        let task = Task::new(self.driver.hooks(), move |cx| async move {
             let options = TxnOptions { isolation: Isolation::ReadCommitted, read_only: false };
             let txn = store.begin(options)?;
             for (tree, key, value) in changes {

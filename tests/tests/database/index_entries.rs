@@ -73,7 +73,7 @@ fn tuple(id: i64, row: &Row) -> String {
     format!("({id}, {}, {}, {})", sql(row[0]), sql(row[1]), sql(row[2]))
 }
 
-struct World {
+struct Scenario {
     connection: Connection,
     db: Database,
     draw: Draw,
@@ -83,7 +83,7 @@ struct World {
     log: Vec<String>,
 }
 
-impl World {
+impl Scenario {
     fn row(&mut self) -> Row {
         std::array::from_fn(|_| self.draw.chance(2, 3).then(|| self.draw.below(4) as i64))
     }
@@ -274,10 +274,10 @@ fn seed(number: u64) {
     }
     log.push("set enable_seqscan = off".to_owned());
     log.iter().for_each(|text| connection.run(text).unwrap());
-    let mut world = World { connection, db, draw, rows: Rows::new(), next_id: 0, has_key, log };
+    let mut scenario = Scenario { connection, db, draw, rows: Rows::new(), next_id: 0, has_key, log };
     for _ in 0..40 {
-        world.step(&kinds);
-        world.check();
+        scenario.step(&kinds);
+        scenario.check();
     }
 }
 

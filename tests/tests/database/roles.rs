@@ -20,7 +20,7 @@ impl Shop {
     fn empty() -> Shop {
         let driver = MemoryDriver::new();
         let options = DatabaseOptions { name: Some("shop".to_owned()), ..Default::default() };
-        let database = run(&driver, Database::open(driver.world(), options)).unwrap();
+        let database = run(&driver, Database::open(driver.hooks(), options)).unwrap();
         Shop { driver, database }
     }
 

@@ -190,16 +190,16 @@ fn each_page_of_a_closed_file() {
     let folder = tempfile::tempdir().unwrap();
     let image = image(folder.path(), true);
     assert!(image.log.is_empty());
-    let (mut lossy, mut mended) = (0, 0);
+    let (mut lossy, mut repaired) = (0, 0);
     for (unit, kind) in image.units() {
         let what = format!("unit {unit} of kind {kind}");
         let outcome = salvaged(folder.path(), &image, |data, _| data[unit * UNIT + 4000] ^= 1);
         let Some((report, db)) = outcome else { continue };
         let missing = judge(&image, &report, &db, &what);
         lossy += u32::from(missing.is_some_and(|count| count > 0));
-        mended += u32::from(missing == Some(0) && report.tables.iter().any(|it| it.is_mended));
+        repaired += u32::from(missing == Some(0) && report.tables.iter().any(|it| it.is_mended));
     }
-    assert!(lossy > 10 && mended > 5, "{lossy} with losses, {mended} with indexes made anew only");
+    assert!(lossy > 10 && repaired > 5, "{lossy} with losses, {repaired} with indexes made anew only");
 }
 
 #[test]

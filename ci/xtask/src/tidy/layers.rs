@@ -53,7 +53,7 @@ const MAP: &[(&str, &[&str])] = &[
         "orrery-sim",
         &["orrery-base", "orrery-raft", "orrery-store", "orrery-types", "orrery-sql", "orrery-engine"],
     ),
-    ("orrery-plants", &["orrery-base", "orrery-sim"]),
+    ("orrery-mutation", &["orrery-base", "orrery-sim"]),
     ("orrery-threads", &["orrery-base"]),
     (
         "orrerydb",

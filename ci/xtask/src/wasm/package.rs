@@ -24,7 +24,7 @@ pub fn build(how: Build) -> Result<Result<PathBuf, String>, Failure> {
     }
     let module = compile(&toolchain, how, "orrery-wasm")?.join("orrerydb_wasm.wasm");
     let name = if how == Build::Shipped { "npm" } else { "npm-tests" };
-    let package = crate::doors::folder(name)?.join("orrerydb");
+    let package = crate::bindings::folder(name)?.join("orrerydb");
     fs::create_dir_all(&package).map_err(|e| Failure::new(format!("{}: {e}", package.display())))?;
     let bind = cargo(&["run", "--locked", "-q", "-p", "orrery-wasm-bind", "--"]);
     bind.args([&module, &package]).run()?;

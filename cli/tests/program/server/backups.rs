@@ -1,7 +1,7 @@
 //! `orrery backup` of what a server has, and `orrery restore`.
 
 use super::Server;
-use super::joined::{FILE, join, value};
+use super::attached::{FILE, join, value};
 use crate::common::{Run, run};
 use orrerydb::Database;
 use std::fs;

@@ -1,9 +1,9 @@
 //! `orrery serve` as a process, with a client that shows the protocol's messages as they are. Real drivers: `tests/clients`.
 
+mod attached;
 mod backups;
 mod client;
 mod http;
-mod joined;
 mod logins;
 mod operation;
 mod protocol;

@@ -38,7 +38,7 @@ use crate::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult, FileI
 use crate::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use crate::time::Micros;
-use crate::{AlignedBuf, Error, Result, SqlState, World, buggify, limits};
+use crate::{AlignedBuf, Error, Result, SimHooks, SqlState, buggify, limits};
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
@@ -68,19 +68,19 @@ pub struct Task<T> {
 
 impl<T> Task<T> {
     /// Makes a task. Nothing runs before the first poll.
-    pub fn new<F>(world: Arc<World>, body: impl FnOnce(Cx) -> F) -> Self
+    pub fn new<F>(hooks: Arc<SimHooks>, body: impl FnOnce(Cx) -> F) -> Self
     where
         F: Future<Output = T> + Send + 'static,
     {
-        Self::with_cancel(world, Cancel::default(), body)
+        Self::with_cancel(hooks, Cancel::default(), body)
     }
 
     /// As [`Task::new`], cancelled by a handle that its owner already has (a session's).
-    pub fn with_cancel<F>(world: Arc<World>, cancel: Cancel, body: impl FnOnce(Cx) -> F) -> Self
+    pub fn with_cancel<F>(hooks: Arc<SimHooks>, cancel: Cancel, body: impl FnOnce(Cx) -> F) -> Self
     where
         F: Future<Output = T> + Send + 'static,
     {
-        let cx = Cx::with_cancel(world, cancel);
+        let cx = Cx::with_cancel(hooks, cancel);
         Task { future: Some(Box::pin(body(cx.clone()))), cx }
     }
 
@@ -186,7 +186,7 @@ struct CxInner {
     is_over: AtomicBool,
     wake_at: AtomicU64,
     cancel: Cancel,
-    world: Arc<World>,
+    hooks: Arc<SimHooks>,
 }
 
 #[derive(Default)]
@@ -201,12 +201,12 @@ pub type AtEnd = Box<dyn FnOnce(Micros) + Send>;
 
 impl Cx {
     /// A context outside a task: for synchronous fast paths and tests that perform the requests themselves.
-    pub fn new(world: Arc<World>) -> Self {
-        Cx::with_cancel(world, Cancel::default())
+    pub fn new(hooks: Arc<SimHooks>) -> Self {
+        Cx::with_cancel(hooks, Cancel::default())
     }
 
-    fn with_cancel(world: Arc<World>, cancel: Cancel) -> Self {
-        let is_hasty = buggify!(world, "task: gives way all the time");
+    fn with_cancel(hooks: Arc<SimHooks>, cancel: Cancel) -> Self {
+        let is_hasty = buggify!(hooks, "task: gives way all the time");
         let slice_bytes = if is_hasty { 0 } else { limits::POLL_BUDGET_BYTES };
         Cx(Arc::new(CxInner {
             outbox: Mutex::default(),
@@ -217,7 +217,7 @@ impl Cx {
             is_over: AtomicBool::new(false),
             wake_at: AtomicU64::new(u64::MAX),
             cancel,
-            world,
+            hooks,
         }))
     }
 
@@ -255,8 +255,8 @@ impl Cx {
     }
 
     /// The simulator's hooks; quiet in production.
-    pub fn world(&self) -> &Arc<World> {
-        &self.0.world
+    pub fn hooks(&self) -> &Arc<SimHooks> {
+        &self.0.hooks
     }
 
     /// The handle that cancels this task.
@@ -339,7 +339,7 @@ impl Cx {
     pub async fn write(&self, file: FileId, offset: u64, data: AlignedBuf) -> Result<(), DiskError> {
         let len = data.len();
         // A short write needs the rest again, and the request owns its bytes: keep a copy only where it can happen.
-        let mut rest = (len > 1 && self.0.world.may_shorten()).then(|| data.clone());
+        let mut rest = (len > 1 && self.0.hooks.may_shorten()).then(|| data.clone());
         let mut at = offset;
         let mut reply = self.disk(DiskOp::Write { file, offset, data }).await?;
         loop {
@@ -503,7 +503,7 @@ mod tests {
 
     #[test]
     fn a_deadline_that_has_passed_asks_for_no_more_polls() {
-        let mut task = Task::new(World::quiet(), |_| std::future::pending::<()>());
+        let mut task = Task::new(SimHooks::quiet(), |_| std::future::pending::<()>());
         task.cx().set_deadline(Some(10));
         for (now, wake_at) in [(9, Some(10)), (10, None)] {
             assert!(task.poll(Waker::noop(), now).is_pending());
@@ -513,7 +513,7 @@ mod tests {
 
     #[test]
     fn a_deadline_is_heard_between_waits_for_the_disk() {
-        let mut task = Task::new(World::quiet(), |cx| async move {
+        let mut task = Task::new(SimHooks::quiet(), |cx| async move {
             cx.set_deadline(Some(10));
             while cx.now() < 100 {
                 cx.disk(DiskOp::List).await?;

@@ -60,7 +60,7 @@ struct Part<T> {
 
 impl<T: Send + 'static> Part<T> {
     fn start(parent: &Cx, body: SubTaskBody<T>) -> Self {
-        let cx = Cx::with_cancel(parent.0.world.clone(), parent.0.cancel.clone());
+        let cx = Cx::with_cancel(parent.0.hooks.clone(), parent.0.cancel.clone());
         cx.0.deadline.store(parent.0.deadline.load(Ordering::Relaxed), Ordering::Relaxed);
         let result = Arc::new(Mutex::new(None));
         let (future, into) = (body(cx.clone()), result.clone());
@@ -222,7 +222,7 @@ impl Drop for SubTask {
 mod tests {
     use super::super::Task;
     use super::*;
-    use crate::World;
+    use crate::SimHooks;
     use crate::disk::{DiskOp, DiskReply};
     use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -234,7 +234,7 @@ mod tests {
                 panic!("in a part")
             })
         });
-        let mut task = Task::new(World::quiet(), |cx| async move { cx.join(vec![part]).await });
+        let mut task = Task::new(SimHooks::quiet(), |cx| async move { cx.join(vec![part]).await });
         assert!(task.poll(Waker::noop(), 1).is_pending());
         for request in task.take_requests() {
             request.complete(Ok(DiskReply::Files(vec![])));

@@ -1,10 +1,10 @@
 //! What sessions do, and the rows of `pg_stat_activity`, `pg_locks` and their kin ([`orrery_sql::system`]). A figure that nobody counts
 //! is NULL, never 0.
 
-use crate::observe::live::{
+use crate::observe::statements::StatementRun;
+use crate::observe::system_views::{
     HIDDEN, Rows, SessionFacts, TABLE_MODES, int, moment, opt, sees_all_sessions, text,
 };
-use crate::observe::statements::StatementRun;
 use crate::session::sequences::StatementEnvironment;
 use crate::statement::plans::Prepared;
 use orrery_base::kv::{AdvisoryKey, Transaction};
@@ -229,7 +229,7 @@ pub(crate) fn indexes(environment: &StatementEnvironment) -> Rows {
         };
         let key =
             table.primary_key_name.as_ref().map(|name| row(oids::primary_key(table), name, Datum::Null));
-        let scans = |index| crate::observe::live::int(environment.db.tuner.scan_count(index));
+        let scans = |index| crate::observe::system_views::int(environment.db.tuner.scan_count(index));
         let others = table.indexes.iter().map(|index| row(oids::of(index.tree.0), &index.name, scans(index)));
         key.into_iter().chain(others).collect::<Rows>()
     };

@@ -1,7 +1,7 @@
 //! The database as a node of a cluster (*preview*): `orrery.cluster`, and what must be forgotten when another node has written.
 
 use crate::database::Inner;
-use crate::observe::live::{Rows, int, opt, text};
+use crate::observe::system_views::{Rows, int, opt, text};
 use orrery_base::{Error, SqlState, TreeId};
 use orrery_store::{MemberStatus, Observer};
 use orrery_types::catalog::trees::SEQUENCE_VALUES;

@@ -6,7 +6,7 @@ use crate::statement::bind;
 use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Result};
 use orrery_plan::Field;
-use orrery_sql::system::{self, LIVE_SCHEMA};
+use orrery_sql::system::{self, SYSTEM_VIEW_SCHEMA};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Column, Index, Table, View, is_temporary};
 
@@ -92,7 +92,7 @@ pub struct CheckDescription {
 }
 
 /// The relations of the running database, which no catalog has: `orrery.locks` and its kin.
-pub fn live_relations() -> Vec<TableDescription> {
+pub fn describe_system_views() -> Vec<TableDescription> {
     let column = |(name, ty): &(&str, SqlType)| ColumnDescription {
         name: (*name).to_owned(),
         ty: *ty,
@@ -100,9 +100,9 @@ pub fn live_relations() -> Vec<TableDescription> {
         default: None,
         identity: None,
     };
-    let of_orrery = system::live_views().filter(|it| it.schema == LIVE_SCHEMA);
+    let of_orrery = system::system_views().filter(|it| it.schema == SYSTEM_VIEW_SCHEMA);
     let all = of_orrery.map(|it| TableDescription {
-        name: format!("{LIVE_SCHEMA}.{}", it.name),
+        name: format!("{SYSTEM_VIEW_SCHEMA}.{}", it.name),
         columns: it.columns.iter().map(column).collect(),
         indexes: Vec::new(),
         checks: Vec::new(),

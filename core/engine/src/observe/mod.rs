@@ -6,6 +6,6 @@ pub(crate) mod auto_analyze;
 pub(crate) mod cluster;
 pub(crate) mod days;
 pub(crate) mod describe;
-pub(crate) mod live;
 pub(crate) mod own;
 pub(crate) mod statements;
+pub(crate) mod system_views;

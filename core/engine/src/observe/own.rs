@@ -1,7 +1,7 @@
 //! The relations that tell a session of itself: `pg_prepared_statements`, `pg_cursors`, `pg_listening_channels`; and of the
 //! server around it.
 
-use crate::observe::live::{Rows, int, moment, opt, text};
+use crate::observe::system_views::{Rows, int, moment, opt, text};
 use crate::session::sequences::StatementEnvironment;
 use orrery_base::task::lock;
 use orrery_types::SqlType;

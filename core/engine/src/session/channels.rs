@@ -3,7 +3,7 @@
 //! All listeners get notifications in one order, those of one transaction together. They are not logged: a crash loses those under way,
 //! with the sessions that listened.
 
-use crate::observe::live::SessionFacts;
+use crate::observe::system_views::SessionFacts;
 use crate::session::mailbox::{Mailbox, Notification};
 use crate::session::sequences::StatementEnvironment;
 use orrery_base::task::lock;

@@ -130,7 +130,7 @@ async fn run_immediate(
         Control::Deallocate(name) => deallocate(state, name.as_deref())?,
         Control::Discard(what) => discard(state, *what)?,
         Control::Channel(ast::ChannelCommand::Listen(_))
-            if !state.settings.is_served || state.settings.is_joined =>
+            if !state.settings.is_served || state.settings.is_attached =>
         {
             return Err(Error::unsupported("LISTEN without a server"));
         }
@@ -466,7 +466,7 @@ async fn execute(
 ) -> Result<Execution> {
     let (prepared, params) = prepared_with_arguments(running, name, args, ready)?;
     // One level deep: what was prepared is never itself EXECUTE.
-    Box::pin(running.prepared(&prepared, Params::Fitted(params))).await
+    Box::pin(running.prepared(&prepared, Params::Typmod(params))).await
 }
 
 /// The statement that EXECUTE names, and its arguments' values.

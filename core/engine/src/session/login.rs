@@ -49,7 +49,7 @@ impl Database {
     /// The newest that is committed of a role; `None` where there is none of this name.
     pub fn credentials(&self, role: &str) -> Task<Result<Option<Credentials>>> {
         let (db, name) = (self.0.clone(), role.to_owned());
-        Task::new(self.world().clone(), move |cx| async move {
+        Task::new(self.hooks().clone(), move |cx| async move {
             let access = &schema::newest(&db, &cx).await?.access;
             Ok(access.role_named(&name).map(|role| Credentials::of(access, role, cx.now())))
         })
@@ -68,7 +68,7 @@ impl Database {
     /// The statements that make this database's roles, with passwords and memberships, in one that has none.
     pub fn roles_script(&self) -> Task<Result<String>> {
         let db = self.0.clone();
-        Task::new(self.world().clone(), move |cx| async move {
+        Task::new(self.hooks().clone(), move |cx| async move {
             let statements = roles::statements(&schema::newest(&db, &cx).await?.access);
             Ok(statements.into_iter().map(|it| it + ";\n").collect())
         })

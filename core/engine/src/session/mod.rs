@@ -2,11 +2,11 @@
 
 pub(crate) mod advisory;
 pub(crate) mod all_settings;
+pub(crate) mod attached;
 pub(crate) mod channels;
 pub(crate) mod control;
 pub(crate) mod cursors;
 pub(crate) mod identity;
-pub(crate) mod joined;
 pub(crate) mod login;
 pub(crate) mod mailbox;
 pub(crate) mod on_commit;
@@ -22,8 +22,8 @@ pub(crate) mod view;
 
 use crate::database::Inner;
 use crate::observe::describe::{self, TableDescription};
-use crate::observe::live::SessionFacts;
 use crate::observe::statements::StatementRun;
+use crate::observe::system_views::SessionFacts;
 use crate::session::channels::Channels;
 use crate::session::mailbox::Mailbox;
 use crate::session::served::Described;
@@ -281,7 +281,7 @@ impl Session {
     /// Parses a text of any number of statements. Errors: 42601, 0A000, 54001, with positions in the whole text; they fail an
     /// open transaction block.
     pub fn parse(&self, text: &str) -> Result<Vec<Arc<Prepared>>> {
-        joined::Parser::parse(text).inspect_err(|_| self.slot.fail_transaction())
+        attached::Parser::parse(text).inspect_err(|_| self.slot.fail_transaction())
     }
 
     /// Parses a text of one statement, or finds it in the plan cache. Names and types are checked at execution. Errors: as
@@ -351,6 +351,6 @@ impl Session {
         F: Future + Send + 'static,
     {
         self.cancel().reset();
-        Task::with_cancel(self.db.world.clone(), self.cancel_handle(), |cx| body(self.clone(), cx))
+        Task::with_cancel(self.db.hooks.clone(), self.cancel_handle(), |cx| body(self.clone(), cx))
     }
 }

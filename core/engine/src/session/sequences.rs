@@ -9,8 +9,8 @@
 //! commits it once more instead of reserving another. So no run is overtaken, and none is lost when its task is dropped.
 
 use crate::database::Inner;
-use crate::observe::live;
 use crate::observe::statements::StatementRun;
+use crate::observe::system_views;
 use crate::session::advisory::Advisory;
 use crate::session::settings::Settings;
 use orrery_base::gauge::Gauge;
@@ -18,10 +18,10 @@ use orrery_base::kv;
 use orrery_base::kv::{Isolation, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
-use orrery_exec::{AdvisoryLocks, LiveRelations, SequenceSource, WorkSpace};
+use orrery_exec::{AdvisoryLocks, SequenceSource, SystemViews, WorkSpace};
 use orrery_expr::functions::{AdvisoryCall, Run, SessionSequences};
 use orrery_sql::ddl::SEQUENCE_VALUES;
-use orrery_sql::system::Live;
+use orrery_sql::system::SystemViewKind;
 use orrery_store::{Txn, TxnOptions};
 use orrery_types::catalog::{Catalog, Sequence, Table, is_temporary};
 use orrery_types::datum::Datum;
@@ -262,15 +262,15 @@ impl AdvisoryLocks for StatementEnvironment {
     }
 }
 
-impl LiveRelations for StatementEnvironment {
-    fn live_rows<'a>(
+impl SystemViews for StatementEnvironment {
+    fn system_view_rows<'a>(
         &'a self,
         cx: &'a Cx,
-        what: Live,
+        what: SystemViewKind,
         wanted: &'a [usize],
         part: u64,
     ) -> BoxFuture<'a, Result<Option<Vec<Vec<Datum>>>>> {
-        Box::pin(live::rows(self, cx, what, wanted, part))
+        Box::pin(system_views::rows(self, cx, what, wanted, part))
     }
 }
 

@@ -48,7 +48,7 @@ pub struct Settings {
     /// A client of a server has the session. The next four mean nothing to another.
     pub(crate) is_served: bool,
     /// See [`crate::Session::join`].
-    pub is_joined: bool,
+    pub is_attached: bool,
     /// `client_encoding`
     pub charset: Charset,
     /// `idle_in_transaction_session_timeout` in milliseconds; 0 is none.
@@ -88,7 +88,7 @@ impl Default for Settings {
             trusts_bodies: false,
             assumed: Default::default(),
             is_served: false,
-            is_joined: false,
+            is_attached: false,
             charset: Charset::Utf8,
             idle_in_transaction_timeout_ms: 0,
             idle_session_timeout_ms: 0,
@@ -356,7 +356,7 @@ impl Settings {
         let defaults = self.defaults.clone();
         *self = Settings {
             is_served: self.is_served,
-            is_joined: self.is_joined,
+            is_attached: self.is_attached,
             defaults: defaults.clone(),
             ..Settings::default()
         };
@@ -445,7 +445,7 @@ impl Settings {
             methods: self.methods,
             format: self.format,
             trusts_bodies: self.trusts_bodies,
-            keeps_types: self.is_served && !self.is_joined,
+            keeps_types: self.is_served && !self.is_attached,
         }
     }
 

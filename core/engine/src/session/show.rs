@@ -1,6 +1,6 @@
 //! SHOW, `set_config` and ALTER SYSTEM: settings as they are, and as a query gives them.
 
-use crate::observe::live;
+use crate::observe::system_views;
 use crate::session::all_settings;
 use crate::session::control::set_text;
 use crate::session::settings::Settings;
@@ -93,7 +93,7 @@ async fn rows_of(
     params: &[Datum],
 ) -> Result<Vec<Vec<Datum>>> {
     let mut part = Running { is_implicit: false, ..running.reborrow() };
-    let Execution::Rows(mut rows) = Box::pin(part.prepared(query, Params::Fitted(params.to_vec()))).await?
+    let Execution::Rows(mut rows) = Box::pin(part.prepared(query, Params::Typmod(params.to_vec()))).await?
     else {
         return Err(Error::internal("a query that gives no rows"));
     };
@@ -190,7 +190,7 @@ fn shown(session: &Session, state: &StateGuard, name: &str) -> Result<String> {
 
 /// SHOW memory: what `orrery.memory` has.
 fn show_memory(session: &Session, state: &StateGuard, link: Link) -> Rows {
-    let budgets = live::memory(&session.db, state.settings.work_memory_bytes);
+    let budgets = system_views::memory(&session.db, state.settings.work_memory_bytes);
     let bytes = |of: fn(&MemoryBudget) -> Option<u64>| -> ArrayRef {
         Arc::new(Int64Array::from_iter(budgets.iter().map(|it| of(it).map(|bytes| bytes as i64))))
     };

@@ -91,7 +91,7 @@ pub(crate) async fn prepare_to_run(
         if let Some(profile) =
             profile.as_ref().filter(|_| !scope.guided.as_ref().is_some_and(|it| it.is_explained))
         {
-            db.tuner.note_uses(profile, cx.now());
+            db.tuner.record_uses(profile, cx.now());
         }
         rights::note(scope, &catalog, &bound)?;
         if scope.read_only {

@@ -172,9 +172,9 @@ impl CopyOut {
     /// The next bytes, some rows whole; `None` at the end. After an error there is nothing more. The task borrows nothing: it may be
     /// dropped, which ends the COPY.
     pub fn next(mut self) -> Task<Result<(CopyOut, Option<CopyData>)>> {
-        let (world, cancel) = self.rows.world_and_cancel();
+        let (hooks, cancel) = self.rows.hooks_and_cancel();
         let deadline = self.rows.deadline();
-        let task = Task::with_cancel(world, cancel, move |cx| async move {
+        let task = Task::with_cancel(hooks, cancel, move |cx| async move {
             let mut data = CopyData::default();
             while data.ends.is_empty() && !self.has_ended {
                 let batch = self.rows.pull(&cx).await?;
@@ -241,8 +241,8 @@ impl CopyIn {
 
     /// Feeds bytes, cut anywhere. After an error the COPY is over and undone.
     pub fn write(mut self, bytes: Vec<u8>) -> Task<Result<CopyIn>> {
-        let (world, cancel) = (self.session.db.world.clone(), self.session.cancel_handle());
-        Task::with_cancel(world, cancel, move |cx| async move {
+        let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel_handle());
+        Task::with_cancel(hooks, cancel, move |cx| async move {
             let into = self.into.as_mut().ok_or_else(|| Error::internal("a COPY was used after its end"))?;
             into.write(&cx, &bytes).await.map_err(|error| self.shown(error))?;
             Ok(self)
@@ -251,8 +251,8 @@ impl CopyIn {
 
     /// Ends it: commits when it is a transaction of its own.
     pub fn finish(mut self) -> Task<Result<Tag>> {
-        let (world, cancel) = (self.session.db.world.clone(), self.session.cancel_handle());
-        Task::with_cancel(world, cancel, move |cx| async move {
+        let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel_handle());
+        Task::with_cancel(hooks, cancel, move |cx| async move {
             let into = self.into.take().ok_or_else(|| Error::internal("a COPY was used after its end"))?;
             let count = match into.finish(&cx).await {
                 Ok(count) => count,

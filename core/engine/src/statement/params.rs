@@ -17,7 +17,7 @@ pub(crate) enum Params {
     /// Rows of values in columns of these types: the statement runs once for each.
     Many(Vec<SqlType>, Batch),
     /// Values that were cast to the types that the statement asks for.
-    Fitted(Vec<Datum>),
+    Typmod(Vec<Datum>),
     /// The same, from a client that was told the columns.
     Described(Vec<Datum>, Arc<Described>),
     /// There are none, and the client takes what COPY … TO STDOUT gives.
@@ -26,12 +26,12 @@ pub(crate) enum Params {
 
 impl Params {
     /// No parameters.
-    pub(crate) const NONE: Params = Params::Fitted(Vec::new());
+    pub(crate) const NONE: Params = Params::Typmod(Vec::new());
 
     /// The values of one run.
     pub(crate) fn values(&self) -> &[Datum] {
         match self {
-            Params::One(values) | Params::Fitted(values) | Params::Described(values, _) => values,
+            Params::One(values) | Params::Typmod(values) | Params::Described(values, _) => values,
             Params::Many(..) | Params::TakesCopy => &[],
         }
     }
@@ -41,7 +41,7 @@ impl Params {
         match self {
             Params::One(values) => Some(values.len()),
             Params::Many(types, _) => Some(types.len()),
-            Params::Fitted(_) | Params::Described(..) | Params::TakesCopy => None,
+            Params::Typmod(_) | Params::Described(..) | Params::TakesCopy => None,
         }
     }
 
@@ -50,7 +50,7 @@ impl Params {
         let own = match self {
             Params::One(values) => values.get(index).map(Datum::natural_type),
             Params::Many(types, _) => types.get(index).copied(),
-            Params::Fitted(_) | Params::Described(..) | Params::TakesCopy => None,
+            Params::Typmod(_) | Params::Described(..) | Params::TakesCopy => None,
         };
         match own {
             Some(SqlType::Text | SqlType::Record(_)) | None => SqlType::Unknown,
@@ -83,7 +83,7 @@ impl Params {
                 }
                 _ => false,
             },
-            Params::Fitted(_) | Params::Described(..) | Params::TakesCopy => false,
+            Params::Typmod(_) | Params::Described(..) | Params::TakesCopy => false,
         }
     }
 
@@ -99,7 +99,7 @@ impl Params {
                     false => Ok(()),
                 }
             }
-            Params::Fitted(_) | Params::Described(..) | Params::TakesCopy => Ok(()),
+            Params::Typmod(_) | Params::Described(..) | Params::TakesCopy => Ok(()),
         }
     }
 
@@ -116,7 +116,7 @@ impl Params {
                         .try_for_each(|row| exec::check_exact(context, &datum_at(&**column, from, row)?, ty))
                 })
             }
-            Params::Fitted(_) | Params::Described(..) | Params::TakesCopy => Ok(()),
+            Params::Typmod(_) | Params::Described(..) | Params::TakesCopy => Ok(()),
         }
     }
 }

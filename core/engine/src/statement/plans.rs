@@ -37,7 +37,7 @@ pub struct Prepared {
     counted_as: Option<Arc<str>>,
     /// See [`Prepared::as_of`].
     moment: Option<u64>,
-    /// See [`Prepared::note_fields`].
+    /// See [`Prepared::record_fields`].
     noted_fields: Mutex<Option<Arc<[Field]>>>,
 }
 
@@ -309,7 +309,7 @@ impl Prepared {
     }
 
     /// Another process planned it, with these columns: they stand in for a plan's in [`Prepared::fields`].
-    pub fn note_fields(&self, fields: &Arc<[Field]>) {
+    pub fn record_fields(&self, fields: &Arc<[Field]>) {
         *lock(&self.noted_fields) = self.is_query().then(|| fields.clone());
     }
 

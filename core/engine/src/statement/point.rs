@@ -22,7 +22,7 @@ use orrery_base::kv::{Isolation, TableLock, Transaction};
 use orrery_base::task::Task;
 use orrery_base::time::Micros;
 use orrery_base::{PagePtr, Result, buggify};
-use orrery_exec::point::{PointOutcome, PointPlan, PointRow, PointScratch, PointWorld};
+use orrery_exec::point::{PointContext, PointOutcome, PointPlan, PointRow, PointScratch};
 use orrery_expr::eval::single::Moment;
 use orrery_plan::{Field, Statement};
 use orrery_sql::bind::Bound;
@@ -300,7 +300,7 @@ impl Session {
         clock: Clock<'_>,
         found: &mut dyn FnMut(&PointRow<'_>),
     ) -> PointStep {
-        if prepared.command().is_none() || buggify!(self.db.world, "point: left to the general way") {
+        if prepared.command().is_none() || buggify!(self.db.hooks, "point: left to the general way") {
             return PointStep::General;
         }
         let Some(mut state) = self.slot.borrow() else { return PointStep::General };
@@ -352,7 +352,7 @@ impl Session {
                 state.points.load_count += 1;
                 let txn = txn.clone();
                 let body = |cx| async move { txn.load(&cx, page).await };
-                PointStep::Load(Task::with_cancel(self.db.world.clone(), self.cancel_handle(), body))
+                PointStep::Load(Task::with_cancel(self.db.hooks.clone(), self.cancel_handle(), body))
             }
         }
     }
@@ -459,7 +459,7 @@ fn run_in(
     };
     let moment = Moment { transaction_start: scope.start, format: entry.settings.format };
     let next_row_id = &|table: &Table| db.sequences.take_row_id(&entry.catalog, table);
-    let at = PointWorld { world: &db.world, txn, params, moment, next_row_id };
+    let at = PointContext { hooks: &db.hooks, txn, params, moment, next_row_id };
     match point.try_run(&at, &mut buffers.scratch, &mut take) {
         Ok(PointOutcome::Done(row_count)) => Step::Done(row_count),
         Ok(PointOutcome::Missing(page)) => Step::Missing(page),

@@ -5,8 +5,8 @@ use crate::observe::statements::StatementRun;
 use crate::session::{Session, StateSlot};
 use crate::statement::spooled::Passage;
 use arrow_array::{ArrayRef, StringArray};
+use orrery_base::sim_hooks::SimHooks;
 use orrery_base::task::{Cancel, Task};
-use orrery_base::world::World;
 use orrery_base::{Cx, Result};
 use orrery_exec::spool::{Spool, SpoolWriter};
 use orrery_exec::{Batch, Query};
@@ -113,8 +113,8 @@ impl Rows {
         self.copy.take().map(|it| *it)
     }
 
-    pub(crate) fn world_and_cancel(&self) -> (Arc<World>, Cancel) {
-        (self.link.db.world.clone(), self.link.cancel.clone())
+    pub(crate) fn hooks_and_cancel(&self) -> (Arc<SimHooks>, Cancel) {
+        (self.link.db.hooks.clone(), self.link.cancel.clone())
     }
 
     /// Until when they may be read.
@@ -194,9 +194,9 @@ impl Rows {
     /// The next batch; `None` at the end. After an error there is nothing more. The task borrows nothing: it may be dropped,
     /// which ends the statement.
     pub fn next_batch(mut self) -> Task<Result<(Rows, Option<Batch>)>> {
-        let (world, cancel) = (self.link.db.world.clone(), self.link.cancel.clone());
+        let (hooks, cancel) = (self.link.db.hooks.clone(), self.link.cancel.clone());
         let deadline = self.link.deadline;
-        let task = Task::with_cancel(world, cancel, move |cx| async move {
+        let task = Task::with_cancel(hooks, cancel, move |cx| async move {
             if let Some(run) = &self.link.run {
                 run.measure(&cx);
             }
@@ -215,9 +215,9 @@ impl Rows {
     /// Runs their query to its end, so that the transaction is free; the rest of the rows waits in a temporary file if it is large. An
     /// error of the query comes behind the rows before it. Errors: 53100, the disk's; 55006 while a statement of their session runs.
     pub fn set_aside(mut self, session: &Session) -> Task<Result<Rows>> {
-        let ((world, cancel), deadline) = (self.world_and_cancel(), self.link.deadline);
+        let ((hooks, cancel), deadline) = (self.hooks_and_cancel(), self.link.deadline);
         let spool = session.spool();
-        let task = Task::with_cancel(world, cancel, move |cx| async move {
+        let task = Task::with_cancel(hooks, cancel, move |cx| async move {
             if self.is_reading() {
                 self.read_into(&cx, spool?).await?;
             }

@@ -23,7 +23,7 @@ use crate::tuning;
 use orrery_base::kv::{Isolation, Transaction};
 use orrery_base::{Cx, Error, Result, SqlState, probe};
 use orrery_exec as exec;
-use orrery_exec::point::{PointOutcome, PointWorld};
+use orrery_exec::point::{PointContext, PointOutcome};
 use orrery_exec::{DmlOutcome, ExecContext, Parts, Query};
 use orrery_expr::eval::single::Moment;
 use orrery_parse::ast::{Level, Statement as Ast};
@@ -190,7 +190,7 @@ pub(crate) fn scope(session: &Session, cx: &Cx, state: &mut StateGuard) -> Resul
     let patience = state.settings.deadlock_timeout_ms.saturating_mul(1000);
     let prepare = |txn: Arc<Txn>| {
         txn.set_lock_timeout(lock_timeout);
-        txn.set_patience(patience);
+        txn.set_deadlock_timeout(patience);
         if let Some(advisory) = &advisory {
             txn.set_session(advisory);
             facts.advisory.store(advisory.owner().0, Ordering::Relaxed);
@@ -477,7 +477,7 @@ impl Running<'_> {
         let Some(params) = point::fitting(types, params, widened) else { return Ok(None) };
         let txn = &*self.scope.txn;
         let next_row_id = &|table: &Table| self.session.db.sequences.take_row_id(&ready.catalog, table);
-        let at = PointWorld { world: self.cx.world(), txn, params, moment, next_row_id };
+        let at = PointContext { hooks: self.cx.hooks(), txn, params, moment, next_row_id };
         for _ in 0..POINT_LOAD_COUNT_MAX {
             match point.try_run(&at, scratch, &mut |_| Ok(()))? {
                 PointOutcome::Done(row_count) => {
@@ -489,7 +489,7 @@ impl Running<'_> {
                 PointOutcome::Fallback => return Ok(None),
             }
         }
-        probe!(self.cx.world(), "point: pages do not stay, so the general path does it");
+        probe!(self.cx.hooks(), "point: pages do not stay, so the general path does it");
         Ok(None)
     }
 

@@ -76,7 +76,7 @@ impl Database {
     /// Begins a copy of what is committed now. Errors: 57P03 when the database is closed.
     pub fn backup_source(&self) -> Task<Result<BackupSource>> {
         let db = self.0.clone();
-        Task::new(self.0.world.clone(), move |_| async move {
+        Task::new(self.0.hooks.clone(), move |_| async move {
             let options = TxnOptions { isolation: Isolation::RepeatableRead, read_only: true };
             let txn = db.store.begin(options)?;
             txn.begin_statement()?;
@@ -89,7 +89,7 @@ impl Database {
     /// Takes a piece of another database's copy in. Errors: those of writing.
     pub fn take_in(&self, piece: Piece) -> Task<Result<()>> {
         let db = self.0.clone();
-        Task::new(self.0.world.clone(), move |cx| async move {
+        Task::new(self.0.hooks.clone(), move |cx| async move {
             let options = TxnOptions { isolation: Isolation::ReadCommitted, read_only: false };
             let txn = db.store.begin(options)?;
             // Nobody believes in the copy before its last checkpoint.
@@ -108,7 +108,7 @@ impl Database {
 impl BackupSource {
     /// The next piece, and the copy to go on with; `None` at its end. Errors: XX001, the disk's.
     pub fn next(mut self) -> Task<Result<Option<(Piece, BackupSource)>>> {
-        Task::new(self.db.world.clone(), move |cx| async move {
+        Task::new(self.db.hooks.clone(), move |cx| async move {
             loop {
                 if self.scan.is_none() {
                     let Some(tree) = self.trees.pop() else {

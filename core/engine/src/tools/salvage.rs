@@ -18,20 +18,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Rows that one transaction of mending looks at.
-const MEND_ROW_COUNT: usize = 4096;
+const REPAIR_ROW_COUNT: usize = 4096;
 
 /// A damaged database that is being read. Its tasks run on the driver of that.
 pub struct Salvage(FileSalvage);
 
 /// What became of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MendedTable {
+pub struct RepairedTable {
     pub table: String,
     /// Its trees: its rows', then its indexes'.
     pub trees: Vec<TreeId>,
     pub row_count: u64,
     /// Whether its indexes were made anew.
-    pub is_mended: bool,
+    pub is_repaired: bool,
     /// Rows left out, because another one has their key in a unique index.
     pub duplicate_count: u64,
     /// Rows left out, because they could not be decoded.
@@ -40,13 +40,13 @@ pub struct MendedTable {
 
 impl Salvage {
     /// Begins. Errors: as [`FileSalvage::open`].
-    pub fn open(world: Arc<orrery_base::World>) -> Task<Result<Salvage>> {
-        Task::new(world, |cx| async move { FileSalvage::open(&cx).await.map(Salvage) })
+    pub fn open(hooks: Arc<orrery_base::SimHooks>) -> Task<Result<Salvage>> {
+        Task::new(hooks, |cx| async move { FileSalvage::open(&cx).await.map(Salvage) })
     }
 
     /// The next rows, and the salvage to go on with; `None` at the end. Errors: the disk's.
-    pub fn next(mut self, world: Arc<orrery_base::World>) -> Task<Result<(Option<Vec<Piece>>, Salvage)>> {
-        Task::new(world, |cx| async move {
+    pub fn next(mut self, hooks: Arc<orrery_base::SimHooks>) -> Task<Result<(Option<Vec<Piece>>, Salvage)>> {
+        Task::new(hooks, |cx| async move {
             let mut pieces: Vec<Piece> = Vec::new();
             let mut is_more = true;
             while is_more
@@ -68,8 +68,8 @@ impl Salvage {
     }
 
     /// The log, once all rows were read; and what was read of the file. Errors: the disk's.
-    pub fn finish(self, world: Arc<orrery_base::World>) -> Task<Result<(FileSalvage, LogSalvage)>> {
-        Task::new(world, |cx| async move {
+    pub fn finish(self, hooks: Arc<orrery_base::SimHooks>) -> Task<Result<(FileSalvage, LogSalvage)>> {
+        Task::new(hooks, |cx| async move {
             let log = salvage_log(&cx, &self.0).await?;
             Ok((self.0, log))
         })
@@ -89,7 +89,7 @@ impl Database {
     /// Takes a commit of a damaged database's log in. Errors: those of writing.
     pub fn take_in_commit(&self, changes: Vec<SalvagedChange>) -> Task<Result<()>> {
         let db = self.0.clone();
-        Task::new(self.0.world.clone(), move |cx| async move {
+        Task::new(self.0.hooks.clone(), move |cx| async move {
             let txn = begin(&db.store)?;
             for change in &changes {
                 match change {
@@ -97,8 +97,8 @@ impl Database {
                     SalvagedChange::Delete(tree, key) => txn.delete(*tree, key)?,
                     SalvagedChange::DropTree(tree) => txn.drop_tree(*tree)?,
                 }
-                if txn.wants_relief() {
-                    txn.relieve(&cx).await?;
+                if txn.needs_spill_or_escalation() {
+                    txn.spill_writes(&cx).await?;
                 }
             }
             txn.commit(&cx).await.map(drop)
@@ -107,9 +107,9 @@ impl Database {
 
     /// Holds every table's rows against its indexes, and makes the indexes anew of those where they do not fit. Errors: XX001 when the
     /// catalogue cannot be understood; those of writing.
-    pub fn mend(&self) -> Task<Result<Vec<MendedTable>>> {
+    pub fn repair(&self) -> Task<Result<Vec<RepairedTable>>> {
         let db = self.0.clone();
-        Task::new(self.0.world.clone(), move |cx| async move {
+        Task::new(self.0.hooks.clone(), move |cx| async move {
             let catalog = {
                 let txn = begin(&db.store)?;
                 let catalog = load_catalog(&cx, &*txn).await?;
@@ -129,34 +129,34 @@ impl Database {
                 let is_damaged = damaged.iter().any(|it| places.contains(&it.place) || is_own(&it.place));
                 let trees =
                     std::iter::once(table.tree).chain(table.indexes.iter().map(|it| it.tree)).collect();
-                let mut mend = Mend {
+                let mut repair = Repair {
                     store: &db.store,
                     cx: &cx,
                     table,
                     is_damaged,
-                    made: MendedTable {
+                    made: RepairedTable {
                         table: name,
                         trees,
                         row_count: 0,
-                        is_mended: is_damaged && !table.indexes.is_empty(),
+                        is_repaired: is_damaged && !table.indexes.is_empty(),
                         duplicate_count: 0,
                         undecoded_count: 0,
                     },
                 };
-                mend.run().await?;
-                tables.push(mend.made);
+                repair.run().await?;
+                tables.push(repair.made);
             }
             Ok(tables)
         })
     }
 }
 
-struct Mend<'a> {
+struct Repair<'a> {
     store: &'a Arc<Store>,
     cx: &'a Cx,
     table: &'a Table,
     is_damaged: bool,
-    made: MendedTable,
+    made: RepairedTable,
 }
 
 /// Rows from a key on.
@@ -170,11 +170,11 @@ impl RowSink for Rows {
             row.key_into(&mut key);
             self.0.push((key, row.value.to_vec()));
         }
-        Ok(if self.0.len() < MEND_ROW_COUNT { Flow::More } else { Flow::Full })
+        Ok(if self.0.len() < REPAIR_ROW_COUNT { Flow::More } else { Flow::Full })
     }
 }
 
-impl Mend<'_> {
+impl Repair<'_> {
     async fn run(&mut self) -> Result<()> {
         if self.is_damaged {
             let txn = begin(self.store)?;

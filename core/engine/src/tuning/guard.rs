@@ -231,7 +231,7 @@ mod tests {
 
     /// A statement whose planner comes to plan `free`, and whose plans take `micros`, by their numbers.
     #[derive(Default)]
-    struct World {
+    struct Scenario {
         guard: Guard,
         era: u64,
     }
@@ -240,7 +240,7 @@ mod tests {
         Outline::take(&mut &[1, number as u8][..]).unwrap()
     }
 
-    impl World {
+    impl Scenario {
         /// The plans of so many runs.
         fn run(&mut self, count: usize, free: usize, micros: &[u64]) -> String {
             let one = |_| {
@@ -254,43 +254,43 @@ mod tests {
             (0..count).map(one).collect()
         }
 
-        fn after_a_change(micros: &[u64]) -> World {
-            let mut world = World::default();
-            world.run(9, 0, micros);
-            world.era += 1;
-            world
+        fn after_a_change(micros: &[u64]) -> Scenario {
+            let mut scenario = Scenario::default();
+            scenario.run(9, 0, micros);
+            scenario.era += 1;
+            scenario
         }
     }
 
     #[test]
     fn a_slower_plan_goes_back_and_is_tried_again_ever_more_rarely() {
         let micros = [1000, 3000];
-        let plans = World::after_a_change(&micros).run(1500, 1, &micros);
+        let plans = Scenario::after_a_change(&micros).run(1500, 1, &micros);
         assert_eq!(&plans[..12], "111110000000");
         assert_eq!(plans.matches("11111").count(), 3);
     }
 
     #[test]
     fn a_plan_that_is_about_as_fast_stays() {
-        assert_eq!(World::after_a_change(&[1000]).run(12, 1, &[1000, 1150]), "111111111111");
+        assert_eq!(Scenario::after_a_change(&[1000]).run(12, 1, &[1000, 1150]), "111111111111");
     }
 
     #[test]
     fn when_the_data_changed_the_earlier_plan_gets_one_run() {
-        assert_eq!(World::after_a_change(&[1000]).run(12, 1, &[50_000, 5000]), "111110111111");
+        assert_eq!(Scenario::after_a_change(&[1000]).run(12, 1, &[50_000, 5000]), "111110111111");
     }
 
     #[test]
     fn a_held_plan_that_gets_slow_is_let_go() {
-        let mut world = World::after_a_change(&[1000]);
-        world.run(20, 1, &[1000, 3000]);
-        assert_eq!(world.run(14, 1, &[9000, 3000]), "00000111111111");
+        let mut scenario = Scenario::after_a_change(&[1000]);
+        scenario.run(20, 1, &[1000, 3000]);
+        assert_eq!(scenario.run(14, 1, &[9000, 3000]), "00000111111111");
     }
 
     #[test]
     fn plans_for_other_literals_are_not_compared() {
-        let mut world = World::default();
-        let plans = [0, 1, 0, 1].map(|free| world.run(6, free, &[100, 9000])).concat();
+        let mut scenario = Scenario::default();
+        let plans = [0, 1, 0, 1].map(|free| scenario.run(6, free, &[100, 9000])).concat();
         assert_eq!(plans, "000000111111000000111111");
     }
 }

@@ -42,7 +42,7 @@ pub(super) struct Unused {
 
 impl Tuner {
     /// A plan is about to run, whoever's it is.
-    pub(crate) fn note_uses(&self, profile: &Profile, now: Micros) {
+    pub(crate) fn record_uses(&self, profile: &Profile, now: Micros) {
         if profile.indexes.is_empty() {
             return;
         }
@@ -100,7 +100,7 @@ impl Tuner {
     }
 
     /// An index of its own has been dropped by this decision, and is not built again for a while.
-    pub(super) fn note_drop(
+    pub(super) fn record_drop(
         &self,
         catalog: &Catalog,
         (table, index): (&Table, &Index),
@@ -164,7 +164,7 @@ pub(crate) async fn make_way<'r>(
             let (subject, action) = (catalog.shown_name(&table.name), drop_statement(catalog, index));
             let decision =
                 Decision::forced(now, &subject, action, "a value was too long for a key", Undo::Nothing);
-            tuner.note_drop(catalog, (table, index), decision);
+            tuner.record_drop(catalog, (table, index), decision);
         }
     })
 }

@@ -20,7 +20,7 @@ use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
 use orrery_sql::candidates::is_own;
-use orrery_store::Gate;
+use orrery_store::AsyncMutex;
 use orrery_types::catalog::{Catalog, Index, Table};
 use orrery_types::names;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -45,7 +45,7 @@ pub(super) struct Alarm {
     advisor_micros: AtomicU64,
     waker: Mutex<Option<Waker>>,
     /// One round at a time.
-    gate: Gate,
+    gate: AsyncMutex,
 }
 
 impl Alarm {
@@ -101,7 +101,7 @@ pub(crate) async fn keep(db: &Arc<Inner>, cx: &Cx) {
 /// Gives the numbers of its decisions. Errors: 25006, 57014, the disk's.
 pub(super) async fn round(db: &Arc<Inner>, cx: &Cx) -> Result<Vec<u64>> {
     let tuner = &*db.tuner;
-    let _passage = tuner.alarm.gate.enter().await;
+    let _guard = tuner.alarm.gate.enter().await;
     tuner.alarm.work_micros.store(0, Ordering::Relaxed);
     db.store.refuse_if_read_only()?;
     if db.store.is_following() {
@@ -244,7 +244,7 @@ impl Round<'_> {
         decision: Decision,
     ) -> Result<()> {
         match run(self.db, self.cx, &drop_statement(catalog, of.1), Some(0)).await {
-            Ok(()) => self.decided.push(self.db.tuner.note_drop(catalog, of, decision)),
+            Ok(()) => self.decided.push(self.db.tuner.record_drop(catalog, of, decision)),
             Err(error) if is_busy(error.code()) => {}
             Err(error) => return Err(error),
         }

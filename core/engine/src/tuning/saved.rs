@@ -1,4 +1,4 @@
-//! What was learned, in the file: the annex of checkpoints ([`orrery_store::Annex`]), in the tree [`TUNING`].
+//! What was learned, in the file: the annex of checkpoints ([`orrery_store::CheckpointMetadata`]), in the tree [`TUNING`].
 //!
 //! | bytes | field |
 //! |---|---|
@@ -17,7 +17,7 @@ use orrery_base::codec::Stored;
 use orrery_base::hash::hash64;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
-use orrery_store::{Annex, Store};
+use orrery_store::{CheckpointMetadata, Store};
 use orrery_types::catalog::trees::TUNING;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -38,12 +38,12 @@ pub(super) struct Progress {
 impl Tuner {
     /// Takes in what the file has, and has checkpoints write it from now on.
     pub(crate) async fn open(self: &Arc<Self>, store: &Arc<Store>, cx: &Cx) {
-        if let Ok(bytes) = store.read_annex(cx, TUNING).await {
+        if let Ok(bytes) = store.read_checkpoint_metadata(cx, TUNING).await {
             self.restore(&bytes);
         }
         self.statements.set_clock(cx.now());
         lock(&self.progress).saved_at.1 = self.statements.use_count();
-        store.set_annex(self.clone());
+        store.set_checkpoint_metadata(self.clone());
     }
 
     /// A checkpoint, which takes along what was set. Of a database that is only read it lasts until that is closed. Errors: the disk's;
@@ -101,7 +101,7 @@ impl Tuner {
     }
 }
 
-impl Annex for Tuner {
+impl CheckpointMetadata for Tuner {
     fn tree(&self) -> TreeId {
         TUNING
     }

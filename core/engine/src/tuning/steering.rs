@@ -119,13 +119,13 @@ impl Steering<'_> {
             return bind(&Guide { outline: held, earlier: None, ..guide });
         }
         if !is_explained {
-            self.note_choice(plan, guide.earlier.as_ref());
+            self.record_choice(plan, guide.earlier.as_ref());
         }
         Ok(bound)
     }
 
     /// Writes down where something that was learned has given the statement a plan that is new to it.
-    fn note_choice(self, plan: &Plan, earlier: Option<&Outline>) {
+    fn record_choice(self, plan: &Plan, earlier: Option<&Outline>) {
         let (rivals, logged) = (&plan.reasons.rivals, &self.guided.logged);
         let by_cost =
             |sketch: &str, cost| Alternative::new(sketch, Facts::default().one("cost", hundredths(cost)));

@@ -143,7 +143,7 @@ impl Watch {
                 Outcome::Nothing => {}
                 Outcome::Replan => logged.replan(),
                 Outcome::Tried { question, new, earlier } => {
-                    tuner.note_trial(logged, tuned, question, [new, earlier])
+                    tuner.record_trial(logged, tuned, question, [new, earlier])
                 }
             }
         }
@@ -155,7 +155,13 @@ impl Watch {
 
 impl Tuner {
     /// Writes down how a trial of the guard's ended. `outlines`: of the question's alternatives.
-    fn note_trial(&self, logged: &Logged, tuned: &mut Tuned, mut question: Question, outlines: [Outline; 2]) {
+    fn record_trial(
+        &self,
+        logged: &Logged,
+        tuned: &mut Tuned,
+        mut question: Question,
+        outlines: [Outline; 2],
+    ) {
         for (alternative, outline) in question.alternatives.iter_mut().zip(&outlines) {
             let sketch = tuned.plan(outline).map_or("", |it| &it.sketch);
             alternative.name = format!("{} plan {}: {sketch}", alternative.name, outline.id(logged.id));

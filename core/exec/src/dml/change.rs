@@ -10,7 +10,7 @@ use crate::{Batch, DmlOutcome, ExecContext, Query, Shared};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BinaryArray};
 use orrery_base::kv::{Isolation, ReadMode, RowLock};
-use orrery_base::{Cx, Error, Result, plant};
+use orrery_base::{Cx, Error, Result, injected_bug};
 use orrery_expr::Expr;
 use orrery_expr::eval;
 use orrery_expr::functions::EvalContext;
@@ -41,7 +41,7 @@ pub(super) async fn update(cx: &Cx, context: &ExecContext, statement: &Update) -
     let asks_sequences = asks_sequences(statement.returning.as_ref());
     let mut referential = statement.relations.as_ref().map(Referential::new);
     while let Some(batch) = source.next(cx).await? {
-        context.relieve(cx, target.table).await?;
+        context.spill_writes(cx, target.table).await?;
         let found = lock_rows(cx, &target, statement.recheck.as_ref(), &batch, lock, &runtime.eval()).await?;
         let Some(found) = found else { return Ok(DmlOutcome::Restart) };
         reserve_sequences(cx, &runtime, &assigned_exprs, found.rows.len()).await?;
@@ -84,7 +84,7 @@ pub(super) async fn delete(cx: &Cx, context: &ExecContext, statement: &Delete) -
     let asks_sequences = asks_sequences(statement.returning.as_ref());
     let mut referential = statement.relations.as_ref().map(Referential::new);
     while let Some(batch) = source.next(cx).await? {
-        context.relieve(cx, target.table).await?;
+        context.spill_writes(cx, target.table).await?;
         let recheck = statement.recheck.as_ref();
         let found = lock_rows(cx, &target, recheck, &batch, RowLock::Update, &runtime.eval()).await?;
         let Some(found) = found else { return Ok(DmlOutcome::Restart) };
@@ -174,7 +174,7 @@ pub(super) async fn lock_keys(
         if target.is_touched(key) {
             continue;
         }
-        if plant!(cx.world(), SkipRecheckAfterLock)
+        if injected_bug!(cx.hooks(), SkipRecheckAfterLock)
             && let Some(row) = row
         {
             found.keys.push(key.to_vec());

@@ -151,7 +151,7 @@ pub(super) async fn insert_batch(
     mut upsert: Option<&mut Upsert<'_>>,
     mut referential: Option<&mut Referential<'_>>,
 ) -> Result<Inserted> {
-    target.context.relieve(cx, target.table).await?;
+    target.context.spill_writes(cx, target.table).await?;
     let mut ids = RowIds::reserve(cx, target, batch.row_count).await?;
     // The members of a table share what foreign keys ask.
     if referential.is_none() && is_plain(target, statement, batch) {

@@ -47,7 +47,7 @@ pub(super) async fn run(cx: &Cx, context: &ExecContext, statement: &Merge) -> Re
     let runtime = source.start(cx).await?;
     let mut row_count = 0;
     while let Some(batch) = source.next(cx).await? {
-        context.relieve(cx, &statement.table).await?;
+        context.spill_writes(cx, &statement.table).await?;
         // What goes makes room for what comes.
         for kind in 0..3 {
             for (at, action) in statement.actions.iter().enumerate() {

@@ -513,7 +513,7 @@ impl<'a> PartitionedWrite<'a> {
         runtime: &Arc<Shared>,
     ) -> Result<Option<Found>> {
         let target = self.target(part.place);
-        self.context.relieve(cx, target.table).await?;
+        self.context.spill_writes(cx, target.table).await?;
         let keys: &BinaryArray = part.batch.columns[self.width()].as_binary();
         let recheck = self.members.tables[part.place].recheck.as_ref();
         // A member may have columns that the source does not give.

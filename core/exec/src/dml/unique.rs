@@ -4,7 +4,7 @@ use super::check::duplicate;
 use super::target::{Newest, Target};
 use crate::entries::{delete_entry, put_entry};
 use orrery_base::kv::{ReadMode, RowLock};
-use orrery_base::{Cx, Error, Result, SqlState, TreeId, plant};
+use orrery_base::{Cx, Error, Result, SqlState, TreeId, injected_bug};
 use orrery_types::catalog::{Entries, Index, IndexColumn, Table};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
@@ -114,7 +114,7 @@ impl Target<'_> {
             if entry.is_unique {
                 self.lock(cx, entry.tree, &entry.key, RowLock::Update).await?;
             }
-            if !plant!(cx.world(), IgnoreIndexOnDelete) {
+            if !injected_bug!(cx.hooks(), IgnoreIndexOnDelete) {
                 delete_entry(&*self.context.txn, entry.tree, &entry.key)?;
             }
         }
@@ -145,5 +145,5 @@ pub fn repeated(table: &Table, index: &Index) -> Error {
 
 /// Uniqueness is a matter of the newest versions (M4).
 pub(super) fn mode(cx: &Cx) -> ReadMode {
-    if plant!(cx.world(), SnapshotReadUniqueCheck) { ReadMode::Snapshot } else { ReadMode::Current }
+    if injected_bug!(cx.hooks(), SnapshotReadUniqueCheck) { ReadMode::Snapshot } else { ReadMode::Current }
 }

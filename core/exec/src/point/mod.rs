@@ -13,7 +13,7 @@ mod shape;
 mod write;
 
 use orrery_base::kv::{KeyRange, Lookup, ReadMode, Transaction};
-use orrery_base::{Error, PagePtr, Result, World};
+use orrery_base::{Error, PagePtr, Result, SimHooks};
 use orrery_expr::eval::single::{Moment, OneRow, Single};
 use orrery_plan::Statement;
 use orrery_types::SqlType;
@@ -97,9 +97,9 @@ pub struct PointScratch {
 
 /// What a run looks at.
 #[derive(Clone, Copy)]
-pub struct PointWorld<'a> {
+pub struct PointContext<'a> {
     /// The simulator's hooks.
-    pub world: &'a World,
+    pub hooks: &'a SimHooks,
     /// The transaction; the caller has begun the statement and holds the table's lock.
     pub txn: &'a dyn Transaction,
     /// `$1…`, of the plan's types.
@@ -131,7 +131,7 @@ impl PointPlan {
     /// Errors: what the transaction and `found` give; nothing else (P1).
     pub fn try_run(
         &self,
-        at: &PointWorld<'_>,
+        at: &PointContext<'_>,
         scratch: &mut PointScratch,
         found: &mut dyn FnMut(&PointRow<'_>) -> Result<()>,
     ) -> Result<PointOutcome> {
@@ -162,7 +162,7 @@ impl PointPlan {
 
     fn get(
         &self,
-        at: &PointWorld<'_>,
+        at: &PointContext<'_>,
         columns: &[usize],
         scratch: &PointScratch,
         found: &mut dyn FnMut(&PointRow<'_>) -> Result<()>,
@@ -178,7 +178,7 @@ impl PointPlan {
 
     fn first(
         &self,
-        at: &PointWorld<'_>,
+        at: &PointContext<'_>,
         columns: &[usize],
         reverse: bool,
         scratch: &PointScratch,
@@ -202,7 +202,7 @@ impl PointPlan {
     #[inline]
     fn show(
         &self,
-        at: &PointWorld<'_>,
+        at: &PointContext<'_>,
         bytes: &[u8],
         columns: &[usize],
         found: &mut dyn FnMut(&PointRow<'_>) -> Result<()>,
@@ -219,13 +219,13 @@ impl PointPlan {
     }
 
     /// What expressions see of a row.
-    fn one_row<'a>(&'a self, at: &PointWorld<'a>, view: Option<RowView<'a>>) -> OneRow<'a> {
+    fn one_row<'a>(&'a self, at: &PointContext<'a>, view: Option<RowView<'a>>) -> OneRow<'a> {
         OneRow { view, types: &self.types, params: at.params, moment: at.moment }
     }
 
     /// Whether the whole condition holds for a row that has the key; `None`: only the general path can tell.
     #[inline]
-    fn passes<'a>(&'a self, at: &PointWorld<'a>, view: RowView<'a>) -> Option<bool> {
+    fn passes<'a>(&'a self, at: &PointContext<'a>, view: RowView<'a>) -> Option<bool> {
         for condition in &self.filter {
             if condition.value(&self.one_row(at, Some(view)))? != Datum::Bool(true) {
                 return Some(false);

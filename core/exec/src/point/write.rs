@@ -1,10 +1,10 @@
 //! Changing one row by its key: whatever could stand in the way is looked at first, then the row and its index entries are
 //! written.
 
-use super::{Action, Operand, PointOutcome, PointPlan, PointScratch, PointWorld, constant};
+use super::{Action, Operand, PointContext, PointOutcome, PointPlan, PointScratch, constant};
 use crate::entries::{delete_entry, put_entry};
 use orrery_base::kv::{Isolation, Lookup, ReadMode, RowLock, Transaction, Wait};
-use orrery_base::{Cx, Result, TreeId, plant};
+use orrery_base::{Cx, Result, TreeId, injected_bug};
 use orrery_expr::eval::single::OneRow;
 use orrery_types::catalog::Entries;
 use orrery_types::codec::{PhysicalType, RowView, RowWriter};
@@ -19,12 +19,12 @@ pub(super) struct Entry {
 }
 
 /// Locks a key and sees that no row has it, neither now nor in the transaction's sight; otherwise says what to do.
-fn obstacle(at: &PointWorld<'_>, tree: TreeId, key: &[u8]) -> Result<Option<PointOutcome>> {
+fn obstacle(at: &PointContext<'_>, tree: TreeId, key: &[u8]) -> Result<Option<PointOutcome>> {
     if !at.txn.try_lock(tree, key, RowLock::Update)? {
         return Ok(Some(PointOutcome::Fallback));
     }
-    let is_planted = plant!(at.world, SnapshotReadUniqueCheck);
-    let newest = if is_planted { ReadMode::Snapshot } else { ReadMode::Current };
+    let is_injected = injected_bug!(at.hooks, SnapshotReadUniqueCheck);
+    let newest = if is_injected { ReadMode::Snapshot } else { ReadMode::Current };
     // A row that the snapshot still has and that was deleted since: the general path says 40001.
     let seen = (at.txn.isolation() != Isolation::ReadCommitted).then_some(ReadMode::Snapshot);
     for mode in [Some(newest), seen].into_iter().flatten() {
@@ -52,13 +52,14 @@ impl PointPlan {
 
     pub(super) fn insert(
         &self,
-        at: &PointWorld<'_>,
+        at: &PointContext<'_>,
         values: &[Operand],
         scratch: &mut PointScratch,
     ) -> Result<PointOutcome> {
         let PointScratch { key, new, entries: [entries, _], .. } = scratch;
         // The general path gives the transaction's memory relief.
-        if at.txn.wants_relief() || !self.new_row(at, values, new)? || !self.is_accepted(at, new) {
+        if at.txn.needs_spill_or_escalation() || !self.new_row(at, values, new)? || !self.is_accepted(at, new)
+        {
             return Ok(PointOutcome::Fallback);
         }
         let has_key = !self.table.primary_key.is_empty();
@@ -92,11 +93,11 @@ impl PointPlan {
     /// UPDATE (with new values) or DELETE of a row.
     pub(super) fn change(
         &self,
-        at: &PointWorld<'_>,
+        at: &PointContext<'_>,
         values: Option<&[Option<Operand>]>,
         scratch: &mut PointScratch,
     ) -> Result<PointOutcome> {
-        if at.txn.wants_relief() {
+        if at.txn.needs_spill_or_escalation() {
             return Ok(PointOutcome::Fallback);
         }
         let PointScratch { key, old, new, entries: [old_entries, new_entries] } = scratch;
@@ -114,7 +115,7 @@ impl PointPlan {
         if !txn.try_lock(tree, key, self.lock())? {
             return Ok(PointOutcome::Locked);
         }
-        if !plant!(at.world, SkipRecheckAfterLock) {
+        if !injected_bug!(at.hooks, SkipRecheckAfterLock) {
             old.clear();
             match txn.get(tree, key, ReadMode::Current, &mut |bytes| old.extend_from_slice(bytes))? {
                 Lookup::Missing(page) => return Ok(PointOutcome::Missing(page)),
@@ -155,7 +156,7 @@ impl PointPlan {
         all_or_none(txn, || {
             txn.put(tree, key, new)?;
             changed().try_for_each(|(tree, (old, new))| {
-                if !plant!(at.world, IgnoreIndexOnDelete) {
+                if !injected_bug!(at.hooks, IgnoreIndexOnDelete) {
                     delete_entry(txn, tree, &old.key)?;
                 }
                 put_entry(txn, tree, &new.key, key)
@@ -163,7 +164,7 @@ impl PointPlan {
         })
     }
 
-    fn delete(&self, at: &PointWorld<'_>, key: &[u8], entries: &[Entry]) -> Result<PointOutcome> {
+    fn delete(&self, at: &PointContext<'_>, key: &[u8], entries: &[Entry]) -> Result<PointOutcome> {
         for (tree, entry) in self.trees().zip(entries).filter(|it| it.1.is_unique) {
             if !at.txn.try_lock(tree, &entry.key, RowLock::Update)? {
                 return Ok(PointOutcome::Fallback);
@@ -175,13 +176,14 @@ impl PointPlan {
         }
         all_or_none(at.txn, || {
             at.txn.delete(self.table.tree, key)?;
-            let mut kept = self.trees().zip(entries).filter(|_| !plant!(at.world, IgnoreIndexOnDelete));
+            let mut kept =
+                self.trees().zip(entries).filter(|_| !injected_bug!(at.hooks, IgnoreIndexOnDelete));
             kept.try_for_each(|(tree, entry)| delete_entry(at.txn, tree, &entry.key))
         })
     }
 
     /// What comes of a row that the condition does not let through, or that only the general path can judge.
-    fn left_out(&self, at: &PointWorld<'_>, row: &[u8]) -> Option<PointOutcome> {
+    fn left_out(&self, at: &PointContext<'_>, row: &[u8]) -> Option<PointOutcome> {
         if self.filter.is_empty() {
             return None;
         }
@@ -228,7 +230,7 @@ impl PointPlan {
     }
 
     /// Whether no CHECK constraint is surely or maybe violated.
-    fn is_accepted(&self, at: &PointWorld<'_>, row: &[u8]) -> bool {
+    fn is_accepted(&self, at: &PointContext<'_>, row: &[u8]) -> bool {
         if self.checks.is_empty() {
             return true;
         }
@@ -239,7 +241,7 @@ impl PointPlan {
     }
 
     /// Writes the row of an INSERT; `false` as [`PointPlan::put_value`].
-    fn new_row(&self, at: &PointWorld<'_>, values: &[Operand], new: &mut Vec<u8>) -> Result<bool> {
+    fn new_row(&self, at: &PointContext<'_>, values: &[Operand], new: &mut Vec<u8>) -> Result<bool> {
         let row = self.one_row(at, None);
         let mut writer = RowWriter::new(&self.layout, new);
         for (column, operand) in values.iter().enumerate() {
@@ -254,7 +256,7 @@ impl PointPlan {
     /// Writes the row of an UPDATE; `false` as [`PointPlan::put_value`], and for a row from before a column was added.
     fn changed_row(
         &self,
-        at: &PointWorld<'_>,
+        at: &PointContext<'_>,
         values: &[Option<Operand>],
         old: &[u8],
         new: &mut Vec<u8>,

@@ -7,7 +7,7 @@
 
 use super::lists::List;
 use super::{constant, evaluate};
-use crate::functions::{EvalContext, SequenceRequest, Value, compare};
+use crate::functions::{Effect, EvalContext, Value, compare};
 use crate::{Expr, SubqueryUse};
 use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BooleanArray};
@@ -58,10 +58,10 @@ struct State {
     found: BTreeMap<Key, Datum>,
     wanted: BTreeMap<Key, Question>,
     /// What was asked of sequences during the evaluation, in order, with the answers.
-    effects: Vec<(SequenceRequest, Vec<i64>)>,
+    effects: Vec<(Effect, Vec<i64>)>,
     /// How many of them the evaluation has come to, this time.
     effect_count: usize,
-    effect_wanted: Option<SequenceRequest>,
+    effect_wanted: Option<Effect>,
     /// An uncorrelated subquery whose result is needed and not there.
     subquery_wanted: Option<usize>,
     /// Where the marks of rows begin, and how many were given, this time.
@@ -102,7 +102,7 @@ impl Lookups {
     }
 
     /// The answer to what is asked of a sequence; `None`: not yet, and it was noted.
-    pub fn sequence(&self, request: SequenceRequest) -> Option<Vec<i64>> {
+    pub fn sequence(&self, request: Effect) -> Option<Vec<i64>> {
         let mut state = lock(&self.0);
         let at = state.effect_count;
         match state.effects.get(at) {
@@ -119,12 +119,12 @@ impl Lookups {
     }
 
     /// What was asked of a sequence and has no answer.
-    pub fn take_effect(&self) -> Option<SequenceRequest> {
+    pub fn take_effect(&self) -> Option<Effect> {
         lock(&self.0).effect_wanted.take()
     }
 
     /// Puts the answer in to what [`Lookups::take_effect`] gave.
-    pub fn put_effect(&self, request: SequenceRequest, values: Vec<i64>) {
+    pub fn put_effect(&self, request: Effect, values: Vec<i64>) {
         let mut state = lock(&self.0);
         let at = state.effect_count;
         state.effects.truncate(at);

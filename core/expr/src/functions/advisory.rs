@@ -1,7 +1,7 @@
 //! Advisory locks: `pg_advisory_lock` and its kin. An evaluation cannot wait, so they ask, as sequence functions do (see
 //! `sequence.rs`), and are called in the order of the rows. PostgreSQL's `void` is an empty text here. `pg_sleep` waits in the same way.
 
-use super::{EvalContext, Scalar, SequenceRequest, Value, volatile};
+use super::{Effect, EvalContext, Scalar, Value, volatile};
 use orrery_base::kv::{AdvisoryKey, AdvisoryMode, AdvisoryScope};
 use orrery_base::{Error, Result};
 use orrery_types::SqlType;
@@ -165,7 +165,7 @@ fn ask(
 
 /// An answer for each key. Errors: 0A000 where an evaluation cannot wait.
 fn answers(context: &EvalContext<'_>, call: AdvisoryCall) -> Result<Vec<i64>> {
-    let answers = context.lookups.sequence(SequenceRequest::Advisory(call));
+    let answers = context.lookups.sequence(Effect::Advisory(call));
     answers.ok_or_else(|| Error::unsupported("an advisory lock function here"))
 }
 

@@ -80,7 +80,7 @@ pub fn cast(
         return Ok(value.clone());
     }
     let args = std::slice::from_ref(value);
-    if let SqlType::Fitted(fitted) = to {
+    if let SqlType::Typmod(fitted) = to {
         return datums(args, rows, fitted.layout(), |row| fitted.fit(&read(row, from)?));
     }
     let settings = context.settings();
@@ -157,7 +157,7 @@ fn widen(args: &[Value], from: SqlType, to: SqlType, rows: usize) -> Option<Resu
 /// The value of the first argument.
 fn read(row: &Row<'_>, ty: SqlType) -> Result<Datum> {
     Ok(match ty {
-        SqlType::Unknown | SqlType::Fitted(_) => Datum::Null,
+        SqlType::Unknown | SqlType::Typmod(_) => Datum::Null,
         SqlType::Bool => Datum::Bool(row.bool(0)?),
         SqlType::Int2 => Datum::Int2(row.i16(0)?),
         SqlType::Int4 => Datum::Int4(row.i32(0)?),
@@ -190,7 +190,7 @@ fn read(row: &Row<'_>, ty: SqlType) -> Result<Datum> {
 pub fn cast_datum(value: &Datum, to: SqlType, explicit: bool, settings: FormatSettings) -> Result<Datum> {
     Ok(match (value, to) {
         (Datum::Null, _) => Datum::Null,
-        (value, SqlType::Fitted(fitted)) => {
+        (value, SqlType::Typmod(fitted)) => {
             fitted.fit(&cast_datum(value, fitted.layout(), explicit, settings)?)?
         }
         (Datum::Text(text), SqlType::Varchar(Some(limit))) => {

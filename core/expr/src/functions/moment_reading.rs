@@ -6,7 +6,7 @@ use super::moment_pattern::{DAYS, Field, MONTHS, Node, ROMAN, parse};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::civil::{self, Civil, HOUR, MINUTE, SECOND};
 use orrery_types::datum::Datum;
-use orrery_types::{Fitted, SqlType};
+use orrery_types::{SqlType, Typmod};
 
 /// What was read. Zero stands for "not given", as PostgreSQL has it.
 #[derive(Default)]
@@ -329,7 +329,7 @@ pub(crate) struct Reading {
 impl Reading {
     /// Microseconds of the day (`Time`) or since 1970, rounded. Errors: 22008.
     pub fn rounded(&self, micros: i64, ty: SqlType) -> Result<i64> {
-        let Some(fitted) = self.precision.and_then(|digits| Fitted::seconds(ty, digits)) else {
+        let Some(fitted) = self.precision.and_then(|digits| Typmod::seconds(ty, digits)) else {
             return Ok(micros);
         };
         let value = if ty == SqlType::Time { Datum::Time(micros) } else { Datum::Timestamp(micros) };

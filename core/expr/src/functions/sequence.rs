@@ -117,7 +117,7 @@ impl SequencePool {
 
 /// What an evaluation asks of sequences, and of advisory locks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum SequenceRequest {
+pub enum Effect {
     /// So many further values.
     Next(u32, u32),
     /// The last value this session got.
@@ -140,13 +140,13 @@ macro_rules! call {
 
 static RESERVED_NEXTVAL: Scalar = call!("nextval", [Int8, Int8], next_values);
 static NEXTVAL: Scalar = call!("nextval", [Int8], |context, args, row_count| {
-    ask(context, SequenceRequest::Next(sequence_of(args)?, row_count as u32), row_count)
+    ask(context, Effect::Next(sequence_of(args)?, row_count as u32), row_count)
 });
 static CURRVAL: Scalar = call!("currval", [Int8], |context, args, row_count| {
-    ask(context, SequenceRequest::Current(sequence_of(args)?), row_count)
+    ask(context, Effect::Current(sequence_of(args)?), row_count)
 });
 static LASTVAL: Scalar =
-    call!("lastval", [], |context, _, row_count| { ask(context, SequenceRequest::Last, row_count) });
+    call!("lastval", [], |context, _, row_count| { ask(context, Effect::Last, row_count) });
 static SETVAL: Scalar = call!("setval", [Int8, Int8], set_values);
 static SETVAL_CALLED: Scalar = call!("setval", [Int8, Int8, Bool], set_values);
 
@@ -191,7 +191,7 @@ fn next_values(context: &EvalContext<'_>, args: &[Value], row_count: usize) -> R
     Ok(Value::Array(columns::primitive::<Int64Type>(values, None)))
 }
 
-fn ask(context: &EvalContext<'_>, request: SequenceRequest, row_count: usize) -> Result<Value> {
+fn ask(context: &EvalContext<'_>, request: Effect, row_count: usize) -> Result<Value> {
     if row_count == 0 {
         return Ok(Value::Array(columns::primitive::<Int64Type>(Vec::new(), None)));
     }
@@ -214,7 +214,7 @@ fn set_values(context: &EvalContext<'_>, args: &[Value], row_count: usize) -> Re
     let rows: Vec<usize> = (0..row_count).filter(|&row| is_there(row)).collect();
     if !rows.is_empty() {
         let wanted = rows.iter().map(|&row| (numbers.value(row), is_called(row))).collect();
-        if context.lookups.sequence(SequenceRequest::Set(sequence, wanted)).is_none() {
+        if context.lookups.sequence(Effect::Set(sequence, wanted)).is_none() {
             return Err(Error::internal("a sequence function where nobody waits for it"));
         }
     }

@@ -1,7 +1,7 @@
 //! Functions that reach other sessions: `pg_notify`, `pg_cancel_backend`, `pg_terminate_backend`. They ask the engine, as sequence
 //! functions do (see `sequence.rs`), in the order of the rows.
 
-use super::{EvalContext, Scalar, SequenceRequest, Value, volatile};
+use super::{Effect, EvalContext, Scalar, Value, volatile};
 use orrery_base::{Error, Result};
 use orrery_types::SqlType;
 use orrery_types::columns::{array_of, datum_at};
@@ -68,6 +68,6 @@ fn send(context: &EvalContext<'_>, signals: Vec<Signal>) -> Result<Vec<i64>> {
     if signals.is_empty() {
         return Ok(Vec::new());
     }
-    let answers = context.lookups.sequence(SequenceRequest::Signals(signals));
+    let answers = context.lookups.sequence(Effect::Signals(signals));
     answers.ok_or_else(|| Error::unsupported("a function that signals other sessions here"))
 }

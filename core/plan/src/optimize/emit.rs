@@ -106,9 +106,9 @@ impl Planner {
                 let op = Op::GenerateSeries { function: *function, args: args.clone(), position: *position };
                 Emitted { node: node(op, self.fields(&[*column]), path), layout: vec![*column] }
             }
-            PathOp::Live { source, columns } => {
+            PathOp::VirtualScan { source, columns } => {
                 let source = source.clone();
-                self.emit_some(columns, required, path, |columns| Op::LiveScan { source, columns })
+                self.emit_some(columns, required, path, |columns| Op::SystemViewScan { source, columns })
             }
             PathOp::Filter { input, predicates } => {
                 let input = self.emit(input, &with(required, predicates));

@@ -10,8 +10,8 @@ use super::statistics::Tables;
 use super::steering::Steering;
 use super::{ColumnSet, Planner, Wanted, disjunct, rules};
 use crate::JoinKind;
-use crate::live::LiveSource;
 use crate::logical::{ColumnId, Logical};
+use crate::virtual_table::VirtualTable;
 use orrery_expr::Expr;
 use orrery_expr::functions::compare::Comparison;
 use orrery_types::SqlType;
@@ -481,7 +481,7 @@ impl Planner {
 /// Whether its outermost relation is one of the catalog's.
 fn begins_in_catalog(path: &Path) -> bool {
     match &path.op {
-        PathOp::Live { source, .. } => matches!(source, LiveSource::Catalog(_)),
+        PathOp::VirtualScan { source, .. } => matches!(source, VirtualTable::Catalog(_)),
         PathOp::Filter { input, .. } | PathOp::Extend { input, .. } => begins_in_catalog(input),
         PathOp::Equi(EquiJoin { left, .. }) | PathOp::Loop { left, .. } | PathOp::Apply { left, .. } => {
             begins_in_catalog(left)

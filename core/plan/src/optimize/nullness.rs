@@ -25,7 +25,7 @@ impl Planner {
             }
             Logical::Values { .. }
             | Logical::Series { .. }
-            | Logical::Live { .. }
+            | Logical::VirtualScan { .. }
             | Logical::LockRows { .. }
             | Logical::Working { .. }
             | Logical::Recursive { .. }

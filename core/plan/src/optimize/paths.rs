@@ -7,8 +7,8 @@ use super::cost::{CostModel, Grouping, Size, Step, switched};
 use super::statistics::Tables;
 use super::{ColumnSet, Planner, Wanted};
 use crate::JoinKind;
-use crate::live::LiveSource;
 use crate::logical::{ColumnId, LockRows, Logical, LogicalKey};
+use crate::virtual_table::VirtualTable;
 use orrery_expr::functions::sets::SetFunction;
 use orrery_expr::{AggregateCall, Expr, WindowCall};
 use orrery_types::catalog::Table;
@@ -47,8 +47,8 @@ pub(super) enum PathOp {
         column: ColumnId,
         position: u32,
     },
-    Live {
-        source: LiveSource,
+    VirtualScan {
+        source: VirtualTable,
         columns: Vec<ColumnId>,
     },
     Filter {
@@ -252,8 +252,8 @@ impl Planner {
                 vec![Rc::new(Path { op, rows: WORKING_ROWS, ..self.values_path(columns, &[]) })]
             }
             Logical::Values { columns, rows } => vec![Rc::new(self.values_path(columns, rows))],
-            Logical::Live { source, columns } => {
-                let op = PathOp::Live { source: source.clone(), columns: columns.clone() };
+            Logical::VirtualScan { source, columns } => {
+                let op = PathOp::VirtualScan { source: source.clone(), columns: columns.clone() };
                 let rows = source.row_estimate();
                 vec![Rc::new(Path {
                     op,

@@ -88,7 +88,7 @@ pub(super) fn push_down(node: Logical, predicates: Vec<Expr>) -> Logical {
         Logical::Scan { .. }
         | Logical::Values { .. }
         | Logical::Series { .. }
-        | Logical::Live { .. }
+        | Logical::VirtualScan { .. }
         | Logical::Working { .. } => filter(node, predicates),
     }
 }

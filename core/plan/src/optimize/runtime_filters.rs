@@ -3,8 +3,8 @@
 //! from the first key to the last.
 
 use crate::is_runtime_filter_key;
-use crate::live::LiveSource;
 use crate::nodes::{each_expr, inputs, locks_rows, node_count};
+use crate::virtual_table::VirtualTable;
 use crate::{JoinKind, Op, PlanNode, RuntimeFilter};
 use orrery_expr::Expr;
 use orrery_expr::functions::Operator;
@@ -58,7 +58,9 @@ fn scan_of(node: &PlanNode, number: usize, column: usize) -> Option<(usize, usiz
             let is_plain = table.columns.get(*columns.get(column)?).is_some();
             is_plain.then_some((number, column, node.row_estimate))
         }
-        Op::LiveScan { source: LiveSource::Catalog(_), .. } => Some((number, column, node.row_estimate)),
+        Op::SystemViewScan { source: VirtualTable::Catalog(_), .. } => {
+            Some((number, column, node.row_estimate))
+        }
         Op::Filter { input, predicate } if !predicate.is_volatile() => scan_of(input, below, column),
         Op::Sort { input, limit: None, .. } | Op::Distinct { input } => scan_of(input, below, column),
         Op::Project { input, exprs } => through(input, below, exprs, column),

@@ -3,8 +3,8 @@
 
 use super::{Planner, cost};
 use crate::catalog_rows::CatalogRows;
-use crate::live::LiveSource;
 use crate::logical::ColumnId;
+use crate::virtual_table::VirtualTable;
 use orrery_expr::functions::Operator;
 use orrery_expr::functions::compare::Comparison;
 use orrery_expr::{Expr, SubqueryUse};
@@ -398,10 +398,12 @@ impl<'a> Tables<'a> {
                     self.stored.push((occurrence, table));
                 }
             }
-            Logical::Live { source: LiveSource::Catalog(rows), columns } => self.system.push((columns, rows)),
+            Logical::VirtualScan { source: VirtualTable::Catalog(rows), columns } => {
+                self.system.push((columns, rows))
+            }
             Logical::Values { .. }
             | Logical::Series { .. }
-            | Logical::Live { .. }
+            | Logical::VirtualScan { .. }
             | Logical::Working { .. }
             | Logical::Recursive { .. } => {}
             Logical::Filter { input, .. }

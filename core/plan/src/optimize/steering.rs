@@ -84,7 +84,7 @@ impl Path {
             PathOp::Access(_)
             | PathOp::Values { .. }
             | PathOp::Series { .. }
-            | PathOp::Live { .. }
+            | PathOp::VirtualScan { .. }
             | PathOp::Working { .. } => Vec::new(),
             PathOp::Filter { input, .. }
             | PathOp::Extend { input, .. }

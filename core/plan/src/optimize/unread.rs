@@ -75,7 +75,7 @@ fn walk(node: &mut PlanNode, read: Vec<bool>) {
         | Op::TableScan { .. }
         | Op::IndexScan { .. }
         | Op::GenerateSeries { .. }
-        | Op::LiveScan { .. }
+        | Op::SystemViewScan { .. }
         | Op::Working { .. } => {}
     }
 }

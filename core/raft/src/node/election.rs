@@ -3,7 +3,7 @@
 use super::{Node, Refusal, Role};
 use crate::message::{Body, EntryId, NodeId, Payload, Term};
 use crate::quorum::Tally;
-use orrery_base::{plant, probe};
+use orrery_base::{injected_bug, probe};
 
 /// How a campaign begins.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,7 +54,7 @@ impl<P: Payload> Node<P> {
         }
         let unapplied = self.log.after(self.log.applied).take_while(|it| it.id.index <= self.log.committed);
         if unapplied.into_iter().any(|it| it.change.is_some()) {
-            probe!(self.world, "raft: no campaign before a change is applied");
+            probe!(self.hooks, "raft: no campaign before a change is applied");
             return;
         }
         self.ask_for_votes(campaign);
@@ -116,7 +116,7 @@ impl<P: Payload> Node<P> {
     }
 
     pub(super) fn answer_pre_vote(&mut self, from: NodeId, term: Term, last: EntryId) {
-        let is_later = term > self.term && !plant!(self.world, RaftPreVotesRefuseForEver);
+        let is_later = term > self.term && !injected_bug!(self.hooks, RaftPreVotesRefuseForEver);
         let is_granted = (is_later || self.is_free_for(from)) && self.finds_fit(last);
         self.send_in(if is_granted { term } else { self.term }, from, self.pre_vote_reply(is_granted));
     }
@@ -133,7 +133,7 @@ impl<P: Payload> Node<P> {
         }
         let news = self.log.after(self.log.committed).take_while(|it| it.id.index <= committed.index);
         if news.into_iter().any(|it| it.change.is_some()) {
-            probe!(self.world, "raft: a campaign brings word of a change");
+            probe!(self.hooks, "raft: a campaign brings word of a change");
             self.log.commit(committed.index);
             if self.role != Role::Follower {
                 self.become_follower(self.term, None);
@@ -156,11 +156,11 @@ impl<P: Payload> Node<P> {
     /// A learner answers too: who asks may know of its promotion.
     fn finds_fit(&self, last: EntryId) -> bool {
         if self.membership().learners.contains(&self.id) {
-            probe!(self.world, "raft: a learner is asked for its vote");
-            if plant!(self.world, RaftLearnerNeverVotes) {
+            probe!(self.hooks, "raft: a learner is asked for its vote");
+            if injected_bug!(self.hooks, RaftLearnerNeverVotes) {
                 return false;
             }
         }
-        last >= self.log.last() || plant!(self.world, RaftVoteIgnoresLog)
+        last >= self.log.last() || injected_bug!(self.hooks, RaftVoteIgnoresLog)
     }
 }

@@ -3,7 +3,7 @@
 use super::election::Campaign;
 use super::{Node, Refusal};
 use crate::message::{Body, Entry, EntryId, Index, NodeId, Payload, Snapshot};
-use orrery_base::{plant, probe};
+use orrery_base::{injected_bug, probe};
 
 impl<P: Payload> Node<P> {
     pub(super) fn step_as_follower(&mut self, from: NodeId, body: Body<P>) -> Result<(), Refusal> {
@@ -60,13 +60,13 @@ impl<P: Payload> Node<P> {
             let hint = self.log.last_shared_at_best(EntryId { index, ..previous });
             return Ok(Body::Rejected { index: previous.index, hint });
         }
-        if plant!(self.world, RaftAppendAlwaysCuts) {
+        if injected_bug!(self.hooks, RaftAppendAlwaysCuts) {
             self.log.cut_behind(previous.index);
         }
         for entry in entries {
             if !self.log.has(entry.id) {
                 if entry.id.index <= self.log.last().index {
-                    probe!(self.world, "raft: entries are overwritten");
+                    probe!(self.hooks, "raft: entries are overwritten");
                 }
                 self.log.put(entry);
             }
@@ -82,14 +82,14 @@ impl<P: Payload> Node<P> {
             return;
         }
         let is_long_enough = last.index <= self.log.last().index;
-        if self.log.has(last) || is_long_enough && plant!(self.world, RaftSnapshotMatchesByIndex) {
-            probe!(self.world, "raft: a snapshot is of entries that the log has");
+        if self.log.has(last) || is_long_enough && injected_bug!(self.hooks, RaftSnapshotMatchesByIndex) {
+            probe!(self.hooks, "raft: a snapshot is of entries that the log has");
             return self.log.commit(last.index);
         }
-        probe!(self.world, "raft: a snapshot replaces the log");
+        probe!(self.hooks, "raft: a snapshot replaces the log");
         self.log.replace(last);
         let is_known = !self.membership().voters.is_empty();
-        if !(is_known && plant!(self.world, RaftSnapshotKeepsMembers)) {
+        if !(is_known && injected_bug!(self.hooks, RaftSnapshotKeepsMembers)) {
             self.peers.configure(snapshot.membership.clone(), last.index);
         }
         self.applied = Snapshot { last, membership: self.membership().clone() };

@@ -5,7 +5,7 @@ use crate::membership::{Change, Membership};
 use crate::message::{Body, Entry, EntryId, Index, NodeId, Payload};
 use crate::progress::{Flow, Progress, WindowLimit};
 use crate::quorum::Tally;
-use orrery_base::{plant, probe};
+use orrery_base::{injected_bug, probe};
 use std::borrow::Cow;
 
 impl<P: Payload> Node<P> {
@@ -56,7 +56,7 @@ impl<P: Payload> Node<P> {
         if self.timers.election >= self.config.election_ticks {
             (self.timers.election, self.successor) = (0, None);
             if self.config.checks_quorum && !self.hears_quorum() {
-                probe!(self.world, "raft: a leader without a quorum steps down");
+                probe!(self.hooks, "raft: a leader without a quorum steps down");
                 return self.become_follower(self.term, None);
             }
             self.leave_joint_if_due();
@@ -96,7 +96,7 @@ impl<P: Payload> Node<P> {
     pub(super) fn lead_changed_group(&mut self) {
         if !self.membership().is_voter(self.id) {
             if self.config.steps_down_when_removed {
-                probe!(self.world, "raft: a leader that was removed steps down");
+                probe!(self.hooks, "raft: a leader that was removed steps down");
                 self.become_follower(self.term, None);
             }
             return;
@@ -119,13 +119,13 @@ impl<P: Payload> Node<P> {
     /// Whose majorities decide.
     pub(super) fn deciders(&self) -> Cow<'_, Membership> {
         let members = self.membership();
-        if plant!(self.world, RaftLeaveUncommittedJoint) && self.role == Role::Leader {
+        if injected_bug!(self.hooks, RaftLeaveUncommittedJoint) && self.role == Role::Leader {
             let mut changes = self.entries_after(self.log.applied).filter_map(|it| it.change.as_ref());
             if let Some(next) = changes.next().and_then(|it| members.changed(it).ok()) {
                 return Cow::Owned(Membership::of(next.voters));
             }
         }
-        match plant!(self.world, RaftJointIgnoresOutgoing) {
+        match injected_bug!(self.hooks, RaftJointIgnoresOutgoing) {
             true => Cow::Owned(Membership::of(members.voters.iter().copied())),
             false => Cow::Borrowed(members),
         }
@@ -169,7 +169,7 @@ impl<P: Payload> Node<P> {
         self.log.put(Entry { id: EntryId { term: self.term, index }, change, payload });
         self.send(self.id, Body::Appended { index });
         self.send_appends();
-        if plant!(self.world, RaftLeaderCountsUnwritten) {
+        if injected_bug!(self.hooks, RaftLeaderCountsUnwritten) {
             self.on_appended(self.id, index);
         }
     }
@@ -188,7 +188,7 @@ impl<P: Payload> Node<P> {
         };
         let index = progress.next - 1;
         let Some(term) = self.log.term(index) else {
-            let is_withheld = progress.matched == 0 && plant!(self.world, RaftNoSnapshotForProbe);
+            let is_withheld = progress.matched == 0 && injected_bug!(self.hooks, RaftNoSnapshotForProbe);
             if !progress.is_active || is_withheld {
                 return false;
             }
@@ -258,7 +258,7 @@ impl<P: Payload> Node<P> {
     fn advance_commit(&mut self) -> bool {
         let matched = |id| self.peers.progress.get(&id).map_or(0, |it| it.matched);
         let mut index = self.deciders().reached(matched);
-        if plant!(self.world, RaftUnsortedQuorum) {
+        if injected_bug!(self.hooks, RaftUnsortedQuorum) {
             let voters = &self.membership().voters;
             index = voters.iter().nth(voters.len() / 2).map_or(0, |id| matched(*id));
         }

@@ -19,7 +19,7 @@ use crate::membership::{Change, ChangeError, Membership};
 use crate::message::{Body, Entry, EntryId, HardState, Index, Message, NodeId, Payload, Snapshot, Term};
 use crate::progress::{Peers, Progress};
 use orrery_base::rng::Rng;
-use orrery_base::{World, plant};
+use orrery_base::{SimHooks, injected_bug};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -106,7 +106,7 @@ pub enum Refusal {
 pub struct Node<P> {
     id: NodeId,
     config: Config,
-    world: Arc<World>,
+    hooks: Arc<SimHooks>,
     rng: Rng,
     term: Term,
     vote: Option<NodeId>,
@@ -140,7 +140,13 @@ struct Timers {
 
 impl<P: Payload> Node<P> {
     /// A follower. `rng` spreads the election timeouts.
-    pub fn new(id: NodeId, config: Config, recovered: Recovered<P>, world: Arc<World>, rng: Rng) -> Node<P> {
+    pub fn new(
+        id: NodeId,
+        config: Config,
+        recovered: Recovered<P>,
+        hooks: Arc<SimHooks>,
+        rng: Rng,
+    ) -> Node<P> {
         assert!(
             config.heartbeat_ticks < config.election_ticks,
             "followers hear a leader before they give it up"
@@ -156,7 +162,7 @@ impl<P: Payload> Node<P> {
         let mut node = Node {
             id,
             config,
-            world,
+            hooks,
             rng,
             term: hard_state.term,
             vote: hard_state.vote,
@@ -252,7 +258,7 @@ impl<P: Payload> Node<P> {
             return Err(Refusal::UnknownPeer);
         }
         let is_removed = !self.membership().voters.is_empty() && !self.membership().contains(self.id);
-        if is_removed && plant!(self.world, RaftRemovedIsSilent) {
+        if is_removed && injected_bug!(self.hooks, RaftRemovedIsSilent) {
             return Ok(());
         }
         if let Body::PreVote { committed, .. } | Body::PreVoteReply { committed, .. } = message.body {
@@ -322,7 +328,7 @@ impl<P: Payload> Node<P> {
             }
             Body::PreVote { .. } => self.send(message.from, self.pre_vote_reply(false)),
             Body::Appended { index } => {
-                return plant!(self.world, RaftOldAnswerCounts) && index <= self.log.last().index;
+                return injected_bug!(self.hooks, RaftOldAnswerCounts) && index <= self.log.last().index;
             }
             _ => {}
         }

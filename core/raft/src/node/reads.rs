@@ -5,7 +5,7 @@
 
 use super::{Node, Refusal};
 use crate::message::{Body, Index, NodeId, Payload};
-use orrery_base::{plant, probe};
+use orrery_base::{injected_bug, probe};
 use std::collections::VecDeque;
 
 /// Questions that wait at a leader; more are dropped.
@@ -46,15 +46,16 @@ impl<P: Payload> Node<P> {
     }
 
     pub(super) fn begin_read(&mut self, from: NodeId, id: u64) {
-        let is_alone = !self.reads.has_offered_leadership || plant!(self.world, RaftLeaseDuringTransfer);
+        let is_alone =
+            !self.reads.has_offered_leadership || injected_bug!(self.hooks, RaftLeaseDuringTransfer);
         let has_lease = self.config.reads_by_lease && is_alone && self.timers.ticks < self.reads.lease_until;
-        let is_excused = self.successor.is_some() && plant!(self.world, RaftReadBehindTransfer);
+        let is_excused = self.successor.is_some() && injected_bug!(self.hooks, RaftReadDuringTransfer);
         if (has_lease || is_excused) && self.knows_all_commits() {
-            probe!(self.world, "raft: a read by the lease");
+            probe!(self.hooks, "raft: a read by the lease");
             return self.answer_read(from, id);
         }
         if self.reads.waiting.len() < WAITING_COUNT_MAX {
-            let round = self.reads.round + u64::from(!plant!(self.world, RaftReadReusesRound));
+            let round = self.reads.round + u64::from(!injected_bug!(self.hooks, RaftReadReusesRound));
             self.reads.waiting.push_back(Question { from, id, round });
             self.confirm_reads();
         }
@@ -83,7 +84,7 @@ impl<P: Payload> Node<P> {
             self.reads.lease_until = tick + u64::from(self.config.election_ticks / 2);
         }
         if !self.knows_all_commits() {
-            probe!(self.world, "raft: a read waits for the term's first commit");
+            probe!(self.hooks, "raft: a read waits for the term's first commit");
             return;
         }
         while let Some(question) = self.reads.waiting.pop_front_if(|it| it.round <= confirmed) {
@@ -95,7 +96,8 @@ impl<P: Payload> Node<P> {
     }
 
     fn knows_all_commits(&self) -> bool {
-        self.log.term(self.log.committed) == Some(self.term) || plant!(self.world, RaftReadBeforeOwnCommit)
+        self.log.term(self.log.committed) == Some(self.term)
+            || injected_bug!(self.hooks, RaftReadBeforeOwnCommit)
     }
 
     fn answer_read(&mut self, from: NodeId, id: u64) {

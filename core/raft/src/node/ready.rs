@@ -5,19 +5,19 @@
 
 use super::{Node, Read};
 use crate::message::{Entry, EntryId, HardState, Index, Message, Payload, Snapshot, Term};
-use orrery_base::{plant, probe};
+use orrery_base::{injected_bug, probe};
 
 /// What is to be done.
 pub struct Ready<P> {
     /// To be sent now.
     pub messages: Vec<Message<P>>,
     pub write: Option<Write<P>>,
-    /// To be applied, and then named to [`Node::note_applied`].
+    /// To be applied, and then named to [`Node::record_applied`].
     pub committed: Vec<Entry<P>>,
     pub reads: Vec<Read>,
 }
 
-/// What is to be written, all or nothing, and then given back to [`Node::note_written`].
+/// What is to be written, all or nothing, and then given back to [`Node::record_written`].
 pub struct Write<P> {
     /// If it has changed.
     pub hard_state: Option<HardState>,
@@ -89,7 +89,7 @@ impl<P: Payload> Node<P> {
     }
 
     /// A write is durable, and all before it. Its answers are sent, or heard if they are for this node.
-    pub fn note_written(&mut self, answers: Vec<Message<P>>, receipt: Receipt) {
+    pub fn record_written(&mut self, answers: Vec<Message<P>>, receipt: Receipt) {
         for answer in answers {
             match answer.to == self.id {
                 // It may have been removed meanwhile.
@@ -98,7 +98,7 @@ impl<P: Payload> Node<P> {
             }
         }
         if let Some(last) = receipt.last {
-            self.note_durable(receipt.term, last);
+            self.record_durable(receipt.term, last);
         }
         if let Some((snapshot, _)) = self.out.snapshot.take_if(|it| Some(it.0.last.index) == receipt.snapshot)
         {
@@ -107,22 +107,25 @@ impl<P: Payload> Node<P> {
     }
 
     /// The state machine has applied these entries of a [`Ready`].
-    pub fn note_applied(&mut self, entries: &[Entry<P>]) {
+    pub fn record_applied(&mut self, entries: &[Entry<P>]) {
         let Some(last) = entries.last() else { return };
         self.out.applying_bytes -= entries.iter().map(Entry::byte_count).sum::<u64>();
         self.advance_applied(last.id);
     }
 
-    fn note_durable(&mut self, term: Term, last: EntryId) {
+    fn record_durable(&mut self, term: Term, last: EntryId) {
         // Since a write of an earlier term its entries may have been overwritten, and then appended again: the log has them, and the
         // disk is about to lose them. The write that began this term brings a receipt of its own.
         let is_ours = term == self.term && self.log.has(last);
         if !is_ours {
-            probe!(self.world, "raft: a write was overtaken");
+            probe!(self.hooks, "raft: a write was overtaken");
         }
-        if is_ours || plant!(self.world, RaftStaleWriteVouches) {
-            let least =
-                if plant!(self.world, RaftCompletionsGoBack) { self.log.applying } else { self.log.durable };
+        if is_ours || injected_bug!(self.hooks, RaftStaleWriteVouches) {
+            let least = if injected_bug!(self.hooks, RaftCompletionsGoBack) {
+                self.log.applying
+            } else {
+                self.log.durable
+            };
             self.log.durable = last.index.min(self.log.writing).max(least);
         }
     }

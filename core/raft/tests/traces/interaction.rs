@@ -3,7 +3,7 @@
 
 use crate::script::Command;
 use crate::show::{self, Text};
-use orrery_base::World;
+use orrery_base::SimHooks;
 use orrery_base::rng::Rng;
 use orrery_raft::{
     Body, Change, Config, Entry, EntryId, Membership, Message, Node, NodeId, Ready, Receipt, Recovered,
@@ -168,7 +168,7 @@ impl Group {
             membership: Membership { learners, ..Membership::of(command.numbers("voters")) },
         };
         let (id, recovered) = (self.members.len() as u64 + 1, Recovered { snapshot, ..Recovered::default() });
-        let node = Node::new(id, config.clone(), recovered, World::quiet(), Rng::new(id));
+        let node = Node::new(id, config.clone(), recovered, SimHooks::quiet(), Rng::new(id));
         let (shown, disk) = ((None, Role::Follower), (last.index, Vec::new()));
         self.members.push(Member {
             node,
@@ -313,8 +313,8 @@ impl Member {
     fn take(&mut self, letter: Letter) -> Result<(), Refusal> {
         match letter {
             Letter::Message(message) => return self.node.step(message),
-            Letter::Written(_, receipt, _) => self.node.note_written(Vec::new(), receipt),
-            Letter::Applied(_, entries) => self.node.note_applied(&entries),
+            Letter::Written(_, receipt, _) => self.node.record_written(Vec::new(), receipt),
+            Letter::Applied(_, entries) => self.node.record_applied(&entries),
         }
         Ok(())
     }

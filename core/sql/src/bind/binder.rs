@@ -97,7 +97,7 @@ impl<'a> Binder<'a> {
     /// A new column for the values of an expression.
     pub(super) fn column_of(&mut self, expr: &Expr) -> ColumnId {
         let column = self.column(expr.ty());
-        self.note_row_order(column, expr);
+        self.record_row_order(column, expr);
         column
     }
 

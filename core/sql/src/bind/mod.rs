@@ -569,7 +569,7 @@ fn bind_query(mut binder: Binder<'_>, query: &ast::Query) -> Result<Bound> {
     }
     let is_cursor = binder.keys.marks.is_cursor;
     let mut query = binder.query(query)?;
-    binder.note_result(&query);
+    binder.record_result(&query);
     binder.show_rows(&mut query)?;
     if is_cursor {
         binder.add_keys(&mut query);

@@ -83,7 +83,7 @@ impl Binder<'_> {
     }
 
     /// The place of a parameter without a type asks for this one.
-    pub(super) fn note_asked(&self, index: usize, ty: SqlType) {
+    pub(super) fn record_asked(&self, index: usize, ty: SqlType) {
         let Some(signature) = &self.reading.signature else { return };
         let is_told = match ty.element().unwrap_or(ty) {
             // The row of a table goes as its text.
@@ -101,7 +101,7 @@ impl Binder<'_> {
     }
 
     /// The statement's result is this query's.
-    pub(super) fn note_result(&self, query: &Query) {
+    pub(super) fn record_result(&self, query: &Query) {
         let Some(signature) = &self.reading.signature else { return };
         let source = |(place, &id)| match definition(&query.root, id) {
             Some(Definition::Expr(_, expr)) => self.source(expr, self.declared_type(query, place)),
@@ -111,7 +111,7 @@ impl Binder<'_> {
     }
 
     /// The statement's result is RETURNING of these.
-    pub(super) fn note_returning(&self, exprs: &[Expr]) {
+    pub(super) fn record_returning(&self, exprs: &[Expr]) {
         let Some(signature) = &self.reading.signature else { return };
         let no_input = Logical::Values { columns: Vec::new(), rows: Vec::new() };
         signature.borrow_mut().columns =

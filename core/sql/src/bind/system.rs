@@ -7,15 +7,15 @@ use crate::bind::expressions::resolve::no_function;
 use crate::bind::queries::from::named;
 use crate::bind::queries::scope::{Scope, no_table};
 use crate::system::lookups as functions;
-use crate::system::{self, LiveView, Lookup, SystemView, dictionary, oids};
+use crate::system::{self, CatalogView, Lookup, SystemView, dictionary, oids};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::{CastContext, Scalar};
 use orrery_expr::{Expr, SubqueryUse};
 use orrery_parse::ast::{self, ExprKind, Name};
 use orrery_plan::Field;
 use orrery_plan::catalog_rows::CatalogRows;
-use orrery_plan::live::LiveSource;
 use orrery_plan::logical::{ColumnId, Logical, Query};
+use orrery_plan::virtual_table::VirtualTable;
 use orrery_types::datum::Datum;
 use orrery_types::names;
 use orrery_types::{Reg, SqlType};
@@ -115,7 +115,7 @@ impl Binder<'_> {
     }
 
     /// The relation of a system schema that a name means. Errors: 42P01.
-    pub(super) fn system_view(&self, name: &Name) -> Result<Option<&'static SystemView>> {
+    pub(super) fn catalog_view(&self, name: &Name) -> Result<Option<&'static CatalogView>> {
         match names::split_written(&name.text) {
             Some((schema @ ("pg_catalog" | "information_schema"), own)) => match system::view(schema, own) {
                 Some(view) => Ok(Some(view)),
@@ -137,28 +137,28 @@ impl Binder<'_> {
     }
 
     /// The relation of the running database that a name means.
-    pub(super) fn live_view(&self, name: &Name) -> Option<&'static LiveView> {
+    pub(super) fn system_view(&self, name: &Name) -> Option<&'static SystemView> {
         match names::split_written(&name.text) {
-            Some((schema, own)) => system::live_view(schema, own),
-            None => system::live_view("pg_catalog", &name.text),
+            Some((schema, own)) => system::system_view(schema, own),
+            None => system::system_view("pg_catalog", &name.text),
         }
     }
 
-    pub(super) fn bind_live_view(
+    pub(super) fn bind_system_view(
         &mut self,
-        view: &'static LiveView,
+        view: &'static SystemView,
         shown: &Name,
         renamed: &[Name],
     ) -> Result<(Logical, Scope)> {
         let ids: Vec<ColumnId> = view.columns.iter().map(|it| self.column(it.1)).collect();
         let columns = view.columns.iter().zip(&ids).map(|((name, ty), id)| (*name, *id, *ty));
         let scope = named(shown, columns, renamed)?;
-        Ok((Logical::Live { source: LiveSource::View(view), columns: ids }, scope))
+        Ok((Logical::VirtualScan { source: VirtualTable::View(view), columns: ids }, scope))
     }
 
-    pub(super) fn bind_system_view(
+    pub(super) fn bind_catalog_view(
         &mut self,
-        view: &'static SystemView,
+        view: &'static CatalogView,
         shown: &Name,
         renamed: &[Name],
     ) -> Result<(Logical, Scope)> {
@@ -173,7 +173,7 @@ impl Binder<'_> {
         })?;
         let columns = view.columns.iter().zip(&ids).map(|((name, ty), id)| (*name, *id, *ty));
         let scope = named(shown, columns, renamed)?;
-        Ok((Logical::Live { source: LiveSource::Catalog(rows), columns: ids }, scope))
+        Ok((Logical::VirtualScan { source: VirtualTable::Catalog(rows), columns: ids }, scope))
     }
 
     /// A text as the number of an object. Errors: 42P01, 42704, 3F000, 42602.
@@ -198,7 +198,7 @@ impl Binder<'_> {
                 "public" => Some(oids::PUBLIC),
                 "pg_catalog" => Some(oids::PG_CATALOG),
                 "information_schema" => Some(oids::INFORMATION_SCHEMA),
-                system::LIVE_SCHEMA => Some(oids::LIVE),
+                system::SYSTEM_VIEW_SCHEMA => Some(oids::LIVE),
                 name => self.catalog.schema(name).map(oids::of),
             },
             Reg::Proc | Reg::Procedure | Reg::Role => {
@@ -221,8 +221,8 @@ impl Binder<'_> {
         {
             return Some(known.0);
         }
-        if let Some((system::LIVE_SCHEMA, own)) = names::split_written(name) {
-            return oids::live().find(|it| it.1.name == own).map(|it| it.0);
+        if let Some((system::SYSTEM_VIEW_SCHEMA, own)) = names::split_written(name) {
+            return oids::system_views().find(|it| it.1.name == own).map(|it| it.0);
         }
         let by_name = self.catalog.memoized("relations by name", || {
             let all = oids::relations(self.catalog).into_iter().rev();
@@ -430,7 +430,7 @@ impl Binder<'_> {
         if name.has_columns() {
             return self.written_call("pg_session_setting", vec![(name, at)], at);
         }
-        let view = system::live_view(system::LIVE_SCHEMA, "current_settings");
+        let view = system::system_view(system::SYSTEM_VIEW_SCHEMA, "current_settings");
         let view = view.ok_or_else(|| Error::internal("no relation of settings"))?;
         let columns: Vec<ColumnId> = view.columns.iter().map(|it| self.column(it.1)).collect();
         let lower = Name { text: "lower".to_owned(), at };
@@ -438,7 +438,7 @@ impl Binder<'_> {
         let is_it = self.operator("=", vec![(self.column_expr(columns[0]), at), (wanted, at)], at)?;
         let output = vec![columns[1]];
         let root = Logical::Filter {
-            input: Box::new(Logical::Live { source: LiveSource::View(view), columns }),
+            input: Box::new(Logical::VirtualScan { source: VirtualTable::View(view), columns }),
             predicates: vec![is_it],
         };
         let fields = vec![Field { name: "current_setting".to_owned(), ty: SqlType::Text }];

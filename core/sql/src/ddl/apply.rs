@@ -74,7 +74,7 @@ pub async fn execute(cx: &Cx, ctx: &ExecContext, catalog: &Catalog, ddl: Ddl) ->
             for table in tables {
                 change.truncate(cx, ctx, &table, restart_identity).await?;
                 if let Some(populated) = refreshes {
-                    change.note_refresh(table.id.0, populated)?;
+                    change.record_refresh(table.id.0, populated)?;
                 }
             }
         }

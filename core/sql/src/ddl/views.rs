@@ -110,7 +110,7 @@ impl Change {
     }
 
     /// Whether a materialized view has its rows, from now on.
-    pub(super) fn note_refresh(&mut self, id: u32, populated: bool) -> Result<()> {
+    pub(super) fn record_refresh(&mut self, id: u32, populated: bool) -> Result<()> {
         let Some(view) = self.catalog.materialized.get(&id) else {
             return Err(Error::new(
                 SqlState::UNDEFINED_TABLE,

@@ -47,7 +47,7 @@ fn holds_filter(node: &PlanNode) -> bool {
             | Op::IndexJoin { .. }
             | Op::Apply { .. }
             | Op::GenerateSeries { .. }
-            | Op::LiveScan { .. }
+            | Op::SystemViewScan { .. }
             | Op::Values { .. }
             | Op::Working { .. }
     )

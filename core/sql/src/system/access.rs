@@ -1,7 +1,7 @@
 //! Roles, privileges and policies as relations of `pg_catalog`. An `aclitem` is a text here.
 
 use super::{
-    BOOL, INT4, NAME, OID, OIDS, SystemView, TEXT, TEXTS, int4, oid, oids, opt_text, quoted, relations, text,
+    BOOL, CatalogView, INT4, NAME, OID, OIDS, TEXT, TEXTS, int4, oid, oids, opt_text, quoted, relations, text,
 };
 use orrery_types::array::ArrayValue;
 use orrery_types::catalog::Catalog;
@@ -33,7 +33,7 @@ const ROLE_COLUMNS: &[(&str, SqlType)] = &[
 /// The one relation that only superusers read.
 pub const AUTHID: &str = "pg_authid";
 
-pub(super) const VIEWS: &[SystemView] = &[
+pub(super) const VIEWS: &[CatalogView] = &[
     view(AUTHID, ROLE_COLUMNS, |catalog| roles(catalog, |it| opt_text(it.verifier.as_ref()))),
     view("pg_roles", ROLE_COLUMNS, |catalog| roles(catalog, |_| text("********"))),
     view(
@@ -89,8 +89,8 @@ const fn view(
     name: &'static str,
     columns: &'static [(&'static str, SqlType)],
     rows: fn(&Catalog) -> Rows,
-) -> SystemView {
-    SystemView { schema: "pg_catalog", name, columns, rows }
+) -> CatalogView {
+    CatalogView { schema: "pg_catalog", name, columns, rows }
 }
 
 /// The numbers and names of all roles.

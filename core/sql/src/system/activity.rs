@@ -2,7 +2,7 @@
 //! PostgreSQL's have. What is not counted here is NULL.
 
 use super::{BOOL, INT2, INT4, NAME, OID, TEXT, TEXTS};
-use orrery_plan::{Live, LiveView};
+use orrery_plan::{SystemView, SystemViewKind};
 use orrery_types::SqlType;
 
 const INT8: SqlType = SqlType::Int8;
@@ -141,22 +141,30 @@ const CURSORS: &[(&str, SqlType)] = &[
     ("creation_time", MOMENT),
 ];
 
-const fn view(what: Live, name: &'static str, columns: &'static [(&'static str, SqlType)]) -> LiveView {
-    LiveView { what, schema: "pg_catalog", name, columns, row_estimate: 50.0 }
+const fn view(
+    what: SystemViewKind,
+    name: &'static str,
+    columns: &'static [(&'static str, SqlType)],
+) -> SystemView {
+    SystemView { what, schema: "pg_catalog", name, columns, row_estimate: 50.0 }
 }
 
 /// All of them. Tables of the system are not counted, so the relations of all tables are those of users'.
-pub(super) static VIEWS: &[LiveView] = &[
-    view(Live::Activity, "pg_stat_activity", SESSIONS),
-    view(Live::HeldLocks, "pg_locks", LOCKS),
-    view(Live::TableActivity, "pg_stat_all_tables", TABLES),
-    view(Live::TableActivity, "pg_stat_user_tables", TABLES),
-    view(Live::IndexActivity, "pg_stat_all_indexes", INDEXES),
-    view(Live::IndexActivity, "pg_stat_user_indexes", INDEXES),
-    view(Live::DatabaseActivity, "pg_stat_database", DATABASES),
-    view(Live::PreparedStatements, "pg_prepared_statements", PREPARED),
-    view(Live::Cursors, "pg_cursors", CURSORS),
-    view(Live::Channels, "pg_listening_channels", &[("name", TEXT)]),
-    view(Live::OtherDatabases, "pg_other_databases", &[("oid", OID), ("datname", NAME), ("owner", NAME)]),
-    view(Live::TimeZones, "pg_timezone_names", ZONES),
+pub(super) static VIEWS: &[SystemView] = &[
+    view(SystemViewKind::Activity, "pg_stat_activity", SESSIONS),
+    view(SystemViewKind::HeldLocks, "pg_locks", LOCKS),
+    view(SystemViewKind::TableActivity, "pg_stat_all_tables", TABLES),
+    view(SystemViewKind::TableActivity, "pg_stat_user_tables", TABLES),
+    view(SystemViewKind::IndexActivity, "pg_stat_all_indexes", INDEXES),
+    view(SystemViewKind::IndexActivity, "pg_stat_user_indexes", INDEXES),
+    view(SystemViewKind::DatabaseActivity, "pg_stat_database", DATABASES),
+    view(SystemViewKind::PreparedStatements, "pg_prepared_statements", PREPARED),
+    view(SystemViewKind::Cursors, "pg_cursors", CURSORS),
+    view(SystemViewKind::Channels, "pg_listening_channels", &[("name", TEXT)]),
+    view(
+        SystemViewKind::OtherDatabases,
+        "pg_other_databases",
+        &[("oid", OID), ("datname", NAME), ("owner", NAME)],
+    ),
+    view(SystemViewKind::TimeZones, "pg_timezone_names", ZONES),
 ];

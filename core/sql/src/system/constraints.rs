@@ -2,7 +2,7 @@
 
 use super::definitions::{Constraint, DomainCheck, constraints, domain_checks};
 use super::{
-    BOOL, INT2, INT4, NAME, OID, SystemView, TEXT, array_of, int2, int4, numbers, oid, oids, relations, text,
+    BOOL, CatalogView, INT2, INT4, NAME, OID, TEXT, array_of, int2, int4, numbers, oid, oids, relations, text,
 };
 use orrery_types::SqlType;
 use orrery_types::catalog::{Action, Catalog};
@@ -13,8 +13,8 @@ use orrery_types::names;
 const SMALLINTS: SqlType = array_of(SqlType::Int2);
 const PG: &str = "pg_catalog";
 
-pub(super) const VIEWS: &[SystemView] = &[
-    SystemView {
+pub(super) const VIEWS: &[CatalogView] = &[
+    CatalogView {
         schema: PG,
         name: "pg_constraint",
         columns: &[
@@ -42,13 +42,13 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: constraint_rows,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_attrdef",
         columns: &[("oid", OID), ("adrelid", OID), ("adnum", INT2), ("adbin", TEXT)],
         rows: defaults,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_depend",
         columns: &[

@@ -69,8 +69,9 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
             let names = oids::relations(catalog).into_iter();
             let own = names.map(|(number, name)| (number, visible_name(catalog, name)));
             let system = SYSTEM_RELATIONS.iter().map(|(number, name)| (*number, (*name).to_owned()));
-            let live = oids::live().map(|(number, view)| (number, format!("{}.{}", view.schema, view.name)));
-            gathered(&mut own.chain(system).chain(live))
+            let system_views =
+                oids::system_views().map(|(number, view)| (number, format!("{}.{}", view.schema, view.name)));
+            gathered(&mut own.chain(system).chain(system_views))
         }
         Lookup::Type => types::type_names(catalog),
         Lookup::Schema => {

@@ -1,7 +1,7 @@
 //! Functions: those that users defined, and in `pg_proc` those that are there from the start.
 
 use super::{
-    BOOL, INT2, NAME, OID, OID_VECTOR, OIDS, SystemView, TEXT, TEXTS, access, int2, oid, oid_vector, oids,
+    BOOL, CatalogView, INT2, NAME, OID, OID_VECTOR, OIDS, TEXT, TEXTS, access, int2, oid, oid_vector, oids,
     relations, text, type_oid,
 };
 use orrery_expr::functions::{self, ResultType, Volatility};
@@ -12,7 +12,7 @@ use orrery_types::datum::Datum;
 use orrery_types::names;
 use std::sync::Arc;
 
-pub(super) const VIEWS: &[SystemView] = &[SystemView {
+pub(super) const VIEWS: &[CatalogView] = &[CatalogView {
     schema: "pg_catalog",
     name: "pg_proc",
     columns: &[

@@ -2,7 +2,7 @@
 
 use super::access::is_shown;
 use super::definitions::{Constraint, constraints, domain_checks, view_text};
-use super::{INT4, NAME, SystemView, TEXT, int4, opt_text, relations, text, types, yes_no};
+use super::{CatalogView, INT4, NAME, TEXT, int4, opt_text, relations, text, types, yes_no};
 use orrery_types::SqlType;
 use orrery_types::catalog::access::PUBLIC_SCHEMA;
 use orrery_types::catalog::{
@@ -14,14 +14,14 @@ use std::sync::Arc;
 
 const INFO: &str = "information_schema";
 
-pub(super) const VIEWS: &[SystemView] = &[
-    SystemView {
+pub(super) const VIEWS: &[CatalogView] = &[
+    CatalogView {
         schema: INFO,
         name: "schemata",
         columns: &[("catalog_name", NAME), ("schema_name", NAME), ("schema_owner", NAME)],
         rows: schemata,
     },
-    SystemView {
+    CatalogView {
         schema: INFO,
         name: "tables",
         columns: &[
@@ -35,7 +35,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: tables,
     },
-    SystemView {
+    CatalogView {
         schema: INFO,
         name: "views",
         columns: &[
@@ -49,7 +49,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: views,
     },
-    SystemView {
+    CatalogView {
         schema: INFO,
         name: "columns",
         columns: &[
@@ -85,7 +85,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: columns,
     },
-    SystemView {
+    CatalogView {
         schema: INFO,
         name: "sequences",
         columns: &[
@@ -104,7 +104,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: sequences,
     },
-    SystemView {
+    CatalogView {
         schema: INFO,
         name: "table_constraints",
         columns: &[
@@ -121,7 +121,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: table_constraints,
     },
-    SystemView {
+    CatalogView {
         schema: INFO,
         name: "check_constraints",
         columns: &[
@@ -132,7 +132,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: check_constraints,
     },
-    SystemView {
+    CatalogView {
         schema: INFO,
         name: "key_column_usage",
         columns: &[
@@ -148,7 +148,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: key_columns,
     },
-    SystemView {
+    CatalogView {
         schema: INFO,
         name: "referential_constraints",
         columns: &[
@@ -164,7 +164,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: references,
     },
-    SystemView {
+    CatalogView {
         schema: INFO,
         name: "constraint_column_usage",
         columns: &[

@@ -13,7 +13,6 @@ mod definitions;
 pub mod dictionary;
 mod functions;
 mod info;
-mod live;
 pub mod lookups;
 mod named;
 mod notes;
@@ -24,15 +23,15 @@ mod partitions;
 mod relations;
 mod routines;
 mod statistics;
+mod system_views;
 mod texts;
 mod tuning;
 mod types;
 
 pub use access::AUTHID;
 pub use definitions::{COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, lookup};
-pub use live::{LIVE_SCHEMA, SEQUENCE_POSITIONS, live_view, live_views};
 pub use named::{key, known_names, named};
-pub use orrery_plan::{Live, LiveView};
+pub use orrery_plan::{SystemView, SystemViewKind};
 use orrery_types::array::ArrayValue;
 use orrery_types::catalog::Catalog;
 pub use orrery_types::catalog::{full_name, is_visible, visible_name};
@@ -43,11 +42,12 @@ pub use partition_rules::constraint_text;
 pub use partitions::{bound_text, edges, key_definition};
 pub use routines::{function_definition, path, type_text};
 use std::sync::Arc;
+pub use system_views::{SEQUENCE_POSITIONS, SYSTEM_VIEW_SCHEMA, system_view, system_views};
 pub use texts::{Written, is_written, written_functions, written_relation};
 pub use types::{VOID_OID, format_type, modifier as type_modifier, type_length, type_of_oid, type_oid};
 
 /// A relation of a system schema.
-pub struct SystemView {
+pub struct CatalogView {
     /// Its schema.
     pub schema: &'static str,
     pub name: &'static str,
@@ -56,11 +56,11 @@ pub struct SystemView {
 }
 
 /// The relation of this name.
-pub fn view(schema: &str, name: &str) -> Option<&'static SystemView> {
+pub fn view(schema: &str, name: &str) -> Option<&'static CatalogView> {
     all().find(|it| it.schema == schema && it.name == name)
 }
 
-fn all() -> impl Iterator<Item = &'static SystemView> {
+fn all() -> impl Iterator<Item = &'static CatalogView> {
     let all = [
         access::VIEWS,
         relations::VIEWS,
@@ -140,16 +140,16 @@ fn schemas(catalog: &Catalog) -> Vec<(i64, String)> {
         (oids::PG_CATALOG, "pg_catalog"),
         (oids::PUBLIC, "public"),
         (oids::INFORMATION_SCHEMA, "information_schema"),
-        (oids::LIVE, LIVE_SCHEMA),
+        (oids::LIVE, SYSTEM_VIEW_SCHEMA),
     ];
     let own = catalog.schemas.iter().map(|(id, name)| (oids::of(*id), name.clone()));
     system.into_iter().map(|(number, name)| (number, name.to_owned())).chain(own).collect()
 }
 
 /// What `pg_get_keywords` reads.
-const KEYWORDS: &[SystemView] = &[KEYWORD];
+const KEYWORDS: &[CatalogView] = &[KEYWORD];
 
-const KEYWORD: SystemView = SystemView {
+const KEYWORD: CatalogView = CatalogView {
     schema: "pg_catalog",
     name: "keywords",
     columns: &[("word", TEXT), ("catcode", TEXT), ("barelabel", BOOL), ("catdesc", TEXT), ("baredesc", TEXT)],

@@ -120,8 +120,11 @@ pub fn label(ty: u32, place: usize) -> i64 {
 }
 
 /// The relations of `orrery`, by number.
-pub fn live() -> impl Iterator<Item = (i64, &'static super::LiveView)> {
-    super::live_views().filter(|it| it.schema == super::LIVE_SCHEMA).zip(LIVE + 1..).map(|it| (it.1, it.0))
+pub fn system_views() -> impl Iterator<Item = (i64, &'static super::SystemView)> {
+    super::system_views()
+        .filter(|it| it.schema == super::SYSTEM_VIEW_SCHEMA)
+        .zip(LIVE + 1..)
+        .map(|it| (it.1, it.0))
 }
 
 /// The number of the schema that something of this stored name is in.

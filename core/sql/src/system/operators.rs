@@ -1,13 +1,13 @@
 //! Operators and casts: `pg_operator` and `pg_cast`.
 
-use super::{BOOL, NAME, OID, SystemView, TEXT, oid, oids, text, types};
+use super::{BOOL, CatalogView, NAME, OID, TEXT, oid, oids, text, types};
 use orrery_expr::functions::{self, CastContext, ResultType};
 use orrery_types::SqlType;
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 
-const ALL: &[SystemView] = &[
-    SystemView {
+const ALL: &[CatalogView] = &[
+    CatalogView {
         schema: "pg_catalog",
         name: "pg_cast",
         columns: &[
@@ -20,7 +20,7 @@ const ALL: &[SystemView] = &[
         ],
         rows: casts,
     },
-    SystemView {
+    CatalogView {
         schema: "pg_catalog",
         name: "pg_operator",
         columns: &[
@@ -45,7 +45,7 @@ const ALL: &[SystemView] = &[
 ];
 
 /// Only programs that connect ask for them.
-pub(super) const VIEWS: &[SystemView] = ALL;
+pub(super) const VIEWS: &[CatalogView] = ALL;
 
 fn casts(_: &Catalog) -> Vec<Vec<Datum>> {
     let all = types::plain_types();

@@ -1,7 +1,7 @@
 //! What the catalog says of tables that belong together: `pg_inherits`, `pg_partitioned_table`, keys and bounds as text.
 
 use super::{
-    BOOL, INT2, INT2_VECTOR, Lookup, OID, SystemView, TEXT, int2, int4, oid, oids, relations, text, vector,
+    BOOL, CatalogView, INT2, INT2_VECTOR, Lookup, OID, TEXT, int2, int4, oid, oids, relations, text, vector,
 };
 use orrery_expr::Expr;
 use orrery_types::SqlType;
@@ -9,8 +9,8 @@ use orrery_types::catalog::{Bound, Catalog, Edge, Index, PartitionKey, Partition
 use orrery_types::datum::Datum;
 use orrery_types::text::{self as texts, FormatSettings};
 
-pub(super) const VIEWS: &[SystemView] = &[
-    SystemView {
+pub(super) const VIEWS: &[CatalogView] = &[
+    CatalogView {
         schema: "pg_catalog",
         name: "pg_inherits",
         columns: &[
@@ -21,7 +21,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: inherits,
     },
-    SystemView {
+    CatalogView {
         schema: "pg_catalog",
         name: "pg_partitioned_table",
         columns: &[

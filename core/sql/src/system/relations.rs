@@ -1,8 +1,8 @@
 //! What there is: schemas, relations, their columns.
 
 use super::{
-    BOOL, INT2, INT2_VECTOR, INT4, NAME, OID, OID_VECTOR, SystemView, TEXT, TEXTS, access, definitions, int2,
-    int4, notes, oid, oid_vector, oids, opt_text, partitions, text, types, vector,
+    BOOL, CatalogView, INT2, INT2_VECTOR, INT4, NAME, OID, OID_VECTOR, TEXT, TEXTS, access, definitions,
+    int2, int4, notes, oid, oid_vector, oids, opt_text, partitions, text, types, vector,
 };
 use orrery_types::SqlType;
 use orrery_types::catalog::access::{DATABASE, PUBLIC_SCHEMA, Security};
@@ -13,14 +13,14 @@ use std::sync::Arc;
 
 const PG: &str = "pg_catalog";
 
-pub(super) const VIEWS: &[SystemView] = &[
-    SystemView {
+pub(super) const VIEWS: &[CatalogView] = &[
+    CatalogView {
         schema: PG,
         name: "pg_namespace",
         columns: &[("oid", OID), ("nspname", NAME), ("nspowner", OID), ("nspacl", TEXTS)],
         rows: namespaces,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_class",
         columns: &[
@@ -57,7 +57,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: classes,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_attribute",
         columns: &[
@@ -88,7 +88,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: attributes,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_index",
         columns: &[
@@ -116,7 +116,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: indexes,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_sequence",
         columns: &[
@@ -131,7 +131,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: sequences,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_tables",
         columns: &[
@@ -146,13 +146,13 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: tables,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_views",
         columns: &[("schemaname", NAME), ("viewname", NAME), ("viewowner", NAME), ("definition", TEXT)],
         rows: views,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_matviews",
         columns: &[
@@ -166,7 +166,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: materialized,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_indexes",
         columns: &[
@@ -178,7 +178,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: index_texts,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_database",
         columns: &[
@@ -196,7 +196,7 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: databases,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_tablespace",
         columns: &[
@@ -208,13 +208,13 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: tablespaces,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_am",
         columns: &[("oid", OID), ("amname", NAME), ("amhandler", OID), ("amtype", TEXT)],
         rows: access_methods,
     },
-    SystemView {
+    CatalogView {
         schema: PG,
         name: "pg_description",
         columns: &[("objoid", OID), ("classoid", OID), ("objsubid", INT4), ("description", TEXT)],

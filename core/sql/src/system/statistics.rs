@@ -1,6 +1,6 @@
 //! `pg_stats`: what ANALYZE found out, as the planner has it.
 
-use super::{BOOL, INT4, NAME, SystemView, TEXTS, int4, relations, text};
+use super::{BOOL, CatalogView, INT4, NAME, TEXTS, int4, relations, text};
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
 use orrery_types::catalog::{Catalog, ColumnStatistics};
@@ -11,7 +11,7 @@ use orrery_types::text::{self as texts, FormatSettings};
 const FLOAT4: SqlType = SqlType::Float4;
 const FLOATS: SqlType = super::array_of(FLOAT4);
 
-const ALL: &[SystemView] = &[SystemView {
+const ALL: &[CatalogView] = &[CatalogView {
     schema: "pg_catalog",
     name: "pg_stats",
     columns: &[
@@ -34,7 +34,7 @@ const ALL: &[SystemView] = &[SystemView {
 }];
 
 /// People and programs that look after a database ask for it.
-pub(super) const VIEWS: &[SystemView] = ALL;
+pub(super) const VIEWS: &[CatalogView] = ALL;
 
 fn statistics(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();

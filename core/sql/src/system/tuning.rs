@@ -1,15 +1,25 @@
 //! The relations in which self-tuning tells what it knows and what it did. `docs/tuning.md` says what their columns mean.
 
-use super::live::LIVE_SCHEMA;
+use super::system_views::SYSTEM_VIEW_SCHEMA;
 use super::{BOOL, TEXT, array_of};
-use orrery_plan::{Live, LiveView, TuningView};
+use orrery_plan::{SystemView, SystemViewKind, TuningView};
 use orrery_types::SqlType::{self, Float8, Int8, Json, Timestamptz};
 
-const fn view(what: TuningView, name: &'static str, columns: &'static [(&'static str, SqlType)]) -> LiveView {
-    LiveView { what: Live::Tuning(what), schema: LIVE_SCHEMA, name, columns, row_estimate: 100.0 }
+const fn view(
+    what: TuningView,
+    name: &'static str,
+    columns: &'static [(&'static str, SqlType)],
+) -> SystemView {
+    SystemView {
+        what: SystemViewKind::Tuning(what),
+        schema: SYSTEM_VIEW_SCHEMA,
+        name,
+        columns,
+        row_estimate: 100.0,
+    }
 }
 
-pub(super) static VIEWS: &[LiveView] = &[
+pub(super) static VIEWS: &[SystemView] = &[
     view(
         TuningView::Advice,
         "advice",

@@ -1,13 +1,13 @@
 //! Types: their numbers, and `pg_type`.
 
-use super::{BOOL, INT2, INT4, NAME, OID, SystemView, TEXT, int4, oid, oids, text};
+use super::{BOOL, CatalogView, INT2, INT4, NAME, OID, TEXT, int4, oid, oids, text};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::access::RoleId;
 use orrery_types::catalog::{Catalog, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::names;
 use orrery_types::text_backed::{ABOUT, About, Span, TextBacked};
-use orrery_types::{Element, Fitted, Reg, SqlType};
+use orrery_types::{Element, Reg, SqlType, Typmod};
 use std::collections::BTreeMap;
 
 /// A type of ours as PostgreSQL numbers it.
@@ -77,14 +77,14 @@ pub const VOID_OID: i64 = 2278;
 /// Where `text` is among them.
 const TEXT_PLACE: usize = 9;
 
-pub(super) const VIEWS: &[SystemView] = &[
-    SystemView {
+pub(super) const VIEWS: &[CatalogView] = &[
+    CatalogView {
         schema: "pg_catalog",
         name: "pg_range",
         columns: &[("rngtypid", OID), ("rngsubtype", OID), ("rngmultitypid", OID), ("rngcollation", OID)],
         rows: ranges,
     },
-    SystemView {
+    CatalogView {
         schema: "pg_catalog",
         name: "pg_type",
         columns: &[
@@ -112,13 +112,13 @@ pub(super) const VIEWS: &[SystemView] = &[
         ],
         rows: types,
     },
-    SystemView {
+    CatalogView {
         schema: "pg_catalog",
         name: "pg_enum",
         columns: &[("oid", OID), ("enumtypid", OID), ("enumsortorder", SqlType::Float4), ("enumlabel", NAME)],
         rows: labels,
     },
-    SystemView {
+    CatalogView {
         schema: "pg_catalog",
         name: "pg_collation",
         columns: &[("oid", OID), ("collname", NAME), ("collnamespace", OID)],
@@ -212,12 +212,12 @@ pub fn modifier(ty: SqlType) -> i64 {
             | TextBacked::Timetz(Some(length)),
         ) => i64::from(length),
         SqlType::Decimal { precision, scale } => (i64::from(precision) << 16 | i64::from(scale)) + 4,
-        SqlType::Fitted(fitted) if fitted.interval_fields().is_some() => {
+        SqlType::Typmod(fitted) if fitted.interval_fields().is_some() => {
             let (first, last) = fitted.interval_fields().unwrap_or_default();
             let mask: i64 = INTERVAL_BITS[first..=last].iter().map(|bit| 1 << bit).sum();
             mask << 16 | i64::from(fitted.digits().unwrap_or(0xffff))
         }
-        SqlType::Fitted(fitted) => {
+        SqlType::Typmod(fitted) => {
             // `numeric(p,s)` or `time(p)` as its name has it.
             let name = fitted.name();
             let digits = name.split_once('(').and_then(|it| it.1.split_once(')')).map_or("", |it| it.0);
@@ -349,7 +349,7 @@ pub fn format_type(number: i64, name: &str, modifier: Option<i64>) -> String {
             let has = |place: &usize| modifier >> 16 >> INTERVAL_BITS[*place] & 1 == 1;
             let (first, last) = ((0..6).find(has).unwrap_or(0), (0..6).rfind(has).unwrap_or(5));
             let digits = if modifier & 0xffff == 0xffff { 6 } else { modifier as u8 };
-            let name = SqlType::Fitted(Fitted::interval(first, last, digits)).name();
+            let name = SqlType::Typmod(Typmod::interval(first, last, digits)).name();
             format!("{name}{array}")
         }
         1186 | 1187 | 1560..=1563 => format!("{plain}({modifier}){array}"),

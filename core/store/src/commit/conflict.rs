@@ -18,7 +18,7 @@
 
 use super::access::{Access, AccessSet};
 use orrery_base::task::lock;
-use orrery_base::{Error, Result, SqlState, Timestamp, TreeId, TxnId, World, plant, probe};
+use orrery_base::{Error, Result, SimHooks, SqlState, Timestamp, TreeId, TxnId, injected_bug, probe};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::task::Waker;
@@ -96,13 +96,13 @@ struct State {
 pub struct Conflicts {
     state: Mutex<State>,
     byte_count_max: usize,
-    world: Arc<World>,
+    hooks: Arc<SimHooks>,
 }
 
 impl Conflicts {
     /// Keeps notes of about so many bytes of transactions that have ended.
-    pub fn new(byte_count_max: usize, world: Arc<World>) -> Self {
-        Conflicts { state: Mutex::default(), byte_count_max, world }
+    pub fn new(byte_count_max: usize, hooks: Arc<SimHooks>) -> Self {
+        Conflicts { state: Mutex::default(), byte_count_max, hooks }
     }
 
     /// A transaction begins: `snapshot` takes its snapshot, so that none ends between that and this.
@@ -164,7 +164,7 @@ impl Conflicts {
         let readers =
             state.members.iter_mut().filter(|(id, it)| **id == txn || it.reads.meets(Access::Tree(tree)));
         readers.for_each(|(_, reader)| {
-            probe!(self.world, "serializable: a tree read is dropped");
+            probe!(self.hooks, "serializable: a tree read is dropped");
             reader.reads.add_all();
         });
     }
@@ -182,12 +182,12 @@ impl Conflicts {
         }
         let is_dangerous = is_pivot_written(state, r, w) || is_pivot_reading(state, r, w);
         if is_dangerous && (txn == writer || w.end.is_some()) {
-            probe!(self.world, "serializable: refused at work");
+            probe!(self.hooks, "serializable: refused at work");
             state.member(txn).is_refused = true;
             return Err(serialization_failure("another transaction changed what it read"));
         }
         if is_dangerous {
-            probe!(self.world, "serializable: another one refused at work");
+            probe!(self.hooks, "serializable: another one refused at work");
             state.member(writer).is_refused = true;
         }
         state.member(reader).after.insert(writer);
@@ -223,7 +223,7 @@ impl Conflicts {
         });
         let pivots: Vec<TxnId> = pivots.copied().collect();
         for pivot in pivots {
-            probe!(self.world, "serializable: a pivot refused by a commit");
+            probe!(self.hooks, "serializable: a pivot refused by a commit");
             state.member(pivot).is_refused = true;
         }
         let me = &state.members[&txn];
@@ -231,7 +231,7 @@ impl Conflicts {
         let first_after = commits.min().filter(|_| timestamp.is_some());
         state.order += 1;
         let order = state.order;
-        let forgets_reads = plant!(self.world, ForgetCommittedReads);
+        let forgets_reads = injected_bug!(self.hooks, ForgetCommittedReads);
         let me = state.member(txn);
         me.end = Some(End { order, timestamp, first_after });
         me.read_only |= timestamp.is_none();
@@ -306,7 +306,7 @@ impl Conflicts {
                 false => Vec::new(),
             };
             for txn in beside {
-                probe!(self.world, "serializable: too old to be judged");
+                probe!(self.hooks, "serializable: too old to be judged");
                 state.member(txn).is_refused = true;
             }
             state.ended.pop_front();
@@ -393,7 +393,7 @@ mod tests {
     /// Plays `r1x` (transaction 1 reads x), `w1x`, `c1`, `a1` (it is undone), `b1` (it begins), `o1` (as a reader only), `s1` (it scans), `t1` (it
     /// truncates: later steps meet another tree). Gives the steps that were refused.
     fn play(steps: &str) -> String {
-        let conflicts = Conflicts::new(1 << 20, World::quiet());
+        let conflicts = Conflicts::new(1 << 20, SimHooks::quiet());
         let mut published = Timestamp(10);
         let mut refused = Vec::new();
         let mut tree = TREE;
@@ -466,7 +466,7 @@ mod tests {
 
     #[test]
     fn a_snapshot_is_safe_when_who_was_at_work_has_ended_well() {
-        let conflicts = Conflicts::new(1 << 20, World::quiet());
+        let conflicts = Conflicts::new(1 << 20, SimHooks::quiet());
         let begin = |txn, read_only, at| conflicts.begin(TxnId(txn), read_only, || (Timestamp(at), ()));
         let safety = |txn| conflicts.safety(TxnId(txn), Waker::noop());
         let commit = |txn, at| {
@@ -493,7 +493,7 @@ mod tests {
 
     #[test]
     fn over_the_budget_the_oldest_are_forgotten_and_who_is_beside_them_is_refused() {
-        let conflicts = Conflicts::new(10, World::quiet());
+        let conflicts = Conflicts::new(10, SimHooks::quiet());
         let begin = |txn, at| conflicts.begin(TxnId(txn), false, || (Timestamp(at), ()));
         begin(1, 10);
         begin(2, 10);

@@ -70,7 +70,7 @@ impl Store {
             self.counters.commits.add(1);
         }
         if item.slot.is_abandoned() {
-            probe!(self.world, "commit: completed after its task was dropped");
+            probe!(self.hooks, "commit: completed after its task was dropped");
         }
         item.slot.settle(Ok(timestamp))
     }
@@ -82,14 +82,14 @@ impl Store {
             self.adopt(commit.writes.clone(), commit.timestamp);
         } else {
             let oldest = self.oldest_readable();
-            view.active().install(&commit.writes, commit.timestamp, oldest, &self.world);
+            view.active().install(&commit.writes, commit.timestamp, oldest, &self.hooks);
         }
     }
 
     /// Makes a large commit a layer of its own, between the active memtable so far and a new one. Under the install
     /// lock (recovery has the store to itself).
     pub(crate) fn adopt(&self, writes: Arc<SealedWrites>, timestamp: Timestamp) {
-        probe!(self.world, "memtable: large commit adopted as a run");
+        probe!(self.hooks, "memtable: large commit adopted as a run");
         let budget = self.memtable_budget();
         self.views.replace(|view| {
             let mut layers = vec![new_memtable(timestamp, budget)];

@@ -9,8 +9,8 @@
 //!    owners are woken.
 
 mod access;
+pub mod async_mutex;
 pub mod conflict;
-pub mod gate;
 pub mod install;
 pub mod prepare;
 pub mod queue;

@@ -17,7 +17,7 @@ use crate::store::Store;
 use orrery_base::hash::checksum_chain;
 use orrery_base::limits::CHUNK_BYTES_MAX;
 use orrery_base::task::lock;
-use orrery_base::{AlignedBuf, BoxFuture, Cx, Result, Timestamp, TxnId, buggify, plant, probe};
+use orrery_base::{AlignedBuf, BoxFuture, Cx, Result, Timestamp, TxnId, buggify, injected_bug, probe};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -181,7 +181,7 @@ impl Store {
         }
         let header =
             CommitHeader { operations_length: length as u64, operation_count, ..CommitHeader::of(txn) };
-        if buggify!(self.world, "commit: a small one in chunks") {
+        if buggify!(self.hooks, "commit: a small one in chunks") {
             return self.encode_in_chunks(cx, txn, writes).await;
         }
         Ok(EncodedFrame::commit(&header, length, |into| {
@@ -201,7 +201,7 @@ impl Store {
         writes: &'a Arc<SealedWrites>,
     ) -> BoxFuture<'a, Result<EncodedFrame>> {
         Box::pin(async move {
-            probe!(self.world, "log: commit of a spilled write set");
+            probe!(self.hooks, "log: commit of a spilled write set");
             let mut chunks = Chunks::new(self, txn, writes.footprint());
             writes.dropped().iter().for_each(|&tree| chunks.push(&Operation::DropTree { tree }));
             let mut run = MergedRun::new(Layer::of_commit(writes, Timestamp::ZERO));
@@ -231,7 +231,7 @@ impl Store {
         writes: &'a SealedWrites,
     ) -> BoxFuture<'a, Result<EncodedFrame>> {
         Box::pin(async move {
-            probe!(self.world, "log: commit in chunks");
+            probe!(self.hooks, "log: commit in chunks");
             let mut chunks = Chunks::new(self, txn, writes.footprint());
             for operation in operations(writes) {
                 chunks.push(&operation);
@@ -397,8 +397,8 @@ impl Store {
     pub(crate) async fn make_room(self: &Arc<Self>, cx: &Cx) -> Result<()> {
         lock(&self.sequencer).check_poison()?;
         let is_over = |store: &Store| store.views.current().0.byte_count() > 4 * store.memtable_budget();
-        while is_over(self) && !plant!(self.world, WritersNeverWait) {
-            probe!(self.world, "commit: waits for a checkpoint to make room");
+        while is_over(self) && !injected_bug!(self.hooks, WritersNeverWait) {
+            probe!(self.hooks, "commit: waits for a checkpoint to make room");
             self.checkpoint_for(cx, CheckpointReason::Room).await?;
         }
         Ok(())

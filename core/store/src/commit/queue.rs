@@ -20,7 +20,9 @@ use crate::pages::LogPosition;
 use crate::store::Store;
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, FileId};
 use orrery_base::task::{IoReply, lock};
-use orrery_base::{AlignedBuf, Cx, Error, Result, SqlState, Timestamp, TxnId, World, buggify, plant, probe};
+use orrery_base::{
+    AlignedBuf, Cx, Error, Result, SimHooks, SqlState, Timestamp, TxnId, buggify, injected_bug, probe,
+};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
 use std::pin::Pin;
@@ -170,7 +172,7 @@ impl Sequencer {
     }
 
     /// Makes the next batch. `false`: there is nothing to do.
-    fn start_flight(&mut self, leader: &Arc<CommitSlot>, world: &World) -> bool {
+    fn start_flight(&mut self, leader: &Arc<CommitSlot>, hooks: &SimHooks) -> bool {
         assert!(self.flight.is_none(), "one batch is in flight at a time");
         let Some(log) = &mut self.log else { return false };
         let needs_sync = log.sync_wanted > log.synced_through;
@@ -199,7 +201,7 @@ impl Sequencer {
         let mut data = std::mem::take(&mut items[0].frame.bytes);
         while let Some(next) = self.pending.front() {
             let joined = data.len() as u64 + next.frame.bytes.len() as u64 - BATCH_HEADER_BYTES as u64;
-            if round_up_to_sector(joined) > room || buggify!(world, "log: tiny batch") {
+            if round_up_to_sector(joined) > room || buggify!(hooks, "log: tiny batch") {
                 break;
             }
             let next = self.pending.pop_front().expect("it was just seen");
@@ -346,7 +348,7 @@ impl Flight {
                 Ok(reply) => self.done(&reply, store),
                 // Dropped with its task and never performed: made again by whoever polls now.
                 Err(error) if error.kind == DiskErrorKind::Abandoned => {
-                    probe!(cx.world(), "commit: request of a dropped leader redone");
+                    probe!(cx.hooks(), "commit: request of a dropped leader redone");
                 }
                 Err(error) if error.kind == DiskErrorKind::Full && self.look_back(&error) => {}
                 Err(error) => return Poll::Ready(Err(error)),
@@ -369,12 +371,12 @@ impl Flight {
         };
         let wanted = &data[*done..self.batch_bytes];
         let found = &found[..found.len().min(wanted.len())];
-        if found.is_empty() || !wanted.starts_with(found) || plant!(store.world, TurnBackUnseen) {
+        if found.is_empty() || !wanted.starts_with(found) || injected_bug!(store.hooks, AbortBatchUnchecked) {
             return Some(full.clone());
         }
         *done += found.len();
         if *done == self.batch_bytes {
-            probe!(store.world, "log: a batch was there though the disk was full");
+            probe!(store.hooks, "log: a batch was there though the disk was full");
             self.stage = Stage::Sync { files: std::mem::take(&mut self.sync_files) };
         }
         None
@@ -391,7 +393,7 @@ impl Flight {
                 offset: offset + *done as u64,
                 len: self.batch_bytes - done,
             }),
-            Stage::Sync { .. } if plant!(store.world, SkipLogSync) => None,
+            Stage::Sync { .. } if injected_bug!(store.hooks, SkipLogSync) => None,
             Stage::Sync { files } => files.front().map(|&file| DiskOp::Sync { file: FileId::Log(file) }),
         }
     }
@@ -401,7 +403,7 @@ impl Flight {
             (Stage::Write { data, done, .. }, DiskReply::Written(written)) => {
                 *done += written;
                 if *done < data.len() {
-                    probe!(store.world, "log: short write continued");
+                    probe!(store.hooks, "log: short write continued");
                     return;
                 }
                 store.counters.batches.add(1);
@@ -427,7 +429,7 @@ impl Store {
             if sequencer.poisoned.is_some() {
                 return;
             }
-            if sequencer.flight.is_none() && !sequencer.start_flight(me, &self.world) {
+            if sequencer.flight.is_none() && !sequencer.start_flight(me, &self.hooks) {
                 return;
             }
             let flight = sequencer.flight.as_mut().expect("it was just made");
@@ -435,10 +437,10 @@ impl Store {
                 if !flight.leader.is_abandoned() {
                     return;
                 }
-                probe!(self.world, "commit: another waiter took the batch over");
+                probe!(self.hooks, "commit: another waiter took the batch over");
                 flight.leader = me.clone();
             }
-            self.plant_early(&mut sequencer);
+            self.inject_early(&mut sequencer);
             let flight = sequencer.flight.as_mut().expect("it is still there");
             let landed = flight.poll(cx, waker, self);
             let wakers = match landed {
@@ -448,7 +450,7 @@ impl Store {
                     let items = sequencer.turn_back();
                     let waiters = std::mem::take(&mut sequencer.sync_waiters);
                     drop(sequencer);
-                    probe!(self.world, "log: a batch found the disk full");
+                    probe!(self.hooks, "log: a batch found the disk full");
                     self.refuse(items, &full.into());
                     waiters.into_iter().for_each(Waker::wake);
                     continue;
@@ -479,21 +481,21 @@ impl Store {
     }
 
     /// Planted bugs that act between the submission of a batch and its landing.
-    fn plant_early(&self, sequencer: &mut Sequencer) {
+    fn inject_early(&self, sequencer: &mut Sequencer) {
         let Some(flight) = sequencer.flight.as_mut().filter(|flight| flight.reply.is_none()) else { return };
-        if plant!(self.world, PublishBeforeInstall)
+        if injected_bug!(self.hooks, PublishBeforeInstall)
             && let Some(commit) = flight.items.iter().rev().find_map(|it| it.commit.as_ref())
         {
             self.views.publish(commit.timestamp.max(self.views.published()));
         }
-        if plant!(self.world, ReleaseLocksBeforeInstall) {
+        if injected_bug!(self.hooks, ReleaseLocksBeforeInstall) {
             for item in &mut flight.items {
                 if let Some(commit) = &mut item.commit {
                     commit.locks.release_all(&self.locks, item.txn);
                 }
             }
         }
-        if plant!(self.world, AckEarly) && !flight.items.is_empty() {
+        if injected_bug!(self.hooks, AckEarly) && !flight.items.is_empty() {
             let landed = Landed { items: std::mem::take(&mut flight.items), end: flight.end };
             sequencer.landed.push_back(landed);
         }
@@ -503,7 +505,7 @@ impl Store {
     pub(crate) fn drive_if_orphaned(&self, cx: &Cx, waker: &Waker) {
         let is_orphaned = lock(&self.sequencer).is_orphaned();
         if is_orphaned {
-            probe!(self.world, "commit: orphaned batch finished by another task");
+            probe!(self.hooks, "commit: orphaned batch finished by another task");
             let me = CommitSlot::new();
             self.drive(cx, &me, waker);
             // Not a waiter of its own: the next look takes over again.
@@ -551,7 +553,7 @@ impl Store {
 
     /// I5: nothing more is written or acknowledged. Commits in flight answer 08007; reads go on.
     pub(crate) fn poison(&self, why: &str) {
-        probe!(self.world, "store: poisoned");
+        probe!(self.hooks, "store: poisoned");
         let unknown = Error::new(
             SqlState::TRANSACTION_RESOLUTION_UNKNOWN,
             "the outcome of the transaction is unknown: it may be found committed after the database is opened again",

@@ -130,8 +130,8 @@ impl LongMap {
 
     async fn drop_parts(&self, cx: &Cx, txn: &Txn, key: &[u8], parts: std::ops::Range<u32>) -> Result<()> {
         for number in parts {
-            if txn.wants_relief() {
-                txn.relieve(cx).await?;
+            if txn.needs_spill_or_escalation() {
+                txn.spill_writes(cx).await?;
             }
             txn.delete(self.parts, &part_key(key, number))?;
         }
@@ -197,8 +197,8 @@ impl LongWriter {
     }
 
     async fn put_part(&mut self, cx: &Cx) -> Result<()> {
-        if self.txn.wants_relief() {
-            self.txn.relieve(cx).await?;
+        if self.txn.needs_spill_or_escalation() {
+            self.txn.spill_writes(cx).await?;
         }
         self.txn.put(self.map.parts, &part_key(&self.key, self.part_count), &self.buffer)?;
         self.part_count += 1;
@@ -211,13 +211,13 @@ impl LongWriter {
     pub async fn finish(mut self, cx: &Cx) -> Result<u64> {
         if self.part_count > 0 || Stub::is_one(&self.buffer) {
             self.put_part(cx).await?;
-            probe!(cx.world(), "store: a value in parts");
+            probe!(cx.hooks(), "store: a value in parts");
             let part_bytes = self.map.part_bytes as u32;
             let stub = Stub { byte_count: self.byte_count, part_bytes, key: self.key.clone() };
             self.txn.put(self.map.values, &self.key, &stub.encode())?;
         } else {
-            if self.txn.wants_relief() {
-                self.txn.relieve(cx).await?;
+            if self.txn.needs_spill_or_escalation() {
+                self.txn.spill_writes(cx).await?;
             }
             self.txn.put(self.map.values, &self.key, &self.buffer)?;
         }

@@ -59,7 +59,7 @@ impl HeldLocks {
     #[inline]
     pub fn consider_privacy(&mut self, table: &LockTable, txn: TxnId) {
         let count = self.rows.len();
-        let is_early = buggify!(table.world, "lock: private from the first row on");
+        let is_early = buggify!(table.hooks, "lock: private from the first row on");
         let is_due = count.is_power_of_two() && (count >= PRIVATE_ROW_COUNT_MIN || is_early);
         if is_due && self.private.is_none() {
             self.private = table.make_private(txn, &mut self.rows);
@@ -79,7 +79,7 @@ impl HeldLocks {
     }
 
     /// Notes an advisory lock that the session holds for this transaction.
-    pub fn note_advisory(
+    pub fn record_advisory(
         &mut self,
         session: &Arc<SessionLocks>,
         key: AdvisoryKey,

@@ -27,7 +27,7 @@ use crate::mem::key_hash;
 use crate::sync::{Arc, Mutex, lock};
 use orrery_base::kv::{AdvisoryKey, RowLock, TableLock};
 use orrery_base::time::Micros;
-use orrery_base::{Error, Result, SqlState, TreeId, TxnId, World, plant, probe};
+use orrery_base::{Error, Result, SimHooks, SqlState, TreeId, TxnId, injected_bug, probe};
 use private::Privacy;
 use queue::{Contended, Fat};
 pub use queue::{WaitOutcome, WaitSlot};
@@ -166,12 +166,12 @@ pub struct LockTable {
     shard_row_count_max: usize,
     contended: Mutex<Contended>,
     privacy: Privacy,
-    world: Arc<World>,
+    hooks: Arc<SimHooks>,
 }
 
 impl LockTable {
     /// Holds at most about `row_count_max` row locks.
-    pub fn new(row_count_max: usize, world: Arc<World>) -> Self {
+    pub fn new(row_count_max: usize, hooks: Arc<SimHooks>) -> Self {
         let shards = (0..SHARD_COUNT).map(|_| Mutex::default()).collect();
         let shard_row_count_max = (row_count_max / SHARD_COUNT).max(16);
         LockTable {
@@ -179,7 +179,7 @@ impl LockTable {
             shard_row_count_max,
             contended: Mutex::default(),
             privacy: Privacy::default(),
-            world,
+            hooks,
         }
     }
 
@@ -221,7 +221,7 @@ impl LockTable {
             thin.modes |= 1 << mode;
             return Ok(Attempt::Granted(before));
         }
-        if thin.modes == 1 << RowLock::Share as u8 && plant!(self.world, ShareLockIsForgotten) {
+        if thin.modes == 1 << RowLock::Share as u8 && injected_bug!(self.hooks, ShareLockIsForgotten) {
             *thin = Thin { holder: txn, modes: 1 << mode };
             return Ok(Attempt::Granted(0));
         }
@@ -260,21 +260,21 @@ impl LockTable {
         if attempt != Attempt::Conflict {
             return Ok(Ok(attempt));
         }
-        probe!(self.world, "lock: somebody waits");
+        probe!(self.hooks, "lock: somebody waits");
         if contended.fat(id).modes_of(owner) != 0 {
-            probe!(self.world, "lock: a holder waits for a stronger mode");
-            if plant!(self.world, UpgradeForgetsWaiters) {
+            probe!(self.hooks, "lock: a holder waits for a stronger mode");
+            if injected_bug!(self.hooks, UpgradeForgetsWaiters) {
                 contended.fat(id).forget_waiters();
             }
         }
         if matches!(id, LockId::Advisory(_)) {
-            probe!(self.world, "lock: somebody waits for an advisory lock");
+            probe!(self.hooks, "lock: somebody waits for an advisory lock");
         }
         let slot = contended.enqueue(id, asker, mode);
         drop(shard);
-        let (wakers, is_victim) = match plant!(self.world, SkipDeadlockCheck) {
+        let (wakers, is_victim) = match injected_bug!(self.hooks, SkipDeadlockCheck) {
             true => (Vec::new(), false),
-            false => contended.break_cycles(txn, &self.world),
+            false => contended.break_cycles(txn, &self.hooks),
         };
         drop(contended);
         wakers.into_iter().for_each(Waker::wake);
@@ -285,7 +285,7 @@ impl LockTable {
     pub fn leave(&self, id: LockId, txn: TxnId, slot: &Arc<WaitSlot>) -> Option<Modes> {
         let mut contended = lock(&self.contended);
         let outcome = slot.outcome();
-        if plant!(self.world, GivenUpWaitKeepsPlace) {
+        if injected_bug!(self.hooks, GivenUpWaitKeepsPlace) {
             return if let WaitOutcome::Granted(before) = outcome { Some(before) } else { None };
         }
         let mut wakers = Vec::new();
@@ -337,9 +337,9 @@ impl LockTable {
     /// Takes modes away from `owner`, who may keep others: `keep` are those it is entitled to.
     pub fn exchange(&self, id: LockId, owner: TxnId, remove: Modes, keep: Modes) {
         if keep != 0 {
-            probe!(self.world, "lock: an advisory lock kept in its other mode");
+            probe!(self.hooks, "lock: an advisory lock kept in its other mode");
         }
-        let (remove, keep) = match plant!(self.world, AdvisoryUnlockTakesAll) {
+        let (remove, keep) = match injected_bug!(self.hooks, AdvisoryUnlockTakesAll) {
             true => (!0, 0),
             false => (remove, keep),
         };

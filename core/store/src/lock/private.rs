@@ -149,7 +149,7 @@ impl LockTable {
                 self.privacy.removed();
             }
         }
-        probe!(self.world, "lock: a transaction keeps its locks to itself");
+        probe!(self.hooks, "lock: a transaction keeps its locks to itself");
         let rows = std::mem::take(rows);
         let list = Arc::new(PrivateRows(Mutex::new(Rows { txn, rows, is_published: false })));
         *slot = Some(list.clone());
@@ -161,7 +161,7 @@ impl LockTable {
     pub(super) fn publish(&self) {
         let mut slot = lock(&self.privacy.slot);
         let Some(list) = slot.take() else { return };
-        probe!(self.world, "lock: private locks are published");
+        probe!(self.hooks, "lock: private locks are published");
         let mut list = lock(&list.0);
         let Rows { txn, rows, is_published } = &mut *list;
         for row in rows {
@@ -208,13 +208,13 @@ mod tests {
     use super::super::held::HeldLocks;
     use super::super::{Attempt, row_mode};
     use super::*;
-    use orrery_base::World;
+    use orrery_base::SimHooks;
     use orrery_base::kv::RowLock::{Share, Update};
     use orrery_base::rng::Rng;
     use std::collections::BTreeMap;
 
     fn table() -> LockTable {
-        LockTable::new(1 << 20, World::quiet())
+        LockTable::new(1 << 20, SimHooks::quiet())
     }
 
     /// As a transaction takes a lock.

@@ -4,7 +4,7 @@ use super::list::{self, LockInfo};
 use super::{Asker, Attempt, LockId, Modes};
 use crate::sync::{Arc, Mutex, lock};
 use orrery_base::time::Micros;
-use orrery_base::{TreeId, TxnId, World, probe};
+use orrery_base::{SimHooks, TreeId, TxnId, probe};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::task::Waker;
@@ -322,15 +322,15 @@ impl Contended {
     }
 
     /// Breaks every cycle through `txn`. Gives wakers, and whether `txn` itself is a victim.
-    pub(super) fn break_cycles(&mut self, txn: TxnId, world: &World) -> (Vec<Waker>, bool) {
+    pub(super) fn break_cycles(&mut self, txn: TxnId, hooks: &SimHooks) -> (Vec<Waker>, bool) {
         let mut wakers = Vec::new();
         while let Some(cycle) = self.cycle_through(txn) {
             if let Some(granted) = self.let_pass(&cycle) {
-                probe!(world, "lock: a cycle broken by letting somebody pass");
+                probe!(hooks, "lock: a cycle broken by letting somebody pass");
                 wakers.extend(granted);
                 continue;
             }
-            probe!(world, "lock: deadlock");
+            probe!(hooks, "lock: deadlock");
             let victim = cycle.into_iter().min_by_key(|&it| (self.patience(it), Reverse(it)));
             let victim = victim.expect("a cycle has members");
             for (id, slot) in self.waiting.get(&victim).cloned().unwrap_or_default() {
@@ -373,7 +373,7 @@ mod tests {
     const OTHER: LockId = LockId::Row(43);
 
     fn table() -> LockTable {
-        LockTable::new(1 << 20, World::quiet())
+        LockTable::new(1 << 20, SimHooks::quiet())
     }
 
     fn asker(txn: u64) -> Asker {

@@ -15,7 +15,7 @@ use super::format::{
 use super::space::{Segment, UsedSegment};
 use crate::pages::LogPosition;
 use orrery_base::disk::{DiskOp, DiskReply, FileId};
-use orrery_base::{AlignedBuf, BoxFuture, Cx, Error, Result, plant, probe};
+use orrery_base::{AlignedBuf, BoxFuture, Cx, Error, Result, injected_bug, probe};
 use std::collections::BTreeMap;
 
 /// What reading found.
@@ -88,7 +88,7 @@ pub async fn read_log(
         // Cleanly closed: what lies about is left over from before the close, or the file is an old copy.
         // A torn tail that came back after a crash has later batches too, but none that was acknowledged.
         if reader.heads().any(|(_, head)| head.batch_no >= position.batch_no) {
-            probe!(cx.world(), "recovery: later batches lie beside a clean file");
+            probe!(cx.hooks(), "recovery: later batches lie beside a clean file");
             if let Some(proof) = reader.look_behind(replay).await?.proof {
                 return Err(Error::corrupt(format!(
                     "the file is older than its log: segment {} goes on later",
@@ -104,11 +104,11 @@ pub async fn read_log(
     let connection = reader.check_connection();
     if connection.is_ok() && position.offset > 0 {
         // The next superblock may name this very place, so its segment stays until the next one's first batch is durable.
-        reader.note_use(position.segment, position.batch_no);
+        reader.record_use(position.segment, position.batch_no);
     }
     if has_successor {
         // The position is the end of a segment that nobody may need any more.
-        probe!(cx.world(), "recovery: replay begins with the next segment");
+        probe!(cx.hooks(), "recovery: replay begins with the next segment");
     }
     let mut batch_count = 0;
     let mut next = reader.next_batch().await?;
@@ -124,7 +124,7 @@ pub async fn read_log(
         let error = match reader.look_behind(replay).await {
             Ok(Behind { proof: None, salt_max }) => break salt_max,
             Ok(Behind { proof: Some(proof), .. }) => {
-                probe!(cx.world(), "recovery: acknowledged batch damaged");
+                probe!(cx.hooks(), "recovery: acknowledged batch damaged");
                 proof.damage_at(&reader.at)
             }
             Err(error) => error,
@@ -135,7 +135,7 @@ pub async fn read_log(
         if next.is_none() {
             return Err(error);
         }
-        probe!(cx.world(), "recovery: the log grew while it was read");
+        probe!(cx.hooks(), "recovery: the log grew while it was read");
     };
     reader.keep_older(position.batch_no, keep_from);
     Ok(reader.finish(batch_count, salt_max))
@@ -221,7 +221,7 @@ impl Reader<'_> {
         if !expected {
             return Ok(None);
         }
-        self.note_use(at.segment, header.batch_no);
+        self.record_use(at.segment, header.batch_no);
         at.offset += round_up_to_sector(u64::from(header.length));
         at.batch_no += 1;
         at.chain_checksum = header.checksum;
@@ -244,7 +244,7 @@ impl Reader<'_> {
         }
         let Some(batch) = self.window.get(self.cx, file, offset, length).await? else { return Ok(None) };
         if batch_checksum(header.previous, batch) != header.checksum {
-            probe!(self.cx.world(), "recovery: torn batch");
+            probe!(self.cx.hooks(), "recovery: torn batch");
             return Ok(None);
         }
         Ok(Some(ReadBatch { file, header, bytes: AlignedBuf::from(batch) }))
@@ -257,7 +257,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn note_use(&mut self, file: u64, batch_no: u64) {
+    fn record_use(&mut self, file: u64, batch_no: u64) {
         if self.used.last().is_none_or(|it| it.segment.file != file) {
             let len = self.found.get(&file).map_or(0, |found| found.len);
             self.used.push(UsedSegment { segment: Segment { file, len }, first_batch: batch_no });
@@ -317,14 +317,15 @@ impl Reader<'_> {
         if header.batch_no <= missing.batch_no {
             return Ok(false);
         }
-        probe!(self.cx.world(), "recovery: a batch lies behind the torn one");
-        if plant!(self.cx.world(), ResurrectCutBatch) && header.salt == missing.salt {
+        probe!(self.cx.hooks(), "recovery: a batch lies behind the torn one");
+        if injected_bug!(self.cx.hooks(), ResurrectCutBatch) && header.salt == missing.salt {
             if let Some(batch) = self.batch_at(file, header.offset).await? {
                 replay.batch(batch).await?;
             }
             return Ok(false);
         }
-        Ok(header.synced_through >= missing.batch_no && !plant!(self.cx.world(), ReplicaDamageIsShorterLog))
+        Ok(header.synced_through >= missing.batch_no
+            && !injected_bug!(self.cx.hooks(), ReplicaDamageIsShorterLog))
     }
 
     fn finish(self, batch_count: u64, salt_max: u64) -> LogEnd {

@@ -57,7 +57,7 @@ impl Rebuilt {
     /// Writes what it has in memory to free pages. Errors: the disk's, but for a full one.
     pub async fn spill(&mut self, store: &Store, cx: &Cx) -> Result<()> {
         let Some(frozen) = self.writes.freeze() else { return Ok(()) };
-        probe!(store.world, "recovery: a replayed commit leaves memory");
+        probe!(store.hooks, "recovery: a replayed commit leaves memory");
         let filter_bytes_max = store.piece_filter_bytes_max(self.writes.piece_bytes());
         match Piece::write(&store.pages, cx, &frozen, filter_bytes_max).await {
             Ok(piece) => self.writes.settle(&frozen, piece),

@@ -13,7 +13,7 @@ use super::sealed::{SealedTree, SealedWrites};
 use super::write_set::bounds_inverted;
 use super::{Footprint, KeyBounds, Version, key_hash};
 use orrery_base::prefetch::{CACHE_LINE_BYTES, prefetch_bytes};
-use orrery_base::{Timestamp, TreeId, World, plant};
+use orrery_base::{SimHooks, Timestamp, TreeId, injected_bug};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -244,7 +244,7 @@ impl Memtable {
         writes: &SealedWrites,
         timestamp: Timestamp,
         oldest_snapshot: Timestamp,
-        world: &World,
+        hooks: &SimHooks,
     ) {
         let mut trees = self.write();
         let written = writes.trees().keys().chain(writes.dropped());
@@ -256,7 +256,7 @@ impl Memtable {
             let table = trees.entry(tree).or_insert_with(TreeTable::default);
             for index in 0..sealed.len() {
                 let (key, value) = sealed.pair(index);
-                let (hash, is_stale) = (key_hash(tree, key), plant!(world, StaleFilter));
+                let (hash, is_stale) = (key_hash(tree, key), injected_bug!(hooks, StaleFilter));
                 // A key that is surely new is looked for once, not twice.
                 let may_be_known = is_stale || filter.may_contain(hash);
                 if !is_stale {
@@ -269,7 +269,7 @@ impl Memtable {
                 match may_be_known.then(|| table.entries.get_mut::<dyn Headed>(&wanted)).flatten() {
                     Some(newest) => {
                         let oldest =
-                            if plant!(world, LoseOldestVersion) { timestamp } else { oldest_snapshot };
+                            if injected_bug!(hooks, LoseOldestVersion) { timestamp } else { oldest_snapshot };
                         freed += newest.replace(stored, oldest);
                     }
                     None => {
@@ -422,7 +422,7 @@ mod tests {
     fn commit(table: &Memtable, timestamp: u64, oldest: u64, key: &[u8], value: Option<&[u8]>) {
         let mut set = WriteSet::default();
         set.write(TREE, key, value, 0);
-        table.install(&set.seal(false), Timestamp(timestamp), Timestamp(oldest), &World::default());
+        table.install(&set.seal(false), Timestamp(timestamp), Timestamp(oldest), &SimHooks::default());
     }
 
     fn get(table: &Memtable, at: u64, key: &[u8]) -> Option<Option<Vec<u8>>> {

@@ -124,7 +124,7 @@ impl Piece {
         if let Some(filter) = &filter {
             frozen.each_key(&mut |tree, key| filter.insert(key_hash(tree, key)));
         } else {
-            probe!(cx.world(), "spill: a piece without a filter");
+            probe!(cx.hooks(), "spill: a piece without a filter");
         }
         let spans = frozen.spans();
         let mut run = FrozenRun::new(frozen.clone(), &spans);

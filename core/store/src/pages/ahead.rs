@@ -7,14 +7,14 @@ use super::leaf::LeafView;
 use super::page::{self, PageKind};
 use super::pool::{Pin, Pool};
 use super::tree::TreeVersion;
-use orrery_base::kv::FORESEEN_COUNT_MAX;
+use orrery_base::kv::PREFETCH_KEY_COUNT_MAX;
 use orrery_base::{PagePtr, TreeId};
 
-/// See [`super::PageStore::foresee`]. What is not in memory is left out.
-pub fn foresee(pool: &Pool, version: &TreeVersion, pin: &Pin<'_>, tree: TreeId, keys: &[&[u8]]) {
+/// See [`super::PageStore::prefetch_keys`]. What is not in memory is left out.
+pub fn prefetch_keys(pool: &Pool, version: &TreeVersion, pin: &Pin<'_>, tree: TreeId, keys: &[&[u8]]) {
     let Some(root) = version.root(tree) else { return };
-    let mut ptrs = [Some(root.ptr); FORESEEN_COUNT_MAX];
-    let mut children = [None; FORESEEN_COUNT_MAX];
+    let mut ptrs = [Some(root.ptr); PREFETCH_KEY_COUNT_MAX];
+    let mut children = [None; PREFETCH_KEY_COUNT_MAX];
     for _ in 1..root.height {
         for ((child, ptr), key) in children.iter_mut().zip(&ptrs).zip(keys) {
             let inner = page_of(pool, pin, ptr.as_ref(), PageKind::Inner).map(InnerView::new);
@@ -27,7 +27,7 @@ pub fn foresee(pool: &Pool, version: &TreeVersion, pin: &Pin<'_>, tree: TreeId, 
         }
         ptrs.iter().flatten().for_each(|ptr| pool.prefetch_head(ptr));
     }
-    let mut leaves = [None; FORESEEN_COUNT_MAX];
+    let mut leaves = [None; PREFETCH_KEY_COUNT_MAX];
     for ((leaf, ptr), key) in leaves.iter_mut().zip(&ptrs).zip(keys) {
         *leaf = page_of(pool, pin, ptr.as_ref(), PageKind::RowLeaf).map(LeafView::new);
         leaf.iter().for_each(|leaf| leaf.prefetch_search(key));

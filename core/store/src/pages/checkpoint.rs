@@ -16,11 +16,12 @@ use super::page::{self, Header, PTR_BYTES, PageKind};
 use super::superblock::{COPY_BYTES, MetaRoot, PLACES, Superblock};
 use super::writer::PageWriter;
 use super::{Beside, CheckpointReport, PageStore, RunCursor, RunEntry, State, StoreState, TreeVersion};
-use crate::annex::AnnexRun;
+use crate::checkpoint_metadata::MetadataRun;
 use orrery_base::disk::FileId;
 use orrery_base::task::lock;
 use orrery_base::{
-    AlignedBuf, BoxFuture, Cx, Error, PagePtr, Result, SqlState, Timestamp, TreeId, buggify, plant, probe,
+    AlignedBuf, BoxFuture, Cx, Error, PagePtr, Result, SqlState, Timestamp, TreeId, buggify, injected_bug,
+    probe,
 };
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::sync::Arc;
@@ -65,7 +66,7 @@ pub async fn checkpoint(
     store: &PageStore,
     cx: &Cx,
     run: &mut dyn RunCursor,
-    Beside { dropped_trees, history, annex, damage }: Beside<'_>,
+    Beside { dropped_trees, history, checkpoint_metadata, damage }: Beside<'_>,
     state: StoreState,
     before_superblock: BoxFuture<'_, Result<()>>,
 ) -> Result<CheckpointReport> {
@@ -87,7 +88,7 @@ pub async fn checkpoint(
         None => writer.tail = store.find_tail(cx).await,
     }
     let report = CheckpointReport::default();
-    let mut attempt = Attempt { guard: &mut guard, base: &base, history, annex, state, report };
+    let mut attempt = Attempt { guard: &mut guard, base: &base, history, checkpoint_metadata, state, report };
     match attempt.write(&mut writer, run, dropped_trees, before_superblock).await {
         Ok(version) => {
             let mut report = attempt.report;
@@ -97,7 +98,7 @@ pub async fn checkpoint(
             Ok(report)
         }
         Err(error) => {
-            probe!(cx.world(), "pages: a checkpoint failed and was dropped whole");
+            probe!(cx.hooks(), "pages: a checkpoint failed and was dropped whole");
             let is_reachable = attempt.guard.is_superblock_open;
             writer.abandon(is_reachable).await;
             // The failure is known and its units are kept: the next checkpoint writes the same place again. After a
@@ -123,7 +124,7 @@ struct Attempt<'a, 's> {
     guard: &'a mut WriteGuard<'s>,
     base: &'a TreeVersion,
     history: &'a HistoryPlan,
-    annex: Option<(TreeId, &'a [u8])>,
+    checkpoint_metadata: Option<(TreeId, &'a [u8])>,
     state: StoreState,
     report: CheckpointReport,
 }
@@ -141,13 +142,13 @@ impl Attempt<'_, '_> {
         let mut changes = self.merge_trees(writer, run, dropped_trees, replaced.as_mut()).await?;
         self.keep_remains(writer, &mut changes).await?;
         let history = self.write_history(writer, replaced, &mut changes).await?;
-        self.write_annex(writer, &mut changes).await?;
+        self.write_checkpoint_metadata(writer, &mut changes).await?;
         self.move_tail(writer, &mut changes).await?;
         let meta = self.merge_meta(writer, &changes).await?;
         let roots = apply(&self.base.roots, &changes);
         let (free_space, free_space_extents, live) = self.write_free_space(writer).await?;
         writer.finish().await?;
-        if !plant!(cx.world(), SuperblockBeforePages) {
+        if !injected_bug!(cx.hooks(), SuperblockBeforePages) {
             sync(store, cx).await?;
         }
         before_superblock.await?;
@@ -248,16 +249,18 @@ impl Attempt<'_, '_> {
     }
 
     /// Writes the annex's tree anew, unless the run had rows of it: those of a copy that is being made.
-    async fn write_annex(
+    async fn write_checkpoint_metadata(
         &mut self,
         writer: &mut PageWriter<'_>,
         changes: &mut BTreeMap<TreeId, Option<TreeRoot>>,
     ) -> Result<()> {
-        let Some((tree, bytes)) = self.annex.filter(|it| !changes.contains_key(&it.0)) else { return Ok(()) };
+        let Some((tree, bytes)) = self.checkpoint_metadata.filter(|it| !changes.contains_key(&it.0)) else {
+            return Ok(());
+        };
         if let Some(root) = self.base.root(tree) {
             merge::free_tree(writer, *root).await?;
         }
-        let merged = merge::merge_tree(writer, &mut AnnexRun::new(tree, bytes), tree, None, None).await?;
+        let merged = merge::merge_tree(writer, &mut MetadataRun::new(tree, bytes), tree, None, None).await?;
         changes.insert(tree, merged.root);
         Ok(())
     }
@@ -345,7 +348,7 @@ impl Attempt<'_, '_> {
             older.push(history::read_rows(store, cx, root).await?);
         }
         if !small.is_empty() {
-            probe!(cx.world(), "history: small runs merged");
+            probe!(cx.hooks(), "history: small runs merged");
         }
         let bytes = replaced.byte_count() + small.iter().map(|run| run.bytes).sum::<u64>();
         let after = small.first().map_or(self.base.state.commit_timestamp, |run| run.after);
@@ -492,7 +495,7 @@ impl RunCursor for MetaRun {
 async fn sync(store: &PageStore, cx: &Cx) -> Result<()> {
     let result = cx.sync(FileId::Data).await;
     if result.is_err() {
-        probe!(cx.world(), "pages: a sync of the data file failed");
+        probe!(cx.hooks(), "pages: a sync of the data file failed");
         store.is_poisoned.store(true, Ordering::Release);
     }
     Ok(result?)
@@ -507,7 +510,7 @@ async fn write_superblock(
 ) -> Result<u64> {
     let mut copies = PLACES[superblock.generation].map(|at| (at, superblock)).to_vec();
     copies.extend(twin.map(|twin| (PLACES[twin.generation][1], twin)));
-    if buggify!(cx.world(), "pages: superblock copies in the other order") {
+    if buggify!(cx.hooks(), "pages: superblock copies in the other order") {
         copies.reverse();
     }
     for &(at, copy) in &copies {
@@ -550,13 +553,13 @@ fn release(store: &PageStore, state: &mut State, cx: &Cx) {
         versions.iter().filter_map(|version| version.upgrade()).map(|version| version.sequence).min();
     let oldest_held = oldest_held.unwrap_or(current.sequence);
     let older_sequence = match older {
-        Some(_) if plant!(cx.world(), FreePageEarly) => newest.sequence,
+        Some(_) if injected_bug!(cx.hooks(), FreePageEarly) => newest.sequence,
         Some(older) => older.sequence,
         // The other generation's copies are damaged: nothing is reached through them.
         None => newest.sequence,
     };
     if oldest_held < older_sequence {
-        probe!(cx.world(), "pages: a held version keeps pages from being freed");
+        probe!(cx.hooks(), "pages: a held version keeps pages from being freed");
     }
     for extent in free.release(oldest_held.min(older_sequence)) {
         (0..extent.count).for_each(|unit| store.pool.remove(extent.start + unit));

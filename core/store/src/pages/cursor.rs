@@ -293,7 +293,7 @@ impl TreeCursor {
             };
             self.path.push((ptr, self.next_index(index)));
             ptr = inner.child(index);
-            self.note_page(&inner, index);
+            self.record_page(&inner, index);
         }
         (self.place, self.leaf) = (Place::At(ptr, true, 0), Some(ptr));
         Ok(None)
@@ -373,7 +373,7 @@ impl TreeCursor {
             let child = if self.is_reverse { index - 1 } else { index };
             path.push((ptr, self.next_index(child)));
             ptr = inner.child(child);
-            self.note_page(&inner, child);
+            self.record_page(&inner, child);
         }
         self.path = path;
         (self.place, self.leaf) = (Place::At(ptr, false, 0), Some(ptr));
@@ -381,7 +381,7 @@ impl TreeCursor {
     }
 
     /// Notes what the lowest page of the path says beside its child `index`.
-    fn note_page(&mut self, inner: &InnerView<'_>, index: usize) {
+    fn record_page(&mut self, inner: &InnerView<'_>, index: usize) {
         self.following = self.following(inner, index);
         self.whole_until = match &self.range.end {
             _ if self.is_reverse => 0,

@@ -91,7 +91,7 @@ async fn walk(loader: &Loader<'_>, tree: TreeId, root: TreeRoot) -> Result<Walke
         let kind = if height > 1 { PageKind::Inner } else { PageKind::RowLeaf };
         let Some(page) = read(loader, &place.ptr, kind).await? else {
             if height > 1 {
-                probe!(loader.cx.world(), "pages: an inner page is lost");
+                probe!(loader.cx.hooks(), "pages: an inner page is lost");
             }
             walked.lost.push(place);
             continue;
@@ -108,7 +108,7 @@ async fn walk(loader: &Loader<'_>, tree: TreeId, root: TreeRoot) -> Result<Walke
             walked.root.overflow_unit_count += long_values.iter().map(|it| it.count).sum::<u64>();
             walked.whole.extend(long_values);
         } else {
-            probe!(loader.cx.world(), "pages: a long value is lost");
+            probe!(loader.cx.hooks(), "pages: a long value is lost");
             walked.lost.push(place);
             continue;
         }

@@ -26,7 +26,9 @@ use super::writer::{PageWriter, Stream};
 use super::{LostPage, RunCursor, RunEntry};
 use orrery_base::disk::FileId;
 use orrery_base::limits::{INLINE_VALUE_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
-use orrery_base::{AlignedBuf, Error, PagePtr, Result, SqlState, Timestamp, TreeId, buggify, plant, probe};
+use orrery_base::{
+    AlignedBuf, Error, PagePtr, Result, SqlState, Timestamp, TreeId, buggify, injected_bug, probe,
+};
 use std::collections::VecDeque;
 
 /// Bytes of leaves read ahead in one request, at most.
@@ -195,7 +197,7 @@ pub async fn merge_tree(
     let (entry_count, unit_count, overflow_unit_count, timestamp_max) = counts.unwrap_or_default();
     let tail_keys = writer.tail.take_keys(tree);
     let holes = writer.damage.map(|it| it.holes_of(tree)).unwrap_or_default();
-    let is_thin = buggify!(writer.cx().world(), "pages: three items a page");
+    let is_thin = buggify!(writer.cx().hooks(), "pages: three items a page");
     let leaves = Assembler::new(0, unit_bytes).with_item_count_max(if is_thin { 3 } else { usize::MAX });
     let merge = TreeMerge {
         writer,
@@ -392,7 +394,8 @@ impl TreeMerge<'_, '_> {
             row = at;
             self.keep_replaced(is_same.then_some((&leaf, at))).await?;
             if is_same {
-                if plant!(self.writer.cx().world(), MissTombstoneInMerge) && self.run_is_at_tombstone() {
+                if injected_bug!(self.writer.cx().hooks(), MissTombstoneInMerge) && self.run_is_at_tombstone()
+                {
                     self.advance().await?;
                     self.taken_count += 1;
                     continue;
@@ -479,11 +482,11 @@ impl TreeMerge<'_, '_> {
             return Ok(());
         }
         replaced.begin(self.tree, entry.key);
-        let world = self.writer.cx().world();
-        if entry.value.is_none() && !plant!(world, HistoryForgetsDeletes) {
+        let hooks = self.writer.cx().hooks();
+        if entry.value.is_none() && !injected_bug!(hooks, HistoryForgetsDeletes) {
             replaced.push(entry.timestamp, None);
         }
-        if !plant!(world, HistoryForgetsChains) {
+        if !injected_bug!(hooks, HistoryForgetsChains) {
             self.run.older(&mut |timestamp, value| replaced.push(timestamp, value));
         }
         if let Some((leaf, row)) = row {
@@ -652,7 +655,7 @@ impl TreeMerge<'_, '_> {
         if count == 1 {
             return Ok(());
         }
-        probe!(self.writer.cx().world(), "merge: leaves read ahead");
+        probe!(self.writer.cx().hooks(), "merge: leaves read ahead");
         let cx = self.writer.cx();
         let bytes = cx.read(FileId::Data, ptr.page_no.0 * unit, (count * unit) as usize).await?;
         self.read_ahead = ReadAhead { first_unit: ptr.page_no.0, bytes };

@@ -54,7 +54,9 @@ use orrery_base::disk::{DiskOp, DiskReply, FileId};
 use orrery_base::kv::KeyRange;
 use orrery_base::prefetch::MemoryHint;
 use orrery_base::task::lock;
-use orrery_base::{AlignedBuf, BoxFuture, Cx, Error, PagePtr, Result, Timestamp, TreeId, buggify, plant};
+use orrery_base::{
+    AlignedBuf, BoxFuture, Cx, Error, PagePtr, Result, Timestamp, TreeId, buggify, injected_bug,
+};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use superblock::Superblock;
@@ -142,8 +144,8 @@ pub struct Beside<'a> {
     pub dropped_trees: &'a [TreeId],
     /// What becomes of replaced versions.
     pub history: &'a HistoryPlan,
-    /// A tree, and the bytes that take the place of all its rows: see [`crate::Annex`].
-    pub annex: Option<(TreeId, &'a [u8])>,
+    /// A tree, and the bytes that take the place of all its rows: see [`crate::CheckpointMetadata`].
+    pub checkpoint_metadata: Option<(TreeId, &'a [u8])>,
     /// The checkpoint goes on from what this has left of the trees.
     pub damage: Option<&'a Damage>,
 }
@@ -397,8 +399,8 @@ impl PageStore {
     }
 
     /// Asks the processor for what [`PageStore::get`] reads for each of these keys.
-    pub fn foresee(&self, version: &TreeVersion, pin: &Pin<'_>, tree: TreeId, keys: &[&[u8]]) {
-        ahead::foresee(&self.pool, version, pin, tree, keys);
+    pub fn prefetch_keys(&self, version: &TreeVersion, pin: &Pin<'_>, tree: TreeId, keys: &[&[u8]]) {
+        ahead::prefetch_keys(&self.pool, version, pin, tree, keys);
     }
 
     /// Like [`PageStore::get`]; a long value may be one that the caller has.
@@ -421,7 +423,7 @@ impl PageStore {
     pub async fn load(&self, cx: &Cx, ptr: PagePtr) -> Result<()> {
         let page = self.read_from_disk(cx, &ptr).await?;
         self.pool.insert(&ptr, &page, true);
-        if buggify!(cx.world(), "pages: gone before it is looked at") {
+        if buggify!(cx.hooks(), "pages: gone before it is looked at") {
             self.pool.remove(ptr.page_no.0);
         }
         Ok(())
@@ -618,7 +620,7 @@ impl PageStore {
     }
 
     fn verify(&self, cx: &Cx, page: &mut [u8], ptr: &PagePtr) -> Result<()> {
-        page::verify(page, ptr, self.unit_bytes, plant!(cx.world(), IgnorePageChecksum))
+        page::verify(page, ptr, self.unit_bytes, injected_bug!(cx.hooks(), IgnorePageChecksum))
             .inspect_err(|_| self.set_suspect(true))
     }
 }

@@ -105,7 +105,7 @@ async fn is_unfinished(cx: &Cx, len: u64) -> Result<bool> {
         .enumerate()
         .any(|(generation, places)| places.iter().any(|&at| is_whole(generation, at)));
     if is_empty && !any_whole {
-        probe!(cx.world(), "pages: an unfinished creation is begun again");
+        probe!(cx.hooks(), "pages: an unfinished creation is begun again");
     }
     Ok(is_empty && !any_whole)
 }
@@ -138,10 +138,10 @@ pub async fn open(
         chosen => chosen?,
     };
     if !chosen.damaged.is_empty() {
-        probe!(cx.world(), "pages: a damaged superblock copy at open");
+        probe!(cx.hooks(), "pages: a damaged superblock copy at open");
     }
     if chosen.older.is_none() {
-        probe!(cx.world(), "pages: only one superblock generation at open");
+        probe!(cx.hooks(), "pages: only one superblock generation at open");
     }
     let last_version = chosen.newest.sequence;
     if take_older {
@@ -272,7 +272,7 @@ pub(super) struct Loader<'c> {
 impl Loader<'_> {
     /// A verified page.
     pub async fn page(&self, ptr: &PagePtr) -> Result<AlignedBuf> {
-        let ignore = orrery_base::plant!(self.cx.world(), IgnorePageChecksum);
+        let ignore = orrery_base::injected_bug!(self.cx.hooks(), IgnorePageChecksum);
         page::verify_place(ptr, self.file_unit_count)?;
         let offset = ptr.page_no.0 * self.unit_bytes as u64;
         let mut page = self.cx.read(FileId::Data, offset, ptr.unit_count as usize * self.unit_bytes).await?;
@@ -326,7 +326,7 @@ impl Loader<'_> {
         match self.free_space(older).await {
             Ok((bitmap, _)) => Ok(bitmap),
             Err(error) if error.code() == SqlState::DATA_CORRUPTED => {
-                probe!(cx.world(), "pages: the older generation's bitmap is damaged");
+                probe!(cx.hooks(), "pages: the older generation's bitmap is damaged");
                 let count = older.file_unit_count.min(self.file_unit_count);
                 let mut all = Bitmap::new(count);
                 all.set(Extent { start: 0, count });

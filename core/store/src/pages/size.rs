@@ -13,7 +13,7 @@ use super::free_space::Extent;
 use super::leaf::LeafView;
 use super::page::{self, HEADER_BYTES, PageKind};
 use super::{PageStore, inner::InnerView, open};
-use crate::commit::gate::Gate;
+use crate::commit::async_mutex::AsyncMutex;
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, FileId};
 use orrery_base::task::{IoReply, lock};
 use orrery_base::{Cx, PagePtr, Result, TreeId, buggify, probe};
@@ -69,7 +69,7 @@ impl Demand {
 /// Who changes the file's length (R3).
 #[derive(Default)]
 pub struct Resizing {
-    gate: Gate,
+    gate: AsyncMutex,
     /// A cut on its way.
     cut: Mutex<Option<IoReply>>,
 }
@@ -126,7 +126,7 @@ impl PageStore {
             let mut state = lock(&self.state);
             let mut keep = state.demand.peak().max(open::FIRST_FILE_BYTES / self.unit_bytes as u64);
             let unit_count = state.free.file_unit_count();
-            if buggify!(cx.world(), "pages: half of a short file is its tail") {
+            if buggify!(cx.hooks(), "pages: half of a short file is its tail") {
                 keep = unit_count / 2;
             } else if unit_count <= keep + keep / 4 + TAIL_UNITS_MAX {
                 state.free.set_ceiling(None);
@@ -137,7 +137,7 @@ impl PageStore {
             state.free.set_ceiling(Some(from));
             (from, state.free.live().runs_from(from))
         };
-        probe!(cx.world(), "pages: the file's tail is moved");
+        probe!(cx.hooks(), "pages: the file's tail is moved");
         let mut keys: BTreeMap<TreeId, Vec<Vec<u8>>> = BTreeMap::new();
         for run in runs {
             for (tree, key) in self.keys_of_run(cx, run).await {
@@ -283,7 +283,7 @@ impl PageStore {
         let Some(end) = lock(&self.state).free.cut_tail(unit_count_min, slack) else {
             return Ok(());
         };
-        probe!(cx.world(), "pages: the file's tail is given back");
+        probe!(cx.hooks(), "pages: the file's tail is given back");
         *lock(&self.resizing.cut) = Some(cx.submit(DiskOp::Truncate { file: FileId::Data, len: end * unit }));
         Ok(self.resizing.settle().await?)
     }

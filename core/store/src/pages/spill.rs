@@ -16,7 +16,7 @@ use super::tree::TreeVersion;
 use super::writer::PageWriter;
 use super::{PageStore, RunCursor, StoreState};
 use orrery_base::task::lock;
-use orrery_base::{Cx, Error, PageNo, PagePtr, Result, SqlState, Timestamp, TreeId, plant, probe};
+use orrery_base::{Cx, Error, PageNo, PagePtr, Result, SqlState, Timestamp, TreeId, injected_bug, probe};
 use std::sync::{Arc, Mutex};
 
 /// Some trees that nothing on the disk points to. Dropping it frees their pages.
@@ -129,14 +129,14 @@ pub async fn spill(store: &Arc<PageStore>, cx: &Cx, run: &mut dyn RunCursor) -> 
                 history: Arc::new(History::default()),
             });
             let mut extents = writer.settle_unpublished();
-            if plant!(cx.world(), LeakSpilledPages) {
+            if injected_bug!(cx.hooks(), LeakSpilledPages) {
                 extents.clear();
             }
             let units = Arc::new(SpilledUnits { store: store.clone(), extents, adopted: Mutex::default() });
             Ok(SpilledTrees { version, units })
         }
         Err(error) => {
-            probe!(cx.world(), "spill: failed, and its pages were given back");
+            probe!(cx.hooks(), "spill: failed, and its pages were given back");
             writer.abandon(false).await;
             Err(error)
         }

@@ -12,7 +12,7 @@ use super::size::Tail;
 use super::spill::SpilledUnits;
 use orrery_base::disk::{DiskErrorKind, DiskOp, DiskReply, FileId};
 use orrery_base::task::{IoReply, lock};
-use orrery_base::{AlignedBuf, Cx, Error, PageNo, PagePtr, Result, TreeId, buggify, plant, probe};
+use orrery_base::{AlignedBuf, Cx, Error, PageNo, PagePtr, Result, TreeId, buggify, injected_bug, probe};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -111,7 +111,7 @@ impl<'s> PageWriter<'s> {
 
     /// The new version does not reach this old page any more.
     pub fn free(&mut self, ptr: &PagePtr) {
-        if plant!(self.cx.world(), LeakReplacedPages) {
+        if injected_bug!(self.cx.hooks(), LeakReplacedPages) {
             return;
         }
         self.freed.push(Extent::of(ptr));
@@ -156,7 +156,7 @@ impl<'s> PageWriter<'s> {
                 if error.kind != DiskErrorKind::Full || need == Need::Any {
                     return Err(error.into());
                 }
-                probe!(self.cx.world(), "pages: little space left, the file grows by the least");
+                probe!(self.cx.hooks(), "pages: little space left, the file grows by the least");
                 match self.store.grow(self.cx, file_units + count).await {
                     Ok(()) => {}
                     Err(error) if error.kind != DiskErrorKind::Full || need == Need::All => {
@@ -177,7 +177,7 @@ impl<'s> PageWriter<'s> {
         }
         self.flush(stream).await?;
         let longest = (WRITE_BYTES_MAX / self.store.unit_bytes) as u64;
-        let short = buggify!(self.cx.world(), "pages: a short run of places");
+        let short = buggify!(self.cx.hooks(), "pages: a short run of places");
         let count = if short {
             1
         } else {
@@ -259,7 +259,7 @@ impl<'s> PageWriter<'s> {
             return Err(Error::internal("the driver answered another question"));
         };
         if written < data.len() {
-            probe!(self.cx.world(), "pages: a short write");
+            probe!(self.cx.hooks(), "pages: a short write");
             let rest = AlignedBuf::from(&data[written..]);
             self.cx.write(FileId::Data, offset + written as u64, rest).await?;
         }
@@ -375,7 +375,7 @@ impl<'s> PageWriter<'s> {
 impl Drop for PageWriter<'_> {
     fn drop(&mut self) {
         if !self.is_settled {
-            probe!(self.cx.world(), "pages: a checkpoint was dropped half-way");
+            probe!(self.cx.hooks(), "pages: a checkpoint was dropped half-way");
         }
     }
 }

@@ -80,7 +80,7 @@ impl State {
         Some(entries)
     }
 
-    fn note_applied(&mut self, entry: &Entry<Record>, content: Content<'_>) {
+    fn record_applied(&mut self, entry: &Entry<Record>, content: Content<'_>) {
         let Machine { applied, chunks, .. } = &mut self.machine;
         if entry.id.term > applied.snapshot.last.term {
             // Their leader is gone.
@@ -212,7 +212,7 @@ impl Store {
             self.views.publish(commit.timestamp);
         }
         foreign.iter().for_each(|commit| self.install_foreign(replica, commit));
-        replica.with(|state| state.note_applied(entry, content));
+        replica.with(|state| state.record_applied(entry, content));
         drop(installing);
         own.and_then(|(_, item)| self.complete(item)).into_iter().for_each(Waker::wake);
         Ok(())
@@ -220,7 +220,7 @@ impl Store {
 
     /// Under the install lock.
     pub(super) fn install_foreign(&self, replica: &Replica, commit: &Commit) {
-        probe!(self.world, "replica: another's commit is installed");
+        probe!(self.hooks, "replica: another's commit is installed");
         let mut install = || {
             self.install_commit(commit);
             self.views.publish(commit.timestamp);
@@ -240,13 +240,13 @@ impl Store {
 
     fn end_applying(&self, replica: &Replica, entries: &[Entry<Record>]) {
         replica.with(|state| {
-            state.node.note_applied(entries);
+            state.node.record_applied(entries);
             state.machine.is_busy = false;
             let term = state.term();
             let has_caught_up =
                 state.node.role() == Role::Leader && state.machine.applied.snapshot.last.term == term;
             if has_caught_up && state.reign != Some(term) && state.halted.is_none() {
-                probe!(self.world, "replica: a node begins to lead");
+                probe!(self.hooks, "replica: a node begins to lead");
                 replica.observer.get().inspect(|it| it.begin_leading());
                 state.reign = Some(term);
                 replica.first_writer.store(self.next_txn_id.load(Ordering::SeqCst), Ordering::SeqCst);

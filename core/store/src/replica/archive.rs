@@ -56,7 +56,7 @@ impl Block {
 pub enum ForArchive {
     /// Nothing new.
     None,
-    /// To be made durable, and then named to [`Member::note_archived`].
+    /// To be made durable, and then named to [`Member::record_archived`].
     Block(Block, ArchiveMark),
     /// The log does not reach back so far.
     Gone,
@@ -139,7 +139,7 @@ impl Member {
     }
 
     /// The log before that may go.
-    pub fn note_archived(&self, mark: ArchiveMark) {
+    pub fn record_archived(&self, mark: ArchiveMark) {
         let machine = &mut lock(&self.replica().state).machine;
         // Where none was held, a checkpoint may have passed it since; the next one can be held from what is applied now.
         let held = machine
@@ -279,6 +279,6 @@ impl Partial {
         }
         let done = self.rest.len() - left.len();
         self.rest.drain(..done);
-        if self.txn.wants_relief() { self.txn.relieve(cx).await } else { Ok(()) }
+        if self.txn.needs_spill_or_escalation() { self.txn.spill_writes(cx).await } else { Ok(()) }
     }
 }

@@ -69,15 +69,15 @@ struct Loan {
 }
 
 impl State {
-    pub(super) fn note_request(&mut self, from: NodeId, request: Request) {
+    pub(super) fn record_request(&mut self, from: NodeId, request: Request) {
         self.loans.request = Some((from, request));
         self.wake(Topic::Lend);
     }
 
-    pub(super) fn note_lent(&mut self, loan: u64, number: u64, lent: Lent) {
+    pub(super) fn record_lent(&mut self, loan: u64, number: u64, lent: Lent) {
         if self.loans.asked == (loan, number) {
             self.loans.answer = Some(lent);
-            self.wake(Topic::Mend);
+            self.wake(Topic::Repair);
         }
     }
 }
@@ -140,7 +140,7 @@ impl Replica {
             }
             state.loans.answer.take().or((state.ticks >= begun + PATIENCE_TICKS).then_some(Lent::Refused))
         };
-        self.until(Topic::Mend, look).await
+        self.until(Topic::Repair, look).await
     }
 }
 
@@ -186,13 +186,13 @@ impl Store {
             let rows = AllRows::within(txn, request.ranges.iter().map(Range::keys).collect())?;
             *current = Some(Loan { to, rows, piece_count: 0, last: Lent::Refused });
             if !request.is_exact {
-                probe!(self.world, "replica: the newest rows are lent");
+                probe!(self.hooks, "replica: the newest rows are lent");
             }
         }
         let Some(loan) = current.as_mut().filter(|it| it.to == to) else { return Ok(Lent::Refused) };
         if request.number == loan.piece_count {
             let piece_bytes =
-                if buggify!(self.world, "replica: small pieces") { 700 } else { CHUNK_BYTES_MAX };
+                if buggify!(self.hooks, "replica: small pieces") { 700 } else { CHUNK_BYTES_MAX };
             let end = Lent::End { timestamp: loan.rows.timestamp().0 };
             loan.last =
                 loan.rows.next_bytes(cx, piece_bytes).await?.map_or(end, |bytes| Lent::Rows { bytes });

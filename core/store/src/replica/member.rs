@@ -46,9 +46,9 @@ pub struct ClusterStatus {
     /// Its disk refuses.
     pub is_stuck: bool,
     /// It has met damage, and looks for it or mends it.
-    pub is_mending: bool,
+    pub is_repairing: bool,
     /// Damaged pages that it has replaced since it was opened.
-    pub mended_page_count: u64,
+    pub repaired_page_count: u64,
     /// A change of the members is under way.
     pub is_changing: bool,
     pub members: Vec<MemberStatus>,
@@ -90,12 +90,12 @@ impl Member {
 
     /// The tasks that do a node's work, with their names: each is to be polled beside the others. They end when the node halts, with the
     /// reason: 57P03 when the store was closed; XX001 when its files cannot be trusted any more; 58030.
-    pub fn chores(&self) -> Vec<(&'static str, Task<Error>)> {
-        let chore = |name| {
+    pub fn background_tasks(&self) -> Vec<(&'static str, Task<Error>)> {
+        let background_task = |name| {
             let member = self.clone();
-            (name, Task::new(self.0.world.clone(), move |cx| async move { member.work(&cx, name).await }))
+            (name, Task::new(self.0.hooks.clone(), move |cx| async move { member.work(&cx, name).await }))
         };
-        ["write", "apply", "load", "ship", "receive", "mend", "lend"].map(chore).into()
+        ["write", "apply", "load", "ship", "receive", "mend", "lend"].map(background_task).into()
     }
 
     /// There is one, from before the chores begin.
@@ -145,18 +145,18 @@ impl Member {
                 Note::Raft { body } => return state.step(Message { from, to, term, body }),
                 Note::CloseTime { at } => close_time = Some(Timestamp(at)),
                 Note::Piece { shipment, number, piece } => {
-                    state.note_piece(from, term, shipment, number, piece)
+                    state.record_piece(from, term, shipment, number, piece)
                 }
-                Note::PiecesTaken { shipment, count } => state.note_pieces_taken(shipment, count),
-                Note::Borrow { request } => state.note_request(from, request),
-                Note::Lend { loan, number, lent } => state.note_lent(loan, number, lent),
+                Note::PiecesTaken { shipment, count } => state.record_pieces_taken(shipment, count),
+                Note::Borrow { request } => state.record_request(from, request),
+                Note::Lend { loan, number, lent } => state.record_lent(loan, number, lent),
                 Note::Join { .. } => {}
             }
             Ok(())
         });
         close_time.inspect(|at| self.0.commit_nothing_at(self.replica(), *at));
         if stepped == Some(Err(Refusal::LostEntries)) {
-            probe!(self.0.world, "replica: a node learns that it has lost entries");
+            probe!(self.0.hooks, "replica: a node learns that it has lost entries");
             self.0.halt(
                 self.replica(),
                 Error::corrupt("the log has lost entries that this node had acknowledged"),
@@ -273,8 +273,8 @@ impl Member {
             applied_index: state.machine.applied.index(),
             published: self.0.views.published(),
             is_stuck: state.log.is_stuck,
-            is_mending: self.0.is_mending(&state),
-            mended_page_count: state.mending.page_count,
+            is_repairing: self.0.is_repairing(&state),
+            repaired_page_count: state.repairing.page_count,
             is_changing: node.is_changing() || state.log.unwritten_change.is_some(),
             members: listed,
         }
@@ -297,14 +297,14 @@ impl Member {
         answer
     }
 
-    async fn work(&self, cx: &Cx, chore: &str) -> Error {
+    async fn work(&self, cx: &Cx, background_task: &str) -> Error {
         let (store, replica) = (&self.0, self.replica());
-        let ended = match chore {
+        let ended = match background_task {
             "write" => store.write_entries(cx, replica).await,
             "apply" => store.apply_entries(cx, replica).await,
             "load" => store.send_from_log(cx, replica).await,
             "ship" => store.ship_snapshots(cx, replica).await,
-            "mend" => store.mend_pages(cx, replica).await,
+            "mend" => store.repair_pages(cx, replica).await,
             "lend" => store.lend_rows(cx, replica).await,
             _ => store.receive_snapshots(cx, replica).await,
         };

@@ -2,7 +2,7 @@
 //!
 //! The leader runs transactions as a single node does, and [`propose`]s their frames. [`write`] puts the group's entries and votes into
 //! the local log; [`apply`] installs what is committed. A node that lags beyond the log gets a snapshot ([`ship`], [`receive`]). The
-//! leader admits and promotes members ([`steward`]). [`reads`] wait until they are up to date; [`archive`] keeps what is applied; [`mend`]
+//! leader admits and promotes members ([`steward`]). [`reads`] wait until they are up to date; [`archive`] keeps what is applied; [`repair`]
 //! replaces damaged pages. A driver holds a [`Member`].
 //!
 //! - G1: a frame in the log is no commit. Nothing is installed, so nothing is checkpointed, that the group has not committed and this node
@@ -21,13 +21,13 @@ mod archive;
 mod group;
 mod loan;
 mod member;
-mod mend;
 mod note;
 mod open;
 mod propose;
 mod reads;
 mod receive;
 mod record;
+mod repair;
 mod rows;
 mod ship;
 mod steward;
@@ -96,7 +96,7 @@ struct State {
     reads: reads::Questions,
     shipping: ship::Shipping,
     receiving: receive::Receiving,
-    mending: mend::Mending,
+    repairing: repair::Repairing,
     loans: loan::Loans,
     steward: steward::Steward,
     /// The leader as last known, and how often another came.
@@ -112,7 +112,7 @@ enum Topic {
     Load,
     Ship,
     Receive,
-    Mend,
+    Repair,
     Lend,
     Send,
     Clients,
@@ -188,7 +188,7 @@ impl State {
         while self.halted.is_none() && self.node.has_ready() {
             let ready = self.node.ready();
             ready.messages.into_iter().for_each(|message| self.dispatch(message));
-            ready.reads.into_iter().for_each(|read| self.note_read(read));
+            ready.reads.into_iter().for_each(|read| self.record_read(read));
             if let Some(write) = ready.write {
                 self.queue_write(write);
             }

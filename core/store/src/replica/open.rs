@@ -13,7 +13,7 @@ use crate::store::Store;
 use orrery_base::codec::Stored;
 use orrery_base::rng::Rng;
 use orrery_base::task::lock;
-use orrery_base::{Cx, Error, Result, SqlState, Timestamp, plant, probe};
+use orrery_base::{Cx, Error, Result, SqlState, Timestamp, injected_bug, probe};
 use orrery_raft::{Change, Config, Entry, EntryId, HardState, Membership, Node, Recovered, Snapshot};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -162,7 +162,7 @@ impl Store {
                 self.checkpoint_both(cx, CheckpointReason::Requested).await
             };
         };
-        if plant!(self.world, ReplicaRecoveryAppliesAll) {
+        if injected_bug!(self.hooks, ReplicaRecoveryAppliesAll) {
             found.kept.hard_state.commit = last;
         }
         let replica = self.new_replica(options.clone(), found);
@@ -192,7 +192,7 @@ impl Store {
             return Err(unfit("the database has data of its own, and is no node of a cluster".to_owned())
                 .with_hint("Make it the first node of a cluster, or put it away: a node that joins begins without a file."));
         }
-        probe!(self.world, "replica: a file becomes a node");
+        probe!(self.hooks, "replica: a file becomes a node");
         let mut rng = Rng::fork(self.options.seed, "node");
         let mut kept = Kept { id: new_id(options.number, rng.next_u64()), ..Kept::default() };
         if options.is_first {
@@ -217,7 +217,7 @@ impl Store {
         (log.places.end, log.hard_state) = (lock(&self.sequencer).installed, hard_state);
         let mut rng = Rng::fork(self.options.seed, "replica");
         let recovered = Recovered { hard_state, snapshot: applied.snapshot.clone(), entries };
-        let node = Node::new(id, Config::default(), recovered, self.world.clone(), Rng::new(rng.next_u64()));
+        let node = Node::new(id, Config::default(), recovered, self.hooks.clone(), Rng::new(rng.next_u64()));
         let mut state = State {
             // One that has applied something and is no learner votes, or was removed.
             has_voted: applied.index() > 0 && !node.membership().learners.contains(&id),
@@ -242,7 +242,7 @@ impl Store {
             chunking: Default::default(),
             shipping: Default::default(),
             receiving: Default::default(),
-            mending: Default::default(),
+            repairing: Default::default(),
             loans: Default::default(),
             steward: Default::default(),
             leaders: Default::default(),

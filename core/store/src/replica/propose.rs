@@ -107,7 +107,7 @@ impl Store {
         let (commits, chunks): (Vec<Item>, Vec<Item>) =
             orphans.into_iter().partition(|it| it.commit.is_some());
         if !commits.is_empty() {
-            probe!(self.world, "replica: a commit's outcome is unknown");
+            probe!(self.hooks, "replica: a commit's outcome is unknown");
             let message = "the outcome of the transaction is unknown: this node has ceased to lead while it was being committed";
             self.refuse(commits, &Error::new(SqlState::TRANSACTION_RESOLUTION_UNKNOWN, message));
         }

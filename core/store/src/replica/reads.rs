@@ -37,7 +37,7 @@ impl Questions {
 }
 
 impl State {
-    pub(super) fn note_read(&mut self, read: Read) {
+    pub(super) fn record_read(&mut self, read: Read) {
         let reads = &mut self.reads;
         let count = read.id.wrapping_sub(reads.first_id);
         if (reads.answered.0 + 1..=reads.asked_count).contains(&count) {

@@ -51,7 +51,7 @@ struct Difference {
 }
 
 impl State {
-    pub(super) fn note_piece(&mut self, id: NodeId, term: Term, shipment: u64, number: u64, piece: Piece) {
+    pub(super) fn record_piece(&mut self, id: NodeId, term: Term, shipment: u64, number: u64, piece: Piece) {
         let (sender, receiving) = (Sender { id, term, shipment }, &mut self.receiving);
         let is_new = receiving.current.is_none_or(|it| it.0 != sender);
         if term < self.node.hard_state().term || is_new && (number > 0 || receiving.is_busy) {
@@ -160,7 +160,7 @@ impl Store {
             match taken {
                 Ok(rest) => difference = rest,
                 Err(error) if self.is_fatal(replica, &error) => return Err(error),
-                Err(_) => probe!(self.world, "replica: a snapshot is dropped half way"),
+                Err(_) => probe!(self.hooks, "replica: a snapshot is dropped half way"),
             }
         }
     }
@@ -232,7 +232,7 @@ impl Store {
     pub(super) async fn install_snapshot(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
         {
             // A checkpoint under way is of the state before.
-            let _passage = self.checkpointing.enter().await;
+            let _guard = self.checkpointing.enter().await;
             let _installing = lock(&self.install);
             let (commit, applied) = replica.with(|state| {
                 state.receiving.is_unlogged = true;
@@ -251,7 +251,7 @@ impl Store {
         while let Err(error) = self.checkpoint_both(cx, CheckpointReason::Layer).await {
             self.bear(replica, Topic::Write, error).await?;
         }
-        probe!(self.world, "replica: a snapshot was installed");
+        probe!(self.hooks, "replica: a snapshot was installed");
         replica.with(|state| {
             state.receiving.is_unlogged = false;
             state.wake(Topic::Receive);

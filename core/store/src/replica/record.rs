@@ -127,7 +127,7 @@ pub(super) async fn load<'a>(cx: &Cx, records: impl Iterator<Item = &'a Record>)
             Body::Logged(place, sum) => (*place, *sum),
         };
         if span.as_ref().is_none_or(|(start, bytes)| within(*start, bytes, place, *len).is_none()) {
-            probe!(cx.world(), "replica: entries are read from the log");
+            probe!(cx.hooks(), "replica: entries are read from the log");
             let ends = bodies[at..].iter().map_while(|(body, _, len)| match body {
                 Body::Logged(it, _) if it.file == place.file => {
                     Some(it.offset.checked_sub(place.offset)? + *len as u64)

@@ -60,8 +60,9 @@ impl AllRows {
     /// What is each node's own is left out: the history, and the annex. Errors: 57P03 when the store is closed.
     pub fn of(store: &Arc<Store>) -> Result<AllRows> {
         let mut rows = AllRows::within(store.begin_reading()?, VecDeque::new())?;
-        let annex = store.annex.get().map(|it| it.tree());
-        let trees = rows.txn.trees().into_iter().filter(|it| !is_history(*it) && Some(*it) != annex);
+        let checkpoint_metadata = store.checkpoint_metadata.get().map(|it| it.tree());
+        let trees =
+            rows.txn.trees().into_iter().filter(|it| !is_history(*it) && Some(*it) != checkpoint_metadata);
         rows.ranges.extend(trees.map(|tree| (tree, KeyRange::all())));
         Ok(rows)
     }

@@ -59,7 +59,7 @@ impl State {
         }
     }
 
-    pub(super) fn note_pieces_taken(&mut self, shipment: u64, count: u64) {
+    pub(super) fn record_pieces_taken(&mut self, shipment: u64, count: u64) {
         if shipment == self.shipping.id {
             (self.shipping.taken_count, self.shipping.heard) =
                 (count.max(self.shipping.taken_count), self.ticks);
@@ -127,7 +127,7 @@ impl Store {
                     Err(error)
                         if matches!(error.code(), SqlState::DATA_CORRUPTED | SqlState::UNDEFINED_FILE) =>
                     {
-                        probe!(self.world, "replica: entries for a follower are gone");
+                        probe!(self.hooks, "replica: entries for a follower are gone");
                         state.node.compact(last.min(state.machine.resumable().index()));
                     }
                     // As if it were lost on the way.
@@ -175,7 +175,7 @@ impl Store {
         {
             return Ok(());
         }
-        let piece_bytes = if buggify!(self.world, "replica: small pieces") { 700 } else { CHUNK_BYTES_MAX };
+        let piece_bytes = if buggify!(self.hooks, "replica: small pieces") { 700 } else { CHUNK_BYTES_MAX };
         while let Some(bytes) = rows.next_bytes(cx, piece_bytes).await? {
             if !shipment.send(Piece::Rows { bytes }).await? {
                 return Ok(());
@@ -184,7 +184,7 @@ impl Store {
         let timestamp = rows.timestamp().0;
         drop(rows);
         if shipment.send(Piece::End { timestamp, applied }).await? {
-            probe!(self.world, "replica: a snapshot was shipped");
+            probe!(self.hooks, "replica: a snapshot was shipped");
         }
         Ok(())
     }

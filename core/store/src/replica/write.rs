@@ -10,7 +10,7 @@ use crate::pages::LogPosition;
 use crate::store::Store;
 use orrery_base::codec::Stored;
 use orrery_base::task::lock;
-use orrery_base::{Cx, Result, SqlState, plant, probe};
+use orrery_base::{Cx, Result, SqlState, injected_bug, probe};
 use orrery_raft::{Entry, Flow, HardState, Index, Payload, Role, Write};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -106,7 +106,7 @@ impl State {
         match log.queue.back_mut() {
             None if is_answers_only && !log.is_writing => {
                 log.hard_state = write.hard_state.unwrap_or(log.hard_state);
-                return self.node.note_written(write.answers, write.receipt);
+                return self.node.record_written(write.answers, write.receipt);
             }
             // While the disk is stuck the leader asks the same again and again.
             Some(last) if is_answers_only && last.snapshot.is_none() => {
@@ -221,9 +221,9 @@ impl Store {
             }
             if !batch.entries.is_empty() || batch.done.iter().any(|it| it.must_sync) {
                 while let Err(error) = self.write_batch(cx, replica, &batch.entries, hard_state).await {
-                    probe!(self.world, "replica: the log cannot be written for now");
+                    probe!(self.hooks, "replica: the log cannot be written for now");
                     self.bear(replica, Topic::Write, error.clone()).await?;
-                    if error.code() == SqlState::DISK_FULL && plant!(self.world, ReplicaStaysFull) {
+                    if error.code() == SqlState::DISK_FULL && injected_bug!(self.hooks, ReplicaStaysFull) {
                         replica.until(Topic::Write, |_| None::<()>).await?;
                     }
                 }
@@ -231,7 +231,7 @@ impl Store {
             replica.with(|state| {
                 (state.log.is_stuck, state.log.is_writing) = (false, false);
                 state.log.unwritten_change.take_if(|it| *it <= hard_state.commit);
-                batch.done.into_iter().for_each(|it| state.node.note_written(it.answers, it.receipt));
+                batch.done.into_iter().for_each(|it| state.node.record_written(it.answers, it.receipt));
             });
         }
     }
@@ -256,7 +256,7 @@ impl Store {
         let (log_bytes, entry_bytes) = (frame.log_bytes(), bytes_of(entries));
         let makes_room =
             log_bytes <= 2 * EMERGENCY_BYTES_MAX && entries.iter().all(|it| adds_nothing(&it.payload));
-        let needs_sync = !plant!(self.world, ReplicaAnswersUnsynced);
+        let needs_sync = !injected_bug!(self.hooks, ReplicaAnswersUnsynced);
         let slot = self.queue_frames(cx, frame, needs_sync, makes_room).await?;
         replica.with(|state| state.log.unplanned_bytes -= entry_bytes);
         if let Err(error) = self.wait_for(cx, slot).await {

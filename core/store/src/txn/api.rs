@@ -14,7 +14,9 @@ use orrery_base::kv::{
 };
 use orrery_base::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use orrery_base::task::lock;
-use orrery_base::{BoxFuture, Cx, Error, PagePtr, Result, SqlState, Timestamp, TreeId, TxnId, plant, probe};
+use orrery_base::{
+    BoxFuture, Cx, Error, PagePtr, Result, SqlState, Timestamp, TreeId, TxnId, injected_bug, probe,
+};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
@@ -46,10 +48,10 @@ impl Transaction for Txn {
         self.read_key(tree, key, mode, found)
     }
 
-    fn foresee(&self, tree: TreeId, keys: &[&[u8]]) {
+    fn prefetch_keys(&self, tree: TreeId, keys: &[&[u8]]) {
         let (reading, reader) = (self.reading(), self.reader.as_ref());
         if let Some((reading, reader)) = reading.as_ref().zip(reader).filter(|_| !self.is_past) {
-            self.store.pages.foresee(&reading.view.tree, &reader.pin(), tree, keys);
+            self.store.pages.prefetch_keys(&reading.view.tree, &reader.pin(), tree, keys);
         }
     }
 
@@ -98,7 +100,7 @@ impl Transaction for Txn {
             self.check_open()?;
             // The range is two allocations, for each row that a join looks up.
             if self.is_serializable() {
-                self.note_read(ReadMode::Snapshot, Access::Range(tree, &KeyRange::prefix(prefix)))?;
+                self.record_read(ReadMode::Snapshot, Access::Range(tree, &KeyRange::prefix(prefix)))?;
             }
             return Ok(scan);
         }
@@ -140,7 +142,7 @@ impl Transaction for Txn {
 
     fn drop_tree(&self, tree: TreeId) -> Result<()> {
         self.check_writable()?;
-        self.note_write(Access::Tree(tree))?;
+        self.record_write(Access::Tree(tree))?;
         self.store.conflicts.drop_tree(self.id, tree);
         lock(&self.writes).drop_tree(tree, self.mark.load(Ordering::Relaxed));
         self.has_writes.store(true, Ordering::Release);
@@ -148,21 +150,21 @@ impl Transaction for Txn {
     }
 
     #[inline]
-    fn wants_relief(&self) -> bool {
+    fn needs_spill_or_escalation(&self) -> bool {
         self.has_writes.load(Ordering::Relaxed) && self.is_relief_due()
     }
 
-    fn cover_rows(&self, table: TreeId, trees: &[TreeId]) -> Result<()> {
+    fn escalate_locks(&self, table: TreeId, trees: &[TreeId]) -> Result<()> {
         if !self.has_many_row_locks() {
             return Ok(());
         }
-        self.note_cover_tried();
+        self.record_cover_tried();
         let is_covered = {
             let held = lock(&self.held);
             trees.iter().all(|tree| held.covers(*tree))
         };
         if !is_covered && self.try_lock_table(table, TableLock::Exclusive)? {
-            probe!(self.store.world, "lock: a table instead of rows");
+            probe!(self.store.hooks, "lock: a table instead of rows");
             let mut held = lock(&self.held);
             if self.is_open() {
                 held.cover(trees, self.mark.load(Ordering::Relaxed));
@@ -172,18 +174,18 @@ impl Transaction for Txn {
         Ok(())
     }
 
-    fn relieve<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+    fn spill_writes<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             if lock(&self.writes).byte_count() >= self.store.spill_bytes_min() {
                 self.spill(cx).await?;
             }
-            self.note_written_anew();
+            self.record_written_anew();
             Ok(())
         })
     }
 
     fn is_going_to_write(&self, tree: TreeId, key: &[u8]) -> Result<()> {
-        self.note_write(Access::Key(tree, key))
+        self.record_write(Access::Key(tree, key))
     }
 
     fn savepoint(&self) -> Savepoint {
@@ -199,15 +201,15 @@ impl Transaction for Txn {
         }
         let mut held = lock(&self.held);
         held.rollback_to(mark_of(savepoint), &self.store.locks, self.id);
-        self.note_row_locks_anew(&held);
+        self.record_row_locks_anew(&held);
     }
 
     fn undo_writes_to(&self, savepoint: Savepoint) {
-        if !plant!(self.store.world, RollbackKeepsWrites) {
+        if !injected_bug!(self.store.hooks, RollbackKeepsWrites) {
             let keeps_some = lock(&self.writes).rollback_to(mark_of(savepoint));
-            self.note_written_anew();
+            self.record_written_anew();
             if keeps_some {
-                probe!(self.store.world, "spill: rolled back to a savepoint within a piece");
+                probe!(self.store.hooks, "spill: rolled back to a savepoint within a piece");
                 // What comes next must not be taken for what was undone.
                 self.mark.fetch_add(1, Ordering::Relaxed);
             }
@@ -287,7 +289,7 @@ impl Txn {
 
     /// Errors: 40001.
     #[inline]
-    fn note_write(&self, what: Access<'_>) -> Result<()> {
+    fn record_write(&self, what: Access<'_>) -> Result<()> {
         if self.is_serializable() { self.store.conflicts.write(self.id, what) } else { Ok(()) }
     }
 
@@ -298,7 +300,7 @@ impl Txn {
             let detail = format!("it has {} bytes; the limit is {KEY_BYTES_MAX}", key.len());
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, crate::KEY_TOO_LONG).with_detail(detail));
         }
-        self.note_write(Access::Key(tree, key))?;
+        self.record_write(Access::Key(tree, key))?;
         let mut writes = lock(&self.writes);
         if writes.byte_count() > self.store.write_set_budget() {
             return Err(Error::new(
@@ -307,10 +309,10 @@ impl Txn {
             )
             .with_hint("commit more often, or raise the store's memory"));
         }
-        self.note_schema(tree, &writes);
+        self.record_schema(tree, &writes);
         writes.write(tree, key, value, self.mark.load(Ordering::Relaxed));
         writes.count_in(&self.store.gauges.write_sets);
-        self.note_written(writes.byte_count());
+        self.record_written(writes.byte_count());
         drop(writes);
         self.has_writes.store(true, Ordering::Release);
         Ok(())
@@ -334,14 +336,14 @@ impl Txn {
             if self.is_open()
                 && let Some(row_count) = held.take_private(hash, mode, mark, &self.store.locks)
             {
-                self.note_row_locks(row_count);
+                self.record_row_locks(row_count);
                 return Ok(true);
             }
         }
         Ok(match self.store.locks.attempt(id, self.id, mode)? {
             Attempt::Held => true,
             Attempt::Granted(before) => {
-                self.note_lock(id, mode, before);
+                self.record_lock(id, mode, before);
                 true
             }
             Attempt::Conflict => false,
@@ -350,12 +352,12 @@ impl Txn {
 
     /// Notes a granted lock. A lock granted to a transaction that has ended meanwhile is given back at once.
     #[inline]
-    fn note_lock(&self, id: LockId, mode: u8, before: Modes) {
+    fn record_lock(&self, id: LockId, mode: u8, before: Modes) {
         let mut held = lock(&self.held);
         if self.is_open() {
             held.note(id, mode, before, self.mark.load(Ordering::Relaxed));
             held.consider_privacy(&self.store.locks, self.id);
-            self.note_row_locks(held.row_count());
+            self.record_row_locks(held.row_count());
         } else {
             self.store.locks.reduce(id, self.id, before);
         }
@@ -380,7 +382,7 @@ impl Txn {
         let slot = match self.store.locks.enqueue(id, self.asker(cx, self.id, row), mode)? {
             Ok(attempt) => {
                 if let Attempt::Granted(before) = attempt {
-                    self.note_lock(id, mode, before);
+                    self.record_lock(id, mode, before);
                 }
                 return Ok(true);
             }
@@ -408,7 +410,7 @@ impl Txn {
         self.check_open()?;
         self.set_session(session);
         if session.attempt(key, mode, scope)? {
-            self.note_advisory(session, key, mode, scope);
+            self.record_advisory(session, key, mode, scope);
             return Ok(true);
         }
         match wait {
@@ -427,7 +429,7 @@ impl Txn {
         }
     }
 
-    fn note_advisory(
+    fn record_advisory(
         &self,
         session: &Arc<SessionLocks>,
         key: AdvisoryKey,
@@ -439,7 +441,7 @@ impl Txn {
         }
         let mut held = lock(&self.held);
         if self.is_open() {
-            held.note_advisory(session, key, mode, self.mark.load(Ordering::Relaxed));
+            held.record_advisory(session, key, mode, self.mark.load(Ordering::Relaxed));
         } else {
             session.release_of_txn(key, mode);
         }
@@ -448,10 +450,10 @@ impl Txn {
     /// Notes a lock that was granted.
     fn hold(&self, hold: Hold<'_>, id: LockId, before: Modes) {
         match hold {
-            Hold::TextBacked(mode) => self.note_lock(id, mode, before),
+            Hold::TextBacked(mode) => self.record_lock(id, mode, before),
             Hold::Session(session, key, mode, scope) => {
                 session.granted(key, mode, scope);
-                self.note_advisory(session, key, mode, scope);
+                self.record_advisory(session, key, mode, scope);
             }
         }
     }
@@ -528,7 +530,7 @@ impl Drop for LockWait<'_> {
                     session.unlock(key, mode);
                 }
             }
-            None => probe!(store.world, "lock: wait given up"),
+            None => probe!(store.hooks, "lock: wait given up"),
         }
         store.kick_if_orphaned();
     }

@@ -29,7 +29,9 @@ use crate::store::Store;
 use orrery_base::kv::{Isolation, ReadMode};
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
-use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, Timestamp, TreeId, TxnId, buggify, plant, probe};
+use orrery_base::{
+    BoxFuture, Cx, Error, Result, SqlState, Timestamp, TreeId, TxnId, buggify, injected_bug, probe,
+};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -75,7 +77,7 @@ pub struct Txn {
     pub(crate) session: OnceLock<Arc<SessionLocks>>,
     /// A wait for a lock ends after so long; 0: never.
     pub(crate) lock_timeout_micros: AtomicU64,
-    /// See [`Txn::set_patience`].
+    /// See [`Txn::set_deadlock_timeout`].
     pub(crate) patience_micros: AtomicU64,
     /// The schema's version at its beginning.
     schema_version: u64,
@@ -156,7 +158,7 @@ impl Txn {
     }
 
     /// Of a cycle of transactions that wait for each other, who has the least patience is the victim.
-    pub fn set_patience(&self, micros: Micros) {
+    pub fn set_deadlock_timeout(&self, micros: Micros) {
         self.patience_micros.store(micros, Ordering::Relaxed);
     }
 
@@ -168,7 +170,7 @@ impl Txn {
 
     /// Before a write: notes under which version of the schema it writes to a tree first.
     #[inline]
-    pub(crate) fn note_schema(&self, tree: TreeId, writes: &WriteSet) {
+    pub(crate) fn record_schema(&self, tree: TreeId, writes: &WriteSet) {
         let version = self.store.schema_version.load(Ordering::Acquire);
         if version != self.schema_version && !writes.has_tree(tree) {
             lock(&self.schema).later.entry(tree).or_insert(version);
@@ -263,19 +265,19 @@ impl Txn {
             }
             return Ok(snapshot);
         }
-        probe!(self.store.world, "commit: asked for");
+        probe!(self.store.hooks, "commit: asked for");
         self.store.make_room(cx).await?;
         // A commit lies in memory or in pieces, never in both.
         while lock(&self.writes).has_spilled() && self.spill(cx).await? {}
         let writes = std::mem::take(&mut *lock(&self.writes));
         let is_adopted = writes.has_spilled()
             || writes.byte_count() >= ADOPT_BYTES_MIN
-            || buggify!(self.store.world, "commit: a small one adopted");
+            || buggify!(self.store.hooks, "commit: a small one adopted");
         let mut sealed = writes.seal(is_adopted);
-        if plant!(self.store.world, SpillForgetsRollback) {
+        if injected_bug!(self.store.hooks, SpillForgetsRollback) {
             sealed.forget_rollbacks();
         }
-        if plant!(self.store.world, SpillPiecesReversed) {
+        if injected_bug!(self.store.hooks, SpillPiecesReversed) {
             sealed.reverse_pieces();
         }
         let writes = Arc::new(sealed);
@@ -299,7 +301,7 @@ impl Txn {
     fn spill<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             let Some(frozen) = lock(&self.writes).freeze() else { return Ok(false) };
-            probe!(self.store.world, "spill: a piece of a write set");
+            probe!(self.store.hooks, "spill: a piece of a write set");
             let filter_bytes_max = self.store.piece_filter_bytes_max(lock(&self.writes).piece_bytes());
             let reserved = self.store.reserve_for_spill(cx, frozen.footprint()).await;
             let written = match reserved {
@@ -367,13 +369,13 @@ impl Txn {
 
     /// Notes what it is about to read. Errors: 40001.
     #[inline]
-    fn note_read(&self, mode: ReadMode, what: Access<'_>) -> Result<()> {
-        if self.is_serializable() { self.note_serializable_read(mode, what) } else { Ok(()) }
+    fn record_read(&self, mode: ReadMode, what: Access<'_>) -> Result<()> {
+        if self.is_serializable() { self.record_serializable_read(mode, what) } else { Ok(()) }
     }
 
     /// Apart, so that the other levels pay for no call.
     #[inline(never)]
-    fn note_serializable_read(&self, mode: ReadMode, what: Access<'_>) -> Result<()> {
+    fn record_serializable_read(&self, mode: ReadMode, what: Access<'_>) -> Result<()> {
         match mode {
             ReadMode::Snapshot => self.store.conflicts.read(self.id, what),
             ReadMode::Current => {

@@ -170,7 +170,7 @@ impl Txn {
                     let version = version_at(value, at)?.filter(|(timestamp, _)| *timestamp > dropped);
                     let version = version.map(|(timestamp, value)| (timestamp, value.map(<[u8]>::to_vec)));
                     lookup.newest = lookup.newest.take().max_by_time(version);
-                    probe!(self.store.world, "history: a replaced version read");
+                    probe!(self.store.hooks, "history: a replaced version read");
                 }
                 TreeGet::Absent => {}
                 TreeGet::Missing(page) => return Ok(Some(page)),

@@ -10,7 +10,7 @@ use crate::mem::write_set::{OwnWrite, WriteSet};
 use crate::pages::TreeGet;
 use orrery_base::kv::{Lookup, ReadMode};
 use orrery_base::task::lock;
-use orrery_base::{Result, Timestamp, TreeId, plant};
+use orrery_base::{Result, Timestamp, TreeId, injected_bug};
 use std::sync::atomic::Ordering;
 
 impl Txn {
@@ -24,7 +24,7 @@ impl Txn {
         found: &mut dyn FnMut(&[u8]),
     ) -> Result<Lookup> {
         self.check_open()?;
-        self.note_read(mode, Access::Key(tree, key))?;
+        self.record_read(mode, Access::Key(tree, key))?;
         if self.has_writes.load(Ordering::Acquire) {
             let limit = self.own_limit(mode);
             let writes = lock(&self.writes);
@@ -92,7 +92,7 @@ impl Txn {
     ) -> Result<Option<Lookup>> {
         let (pieces, undone) = writes.pieces();
         let hash = key_hash(tree, key);
-        let limit = if plant!(self.store.world, SpillShowsOwnStatement) { u32::MAX } else { limit };
+        let limit = if injected_bug!(self.store.hooks, SpillShowsOwnStatement) { u32::MAX } else { limit };
         for piece in pieces.iter().rev() {
             let lookup = self.read_piece(piece, (tree, key, hash), (limit, undone), false, found)?;
             if lookup.is_some() {

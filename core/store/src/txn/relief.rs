@@ -29,34 +29,34 @@ impl Txn {
         let count = self.relief.row_lock_count.load(Ordering::Relaxed);
         let tried = self.relief.tried_row_lock_count.load(Ordering::Relaxed);
         (count >= self.store.locks.many_rows() && count >= tried + tried / 8)
-            || (count > 0 && buggify!(self.store.world, "lock: a table for few rows"))
+            || (count > 0 && buggify!(self.store.hooks, "lock: a table for few rows"))
     }
 
     /// The write set has so many bytes now.
     #[inline]
-    pub(super) fn note_written(&self, bytes: usize) {
+    pub(super) fn record_written(&self, bytes: usize) {
         self.relief.written_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// As [`Txn::note_written`], after something else than a write.
-    pub(super) fn note_written_anew(&self) {
-        self.note_written(lock(&self.writes).byte_count());
+    /// As [`Txn::record_written`], after something else than a write.
+    pub(super) fn record_written_anew(&self) {
+        self.record_written(lock(&self.writes).byte_count());
     }
 
     /// There are so many row locks now.
     #[inline]
-    pub(super) fn note_row_locks(&self, count: usize) {
+    pub(super) fn record_row_locks(&self, count: usize) {
         self.relief.row_lock_count.store(count, Ordering::Relaxed);
     }
 
     /// Locks were given back: what was tried may be tried again.
-    pub(super) fn note_row_locks_anew(&self, held: &HeldLocks) {
-        self.note_row_locks(held.row_count());
+    pub(super) fn record_row_locks_anew(&self, held: &HeldLocks) {
+        self.record_row_locks(held.row_count());
         self.relief.tried_row_lock_count.store(0, Ordering::Relaxed);
     }
 
     /// It was tried to make the row locks one of their table.
-    pub(super) fn note_cover_tried(&self) {
+    pub(super) fn record_cover_tried(&self) {
         let count = self.relief.row_lock_count.load(Ordering::Relaxed);
         self.relief.tried_row_lock_count.store(count, Ordering::Relaxed);
     }

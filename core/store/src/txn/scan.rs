@@ -106,7 +106,7 @@ impl Txn {
         reverse: bool,
     ) -> Result<StoreScan> {
         self.check_open()?;
-        self.note_read(mode, Access::Range(tree, &range))?;
+        self.record_read(mode, Access::Range(tree, &range))?;
         let (timestamp, view) = match mode {
             ReadMode::Current => {
                 let current = self.store.views.snapshot();
@@ -130,7 +130,7 @@ impl Txn {
             sees_tree.then(|| self.store.pages.cursor(view.tree.clone(), tree, range.clone(), reverse));
         let own = if sees_tree || depth > 0 { own } else { None };
         let mut patches = Patches::new(tree, range.clone(), reverse, timestamp);
-        if buggify!(self.store.world, "scan: small windows at first") {
+        if buggify!(self.store.hooks, "scan: small windows at first") {
             patches.begin_with(2);
         }
         Ok(StoreScan {
@@ -334,7 +334,7 @@ impl StoreScan {
 
     /// Goes on behind a key up to which nothing is left.
     fn pass_gap(&mut self, last_key: Vec<u8>) {
-        probe!(self.store.world, "scan: a gap was passed over");
+        probe!(self.store.hooks, "scan: a gap was passed over");
         self.patches.go_on_behind(&last_key);
         if let Some(cursor) = &mut self.cursor {
             cursor.seek_after(&last_key);

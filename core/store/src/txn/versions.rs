@@ -158,7 +158,7 @@ impl VersionScan {
             until = since;
         }
         if self.out.len() > first + 1 {
-            probe!(self.store.world, "history: a row with several versions");
+            probe!(self.store.hooks, "history: a row with several versions");
         }
         self.out[first..].reverse();
     }

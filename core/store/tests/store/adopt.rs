@@ -5,7 +5,7 @@
 use crate::txn_support::{Disk, Driver, each_seed};
 use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Transaction};
 use orrery_base::rng::Rng;
-use orrery_base::{Cx, Result, SqlState, Timestamp, TreeId, World};
+use orrery_base::{Cx, Result, SimHooks, SqlState, Timestamp, TreeId};
 use orrery_store::{Store, StoreOptions, Txn, TxnOptions};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -61,15 +61,15 @@ async fn load(cx: &Cx, store: &Arc<Store>, state: &mut Rows, place: u64, rng: &m
         let value = vec![number as u8; if long { 10_000 } else { rng.below(60) as usize }];
         txn.put(TREE, &key_of(place, number), &value).unwrap();
         state.insert(key_of(place, number), value);
-        if txn.wants_relief() {
-            txn.relieve(cx).await.unwrap();
+        if txn.needs_spill_or_escalation() {
+            txn.spill_writes(cx).await.unwrap();
         }
         if is_undone && number == count / 2 {
             let savepoint = txn.savepoint();
             for number in number + 1..number + 200 {
                 txn.put(TREE, &key_of(place, number), b"undone").unwrap();
-                if txn.wants_relief() {
-                    txn.relieve(cx).await.unwrap();
+                if txn.needs_spill_or_escalation() {
+                    txn.spill_writes(cx).await.unwrap();
                 }
             }
             txn.rollback_to(savepoint);
@@ -156,8 +156,8 @@ fn leaves_of_loads_are_taken_as_they_are() {
         };
         let (mut disk, mut state) = (Disk::default(), Rows::new());
         for round in 0..3 {
-            let world = World::simulated(seed * 10 + round, 10, None);
-            let mut driver = Driver::new(disk, seed * 31 + round, world);
+            let hooks = SimHooks::simulated(seed * 10 + round, 10, None);
+            let mut driver = Driver::new(disk, seed * 31 + round, hooks);
             let store = open(&mut driver, options.clone());
             let (it, then, fork) = (store.clone(), state.clone(), Rng::new(rng.next_u64()));
             let Outcome::Done(after, count) = driver.block_on(move |cx| loads(cx, it, then, fork)) else {
@@ -167,7 +167,7 @@ fn leaves_of_loads_are_taken_as_they_are() {
             state = after;
             disk = driver.disk.crash(&mut rng, 50);
         }
-        let mut driver = Driver::new(disk, seed, World::quiet());
+        let mut driver = Driver::new(disk, seed, SimHooks::quiet());
         let store = open(&mut driver, options);
         driver.block_on(move |cx| async move {
             compare(&cx, &begin(&store), &state, "after the crash").await;
@@ -187,14 +187,14 @@ fn a_sorted_load_writes_its_leaves_once() {
         log_segment_max_bytes: 1 << 20,
         ..StoreOptions::default()
     };
-    let mut driver = Driver::new(Disk::default(), 1, World::quiet());
+    let mut driver = Driver::new(Disk::default(), 1, SimHooks::quiet());
     let store = open(&mut driver, options);
     driver.block_on(move |cx| async move {
         let txn = begin(&store);
         for number in 0..20_000_u64 {
             txn.put(TREE, &number.to_be_bytes(), &[7; 100]).unwrap();
-            if txn.wants_relief() {
-                txn.relieve(&cx).await.unwrap();
+            if txn.needs_spill_or_escalation() {
+                txn.spill_writes(&cx).await.unwrap();
             }
         }
         txn.commit(&cx).await.unwrap();

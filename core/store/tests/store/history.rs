@@ -5,7 +5,7 @@
 use crate::txn_support::{Disk, Driver};
 use orrery_base::kv::{Flow, KeyRange, Lookup, Period, ReadMode, RowRef, RowSink, RowVersion, Transaction};
 use orrery_base::rng::Rng;
-use orrery_base::{Cx, Result, SqlState, Timestamp, TreeId, World};
+use orrery_base::{Cx, Result, SimHooks, SqlState, Timestamp, TreeId};
 use orrery_store::{Store, StoreOptions, Txn, TxnOptions};
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -200,7 +200,7 @@ impl Test {
     fn new(seed: u64) -> Test {
         let mut rng = Rng::new(seed);
         let options = options(&mut rng);
-        let mut driver = Driver::new(Disk::default(), seed, Arc::new(World::default()));
+        let mut driver = Driver::new(Disk::default(), seed, Arc::new(SimHooks::default()));
         let store = open(&mut driver, &options);
         Test { driver, store, options, model: Model::default(), rng }
     }
@@ -342,7 +342,7 @@ impl Test {
                 let seed = self.rng.below(u64::MAX);
                 let disk = self.driver.disk.crash(&mut self.rng, 50);
                 let now = self.driver.now;
-                self.driver = Driver::new(disk, seed, Arc::new(World::default()));
+                self.driver = Driver::new(disk, seed, Arc::new(SimHooks::default()));
                 self.driver.now = now;
                 self.store = open(&mut self.driver, &self.options);
             }

@@ -5,7 +5,7 @@
 use crate::txn_support::{Disk, Driver, each_seed};
 use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Transaction};
 use orrery_base::rng::Rng;
-use orrery_base::{Cx, Result, SqlState, TreeId, World};
+use orrery_base::{Cx, Result, SimHooks, SqlState, TreeId};
 use orrery_store::kv::long::LongMap;
 use orrery_store::{Store, StoreOptions, Txn, TxnOptions};
 use std::collections::BTreeMap;
@@ -130,7 +130,7 @@ fn values_in_parts() {
         };
         let keys: Vec<Vec<u8>> =
             [&b"a"[..], b"a\0\0\0\0", b"a\0\0\0\x01", b"b", b""].map(<[u8]>::to_vec).into();
-        let mut driver: Driver<Answer> = Driver::new(Disk::default(), seed, Arc::new(World::default()));
+        let mut driver: Driver<Answer> = Driver::new(Disk::default(), seed, Arc::new(SimHooks::default()));
         let open = |driver: &mut Driver<Answer>| {
             let options = options.clone();
             let opened =
@@ -157,7 +157,7 @@ fn values_in_parts() {
             let is_done = driver.answer(task).is_some();
             if crashes {
                 let disk = driver.disk.crash(&mut rng, 50);
-                driver = Driver::new(disk, rng.below(u64::MAX), Arc::new(World::default()));
+                driver = Driver::new(disk, rng.below(u64::MAX), Arc::new(SimHooks::default()));
                 store = open(&mut driver);
             } else if rng.chance(1, 3) {
                 let store = store.clone();
@@ -183,7 +183,7 @@ fn values_in_parts() {
 
 #[test]
 fn a_key_without_room_for_a_parts_number() {
-    let mut driver: Driver<Answer> = Driver::new(Disk::default(), 1, Arc::new(World::default()));
+    let mut driver: Driver<Answer> = Driver::new(Disk::default(), 1, Arc::new(SimHooks::default()));
     driver.block_on(|cx| async move {
         let store = Store::open(&cx, StoreOptions::default()).await.unwrap();
         let txn = begin(&store);

@@ -1,7 +1,7 @@
 //! The store over disks that fail, and against models.
 
 mod adopt;
-mod annex;
+mod checkpoint_metadata;
 mod closing;
 mod history;
 mod long;

@@ -5,7 +5,7 @@
 use crate::pages_disk::{MemDisk, VecRun};
 use orrery_base::kv::KeyRange;
 use orrery_base::rng::Rng;
-use orrery_base::{TreeId, World};
+use orrery_base::{SimHooks, TreeId};
 use orrery_store::pages::{CursorStep, LeafValue, PageStore};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -51,7 +51,7 @@ fn assert_sound(disk: &mut MemDisk, store: &Arc<PageStore>) {
 fn cut_checkpoints(seed: u64, power_fails: bool) {
     let mut rng = Rng::new(seed);
     let mut disk = if seed.is_multiple_of(2) { MemDisk::new() } else { MemDisk::nasty(seed) };
-    let world = if disk.shorten { World::shortening() } else { World::quiet() };
+    let hooks = if disk.shorten { SimHooks::shortening() } else { SimHooks::quiet() };
     let mut store = disk.create();
     let mut before = Rows::new();
     let (mut old_seen, mut new_seen) = (0, 0);
@@ -70,7 +70,7 @@ fn cut_checkpoints(seed: u64, power_fails: bool) {
         }
         let (run, sharer) = (VecRun::from_map(&changes, round), store.clone());
         let op_count_max = disk.op_count + rng.below(if disk.shorten { 60 } else { 16 });
-        let outcome = disk.run_limited(&world, op_count_max, |cx| async move {
+        let outcome = disk.run_limited(&hooks, op_count_max, |cx| async move {
             crate::pages_disk::checkpoint(&cx, &sharer, run, &[]).await
         });
         let is_acknowledged = outcome.is_some_and(|outcome| outcome.is_ok());

@@ -237,8 +237,8 @@ fn a_cut_creation_is_begun_again() {
     for op_count_max in 0..7 {
         for seed in 0..20 {
             let mut disk = MemDisk::new();
-            let world = orrery_base::World::quiet();
-            let made = disk.run_limited(&world, op_count_max, |cx| async move {
+            let hooks = orrery_base::SimHooks::quiet();
+            let made = disk.run_limited(&hooks, op_count_max, |cx| async move {
                 PageStore::create(&cx, crate::pages_disk::options(), StoreState::default()).await
             });
             assert!(made.is_none());

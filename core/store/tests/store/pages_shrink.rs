@@ -100,7 +100,7 @@ fn a_crash_meanwhile_loses_nothing() {
         let limit = disk.op_count + 20 + rng.below(160);
         for round in 3..20 {
             let sharer = store.clone();
-            let done = disk.run_limited(&orrery_base::World::quiet(), limit, |cx| async move {
+            let done = disk.run_limited(&orrery_base::SimHooks::quiet(), limit, |cx| async move {
                 crate::pages_disk::checkpoint(&cx, &sharer, VecRun::default(), &[]).await.unwrap();
                 sharer.shrink(&cx, 0).await.unwrap();
             });

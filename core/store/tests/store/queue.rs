@@ -5,8 +5,8 @@
 use crate::txn_support::{Disk, Driver, each_seed};
 use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Transaction};
 use orrery_base::rng::Rng;
-use orrery_base::world::Plant;
-use orrery_base::{Cx, Result, TreeId, World};
+use orrery_base::sim_hooks::InjectedBug;
+use orrery_base::{Cx, Result, SimHooks, TreeId};
 use orrery_store::{Store, StoreOptions, Txn, TxnOptions};
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -81,14 +81,14 @@ fn change(txn: &Txn, rows: &mut Rows, next: &mut u32, rng: &mut Rng) {
 }
 
 #[allow(clippy::disallowed_methods, reason = "which bug to plant is asked of the environment")]
-fn planted() -> Option<Plant> {
+fn injected() -> Option<InjectedBug> {
     let wanted = std::env::var("TXN_PLANT").ok()?;
-    Plant::ALL.iter().find(|it| it.1 == wanted).map(|it| it.0)
+    InjectedBug::ALL.iter().find(|it| it.1 == wanted).map(|it| it.0)
 }
 
-fn world(seed: u64) {
+fn hooks(seed: u64) {
     let mut rng = Rng::fork(seed, "queue");
-    let hooks = World::simulated(seed, *rng.pick(&[0, 200]), planted());
+    let hooks = SimHooks::simulated(seed, *rng.pick(&[0, 200]), injected());
     let mut driver = Driver::new(Disk::default(), seed, hooks);
     driver.block_on(move |cx| async move {
         let options = StoreOptions {
@@ -138,7 +138,7 @@ fn world(seed: u64) {
 /// However many rows are gone, a scan passes over them in one step, not in ever more.
 #[test]
 fn a_gap_stays_one() {
-    let hooks = World::simulated(0, 0, None);
+    let hooks = SimHooks::simulated(0, 0, None);
     let mut driver = Driver::new(Disk::default(), 0, hooks.clone());
     driver.block_on(move |cx| async move {
         let store =
@@ -163,5 +163,5 @@ fn a_gap_stays_one() {
 
 #[test]
 fn scans_pass_over_gaps_and_over_nothing_else() {
-    each_seed(60, world);
+    each_seed(60, hooks);
 }

@@ -5,7 +5,7 @@
 use crate::txn_support::{Disk, Driver, each_seed};
 use orrery_base::kv::{Flow, KeyRange, Lookup, ReadMode, RowRef, RowSink, Savepoint, Transaction};
 use orrery_base::rng::Rng;
-use orrery_base::{Cx, Result, Timestamp, TreeId, World};
+use orrery_base::{Cx, Result, SimHooks, Timestamp, TreeId};
 use orrery_store::{Store, StoreOptions, Txn, TxnOptions};
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -99,7 +99,7 @@ async fn one_txn(
     for _ in 0..rng.range(100..700) {
         let tree = *rng.pick(&TREES);
         match rng.below(60) {
-            0 => txn.relieve(cx).await.unwrap(),
+            0 => txn.spill_writes(cx).await.unwrap(),
             1 => {
                 txn.begin_statement().unwrap();
                 at_statement = state.clone();
@@ -230,13 +230,14 @@ async fn check(
     Outcome::Checked
 }
 
-fn world(seed: u64) {
+fn hooks(seed: u64) {
     let mut rng = Rng::fork(seed, "spill");
     let options = options(&mut rng);
     let (mut disk, mut state) = (Disk::default(), State::new());
     let mut commits = Vec::new();
     for round in 0..3 {
-        let mut driver = Driver::new(disk, seed * 31 + round, World::simulated(seed * 10 + round, 10, None));
+        let mut driver =
+            Driver::new(disk, seed * 31 + round, SimHooks::simulated(seed * 10 + round, 10, None));
         let store = open(&mut driver, options.clone());
         let (it, then, kept, fork) =
             (store.clone(), state.clone(), std::mem::take(&mut commits), Rng::new(rng.next_u64()));
@@ -253,14 +254,14 @@ fn world(seed: u64) {
         (state, commits) = (after, made);
         disk = driver.disk.crash(&mut rng, 50);
     }
-    let mut driver = Driver::new(disk, seed, World::quiet());
+    let mut driver = Driver::new(disk, seed, SimHooks::quiet());
     let store = open(&mut driver, options);
     driver.block_on(move |cx| check(cx, store, state, commits, rng));
 }
 
 #[test]
 fn what_leaves_memory_is_read_committed_and_recovered() {
-    each_seed(25, world);
+    each_seed(25, hooks);
 }
 
 /// A transaction of some hundred pieces, which are merged in tiers: its own reads, statements and savepoints against the model, then
@@ -282,7 +283,7 @@ async fn many_pieces(cx: Cx, store: Arc<Store>, mut rng: Rng) -> Outcome {
                 state.entry(tree).or_default().insert(key, value);
             }
         }
-        txn.relieve(&cx).await.unwrap();
+        txn.spill_writes(&cx).await.unwrap();
         match piece {
             100 => savepoint = Some((txn.savepoint(), state.clone())),
             // Long after the merges that put it together with what came before.
@@ -316,16 +317,16 @@ fn hundreds_of_pieces_are_merged_in_tiers() {
             spill_piece_count_max: count,
             ..StoreOptions::default()
         };
-        let world = World::simulated(7, 0, None);
-        let mut driver = Driver::new(Disk::default(), 7, world.clone());
+        let hooks = SimHooks::simulated(7, 0, None);
+        let mut driver = Driver::new(Disk::default(), 7, hooks.clone());
         let store = open(&mut driver, options.clone());
         let (it, rng) = (store.clone(), Rng::new(count as u64));
         let Outcome::Done(state, commits) = driver.block_on(move |cx| many_pieces(cx, it, rng)) else {
             panic!("a history")
         };
         let (pieces, merged) = (
-            world.probe_count("spill: a piece of a write set"),
-            world.probe_count("spill: pieces became one"),
+            hooks.probe_count("spill: a piece of a write set"),
+            hooks.probe_count("spill: pieces became one"),
         );
         assert!(pieces >= 400, "{pieces} pieces");
         // Each merge takes `count` away and gives one: what is left over, or was rolled back, is few of each tier.
@@ -336,7 +337,7 @@ fn hundreds_of_pieces_are_merged_in_tiers() {
         driver.block_on(move |cx| check(cx, it, then, commits, Rng::new(1)));
         drop(store);
         let disk = driver.disk.crash(&mut Rng::new(3), 0);
-        let mut driver = Driver::new(disk, 8, World::quiet());
+        let mut driver = Driver::new(disk, 8, SimHooks::quiet());
         let store = open(&mut driver, options);
         driver.block_on(move |cx| check(cx, store, state, Vec::new(), Rng::new(2)));
     }
@@ -349,7 +350,7 @@ async fn awaited_page(cx: Cx, store: Arc<Store>) -> Outcome {
         let txn = store.begin(TxnOptions::default()).unwrap();
         numbers.for_each(|number| txn.put(TREES[0], &key_of(number), &[7; 1000]).unwrap());
         if spills {
-            txn.relieve(cx).await.unwrap();
+            txn.spill_writes(cx).await.unwrap();
         }
         txn.commit(cx).await.unwrap();
     }
@@ -381,7 +382,7 @@ fn a_page_that_a_read_waits_for_is_not_freed() {
         spill_bytes_min: 1,
         ..StoreOptions::default()
     };
-    let mut driver = Driver::new(Disk::default(), 5, World::quiet());
+    let mut driver = Driver::new(Disk::default(), 5, SimHooks::quiet());
     let store = open(&mut driver, options);
     driver.block_on(move |cx| awaited_page(cx, store));
 }
@@ -390,7 +391,7 @@ fn a_page_that_a_read_waits_for_is_not_freed() {
 async fn long_values_of_the_past(cx: Cx, store: Arc<Store>) -> Outcome {
     let txn = store.begin(TxnOptions::default()).unwrap();
     (0..10).for_each(|number| txn.put(TREES[0], &key_of(number), &[7; 100_000]).unwrap());
-    txn.relieve(&cx).await.unwrap();
+    txn.spill_writes(&cx).await.unwrap();
     let at = txn.commit(&cx).await.unwrap();
     let past = store.begin_at(&cx, at).await.unwrap();
     let mut load_count = 0;
@@ -419,7 +420,7 @@ fn a_long_value_of_the_past_is_loaded_once() {
         history_micros: 3_600_000_000,
         ..StoreOptions::default()
     };
-    let mut driver = Driver::new(Disk::default(), 6, World::quiet());
+    let mut driver = Driver::new(Disk::default(), 6, SimHooks::quiet());
     let store = open(&mut driver, options);
     driver.block_on(move |cx| long_values_of_the_past(cx, store));
 }

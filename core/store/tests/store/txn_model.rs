@@ -7,8 +7,8 @@ use orrery_base::kv::{
     Flow, Isolation, KeyRange, Lookup, ReadMode, RowLock, RowRef, RowSink, Transaction, Wait,
 };
 use orrery_base::rng::Rng;
-use orrery_base::world::Plant;
-use orrery_base::{Cx, Result, SqlState, Timestamp, TreeId, World};
+use orrery_base::sim_hooks::InjectedBug;
+use orrery_base::{Cx, Result, SimHooks, SqlState, Timestamp, TreeId};
 use orrery_store::{Durability, Store, StoreOptions, Txn, TxnOptions};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -146,7 +146,7 @@ async fn one_txn(cx: &Cx, store: &Arc<Store>, history: &Mutex<History>, rng: &mu
         let mark = txn.savepoint();
         let size = if rng.chance(1, 20) { 5000 } else { rng.below(80) as usize };
         if rng.chance(1, 4) {
-            txn.relieve(cx).await?;
+            txn.spill_writes(cx).await?;
         }
         let value = (!rng.chance(1, 4)).then(|| [&marker.to_be_bytes()[..], &vec![7; size]].concat());
         match &value {
@@ -238,22 +238,22 @@ fn open(driver: &mut Driver<Outcome>, options: StoreOptions) -> Arc<Store> {
 }
 
 /// The planted bug that the environment names, to see that this model catches it. Only with the feature
-/// `orrery-base/plants`.
+/// `orrery-base/injected_bugs`.
 #[allow(clippy::disallowed_methods, reason = "which bug to plant is asked of the environment")]
-fn planted() -> Option<Plant> {
+fn injected() -> Option<InjectedBug> {
     let wanted = std::env::var("TXN_PLANT").ok()?;
-    let plant = Plant::ALL.iter().find(|it| it.1 == wanted);
-    Some(plant.expect("a planted bug of this name").0)
+    let bug = InjectedBug::ALL.iter().find(|it| it.1 == wanted);
+    Some(bug.expect("a planted bug of this name").0)
 }
 
 /// Four lives of a database; one that is in memory ends none of them by a crash.
-fn world(seed: u64, in_memory: bool) {
+fn hooks(seed: u64, in_memory: bool) {
     let mut rng = Rng::fork(seed, "world");
     let options = StoreOptions { in_memory, ..options(&mut rng) };
     let history = Arc::new(Mutex::new(History::default()));
     let mut disk = Disk::default();
     for round in 0..4 {
-        let hooks = World::simulated(seed * 10 + round, 20, planted());
+        let hooks = SimHooks::simulated(seed * 10 + round, 20, injected());
         let mut driver = Driver::new(disk, seed * 31 + round, hooks);
         let store = open(&mut driver, options.clone());
         check_recovered(&mut driver, &store, &history);
@@ -284,17 +284,17 @@ fn world(seed: u64, in_memory: bool) {
             false => driver.disk.crash(&mut rng, [0, 50, 100][round as usize % 3]),
         };
     }
-    let mut driver = Driver::new(disk, seed, World::quiet());
+    let mut driver = Driver::new(disk, seed, SimHooks::quiet());
     let store = open(&mut driver, options);
     check_recovered(&mut driver, &store, &history);
 }
 
 #[test]
 fn acknowledged_commits_survive_and_snapshots_are_exact() {
-    each_seed(60, |seed| world(seed, false));
+    each_seed(60, |seed| hooks(seed, false));
 }
 
 #[test]
 fn a_database_in_memory_has_no_log_and_its_file_is_whole() {
-    each_seed(20, |seed| world(seed, true));
+    each_seed(20, |seed| hooks(seed, true));
 }

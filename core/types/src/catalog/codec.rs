@@ -48,7 +48,7 @@ use crate::catalog::{
 };
 use crate::datum::{Datum, Interval};
 use crate::numeric::Numeric;
-use crate::{Fitted, SqlType};
+use crate::{SqlType, Typmod};
 use orrery_base::{Error, Result, TreeId};
 
 mod access;
@@ -402,7 +402,7 @@ impl Writer {
             SqlType::Array(element) => self.ty(element.ty()),
             SqlType::Record(id) | SqlType::Enum(id) => self.u32(id),
             SqlType::TextBacked(own) => self.u32(own.code()),
-            SqlType::Fitted(fitted) => {
+            SqlType::Typmod(fitted) => {
                 let (tag, precision, scale) = fitted.parts();
                 self.0.push(tag);
                 self.0.extend_from_slice(&precision.to_le_bytes());
@@ -593,7 +593,7 @@ impl<'a> Reader<'a> {
                 let [tag] = self.array()?;
                 let (precision, scale) =
                     (u16::from_le_bytes(self.array()?), i16::from_le_bytes(self.array()?));
-                SqlType::Fitted(Fitted::of_parts(tag, precision, scale).ok_or_else(damaged)?)
+                SqlType::Typmod(Typmod::of_parts(tag, precision, scale).ok_or_else(damaged)?)
             }
             24 => SqlType::Record(self.u32()?),
             25 => SqlType::Enum(self.u32()?),

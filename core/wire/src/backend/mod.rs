@@ -3,9 +3,9 @@
 //! Statements that come together (one Query, or all up to a Sync) are one transaction. One that is known to come alone commits by
 //! itself, which is the engine's shortest way; others get an implicit block, which [`Backend::end_round`] ends.
 
+mod attached;
 mod copy;
 mod extended;
-mod joined;
 mod results;
 mod statement;
 
@@ -165,7 +165,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
     async fn converse(&mut self) -> Result<()> {
         let mut body = Vec::new();
         self.end_round().await?;
-        if self.settings.is_joined {
+        if self.settings.is_attached {
             return Box::pin(self.answer_calls()).await;
         }
         loop {

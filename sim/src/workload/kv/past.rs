@@ -1,6 +1,6 @@
 //! Transactions that read the past: at one time, or all versions of a period.
 
-use super::{Client, Shared, note_error};
+use super::{Client, Shared, record_error};
 use crate::history::{Key, Outcome, Statement, TxnRecord};
 use crate::workload::rows;
 use orrery_base::kv::{Isolation, KeyRange, Period, RowVersion, Transaction};
@@ -20,7 +20,7 @@ pub(super) async fn run(cx: Cx, shared: Arc<Shared>, session: u64, number: u64, 
     let at = Timestamp(rng.range(from.0..to.0 + 1));
     let txn = match shared.store.begin_at(&cx, at).await {
         Ok(txn) => txn,
-        Err(error) => return note_error(&shared, "begin at a time", &error),
+        Err(error) => return record_error(&shared, "begin at a time", &error),
     };
     let mut record = TxnRecord::new(number, session, Isolation::RepeatableRead);
     record.statements.push(Statement { snapshot: at, floor: Timestamp::ZERO });
@@ -37,7 +37,7 @@ pub(super) async fn run(cx: Cx, shared: Arc<Shared>, session: u64, number: u64, 
             _ => client.read_versions(tree, from, at).await,
         };
         if let Err(error) = read {
-            note_error(&client.shared, "read of the past", &error);
+            record_error(&client.shared, "read of the past", &error);
             break;
         }
     }
@@ -81,7 +81,7 @@ impl Client {
             record.statements.push(Statement { snapshot: at, floor: Timestamp::ZERO });
             record.outcome = Outcome::RolledBack;
             self.record = lock(&self.shared.log).history.begin(record);
-            self.note_range(tree, KeyRange::all(), found);
+            self.record_range(tree, KeyRange::all(), found);
             self.record = own;
         }
         Ok(())

@@ -55,7 +55,7 @@ impl Client {
         let answer = self.query(&format!("SELECT {COLUMNS} FROM t{table}"), vec![]).await?;
         let mut rows = self.rows(table, &answer);
         rows.sort_by_key(|row| row.id);
-        self.note_range(table, (0, i64::MAX), rows.iter().map(|row| (row.id, row.value)).collect());
+        self.record_range(table, (0, i64::MAX), rows.iter().map(|row| (row.id, row.value)).collect());
         Ok(rows)
     }
 }

@@ -42,7 +42,7 @@ impl Client {
         let copy = self.cx.run(self.session.copy_in(&prepared)).await?;
         let copy = self.cx.run(copy.write(line.into_bytes())).await?;
         self.tracked(copy.finish()).await?;
-        self.note_statement(floor)
+        self.record_statement(floor)
     }
 
     /// A snapshot may not be older than this.
@@ -53,7 +53,7 @@ impl Client {
         }
     }
 
-    fn note_statement(&mut self, floor: Timestamp) -> Result<()> {
+    fn record_statement(&mut self, floor: Timestamp) -> Result<()> {
         let Some(snapshot) = self.session.last_snapshot() else {
             return Err(Error::internal("a statement without a snapshot"));
         };
@@ -78,7 +78,7 @@ impl Client {
         if is_query && answer.row_count != answer.rows.len() as u64 {
             self.fail(format!("{} rows are counted as {}", answer.rows.len(), answer.row_count));
         }
-        self.note_statement(floor)?;
+        self.record_statement(floor)?;
         Ok(answer)
     }
 
@@ -123,12 +123,12 @@ impl Client {
 
     /// Runs a task and notes when it asks the store for a commit.
     pub(super) async fn tracked<T>(&self, task: Task<T>) -> T {
-        let world = self.cx.world();
+        let sim = self.cx.hooks();
         let mut running = std::pin::pin!(self.cx.run(task));
         std::future::poll_fn(|context| {
-            let before = world.probe_count(COMMIT_PROBE);
+            let before = sim.probe_count(COMMIT_PROBE);
             let answer = running.as_mut().poll(context);
-            if world.probe_count(COMMIT_PROBE) > before {
+            if sim.probe_count(COMMIT_PROBE) > before {
                 let history = &mut lock(&self.shared.log).history;
                 let order = history.commit_count;
                 history.commit_count += 1;

@@ -6,7 +6,7 @@ use crate::parts::lock::{Asker, Attempt, LockId, LockTable, WaitOutcome, row_mod
 use crate::sync::Arc;
 use crate::sync::atomic::{AtomicU64, Ordering};
 use orrery_base::kv::RowLock;
-use orrery_base::{TxnId, World};
+use orrery_base::{SimHooks, TxnId};
 use shuttle::thread;
 use std::task::Poll;
 
@@ -18,7 +18,7 @@ pub const WAITING: Model = Model { name: "waits", run: wait, wrong_forms: &[NO_R
 
 /// In this world transactions keep their row locks to themselves from the first one on.
 fn table() -> Arc<LockTable> {
-    Arc::new(LockTable::new(1 << 10, World::simulated(1, 1000, None)))
+    Arc::new(LockTable::new(1 << 10, SimHooks::simulated(1, 1000, None)))
 }
 
 /// As a transaction takes a lock.

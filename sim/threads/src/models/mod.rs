@@ -1,7 +1,7 @@
 //! The models: two or three threads each, over the core's own code.
 
+mod async_mutex;
 mod epochs;
-mod gate;
 mod locks;
 mod subtasks;
 
@@ -21,7 +21,8 @@ pub struct Model {
 }
 
 /// All of them.
-pub const MODELS: &[Model] = &[epochs::MODEL, gate::MODEL, locks::EXCLUSION, locks::WAITING, subtasks::MODEL];
+pub const MODELS: &[Model] =
+    &[epochs::MODEL, async_mutex::MODEL, locks::EXCLUSION, locks::WAITING, subtasks::MODEL];
 
 /// A thread that sleeps until it is woken, as a driver's does.
 struct Sleeper {

@@ -4,7 +4,7 @@ use super::{Model, block_on};
 use crate::parts::task::{SubTask, SubTaskBody, Task};
 use crate::sync::{Arc, Mutex, lock};
 use orrery_base::disk::{DiskOp, DiskReply};
-use orrery_base::{Result, World};
+use orrery_base::{Result, SimHooks};
 use shuttle::thread;
 use std::mem::ManuallyDrop;
 use std::task::Poll;
@@ -27,7 +27,7 @@ fn part(number: u64) -> SubTaskBody<u64> {
 fn run(wrong: Option<&'static str>) {
     let offered: Arc<Mutex<Vec<SubTask>>> = Arc::default();
     let mut helper = None;
-    let mut task = Task::new(World::quiet(), |cx| async move { cx.join(vec![part(1), part(2)]).await });
+    let mut task = Task::new(SimHooks::quiet(), |cx| async move { cx.join(vec![part(1), part(2)]).await });
     let answer: Result<Vec<u64>> = block_on(|waker| {
         let answer = task.poll(waker, 1);
         lock(&offered).extend(task.take_subtasks());

@@ -33,7 +33,7 @@ impl Binder<'_> {
             return Ok(notice);
         }
         if let Some(note) = &create.note {
-            return self.note_index(&table, name.as_ref(), note);
+            return self.record_index(&table, name.as_ref(), note);
         }
         let index = self.new_index(&table, name.as_ref(), create)?;
         let mut all = vec![(table.clone(), index)];
@@ -56,7 +56,7 @@ impl Binder<'_> {
     }
 
     /// An index of a method that is not built. Errors: 42703.
-    fn note_index(
+    fn record_index(
         &mut self,
         table: &Arc<Table>,
         name: Option<&ast::Name>,
@@ -204,7 +204,7 @@ impl Binder<'_> {
     }
 
     /// Tells the planner what the hidden columns of a table that is scanned are of. `ids`: of all its columns.
-    pub(crate) fn note_hidden(&mut self, table: &Arc<Table>, ids: &[ColumnId]) -> Result<()> {
+    pub(crate) fn record_hidden(&mut self, table: &Arc<Table>, ids: &[ColumnId]) -> Result<()> {
         for (ordinal, expr) in self.hidden_exprs(table)? {
             let over_ids = |at: usize| Some(Expr::Column { id: ids[at], ty: table.columns[at].ty });
             self.statement.hidden.push((ids[ordinal], expr.replace_columns(&over_ids)));

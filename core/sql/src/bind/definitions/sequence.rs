@@ -8,8 +8,8 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, Scalar, sequence_function};
 use orrery_parse::ast::{self, ExprKind, Name, SequenceOptions};
-use orrery_plan::live::LiveSource;
 use orrery_plan::logical::{ColumnId, Logical};
+use orrery_plan::virtual_table::VirtualTable;
 use orrery_types::catalog::Sequence;
 use orrery_types::catalog::access::{ObjectKind, Privileges};
 use orrery_types::datum::Datum;
@@ -225,7 +225,7 @@ impl Binder<'_> {
         let is_it = self.operator("=", vec![(self.column_expr(columns[0]), 0), (wanted, 0)], 0)?;
         let fields = view.columns.iter().zip(&columns).skip(1).map(|((name, ty), id)| (*name, *id, *ty));
         let scope = crate::bind::queries::from::named(shown, fields, renamed)?;
-        let input = Box::new(Logical::Live { source: LiveSource::View(view), columns });
+        let input = Box::new(Logical::VirtualScan { source: VirtualTable::View(view), columns });
         // The rows of the other sequences are not for the statement's conditions.
         Ok((Logical::Filter { input, predicates: vec![is_it] }.barrier(), scope))
     }

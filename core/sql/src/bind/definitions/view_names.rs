@@ -24,7 +24,7 @@ pub(crate) struct NamedRelation {
 
 impl Binder<'_> {
     /// A query names a relation: noted where a view's own text is read.
-    pub(crate) fn note_name(&mut self, name: &Name, id: u32, has_alias: bool) {
+    pub(crate) fn record_name(&mut self, name: &Name, id: u32, has_alias: bool) {
         if let Some(names) = self
             .found
             .in_from

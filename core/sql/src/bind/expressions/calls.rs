@@ -242,7 +242,7 @@ impl Binder<'_> {
             self.require_usage(&function.name)?;
             self.require(function.id, ObjectKind::Function, Privileges::EXECUTE)?;
             self.name_relation(function.id, &function.name);
-            self.note_name(name, function.id, true);
+            self.record_name(name, function.id, true);
         }
         self.call_of(function, &places, args, standing, spreads, at).map(Some)
     }

@@ -120,7 +120,7 @@ impl Binder<'_> {
         let parameter = self.untyped(&expr);
         let coerced = self.convert(expr, target, context, at)?;
         if let Some(index) = parameter {
-            self.note_asked(index, target);
+            self.record_asked(index, target);
         }
         Ok(coerced)
     }
@@ -159,7 +159,7 @@ impl Binder<'_> {
         {
             return self.coerce_texts(expr, element, at);
         }
-        if let SqlType::Fitted(fitted) = target {
+        if let SqlType::Typmod(fitted) = target {
             let plain = self.coerce(expr, fitted.layout(), context, at)?;
             let explicit = context == CastContext::Explicit;
             return self.fold(Expr::Cast { input: Box::new(plain), ty: target, explicit, position: at });
@@ -224,7 +224,7 @@ impl Binder<'_> {
                 .with_hint("You will need to rewrite or cast the expression.")
                 .at(at));
         }
-        self.note_assigned(&expr);
+        self.record_assigned(&expr);
         self.coerce(expr, target, CastContext::Assignment, at)
     }
 

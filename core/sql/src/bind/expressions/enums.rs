@@ -139,7 +139,7 @@ impl Binder<'_> {
     }
 
     /// Keeps the order of a row value that becomes a column, where its type does not tell it.
-    pub(crate) fn note_row_order(&mut self, column: ColumnId, value: &Expr) {
+    pub(crate) fn record_row_order(&mut self, column: ColumnId, value: &Expr) {
         if value.ty() == SqlType::Record(0)
             && self.has_enums()
             && let Ok(order) = self.order_of(value)

@@ -512,7 +512,7 @@ impl Binder<'_> {
             return Err(Error::unsupported("NULLIF of a volatile expression").at(at));
         }
         let equal = self.operator("=", vec![(first.clone(), at_a), (second.clone(), at_b)], at)?;
-        self.note_shown(shown);
+        self.record_shown(shown);
         let first = self.compared_as(first, second.ty(), at_a)?;
         let ty = first.ty();
         let null = Expr::Literal { value: Datum::Null, ty };

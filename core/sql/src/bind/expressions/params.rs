@@ -176,28 +176,28 @@ impl Binder<'_> {
     }
 
     /// A window is about to be defined.
-    pub(crate) fn note_window(&self) {
+    pub(crate) fn record_window(&self) {
         if self.parameters.types.contains(&SqlType::Unknown) {
             self.parameters.uses.has_windows.set(true);
         }
     }
 
     /// A value that is about to be assigned.
-    pub(crate) fn note_assigned(&self, expr: &Expr) {
+    pub(crate) fn record_assigned(&self, expr: &Expr) {
         if let Some(index) = self.untyped(expr) {
             self.parameters.uses.used(index, ParamUse::Assigned);
         }
     }
 
     /// A parameter whose type a result shows: it is what the program gave, whatever it was compared with.
-    pub(crate) fn note_shown(&self, parameter: Option<usize>) {
+    pub(crate) fn record_shown(&self, parameter: Option<usize>) {
         if let Some(index) = parameter {
             self.parameters.uses.with(index, |it| it.1 = ParamUse::Shown);
         }
     }
 
     /// Operands for which this operator was found.
-    pub(crate) fn note_beside(&self, function: &Scalar, args: &[(Expr, u32)]) {
+    pub(crate) fn record_beside(&self, function: &Scalar, args: &[(Expr, u32)]) {
         let ([(a, _), (b, _)], [left, right]) = (args, function.args) else { return };
         let (index, known) = match (self.untyped(a), self.untyped(b)) {
             (Some(index), None) => (index, b),

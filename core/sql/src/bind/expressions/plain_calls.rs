@@ -62,7 +62,7 @@ impl Binder<'_> {
             return self.coerce(arg, ty, CastContext::Explicit, at_arg);
         }
         if let ("pg_typeof", [(arg, _)]) = (name.text.as_str(), bound.as_slice()) {
-            self.note_shown(self.untyped(arg));
+            self.record_shown(self.untyped(arg));
         }
         if let ("pg_typeof", [(Expr::Literal { ty: SqlType::Unknown, .. }, _)]) =
             (name.text.as_str(), bound.as_slice())

@@ -231,7 +231,7 @@ impl Binder<'_> {
         as_char(&args, &mut types);
         match choose(functions::scalars(op), &types, true) {
             Choice::One(function) => {
-                self.note_beside(function, &args);
+                self.record_beside(function, &args);
                 self.call(function, args, at)
             }
             Choice::None | Choice::Ambiguous if types == [SqlType::Unknown; 2] && is_comparison(op) => {

@@ -2,7 +2,7 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::queries::scope::Scope;
-use crate::system::{LIVE_SCHEMA, live_view};
+use crate::system::{SYSTEM_VIEW_SCHEMA, system_view};
 use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Alias, ExprKind, Name, Select, SelectItem, SetExpr, TableExpr};
@@ -44,7 +44,8 @@ impl Binder<'_> {
             "pg_database_size" => expr(ExprKind::Number("0".to_owned())),
             _ => cast(cast(argument, SqlType::Reg(Reg::Class)), SqlType::Int8),
         };
-        let view = live_view(LIVE_SCHEMA, VIEW).ok_or_else(|| Error::internal("no relation of sizes"))?;
+        let view =
+            system_view(SYSTEM_VIEW_SCHEMA, VIEW).ok_or_else(|| Error::internal("no relation of sizes"))?;
         // No name of the argument's can mean a column of the view: these have names that cannot be written.
         let hidden = |column: &str| Name { text: format!("\u{1}{column}"), at };
         let shown = |column: &str| expr(ExprKind::Column { table: None, name: hidden(column) });
@@ -53,7 +54,7 @@ impl Binder<'_> {
             columns: view.columns.iter().map(|column| hidden(column.0)).collect(),
         };
         let from = TableExpr::Table {
-            name: Name { text: names::written(LIVE_SCHEMA, VIEW), at },
+            name: Name { text: names::written(SYSTEM_VIEW_SCHEMA, VIEW), at },
             alias: Some(alias),
             only: false,
         };

@@ -232,7 +232,7 @@ impl Binder<'_> {
         spec: Resolved,
         at: u32,
     ) -> Result<(Vec<Expr>, Vec<(Expr, bool, bool)>, (WindowCall, Option<SqlType>))> {
-        self.note_window();
+        self.record_window();
         // Arguments first, as PostgreSQL: they may give parameters their types.
         let frame = self.frame(scope, None, &[], at)?;
         let (mut call, back) = match own {

@@ -151,18 +151,18 @@ impl Binder<'_> {
         if let Some(found) = self.bind_written(name, shown, renamed)? {
             return Ok(self.with_number(name, found));
         }
-        if let Some(view) = self.live_view(name) {
-            return self.bind_live_view(view, shown, renamed);
+        if let Some(view) = self.system_view(name) {
+            return self.bind_system_view(view, shown, renamed);
         }
-        if let Some(view) = self.system_view(name)? {
-            let found = self.bind_system_view(view, shown, renamed)?;
+        if let Some(view) = self.catalog_view(name)? {
+            let found = self.bind_catalog_view(view, shown, renamed)?;
             return Ok(self.with_number(name, found));
         }
         if let Some(view) = self.catalog.view(&self.stored(&name.text)).cloned() {
             let is_locked = self.lock_of(shown).is_some();
             self.require_usage(&view.name)?;
             self.open_relation(view.id, is_locked)?;
-            self.note_name(name, view.id, alias.is_some());
+            self.record_name(name, view.id, alias.is_some());
             self.mark_inside(shown);
             let query = self.view_query(&view, name)?;
             let names = view.columns.iter().map(|column| column.name.clone()).collect();
@@ -177,7 +177,7 @@ impl Binder<'_> {
             return self.sequence_in_from(sequence, shown, renamed);
         }
         let table = self.table(name)?;
-        self.note_name(name, table.id.0, alias.is_some());
+        self.record_name(name, table.id.0, alias.is_some());
         self.name_relation(table.id.0, &table.name);
         self.check_populated(&table, name)?;
         let ids = self.table_columns(&table);
@@ -199,7 +199,7 @@ impl Binder<'_> {
             let number = Expr::Column { id: row_table, ty: SqlType::Reg(Reg::Oid) };
             return Ok((self.readable(&table, &ids, sample(root, sampled, key, number), false)?, scope));
         }
-        self.note_hidden(&table, &ids)?;
+        self.record_hidden(&table, &ids)?;
         let mut columns: Vec<(usize, ColumnId)> = ids.iter().copied().enumerate().collect();
         let marked = self.marked(&table, shown)?;
         columns.extend(marked.into_iter().chain(key).map(|key| (ROW_KEY, key)));

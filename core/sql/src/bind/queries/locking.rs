@@ -64,7 +64,7 @@ impl Binder<'_> {
         let level = std::mem::take(&mut self.level);
         let scope = TableScope::new(self, &table, &shown.text);
         let key = self.column(SqlType::Bytea);
-        self.note_hidden(&table, &scope.ids)?;
+        self.record_hidden(&table, &scope.ids)?;
         let mut columns: Vec<_> = scope.ids.iter().copied().enumerate().collect();
         columns.push((ROW_KEY, key));
         let mut root = Logical::Scan { table: table.clone(), columns };

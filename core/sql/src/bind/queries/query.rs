@@ -369,7 +369,7 @@ impl Binder<'_> {
             _ => self.by_marker(kind, all, sides, types, fields, at)?,
         };
         for (from, column) in first.into_iter().zip(&query.output) {
-            self.note_row_order(*column, &self.column_expr(from));
+            self.record_row_order(*column, &self.column_expr(from));
         }
         Ok(query)
     }

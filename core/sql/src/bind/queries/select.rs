@@ -431,7 +431,7 @@ impl Binder<'_> {
         if self.with.is_part {
             return Ok((exprs, fields));
         }
-        self.note_returning(&exprs);
+        self.record_returning(&exprs);
         let exprs = exprs.into_iter().map(|expr| self.shown(expr)).collect::<Result<Vec<_>>>()?;
         fields.iter_mut().zip(&exprs).for_each(|(field, expr)| field.ty = expr.ty());
         Ok((exprs, fields))

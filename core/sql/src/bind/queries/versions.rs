@@ -8,8 +8,8 @@ use crate::bind::state::Level;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Alias, Name, SystemTime};
-use orrery_plan::live::{LiveSource, PERIOD_COLUMNS, TableVersions};
 use orrery_plan::logical::{ColumnId, Logical};
+use orrery_plan::virtual_table::{PERIOD_COLUMNS, TableVersions, VirtualTable};
 use orrery_types::CastContext;
 use orrery_types::SqlType;
 use std::rc::Rc;
@@ -25,8 +25,8 @@ impl Binder<'_> {
     ) -> Result<(Logical, Scope)> {
         self.count_relation(name.at)?;
         let is_other = self.with.names.iter().any(|cte| cte.definition.name.text == name.text)
-            || self.live_view(name).is_some()
-            || self.system_view(name)?.is_some()
+            || self.system_view(name).is_some()
+            || self.catalog_view(name)?.is_some()
             || self.catalog.view(&self.stored(&name.text)).is_some();
         if is_other {
             return Err(Error::unsupported("FOR SYSTEM_TIME of what is no table").at(name.at));
@@ -51,7 +51,8 @@ impl Binder<'_> {
         let period = period.map(|(name, id)| (name, *id, SqlType::Timestamptz));
         let shown = &alias.map_or_else(|| name.own(), |alias| alias.name.clone());
         let scope = named(shown, own.chain(period), alias.map_or(&[], |alias| &alias.columns))?;
-        let rows = Logical::Live { source: LiveSource::Versions(Arc::new(versions)), columns: ids.clone() };
+        let rows =
+            Logical::VirtualScan { source: VirtualTable::Versions(Arc::new(versions)), columns: ids.clone() };
         Ok((self.readable(&table, &ids, rows, false)?, scope))
     }
 

@@ -566,7 +566,7 @@ impl Binder<'_> {
             let (ids, row_table) = scope.ids.split_at(table.columns.len());
             return self.whole_table(table, ids, row_table[0], Some(key));
         }
-        self.note_hidden(table, &scope.ids)?;
+        self.record_hidden(table, &scope.ids)?;
         let columns = scope.ids.iter().copied().enumerate().chain([(ROW_KEY, key)]).collect();
         Ok(Logical::Scan { table: table.clone(), columns })
     }

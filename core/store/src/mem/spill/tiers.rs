@@ -76,7 +76,7 @@ impl Piece {
         // What is hungry has no tree yet.
         run.feed(pages, cx).await?;
         let trees = pages.spill(cx, &mut run).await?;
-        probe!(cx.world(), "spill: pieces became one");
+        probe!(cx.hooks(), "spill: pieces became one");
         Ok(Piece {
             trees,
             filter: run.filter,

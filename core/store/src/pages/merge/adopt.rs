@@ -50,7 +50,7 @@ impl TreeMerge<'_, '_> {
             next = stack.last_mut().and_then(Node::take_child);
         }
         self.timestamp_max = self.timestamp_max.max(lone.timestamp);
-        probe!(self.writer.cx().world(), "checkpoint: leaves of a large transaction adopted");
+        probe!(self.writer.cx().hooks(), "checkpoint: leaves of a large transaction adopted");
         self.run.pass_lone_tree();
         if self.run.is_hungry() {
             self.run.feed(self.writer.store(), self.writer.cx()).await?;

@@ -5,7 +5,7 @@
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult, FileId};
 use orrery_base::rng::Rng;
 use orrery_base::task::{BoxFuture, IoRequest, Task};
-use orrery_base::{AlignedBuf, Cx, Error, PagePtr, Result, Timestamp, TreeId, World};
+use orrery_base::{AlignedBuf, Cx, Error, PagePtr, Result, SimHooks, Timestamp, TreeId};
 use orrery_store::pages::{
     CheckpointReport, HistoryPlan, PageStore, PageStoreOptions, RunCursor, RunEntry, StoreState, TreeGet,
     TreeVersion,
@@ -122,14 +122,14 @@ impl MemDisk {
     /// Runs a task to its end, or until `op_count_max` requests were performed (then it is dropped: `None`).
     pub fn run_limited<T, F>(
         &mut self,
-        world: &Arc<World>,
+        hooks: &Arc<SimHooks>,
         op_count_max: u64,
         body: impl FnOnce(Cx) -> F,
     ) -> Option<T>
     where
         F: Future<Output = T> + Send + 'static,
     {
-        let mut task = Task::new(world.clone(), body);
+        let mut task = Task::new(hooks.clone(), body);
         let mut waiting: Vec<IoRequest> = Vec::new();
         let mut idle = 0;
         loop {
@@ -171,8 +171,8 @@ impl MemDisk {
     where
         F: Future<Output = T> + Send + 'static,
     {
-        let world = if self.shorten { World::shortening() } else { World::quiet() };
-        self.run_limited(&world, u64::MAX, body).expect("not limited")
+        let hooks = if self.shorten { SimHooks::shortening() } else { SimHooks::quiet() };
+        self.run_limited(&hooks, u64::MAX, body).expect("not limited")
     }
 
     pub fn create(&mut self) -> Arc<PageStore> {
@@ -232,7 +232,12 @@ pub async fn checkpoint(
     let state = StoreState { commit_timestamp: Timestamp(timestamp), ..StoreState::default() };
     let before: BoxFuture<'_, Result<()>> = Box::pin(async { Ok::<(), Error>(()) });
     let history = &HistoryPlan::default();
-    let beside = orrery_store::pages::Beside { dropped_trees: dropped, history, annex: None, damage: None };
+    let beside = orrery_store::pages::Beside {
+        dropped_trees: dropped,
+        history,
+        checkpoint_metadata: None,
+        damage: None,
+    };
     store.checkpoint(cx, &mut run, beside, state, before).await
 }
 

@@ -7,7 +7,7 @@ pub mod sim;
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult, FileId};
 use orrery_base::rng::Rng;
 use orrery_base::task::{IoRequest, Task};
-use orrery_base::{AlignedBuf, Cx, World};
+use orrery_base::{AlignedBuf, Cx, SimHooks};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::sync::Arc;
@@ -166,17 +166,17 @@ pub struct Driver<T> {
     pub disk: Disk,
     pub rng: Rng,
     pub now: u64,
-    pub world: Arc<World>,
+    pub hooks: Arc<SimHooks>,
     tasks: Vec<Running<T>>,
     requests: Vec<IoRequest>,
     pub step_count: u64,
 }
 
 impl<T> Driver<T> {
-    pub fn new(disk: Disk, seed: u64, world: Arc<World>) -> Self {
+    pub fn new(disk: Disk, seed: u64, hooks: Arc<SimHooks>) -> Self {
         let rng = Rng::fork(seed, "driver");
         let (tasks, requests) = (Vec::new(), Vec::new());
-        Driver { disk, rng, now: 1_700_000_000_000_000, world, tasks, requests, step_count: 0 }
+        Driver { disk, rng, now: 1_700_000_000_000_000, hooks, tasks, requests, step_count: 0 }
     }
 
     pub fn spawn<F>(&mut self, body: impl FnOnce(Cx) -> F) -> usize
@@ -184,7 +184,7 @@ impl<T> Driver<T> {
         F: Future<Output = T> + Send + 'static,
     {
         let flag = Arc::new(Flag(AtomicBool::new(true)));
-        let task = Some(Task::new(self.world.clone(), body));
+        let task = Some(Task::new(self.hooks.clone(), body));
         self.tasks.push(Running { task, flag, answer: None, is_background: false });
         self.tasks.len() - 1
     }
@@ -296,11 +296,11 @@ impl<T> Driver<T> {
 
 /// Runs a world for each of so many seeds from 0 on, or for those that the environment names.
 #[allow(clippy::disallowed_methods, reason = "which seeds to run is asked of the environment")]
-pub fn each_seed(count: u64, world: impl Fn(u64) + std::panic::RefUnwindSafe) {
+pub fn each_seed(count: u64, hooks: impl Fn(u64) + std::panic::RefUnwindSafe) {
     let told = |name| std::env::var(name).ok().and_then(|it| it.parse().ok());
     let (first, count) = (told("TXN_SEED").unwrap_or(0), told("TXN_SEEDS").unwrap_or(count));
     for seed in first..first + count {
-        let result = std::panic::catch_unwind(|| world(seed));
+        let result = std::panic::catch_unwind(|| hooks(seed));
         assert!(result.is_ok(), "seed {seed}: rerun with TXN_SEED={seed} TXN_SEEDS=1");
     }
 }

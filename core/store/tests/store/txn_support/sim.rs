@@ -2,7 +2,7 @@
 
 use super::{Disk, Driver};
 use orrery_base::rng::Rng;
-use orrery_base::{Cx, Result, SqlState, Timestamp, TreeId, World};
+use orrery_base::{Cx, Result, SimHooks, SqlState, Timestamp, TreeId};
 use orrery_store::kv::Map;
 use orrery_store::{Store, StoreOptions};
 use std::future::Future;
@@ -22,7 +22,7 @@ pub struct Sim(pub Driver<Answer>);
 
 impl Sim {
     pub fn new(disk: Disk, seed: u64) -> Self {
-        Sim(Driver::new(disk, seed, World::simulated(seed, 0, None)))
+        Sim(Driver::new(disk, seed, SimHooks::simulated(seed, 0, None)))
     }
 
     pub fn run<T: Send + 'static, F>(&mut self, body: impl FnOnce(Cx) -> F + Send + 'static) -> T

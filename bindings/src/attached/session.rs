@@ -8,7 +8,7 @@ use crate::stream::{Link, RowStream};
 use orrery_base::Result;
 use orrery_engine::{Cancel, Parser, Prepared, Tag};
 use orrery_types::datum::Datum;
-use orrery_wire::join::{Call, Codec, Executed, Source};
+use orrery_wire::attach::{Call, Codec, Executed, Source};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -59,11 +59,11 @@ impl Session {
                 RowStream::of_row(link.clone(), fields, values.as_deref(), format)?
             }
             Executed::Rows { fields, format, tag, handle } => {
-                let rows = Work::Joined(self.line()?.handle(handle).counted_in(self.open_block()));
+                let rows = Work::Attached(self.line()?.handle(handle).counted_in(self.open_block()));
                 RowStream::new(link.clone(), rows, (fields.into(), tag, format), self.id)
             }
         };
-        prepared.note_fields(stream.fields());
+        prepared.record_fields(stream.fields());
         Ok(Answer::Rows(stream))
     }
 

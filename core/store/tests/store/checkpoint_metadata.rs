@@ -3,7 +3,7 @@
 
 use crate::txn_support::sim::{small, started};
 use orrery_base::TreeId;
-use orrery_store::Annex;
+use orrery_store::CheckpointMetadata;
 use std::sync::{Arc, Mutex};
 
 const TREE: TreeId = TreeId(22);
@@ -11,7 +11,7 @@ const TREE: TreeId = TreeId(22);
 /// The bytes that are still to be written.
 struct Bytes(Mutex<Option<Vec<u8>>>);
 
-impl Annex for Bytes {
+impl CheckpointMetadata for Bytes {
     fn tree(&self) -> TreeId {
         TREE
     }
@@ -28,18 +28,21 @@ fn a_crash_takes_it_back_to_the_last_checkpoint() {
     let (mut sim, mut store) = started(small());
     for (round, len) in (0..).zip([10, 300_000, 1984, 50_000, 0, 7_u32]) {
         let bytes: Vec<u8> = (0..len).map(|at| (at % 251 + round) as u8).collect();
-        let annex = Arc::new(Bytes(Mutex::new(Some(bytes.clone()))));
-        store.set_annex(annex.clone());
+        let checkpoint_metadata = Arc::new(Bytes(Mutex::new(Some(bytes.clone()))));
+        store.set_checkpoint_metadata(checkpoint_metadata.clone());
         sim.checkpoint(&store).unwrap();
-        assert_eq!(annex.changed_bytes(), None);
+        assert_eq!(checkpoint_metadata.changed_bytes(), None);
         // A checkpoint for which it has nothing new leaves it as it is.
         sim.put(&store, round.into(), b"row").unwrap();
         sim.checkpoint(&store).unwrap();
-        *annex.0.lock().unwrap() = Some(b"lost".to_vec());
+        *checkpoint_metadata.0.lock().unwrap() = Some(b"lost".to_vec());
         sim = sim.crash(0);
         store = sim.open(small()).unwrap();
         let reader = store.clone();
-        assert!(sim.run(|cx| async move { reader.read_annex(&cx, TREE).await }).unwrap() == bytes, "{len}");
+        assert!(
+            sim.run(|cx| async move { reader.read_checkpoint_metadata(&cx, TREE).await }).unwrap() == bytes,
+            "{len}"
+        );
         sim.check(&store);
     }
 }

@@ -13,7 +13,7 @@ use crate::observe::CheckpointReason;
 use crate::pages::{Beside, Damage, HistoryPlan, RunCursor, RunEntry, StoreState};
 use crate::store::Store;
 use orrery_base::task::lock;
-use orrery_base::{Cx, Duty, Error, Result, SqlState, Timestamp, plant, probe};
+use orrery_base::{Cx, Duty, Error, Result, SqlState, Timestamp, injected_bug, probe};
 use std::sync::Arc;
 
 /// Damage that is still there, or there again, after so many attempts stays.
@@ -24,7 +24,7 @@ const REST_TICKS: u64 = 10;
 const PATIENCE_TICKS: u64 = 100;
 
 #[derive(Default)]
-pub(super) struct Mending {
+pub(super) struct Repairing {
     /// Damage was met, and may yet be mended.
     is_under_way: bool,
     /// It could not be, and nobody can take this node's place.
@@ -42,47 +42,47 @@ impl State {
 impl Store {
     /// Whether it is no use to try again what has failed so.
     pub(super) fn is_fatal(&self, replica: &Replica, error: &Error) -> bool {
-        self.is_poisoned() || error.duty() == Duty::Corrupt && !self.is_mending(&lock(&replica.state))
+        self.is_poisoned() || error.duty() == Duty::Corrupt && !self.is_repairing(&lock(&replica.state))
     }
 
     /// Or about to.
-    pub(super) fn is_mending(&self, state: &State) -> bool {
-        let has_hope = !state.mending.is_given_up || state.can_be_replaced();
-        state.mending.is_under_way || self.pages.is_suspect() && has_hope
+    pub(super) fn is_repairing(&self, state: &State) -> bool {
+        let has_hope = !state.repairing.is_given_up || state.can_be_replaced();
+        state.repairing.is_under_way || self.pages.is_suspect() && has_hope
     }
 
     /// Runs until the node halts.
-    pub(super) async fn mend_pages(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+    pub(super) async fn repair_pages(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
         loop {
             let begin = |state: &mut State| {
-                state.mending.is_under_way = self.is_mending(state);
-                state.mending.is_under_way.then_some(state.ticks)
+                state.repairing.is_under_way = self.is_repairing(state);
+                state.repairing.is_under_way.then_some(state.ticks)
             };
-            let begun = replica.until(Topic::Mend, begin).await?;
-            let mended = self.mend(cx, replica).await;
-            let is_hopeless = mended.as_ref().is_err_and(|it| it.duty() == Duty::Corrupt);
+            let begun = replica.until(Topic::Repair, begin).await?;
+            let repaired = self.repair(cx, replica).await;
+            let is_hopeless = repaired.as_ref().is_err_and(|it| it.duty() == Duty::Corrupt);
             if is_hopeless && lock(&replica.state).can_be_replaced() {
-                return mended;
+                return repaired;
             }
             // Readers of old snapshots may meet the same damage again and again: looking takes no more than half of the time.
             let end = replica.with(|state| {
-                state.mending.is_under_way = mended.is_err() && !is_hopeless;
-                state.mending.is_given_up = is_hopeless;
+                state.repairing.is_under_way = repaired.is_err() && !is_hopeless;
+                state.repairing.is_given_up = is_hopeless;
                 state.ticks + REST_TICKS.max(state.ticks - begun)
             });
-            replica.until(Topic::Mend, |state| (state.ticks >= end).then_some(())).await?;
+            replica.until(Topic::Repair, |state| (state.ticks >= end).then_some(())).await?;
         }
     }
 
     /// Errors: XX001 where there is no hope; the disk's, and 57P03, where there is.
-    async fn mend(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+    async fn repair(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
         let mut attempt_count = 0;
         while let Some(damage) = self.find_damage(cx).await? {
             if attempt_count == ATTEMPT_COUNT_MAX {
                 return Err(damage);
             }
             attempt_count += 1;
-            let _passage = self.checkpointing.enter().await;
+            let _guard = self.checkpointing.enter().await;
             self.refuse_if_closed()?;
             self.replace_lost_pages(cx, replica).await.map_err(|error| match error.duty() {
                 Duty::Corrupt => Error::corrupt(format!("{}, and {}", damage.message(), error.message())),
@@ -110,7 +110,7 @@ impl Store {
 
     /// Inside the checkpoints' gate.
     async fn replace_lost_pages(&self, cx: &Cx, replica: &Replica) -> Result<()> {
-        let damage = self.pages.survey(cx, self.annex.get().map(|it| it.tree())).await?;
+        let damage = self.pages.survey(cx, self.checkpoint_metadata.get().map(|it| it.tree())).await?;
         if damage.page_count == 0 {
             return Ok(());
         }
@@ -120,20 +120,20 @@ impl Store {
         if replica.has_unlogged_layers() {
             return Err(Error::corrupt("a snapshot waits to be written"));
         }
-        let since = match plant!(self.world, ReplicaMendsWithOldRows) {
+        let since = match injected_bug!(self.hooks, ReplicaRepairsWithOldRows) {
             true => self.history_since(),
             false => self.views.published(),
         };
         let borrowed = replica.borrow(damage.lost.iter().map(Range::of).collect(), since).await?;
         let end = lock(&replica.state).ticks + PATIENCE_TICKS;
         let has_reached = || self.views.published() >= borrowed.timestamp;
-        replica.until(Topic::Mend, |state| (has_reached() || state.ticks >= end).then_some(())).await?;
+        replica.until(Topic::Repair, |state| (has_reached() || state.ticks >= end).then_some(())).await?;
         if has_reached() {
             self.merge_borrowed(cx, &damage, &borrowed)
                 .await
                 .inspect_err(|it| self.poison_if_pages_are(it))?;
-            probe!(self.world, "replica: damaged pages are replaced");
-            lock(&replica.state).mending.page_count += damage.page_count;
+            probe!(self.hooks, "replica: damaged pages are replaced");
+            lock(&replica.state).repairing.page_count += damage.page_count;
         }
         Ok(())
     }
@@ -145,7 +145,8 @@ impl Store {
         let state =
             StoreState { group: group.map(|(old, new)| kept_for_a_part(old, new)).transpose()?, ..old };
         let history = HistoryPlan { to: new.commit_timestamp, ..HistoryPlan::default() };
-        let beside = Beside { dropped_trees: &[], history: &history, annex: None, damage: Some(damage) };
+        let beside =
+            Beside { dropped_trees: &[], history: &history, checkpoint_metadata: None, damage: Some(damage) };
         let mut run = BorrowedRun { rest: &borrowed.operations, timestamp: borrowed.timestamp };
         // What is applied is durable (G1).
         self.pages.checkpoint(cx, &mut run, beside, state, Box::pin(async { Ok(()) })).await?;

@@ -1,4 +1,4 @@
-//! `cargo xtask doors`: each language's interface is built, put into a clean environment, and walked there: the conformance script
+//! `cargo xtask bindings`: each language's interface is built, put into a clean environment, and walked there: the conformance script
 //! (whose transcript must be the golden one, byte for byte), its own tests, and its page in `docs`.
 
 pub mod c;
@@ -62,15 +62,15 @@ fn write(path: impl AsRef<Path>, text: &str) -> Result<(), Failure> {
 }
 
 /// Holds a door's transcript against the golden one.
-fn compare(door: &str, found: &str) -> Result<(), Failure> {
-    hold(door, found, TRANSCRIPT)
+fn compare(binding: &str, found: &str) -> Result<(), Failure> {
+    hold(binding, found, TRANSCRIPT)
 }
 
 /// Holds what a program printed against the file that says so.
-fn hold(door: &str, found: &str, golden: &str) -> Result<(), Failure> {
+fn hold(binding: &str, found: &str, golden: &str) -> Result<(), Failure> {
     let golden = read(golden)?;
     if found == golden {
-        println!("{door}: it printed what it must ({} lines)", golden.lines().count());
+        println!("{binding}: it printed what it must ({} lines)", golden.lines().count());
         return Ok(());
     }
     let mut lines = found.lines().zip(golden.lines()).enumerate();
@@ -78,7 +78,7 @@ fn hold(door: &str, found: &str, golden: &str) -> Result<(), Failure> {
         Some((line, (found, golden))) => format!("line {}: {found:?} instead of {golden:?}", line + 1),
         None => format!("{} lines instead of {}", found.lines().count(), golden.lines().count()),
     };
-    Err(Failure::new(format!("{door}: what it printed differs: {place}")))
+    Err(Failure::new(format!("{binding}: what it printed differs: {place}")))
 }
 
 /// The fenced blocks of a page whose opening line is ```` ```WORD ````.

@@ -3,11 +3,11 @@
 //! there then. They are read only, and a statement about the past has none of them.
 
 use super::{BOOL, TEXT};
-use orrery_plan::{Live, LiveView};
+use orrery_plan::{SystemView, SystemViewKind};
 use orrery_types::SqlType;
 
 /// The schema that they are in.
-pub const LIVE_SCHEMA: &str = "orrery";
+pub const SYSTEM_VIEW_SCHEMA: &str = "orrery";
 
 const INT8: SqlType = SqlType::Int8;
 const FLOAT8: SqlType = SqlType::Float8;
@@ -34,10 +34,10 @@ const SETTINGS: &[(&str, SqlType)] = &[
     ("pending_restart", BOOL),
 ];
 
-static LIVE_VIEWS: &[LiveView] = &[
-    LiveView {
-        what: Live::Checkpoints,
-        schema: LIVE_SCHEMA,
+static SYSTEM_VIEWS: &[SystemView] = &[
+    SystemView {
+        what: SystemViewKind::Checkpoints,
+        schema: SYSTEM_VIEW_SCHEMA,
         name: "checkpoints",
         columns: &[
             ("number", INT8),
@@ -53,9 +53,9 @@ static LIVE_VIEWS: &[LiveView] = &[
         ],
         row_estimate: 100.0,
     },
-    LiveView {
-        what: Live::Cluster,
-        schema: LIVE_SCHEMA,
+    SystemView {
+        what: SystemViewKind::Cluster,
+        schema: SYSTEM_VIEW_SCHEMA,
         name: "cluster",
         columns: &[
             ("node", SqlType::Int4),
@@ -69,16 +69,16 @@ static LIVE_VIEWS: &[LiveView] = &[
         ],
         row_estimate: 3.0,
     },
-    LiveView {
-        what: Live::CurrentSettings,
-        schema: LIVE_SCHEMA,
+    SystemView {
+        what: SystemViewKind::CurrentSettings,
+        schema: SYSTEM_VIEW_SCHEMA,
         name: "current_settings",
         columns: &[("name", TEXT), ("setting", TEXT)],
         row_estimate: 50.0,
     },
-    LiveView {
-        what: Live::Locks,
-        schema: LIVE_SCHEMA,
+    SystemView {
+        what: SystemViewKind::Locks,
+        schema: SYSTEM_VIEW_SCHEMA,
         name: "locks",
         columns: &[
             ("kind", TEXT),
@@ -93,9 +93,9 @@ static LIVE_VIEWS: &[LiveView] = &[
         ],
         row_estimate: 1000.0,
     },
-    LiveView {
-        what: Live::Memory,
-        schema: LIVE_SCHEMA,
+    SystemView {
+        what: SystemViewKind::Memory,
+        schema: SYSTEM_VIEW_SCHEMA,
         name: "memory",
         columns: &[
             ("name", TEXT),
@@ -106,23 +106,23 @@ static LIVE_VIEWS: &[LiveView] = &[
         ],
         row_estimate: 10.0,
     },
-    LiveView {
-        what: Live::RelationSizes,
-        schema: LIVE_SCHEMA,
+    SystemView {
+        what: SystemViewKind::RelationSizes,
+        schema: SYSTEM_VIEW_SCHEMA,
         name: "relation_sizes",
         columns: &[("oid", INT8), ("own_bytes", INT8), ("index_bytes", INT8), ("total_bytes", INT8)],
         row_estimate: 100.0,
     },
-    LiveView {
-        what: Live::Settings,
-        schema: LIVE_SCHEMA,
+    SystemView {
+        what: SystemViewKind::Settings,
+        schema: SYSTEM_VIEW_SCHEMA,
         name: "settings",
         columns: SETTINGS,
         row_estimate: 50.0,
     },
-    LiveView {
-        what: Live::Statements,
-        schema: LIVE_SCHEMA,
+    SystemView {
+        what: SystemViewKind::Statements,
+        schema: SYSTEM_VIEW_SCHEMA,
         name: "statements",
         columns: &[
             ("statement", TEXT),
@@ -146,9 +146,9 @@ static LIVE_VIEWS: &[LiveView] = &[
         ],
         row_estimate: 1000.0,
     },
-    LiveView {
-        what: Live::TreeStatistics,
-        schema: LIVE_SCHEMA,
+    SystemView {
+        what: SystemViewKind::TreeStatistics,
+        schema: SYSTEM_VIEW_SCHEMA,
         name: "tree_statistics",
         columns: &[
             ("relation", TEXT),
@@ -164,8 +164,8 @@ static LIVE_VIEWS: &[LiveView] = &[
         ],
         row_estimate: 100.0,
     },
-    LiveView {
-        what: Live::Sequences,
+    SystemView {
+        what: SystemViewKind::Sequences,
         schema: "pg_catalog",
         name: "pg_sequences",
         columns: &[
@@ -183,8 +183,8 @@ static LIVE_VIEWS: &[LiveView] = &[
         ],
         row_estimate: 50.0,
     },
-    LiveView {
-        what: Live::Settings,
+    SystemView {
+        what: SystemViewKind::Settings,
         schema: "pg_catalog",
         name: "pg_settings",
         columns: SETTINGS,
@@ -193,20 +193,20 @@ static LIVE_VIEWS: &[LiveView] = &[
 ];
 
 /// What a sequence's name means in FROM, before the one sequence is chosen. It has no name of its own.
-pub static SEQUENCE_POSITIONS: LiveView = LiveView {
-    what: Live::SequencePositions,
-    schema: LIVE_SCHEMA,
+pub static SEQUENCE_POSITIONS: SystemView = SystemView {
+    what: SystemViewKind::SequencePositions,
+    schema: SYSTEM_VIEW_SCHEMA,
     name: "",
     columns: &[("id", INT8), ("last_value", INT8), ("log_cnt", INT8), ("is_called", BOOL)],
     row_estimate: 10.0,
 };
 
 /// All of them. Their order gives them their numbers, so new ones go to the end.
-pub fn live_views() -> impl Iterator<Item = &'static LiveView> {
-    LIVE_VIEWS.iter().chain(super::tuning::VIEWS)
+pub fn system_views() -> impl Iterator<Item = &'static SystemView> {
+    SYSTEM_VIEWS.iter().chain(super::tuning::VIEWS)
 }
 
 /// The relation of this name.
-pub fn live_view(schema: &str, name: &str) -> Option<&'static LiveView> {
-    live_views().chain(super::activity::VIEWS).find(|it| it.schema == schema && it.name == name)
+pub fn system_view(schema: &str, name: &str) -> Option<&'static SystemView> {
+    system_views().chain(super::activity::VIEWS).find(|it| it.schema == schema && it.name == name)
 }

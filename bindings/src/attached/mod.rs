@@ -11,7 +11,7 @@ use line::Line;
 use orrery_base::task::lock;
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::served;
-use orrery_wire::join::{Call, client};
+use orrery_wire::attach::{Call, client};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};

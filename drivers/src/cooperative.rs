@@ -3,7 +3,7 @@
 //! - S1: background work gets its turn when a task ends, and whenever one waits for something other than the disk.
 //! - S2: the background task is polled until it waits, its requests performed: it is never left in the midst of one.
 //! - S3: a task that waits for what nobody is left to give (a row lock of a transaction whose owner is the caller) is
-//!   cancelled, and [`Turns::take_stuck`] says so, where a thread would sleep for ever.
+//!   cancelled, and [`CooperativeDriver::take_stuck`] says so, where a thread would sleep for ever.
 
 use crate::{Driver, run_loop};
 use orrery_base::Result;
@@ -18,7 +18,7 @@ use std::task::{Wake, Waker};
 const SLEEP_MICROS_MAX: Micros = 20_000;
 
 /// See the module's head.
-pub struct Turns {
+pub struct CooperativeDriver {
     inner: Arc<dyn Driver>,
     /// Taken out while it has its turn, so that it cannot begin a second one inside.
     background: Mutex<Option<Background>>,
@@ -43,10 +43,15 @@ impl Wake for Due {
     }
 }
 
-impl Turns {
+impl CooperativeDriver {
     /// Turns over `inner`.
     pub fn new(inner: Arc<dyn Driver>) -> Self {
-        Turns { inner, background: Mutex::default(), due: Arc::default(), is_stuck: AtomicBool::new(false) }
+        CooperativeDriver {
+            inner,
+            background: Mutex::default(),
+            due: Arc::default(),
+            is_stuck: AtomicBool::new(false),
+        }
     }
 
     /// Takes the background task. Its answer is forgotten.
@@ -61,7 +66,7 @@ impl Turns {
         lock(&self.background).is_none()
     }
 
-    /// When the background task wants its next turn although no task runs: the owner calls [`Turns::turn`] then.
+    /// When the background task wants its next turn although no task runs: the owner calls [`CooperativeDriver::turn`] then.
     pub fn wake_at(&self) -> Option<Micros> {
         lock(&self.background).as_ref().and_then(|it| it.wake_at)
     }
@@ -111,7 +116,7 @@ impl Turns {
     }
 }
 
-impl Driver for Turns {
+impl Driver for CooperativeDriver {
     fn perform(&self, op: DiskOp) -> DiskResult {
         self.inner.perform(op)
     }
@@ -144,7 +149,7 @@ impl Driver for Turns {
 }
 
 /// Runs a task under turns: what [`crate::run`] does.
-impl Turns {
+impl CooperativeDriver {
     /// As [`Driver::run`].
     pub fn run<T>(&self, task: Task<T>) -> T {
         run_loop(self, task, None, || {})
@@ -156,12 +161,12 @@ mod tests {
     use super::*;
     use crate::MemoryDriver;
     use orrery_base::disk::FileId;
-    use orrery_base::{AlignedBuf, Error, World};
+    use orrery_base::{AlignedBuf, Error, SimHooks};
     use std::task::Poll;
     use std::time::Duration;
 
-    fn turns() -> Turns {
-        Turns::new(Arc::new(MemoryDriver::new()))
+    fn turns() -> CooperativeDriver {
+        CooperativeDriver::new(Arc::new(MemoryDriver::new()))
     }
 
     #[test]
@@ -169,7 +174,7 @@ mod tests {
         let turns = turns();
         let (asked, done) = (Arc::new(Mutex::new(None::<Waker>)), Arc::new(AtomicBool::new(false)));
         let (ask, finished) = (asked.clone(), done.clone());
-        turns.adopt(Task::new(World::quiet(), move |cx| async move {
+        turns.adopt(Task::new(SimHooks::quiet(), move |cx| async move {
             let mut polled = false;
             std::future::poll_fn(|context| {
                 *lock(&ask) = Some(context.waker().clone());
@@ -182,7 +187,7 @@ mod tests {
         }));
         assert!(!done.load(Ordering::Acquire) && !turns.is_idle());
         let waker = asked.clone();
-        turns.run(Task::new(World::quiet(), move |_| async move {
+        turns.run(Task::new(SimHooks::quiet(), move |_| async move {
             lock(&waker).take().expect("the background waits").wake();
         }));
         assert!(done.load(Ordering::Acquire) && turns.is_idle());
@@ -191,7 +196,7 @@ mod tests {
     #[test]
     fn a_wait_for_nobody_is_cancelled_and_a_timer_is_slept_to() {
         let turns = turns();
-        let forever = Task::new(World::quiet(), |cx| async move {
+        let forever = Task::new(SimHooks::quiet(), |cx| async move {
             std::future::poll_fn(|context| {
                 cx.wake_on_cancel(context.waker());
                 cx.check_cancel().map_or_else(Poll::Ready, |()| Poll::Pending)
@@ -201,7 +206,7 @@ mod tests {
         assert_eq!(turns.run(forever).code().as_str(), "57014");
         assert!(turns.take_stuck() && !turns.take_stuck());
         let start = turns.now();
-        let timed = Task::new(World::quiet(), move |cx| async move {
+        let timed = Task::new(SimHooks::quiet(), move |cx| async move {
             std::future::poll_fn(|_| {
                 cx.wake_no_later_than(start + 3_000);
                 if cx.now() >= start + 3_000 { Poll::Ready(()) } else { Poll::Pending }
@@ -216,7 +221,7 @@ mod tests {
     fn a_long_sleep_can_be_cancelled() {
         let turns = turns();
         let start = turns.now();
-        let sleep = Task::new(World::quiet(), move |cx| async move {
+        let sleep = Task::new(SimHooks::quiet(), move |cx| async move {
             std::future::poll_fn(|context| {
                 cx.wake_on_cancel(context.waker());
                 cx.wake_no_later_than(start + 60_000_000);

@@ -57,7 +57,7 @@ macro_rules! variants {
             fn decode(reader: &mut orrery_sql::binary::Reader<'_>) -> Result<Self> {
                 match reader.u8()? {
                     $($number => Ok($name::$variant $({ $($field: Codec::decode(reader)?),* })?),)*
-                    _ => Err($crate::join::codec::malformed()),
+                    _ => Err($crate::attach::codec::malformed()),
                 }
             }
         }

@@ -16,14 +16,14 @@ const PIECE_BYTES: usize = 1984;
 const _: () = assert!(PIECE_BYTES <= INLINE_VALUE_BYTES_MAX);
 
 /// Who has such bytes. One checkpoint at a time asks.
-pub trait Annex: Send + Sync {
+pub trait CheckpointMetadata: Send + Sync {
     /// Where they lie.
     fn tree(&self) -> TreeId;
 
     /// All of them; `None` if those last written will do.
     fn changed_bytes(&self) -> Option<Vec<u8>>;
 
-    /// What [`Annex::changed_bytes`] gave last is durable.
+    /// What [`CheckpointMetadata::changed_bytes`] gave last is durable.
     fn written(&self);
 }
 
@@ -32,12 +32,12 @@ impl Store {
     ///
     /// # Panics
     /// When there is one already.
-    pub fn set_annex(&self, annex: Arc<dyn Annex>) {
-        assert!(self.annex.set(annex).is_ok(), "a store has one annex");
+    pub fn set_checkpoint_metadata(&self, checkpoint_metadata: Arc<dyn CheckpointMetadata>) {
+        assert!(self.checkpoint_metadata.set(checkpoint_metadata).is_ok(), "a store has one annex");
     }
 
     /// What a checkpoint wrote last; nothing if none did. Suspends for pages. Errors: XX001, the disk's.
-    pub async fn read_annex(self: &Arc<Self>, cx: &Cx, tree: TreeId) -> Result<Vec<u8>> {
+    pub async fn read_checkpoint_metadata(self: &Arc<Self>, cx: &Cx, tree: TreeId) -> Result<Vec<u8>> {
         let txn = self.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: true })?;
         txn.begin_statement()?;
         let pieces = kv::rows_of(cx, &*txn, tree, KeyRange::all(), ReadMode::Snapshot).await?;
@@ -46,19 +46,19 @@ impl Store {
 }
 
 /// The bytes as rows for a merge.
-pub(crate) struct AnnexRun<'a> {
+pub(crate) struct MetadataRun<'a> {
     tree: TreeId,
     rest: &'a [u8],
     key: [u8; 4],
 }
 
-impl<'a> AnnexRun<'a> {
+impl<'a> MetadataRun<'a> {
     pub(crate) fn new(tree: TreeId, bytes: &'a [u8]) -> Self {
-        AnnexRun { tree, rest: bytes, key: [0; 4] }
+        MetadataRun { tree, rest: bytes, key: [0; 4] }
     }
 }
 
-impl RunCursor for AnnexRun<'_> {
+impl RunCursor for MetadataRun<'_> {
     fn entry(&self) -> Option<RunEntry<'_>> {
         let piece = self.rest.chunks(PIECE_BYTES).next()?;
         Some(RunEntry { tree: self.tree, key: &self.key, timestamp: Timestamp::ZERO, value: Some(piece) })

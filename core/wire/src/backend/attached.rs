@@ -1,8 +1,8 @@
 //! The conversation with a process that has joined: each call is one method of the engine (see [`crate::join`]).
 
 use super::{Backend, Host, Phase};
+use crate::attach::{ANSWER, CALL, Call, Codec, Columns, Executed, Source, frame};
 use crate::channel::Transport;
-use crate::join::{ANSWER, CALL, Call, Codec, Columns, Executed, Source, frame};
 use crate::violation;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result};
@@ -16,7 +16,7 @@ use std::sync::Arc;
 impl<T: Transport, H: Host> Backend<T, H> {
     /// Errors: why the connection ended; the client just hangs up.
     pub(super) async fn answer_calls(&mut self) -> Result<()> {
-        let (mut open, mut has_turn, mut block) = (BTreeMap::new(), false, None);
+        let (mut open, mut is_admitted, mut block) = (BTreeMap::new(), false, None);
         for number in 0..u64::MAX {
             let mut body = Vec::new();
             if self.next_message(&mut body).await? != CALL {
@@ -25,9 +25,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
             let (is_cancelled, call): (bool, Call) = Codec::decode(&mut Reader(&body))?;
             drop(body);
             let answer = async {
-                if call.begins_statement() && !has_turn {
+                if call.begins_statement() && !is_admitted {
                     self.host.admit().await?;
-                    has_turn = true;
+                    is_admitted = true;
                 }
                 let (session, host) = (&self.session, &mut self.host);
                 Callee { session, host, open: &mut open, handle: number, is_cancelled, statement: None }
@@ -49,7 +49,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             self.phase = if block.is_none() && open.is_empty() { Phase::Idle } else { Phase::IdleInBlock };
             if self.phase == Phase::Idle {
                 self.host.release();
-                has_turn = false;
+                is_admitted = false;
             }
             self.rest().await?;
         }

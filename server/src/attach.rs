@@ -5,12 +5,12 @@ use crate::platform::Peer;
 use crate::server::Server;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::Session;
-use orrery_wire::join::VERSION;
+use orrery_wire::attach::VERSION;
 use orrery_wire::startup::Login;
 use std::sync::Arc;
 
 impl Server {
-    /// `option`: the value of [`orrery_wire::join::OPTION`]. Errors: 28000; 55006 when the file is not this server's; 0A000 for another
+    /// `option`: the value of [`orrery_wire::attach::OPTION`]. Errors: 28000; 55006 when the file is not this server's; 0A000 for another
     /// version; those of [`Server::let_in`].
     pub(crate) async fn let_join(
         self: &Arc<Self>,

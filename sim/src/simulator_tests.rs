@@ -59,10 +59,10 @@ async fn recover(cx: Cx, bug: Bug, found: Arc<Mutex<Vec<u64>>>) {
 
 /// Runs one world; gives what went wrong, and the trace's hash.
 fn run(seed: u64, bug: Bug) -> (Result<(), String>, u64) {
-    let hooks = orrery_base::World::quiet;
+    let hooks = orrery_base::SimHooks::quiet;
     let disk = Disk::new(seed, DiskFaults { capacity_bytes: 1 << 20, ..DiskFaults::default() });
-    let mut world = SimWorld::new(seed, disk, Pace::default(), Trace::new(false));
-    world.spawn(
+    let mut sim = Simulator::new(seed, disk, Pace::default(), Trace::new(false));
+    sim.spawn(
         "create",
         Task::new(hooks(), |cx| async move {
             cx.disk(DiskOp::Allocate { file: LOG, len: 40 * RECORD_BYTES, fill: false })
@@ -70,24 +70,24 @@ fn run(seed: u64, bug: Bug) -> (Result<(), String>, u64) {
                 .expect("there is room");
         }),
     );
-    world.run_to_idle();
+    sim.run_to_idle();
     let acked = Arc::new(Mutex::new(vec![]));
     let sink = acked.clone();
     let from = 0;
-    world.spawn(
+    sim.spawn(
         "append",
         Task::new(hooks(), move |cx| async move {
             append(cx, from, bug, sink).await.expect("nothing fails here");
         }),
     );
     for _ in 0..Rng::fork(seed, "crash").below(150) {
-        world.step();
+        sim.step();
     }
-    world.crash();
+    sim.crash();
     let found = Arc::new(Mutex::new(vec![]));
     let sink = found.clone();
-    world.spawn("recover", Task::new(hooks(), move |cx| recover(cx, bug, sink)));
-    world.run_to_idle();
+    sim.spawn("recover", Task::new(hooks(), move |cx| recover(cx, bug, sink)));
+    sim.run_to_idle();
     let (acked, found) = (lock(&acked).clone(), lock(&found).clone());
     let outcome = if !found.starts_with(&acked) {
         Err(format!("acknowledged {acked:?}, found {found:?}"))
@@ -96,7 +96,7 @@ fn run(seed: u64, bug: Bug) -> (Result<(), String>, u64) {
     } else {
         Ok(())
     };
-    (outcome, world.trace.hash())
+    (outcome, sim.trace.hash())
 }
 
 #[test]
@@ -122,20 +122,20 @@ fn each_wrong_log_is_caught() {
 #[test]
 fn a_world_that_waits_for_nothing_is_stuck() {
     let disk = Disk::new(0, DiskFaults::default());
-    let mut world = SimWorld::new(0, disk, Pace::default(), Trace::new(true));
-    world.spawn("sleeper", Task::new(orrery_base::World::quiet(), |_| std::future::pending()));
-    assert_eq!(world.step(), Step::Progress);
-    assert_eq!(world.step(), Step::Stuck);
-    assert_eq!(world.waiting_names(), ["sleeper"]);
+    let mut sim = Simulator::new(0, disk, Pace::default(), Trace::new(true));
+    sim.spawn("sleeper", Task::new(orrery_base::SimHooks::quiet(), |_| std::future::pending()));
+    assert_eq!(sim.step(), Step::Progress);
+    assert_eq!(sim.step(), Step::Stuck);
+    assert_eq!(sim.waiting_names(), ["sleeper"]);
 }
 
 #[test]
 fn timers_move_the_clock() {
     let disk = Disk::new(0, DiskFaults::default());
-    let mut world = SimWorld::new(0, disk, Pace::default(), Trace::new(false));
-    world.spawn(
+    let mut sim = Simulator::new(0, disk, Pace::default(), Trace::new(false));
+    sim.spawn(
         "timer",
-        Task::new(orrery_base::World::quiet(), |cx| async move {
+        Task::new(orrery_base::SimHooks::quiet(), |cx| async move {
             let until = cx.now() + 3_600_000_000;
             std::future::poll_fn(|_| {
                 cx.wake_no_later_than(until);
@@ -144,6 +144,6 @@ fn timers_move_the_clock() {
             .await;
         }),
     );
-    world.run_to_idle();
-    assert!(world.now() >= START_MICROS + 3_600_000_000 && world.step_count() < 10);
+    sim.run_to_idle();
+    assert!(sim.now() >= START_MICROS + 3_600_000_000 && sim.step_count() < 10);
 }

@@ -35,7 +35,7 @@ impl Prepared {
 impl Session {
     /// After [`Session::serve`]: its client is a process that has joined the database, and wants the answers of an embedded one.
     pub fn join(&self) {
-        self.slot.with(|state| Arc::make_mut(&mut state.settings).is_joined = true);
+        self.slot.with(|state| Arc::make_mut(&mut state.settings).is_attached = true);
     }
 
     /// The database that it is in.

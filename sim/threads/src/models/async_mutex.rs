@@ -1,7 +1,7 @@
 //! The gate of checkpoints: one inside at a time, and nobody is left outside for ever, whoever gives up.
 
 use super::{Model, block_on};
-use crate::parts::gate::Gate;
+use crate::parts::async_mutex::AsyncMutex;
 use crate::sync::Arc;
 use crate::sync::atomic::{AtomicU64, Ordering};
 use shuttle::thread;
@@ -13,7 +13,7 @@ const UNASKED: &str = "one goes in without the gate";
 pub const MODEL: Model = Model { name: "gate", run, wrong_forms: &[UNASKED] };
 
 fn run(wrong: Option<&'static str>) {
-    let (gate, inside) = (Arc::new(Gate::default()), Arc::new(AtomicU64::new(0)));
+    let (gate, inside) = (Arc::new(AsyncMutex::default()), Arc::new(AtomicU64::new(0)));
     let threads: Vec<_> = (0..3)
         .map(|number| {
             let (gate, inside) = (gate.clone(), inside.clone());

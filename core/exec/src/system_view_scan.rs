@@ -1,17 +1,17 @@
-//! Relations of the running database ([`orrery_plan::LiveView`]): the engine gives their rows part by part, when they are asked for.
+//! Relations of the running database ([`orrery_plan::SystemView`]): the engine gives their rows part by part, when they are asked for.
 
 use super::Batch;
 use super::query::{Operator, Place};
 use orrery_base::limits::BATCH_ROW_COUNT;
 use orrery_base::{BoxFuture, Cx, Result};
-use orrery_plan::LiveView;
+use orrery_plan::SystemView;
 use orrery_types::SqlType;
 use orrery_types::columns::ColumnBuilder;
 use orrery_types::datum::Datum;
 
 /// See the module.
-pub struct LiveScan {
-    view: &'static LiveView,
+pub struct SystemViewScan {
+    view: &'static SystemView,
     columns: Vec<usize>,
     types: Vec<SqlType>,
     place: Place,
@@ -19,16 +19,17 @@ pub struct LiveScan {
     rows: std::vec::IntoIter<Vec<Datum>>,
 }
 
-impl LiveScan {
+impl SystemViewScan {
     /// These columns of `view`.
-    pub fn new(view: &'static LiveView, columns: Vec<usize>, types: Vec<SqlType>, place: Place) -> Self {
-        LiveScan { view, columns, types, place, next_part: 0, rows: Vec::new().into_iter() }
+    pub fn new(view: &'static SystemView, columns: Vec<usize>, types: Vec<SqlType>, place: Place) -> Self {
+        SystemViewScan { view, columns, types, place, next_part: 0, rows: Vec::new().into_iter() }
     }
 
     async fn step(&mut self, cx: &Cx) -> Result<Option<Batch>> {
         while self.rows.len() == 0 {
             let environment = &self.place.shared.context.environment;
-            let part = environment.live_rows(cx, self.view.what, &self.columns, self.next_part).await?;
+            let part =
+                environment.system_view_rows(cx, self.view.what, &self.columns, self.next_part).await?;
             let Some(rows) = part else { return Ok(None) };
             self.next_part += 1;
             self.rows = rows.into_iter();
@@ -47,7 +48,7 @@ impl LiveScan {
     }
 }
 
-impl Operator for LiveScan {
+impl Operator for SystemViewScan {
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(self.step(cx))
     }

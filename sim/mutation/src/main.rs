@@ -1,8 +1,8 @@
-//! `orrery-plants [--seeds N] [--quick] [NAME]...`: plants each bug (or those named) and hunts it; prints seeds-to-detect as a
+//! `orrery-injected_bugs [--seeds N] [--quick] [NAME]...`: plants each bug (or those named) and hunts it; prints seeds-to-detect as a
 //! table. Exit status: 0 when each was caught, 1 when one was not, 4 usage.
 
-use orrery_base::world::Plant;
-use orrery_plants::{QUICK, QUICK_SEED_COUNT, hunt};
+use orrery_base::sim_hooks::InjectedBug;
+use orrery_mutation::{QUICK, QUICK_SEED_COUNT, run_until_caught};
 use orrery_sim::Output;
 use std::process::ExitCode;
 
@@ -18,10 +18,10 @@ fn main() -> ExitCode {
             seed_count_max = count;
         } else if word == "--quick" {
             seed_count_max = QUICK_SEED_COUNT;
-            let is_quick = |plant: &Plant| QUICK.contains(plant);
-            let quick = Plant::ALL.iter().filter(|(plant, _, _)| is_quick(plant));
+            let is_quick = |bug: &InjectedBug| QUICK.contains(bug);
+            let quick = InjectedBug::ALL.iter().filter(|(bug, _, _)| is_quick(bug));
             names.extend(quick.map(|(_, name, _)| (*name).to_owned()));
-        } else if Plant::ALL.iter().any(|(_, name, _)| *name == word) {
+        } else if InjectedBug::ALL.iter().any(|(_, name, _)| *name == word) {
             names.push(word);
         } else {
             return usage(&format!("no planted bug is called {word:?}"));
@@ -34,11 +34,11 @@ fn main() -> ExitCode {
     output.line(format_args!(
         "| planted bug | what it does | seeds to detect | caught as |\n|---|---|---|---|"
     ));
-    for (plant, name, _) in Plant::ALL {
+    for (bug, name, _) in InjectedBug::ALL {
         if !names.is_empty() && !names.iter().any(|wanted| wanted == name) {
             continue;
         }
-        let finding = hunt(*plant, seed_count_max);
+        let finding = run_until_caught(*bug, seed_count_max);
         match &finding.caught {
             Some((seeds, outcome)) => {
                 let message: String = outcome.message().chars().take(100).collect();

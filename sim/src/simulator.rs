@@ -2,7 +2,7 @@
 //!
 //! A step is one poll of one woken task, or one completion of one disk request; which, the seed decides. So requests
 //! complete in any order, tasks interleave in any order, and a crash between two steps is a crash at any request.
-//! The clock may be set ([`SimWorld::set_clock`]); how long something takes does not depend on it.
+//! The clock may be set ([`Simulator::set_clock`]); how long something takes does not depend on it.
 //! Nothing here knows a store or a transaction: the toy log in the tests runs on it too.
 //!
 //! Liveness: a world in which no task is woken, no request is in flight and no timer is set can never go on.
@@ -59,7 +59,7 @@ impl Default for Pace {
 }
 
 /// See the module's head.
-pub struct SimWorld {
+pub struct Simulator {
     /// The disk; it outlives crashes.
     pub disk: Disk,
     /// What happened.
@@ -108,10 +108,10 @@ struct InFlight {
     due: Micros,
 }
 
-impl SimWorld {
+impl Simulator {
     /// A world without tasks.
     pub fn new(seed: u64, disk: Disk, pace: Pace, trace: Trace) -> Self {
-        SimWorld {
+        Simulator {
             disk,
             trace,
             clock: START_MICROS,
@@ -213,7 +213,7 @@ impl SimWorld {
         }
     }
 
-    /// When [`SimWorld::step`] has something to do, in the time of [`SimWorld::elapsed`]: for worlds that go in step with others.
+    /// When [`Simulator::step`] has something to do, in the time of [`Simulator::elapsed`]: for worlds that go in step with others.
     pub fn next_due(&self) -> Option<Micros> {
         let is_woken = self.actors.iter().any(|actor| actor.flag.0.load(Ordering::Acquire));
         let at = if is_woken { Some(self.clock) } else { self.next_time() };
@@ -361,7 +361,7 @@ impl SimWorld {
     }
 }
 
-impl Drop for SimWorld {
+impl Drop for Simulator {
     fn drop(&mut self) {
         // As at a crash: tasks go before the requests they wait for.
         self.actors.clear();
@@ -389,5 +389,5 @@ impl fmt::Display for Brief<'_> {
 }
 
 #[cfg(test)]
-#[path = "world_tests.rs"]
+#[path = "simulator_tests.rs"]
 mod tests;

@@ -5,20 +5,20 @@ use std::task::{Poll, Waker};
 
 /// See the file's head.
 #[derive(Default)]
-pub struct Gate(Mutex<GateState>);
+pub struct AsyncMutex(Mutex<AsyncMutexState>);
 
 #[derive(Default)]
-struct GateState {
+struct AsyncMutexState {
     is_taken: bool,
     waiting: Vec<Waker>,
 }
 
 /// Opens the gate when dropped.
-pub struct Passage<'a>(&'a Gate);
+pub struct AsyncMutexGuard<'a>(&'a AsyncMutex);
 
-impl Gate {
+impl AsyncMutex {
     /// Waits until nobody is inside. Dropping the future gives the wait up.
-    pub async fn enter(&self) -> Passage<'_> {
+    pub async fn enter(&self) -> AsyncMutexGuard<'_> {
         std::future::poll_fn(|context| {
             let mut state = lock(&self.0);
             if state.is_taken {
@@ -29,13 +29,13 @@ impl Gate {
             Poll::Ready(())
         })
         .await;
-        Passage(self)
+        AsyncMutexGuard(self)
     }
 
     /// Enters if nobody is inside; never waits.
-    pub fn try_enter(&self) -> Option<Passage<'_>> {
+    pub fn try_enter(&self) -> Option<AsyncMutexGuard<'_>> {
         let was_taken = std::mem::replace(&mut lock(&self.0).is_taken, true);
-        (!was_taken).then(|| Passage(self))
+        (!was_taken).then(|| AsyncMutexGuard(self))
     }
 
     /// Whether somebody is inside.
@@ -44,7 +44,7 @@ impl Gate {
     }
 }
 
-impl Drop for Passage<'_> {
+impl Drop for AsyncMutexGuard<'_> {
     fn drop(&mut self) {
         let waiting = {
             let mut state = lock(&self.0.0);

@@ -23,31 +23,31 @@ pub struct TableVersions {
 
 /// Where the rows come from.
 #[derive(Clone, Debug)]
-pub enum LiveSource {
+pub enum VirtualTable {
     /// The running database.
-    View(&'static LiveView),
+    View(&'static SystemView),
     /// The catalog that the statement was bound under.
     Catalog(Arc<CatalogRows>),
     /// What is kept of the past.
     Versions(Arc<TableVersions>),
 }
 
-impl LiveSource {
+impl VirtualTable {
     /// How many rows the planner takes it for.
     pub fn row_estimate(&self) -> f64 {
         match self {
-            LiveSource::View(view) => view.row_estimate,
-            LiveSource::Catalog(rows) => rows.row_count as f64,
-            LiveSource::Versions(versions) => 2.0 * versions.table.assumed_rows() as f64,
+            VirtualTable::View(view) => view.row_estimate,
+            VirtualTable::Catalog(rows) => rows.row_count as f64,
+            VirtualTable::Versions(versions) => 2.0 * versions.table.assumed_rows() as f64,
         }
     }
 
     /// A column's name.
     pub fn column_name(&self, ordinal: usize) -> &str {
         match self {
-            LiveSource::View(view) => view.columns[ordinal].0,
-            LiveSource::Catalog(rows) => rows.columns[ordinal].0,
-            LiveSource::Versions(versions) => match versions.table.columns.get(ordinal) {
+            VirtualTable::View(view) => view.columns[ordinal].0,
+            VirtualTable::Catalog(rows) => rows.columns[ordinal].0,
+            VirtualTable::Versions(versions) => match versions.table.columns.get(ordinal) {
                 Some(column) => &column.name,
                 None => PERIOD_COLUMNS[ordinal - versions.table.columns.len()],
             },
@@ -63,12 +63,12 @@ impl TableVersions {
     }
 }
 
-impl fmt::Display for LiveSource {
+impl fmt::Display for VirtualTable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            LiveSource::View(view) => write!(f, "Live Scan on {}.{}", view.schema, view.name),
-            LiveSource::Catalog(rows) => write!(f, "Catalog Scan on {}", rows.name),
-            LiveSource::Versions(versions) => {
+            VirtualTable::View(view) => write!(f, "Live Scan on {}.{}", view.schema, view.name),
+            VirtualTable::Catalog(rows) => write!(f, "Catalog Scan on {}", rows.name),
+            VirtualTable::Versions(versions) => {
                 write!(f, "Version Scan on {}", orrery_types::names::last(&versions.table.name))
             }
         }
@@ -77,7 +77,7 @@ impl fmt::Display for LiveSource {
 
 /// What the engine is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Live {
+pub enum SystemViewKind {
     /// What sessions do, as PostgreSQL lists them.
     Activity,
     /// The channels that the session listens to.
@@ -140,9 +140,9 @@ pub enum TuningView {
 
 /// A relation of the running database.
 #[derive(Debug)]
-pub struct LiveView {
+pub struct SystemView {
     /// What its rows are.
-    pub what: Live,
+    pub what: SystemViewKind,
     /// Its schema.
     pub schema: &'static str,
     pub name: &'static str,

@@ -1,4 +1,4 @@
-//! The rows of the relations of the running database ([`orrery_sql::system::live_views`]), made when a statement reads them. They tell
+//! The rows of the relations of the running database ([`orrery_sql::system::system_views`]), made when a statement reads them. They tell
 //! of one moment each part, not of the statement's snapshot.
 
 use crate::observe::activity::{self, Doing};
@@ -14,7 +14,7 @@ use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, TreeId, TxnId};
 use orrery_exec::SequenceSource as _;
-use orrery_sql::system::{Live, oids};
+use orrery_sql::system::{SystemViewKind, oids};
 use orrery_store::{CheckpointRecord, CheckpointReport, LockInfo, LockMode, MemoryBudget, TreeShape};
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
@@ -107,7 +107,7 @@ pub(crate) fn milliseconds(micros: u64) -> Datum {
 pub(crate) async fn rows(
     environment: &StatementEnvironment,
     cx: &Cx,
-    what: Live,
+    what: SystemViewKind,
     wanted: &[usize],
     part: u64,
 ) -> Result<Option<Rows>> {
@@ -115,37 +115,37 @@ pub(crate) async fn rows(
         return Err(Error::unsupported("a relation of the running database AS OF SYSTEM TIME"));
     }
     match what {
-        Live::TreeStatistics => return tree(environment, cx, wanted, part).await,
-        Live::Locks => {
+        SystemViewKind::TreeStatistics => return tree(environment, cx, wanted, part).await,
+        SystemViewKind::Locks => {
             return Ok(environment.db.store.locks(part).map(|locks| lock_rows(environment, &locks)));
         }
-        Live::HeldLocks => {
+        SystemViewKind::HeldLocks => {
             let locks = environment.db.store.locks(part);
             return Ok(locks.map(|locks| activity::locks(environment, &locks)));
         }
-        Live::Sequences | Live::SequencePositions if part == 0 => {
+        SystemViewKind::Sequences | SystemViewKind::SequencePositions if part == 0 => {
             return sequence_rows(environment, cx, what).await.map(Some);
         }
         _ if part > 0 => return Ok(None),
-        Live::Tuning(view) => return tuning::rows(environment, cx, view).await.map(Some),
+        SystemViewKind::Tuning(view) => return tuning::rows(environment, cx, view).await.map(Some),
         _ => {}
     }
     Ok(Some(match what {
-        Live::Activity => activity::sessions(environment),
-        Live::TableActivity => activity::tables(environment),
-        Live::IndexActivity => activity::indexes(environment),
-        Live::DatabaseActivity => activity::database(environment),
-        Live::Channels => own::channels(environment),
-        Live::Cursors => own::cursors(environment),
-        Live::OtherDatabases => own::other_databases(environment),
-        Live::PreparedStatements => own::prepared_statements(environment),
-        Live::Cluster => super::cluster::rows(&environment.db),
-        Live::Checkpoints => checkpoints(environment),
-        Live::CurrentSettings => shown_settings(environment)?,
-        Live::Memory => budgets(environment).iter().map(budget_row).collect(),
-        Live::RelationSizes => sizes(environment),
-        Live::Statements => tuning::statement_rows(environment),
-        Live::TimeZones => zones(cx.now()),
+        SystemViewKind::Activity => activity::sessions(environment),
+        SystemViewKind::TableActivity => activity::tables(environment),
+        SystemViewKind::IndexActivity => activity::indexes(environment),
+        SystemViewKind::DatabaseActivity => activity::database(environment),
+        SystemViewKind::Channels => own::channels(environment),
+        SystemViewKind::Cursors => own::cursors(environment),
+        SystemViewKind::OtherDatabases => own::other_databases(environment),
+        SystemViewKind::PreparedStatements => own::prepared_statements(environment),
+        SystemViewKind::Cluster => super::cluster::rows(&environment.db),
+        SystemViewKind::Checkpoints => checkpoints(environment),
+        SystemViewKind::CurrentSettings => shown_settings(environment)?,
+        SystemViewKind::Memory => budgets(environment).iter().map(budget_row).collect(),
+        SystemViewKind::RelationSizes => sizes(environment),
+        SystemViewKind::Statements => tuning::statement_rows(environment),
+        SystemViewKind::TimeZones => zones(cx.now()),
         _ => setting_rows(environment),
     }))
 }
@@ -188,7 +188,7 @@ fn shown_settings(environment: &StatementEnvironment) -> Result<Rows> {
         .collect()
 }
 
-async fn sequence_rows(environment: &StatementEnvironment, cx: &Cx, what: Live) -> Result<Rows> {
+async fn sequence_rows(environment: &StatementEnvironment, cx: &Cx, what: SystemViewKind) -> Result<Rows> {
     let catalog = &environment.catalog;
     let own = |name: &str| catalog.temporary.as_ref().is_some_and(|prefix| name.starts_with(&**prefix));
     let mut rows = Vec::new();
@@ -198,7 +198,7 @@ async fn sequence_rows(environment: &StatementEnvironment, cx: &Cx, what: Live) 
         let reads = Privileges::SELECT | Privileges::USAGE;
         let is_readable =
             catalog.access.allows(catalog.viewer.current, sequence.id, ObjectKind::Sequence, reads);
-        rows.push(if what == Live::SequencePositions {
+        rows.push(if what == SystemViewKind::SequencePositions {
             vec![int(sequence.id.into()), Datum::Int8(value), int(0), Datum::Bool(is_called)]
         } else {
             vec![

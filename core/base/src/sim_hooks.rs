@@ -1,12 +1,12 @@
 //! The simulator's hooks: probes for rare states, legal nastiness, planted bugs. All are off in production, where a
-//! [`World`] is quiet and each hook costs one branch; with the feature `quiet` they cost nothing.
+//! [`SimHooks`] is quiet and each hook costs one branch; with the feature `quiet` they cost nothing.
 //!
-//! - `probe!(world, "log: torn tail cut")` marks a rare state; a run set that leaves a listed probe unreached fails.
-//! - `buggify!(world, "checkpoint: start early")` is true now and then in a simulated world: the code volunteers
+//! - `probe!(hooks, "log: torn tail cut")` marks a rare state; a run set that leaves a listed probe unreached fails.
+//! - `buggify!(hooks, "checkpoint: start early")` is true now and then in a simulated world: the code volunteers
 //!   something legal but unlikely. Each point draws from a generator of its own, as often as its world says: one that is added leaves
 //!   the others as they were. Having fired counts as a probe, `buggify: …`.
-//! - `plant!(world, SkipSync)` is true where a planted bug was asked for. It is compiled in by the feature `plants` only
-//!   (enabled by the package `sim/plants`), and is the constant `false` elsewhere.
+//! - `injected_bug!(hooks, SkipSync)` is true where a planted bug was asked for. It is compiled in by the feature `injected_bugs` only
+//!   (enabled by the package `sim/injected_bugs`), and is the constant `false` elsewhere.
 
 use crate::rng::Rng;
 use crate::task::lock;
@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex};
 
 /// The hooks of one world.
 #[derive(Default)]
-pub struct World {
+pub struct SimHooks {
     simulated: Option<Simulated>,
     may_shorten: bool,
 }
@@ -25,7 +25,7 @@ struct Simulated {
     seed: u64,
     buggify_per_mille: u64,
     points: Mutex<BTreeMap<&'static str, Point>>,
-    plant: Option<Plant>,
+    bug: Option<InjectedBug>,
 }
 
 /// A `buggify!` point in one world.
@@ -61,28 +61,28 @@ impl Simulated {
     }
 }
 
-impl World {
+impl SimHooks {
     #[inline]
     fn simulation(&self) -> Option<&Simulated> {
         if cfg!(feature = "quiet") { None } else { self.simulated.as_ref() }
     }
 
     /// No hooks: production.
-    pub fn quiet() -> Arc<World> {
-        Arc::new(World::default())
+    pub fn quiet() -> Arc<SimHooks> {
+        Arc::new(SimHooks::default())
     }
 
     /// No hooks, but the disk may shorten writes (test drivers).
-    pub fn shortening() -> Arc<World> {
-        Arc::new(World { simulated: None, may_shorten: true })
+    pub fn shortening() -> Arc<SimHooks> {
+        Arc::new(SimHooks { simulated: None, may_shorten: true })
     }
 
     /// Hooks drawn from `seed`: buggify points fire `buggify_per_mille` times in a thousand, some never and some more often, and all
     /// of them always at 1000; at most one bug is planted.
-    pub fn simulated(seed: u64, buggify_per_mille: u64, plant: Option<Plant>) -> Arc<World> {
+    pub fn simulated(seed: u64, buggify_per_mille: u64, bug: Option<InjectedBug>) -> Arc<SimHooks> {
         let simulated =
-            Simulated { probes: Mutex::default(), seed, buggify_per_mille, points: Mutex::default(), plant };
-        Arc::new(World { simulated: Some(simulated), may_shorten: true })
+            Simulated { probes: Mutex::default(), seed, buggify_per_mille, points: Mutex::default(), bug };
+        Arc::new(SimHooks { simulated: Some(simulated), may_shorten: true })
     }
 
     /// Whether the disk may do less than it was asked.
@@ -114,52 +114,52 @@ impl World {
         self.simulation().is_some_and(|simulated| simulated.buggify(why))
     }
 
-    /// See [`plant!`](crate::plant).
+    /// See [`injected_bug!`](crate::injected_bug).
     #[inline]
-    pub fn is_planted(&self, plant: Plant) -> bool {
-        cfg!(feature = "plants") && self.simulated.as_ref().is_some_and(|it| it.plant == Some(plant))
+    pub fn is_injected(&self, bug: InjectedBug) -> bool {
+        cfg!(debug_assertions) && self.simulated.as_ref().is_some_and(|it| it.bug == Some(bug))
     }
 }
 
 /// Marks a rare state.
 #[macro_export]
 macro_rules! probe {
-    ($world:expr, $name:literal) => {
-        $world.probe($name)
+    ($hooks:expr, $name:literal) => {
+        $hooks.probe($name)
     };
 }
 
 /// True now and then in a simulated world: do something legal but unlikely.
 #[macro_export]
 macro_rules! buggify {
-    ($world:expr, $why:literal) => {
-        $world.buggify(concat!("buggify: ", $why))
+    ($hooks:expr, $why:literal) => {
+        $hooks.buggify(concat!("buggify: ", $why))
     };
 }
 
-/// True where this bug was planted. Constant false without the feature `plants`.
+/// True where this bug was planted. Constant false without the feature `injected_bugs`.
 #[macro_export]
-macro_rules! plant {
-    ($world:expr, $plant:ident) => {
-        $world.is_planted($crate::world::Plant::$plant)
+macro_rules! injected_bug {
+    ($hooks:expr, $bug:ident) => {
+        $hooks.is_injected($crate::sim_hooks::InjectedBug::$bug)
     };
 }
 
-macro_rules! plants {
+macro_rules! injected_bugs {
     ($($name:ident = $what:literal,)*) => {
         /// The planted bugs: each is one wrong line in the core that some checker must catch.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum Plant { $(#[doc = $what] $name,)* }
+        pub enum InjectedBug { $(#[doc = $what] $name,)* }
 
-        impl Plant {
+        impl InjectedBug {
             /// All of them, in order, with what each does.
-            pub const ALL: &'static [(Plant, &'static str, &'static str)] =
-                &[$((Plant::$name, stringify!($name), $what),)*];
+            pub const ALL: &'static [(InjectedBug, &'static str, &'static str)] =
+                &[$((InjectedBug::$name, stringify!($name), $what),)*];
         }
     };
 }
 
-plants! {
+injected_bugs! {
     SkipLogSync = "acknowledge a commit without syncing its batch",
     AckEarly = "acknowledge a commit when its batch is submitted, before the sync completes",
     PublishBeforeInstall = "publish a commit's timestamp before its write set is in the memtable",
@@ -195,7 +195,7 @@ plants! {
     PoolForgetsBudget = "throw no page out of the pool",
     WritersNeverWait = "let writers go on however full the memtable is, and fold it for the log's sake only",
     RecoveryOnlySyncs = "sync what recovery read, and do not write it again",
-    TurnBackUnseen = "refuse a batch that found the disk full without looking whether it is there",
+    AbortBatchUnchecked = "refuse a batch that found the disk full without looking whether it is there",
     HistoryHidesExpiry = "let a run of the history go and say nothing of it",
     RaftLeaderCountsUnwritten = "a leader counts its own entry before that is durable",
     RaftStaleWriteVouches = "let the completion of an older write vouch for entries that were overwritten since",
@@ -207,7 +207,7 @@ plants! {
     RaftSnapshotKeepsMembers = "keep the members of a log that a snapshot replaced",
     RaftNoSnapshotForProbe = "send no snapshot to a follower whose position is unknown",
     RaftReadBeforeOwnCommit = "give a read index before the first commit of the term",
-    RaftReadBehindTransfer = "give a read index without a quorum while the leadership is handed over",
+    RaftReadDuringTransfer = "give a read index without a quorum while the leadership is handed over",
     RaftLeaseDuringTransfer = "read by the lease although the leadership was offered to another",
     RaftReadReusesRound = "let a read be confirmed by heartbeats from before it was asked",
     RaftJointIgnoresOutgoing = "decide by the new voters alone in a joint configuration",
@@ -219,6 +219,6 @@ plants! {
     ReplicaAnswersUnsynced = "answer for entries when they are written, not when they are synced",
     ReplicaRecoveryAppliesAll = "apply at recovery what the log has, committed or not",
     ReplicaDamageIsShorterLog = "take a damaged batch that was synced for the end of the log",
-    ReplicaMendsWithOldRows = "replace a damaged page by rows that are older than the tree",
+    ReplicaRepairsWithOldRows = "replace a damaged page by rows that are older than the tree",
     ReplicaStaysFull = "never write again once the disk was full",
 }

@@ -1,0 +1,60 @@
+//! The planted bugs' runner: checks the checkers. This package alone enables `orrery-base/injected_bugs`, and it is outside
+//! the default members, so no other build carries a planted bug.
+
+use orrery_base::sim_hooks::InjectedBug;
+use orrery_sim::{SeedOptions, SeedOutcome, Workload, run_watched};
+
+/// What one plant came to.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    /// The bug's name.
+    pub name: &'static str,
+    /// What it does.
+    pub what: &'static str,
+    /// Seeds run until it was caught, and how; `None` when it was not.
+    pub caught: Option<(u64, SeedOutcome)>,
+}
+
+/// The bugs that the first hundred seeds are sure to find: for a check at every change.
+pub const QUICK: &[InjectedBug] = &[
+    InjectedBug::SkipLogSync,
+    InjectedBug::AckEarly,
+    InjectedBug::PublishBeforeInstall,
+    InjectedBug::ResurrectCutBatch,
+    InjectedBug::MissTombstoneInMerge,
+    InjectedBug::ForgetCommittedReads,
+    InjectedBug::FreePageEarly,
+    InjectedBug::CheckpointWithoutLogSync,
+    InjectedBug::SuperblockBeforePages,
+    InjectedBug::SkipDeadlockCheck,
+    InjectedBug::LoseOldestVersion,
+    InjectedBug::RollbackKeepsWrites,
+    InjectedBug::ReleaseLocksBeforeInstall,
+    InjectedBug::StaleFilter,
+    InjectedBug::HistoryForgetsDeletes,
+    InjectedBug::HistoryForgetsChains,
+    InjectedBug::RaftLeaderCountsUnwritten,
+    InjectedBug::RaftUnsortedQuorum,
+    InjectedBug::RaftAppendAlwaysCuts,
+    InjectedBug::RaftNoSnapshotForProbe,
+    InjectedBug::RaftReadBeforeOwnCommit,
+    InjectedBug::RaftJointIgnoresOutgoing,
+    InjectedBug::RaftVoteIgnoresLog,
+];
+/// Seeds for each of them.
+pub const QUICK_SEED_COUNT: u64 = 100;
+
+/// Plants one bug and runs seeds from 0 until a checker catches it, at most `seed_count_max`. The seeds must pass without
+/// the bug, which the ordinary runs see to.
+pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
+    let (_, name, what) =
+        *InjectedBug::ALL.iter().find(|(it, _, _)| *it == bug).expect("every plant is listed");
+    let doors = [("Raft", Workload::Raft), ("Replica", Workload::Cluster)];
+    let workload = doors.into_iter().find(|it| name.starts_with(it.0)).map(|it| it.1);
+    let options = SeedOptions { bug: Some(bug), workload, ..SeedOptions::default() };
+    let caught = (0..seed_count_max).find_map(|seed| {
+        let outcome = run_watched(seed, &options).outcome;
+        (outcome != SeedOutcome::Pass).then_some((seed + 1, outcome))
+    });
+    Finding { name, what, caught }
+}
