@@ -11,6 +11,7 @@
 //! | the others | their namesakes |
 
 use crate::stream::RowStream;
+use crate::types::Field;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Date32Type, Decimal128Type, TimestampMicrosecondType};
 use arrow_array::{
@@ -19,7 +20,6 @@ use arrow_array::{
 use arrow_buffer::IntervalMonthDayNano;
 use arrow_schema::{ArrowError, DataType, Field as ArrowField, IntervalUnit, Schema, SchemaRef, TimeUnit};
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::Field;
 use orrery_types::SqlType;
 use orrery_types::columns::Batch;
 use orrery_types::columns::{array_of, datum_at};
@@ -91,7 +91,7 @@ impl RecordBatchReader for ArrowReader {
 
 /// Errors: 22008.
 fn refuse_infinity((column, field): (&ArrayRef, &Field)) -> Result<()> {
-    let is_infinite = match field.ty.base() {
+    let is_infinite = match field.ty.to_engine().base() {
         SqlType::Date => {
             let days = column.as_primitive_opt::<Date32Type>();
             days.is_some_and(|days| days.iter().flatten().any(|day| matches!(day, i32::MIN | i32::MAX)))
@@ -112,8 +112,8 @@ fn refuse_infinity((column, field): (&ArrayRef, &Field)) -> Result<()> {
 
 fn schema_of(fields: &[Field]) -> SchemaRef {
     let field = |field: &Field| {
-        let arrow = ArrowField::new(&field.name, type_of(field.ty), true);
-        match field.ty {
+        let arrow = ArrowField::new(&field.name, type_of(field.ty.to_engine()), true);
+        match field.ty.to_engine() {
             SqlType::Numeric
             | SqlType::Array(_)
             | SqlType::Json
@@ -140,7 +140,8 @@ fn type_of(ty: SqlType) -> DataType {
 }
 
 fn record_batch(batch: &Batch, fields: &[Field], schema: &SchemaRef) -> Result<RecordBatch> {
-    let columns = batch.columns.iter().zip(fields).map(|(column, field)| column_out(column, field.ty));
+    let columns =
+        batch.columns.iter().zip(fields).map(|(column, field)| column_out(column, field.ty.to_engine()));
     let columns = columns.collect::<Result<Vec<_>>>()?;
     let options = RecordBatchOptions::new().with_row_count(Some(batch.row_count));
     RecordBatch::try_new_with_options(schema.clone(), columns, &options)

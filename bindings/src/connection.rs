@@ -6,13 +6,11 @@ use crate::rows::Rows;
 use crate::session::{Session, Work};
 use crate::stream::{self, Link, RowStream, State as StreamState};
 use crate::timestamps;
+use crate::types::{Field, StatementDescription, TableDescription, Value, datums, with_datums};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::Driver;
-use orrery_engine::Field;
 use orrery_engine::PointRow;
-use orrery_engine::{
-    Cancel, ForText, PointStep, Prepared, SchemaScript, StatementDescription, TableDescription, Tag, Task,
-};
+use orrery_engine::{Cancel, ForText, PointStep, Prepared, SchemaScript, Tag, Task};
 use orrery_types::datum::Datum;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant, SystemTime};
@@ -87,12 +85,14 @@ impl Statement {
 
     /// The columns of a SELECT as it was last planned; `None` before its first execution.
     pub fn fields(&self) -> Option<Vec<Field>> {
-        self.0.fields()
+        self.0.fields().map(Field::list)
     }
 
     /// Whether [`Statement::fields`] are these; copies nothing.
     pub fn has_fields(&self, fields: &[Field]) -> bool {
-        self.0.has_fields(fields)
+        self.0.has_fields(|planned| {
+            planned.len() == fields.len() && fields.iter().zip(planned).all(|(a, b)| a.is(b))
+        })
     }
 
     /// How many parameters it has.
@@ -237,7 +237,7 @@ impl Connection {
     }
 
     /// Runs a prepared statement.
-    pub fn execute_statement(&mut self, statement: &Statement, params: &[Datum]) -> Result<Outcome<'_>> {
+    pub fn execute_statement(&mut self, statement: &Statement, params: &[Value]) -> Result<Outcome<'_>> {
         match self.answer(statement, params)? {
             Answer::Done(tag) => Ok(Outcome::Done(tag)),
             Answer::Rows(stream) => Ok(Outcome::Rows(Rows::new(stream))),
@@ -245,14 +245,18 @@ impl Connection {
     }
 
     /// As [`Connection::execute_statement`], with rows that do not borrow the connection.
-    pub fn answer(&mut self, statement: &Statement, params: &[Datum]) -> Result<Answer> {
+    pub fn answer(&mut self, statement: &Statement, params: &[Value]) -> Result<Answer> {
+        with_datums(params, |params| self.answer_datums(statement, params))
+    }
+
+    fn answer_datums(&mut self, statement: &Statement, params: &[Datum]) -> Result<Answer> {
         self.before(statement)?;
         // Without a task, which takes as long as the row.
         if statement.0.is_query() {
             let mut row = None;
-            if self.point(statement, params, &mut |found| row = Some(found.values()))?.is_some() {
+            if self.point(statement, params, &mut |found| row = Some(found.datums()))?.is_some() {
                 let row = row.transpose()?;
-                return self.stream_of_row(statement, row.as_deref()).map(Answer::Rows);
+                return self.stream_of_datums(statement, row.as_deref()).map(Answer::Rows);
             }
         }
         let answer = self.session.execute(&self.link, &statement.0, params.to_vec())?;
@@ -278,28 +282,32 @@ impl Connection {
     /// # }
     /// ```
     pub fn describe_statement(&self, statement: &Statement) -> Result<StatementDescription> {
-        self.session.describe_statement(&self.link, &statement.0)
+        self.session.describe_statement(&self.link, &statement.0).map(StatementDescription::from_engine)
     }
 
     /// Runs one statement and answers how many rows it changed (or gave).
-    pub fn execute(&mut self, sql: &str, params: &[Datum]) -> Result<u64> {
+    pub fn execute(&mut self, sql: &str, params: &[Value]) -> Result<u64> {
         if !params.is_empty() {
             let statement = self.prepare(sql)?;
             return self.execute_prepared(&statement, params);
         }
         let ForText { prepared, params, places } = self.session.prepare_text(sql)?;
-        self.execute_prepared(&Statement(prepared), &params).map_err(|error| places.restore(error))
+        self.execute_datums(&Statement(prepared), &params).map_err(|error| places.restore(error))
     }
 
     /// As [`Connection::execute`], of a prepared statement.
-    pub fn execute_prepared(&mut self, statement: &Statement, params: &[Datum]) -> Result<u64> {
+    pub fn execute_prepared(&mut self, statement: &Statement, params: &[Value]) -> Result<u64> {
+        with_datums(params, |params| self.execute_datums(statement, params))
+    }
+
+    pub(crate) fn execute_datums(&mut self, statement: &Statement, params: &[Datum]) -> Result<u64> {
         self.before(statement)?;
         if let Some(row_count) = self.point(statement, params, &mut |_| {})? {
             return Ok(row_count);
         }
-        match self.execute_statement(statement, params)? {
-            Outcome::Done(tag) => Ok(tag.row_count.unwrap_or(0)),
-            Outcome::Rows(mut rows) => {
+        match self.answer_datums(statement, params)? {
+            Answer::Done(tag) => Ok(tag.row_count.unwrap_or(0)),
+            Answer::Rows(mut rows) => {
                 while rows.next_batch()?.is_some() {}
                 Ok(rows.tag().row_count.unwrap_or(0))
             }
@@ -307,13 +315,13 @@ impl Connection {
     }
 
     /// Runs one statement that gives rows. Errors: 42601 when it gives none.
-    pub fn query(&mut self, sql: &str, params: &[Datum]) -> Result<Rows<'_>> {
+    pub fn query(&mut self, sql: &str, params: &[Value]) -> Result<Rows<'_>> {
         if !params.is_empty() {
             let statement = self.prepare(sql)?;
             return self.query_prepared(&statement, params);
         }
         let ForText { prepared, params, places } = self.session.prepare_text(sql)?;
-        match self.answer(&Statement(prepared), &params) {
+        match self.answer_datums(&Statement(prepared), &params) {
             Ok(Answer::Rows(stream)) => Ok(Rows::new(stream.with_places(places))),
             Ok(Answer::Done(tag)) => Err(no_rows(&tag)),
             Err(error) => Err(places.restore(error)),
@@ -321,7 +329,7 @@ impl Connection {
     }
 
     /// As [`Connection::query`], of a prepared statement.
-    pub fn query_prepared(&mut self, statement: &Statement, params: &[Datum]) -> Result<Rows<'_>> {
+    pub fn query_prepared(&mut self, statement: &Statement, params: &[Value]) -> Result<Rows<'_>> {
         match self.execute_statement(statement, params)? {
             Outcome::Rows(rows) => Ok(rows),
             Outcome::Done(tag) => Err(no_rows(&tag)),
@@ -334,7 +342,7 @@ impl Connection {
     pub fn query_row<T>(
         &mut self,
         statement: &Statement,
-        params: &[Datum],
+        params: &[Value],
         read: impl FnOnce(&RowRef<'_>) -> T,
     ) -> Result<Option<T>> {
         self.before(statement)?;
@@ -345,11 +353,13 @@ impl Connection {
                 answer = row.finish().map(|()| Some(value));
             }
         };
-        if statement.0.is_query() && self.point(statement, params, &mut |row| take(row))?.is_some() {
+        if statement.0.is_query()
+            && with_datums(params, |params| self.point(statement, params, &mut |row| take(row)))?.is_some()
+        {
             return answer;
         }
         if let Some(row) = self.query_prepared(statement, params)?.next().transpose()? {
-            take(RowRef::of_values(&row.values()?));
+            take(RowRef::of_values(&row.datums()?));
         }
         answer
     }
@@ -359,7 +369,7 @@ impl Connection {
     pub fn try_point(
         &mut self,
         statement: &Statement,
-        params: &[Datum],
+        params: &[Value],
         found: &mut dyn FnMut(RowRef<'_>),
     ) -> Option<u64> {
         if self.session.embedded().is_none() || self.has_open_result() {
@@ -372,17 +382,22 @@ impl Connection {
         }
         let found = &mut |row: &PointRow<'_>| found(RowRef::of_point(row));
         let driver = &*self.link.shared.driver;
-        match self.session.embedded()?.point(&statement.0, params, &|| driver.now(), found) {
+        let session = self.session.embedded()?;
+        match with_datums(params, |params| session.point(&statement.0, params, &|| driver.now(), found)) {
             PointStep::Done(row_count) => Some(row_count),
             PointStep::General | PointStep::Load(_) | PointStep::Commit(..) => None,
         }
     }
 
     /// The row that [`Connection::try_point`] found, or that there is none, as a result like any other.
-    pub fn stream_of_row(&self, statement: &Statement, values: Option<&[Datum]>) -> Result<RowStream> {
+    pub fn stream_of_row(&self, statement: &Statement, values: Option<&[Value]>) -> Result<RowStream> {
+        self.stream_of_datums(statement, values.map(datums).as_deref())
+    }
+
+    fn stream_of_datums(&self, statement: &Statement, values: Option<&[Datum]>) -> Result<RowStream> {
         let (fields, format) = match self.session.embedded() {
             Some(session) => (session.point_fields(&statement.0), session.format()),
-            None => (statement.fields(), Default::default()),
+            None => (statement.0.fields(), Default::default()),
         };
         RowStream::of_row(self.link.clone(), fields.unwrap_or_default(), values, format)
     }
@@ -486,7 +501,7 @@ impl Connection {
     /// Describes the tables as this connection sees them now, by name: columns, indexes, constraints, sizes. Reads no rows.
     /// Errors: 25P02 in a failed transaction.
     pub fn describe(&self) -> Result<Vec<TableDescription>> {
-        self.session.describe(&self.link)
+        Ok(self.session.describe(&self.link)?.into_iter().map(TableDescription::from_engine).collect())
     }
 
     /// The statements that make the schema anew in an empty database, as this connection sees it now, and how each table's rows
@@ -619,7 +634,8 @@ fn copy_is_over() -> Error {
 
 #[cfg(test)]
 mod tests {
-    use crate::{Database, Value};
+    use crate::Database;
+    use orrery_types::datum::Datum;
 
     #[test]
     fn point_statements_take_the_short_path() {
@@ -630,8 +646,8 @@ mod tests {
         connection.run("select * from t").unwrap();
         let insert = connection.prepare("insert into t values ($1, $2)").unwrap();
         let select = connection.prepare("select a from t where id = $1").unwrap();
-        let params = [Value::Int8(1), Value::Int4(2)];
-        let point = |connection: &crate::Connection, statement: &crate::Statement, params: &[Value]| {
+        let params = [Datum::Int8(1), Datum::Int4(2)];
+        let point = |connection: &crate::Connection, statement: &crate::Statement, params: &[Datum]| {
             connection.point(statement, params, &mut |_| {}).unwrap()
         };
         assert_eq!(point(&connection, &insert, &params), Some(1), "outside a block it commits");

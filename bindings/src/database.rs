@@ -4,6 +4,7 @@
 use crate::attached::Server;
 use crate::clock::FixedClock;
 use crate::connection::Connection;
+use crate::driver::Adapter;
 use crate::key_value::{self, KeyValue};
 use crate::machine;
 #[cfg(unix)]
@@ -185,7 +186,7 @@ pub(crate) enum Engine {
 /// Who does it.
 enum Housekeeping {
     Thread(Mutex<Option<JoinHandle<()>>>),
-    CooperativeDriver(Arc<CooperativeDriver>),
+    Cooperative(Arc<CooperativeDriver>),
 }
 
 impl Housekeeping {
@@ -196,7 +197,7 @@ impl Housekeeping {
     ) -> Result<Self> {
         if let Some(turns) = turns {
             turns.adopt(task);
-            return Ok(Housekeeping::CooperativeDriver(turns));
+            return Ok(Housekeeping::Cooperative(turns));
         }
         let driver = driver.clone();
         // Its errors are the engine's state (poisoned): sessions hear of them.
@@ -221,7 +222,7 @@ impl Database {
     pub fn open_with(path: impl AsRef<Path>, options: &Options) -> Result<Database> {
         let path = path.as_ref();
         if path == Path::new(":memory:") {
-            return Database::in_memory_with(Arc::new(MemoryDriver::new()), options);
+            return Database::start_in_memory(Arc::new(MemoryDriver::new()), options);
         }
         match open_file(path, options) {
             #[cfg(unix)]
@@ -231,7 +232,11 @@ impl Database {
     }
 
     /// As [`Database::with_driver`], over a disk that loses everything with this value: no commit waits for it.
-    pub fn in_memory_with(driver: Arc<dyn Driver>, options: &Options) -> Result<Database> {
+    pub fn in_memory_with(driver: Arc<dyn crate::Driver>, options: &Options) -> Result<Database> {
+        Database::start_in_memory(Arc::new(Adapter(driver)), options)
+    }
+
+    fn start_in_memory(driver: Arc<dyn Driver>, options: &Options) -> Result<Database> {
         Database::start(driver, &Options { durability: Durability::None, ..options.clone() }, true)
     }
 
@@ -241,8 +246,8 @@ impl Database {
     }
 
     /// A database over a driver of your own.
-    pub fn with_driver(driver: Arc<dyn Driver>, options: &Options) -> Result<Database> {
-        Database::start(driver, options, false)
+    pub fn with_driver(driver: Arc<dyn crate::Driver>, options: &Options) -> Result<Database> {
+        Database::start(Arc::new(Adapter(driver)), options, false)
     }
 
     fn start(driver: Arc<dyn Driver>, options: &Options, in_memory: bool) -> Result<Database> {
@@ -271,7 +276,7 @@ impl Database {
     /// Does the housekeeping that is due, where there are no threads; answers when it wants the next turn although no statement
     /// runs, in microseconds since the Unix epoch. With threads: nothing, never.
     pub fn housekeep(&self) -> Option<u64> {
-        let Housekeeping::CooperativeDriver(turns) = &self.0.housekeeping else { return None };
+        let Housekeeping::Cooperative(turns) = &self.0.housekeeping else { return None };
         turns.turn();
         turns.wake_at()
     }
@@ -387,7 +392,7 @@ impl Shared {
                 SqlState::DATA_CORRUPTED => replaced(&error),
                 _ => error,
             }),
-            Housekeeping::CooperativeDriver(turns) if turns.take_stuck() => {
+            Housekeeping::Cooperative(turns) if turns.take_stuck() => {
                 answer.map_err(|error| match error.code() {
                     SqlState::QUERY_CANCELED => would_wait(),
                     _ => error,
@@ -442,7 +447,7 @@ pub(crate) fn attach(path: &Path, options: &Options) -> Result<Option<Database>>
 #[cfg(unix)]
 pub(crate) fn open_file(path: &Path, options: &Options) -> Result<Database> {
     let files = Arc::new(FileSlot::new(files(path, options)?));
-    let database = Database::with_driver(files.clone(), options)?;
+    let database = Database::start(files.clone(), options, false)?;
     database.0.files.get_or_init(|| files);
     Ok(database)
 }

@@ -1,11 +1,10 @@
 //! The key-value interface: ordered bytes, beside the tables and in the same log.
 
 use crate::database::Shared;
+use crate::kv::RowSink;
 use crate::long_value::{ValueReader, ValueWriter};
 use crate::timestamps;
-use orrery_base::kv::{
-    Flow, Isolation, KeyRange, Lookup, Period, ReadMode, RowRef, RowSink, RowVersion, Transaction,
-};
+use orrery_base::kv::{Flow, Isolation, KeyRange, Lookup, Period, ReadMode, RowRef, RowVersion, Transaction};
 use orrery_base::prefetch::Ahead;
 use orrery_base::{Cx, Result, Timestamp, TreeId};
 use orrery_store::kv::Map;
@@ -269,7 +268,7 @@ impl Reader {
                 let has_more = scan.next_batch(&cx, &mut sink).await?;
                 for (key, mut value) in std::mem::take(&mut sink.held) {
                     complete(&cx, &txn, &mut value).await?;
-                    match sink.wants_keys() {
+                    match sink.sink.wants_keys() {
                         true => {
                             sink.sink.rows(&[RowRef { key_prefix: &[], key_suffix: &key, value: &value }])?
                         }
@@ -290,7 +289,7 @@ struct Completing<S> {
     held: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
-impl<S: RowSink> RowSink for Completing<S> {
+impl<S: RowSink> orrery_base::kv::RowSink for Completing<S> {
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         let Some(first) = rows.iter().position(|row| Stub::is_one(row.value)) else {
             return self.sink.rows(rows);

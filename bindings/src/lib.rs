@@ -34,7 +34,10 @@ mod connection;
 mod database;
 #[cfg(unix)]
 mod directory;
+pub mod disk;
+mod driver;
 mod key_value;
+pub mod kv;
 mod lists;
 mod long_value;
 mod machine;
@@ -48,6 +51,7 @@ mod session;
 mod slot;
 mod stream;
 mod timestamps;
+mod types;
 
 pub use arrow::ArrowReader;
 #[cfg(unix)]
@@ -65,37 +69,26 @@ pub use rows::{FromValue, Row, Rows, format_value, value_at};
 pub use salvage::{SalvageReport, SalvagedTable};
 pub use stream::RowStream;
 
-/// Ranges and rows of the key-value interface.
-pub mod kv {
-    pub use orrery_base::kv::{Flow, KeyRange, RowRef, RowSink};
-    pub use orrery_base::prefetch::Ahead;
-}
+#[cfg(unix)]
+pub use driver::FileDriver;
+pub use driver::{Driver, MemoryDriver, TestDriver};
+/// The former name of [`system_views`].
+pub use types::system_views as live_relations;
+pub use types::{
+    ArrayValue, ColumnDescription, Element, Field, RecordField, RecordValue, SqlType, StatementDescription,
+    TableDescription, Typmod, Value, ValueRef, system_views,
+};
 
-/// What a driver of your own is asked, and answers.
-pub mod disk {
-    pub use orrery_base::AlignedBuf;
-    pub use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult, FileId};
-}
-
+// Shared with the engine. `tests/frozen_432e227.rs` fails when one of them changes its shape: it then gets a copy in `types`.
 pub use orrery_base::kv::Isolation;
 pub use orrery_base::{Duty, Error, Result, SqlState};
-#[cfg(unix)]
-pub use orrery_drivers::FileDriver;
-pub use orrery_drivers::{Driver, MemoryDriver, TestDriver};
-pub use orrery_engine::Field;
-pub use orrery_engine::Tag;
-/// The former name of [`system_views`].
-pub use orrery_engine::describe_system_views as live_relations;
 pub use orrery_engine::{
-    CheckDescription, ColumnDescription, IdentityDescription, IndexDescription, SchemaScript,
-    StatementDescription, TableDescription, TableRows, describe_system_views as system_views,
+    CheckDescription, IdentityDescription, IndexDescription, SchemaScript, TableRows, Tag,
 };
 pub use orrery_store::{CheckFinding, CheckSummary};
-pub use orrery_types::SqlType;
 pub use orrery_types::columns::Batch;
-pub use orrery_types::datum::{Datum as Value, Interval};
+pub use orrery_types::datum::Interval;
 pub use orrery_types::numeric::Numeric;
-pub use orrery_types::value_ref::ValueRef;
 
 /// The ten-minute page, followed literally.
 #[cfg(doctest)]

@@ -1,5 +1,6 @@
 //! Arrays from the lists of languages that say nothing of their elements' type.
 
+use crate::types::{Value, datums};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::array::{ArrayValue, Dimension};
@@ -22,7 +23,8 @@ use std::sync::Arc;
 /// # Ok(())
 /// # }
 /// ```
-pub fn list_value(lengths: &[usize], items: Vec<Datum>) -> Result<Datum> {
+pub fn list_value(lengths: &[usize], items: Vec<Value>) -> Result<Value> {
+    let mut items = datums(&items);
     if lengths.iter().product::<usize>() != items.len() {
         let message = "multidimensional arrays must have sub-arrays with matching dimensions";
         return Err(Error::new(SqlState::ARRAY_SUBSCRIPT_ERROR, message));
@@ -31,7 +33,6 @@ pub fn list_value(lengths: &[usize], items: Vec<Datum>) -> Result<Datum> {
     for item in &items {
         common = wider(common, item.natural_type())?;
     }
-    let mut items = items;
     items.iter_mut().for_each(|item| widen(item, common));
     let mut array = ArrayValue::of(common, items);
     if !array.items.is_empty() {
@@ -39,7 +40,7 @@ pub fn list_value(lengths: &[usize], items: Vec<Datum>) -> Result<Datum> {
         array.dimensions = lengths.iter().map(dimension).collect();
     }
     if !matches!(common, SqlType::Unknown | SqlType::Text) {
-        return Ok(Datum::Array(Arc::new(array)));
+        return Ok(Value::from_datum(Datum::Array(Arc::new(array))));
     }
     array.element = SqlType::Text;
     let mut text = String::new();

@@ -2,6 +2,7 @@
 
 use crate::connection::{Connection, Statement};
 use crate::lists::{widen, wider};
+use crate::types::Value;
 use orrery_base::{Error, Result};
 use orrery_types::SqlType;
 use orrery_types::columns::Batch;
@@ -36,8 +37,15 @@ impl Connection {
     pub fn execute_many(
         &mut self,
         statement: &Statement,
-        fill: &mut dyn FnMut(&mut Vec<Datum>) -> Result<bool>,
+        fill: &mut dyn FnMut(&mut Vec<Value>) -> Result<bool>,
     ) -> Result<u64> {
+        let mut values = Vec::new();
+        let fill = &mut |row: &mut Vec<Datum>| {
+            values.clear();
+            let has_row = fill(&mut values)?;
+            row.extend(values.iter().map(Value::to_datum));
+            Ok(has_row)
+        };
         self.in_transaction(|connection| {
             connection.before(statement)?;
             let (mut row_count, mut row) = (0, Vec::new());
@@ -97,7 +105,7 @@ impl Connection {
             // Values of several types in one column: each is cast by itself.
             let mut changed = 0;
             for row in values.chunks(width) {
-                changed += self.execute_prepared(statement, row)?;
+                changed += self.execute_datums(statement, row)?;
             }
             return Ok(changed);
         };
@@ -142,7 +150,7 @@ fn common_type<'a>(values: impl Iterator<Item = &'a Datum>) -> Option<SqlType> {
         match value.natural_type() {
             SqlType::Unknown => {}
             ty if common == SqlType::Unknown || common == ty => common = ty,
-            // Doors give each integer the smallest type that has room for it.
+            // Bindings give each integer the smallest type that holds it.
             ty if is_integer(common) && is_integer(ty) => common = wider(common, ty).ok()?,
             _ => return None,
         }

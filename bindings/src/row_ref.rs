@@ -1,6 +1,7 @@
 //! A row in place: no copy, no allocation.
 
 use crate::rows::FromValue;
+use crate::types::{self, Value};
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::PointRow;
 use orrery_types::datum::Datum;
@@ -171,17 +172,21 @@ impl<'a> RowRef<'a> {
 
     /// A column's value, in place. Errors: 42703.
     #[inline]
-    pub fn get_ref(&self, column: usize) -> Result<ValueRef<'_>> {
-        self.at(column)
+    pub fn get_ref(&self, column: usize) -> Result<types::ValueRef<'_>> {
+        self.at(column).map(types::ValueRef::from_engine)
     }
 
     /// A column's value, copied. Errors: 42703.
-    pub fn value(&self, column: usize) -> Result<Datum> {
-        self.at(column).map(Datum::from)
+    pub fn value(&self, column: usize) -> Result<Value> {
+        self.get_ref(column).map(Value::from)
+    }
+
+    pub(crate) fn datums(&self) -> Result<Vec<Datum>> {
+        (0..self.len()).map(|column| self.at(column).map(Datum::from)).collect()
     }
 
     /// All values, copied.
-    pub fn values(&self) -> Result<Vec<Datum>> {
+    pub fn values(&self) -> Result<Vec<Value>> {
         (0..self.len()).map(|column| self.value(column)).collect()
     }
 

@@ -3,11 +3,10 @@
 use crate::arrow::ArrowReader;
 use crate::connection::Connection;
 use crate::stream::RowStream;
+use crate::types::{Field, SqlType, Value};
 use arrow_array::ArrayRef;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::Field;
 use orrery_engine::Tag;
-use orrery_types::SqlType;
 use orrery_types::columns::Batch;
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
@@ -79,16 +78,24 @@ impl Row {
     }
 
     /// A column's value. Errors: 42703 when there is no such column.
-    pub fn value(&self, column: usize) -> Result<Datum> {
+    pub fn value(&self, column: usize) -> Result<Value> {
+        self.datum(column).map(Value::from_datum)
+    }
+
+    pub(crate) fn datums(&self) -> Result<Vec<Datum>> {
+        (0..self.len()).map(|column| self.datum(column)).collect()
+    }
+
+    fn datum(&self, column: usize) -> Result<Datum> {
         let Some(field) = self.fields.get(column) else {
             let message = format!("the row has {} columns; column {column} was asked for", self.fields.len());
             return Err(Error::new(SqlState::UNDEFINED_COLUMN, message));
         };
-        datum_at(&*self.batch.columns[column], field.ty, self.index)
+        datum_at(&*self.batch.columns[column], field.ty.to_engine(), self.index)
     }
 
     /// All values.
-    pub fn values(&self) -> Result<Vec<Datum>> {
+    pub fn values(&self) -> Result<Vec<Value>> {
         (0..self.len()).map(|column| self.value(column)).collect()
     }
 
@@ -104,8 +111,8 @@ impl Row {
 
     /// A column's value as PostgreSQL would show it under the session's settings; `None` for NULL. Errors: 42703.
     pub fn text(&self, column: usize) -> Result<Option<String>> {
-        let value = self.value(column)?;
-        let shown = || text::format(&value, self.fields[column].ty, self.format);
+        let value = self.datum(column)?;
+        let shown = || text::format(&value, self.fields[column].ty.to_engine(), self.format);
         Ok((!value.is_null()).then(shown))
     }
 }
@@ -113,11 +120,11 @@ impl Row {
 /// Rust types that a value can be read as.
 pub trait FromValue: Sized {
     /// `None` when the value does not fit.
-    fn from_value(value: &Datum) -> Option<Self>;
+    fn from_value(value: &Value) -> Option<Self>;
 }
 
 impl<T: FromValue> FromValue for Option<T> {
-    fn from_value(value: &Datum) -> Option<Self> {
+    fn from_value(value: &Value) -> Option<Self> {
         if value.is_null() { Some(None) } else { T::from_value(value).map(Some) }
     }
 }
@@ -125,11 +132,11 @@ impl<T: FromValue> FromValue for Option<T> {
 macro_rules! from_integers {
     ($($ty:ty),*) => {$(
         impl FromValue for $ty {
-            fn from_value(value: &Datum) -> Option<Self> {
+            fn from_value(value: &Value) -> Option<Self> {
                 match value {
-                    Datum::Int2(value) => (*value).try_into().ok(),
-                    Datum::Int4(value) => (*value).try_into().ok(),
-                    Datum::Int8(value) => (*value).try_into().ok(),
+                    Value::Int2(value) => (*value).try_into().ok(),
+                    Value::Int4(value) => (*value).try_into().ok(),
+                    Value::Int8(value) => (*value).try_into().ok(),
                     _ => None,
                 }
             }
@@ -140,55 +147,55 @@ macro_rules! from_integers {
 from_integers!(i8, i16, i32, i64, u8, u16, u32, u64, usize);
 
 impl FromValue for f64 {
-    fn from_value(value: &Datum) -> Option<Self> {
+    fn from_value(value: &Value) -> Option<Self> {
         match value {
-            Datum::Float4(value) => Some(f64::from(*value)),
-            Datum::Float8(value) => Some(*value),
-            Datum::Numeric(value) => Some(value.to_f64()),
+            Value::Float4(value) => Some(f64::from(*value)),
+            Value::Float8(value) => Some(*value),
+            Value::Numeric(value) => Some(value.to_f64()),
             _ => None,
         }
     }
 }
 
 impl FromValue for bool {
-    fn from_value(value: &Datum) -> Option<Self> {
+    fn from_value(value: &Value) -> Option<Self> {
         match value {
-            Datum::Bool(value) => Some(*value),
+            Value::Bool(value) => Some(*value),
             _ => None,
         }
     }
 }
 
 impl FromValue for String {
-    fn from_value(value: &Datum) -> Option<Self> {
+    fn from_value(value: &Value) -> Option<Self> {
         match value {
-            Datum::Text(value) => Some(value.to_string()),
+            Value::Text(value) => Some(value.to_string()),
             _ => None,
         }
     }
 }
 
 impl FromValue for Vec<u8> {
-    fn from_value(value: &Datum) -> Option<Self> {
+    fn from_value(value: &Value) -> Option<Self> {
         match value {
-            Datum::Bytea(value) => Some(value.to_vec()),
+            Value::Bytea(value) => Some(value.to_vec()),
             _ => None,
         }
     }
 }
 
-impl FromValue for Datum {
-    fn from_value(value: &Datum) -> Option<Self> {
+impl FromValue for Value {
+    fn from_value(value: &Value) -> Option<Self> {
         Some(value.clone())
     }
 }
 
 /// One value of a batch's column. Errors: XX000 when the column is not of that type.
-pub fn value_at(column: &ArrayRef, ty: SqlType, row: usize) -> Result<Datum> {
-    datum_at(&**column, ty, row)
+pub fn value_at(column: &ArrayRef, ty: SqlType, row: usize) -> Result<Value> {
+    datum_at(&**column, ty.to_engine(), row).map(Value::from_datum)
 }
 
 /// A value as PostgreSQL would show it under its default settings; NULL as nothing.
-pub fn format_value(value: &Datum, ty: SqlType) -> String {
-    text::format(value, ty, FormatSettings::default())
+pub fn format_value(value: &Value, ty: SqlType) -> String {
+    text::format(&value.to_datum(), ty.to_engine(), FormatSettings::default())
 }

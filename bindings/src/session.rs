@@ -108,8 +108,15 @@ impl Session {
             Session::Embedded(session) => match link.answer(session.execute(prepared, params))? {
                 Execution::Done(tag) => Ok(Answer::Done(tag)),
                 Execution::Rows(rows) => {
-                    let head = (rows.fields().into(), rows.tag(), rows.format());
-                    Ok(Answer::Rows(RowStream::new(link.clone(), Work::Embedded(rows), head, session.id())))
+                    let (fields, tag, format) = (rows.fields().to_vec(), rows.tag(), rows.format());
+                    Ok(Answer::Rows(RowStream::new(
+                        link.clone(),
+                        Work::Embedded(rows),
+                        fields,
+                        tag,
+                        format,
+                        session.id(),
+                    )))
                 }
             },
             #[cfg(unix)]

@@ -9,8 +9,8 @@ use crate::connection::Watch;
 use crate::database::Shared;
 use crate::rows::Row;
 use crate::session::Work;
+use crate::types::Field;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::Field;
 use orrery_engine::{Places, Tag, Task};
 use orrery_types::columns::Batch;
 use orrery_types::columns::array_of;
@@ -164,13 +164,15 @@ impl RowStream {
     pub(crate) fn new(
         link: Link,
         rows: Work<orrery_engine::Rows>,
-        (fields, tag, format): (Arc<[Field]>, Tag, FormatSettings),
+        fields: Vec<orrery_engine::Field>,
+        tag: Tag,
+        format: FormatSettings,
         session: u64,
     ) -> Self {
         let state = State { rows: Some(rows), session, ..State::of_tag(tag) };
         let state = Arc::new(Mutex::new(state));
         link.shared.results.add(&state);
-        RowStream { link, fields, format, state, batch: None, next: 0 }
+        RowStream { link, fields: Field::list(fields), format, state, batch: None, next: 0 }
     }
 
     /// Runs the query until its first rows are there. Errors: what it meets until then.
@@ -187,7 +189,7 @@ impl RowStream {
     /// A result of at most one row, which was read already.
     pub(crate) fn of_row(
         link: Link,
-        fields: Vec<Field>,
+        fields: Vec<orrery_engine::Field>,
         values: Option<&[Datum]>,
         format: FormatSettings,
     ) -> Result<Self> {
@@ -200,7 +202,7 @@ impl RowStream {
         let state = State { ahead, ..State::of_tag(tag) };
         Ok(RowStream {
             link,
-            fields: fields.into(),
+            fields: Field::list(fields),
             format,
             state: Arc::new(Mutex::new(state)),
             batch: None,

@@ -73,7 +73,7 @@ fn kind(ty: SqlType) -> orrery_type {
         SqlType::Timestamptz => orrery_type::ORRERY_TYPE_TIMESTAMPTZ,
         SqlType::Interval => orrery_type::ORRERY_TYPE_INTERVAL,
         SqlType::Uuid => orrery_type::ORRERY_TYPE_UUID,
-        SqlType::Typmod(fitted) => kind(fitted.layout()),
+        SqlType::Fitted(typmod) => kind(typmod.layout()),
     }
 }
 

@@ -75,7 +75,7 @@ pub fn table<W: Write>(
     writer: &mut Writer<W>,
 ) -> Result<()> {
     let mut tables = session.describe()?;
-    tables.extend(orrerydb::live_relations());
+    tables.extend(orrerydb::system_views());
     let found = Found::of(session, name)?;
     let table = find(&tables, found.as_ref().map_or(name, |found| &found.name))?;
     let found = found.unwrap_or_default();

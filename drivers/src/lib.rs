@@ -229,7 +229,8 @@ pub fn wall_clock() -> Micros {
     u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
 }
 
-fn entropy() -> u64 {
+/// A number from the operating system's entropy.
+pub fn entropy() -> u64 {
     use std::hash::{BuildHasher, Hasher};
     // The standard library draws its hash keys from the operating system.
     let mut hasher = std::collections::hash_map::RandomState::new().build_hasher();

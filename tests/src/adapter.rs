@@ -109,7 +109,7 @@ impl Letter {
             SqlType::Timestamptz => 'Z',
             SqlType::Uuid => 'U',
             SqlType::Interval => 'V',
-            SqlType::Typmod(fitted) => return Letter::of(fitted.layout()),
+            SqlType::Fitted(typmod) => return Letter::of(typmod.layout()),
         })
     }
 }

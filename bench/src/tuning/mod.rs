@@ -9,10 +9,10 @@ pub mod samples;
 
 use crate::Choice;
 use crate::measure::cpu_ns;
-use orrery_base::disk::{DiskOp, DiskResult};
-use orrery_drivers::{Driver, MemoryDriver};
 use orrery_workload::Schema;
+use orrerydb::disk::{DiskOp, DiskResult};
 use orrerydb::{Connection, Database, Options};
+use orrerydb::{Driver, MemoryDriver};
 use std::sync::Arc;
 
 /// Prints the rows that are wanted.

@@ -3,8 +3,8 @@
 use super::Contender;
 use crate::measure::{Keys, interleaved, per_unit};
 use crate::print;
-use orrery_drivers::MemoryDriver;
 use orrery_learn::{FEATURE_COUNT, Network};
+use orrerydb::MemoryDriver;
 use orrerydb::Value;
 use std::hint::black_box;
 use std::sync::Arc;

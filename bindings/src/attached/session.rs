@@ -56,14 +56,15 @@ impl Session {
         let stream = match self.line()?.call_that_commits(&call, link.watch.as_ref(), commits)? {
             Executed::Done { tag } => return Ok(Answer::Done(tag)),
             Executed::Row { fields, format, values } => {
+                prepared.record_fields(&fields.as_slice().into());
                 RowStream::of_row(link.clone(), fields, values.as_deref(), format)?
             }
             Executed::Rows { fields, format, tag, handle } => {
+                prepared.record_fields(&fields.as_slice().into());
                 let rows = Work::Attached(self.line()?.handle(handle).counted_in(self.open_block()));
-                RowStream::new(link.clone(), rows, (fields.into(), tag, format), self.id)
+                RowStream::new(link.clone(), rows, fields, tag, format, self.id)
             }
         };
-        prepared.record_fields(stream.fields());
         Ok(Answer::Rows(stream))
     }
 

@@ -6,10 +6,10 @@ use orrery_base::rng::Rng;
 use orrery_base::task::BoxFuture;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result, SqlState};
+use orrery_drivers::{Driver, MemoryDriver};
 use orrery_engine::{Database, DatabaseCommand, DatabaseOptions, Prepared, Session, Settings, Tag, Task};
 use orrery_wire::startup::{self, Opening};
 use orrery_wire::{Backend, CancelKey, Channel, Host, Transport, scram};
-use orrerydb::{Driver, MemoryDriver};
 use std::task::{Context, Poll, Waker};
 
 /// Its type byte (none for the first packets) and its body.

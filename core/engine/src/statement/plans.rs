@@ -326,10 +326,12 @@ impl Prepared {
     }
 
     /// Whether [`Prepared::fields`] are these; copies nothing.
-    pub fn has_fields(&self, fields: &[Field]) -> bool {
+    pub fn has_fields(&self, are_equal: impl FnOnce(&[Field]) -> bool) -> bool {
         match lock(&self.planned).as_ref().map(|planned| &*planned.bound) {
-            Some(bound) => matches!(bound, Bound::Dml(Statement::Query(plan)) if plan.root.fields == fields),
-            None => lock(&self.noted_fields).as_deref() == Some(fields),
+            Some(bound) => {
+                matches!(bound, Bound::Dml(Statement::Query(plan)) if are_equal(&plan.root.fields))
+            }
+            None => lock(&self.noted_fields).as_deref().is_some_and(are_equal),
         }
     }
 

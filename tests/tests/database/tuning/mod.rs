@@ -7,9 +7,9 @@ mod indexes;
 mod log;
 mod plans;
 
-use orrery_base::disk::{DiskOp, DiskResult};
-use orrery_drivers::{Driver, MemoryDriver};
+use orrerydb::disk::{DiskOp, DiskResult};
 use orrerydb::{Connection, Database, Options, Outcome, SqlState};
+use orrerydb::{Driver, MemoryDriver};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
