@@ -10,7 +10,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup target add wasm32-unknown-unknown
-      # The rest of what the doors need is in the image.
+      # The rest of what the bindings need is in the image.
       - run: sudo apt-get update -q && sudo apt-get install -yq valgrind pkgconf
       - run: .ci/run
   advisories:

@@ -6,7 +6,7 @@
 //! 4. When the faults are over, every account can be written again: nobody who is gone still holds a lock.
 
 use crate::Verdict;
-use crate::client::{Answer, Client, Trouble};
+use crate::client::{Answer, Client, Failure};
 use crate::journal::Journal;
 use orrery_base::rng::Rng;
 use orrery_base::task::{BoxFuture, lock};
@@ -59,7 +59,7 @@ pub struct Bank {
     network: Box<dyn Network>,
     journal: Journal,
     /// How long a client waits before it takes its connection for cut.
-    patience: Duration,
+    timeout: Duration,
     /// What each transfer adds to the database beside its numbers.
     note_bytes: usize,
     /// By the transfers' ids.
@@ -71,14 +71,14 @@ impl Bank {
     pub fn new(
         network: impl Network + 'static,
         journal: &Journal,
-        patience: Duration,
+        timeout: Duration,
         note_bytes: usize,
     ) -> Arc<Bank> {
         let (network, journal) = (Box::new(network), journal.clone());
         Arc::new(Bank {
             network,
             journal,
-            patience,
+            timeout,
             note_bytes,
             fates: Mutex::default(),
             is_closing: false.into(),
@@ -92,8 +92,8 @@ impl Bank {
              CREATE TABLE transfers (id int PRIMARY KEY, payer int, payee int, amount int, note text);
              INSERT INTO accounts SELECT generate_series(0, {ACCOUNT_COUNT} - 1), 0"
         );
-        self.insist(&schema).await?;
-        self.insist("CHECKPOINT").await.map(drop)
+        self.retry_until_answered(&schema).await?;
+        self.retry_until_answered("CHECKPOINT").await.map(drop)
     }
 
     /// Works until [`Bank::close`], on a new connection after any trouble.
@@ -101,17 +101,17 @@ impl Bank {
         let (mut rng, mut client) = (Rng::fork(seed, &format!("teller {number}")), None);
         while !self.is_closing.load(Ordering::SeqCst) {
             self.network.sleep(Duration::from_millis(rng.range(1..30))).await;
-            let outcome = self.patiently(self.step(&mut client, &mut rng)).await;
+            let outcome = self.with_timeout(self.step(&mut client, &mut rng)).await;
             client.take_if(|_| outcome.is_err());
             let event = match outcome {
                 Ok(verdict) => verdict?.to_owned(),
-                Err(Trouble::Cut) => "cut".to_owned(),
-                Err(Trouble::Refused(code)) if self.is_refusal(&code) || DOUBTS.contains(&code.as_str()) => {
+                Err(Failure::Cut) => "cut".to_owned(),
+                Err(Failure::Refused(code)) if self.is_refusal(&code) || DOUBTS.contains(&code.as_str()) => {
                     code
                 }
-                Err(Trouble::Refused(code)) => return Err(format!("no fault explains the error {code}")),
+                Err(Failure::Refused(code)) => return Err(format!("no fault explains the error {code}")),
             };
-            self.journal.note(format!("{:?} teller {number}", self.network.elapsed()), event);
+            self.journal.record(format!("{:?} teller {number}", self.network.elapsed()), event);
         }
         Ok(())
     }
@@ -122,14 +122,15 @@ impl Bank {
 
     /// Holds the database against the record, when faults and tellers have ended.
     pub async fn audit(self: Arc<Self>) -> Verdict {
-        self.insist("UPDATE accounts SET balance = balance").await?;
-        balanced(&self.insist(UNBALANCED).await?)?;
-        let there: BTreeSet<String> = self.insist("SELECT id FROM transfers").await?.into_iter().collect();
+        self.retry_until_answered("UPDATE accounts SET balance = balance").await?;
+        balanced(&self.retry_until_answered(UNBALANCED).await?)?;
+        let there: BTreeSet<String> =
+            self.retry_until_answered("SELECT id FROM transfers").await?.into_iter().collect();
         for (id, fate) in lock(&self.fates).iter().enumerate() {
             match (fate, there.contains(&id.to_string())) {
                 (Fate::Done, false) => return Err(format!("transfer {id} {LOST}")),
                 (Fate::NotDone, true) => return Err(format!("transfer {id} was not committed and is there")),
-                (Fate::Unknown, true) => self.journal.note(id, "in doubt, and there"),
+                (Fate::Unknown, true) => self.journal.record(id, "in doubt, and there"),
                 _ => {}
             }
         }
@@ -140,7 +141,7 @@ impl Bank {
         &self,
         client: &mut Option<Client>,
         rng: &mut Rng,
-    ) -> Result<Verdict<&'static str>, Trouble> {
+    ) -> Result<Verdict<&'static str>, Failure> {
         let client = match client {
             Some(client) => client,
             None => client.insert(self.connect().await?),
@@ -156,7 +157,7 @@ impl Bank {
         let answer = self.transfer(client, id, rng).await;
         match &answer {
             Ok(_) => lock(&self.fates)[id] = Fate::Done,
-            Err(Trouble::Refused(code)) if self.is_refusal(code) => lock(&self.fates)[id] = Fate::NotDone,
+            Err(Failure::Refused(code)) if self.is_refusal(code) => lock(&self.fates)[id] = Fate::NotDone,
             Err(_) => {}
         }
         answer.map(|_| Ok(ACKNOWLEDGED))
@@ -192,28 +193,28 @@ impl Bank {
     }
 
     /// Asks until it gets an answer, of a server that may still be recovering.
-    pub async fn insist(&self, sql: &str) -> Verdict<Vec<String>> {
-        let (begun, limit) = (self.network.elapsed(), 10 * self.patience);
+    pub async fn retry_until_answered(&self, sql: &str) -> Verdict<Vec<String>> {
+        let (begun, limit) = (self.network.elapsed(), 10 * self.timeout);
         loop {
-            match self.patiently(async { self.connect().await?.query(sql).await }).await {
+            match self.with_timeout(async { self.connect().await?.query(sql).await }).await {
                 Ok(rows) => return Ok(rows),
-                Err(trouble) if self.network.elapsed() > begun + limit => {
-                    return Err(format!("{trouble:?} for good: {sql}"));
+                Err(failure) if self.network.elapsed() > begun + limit => {
+                    return Err(format!("{failure:?} for good: {sql}"));
                 }
                 Err(_) => self.network.sleep(Duration::from_millis(50)).await,
             }
         }
     }
 
-    async fn connect(&self) -> Result<Client, Trouble> {
+    async fn connect(&self) -> Result<Client, Failure> {
         Client::log_in(self.network.connect().await?).await
     }
 
-    async fn patiently<T>(&self, work: impl Future<Output = Result<T, Trouble>>) -> Result<T, Trouble> {
+    async fn with_timeout<T>(&self, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
         tokio::select! {
             biased;
             outcome = work => outcome,
-            () = self.network.sleep(self.patience) => Err(Trouble::Cut),
+            () = self.network.sleep(self.timeout) => Err(Failure::Cut),
         }
     }
 }

@@ -6,26 +6,26 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader};
 
 /// Why there is no answer.
 #[derive(Debug)]
-pub enum Trouble {
+pub enum Failure {
     /// The server's error, by its SQLSTATE.
     Refused(String),
     /// The connection is gone, or silent.
     Cut,
 }
 
-impl From<io::Error> for Trouble {
+impl From<io::Error> for Failure {
     fn from(_: io::Error) -> Self {
-        Trouble::Cut
+        Failure::Cut
     }
 }
 
 /// The first column of each row.
-pub type Answer = Result<Vec<String>, Trouble>;
+pub type Answer = Result<Vec<String>, Failure>;
 
 pub struct Client(BufReader<Box<dyn Stream>>);
 
 impl Client {
-    pub async fn log_in(stream: Box<dyn Stream>) -> Result<Client, Trouble> {
+    pub async fn log_in(stream: Box<dyn Stream>) -> Result<Client, Failure> {
         let mut client = Client(BufReader::new(stream));
         client.exchange(&frame("", "\0\x03\0\0user\0orrery\0database\0postgres\0\0")).await?;
         Ok(client)
@@ -61,7 +61,7 @@ impl Client {
                 b'E' => {
                     refusal = body.split(|&byte| byte == 0).find_map(|it| it.strip_prefix(b"C")).map(text)
                 }
-                b'Z' => return refusal.map_or(Ok(rows), |code| Err(Trouble::Refused(code))),
+                b'Z' => return refusal.map_or(Ok(rows), |code| Err(Failure::Refused(code))),
                 _ => {}
             }
         }

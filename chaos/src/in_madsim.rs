@@ -1,9 +1,9 @@
 //! The bank under madsim, which has no tokio runtime and runs ready tasks in any order: a clogged network, then a power cut, a few times.
 
-use crate::Verdict;
 use crate::bank::{Bank, Network, TELLER_COUNT};
 use crate::journal::Journal;
 use crate::machine::{Machine, Runtime};
+use crate::{Fsync, Verdict};
 use madsim::net::{NetSim, TcpListener, TcpStream};
 use madsim::runtime::Handle;
 use madsim::time::{TimeHandle, sleep};
@@ -23,13 +23,15 @@ const RUNTIME: Runtime = Runtime {
     elapsed: || TimeHandle::current().elapsed(),
     sleep: |duration| Box::pin(sleep(duration)),
     spawn: |future| drop(madsim::task::spawn(future)),
+    connect: |_| Box::pin(async { Err(io::ErrorKind::Unsupported.into()) }),
 };
 
 /// Unoptimised frames are large.
 const STACK_BYTES: usize = 16 << 20;
 
 /// On a thread of its own: madsim can seed the hash tables of a thread only once.
-pub fn run(seed: u64, options: &str, journal: &Journal) -> Verdict {
+pub fn run(seed: u64, fsync: Fsync, journal: &Journal) -> Verdict {
+    let options = fsync.options();
     let log = tracing::dispatcher::get_default(Clone::clone);
     let sim = || {
         let _logging = tracing::dispatcher::set_default(&log);
@@ -60,7 +62,7 @@ async fn scenario(seed: u64, machine: Machine, journal: &Journal) -> Verdict {
         a_while().await;
         sim.kill(server);
         machine.reboot();
-        journal.note(round, "PowerCut");
+        journal.record(round, "PowerCut");
         a_while().await;
         sim.restart(server);
     }

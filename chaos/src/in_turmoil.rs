@@ -1,9 +1,9 @@
 //! The bank under turmoil: tokio on a simulated clock and network, and a fault every few hundred milliseconds.
 
-use crate::Verdict;
 use crate::bank::{Bank, Network, TELLER_COUNT};
 use crate::journal::Journal;
 use crate::machine::{Machine, Runtime};
+use crate::{Fsync, Verdict};
 use orrery_base::rng::Rng;
 use orrery_base::task::BoxFuture;
 use orrery_server::Protocol;
@@ -19,11 +19,12 @@ const SERVER: &str = "server";
 const PORT: u16 = 5432;
 const FAULT_COUNT: usize = 12;
 
-const RUNTIME: Runtime = Runtime {
+pub const RUNTIME: Runtime = Runtime {
     elapsed: || turmoil::sim_elapsed().unwrap_or_default(),
     sleep: |duration| Box::pin(tokio::time::sleep(duration)),
     // Other tasks are dropped at a crash in the order of numbers that count through the whole process.
     spawn: |future| drop(tokio::task::spawn_local(future)),
+    connect: |address| Box::pin(async move { Ok(Box::new(TcpStream::connect(address).await?) as _) }),
 };
 
 #[derive(Clone, Copy, Debug)]
@@ -42,7 +43,8 @@ enum Fault {
     FullDisk,
 }
 
-pub fn run(seed: u64, options: &str, journal: &Journal) -> Verdict {
+pub fn run(seed: u64, fsync: Fsync, journal: &Journal) -> Verdict {
+    let options = fsync.options();
     let sim = turmoil::Builder::new()
         .rng_seed(seed)
         .epoch(UNIX_EPOCH)
@@ -52,19 +54,19 @@ pub fn run(seed: u64, options: &str, journal: &Journal) -> Verdict {
         .simulation_duration(Duration::from_secs(600))
         .build();
     let (machine, rng) = (Machine::new(seed, options, RUNTIME), Rng::fork(seed, "faults"));
-    SimHooks { sim, machine, stop: Arc::default(), rng }
+    Scenario { sim, machine, stop: Arc::default(), rng }
         .run(seed, journal)
         .map_err(|finding| finding.to_string())
 }
 
-struct SimHooks {
+struct Scenario {
     sim: Sim<'static>,
     machine: Machine,
     stop: Arc<Notify>,
     rng: Rng,
 }
 
-impl SimHooks {
+impl Scenario {
     fn run(&mut self, seed: u64, journal: &Journal) -> turmoil::Result {
         use Fault::{Cut, Deafness, Delay, FullDisk, Kill, PowerCut, Restart};
         let (machine, stop) = (self.machine.clone(), self.stop.clone());
@@ -77,8 +79,8 @@ impl SimHooks {
         }
         for _ in 0..FAULT_COUNT {
             let fault = *self.rng.pick(&[Delay, Cut, Deafness, Restart, Kill, PowerCut, FullDisk]);
-            journal.note(format!("{:?}", self.sim.elapsed()), format!("{fault:?}"));
-            self.suffer(fault)?;
+            journal.record(format!("{:?}", self.sim.elapsed()), format!("{fault:?}"));
+            self.inject(fault)?;
             self.pass_a_while()?;
         }
         bank.close();
@@ -91,7 +93,7 @@ impl SimHooks {
         self.sim.client(name, async { Ok(work.await?) });
     }
 
-    fn suffer(&mut self, fault: Fault) -> turmoil::Result {
+    fn inject(&mut self, fault: Fault) -> turmoil::Result {
         let teller = &*format!("teller-{}", self.rng.below(TELLER_COUNT));
         match fault {
             Fault::Delay => self.sim.hold(teller, SERVER),
@@ -99,7 +101,7 @@ impl SimHooks {
             Fault::Deafness => self.sim.partition_oneway(SERVER, teller),
             Fault::Restart => self.stop.notify_one(),
             Fault::Kill => self.sim.bounce(SERVER),
-            Fault::PowerCut => self.machine.light_fuse(self.rng.below(40)),
+            Fault::PowerCut => self.machine.cut_power_after(self.rng.below(40)),
             Fault::FullDisk => self.machine.set_full(true),
         }
         self.pass_a_while()?;
@@ -123,11 +125,11 @@ impl SimHooks {
 
     /// A millisecond; whether the clients are done.
     fn step(&mut self) -> turmoil::Result<bool> {
-        if self.machine.is_dark() {
+        if self.machine.has_lost_power() {
             self.sim.crash(SERVER);
             self.machine.reboot();
             if self.rng.chance(1, 4) {
-                self.machine.light_fuse(self.rng.below(20));
+                self.machine.cut_power_after(self.rng.below(20));
             }
             self.sim.bounce(SERVER);
         }
@@ -148,7 +150,8 @@ async fn serve(machine: Machine, stop: Arc<Notify>) -> turmoil::Result {
     }
 }
 
-struct Port(TcpListener);
+/// A listener whose every client counts as the owner of the server.
+pub struct Port(pub TcpListener);
 
 impl Listener for Port {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Box<dyn Stream>, Peer)>> {

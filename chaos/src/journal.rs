@@ -27,7 +27,7 @@ impl Journal {
         (answer, journal.text())
     }
 
-    pub fn note(&self, circumstances: impl fmt::Display, event: impl fmt::Display) {
+    pub fn record(&self, circumstances: impl fmt::Display, event: impl fmt::Display) {
         lock(&self.0).extend(format!("{circumstances}{MARK}{event}\n").bytes());
     }
 

@@ -1,15 +1,16 @@
 //! The simulated machine of a server: the disks of `orrery_sim`, which outlive its processes, and a platform on a simulator's clock.
 
-use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskResult};
+use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult};
 use orrery_base::rng::Rng;
 use orrery_base::task::{BoxFuture, lock};
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result};
 use orrery_drivers::Driver;
-use orrery_server::platform::{Platform, Storage};
+use orrery_server::platform::{Platform, Storage, Stream};
 use orrery_server::{Config, Server};
 use orrery_sim::disk::{Disk, DiskFaults};
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -22,6 +23,8 @@ pub struct Runtime {
     pub elapsed: fn() -> Duration,
     pub sleep: fn(Duration) -> BoxFuture<'static, ()>,
     pub spawn: fn(BoxFuture<'static, ()>),
+    /// Calls another node of a cluster.
+    pub connect: fn(&str) -> BoxFuture<'_, io::Result<Box<dyn Stream>>>,
 }
 
 #[derive(Clone)]
@@ -35,7 +38,8 @@ struct Hardware {
     disks: BTreeMap<String, Disk>,
     rng: Rng,
     /// Requests until the power goes.
-    fuse: Option<u64>,
+    requests_until_power_cut: Option<u64>,
+    ignores_fsync: bool,
 }
 
 impl Machine {
@@ -48,8 +52,25 @@ impl Machine {
              login_timeout_seconds = 1
              settings.idle_in_transaction_session_timeout = 300"
         );
-        let hardware = Hardware { disks: BTreeMap::new(), rng: Rng::fork(seed, "machine"), fuse: None };
+        let hardware = Hardware {
+            disks: BTreeMap::new(),
+            rng: Rng::fork(seed, "machine"),
+            requests_until_power_cut: None,
+            ignores_fsync: false,
+        };
         Machine { runtime, config: config.parse().expect("it is valid"), hardware: Arc::new(hardware.into()) }
+    }
+
+    /// Makes it node `number` of a cluster.
+    pub fn into_node(mut self, number: u16, peers: Vec<String>, key: &std::path::Path) -> Machine {
+        (self.config.node, self.config.peers, self.config.cluster_key) =
+            (Some(number), peers, Some(key.into()));
+        self
+    }
+
+    /// From now on its disks acknowledge fsync without doing it.
+    pub fn ignore_fsync(&self) {
+        lock(&self.hardware).ignores_fsync = true;
     }
 
     pub async fn start(&self) -> Result<Arc<Server>> {
@@ -57,18 +78,18 @@ impl Machine {
     }
 
     /// The power goes behind so many further requests: also between a write and its sync, and within recovery.
-    pub fn light_fuse(&self, request_count: u64) {
-        lock(&self.hardware).fuse.get_or_insert(request_count);
+    pub fn cut_power_after(&self, request_count: u64) {
+        lock(&self.hardware).requests_until_power_cut.get_or_insert(request_count);
     }
 
-    pub fn is_dark(&self) -> bool {
-        lock(&self.hardware).fuse == Some(0)
+    pub fn has_lost_power(&self) -> bool {
+        lock(&self.hardware).requests_until_power_cut == Some(0)
     }
 
     /// Its process is gone, and what was not synced may be.
     pub fn reboot(&self) {
         let mut hardware = lock(&self.hardware);
-        hardware.fuse = None;
+        hardware.requests_until_power_cut = None;
         hardware.disks.values_mut().for_each(|disk| disk.crash(Vec::new()));
     }
 
@@ -101,6 +122,10 @@ impl Platform for Machine {
     fn fill_random(&self, bytes: &mut [u8]) {
         lock(&self.hardware).rng.fill(bytes);
     }
+
+    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        (self.runtime.connect)(address)
+    }
 }
 
 impl Storage for Machine {
@@ -132,9 +157,12 @@ struct Volume {
 
 impl Driver for Volume {
     fn perform(&self, op: DiskOp) -> DiskResult {
-        let Hardware { disks, fuse, .. } = &mut *lock(&self.hardware);
-        if let Some(left) = fuse {
+        let Hardware { disks, requests_until_power_cut, ignores_fsync, .. } = &mut *lock(&self.hardware);
+        if let Some(left) = requests_until_power_cut {
             *left = left.checked_sub(1).ok_or_else(|| DiskError::new(DiskErrorKind::Other, "no power"))?;
+        }
+        if *ignores_fsync && matches!(op, DiskOp::Sync { .. }) {
+            return Ok(DiskReply::Done);
         }
         let disk = disks.get_mut(&self.name).expect("an open database has its disk");
         disk.perform(op, disk.submission_mark())

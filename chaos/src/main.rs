@@ -8,6 +8,7 @@ mod cluster;
 #[cfg(madsim)]
 mod in_madsim;
 mod in_turmoil;
+mod in_turmoil_cluster;
 mod journal;
 mod machine;
 mod processes;
@@ -19,14 +20,40 @@ use std::process::ExitCode;
 /// A finding, or nothing.
 type Verdict<T = ()> = Result<T, String>;
 
-/// A simulated world: of a seed, and options of its databases.
-type Simulation = fn(u64, &str, &Journal) -> Verdict;
+/// The exit status when this machine or user cannot run a scenario; `cargo xtask test` reports its step as skipped.
+const SKIPPED_STATUS: i32 = 77;
+
+/// A simulated run of one seed.
+type Simulation = fn(u64, Fsync, &Journal) -> Verdict;
+
+/// Whether commits reach the disk.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fsync {
+    On,
+    /// The injected bug that proves the checker: acknowledged transfers must be reported as lost.
+    Off,
+}
+
+impl Fsync {
+    /// The options of a single server's database.
+    fn options(self) -> &'static str {
+        if self == Fsync::On { "" } else { "durability=none" }
+    }
+}
+
+/// Ends the program: a part of the scenario cannot run here.
+fn skip(why: impl std::fmt::Display) -> ! {
+    println!("skipped: {why}");
+    std::process::exit(SKIPPED_STATUS)
+}
 
 #[derive(Parser)]
 #[command(about = "The server under bad networks, disks and kills")]
-enum SimHooks {
+enum Scenario {
     /// Delays, cuts, half-open connections, restarts, power cuts and full disks, simulated
     Turmoil(Seeds),
+    /// Three nodes under partitions, restarts, kills and power cuts, simulated
+    TurmoilCluster(Seeds),
     /// Tasks in any order, clogged links and power cuts, simulated
     #[cfg(madsim)]
     Madsim(Seeds),
@@ -61,13 +88,14 @@ struct Seeds {
 }
 
 fn main() -> ExitCode {
-    let verdict = match SimHooks::parse() {
-        SimHooks::Turmoil(seeds) => simulate(in_turmoil::run, &seeds),
+    let verdict = match Scenario::parse() {
+        Scenario::Turmoil(seeds) => simulate(in_turmoil::run, &seeds),
+        Scenario::TurmoilCluster(seeds) => simulate(in_turmoil_cluster::run, &seeds),
         #[cfg(madsim)]
-        SimHooks::Madsim(seeds) => simulate(in_madsim::run, &seeds),
-        SimHooks::Processes { kills } => processes::run(kills),
-        SimHooks::Cluster { rounds, faults } => cluster::run(rounds, &faults),
-        SimHooks::Serve { config } => {
+        Scenario::Madsim(seeds) => simulate(in_madsim::run, &seeds),
+        Scenario::Processes { kills } => processes::run(kills),
+        Scenario::Cluster { rounds, faults } => cluster::run(rounds, &faults),
+        Scenario::Serve { config } => {
             config.parse().and_then(orrery_server::system::run).map_err(|it| it.to_string())
         }
     };
@@ -83,7 +111,7 @@ fn simulate(sim: Simulation, &Seeds { seed, seeds, trace }: &Seeds) -> Verdict {
     }));
     let mut tally = journal::Tally::default();
     for seed in seed..seed + seeds {
-        let run = || Journal::of(|journal| sim(seed, "", journal));
+        let run = || Journal::of(|journal| sim(seed, Fsync::On, journal));
         let (verdict, text) = run();
         if trace {
             print!("{text}");
@@ -103,7 +131,7 @@ fn simulate(sim: Simulation, &Seeds { seed, seeds, trace }: &Seeds) -> Verdict {
 /// A server that does not sync must be found out.
 fn canary(sim: Simulation) -> Verdict {
     let mut findings =
-        (0..20).filter_map(|seed| Journal::of(|journal| sim(seed, "durability=none", journal)).0.err());
+        (0..20).filter_map(|seed| Journal::of(|journal| sim(seed, Fsync::Off, journal)).0.err());
     match findings.any(|finding| finding.contains(bank::LOST)) {
         true => Ok(()),
         false => Err("a server that does not sync its log was not found out".to_owned()),

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use tokio::net::UnixStream;
 
 /// Whatever takes longer hangs. Using up the room that a database has reserved can take a minute.
-const PATIENCE: Duration = Duration::from_secs(600);
+const TIMEOUT: Duration = Duration::from_secs(600);
 const DISK_FULL: &str = "53100";
 
 pub fn run(kill_count: u64) -> Verdict {
@@ -24,15 +24,19 @@ pub fn run(kill_count: u64) -> Verdict {
     let mut tally = Tally::default();
     tally.add(&journal);
     println!("real processes: {tally}");
-    verdict.map_err(|finding| finding.to_string())
+    if !verdict.map_err(|finding| finding.to_string())? {
+        crate::skip("the kills passed, but this user cannot mount a tmpfs for the full disk");
+    }
+    Ok(())
 }
 
-async fn scenario(kill_count: u64, journal: &Journal) -> Result<(), Box<dyn Error>> {
+/// Returns whether the full disk was tried, too.
+async fn scenario(kill_count: u64, journal: &Journal) -> Result<bool, Box<dyn Error>> {
     let home = tempfile::tempdir()?;
     let disk = SmallDisk::mount(home.path().join("data"))?;
     let mut server = Process::start(home.path())?;
     let network = Socket { path: home.path().join(".s.PGSQL.5432"), begun: Instant::now() };
-    let bank = Bank::new(network, journal, PATIENCE, 50_000);
+    let bank = Bank::new(network, journal, TIMEOUT, 50_000);
     bank.clone().open().await?;
     let tellers: Vec<_> =
         (0..TELLER_COUNT).map(|number| tokio::spawn(bank.clone().teller(0, number))).collect();
@@ -40,12 +44,9 @@ async fn scenario(kill_count: u64, journal: &Journal) -> Result<(), Box<dyn Erro
         for kill in 0..kill_count {
             further(journal, ACKNOWLEDGED).await?;
             server.kill_and_restart()?;
-            journal.note(kill, "Kill");
+            journal.record(kill, "Kill");
         }
-        let Some(SmallDisk(folder)) = &disk else {
-            println!("no full disk: this user cannot mount a tmpfs");
-            return Ok(());
-        };
+        let Some(SmallDisk(folder)) = &disk else { return Ok(()) };
         for is_killed_meanwhile in [false, true] {
             further(journal, ACKNOWLEDGED).await?;
             let ballast = folder.join("ballast");
@@ -67,14 +68,15 @@ async fn scenario(kill_count: u64, journal: &Journal) -> Result<(), Box<dyn Erro
     survived.map_err(|finding| {
         format!("{finding}\n{}", fs::read_to_string(home.path().join("log")).unwrap_or_default())
     })?;
-    Ok(bank.audit().await?)
+    bank.audit().await?;
+    Ok(disk.is_some())
 }
 
 /// Waits for some more of an event.
 pub async fn further(journal: &Journal, event: &str) -> Result<(), Box<dyn Error>> {
     let (wanted, begun) = (journal.count(event) + 10, Instant::now());
     while journal.count(event) < wanted {
-        if begun.elapsed() > PATIENCE {
+        if begun.elapsed() > TIMEOUT {
             return Err(format!("waited in vain for: {event}").into());
         }
         tokio::time::sleep(Duration::from_millis(20)).await;

@@ -18,7 +18,6 @@ x-node: &node
     - --peers=1=node1:7432,2=node2:7432,3=node3:7432
     - --cluster-listen=0.0.0.0:7432
     - --cluster-key=/run/secrets/cluster-key
-    - --option=format=preview
   secrets: [cluster-key]
   ulimits:
     nofile: 65536

@@ -76,7 +76,6 @@ spec:
             - --peers=1=orrery-1.orrery:7432,2=orrery-2.orrery:7432,3=orrery-3.orrery:7432
             - --cluster-listen=0.0.0.0:7432
             - --cluster-key=/run/secrets/cluster/key
-            - --option=format=preview
           ports:
             - { name: postgres, containerPort: 5432 }
             - { name: nodes, containerPort: 7432 }

@@ -131,7 +131,7 @@ impl Config {
         if !self.tokens.iter().all(is_hash) {
             return Err(invalid("a token's sha256 is 64 hexadecimal digits"));
         }
-        let (options, _) = self.database_options()?;
+        let options = self.database_options()?;
         if options.read_only || options.now.is_some() || !options.threads || !options.create {
             return Err(invalid("the options read_only, now, threads and create are not for a server"));
         }
@@ -139,11 +139,11 @@ impl Config {
         Settings::check_for_clients(&self.session_settings())
     }
 
-    /// And whether unfinished formats may be written. Errors: 22023.
-    pub(crate) fn database_options(&self) -> Result<(orrerydb::Options, bool)> {
-        let (preview, others): (Vec<&str>, Vec<&str>) =
-            self.options.split_whitespace().partition(|it| *it == "format=preview");
-        Ok((others.join(" ").parse()?, !preview.is_empty()))
+    /// Errors: 22023.
+    pub(crate) fn database_options(&self) -> Result<orrerydb::Options> {
+        // Released configurations of a cluster have this word, which changes nothing.
+        let words = self.options.split_whitespace().filter(|it| *it != "format=preview");
+        words.collect::<Vec<_>>().join(" ").parse()
     }
 
     pub(crate) fn session_settings(&self) -> Vec<(String, String)> {

@@ -63,7 +63,7 @@ impl Server {
         let tls = files.map(|(chain, key)| Tls::load(chain, key)).transpose()?;
         let (cluster, orders) = ClusterNode::new(&config, platform.clone())?.unzip();
         let only = cluster.clone().map(|node| (config.database.clone(), node));
-        let databases = Databases::new(platform.clone(), storage, config.database_options()?.0, only);
+        let databases = Databases::new(platform.clone(), storage, config.database_options()?, only);
         if cluster.is_none() {
             databases.start(owner).await?;
         }

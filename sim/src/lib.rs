@@ -3,6 +3,7 @@
 //!
 //! [`run_seed`] is the door: `orrery-sim`, `orrery sim` and the planted bugs' runner all go through it.
 
+mod canary;
 pub mod check;
 pub mod cluster;
 #[cfg(test)]
@@ -13,16 +14,16 @@ pub mod injure;
 pub mod knobs;
 pub mod network;
 pub mod output;
+pub mod parallel;
 mod raft;
 pub mod report;
 pub mod seed;
 pub mod simulator;
 pub mod trace;
-pub mod watch;
 pub mod workload;
 
+pub use canary::canary_lives;
 pub use knobs::Workload;
 pub use output::Output;
 pub use report::{SeedOutcome, SeedReport, rerun_command};
 pub use seed::{SeedOptions, Trouble, run_seed};
-pub use watch::{canary_lives, run_watched};

@@ -3,22 +3,26 @@
 
 use orrery_base::hash::hash64;
 use orrery_sim::{
-    Output, SeedOptions, SeedReport, Trouble, Workload, canary_lives, rerun_command, run_seed, run_watched,
+    Output, SeedOptions, SeedReport, Trouble, Workload, canary_lives, parallel, rerun_command, run_seed,
 };
 use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 use std::process::ExitCode;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-const USAGE: &str = "usage: orrery-sim [--seeds N] [--from S] [--seed S] [--seeds-file FILE] [--twice] [--trace] \
-[--hashes] [--ops N] [--without NAME]... [--shrink] [--probes FILE] [--keep-going] [--door D]
+const USAGE: &str = "usage: orrery-sim [OPTION]...
   --seeds N          run N seeds (default 1)            --from S     beginning with S (default 0)
   --seed S           run this one                       --twice      each twice; the trace hashes must agree
   --seeds-file FILE  run the seeds listed in FILE       --trace      print the trace
   --ops N            no more operations than this       --without X  turn off: faults full damage buggify drops checkpoints latency clock
-  --shrink           find a smaller world that fails    --probes F   fail if a probe listed in F is never reached
+  --shrink           find a smaller run that fails      --probes F   fail if a probe listed in F is never reached
   --keep-going       do not stop at the first failure   --hashes     print each seed's trace hash, and nothing else
-  --door D           through the door `kv` or `sql`, whatever the seed says; `tuning`, where a database tunes itself;
+  --jobs N           threads (default: one a core); the results do not depend on it
+  --workload W       `kv` or `sql`, whatever the seed says; `tuning`, where a database tunes itself;
                      `raft`, the consensus alone; `cluster`, whole nodes";
+
+/// How often a long run says how far it is.
+const PROGRESS_EVERY: Duration = Duration::from_secs(30);
 
 fn main() -> ExitCode {
     match Arguments::parse(std::env::args().skip(1)) {
@@ -36,7 +40,11 @@ fn main() -> ExitCode {
 
 #[derive(Default)]
 struct Arguments {
+    /// The seeds that were named; without any, `count` seeds from `from` on.
     seeds: Vec<u64>,
+    from: u64,
+    count: u64,
+    job_count: usize,
     twice: bool,
     trace: bool,
     hashes: bool,
@@ -50,23 +58,24 @@ struct Arguments {
 
 impl Arguments {
     fn parse(mut words: impl Iterator<Item = String>) -> Result<Arguments, String> {
-        let mut arguments = Arguments::default();
-        let (mut from, mut count) = (0, 1);
+        let mut arguments =
+            Arguments { count: 1, job_count: parallel::default_job_count(), ..Arguments::default() };
         while let Some(word) = words.next() {
             let mut value = || words.next().ok_or(format!("{word} needs a value"));
             let number = |text: String| text.parse::<u64>().map_err(|_| format!("{text:?} is no number"));
             match word.as_str() {
-                "--seeds" => count = number(value()?)?,
-                "--from" => from = number(value()?)?,
+                "--seeds" => arguments.count = number(value()?)?,
+                "--from" => arguments.from = number(value()?)?,
                 "--seed" => arguments.seeds.push(number(value()?)?),
                 "--seeds-file" => arguments.seeds.extend(read_seeds(&value()?)?),
                 "--ops" => arguments.op_count_max = Some(number(value()?)?),
                 "--without" => arguments.without.push(trouble(&value()?)?),
                 "--probes" => arguments.probes = read_lines(&value()?)?,
-                "--door" => {
+                "--jobs" => arguments.job_count = number(value()?)?.clamp(1, 1024) as usize,
+                "--workload" | "--door" => {
                     let name = value()?;
                     arguments.workload =
-                        Some(Workload::named(&name).ok_or(format!("there is no door {name:?}"))?);
+                        Some(Workload::named(&name).ok_or(format!("there is no workload {name:?}"))?);
                 }
                 "--twice" => arguments.twice = true,
                 "--trace" => arguments.trace = true,
@@ -76,13 +85,18 @@ impl Arguments {
                 other => return Err(format!("unknown argument {other:?}")),
             }
         }
-        if !arguments.seeds.is_empty() && (from, count) != (0, 1) {
+        if !arguments.seeds.is_empty() && (arguments.from, arguments.count) != (0, 1) {
             return Err("--seeds and --from do not go with --seed or --seeds-file".into());
         }
-        if arguments.seeds.is_empty() {
-            arguments.seeds = (from..from.checked_add(count).ok_or("too many seeds")?).collect();
+        if !arguments.seeds.is_empty() {
+            arguments.count = arguments.seeds.len() as u64;
         }
+        arguments.from.checked_add(arguments.count).ok_or("too many seeds")?;
         Ok(arguments)
+    }
+
+    fn seed(&self, index: u64) -> u64 {
+        if self.seeds.is_empty() { self.from + index } else { self.seeds[index as usize] }
     }
 
     fn options(&self) -> SeedOptions {
@@ -114,73 +128,95 @@ fn trouble(name: &str) -> Result<Trouble, String> {
     found.map(|(trouble, _)| *trouble).ok_or(format!("nothing is called {name:?}"))
 }
 
+/// What the seeds so far came to.
+struct Totals {
+    start: Instant,
+    count: u64,
+    reached: BTreeMap<&'static str, u64>,
+    /// Of all trace hashes, in order.
+    hash: u64,
+    exit_code: u8,
+}
+
+impl Totals {
+    fn add(&mut self, report: &SeedReport, code: u8) {
+        self.count += 1;
+        self.hash = hash64(self.hash, &report.trace_hash.to_le_bytes());
+        for (name, count) in &report.reached {
+            *self.reached.entry(name).or_default() += count;
+        }
+        // A wrong answer is worse than a crash, whatever their numbers.
+        self.exit_code =
+            [1, 3, 2].into_iter().find(|kind| [self.exit_code, code].contains(kind)).unwrap_or(0);
+    }
+}
+
 fn run(arguments: &Arguments, output: &mut Output) -> u8 {
     let start = Instant::now();
-    let mut reached: BTreeMap<&'static str, u64> = BTreeMap::new();
-    let mut worst = 0;
-    let (mut hashes, mut count) = (0, 0);
-    if arguments.seeds.len() > 1 && canary_lives() {
+    let mut totals = Totals { start, count: 0, reached: BTreeMap::new(), hash: 0, exit_code: 0 };
+    if arguments.count > 1 && canary_lives() {
         output.complain(format_args!("the checkers do not see a wrong row: what they pass means nothing"));
         return 1;
     }
-    for &seed in &arguments.seeds {
-        let report = run_watched(seed, &arguments.options());
-        count += 1;
-        for line in &report.trace {
-            output.line(format_args!("{line}"));
+    let (options, mut progress_at) = (arguments.options(), start + PROGRESS_EVERY);
+    let work = |index| {
+        let report = run_seed(arguments.seed(index), &options);
+        let differs = arguments.twice && run_seed(report.seed, &options).trace_hash != report.trace_hash;
+        (report, differs)
+    };
+    parallel::in_order(arguments.count, arguments.job_count, work, |(report, differs)| {
+        let code = show(&report, differs, arguments, output);
+        totals.add(&report, code);
+        if Instant::now() >= progress_at {
+            progress_at = Instant::now() + PROGRESS_EVERY;
+            let (done, seconds) = (totals.count, start.elapsed().as_secs());
+            output.complain(format_args!("{done} of {} seeds after {seconds} s", arguments.count));
         }
-        if arguments.hashes {
-            output.line(format_args!("{seed} {:016x}", report.trace_hash));
-        }
-        hashes = hash64(hashes, &report.trace_hash.to_le_bytes());
-        let mut code = report.outcome.exit_code();
-        if code != 0 {
-            explain(&report, arguments, output);
-        } else if arguments.twice && run_seed(seed, &arguments.options()).trace_hash != report.trace_hash {
-            output.complain(format_args!(
-                "seed {seed}: two runs differ; compare two outputs of `--seed {seed} --trace`"
-            ));
-            code = 1;
-        }
-        for (name, count) in &report.reached {
-            *reached.entry(name).or_default() += count;
-        }
-        if arguments.seeds.len() == 1 && !arguments.hashes {
-            output.line(format_args!("{report}"));
-        }
-        // A wrong answer is worse than a crash, whatever their numbers.
-        worst = [1, 3, 2].into_iter().find(|kind| [worst, code].contains(kind)).unwrap_or(0);
-        if code != 0 && !arguments.keep_going {
-            break;
-        }
-    }
-    summarise(arguments, &reached, (count, start), hashes, output);
+        if code == 0 || arguments.keep_going { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    summarise(arguments, &totals, output);
     let missed: Vec<_> =
-        arguments.probes.iter().filter(|probe| !reached.contains_key(probe.as_str())).collect();
-    if worst == 0 && !missed.is_empty() {
+        arguments.probes.iter().filter(|probe| !totals.reached.contains_key(probe.as_str())).collect();
+    if totals.exit_code == 0 && !missed.is_empty() {
         output.complain(format_args!("never reached: {missed:?}"));
         return 1;
     }
-    worst
+    totals.exit_code
 }
 
-fn summarise(
-    arguments: &Arguments,
-    reached: &BTreeMap<&'static str, u64>,
-    (count, start): (u32, Instant),
-    hashes: u64,
-    output: &mut Output,
-) {
-    if arguments.seeds.len() == 1 || arguments.hashes {
+/// Prints what was asked of one seed, and returns its exit code. `differs`: its second run had another trace.
+fn show(report: &SeedReport, differs: bool, arguments: &Arguments, output: &mut Output) -> u8 {
+    let (seed, mut code) = (report.seed, report.outcome.exit_code());
+    for line in &report.trace {
+        output.line(format_args!("{line}"));
+    }
+    if code != 0 {
+        explain(report, arguments, output);
+    } else if differs {
+        output.complain(format_args!(
+            "seed {seed}: two runs differ; compare two outputs of `--seed {seed} --trace`"
+        ));
+        code = 1;
+    }
+    if arguments.hashes {
+        output.line(format_args!("{seed} {:016x}", report.trace_hash));
+    } else if arguments.count == 1 {
+        output.line(format_args!("{report}"));
+    }
+    code
+}
+
+fn summarise(arguments: &Arguments, totals: &Totals, output: &mut Output) {
+    if arguments.count == 1 || arguments.hashes {
         return;
     }
-    for (name, count) in reached {
+    for (name, count) in &totals.reached {
         output.line(format_args!("{count:>10}  {name}"));
     }
-    let elapsed = start.elapsed();
-    let each = elapsed.as_secs_f64() * 1e3 / f64::from(count.max(1));
-    output.line(format_args!("trace hash of all {hashes:016x}"));
-    output.line(format_args!("{count} seeds in {:.1} s, {each:.1} ms each", elapsed.as_secs_f64()));
+    let seconds = totals.start.elapsed().as_secs_f64();
+    let each = seconds * 1e3 / totals.count.max(1) as f64;
+    output.line(format_args!("trace hash of all {:016x}", totals.hash));
+    output.line(format_args!("{} seeds in {seconds:.1} s, {each:.1} ms each", totals.count));
 }
 
 fn explain(report: &SeedReport, arguments: &Arguments, output: &mut Output) {

@@ -65,7 +65,7 @@ pub fn rerun_command(seed: u64, options: &SeedOptions) -> String {
     }
     let mut command = format!("cargo run --release -p orrery-sim -- --seed {seed}");
     for (_, name) in Workload::ALL.iter().filter(|(workload, _)| options.workload == Some(*workload)) {
-        command += &format!(" --door {name}");
+        command += &format!(" --workload {name}");
     }
     if let Some(max) = options.op_count_max {
         command += &format!(" --ops {max}");

@@ -5,8 +5,8 @@
 //! The clock may be set ([`Simulator::set_clock`]); how long something takes does not depend on it.
 //! Nothing here knows a store or a transaction: the toy log in the tests runs on it too.
 //!
-//! Liveness: a world in which no task is woken, no request is in flight and no timer is set can never go on.
-//! [`Step::Stuck`] says so.
+//! Liveness: [`Step::Stuck`] reports a deadlock (no task is woken, no request is in flight, no timer is set) and a livelock (the
+//! watchdog's count of steps is used up). It never reads the real clock, so a slow machine reaches the same verdict.
 
 use crate::disk::Disk;
 use crate::trace::Trace;
@@ -18,6 +18,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Poll, Wake, Waker};
+
+/// The watchdog's limit for one machine. The longest healthy runs take under a tenth of it.
+pub const STEP_COUNT_MAX: u64 = 20_000_000;
 
 /// When virtual time begins: 2026-01-01 UTC.
 pub const START_MICROS: Micros = 1_767_225_600_000_000;
@@ -35,7 +38,7 @@ pub enum Step {
     Finished(ActorId),
     /// No task is left.
     Idle,
-    /// Tasks are left, and nothing can ever wake one.
+    /// Tasks are left, and nothing can ever wake one; or the watchdog has run out.
     Stuck,
 }
 
@@ -64,6 +67,8 @@ pub struct Simulator {
     pub disk: Disk,
     /// What happened.
     pub trace: Trace,
+    /// After so many steps the run is a livelock.
+    pub step_count_max: u64,
     clock: Micros,
     /// Time that passed, whatever the clock says.
     elapsed: Micros,
@@ -114,6 +119,7 @@ impl Simulator {
         Simulator {
             disk,
             trace,
+            step_count_max: STEP_COUNT_MAX,
             clock: START_MICROS,
             elapsed: 0,
             step_count: 0,
@@ -186,6 +192,9 @@ impl Simulator {
     /// Does one thing.
     pub fn step(&mut self) -> Step {
         self.step_count += 1;
+        if self.step_count > self.step_count_max {
+            return Step::Stuck;
+        }
         loop {
             for actor in &self.actors {
                 if actor.wake_at.is_some_and(|at| at <= self.clock) {

@@ -147,3 +147,14 @@ fn timers_move_the_clock() {
     sim.run_to_idle();
     assert!(sim.now() >= START_MICROS + 3_600_000_000 && sim.step_count() < 10);
 }
+
+#[test]
+fn the_watchdog_counts_steps() {
+    let mut sim = Simulator::new(1, Disk::new(1, Default::default()), Pace::default(), Trace::new(false));
+    sim.step_count_max = 1000;
+    let busy = |cx: orrery_base::Cx| async move { while cx.disk(DiskOp::List).await.is_ok() {} };
+    sim.spawn("busy", Task::new(orrery_base::SimHooks::quiet(), busy));
+    let steps = std::iter::repeat_with(|| sim.step()).take(2000).take_while(|step| *step == Step::Progress);
+    assert_eq!(steps.count(), 1000);
+    assert_eq!(sim.step(), Step::Stuck);
+}

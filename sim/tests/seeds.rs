@@ -1,26 +1,6 @@
-//! Whole worlds: seeds that once found something, and the promise that a seed is one run.
+//! Whole runs: a seed always gives the same one, and it does enough to find something.
 
-use orrery_sim::{SeedOptions, SeedOutcome, Workload, canary_lives, run_seed};
-
-/// The lines of `tests/seeds/found.txt`: a seed and a door.
-fn found() -> Vec<(u64, Workload)> {
-    let text = include_str!("../../tests/seeds/found.txt");
-    let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
-    let parse = |line: &str| {
-        let (seed, workload) = line.split_once(' ').expect("a seed and a door");
-        (seed.parse().expect("a seed"), Workload::named(workload.trim()).expect("a door"))
-    };
-    lines.filter(|line| !line.is_empty()).map(parse).collect()
-}
-
-#[test]
-fn seeds_that_found_something_pass() {
-    assert!(!found().is_empty());
-    for (seed, workload) in found() {
-        let report = run_seed(seed, &SeedOptions { workload: Some(workload), ..SeedOptions::default() });
-        assert_eq!(report.outcome, SeedOutcome::Pass, "{report}");
-    }
-}
+use orrery_sim::{SeedOptions, canary_lives, run_seed};
 
 #[test]
 fn a_seed_is_one_run() {
@@ -35,7 +15,7 @@ fn a_seed_is_one_run() {
 
 /// What a seed is (docs/simulation.md): at least three sessions, 500 operations, a crash with a recovery.
 #[test]
-fn a_seed_is_a_world() {
+fn a_seed_works_crashes_and_recovers() {
     for seed in 100..120 {
         let report = run_seed(seed, &SeedOptions::default());
         assert_eq!(report.exit_code(), 0, "{report}");

@@ -33,3 +33,6 @@ pub fn names_in(dir: &std::path::Path) -> Vec<String> {
     names.sort();
     names
 }
+
+/// The exit status of a program whose data is missing; `cargo xtask test` reports its step as skipped.
+pub const SKIPPED_STATUS: u8 = 77;

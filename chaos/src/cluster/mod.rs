@@ -29,7 +29,7 @@ type Outcome<T = ()> = Result<T, Box<dyn Error>>;
 
 const NODE_COUNT: usize = 3;
 /// Whatever takes longer hangs.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Fault {
@@ -54,10 +54,7 @@ pub fn run(round_count: u64, faults: &[Fault]) -> Verdict {
         Ok(Some(has_passed)) => {
             return if has_passed { Ok(()) } else { Err("the cluster has failed".to_owned()) };
         }
-        Err(error) => {
-            println!("no cluster: it needs namespaces, ip and nft: {error}");
-            return Ok(());
-        }
+        Err(error) => crate::skip(format_args!("the cluster needs namespaces, ip and nft: {error}")),
     }
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|it| it.to_string())?;
@@ -90,7 +87,7 @@ async fn scenario(home: &Path, round_count: u64, faults: &[Fault], journal: &Jou
         |first| Sockets { home: home.to_owned(), next: AtomicUsize::new(first), begun: Instant::now() };
     let bank = Bank::new(sockets(0), journal, Duration::from_secs(10), 20_000);
     bank.clone().open().await?;
-    bank.insist(register::SCHEMA).await?;
+    bank.retry_until_answered(register::SCHEMA).await?;
     let tellers = (0..TELLER_COUNT).map(|number| tokio::spawn(bank.clone().teller(0, number)));
     let counters = (0..NODE_COUNT + 2).map(|it| {
         tokio::spawn(cluster.register.clone().client(sockets(it), journal.clone(), it >= NODE_COUNT))
@@ -102,8 +99,8 @@ async fn scenario(home: &Path, round_count: u64, faults: &[Fault], journal: &Jou
             Rng::new(round).shuffle(&mut faults);
             for fault in faults {
                 further(journal, ACKNOWLEDGED).await?;
-                cluster.suffer(fault).await.map_err(|finding| format!("{fault:?}: {finding}"))?;
-                journal.note(round, format!("{fault:?}"));
+                cluster.inject(fault).await.map_err(|finding| format!("{fault:?}: {finding}"))?;
+                journal.record(round, format!("{fault:?}"));
             }
         }
         further(journal, ACKNOWLEDGED).await
@@ -136,7 +133,7 @@ struct Cluster {
 
 impl Cluster {
     /// It begins and ends with a cluster that is whole, and the cluster must take writes while it lasts.
-    async fn suffer(&mut self, fault: Fault) -> Outcome {
+    async fn inject(&mut self, fault: Fault) -> Outcome {
         let leader = self.whole().await?;
         let follower = (leader + 1) % NODE_COUNT;
         match fault {
@@ -223,7 +220,7 @@ impl Cluster {
 
 async fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> Outcome<T> {
     let begun = Instant::now();
-    while begun.elapsed() < PATIENCE {
+    while begun.elapsed() < TIMEOUT {
         if let Some(found) = look() {
             return Ok(found);
         }
@@ -249,7 +246,7 @@ impl Node {
         let peers: Vec<String> = (1..=NODE_COUNT).map(|it| format!("{it}=10.99.0.{it}:7432")).collect();
         let config = format!(
             "data = 'data{number}'\nsocket = 'socket{number}'\nlisten = []\nnode = {number}\npeers = {peers:?}\ncluster_key = 'key'\n\
-             options = 'format=preview memory=128MB memtable=1MB'"
+             options = 'memory=128MB memtable=1MB'"
         );
         let mut command = namespace.command();
         command

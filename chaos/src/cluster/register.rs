@@ -3,7 +3,7 @@
 
 use crate::Verdict;
 use crate::bank::Network;
-use crate::client::{Client, Trouble};
+use crate::client::{Client, Failure};
 use crate::journal::Journal;
 use orrery_base::task::lock;
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 pub(super) const SCHEMA: &str =
     "CREATE TABLE register (id int PRIMARY KEY, n bigint); INSERT INTO register VALUES (1, 0)";
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(super) struct Register {
@@ -49,9 +49,9 @@ impl Register {
                 } else {
                     "SELECT n FROM register WHERE id = 1"
                 };
-                Ok::<_, Trouble>((least, begun, client.query(sql).await?))
+                Ok::<_, Failure>((least, begun, client.query(sql).await?))
             };
-            let Ok(Ok((least, begun, rows))) = tokio::time::timeout(PATIENCE, ask).await else {
+            let Ok(Ok((least, begun, rows))) = tokio::time::timeout(TIMEOUT, ask).await else {
                 client = None;
                 continue;
             };
@@ -67,7 +67,7 @@ impl Register {
             if writes {
                 *lock(&self.last_write) = Some(begun);
             }
-            journal.note(value, if writes { "register written" } else { "register read" });
+            journal.record(value, if writes { "register written" } else { "register read" });
         }
         Ok(())
     }

@@ -1,8 +1,8 @@
 //! `cargo xtask clients`: PostgreSQL's real clients against `orrery serve` (`tests/clients`), and the linters of the scripts around the
 //! server. What they need is installed once below the target directory, or from Debian.
 
-use crate::bindings::{javascript, python, target_folder};
-use crate::command::{Failure, Outcome, program};
+use crate::bindings::{javascript, python};
+use crate::command::{Failure, Outcome, program, target_folder};
 use crate::wasm::package::{copy, copy_files};
 use crate::{npm, tools};
 use std::path::{Path, PathBuf};
@@ -31,7 +31,7 @@ pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         [TESTS, "bench/server.py", "bench/cluster.py"].into_iter().filter(|path| Path::new(path).exists())
     {
         module("ruff").args(["check", "--no-cache", "--config", LINT_CONFIG, path]).run()?;
-        let cache = target_folder().join("doors/mypy");
+        let cache = target_folder().join("bindings/mypy");
         module("mypy").args(["--config-file", LINT_CONFIG, path]).env("MYPY_CACHE_DIR", cache).run()?;
     }
     copy_files(NODE_TESTS, &node)?;
@@ -56,7 +56,7 @@ fn server() -> Result<PathBuf, Failure> {
 }
 
 fn python_environment() -> Result<PathBuf, Failure> {
-    let folder = target_folder().join("doors/python-clients");
+    let folder = target_folder().join("bindings/python-clients");
     let python = match folder.join("bin/pytest").exists() {
         true => folder.join("bin/python"),
         false => python::environment(&folder)?,

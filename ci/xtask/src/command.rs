@@ -1,9 +1,20 @@
 //! Running other programs: what ran is printed, a failing one is an error, and a missing one is told apart from it.
 
+use std::cell::RefCell;
 use std::ffi::OsStr;
 use std::fmt;
+use std::fs::File;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+
+/// The exit status of a program that could not run its test, as automake and meson have it.
+const SKIPPED_STATUS: i32 = 77;
+
+thread_local! {
+    /// Where the programs of a background step write.
+    static LOG: RefCell<Option<File>> = const { RefCell::new(None) };
+}
 
 /// Why a step failed.
 #[derive(Debug)]
@@ -36,18 +47,53 @@ impl fmt::Display for Failure {
 pub enum Outcome {
     /// It ran and held.
     Passed,
-    /// Something it needs is missing here; says what. With CI=true a skipped step counts as failed, unless its tools are
-    /// other languages' ([`crate::step::Step::may_lack_tools`]).
+    /// Something it needs is missing here; says what. With CI=true only [`crate::step::Step::optional`] steps may be skipped.
     Skipped(String),
+}
+
+impl Outcome {
+    /// Passed only if both are.
+    pub fn and(self, other: Outcome) -> Outcome {
+        match (self, other) {
+            (Outcome::Skipped(one), Outcome::Skipped(other)) => Outcome::Skipped(format!("{one}; {other}")),
+            (Outcome::Passed, outcome) | (outcome, Outcome::Passed) => outcome,
+        }
+    }
 }
 
 /// The root of the checkout, whatever the current directory is.
 pub fn repository_root() -> PathBuf {
     let manifest = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
-    manifest.ancestors().nth(2).expect("ci/xtask lies two folders below the root").to_path_buf()
+    manifest.ancestors().nth(2).expect("ci/xtask is two folders below the root").to_path_buf()
 }
 
-/// Whether this is a CI run, where nothing may be skipped.
+/// Where builds go, as an absolute path.
+pub fn target_folder() -> PathBuf {
+    repository_root().join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or("target".into()))
+}
+
+/// Runs `step` with the output of its programs in the file `log`.
+pub fn in_background(log: &Path, step: fn() -> Result<Outcome, Failure>) -> Result<Outcome, Failure> {
+    LOG.set(Some(File::create(log).map_err(|e| Failure::new(format!("{}: {e}", log.display())))?));
+    let result = step();
+    LOG.set(None);
+    result
+}
+
+/// Whether this thread is inside [`in_background`].
+pub fn is_in_background() -> bool {
+    LOG.with_borrow(Option::is_some)
+}
+
+/// Runs programs at the same time, each to its end.
+pub fn run_side_by_side<const N: usize>(programs: [Program; N]) -> Result<Outcome, Failure> {
+    let results = std::thread::scope(|scope| {
+        programs.map(|program| scope.spawn(|| program.run())).map(|it| it.join().expect("it only waits"))
+    });
+    results.into_iter().try_fold(Outcome::Passed, |all, result| Ok(all.and(result?)))
+}
+
+/// Whether this is a CI run.
 pub fn is_ci() -> bool {
     std::env::var("CI").is_ok_and(|value| value == "true")
 }
@@ -96,21 +142,21 @@ impl Program {
         self
     }
 
-    /// Sends both its outputs to a new file.
-    pub fn logged_to(mut self, path: &Path) -> Result<Self, Failure> {
-        let failure = |e| Failure::new(format!("{}: {e}", path.display()));
-        let file = std::fs::File::create(path).map_err(failure)?;
-        self.command.stderr(file.try_clone().map_err(failure)?).stdout(file);
-        Ok(self)
-    }
-
-    /// Runs it with its output shown; a status other than zero is a failure.
+    /// Runs it with its output shown. Status 77 means that it skipped its work, and any other but zero is a failure.
     pub fn run(mut self) -> Result<Outcome, Failure> {
-        println!("$ {}", self.shown);
-        let status = self.command.status().map_err(|e| Failure::new(format!("{}: {e}", self.shown)))?;
-        match status.success() {
-            true => Ok(Outcome::Passed),
-            false => Err(Failure::new(format!("{} ended with {status}", self.shown))),
+        let failure = |e| Failure::new(format!("{}: {e}", self.shown));
+        match LOG.with_borrow(|log| log.as_ref().map(File::try_clone)).transpose().map_err(failure)? {
+            Some(mut log) => {
+                writeln!(log, "$ {}", self.shown).map_err(failure)?;
+                self.command.stderr(log.try_clone().map_err(failure)?).stdout(log);
+            }
+            None => println!("$ {}", self.shown),
+        }
+        let status = self.command.status().map_err(failure)?;
+        match status.code() {
+            Some(0) => Ok(Outcome::Passed),
+            Some(SKIPPED_STATUS) => Ok(Outcome::Skipped(format!("see the output of {}", self.shown))),
+            _ => Err(Failure::new(format!("{} ended with {status}", self.shown))),
         }
     }
 

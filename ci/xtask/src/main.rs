@@ -1,4 +1,4 @@
-//! `cargo xtask`: the checks and chores of the project, one program instead of scripts (`.ci/run` and the public CI
+//! `cargo xtask`: the checks and tasks of the project, one program instead of scripts (`.ci/run` and the public CI
 //! file only call it).
 //!
 //! It deliberately depends on none of our packages, so that it builds when they do not, and it never edits a source
@@ -19,14 +19,17 @@ mod wasm;
 use command::{Failure, Outcome, cargo, repository_root};
 
 const USAGE: &str = "usage: cargo xtask COMMAND
-  test [--full]      every check, with the time of each step; --full adds the slow ones, a core each
-  test STEP          one step, by the name that the summary gives it
+  test               the quick tier: format, tidy, one build, tests, some seeds; installs nothing
+  test --ci          the CI tier: clippy, WebAssembly, bindings, real clients, corpora; as root on Debian it installs packages
+  test --full [SLICE...]
+                     the slow slices, each at most 40 minutes
+  test STEP...       steps of any tier by name; test --list names them
   tidy [--shrink]    layering, file heads, sizes, banned words, documents; --shrink lowers ci/ratchet.txt
   deny               licences, sources and duplicate versions of the dependencies
-  doors [c|python|node|browser|quick]
+  bindings [c|python|node|browser|quick]
                      build the C library, the Python wheel and the npm package, and walk each from a clean environment;
                      quick: Node and browser with the module that `test` builds
-  chaos turmoil|madsim|processes|cluster [ARGS...]
+  chaos turmoil|turmoil-cluster|madsim|processes|cluster [ARGS...]
                      the server under bad networks, disks and kills
   clients [ARGS...]  run PostgreSQL's clients against the server; the arguments are pytest's
   header             write capi/include/orrery.h anew
@@ -46,7 +49,7 @@ fn main() {
     match run(&arguments) {
         Ok(outcome) => {
             if let Outcome::Skipped(why) = outcome {
-                println!("{}{why}", step::SKIPPED);
+                println!("skipped: {why}");
             }
         }
         Err(failure) => {
@@ -63,20 +66,19 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         Some((name, rest)) => (name.as_str(), rest),
         None => return Err(Failure::new(USAGE)),
     };
+    let words: Vec<&str> = rest.iter().map(String::as_str).collect();
     match (name, rest) {
-        ("test", []) => test::run(false),
-        ("test", [flag]) if flag == "--full" => test::run(true),
-        ("test", [step]) => test::run_step(step),
+        ("test", _) => test::run(&words),
         ("tidy", []) => tidy::run(),
         ("tidy", [flag]) if flag == "--shrink" => tidy::shrink(),
         ("deny", []) => cargo_deny::run(),
-        ("doors", []) => bindings::run(),
-        ("doors", [binding]) if binding == "c" => bindings::c::run(),
-        ("doors", [binding]) if binding == "python" => bindings::python::run(),
-        ("doors", [binding]) if binding == "node" => bindings::javascript::node(),
-        ("doors", [binding]) if binding == "browser" => bindings::javascript::browser(),
-        ("doors", [binding]) if binding == "quick" => bindings::javascript::run_quickly(),
-        ("chaos", rest) => test::chaos(&rest.iter().map(String::as_str).collect::<Vec<_>>()),
+        ("bindings" | "doors", []) => bindings::run(),
+        ("bindings" | "doors", [binding]) if binding == "c" => bindings::c::run(),
+        ("bindings" | "doors", [binding]) if binding == "python" => bindings::python::run(),
+        ("bindings" | "doors", [binding]) if binding == "node" => bindings::javascript::node(),
+        ("bindings" | "doors", [binding]) if binding == "browser" => bindings::javascript::browser(),
+        ("bindings" | "doors", [binding]) if binding == "quick" => bindings::javascript::run_quickly(),
+        ("chaos", _) => test::ci::chaos(&words),
         ("clients", rest) => clients::run(rest),
         ("header", []) => bindings::header::update(),
         ("wasm", []) => match wasm::run()? {
@@ -92,7 +94,7 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         ("bench-js", []) => bindings::javascript::bench(),
         ("bench", rest) => cargo(BENCH).args(rest).run(),
         ("train", []) => {
-            let samples = [bindings::target_folder().join("plan-samples.jsonl")];
+            let samples = [command::target_folder().join("plan-samples.jsonl")];
             cargo(BENCH).args(["--samples"]).args(&samples).run()?;
             let train = cargo(&["run", "--locked", "--manifest-path", "train/Cargo.toml", "--"]);
             train.args(&samples).args(["--out", "core/learn/model.bin"]).run()

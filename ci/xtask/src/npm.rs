@@ -3,8 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use crate::bindings::target_folder;
-use crate::command::{Failure, program};
+use crate::command::{Failure, program, target_folder};
 use crate::wasm::package::copy;
 
 /// Whether Node and npm are here.
@@ -20,7 +19,7 @@ pub fn tools() -> Result<PathBuf, Failure> {
 
 /// Installs what the lockfile in `from` says into a folder of this name, unless it is there.
 pub fn install(from: &str, name: &str) -> Result<PathBuf, Failure> {
-    let folder = target_folder().join("doors").join(name);
+    let folder = target_folder().join("bindings").join(name);
     let lock = "package-lock.json";
     let read = |path: PathBuf| fs::read(path).ok();
     let wanted = read(PathBuf::from(from).join(lock));

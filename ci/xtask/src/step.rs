@@ -1,21 +1,28 @@
 //! A table of steps: each runs with its time printed, all run even when one failed, and a summary closes the run.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::bindings::target_folder;
-use crate::command::{Failure, Outcome, Program, cargo, is_ci};
+use crate::command::{Failure, Outcome, in_background, is_ci, target_folder};
 
-/// One row of the step table.
+/// One row of a table of steps.
 pub struct Step {
-    /// Shown in the output and the summary.
+    /// What the summary and the command line call it.
     pub name: &'static str,
-    /// Runs only with `--full`.
-    pub is_slow: bool,
-    /// It needs tools that are not Rust's, or files that are not ours, which may not be had, in CI either: then it is skipped, and the summary says so.
-    pub may_lack_tools: bool,
-    /// What it does.
-    pub run: fn() -> Result<Outcome, Failure>,
+    /// It needs tools, data or rights that a machine may lack. Only such a step may be skipped in CI.
+    is_optional: bool,
+    run: fn() -> Result<Outcome, Failure>,
+}
+
+impl Step {
+    /// A step that must run in CI.
+    pub const fn required(name: &'static str, run: fn() -> Result<Outcome, Failure>) -> Step {
+        Step { name, is_optional: false, run }
+    }
+
+    /// A step that is reported as skipped where it cannot run.
+    pub const fn optional(name: &'static str, run: fn() -> Result<Outcome, Failure>) -> Step {
+        Step { name, is_optional: true, run }
+    }
 }
 
 /// One line of the summary.
@@ -25,109 +32,90 @@ struct Line {
     result: Result<Outcome, Failure>,
 }
 
-impl Line {
-    /// What follows the step's output.
-    fn closing(&self) -> String {
+impl std::fmt::Display for Line {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{:<16} {:>7.1} s  ", self.name, self.took.as_secs_f64())?;
         match &self.result {
-            Ok(Outcome::Passed) => format!("== {}: passed in {:.1} s", self.name, self.took.as_secs_f64()),
-            Ok(Outcome::Skipped(why)) => format!("== {}: skipped: {why}", self.name),
-            Err(failure) => format!("== {}: FAILED: {failure}", self.name),
+            Ok(Outcome::Passed) => write!(f, "passed"),
+            Ok(Outcome::Skipped(why)) => write!(f, "skipped: {why}"),
+            Err(failure) => write!(f, "FAILED: {failure}"),
         }
     }
 }
 
-/// How the last line begins that xtask prints when what it was asked for was skipped.
-pub const SKIPPED: &str = "skipped: ";
-
-/// Runs the quick steps in order; with `full`, then the slow ones, side by side.
-pub fn run_all(steps: &[Step], full: bool) -> Result<Outcome, Failure> {
-    let (slow, quick): (Vec<&Step>, Vec<&Step>) = steps.iter().partition(|step| step.is_slow);
-    let mut lines: Vec<Line> = quick.into_iter().map(run_here).collect();
-    if full {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        lines.extend(side_by_side(&slow, cores, run_apart));
-    }
-    summarise(&lines)
-}
-
-/// Runs the step of this name, quick or slow.
-pub fn run_one(steps: &[Step], name: &str) -> Result<Outcome, Failure> {
-    let Some(step) = steps.iter().find(|step| step.name == name) else {
-        let names: Vec<&str> = steps.iter().map(|step| step.name).collect();
-        return Err(Failure::new(format!("there is no step {name:?}, only {names:?}")));
-    };
-    verdict((step.run)(), step.may_lack_tools, is_ci())
-}
-
-fn run_here(step: &Step) -> Line {
-    println!("\n== {}", step.name);
+/// Runs `steps` in order, and `background` in order beside them.
+pub fn run_all(steps: &[Step], background: &[Step]) -> Result<Outcome, Failure> {
     let start = Instant::now();
-    let result = verdict((step.run)(), step.may_lack_tools, is_ci());
-    let line = Line { name: step.name, took: start.elapsed(), result };
-    println!("{}", line.closing());
+    let lines = std::thread::scope(|scope| {
+        let lane = scope.spawn(|| background.iter().map(run_logged).collect::<Vec<_>>());
+        let mut lines = run_in_order(&steps.iter().collect::<Vec<_>>());
+        lines.extend(lane.join().expect("the lane only waits for programs"));
+        lines
+    });
+    summarise(&lines, start)
+}
+
+/// Runs the steps of these names.
+pub fn run_named(tables: &[&[Step]], names: &[&str]) -> Result<Outcome, Failure> {
+    let all = || tables.iter().copied().flatten();
+    let find = |name: &&str| {
+        all().find(|step| step.name == *name).ok_or_else(|| {
+            let known: Vec<&str> = all().map(|step| step.name).collect();
+            Failure::new(format!("there is no step {name:?}; the steps are: {}", known.join(" ")))
+        })
+    };
+    let (start, steps) = (Instant::now(), names.iter().map(find).collect::<Result<Vec<_>, _>>()?);
+    summarise(&run_in_order(&steps), start)
+}
+
+fn run_in_order(steps: &[&Step]) -> Vec<Line> {
+    let run = |(index, step): (usize, &&Step)| {
+        println!("\n== {} ({} of {})", step.name, index + 1, steps.len());
+        let line = timed(step, step.run);
+        println!("== {line}");
+        line
+    };
+    steps.iter().enumerate().map(run).collect()
+}
+
+/// The step writes to a file, which is printed at its end: so the output of two lanes does not mix.
+fn run_logged(step: &Step) -> Line {
+    let log = target_folder().join(format!("step-{}.log", step.name));
+    let line = timed(step, || in_background(&log, step.run));
+    let output = std::fs::read(&log).unwrap_or_default();
+    println!("\n== {} (in the background)\n{}== {line}", step.name, String::from_utf8_lossy(&output));
     line
 }
 
-/// Most slow steps keep one core busy. Each lane takes the next step when its last has ended.
-fn side_by_side(steps: &[&Step], lanes: usize, run: fn(&Step) -> Line) -> Vec<Line> {
-    let next = AtomicUsize::new(0);
-    let lane = || -> Vec<Line> {
-        std::iter::from_fn(|| steps.get(next.fetch_add(1, Ordering::Relaxed))).map(|step| run(step)).collect()
-    };
-    std::thread::scope(|scope| {
-        let lanes: Vec<_> = (0..lanes).map(|_| scope.spawn(lane)).collect();
-        lanes.into_iter().flat_map(|lane| lane.join().expect("a lane only waits for programs")).collect()
-    })
-}
-
-/// Runs a step as a process of its own that writes to a file, so that its output stands in one piece.
-fn run_apart(step: &Step) -> Line {
-    let log = target_folder().join(format!("step-{}.log", step.name.replace([',', ' '], "-")));
-    println!("\n== {}: started, writes {}", step.name, log.display());
+fn timed(step: &Step, run: impl FnOnce() -> Result<Outcome, Failure>) -> Line {
     let start = Instant::now();
-    // By cargo: the file of this program has been replaced by the build of the tests.
-    let xtask = cargo(&["run", "-q", "--locked", "--bin", "xtask", "--", "test", step.name]);
-    let ended = xtask.logged_to(&log).and_then(Program::run);
-    let output = String::from_utf8_lossy(&std::fs::read(&log).unwrap_or_default()).into_owned();
-    let skipped = output.lines().last().and_then(|last| last.strip_prefix(SKIPPED));
-    let result = ended.map(|passed| skipped.map_or(passed, |why| Outcome::Skipped(why.into())));
-    let line = Line { name: step.name, took: start.elapsed(), result };
-    println!("\n== {}\n{output}{}", step.name, line.closing());
-    line
+    let result = verdict(run(), step.is_optional, is_ci());
+    Line { name: step.name, took: start.elapsed(), result }
 }
 
-fn verdict(result: Result<Outcome, Failure>, may_lack_tools: bool, is_ci: bool) -> Result<Outcome, Failure> {
+fn verdict(result: Result<Outcome, Failure>, is_optional: bool, is_ci: bool) -> Result<Outcome, Failure> {
     match result {
-        Ok(Outcome::Skipped(why)) if is_ci && !may_lack_tools => {
+        Ok(Outcome::Skipped(why)) if is_ci && !is_optional => {
             Err(Failure::new(format!("skipped, which CI does not allow: {why}")))
         }
-        Err(failure) if failure.is_of_tools && may_lack_tools => Ok(Outcome::Skipped(failure.to_string())),
+        Err(failure) if failure.is_of_tools && is_optional => Ok(Outcome::Skipped(failure.to_string())),
         other => other,
     }
 }
 
-fn summarise(lines: &[Line]) -> Result<Outcome, Failure> {
-    println!("\n== summary");
-    for line in lines {
-        let verdict = match &line.result {
-            Ok(Outcome::Passed) => "passed".to_string(),
-            Ok(Outcome::Skipped(why)) => format!("skipped: {why}"),
-            Err(failure) => format!("FAILED: {failure}"),
-        };
-        println!("{:<20} {:>7.1} s  {verdict}", line.name, line.took.as_secs_f64());
-    }
-    let total: Duration = lines.iter().map(|line| line.took).sum();
+fn summarise(lines: &[Line], start: Instant) -> Result<Outcome, Failure> {
+    println!("\n== summary, after {:.0} s", start.elapsed().as_secs_f64());
+    lines.iter().for_each(|line| println!("{line}"));
     let failed: Vec<&str> = lines.iter().filter(|line| line.result.is_err()).map(|line| line.name).collect();
     let skipped = lines.iter().filter(|line| matches!(line.result, Ok(Outcome::Skipped(_)))).count();
-    let passed = lines.len() - failed.len() - skipped;
     println!(
-        "{passed} passed, {skipped} skipped, {} failed; the steps took {:.1} s",
-        failed.len(),
-        total.as_secs_f64()
+        "steps: {} passed, {} failed, {skipped} skipped",
+        lines.len() - failed.len() - skipped,
+        failed.len()
     );
     match failed.is_empty() {
         true => Ok(Outcome::Passed),
-        false => Err(Failure::new(format!("failed: {}", failed.join(", ")))),
+        false => Err(Failure::new(format!("failed; to run again: cargo xtask test {}", failed.join(" ")))),
     }
 }
 
@@ -135,36 +123,22 @@ fn summarise(lines: &[Line]) -> Result<Outcome, Failure> {
 mod tests {
     use super::*;
 
-    fn pass() -> Result<Outcome, Failure> {
-        Ok(Outcome::Passed)
-    }
+    const GOOD: Step = Step::required("good", || Ok(Outcome::Passed));
+    const BAD: Step = Step::required("bad", || Err(Failure::new("it broke")));
 
-    fn fail() -> Result<Outcome, Failure> {
-        Err(Failure::new("it broke"))
+    #[test]
+    fn a_failure_in_either_lane_fails_the_run_and_names_the_step() {
+        assert_eq!(run_all(&[GOOD], &[GOOD]).unwrap(), Outcome::Passed);
+        for (steps, background) in [([BAD, GOOD], [GOOD]), ([GOOD, GOOD], [BAD])] {
+            assert!(run_all(&steps, &background).unwrap_err().to_string().ends_with("test bad"));
+        }
     }
 
     #[test]
-    fn one_failure_fails_the_run_and_names_the_step() {
-        let steps = [
-            Step { name: "good", is_slow: false, may_lack_tools: false, run: pass },
-            Step { name: "bad", is_slow: false, may_lack_tools: false, run: fail },
-            Step { name: "slow", is_slow: true, may_lack_tools: false, run: fail },
-        ];
-        let failure = run_all(&steps, false).unwrap_err();
-        assert_eq!(failure.to_string(), "failed: bad");
-        assert_eq!(run_one(&steps, "slow").unwrap_err().to_string(), "it broke");
-        assert!(run_one(&steps, "none").unwrap_err().to_string().ends_with(r#"["good", "bad", "slow"]"#));
-        assert_eq!(run_all(&steps[..1], false).unwrap(), Outcome::Passed);
-    }
-
-    #[test]
-    fn lanes_run_each_step_once() {
-        let step = |name, run| Step { name, is_slow: true, may_lack_tools: false, run };
-        let steps = [step("a", pass), step("b", fail), step("c", pass)];
-        let lines = side_by_side(&steps.each_ref(), 2, run_here);
-        let mut ran: Vec<_> = lines.iter().map(|line| (line.name, line.result.is_ok())).collect();
-        ran.sort_unstable();
-        assert_eq!(ran, [("a", true), ("b", false), ("c", true)]);
+    fn steps_are_found_by_name() {
+        assert!(run_named(&[&[GOOD], &[BAD]], &["good"]).is_ok());
+        assert!(run_named(&[&[GOOD], &[BAD]], &["good", "bad"]).is_err());
+        assert!(run_named(&[&[GOOD], &[BAD]], &["none"]).unwrap_err().to_string().ends_with("good bad"));
     }
 
     #[test]
@@ -176,6 +150,6 @@ mod tests {
         let lacks = || Err(Failure::new("no way there").of_tools());
         assert!(matches!(verdict(lacks(), true, true), Ok(Outcome::Skipped(_))));
         assert!(verdict(lacks(), false, true).is_err());
-        assert!(verdict(fail(), true, true).is_err());
+        assert!(verdict((BAD.run)(), true, true).is_err());
     }
 }

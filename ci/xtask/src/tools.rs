@@ -23,6 +23,7 @@ pub fn install_debian(packages: &[&str]) -> Result<Outcome, Failure> {
     install.env("DEBIAN_FRONTEND", "noninteractive").install()
 }
 
-fn is_root() -> bool {
+/// Whether this process runs as root.
+pub fn is_root() -> bool {
     program("id").args(["-u"]).output().is_ok_and(|id| id.trim() == "0")
 }

@@ -21,6 +21,7 @@ use std::path::Path;
 const FORMAT_0: &str = "released-2f4b3e2.tar.gz";
 const FORMAT_1: &str = "released-e754d60.tar.gz";
 const FORMAT_2: &str = "released-a938e55.tar.gz";
+const FORMAT_3: &str = "released-432e227.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -49,6 +50,29 @@ fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
     let options = text(home.path(), "options");
     let options: Vec<&str> = options.split_whitespace().flat_map(|option| ["-o", option]).collect();
     work(home.path(), &options)
+}
+
+/// What a server and a cluster of 432e227c left. `tests/clients/test_released.py` serves it; here the shell opens it.
+#[test]
+fn a_servers_directory_its_backup_and_an_archive() {
+    let home = tempfile::tempdir().unwrap();
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data").join(FORMAT_3);
+    tar::Archive::new(GzDecoder::new(File::open(path).unwrap())).unpack(home.path()).unwrap();
+    let home = &home.path().join("served");
+    let between = text(home, "between.txt");
+    run(home, &["restore", "backup", "--data", "from-backup"], "").ok();
+    run(home, &["restore", "archive", "--data", "whole"], "").ok();
+    run(home, &["restore", "archive", "--data", "early", "--to", between.trim()], "").ok();
+    for (file, rows, count) in [
+        ("from-backup/shop.db", "events", 20_001),
+        ("directory/shop.db", "events where rare and kind >= 0", 21),
+        ("whole/postgres.db", "t", 550),
+        ("early/postgres.db", "t", 500),
+    ] {
+        let answer = run(home, &[file, "--format", "csv", "-c", &format!("select count(*) from {rows}")], "");
+        assert_eq!(answer.ok(), format!("count\n{count}\n"), "{file}");
+        assert!(run(home, &["check", file], "").ok().ends_with(": 0 findings\n"), "{file}");
+    }
 }
 
 fn text(home: &Path, file: &str) -> String {

@@ -80,13 +80,11 @@ fn killed_imports_are_absent_or_complete() {
     kill_imports(home.path(), &data("flights-2013-01.csv.gz"), FLIGHT_COUNT);
 }
 
-/// The issue's own case: all flights of the year. Minutes in a debug build.
+/// All flights of the year. Minutes in a debug build.
 #[test]
 #[ignore = "slow, and it needs the full data set (ORRERY_FLIGHTS)"]
 fn killed_imports_of_all_flights_are_absent_or_complete() {
-    let Some(folder) = full_data() else {
-        return println!("skipped: the whole year is not here (ORRERY_FLIGHTS)");
-    };
+    let folder = full_data().expect("ORRERY_FLIGHTS names the folder of the whole year");
     let home = tempfile::tempdir().unwrap();
     kill_imports(home.path(), folder.join("flights.csv.gz").to_str().unwrap(), FULL_FLIGHT_COUNT);
     assert_eq!(value(home.path(), "SELECT count(*) FROM flights"), FULL_FLIGHT_COUNT.to_string());

@@ -78,16 +78,11 @@ impl Config {
         if self.cluster_key.is_none() {
             return Err(invalid("the nodes of a cluster share a secret: give --cluster-key FILE"));
         }
-        let (options, is_preview) = self.database_options()?;
+        let options = self.database_options()?;
         if options.seed.is_some() || options.durability != orrerydb::Durability::Full {
             return Err(invalid("the options seed and durability are not for a node"));
         }
-        match is_preview {
-            true => Ok(Some((number, peers))),
-            false => Err(invalid(
-                "a node's files are of a format that later releases need not open: give -o format=preview",
-            )),
-        }
+        Ok(Some((number, peers)))
     }
 }
 
@@ -177,7 +172,7 @@ mod tests {
             ("node = 1", "", "give --node"),
             ("node = 1", "node = 3", "name node 3 itself"),
             ("cluster_key = 'k'", "", "share a secret"),
-            ("format=preview", "", "-o format=preview"),
+            ("format=preview", "", "Ok"),
             ("format=preview", "format=preview durability=none", "not for a node"),
             ("1=a:1", "a:1", "NUMBER=HOST:PORT"),
             ("1=a:1", "1=a", "NUMBER=HOST:PORT"),

@@ -25,7 +25,7 @@ pub fn iteration(image: &Image, rng: &mut Rng, seen: &mut Tally) -> Result<(), S
                 let page = rng.pick(&image.pages);
                 mutate::bytes(&mut data[page.at..page.at + page.len], 256, rng);
                 if repairs {
-                    repair(image, data, page);
+                    fix_checksums(image, data, page);
                 }
             }
         }
@@ -60,12 +60,12 @@ fn swap(image: &Image, data: &mut [u8], repairs: bool, rng: &mut Rng) {
     let bytes = data[one.at..one.at + len].to_vec();
     data[other.at..other.at + len].copy_from_slice(&bytes);
     if repairs {
-        repair(image, data, other);
+        fix_checksums(image, data, other);
     }
 }
 
 /// Gives the pointers to a page its checksum, and those to the pages they lie in, up to the superblock.
-fn repair(image: &Image, data: &mut [u8], page: &Page) {
+fn fix_checksums(image: &Image, data: &mut [u8], page: &Page) {
     let (mut todo, mut done) = (vec![page.at], BTreeSet::new());
     while let Some(at) = todo.pop() {
         let Some(page) = image.pages.iter().find(|it| it.at == at).filter(|_| done.insert(at)) else {

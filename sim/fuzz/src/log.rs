@@ -48,7 +48,7 @@ pub fn iteration(image: &Image, rng: &mut Rng, seen: &mut Tally) -> Result<(), S
             let Batch { at, len } = batches[index];
             mutate::bytes(&mut bytes[at..at + len], 192, rng);
             if rng.chance(2, 3) {
-                repair(bytes, &batches[index..]);
+                fix_checksums(bytes, &batches[index..]);
             }
         }
     }
@@ -77,7 +77,7 @@ fn batches(bytes: &[u8]) -> Vec<Batch> {
 }
 
 /// Gives the batches, the first of which was changed, checksums that fit, and chains them.
-fn repair(bytes: &mut [u8], batches: &[Batch]) {
+fn fix_checksums(bytes: &mut [u8], batches: &[Batch]) {
     let mut before = None;
     for Batch { at, len } in batches {
         // The length that it says now, where it has it.

@@ -51,13 +51,13 @@ fn main() -> ExitCode {
         }
     }
     for (target, name) in &wanted.targets {
-        has_found |= run_until_caught(&fuzzer, *target, name, &wanted);
+        has_found |= fuzz(&fuzzer, *target, name, &wanted);
     }
     ExitCode::from(u8::from(has_found))
 }
 
 /// Whether something was found.
-fn run_until_caught(fuzzer: &Fuzzer, target: Target, name: &str, wanted: &Wanted) -> bool {
+fn fuzz(fuzzer: &Fuzzer, target: Target, name: &str, wanted: &Wanted) -> bool {
     let (start, mut tally, mut found) = (Instant::now(), Tally::new(), 0_u64);
     let mut count = 0;
     for seed in wanted.seed..wanted.seed.saturating_add(wanted.iterations) {

@@ -1,8 +1,8 @@
-//! The planted bugs' runner: checks the checkers. This package alone enables `orrery-base/injected_bugs`, and it is outside
-//! the default members, so no other build carries a planted bug.
+//! Mutation testing of the simulator: each injected bug must be caught by a checker. Builds with debug assertions have the bugs; release
+//! builds do not.
 
 use orrery_base::sim_hooks::InjectedBug;
-use orrery_sim::{SeedOptions, SeedOutcome, Workload, run_watched};
+use orrery_sim::{SeedOptions, SeedOutcome, Workload, run_seed};
 
 /// What one plant came to.
 #[derive(Clone, Debug)]
@@ -49,11 +49,11 @@ pub const QUICK_SEED_COUNT: u64 = 100;
 pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
     let (_, name, what) =
         *InjectedBug::ALL.iter().find(|(it, _, _)| *it == bug).expect("every plant is listed");
-    let doors = [("Raft", Workload::Raft), ("Replica", Workload::Cluster)];
-    let workload = doors.into_iter().find(|it| name.starts_with(it.0)).map(|it| it.1);
+    let workloads = [("Raft", Workload::Raft), ("Replica", Workload::Cluster)];
+    let workload = workloads.into_iter().find(|it| name.starts_with(it.0)).map(|it| it.1);
     let options = SeedOptions { bug: Some(bug), workload, ..SeedOptions::default() };
     let caught = (0..seed_count_max).find_map(|seed| {
-        let outcome = run_watched(seed, &options).outcome;
+        let outcome = run_seed(seed, &options).outcome;
         (outcome != SeedOutcome::Pass).then_some((seed + 1, outcome))
     });
     Finding { name, what, caught }

@@ -1,14 +1,17 @@
-//! `orrery-injected_bugs [--seeds N] [--quick] [NAME]...`: plants each bug (or those named) and hunts it; prints seeds-to-detect as a
-//! table. Exit status: 0 when each was caught, 1 when one was not, 4 usage.
+//! `orrery-mutation [--seeds N] [--quick] [NAME]...`: injects each bug (or those named), runs seeds until a checker catches it, and prints
+//! a table. Exit status: 0 when each was caught, 1 when one was not, 4 usage.
 
 use orrery_base::sim_hooks::InjectedBug;
-use orrery_mutation::{QUICK, QUICK_SEED_COUNT, run_until_caught};
-use orrery_sim::Output;
+use orrery_mutation::{Finding, QUICK, QUICK_SEED_COUNT, run_until_caught};
+use orrery_sim::{Output, parallel};
+use std::ops::ControlFlow;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    let mut seed_count_max = 5_000;
-    let mut names = vec![];
+    if !cfg!(debug_assertions) {
+        return usage("a release build has no injected bugs: build with --profile checked");
+    }
+    let (mut seed_count_max, mut bugs) = (5_000, Vec::new());
     let mut words = std::env::args().skip(1);
     while let Some(word) = words.next() {
         if word == "--seeds" {
@@ -18,47 +21,48 @@ fn main() -> ExitCode {
             seed_count_max = count;
         } else if word == "--quick" {
             seed_count_max = QUICK_SEED_COUNT;
-            let is_quick = |bug: &InjectedBug| QUICK.contains(bug);
-            let quick = InjectedBug::ALL.iter().filter(|(bug, _, _)| is_quick(bug));
-            names.extend(quick.map(|(_, name, _)| (*name).to_owned()));
-        } else if InjectedBug::ALL.iter().any(|(_, name, _)| *name == word) {
-            names.push(word);
+            bugs.extend(QUICK);
+        } else if let Some((bug, _, _)) = InjectedBug::ALL.iter().find(|(_, name, _)| *name == word) {
+            bugs.push(*bug);
         } else {
-            return usage(&format!("no planted bug is called {word:?}"));
+            return usage(&format!("no injected bug is called {word:?}"));
         }
+    }
+    if bugs.is_empty() {
+        bugs.extend(InjectedBug::ALL.iter().map(|(bug, _, _)| *bug));
     }
     // A caught panic is a finding like any other; its backtrace would only hide the table.
     std::panic::set_hook(Box::new(|_| {}));
-    let mut missed = 0;
-    let mut output = Output::standard();
+    let (mut output, mut has_missed) = (Output::standard(), false);
     output.line(format_args!(
-        "| planted bug | what it does | seeds to detect | caught as |\n|---|---|---|---|"
+        "| injected bug | what it does | seeds to detect | caught as |\n|---|---|---|---|"
     ));
-    for (bug, name, _) in InjectedBug::ALL {
-        if !names.is_empty() && !names.iter().any(|wanted| wanted == name) {
-            continue;
-        }
-        let finding = run_until_caught(*bug, seed_count_max);
-        match &finding.caught {
-            Some((seeds, outcome)) => {
-                let message: String = outcome.message().chars().take(100).collect();
-                let message = message.replace('|', "/");
-                output.line(format_args!("| {name} | {} | {seeds} | {message} |", finding.what));
+    let work = |index| run_until_caught(bugs[index as usize], seed_count_max);
+    parallel::in_order(
+        bugs.len() as u64,
+        parallel::default_job_count(),
+        work,
+        |Finding { name, what, caught }| {
+            match caught {
+                Some((seeds, outcome)) => {
+                    let message: String = outcome.message().replace('|', "/").chars().take(100).collect();
+                    output.line(format_args!("| {name} | {what} | {seeds} | {message} |"));
+                }
+                None => {
+                    has_missed = true;
+                    output.line(format_args!("| {name} | {what} | not in {seed_count_max} | – |"));
+                }
             }
-            None => {
-                missed += 1;
-                output.line(format_args!("| {name} | {} | not in {seed_count_max} | – |", finding.what));
-            }
-        }
-        // A hunt takes seconds: each line is shown when it is known.
-        output.flush();
-    }
-    ExitCode::from(output.end(u8::from(missed > 0)))
+            output.flush();
+            ControlFlow::Continue(())
+        },
+    );
+    ExitCode::from(output.end(u8::from(has_missed)))
 }
 
 fn usage(problem: &str) -> ExitCode {
     Output::standard().complain(format_args!(
-        "orrery-plants: {problem}\nusage: orrery-plants [--seeds N] [--quick] [NAME]..."
+        "orrery-mutation: {problem}\nusage: orrery-mutation [--seeds N] [--quick] [NAME]..."
     ));
     ExitCode::from(4)
 }

@@ -234,6 +234,9 @@ impl Cluster {
         let machine = &mut self.machines[place];
         machine.sim.wait_until(self.now);
         machine.sim.step();
+        if machine.sim.step_count() > machine.sim.step_count_max {
+            return Err(format!("node {} is in a livelock", place + 1));
+        }
         self.trace.absorb(&mut machine.sim.trace, place + 1);
         let sent = std::mem::take(&mut *lock(&machine.outgoing));
         for envelope in sent {

@@ -5,7 +5,7 @@
 //! `cargo run --release -p orrery-tests --bin corpus -- [--corpus DIR] [--fails FILE] [--jobs N] [PART-OF-A-FILE-NAME …]`
 //!
 //! `DIR` holds `sqlite-slt.tar.gz` and, if there, `sqlite-slt.pg15-fails.txt` (what PostgreSQL does not pass either);
-//! default: `../shared/corpora` beside the repository. Without it: "skipped" and success, unless `CI=true`.
+//! default: `../shared/corpora` beside the repository. Without it: "skipped" and status 77.
 
 use orrery_tests::sqlite_corpus::{self, Tally};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,11 +39,7 @@ fn main() -> ExitCode {
     let archive = options.corpus.join("sqlite-slt.tar.gz");
     if !archive.exists() {
         println!("skipped: there is no {}", archive.display());
-        return if std::env::var("CI").is_ok_and(|ci| ci == "true") {
-            ExitCode::FAILURE
-        } else {
-            ExitCode::SUCCESS
-        };
+        return ExitCode::from(orrery_tests::SKIPPED_STATUS);
     }
     match measure(&options, &archive) {
         Ok(true) => ExitCode::SUCCESS,

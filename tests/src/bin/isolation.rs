@@ -2,7 +2,7 @@
 //! [--least PERCENT] [FILE …]`. With `--least` the exit status is 1 when fewer interleavings are equal.
 //!
 //! `DIR` holds `specs` and `expected`; default: `../shared/corpora/postgres/isolation` beside the repository. Without it: "skipped" and
-//! success, unless `CI=true`. `--failures` prints what differs first in each interleaving that is not equal, and the statements of
+//! status 77. `--failures` prints what differs first in each interleaving that is not equal, and the statements of
 //! setups that failed.
 
 use orrery_tests::pg_isolation::score;
@@ -23,8 +23,7 @@ fn main() -> ExitCode {
     }
     if !dir.exists() {
         println!("skipped: there is no {}", dir.display());
-        let is_needed = std::env::var("CI").is_ok_and(|ci| ci == "true");
-        return if is_needed { ExitCode::FAILURE } else { ExitCode::SUCCESS };
+        return ExitCode::from(orrery_tests::SKIPPED_STATUS);
     }
     if names.is_empty() {
         names = orrery_tests::names_in(&dir.join("specs"));

@@ -2,7 +2,7 @@
 //! [--uncounted] [--least PERCENT] [FILE …]`. With `--least` the exit status is 1 when fewer are equal.
 //!
 //! `DIR` holds `sql`, `expected` and `data`; default: `../shared/corpora/postgres/regress` beside the repository. Without it:
-//! "skipped" and success, unless `CI=true`. `--failures` prints each statement that is not equal, `--uncounted` each that is
+//! "skipped" and status 77. `--failures` prints each statement that is not equal, `--uncounted` each that is
 //! not counted, with its reason.
 
 use orrery_tests::pg_regress::score;
@@ -25,11 +25,7 @@ fn main() -> ExitCode {
     }
     if !dir.exists() {
         println!("skipped: there is no {}", dir.display());
-        return if std::env::var("CI").is_ok_and(|ci| ci == "true") {
-            ExitCode::FAILURE
-        } else {
-            ExitCode::SUCCESS
-        };
+        return ExitCode::from(orrery_tests::SKIPPED_STATUS);
     }
     if names.is_empty() {
         names = orrery_tests::names_in(&dir.join("sql"));

@@ -5,8 +5,7 @@
 //! 2. A failed request, whichever: the database answers an error or goes on; reopened on a healthy disk it holds what was
 //!    acknowledged, at most one transaction more, and `check` finds nothing.
 //!
-//! The full disk and the read-only directory need root on Linux; elsewhere they are skipped by name, with `CI=true` they
-//! must run.
+//! The tests that mount a disk need root on Linux: `cargo xtask test disk-tests` runs them.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -49,14 +48,10 @@ impl Drop for SmallDisk {
     }
 }
 
-fn skipped(what: &str) {
-    assert!(std::env::var("CI").as_deref() != Ok("true"), "{what} must run with CI=true");
-    println!("skipped: {what} needs root on Linux");
-}
-
 #[test]
+#[ignore = "needs root on Linux"]
 fn a_full_disk_loses_nothing_and_heals() {
-    let Some(disk) = SmallDisk::mount(24 << 20) else { return skipped("the full disk") };
+    let disk = SmallDisk::mount(24 << 20).expect("root can mount a tmpfs");
     let path = disk.path("full.orrery");
     let ballast = disk.path("ballast");
     std::fs::write(&ballast, vec![1; 8 << 20]).unwrap();
@@ -93,8 +88,9 @@ fn a_full_disk_loses_nothing_and_heals() {
 
 /// A file of an older version whose indexes are made anew at the first opening that finds space for it.
 #[test]
+#[ignore = "needs root on Linux"]
 fn a_full_disk_does_not_keep_an_old_file_closed() {
-    let Some(disk) = SmallDisk::mount(4 << 20) else { return skipped("the full disk") };
+    let disk = SmallDisk::mount(4 << 20).expect("root can mount a tmpfs");
     let path = disk.path("old.orrery");
     let packed: &[u8] = include_bytes!("../../files/nulls-not-distinct.db.gz");
     std::io::copy(&mut flate2::read::GzDecoder::new(packed), &mut std::fs::File::create(&path).unwrap())
@@ -124,8 +120,9 @@ fn a_full_disk_does_not_keep_an_old_file_closed() {
 }
 
 #[test]
+#[ignore = "needs root on Linux"]
 fn a_read_only_disk_is_a_typed_error() {
-    let Some(disk) = SmallDisk::mount(8 << 20) else { return skipped("the read-only directory") };
+    let disk = SmallDisk::mount(8 << 20).expect("root can mount a tmpfs");
     let path = disk.path("readonly.orrery");
     let database = Database::open(&path).unwrap();
     history::create(&mut database.connect()).unwrap();
@@ -231,8 +228,9 @@ fn fail_request(nth: u64, kind: DiskErrorKind) {
 }
 
 #[test]
+#[ignore = "needs root on Linux"]
 fn the_small_disk_is_gone_afterwards() {
-    let Some(disk) = SmallDisk::mount(1 << 20) else { return skipped("the small disk") };
+    let disk = SmallDisk::mount(1 << 20).expect("root can mount a tmpfs");
     let dir: PathBuf = Path::new(disk.dir.path()).to_owned();
     drop(disk);
     assert!(!dir.exists());

@@ -96,6 +96,7 @@ const TABLES: [(&str, &str); 5] = [
 ];
 
 #[test]
+#[ignore = "needs python3 with sqlite3"]
 fn a_month_of_flights_gives_the_rows_that_sqlite_gives() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../data/nycflights13");
     compare(&folder, ["", "", "", "-2013-01", "-2013-01"], 27_004);
@@ -106,22 +107,14 @@ fn a_month_of_flights_gives_the_rows_that_sqlite_gives() {
 fn the_whole_year_gives_the_rows_that_sqlite_gives() {
     let beside = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/data/nycflights13");
     let folder = std::env::var_os("ORRERY_FLIGHTS").map_or_else(beside, PathBuf::from);
-    if !folder.join("flights.csv.gz").exists() {
-        return println!("skipped: the whole year is not here (ORRERY_FLIGHTS)");
-    }
+    assert!(folder.join("flights.csv.gz").exists(), "ORRERY_FLIGHTS names the folder of the whole year");
     compare(&folder, [""; 5], 336_776);
 }
 
 fn compare(folder: &Path, suffixes: [&str; 5], flight_count: u64) {
     let files: Vec<PathBuf> =
         TABLES.iter().zip(suffixes).map(|((table, _), suffix)| file(folder, table, suffix)).collect();
-    let Some(expected) = on_sqlite(&files) else {
-        assert!(
-            std::env::var("CI").as_deref() != Ok("true"),
-            "python3 with sqlite3 must be there with CI=true"
-        );
-        return println!("skipped: needs python3 with sqlite3");
-    };
+    let expected = on_sqlite(&files).expect("python3 with sqlite3 is installed");
     let dir = tempfile::tempdir().unwrap();
     let database = Database::open(dir.path().join("flights.orrery")).unwrap();
     let mut connection = database.connect();

@@ -14,13 +14,8 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-/// The queries; `None`, having said so, where they are missing.
-fn corpus() -> Option<PathBuf> {
-    let corpus = tpch::corpus();
-    if corpus.is_none() {
-        println!("skipped: the TPC-H queries are not here");
-    }
-    corpus
+fn corpus() -> PathBuf {
+    tpch::corpus().expect("the TPC-H queries are in ../shared/corpora/tpch")
 }
 
 fn rows(connection: &mut Connection, sql: &str) -> orrerydb::Result<Vec<Vec<String>>> {
@@ -50,8 +45,9 @@ fn check_answers(connection: &mut Connection, corpus: &Path, scale: &str, what: 
 }
 
 #[test]
+#[ignore = "needs the TPC-H queries in ../shared/corpora"]
 fn answers_and_plans_at_a_hundredth() {
-    let Some(corpus) = corpus() else { return };
+    let corpus = corpus();
     let database = Database::in_memory().unwrap();
     let mut connection = database.connect();
     tpch::load(&mut connection, 0.01).unwrap();
@@ -89,7 +85,7 @@ fn check_plans(connection: &mut Connection, corpus: &Path) {
 #[test]
 #[ignore = "slow: cargo xtask test --full"]
 fn answers_at_a_tenth_and_at_one() {
-    let Some(corpus) = corpus() else { return };
+    let corpus = corpus();
     let dir = tempfile::tempdir().unwrap();
     let mut failures = Vec::new();
     for scale in ["0.1", "1"] {

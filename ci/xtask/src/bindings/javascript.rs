@@ -1,7 +1,7 @@
 //! The npm package: packed, installed into an empty project, and walked in Node and in headless Chromium.
 
 use super::{STEPS, compare, folder, hold, python, target_folder, write};
-use crate::command::{Failure, Outcome, cargo, program, repository_root};
+use crate::command::{Failure, Outcome, program, repository_root};
 use crate::wasm::package::{self, copy, copy_files};
 use crate::wasm::{self, Build};
 use crate::{npm, tools};
@@ -21,8 +21,6 @@ pub fn node() -> Result<Outcome, Failure> {
 }
 
 fn build(how: Build) -> Result<Result<PathBuf, String>, Failure> {
-    let crates = ["-p", "orrery-wasm", "-p", "orrery-wasm-bind", "--all-targets"];
-    cargo(&["clippy", "--locked"]).args(crates).args(["--", "-D", "warnings"]).run()?;
     if how == Build::Shipped {
         wasm::clippy()?;
     }

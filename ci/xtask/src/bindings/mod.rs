@@ -7,7 +7,7 @@ pub mod javascript;
 pub mod python;
 mod served;
 
-use crate::command::{Failure, Outcome, cargo};
+use crate::command::{Failure, Outcome, cargo, target_folder};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -17,15 +17,7 @@ const TRANSCRIPT: &str = "tests/conformance/transcript.txt";
 
 /// All of them. What is missing for one is said, and the others run.
 pub fn run() -> Result<Outcome, Failure> {
-    let outcomes = [c::run()?, python::run()?, javascript::run()?];
-    let skipped: Vec<String> = outcomes
-        .into_iter()
-        .filter_map(|outcome| match outcome {
-            Outcome::Skipped(why) => Some(why),
-            Outcome::Passed => None,
-        })
-        .collect();
-    Ok(if skipped.is_empty() { Outcome::Passed } else { Outcome::Skipped(skipped.join("; ")) })
+    Ok(c::run()?.and(python::run()?).and(javascript::run()?))
 }
 
 /// Builds what the plain `cargo build` builds, the C library and the shell among it. One package alone would have other features of
@@ -36,19 +28,12 @@ fn build_native() -> Result<(), Failure> {
 
 /// An empty scratch folder below the target directory, as an absolute path.
 pub fn folder(name: &str) -> Result<PathBuf, Failure> {
-    let path = target_folder().join("doors").join(name);
+    let path = target_folder().join("bindings").join(name);
     if path.exists() {
         fs::remove_dir_all(&path).map_err(|e| Failure::new(format!("{}: {e}", path.display())))?;
     }
     fs::create_dir_all(&path).map_err(|e| Failure::new(format!("{}: {e}", path.display())))?;
     Ok(path)
-}
-
-/// Where builds go, as an absolute path.
-pub fn target_folder() -> PathBuf {
-    let set = std::env::var_os("CARGO_TARGET_DIR").map(PathBuf::from);
-    let root = crate::command::repository_root();
-    set.map_or_else(|| root.join("target"), |set| root.join(set))
 }
 
 fn read(path: impl AsRef<Path>) -> Result<String, Failure> {

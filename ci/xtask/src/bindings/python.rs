@@ -1,7 +1,7 @@
 //! The Python module: a wheel, installed into an empty virtual environment, walked there.
 
 use super::{STEPS, compare, folder, hold, served, target_folder};
-use crate::command::{Failure, Outcome, Program, cargo, program, repository_root};
+use crate::command::{Failure, Outcome, Program, program, repository_root};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
@@ -12,7 +12,6 @@ pub fn run() -> Result<Outcome, Failure> {
         Ok(python) => python,
         Err(missing) => return Ok(Outcome::Skipped(missing)),
     };
-    cargo(&["clippy", "--locked", "-p", "orrery-py", "--", "-D", "warnings"]).run()?;
     pip(&python, &["-r", "py/tests/requirements.txt"])?;
     let run = |arguments: &[&str]| program(&python.to_string_lossy()).args(arguments);
     compare("Python", &run(&["py/tests/conformance.py", STEPS]).output()?)?;
@@ -35,7 +34,7 @@ pub fn installed() -> Result<Result<PathBuf, String>, Failure> {
         return Ok(Err("the Python door needs python3, 3.10 or newer, with venv".into()));
     }
     // The tool that builds wheels may stay from run to run; the environment that they are installed into is new.
-    let tools = target_folder().join("doors/python-tools");
+    let tools = target_folder().join("bindings/python-tools");
     let maturin = tools.join("bin/maturin");
     if !maturin.exists() {
         let python = environment(&tools)?;

@@ -10,7 +10,7 @@ pub fn with_database<T>(walk: impl FnOnce(&str) -> Result<T, Failure>) -> Result
     build_native()?;
     let failed = |error: io::Error| Failure::new(format!("orrery serve: {error}"));
     // A path below the target directory may be too long for a socket.
-    let home = std::env::temp_dir().join(format!("orrery-doors-{}", std::process::id()));
+    let home = std::env::temp_dir().join(format!("orrery-bindings-{}", std::process::id()));
     std::fs::create_dir(&home).map_err(failed)?;
     let mut command = Command::new(target_folder().join("debug/orrery"));
     command.args(["serve", "--data", ".", "--socket", ".", "--listen", "none"]).current_dir(&home);

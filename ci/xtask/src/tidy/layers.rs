@@ -60,7 +60,7 @@ const MAP: &[(&str, &[&str])] = &[
         &["orrery-base", "orrery-store", "orrery-types", "orrery-engine", "orrery-wire", "orrery-drivers"],
     ),
     ("orrery-chaos", &["orrery-base", "orrery-drivers", "orrery-server", "orrery-sim"]),
-    ("orrery-fuzz", &["orrery-base", "orrery-engine", "orrery-wire", "orrerydb"]),
+    ("orrery-fuzz", &["orrery-base", "orrery-drivers", "orrery-engine", "orrery-wire", "orrerydb"]),
     ("orrery-py", &["orrerydb"]),
     ("orrery-capi", &["orrerydb"]),
     ("orrery-wasm", &["orrerydb"]),

@@ -15,7 +15,9 @@ mod words;
 
 use crate::command::{Failure, Outcome};
 use crate::metadata::Metadata;
-use tree::Tree;
+#[cfg(test)]
+pub use tree::File;
+pub use tree::Tree;
 
 /// Runs every rule set.
 pub fn run() -> Result<Outcome, Failure> {

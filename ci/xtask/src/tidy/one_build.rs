@@ -19,13 +19,21 @@ const BUILT_ALONE: &[&str] = &[
     "orrerydb",
 ];
 
+/// The edges that `cargo build` follows.
+const BUILD: &str = "normal,build";
+
 /// Compares the features that each package gives to what lies below the engine with those of the default build.
 pub fn findings() -> Result<Vec<String>, Failure> {
-    let below: BTreeSet<String> = resolved(&["-p", "orrery-engine"])?.into_iter().map(|it| it.0).collect();
-    let shared = resolved(&[])?;
+    let below: BTreeSet<String> =
+        resolved(BUILD, &["-p", "orrery-engine"])?.into_iter().map(|it| it.0).collect();
+    let shared = resolved(BUILD, &[])?;
     let mut findings = Vec::new();
+    let with_tests = resolved("normal,build,dev", &[])?;
+    findings.extend(shared.difference(&with_tests).map(|(name, features)| {
+        format!("Cargo.toml: a dev-dependency adds features to {name} (`{features}`), so tests compile it and its users again")
+    }));
     for package in BUILT_ALONE {
-        let alone = resolved(&["-p", package])?;
+        let alone = resolved(BUILD, &["-p", package])?;
         findings.extend(alone.difference(&shared).filter(|it| below.contains(&it.0)).map(
             |(name, features)| {
                 format!(
@@ -39,8 +47,8 @@ pub fn findings() -> Result<Vec<String>, Failure> {
 
 /// Every package that a build takes in, with its features. One may stand there twice: for the platform, and for what runs
 /// while compiling.
-fn resolved(chosen: &[&str]) -> Result<BTreeSet<(String, String)>, Failure> {
-    let form = ["tree", "--locked", "--edges", "normal,build", "--prefix", "none", "--format", "{p}|{f}"];
+fn resolved(edges: &str, chosen: &[&str]) -> Result<BTreeSet<(String, String)>, Failure> {
+    let form = ["tree", "--locked", "--edges", edges, "--prefix", "none", "--format", "{p}|{f}"];
     let tree = cargo(&form).args(["--target", PLATFORMS[0]]).args(chosen).output()?;
     let pair = |line: &str| {
         let (package, features) = line.trim_end_matches(" (*)").split_once('|')?;

@@ -59,7 +59,6 @@ fn look(build: Build) -> Result<Outcome, Failure> {
 
 /// Builds the module of the page `wasm/cluster`; or says what is missing here.
 pub fn cluster_module(build: Build) -> Result<Result<PathBuf, String>, Failure> {
-    cargo(&["clippy", "--locked", "-p", CLUSTER_PAGE, "--", "-D", "warnings"]).run()?;
     match find_toolchain()? {
         Ok(toolchain) => Ok(Ok(compile(&toolchain, build, CLUSTER_PAGE)?.join("orrery_cluster_page.wasm"))),
         Err(missing) => Ok(Err(missing)),
@@ -92,7 +91,6 @@ fn compile(toolchain: &Toolchain, build: Build, package: &str) -> Result<PathBuf
     let cargo = cargo(&["build", "--locked", "--profile", profile, "--target", TARGET])
         .args(packages)
         .env("CARGO_TARGET_DIR", &target_dir)
-        .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .env("CARGO_ENCODED_RUSTFLAGS", remaps().join("\u{1f}"));
     match toolchain {
         Toolchain::Ours => cargo.run()?,
@@ -142,8 +140,7 @@ fn gzip_bytes(module: &[u8]) -> Result<usize, Failure> {
 
 /// Apart from the native one: two compilers in one folder would rebuild each other's work.
 fn target_dir() -> PathBuf {
-    let base = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
-    base.join("wasm")
+    crate::command::target_folder().join("wasm")
 }
 
 /// The compiler to use, or what is missing.

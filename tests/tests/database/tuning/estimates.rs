@@ -102,13 +102,12 @@ fn the_network_takes_part_only_while_it_predicts_better() {
     bench.replay_all();
 }
 
-/// The counting queries on the tables of stats.stackexchange.com, where they lie beside the repository.
+/// The counting queries on the tables of stats.stackexchange.com.
 #[test]
+#[ignore = "needs the STATS tables in ../shared/data"]
 fn real_data_are_estimated_better_after_two_hundred_queries() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/data/stats");
-    let Ok(counts) = std::fs::read_to_string(folder.join("counts.tsv")) else {
-        return println!("skipped: the tables of STATS are not here");
-    };
+    let counts = std::fs::read_to_string(folder.join("counts.tsv")).expect("the STATS tables are there");
     let mut bench = Bench::empty();
     bench.run(&std::fs::read_to_string(folder.join("schema.sql")).unwrap());
     for table in ["users", "posts", "badges", "postlinks", "tags"] {

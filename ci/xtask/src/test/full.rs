@@ -1,0 +1,96 @@
+//! The slices of `--full`. Each can be run alone, and takes at most 40 minutes on two cores, its build included.
+//!
+//! Most run programs of the profile `checked`, which is optimised and keeps assertions, overflow checks and injected bugs.
+
+use super::ci::{chaos, chaos_in_namespaces};
+use super::coverage;
+use super::suite::{Need, given, ignored};
+use crate::bindings;
+use crate::command::{Failure, Outcome, Program, cargo, program, run_side_by_side, target_folder};
+use crate::step::Step;
+
+pub const SLICES: &[Step] = &[
+    Step::required("sim-1", || simulate("", 0, 5000, "probes")),
+    Step::required("sim-2", || simulate("", 5000, 5000, "probes")),
+    Step::required("sim-3", || simulate("", 10_000, 5000, "probes")),
+    Step::required("sim-4", || simulate("", 15_000, 5000, "probes")),
+    Step::required("sim-tuning", || simulate("tuning", 0, 200, "tuning-probes")),
+    Step::required("sim-raft", || simulate("raft", 0, 20_000, "raft-probes")),
+    Step::required("sim-cluster-1", || simulate("cluster", 0, 2500, "cluster-probes")),
+    Step::required("sim-cluster-2", || simulate("cluster", 2500, 2500, "cluster-probes")),
+    Step::required("mutation-all", || {
+        Checked::build("orrery-mutation", &[])?.program("orrery-mutation").run()
+    }),
+    Step::required("fuzz-long", fuzz),
+    Step::optional("chaos-long", chaos_at_length),
+    Step::optional("corpora", || given(&[Need::Shared("corpora/postgres")], corpora)),
+    Step::required("differential", differential),
+    Step::optional("tpch-large", || ignored(&[Need::Shared("corpora/tpch")], &["at_a_tenth_and_at_one"])),
+    Step::optional("flights-year", || {
+        ignored(&[Need::Flights, Need::PythonSqlite], &["the_whole_year", "all_flights"])
+    }),
+    Step::optional("npm-package", bindings::javascript::run),
+    Step::required("threads", || Checked::build("orrery-threads", &[])?.program("orrery-threads").run()),
+    Step::optional("coverage", coverage::run),
+];
+
+/// The least share of PostgreSQL's regression statements that must pass. It is raised with the score, never lowered.
+const REGRESS_LEAST_PERCENT: &str = "90";
+/// The same for the interleavings of PostgreSQL's isolation specs.
+const ISOLATION_LEAST_PERCENT: &str = "92";
+
+/// A package whose programs are built in the profile `checked`.
+struct Checked;
+
+impl Checked {
+    fn build(package: &str, options: &[&str]) -> Result<Checked, Failure> {
+        cargo(&["build", "--locked", "--profile", "checked", "-p", package])
+            .args(options)
+            .run()
+            .map(|_| Checked)
+    }
+
+    fn program(&self, name: &str) -> Program {
+        program(&target_folder().join("checked").join(name).to_string_lossy())
+    }
+}
+
+/// An empty `workload` lets each seed choose. The run must reach every rare state that `tests/seeds/PROBES.txt` lists.
+fn simulate(workload: &str, from: u64, count: u64, probes: &str) -> Result<Outcome, Failure> {
+    let mut sim = Checked::build("orrery-sim", &[])?.program("orrery-sim");
+    if !workload.is_empty() {
+        sim = sim.args(["--workload", workload]);
+    }
+    let seeds = ["--from".into(), from.to_string(), "--seeds".into(), count.to_string()];
+    sim.args(seeds).args(["--probes", &format!("tests/seeds/{probes}.txt")]).run()
+}
+
+fn fuzz() -> Result<Outcome, Failure> {
+    let built = Checked::build("orrery-fuzz", &[])?;
+    let target = |name| built.program("orrery-fuzz").args([name, "--iterations", "20000"]);
+    run_side_by_side(["pages", "log", "sql", "protocol"].map(target))
+}
+
+fn chaos_at_length() -> Result<Outcome, Failure> {
+    let built = Checked::build("orrery-chaos", &[])?;
+    let simulated = |(name, count)| built.program("orrery-chaos").args([name, "--seeds", count]);
+    run_side_by_side([("turmoil", "100"), ("turmoil-cluster", "100")].map(simulated))?;
+    Ok(chaos(&["processes", "--kills", "50"])?.and(chaos_in_namespaces("3")?))
+}
+
+/// SQLite's whole sample, and PostgreSQL's regression files and isolation specs.
+fn corpora() -> Result<Outcome, Failure> {
+    let built = Checked::build("orrery-tests", &[])?;
+    run_side_by_side([
+        built.program("corpus"),
+        built.program("regress").args(["--least", REGRESS_LEAST_PERCENT]),
+        built.program("isolation").args(["--least", ISOLATION_LEAST_PERCENT]),
+    ])
+}
+
+/// Generated queries, compared with other plans and with SQLite.
+fn differential() -> Result<Outcome, Failure> {
+    let built = Checked::build("orrery-tests", &["--bin", "differential", "--features", "sqlite"])?;
+    let part = |from| built.program("differential").args(["--from", from, "--seeds", "150"]);
+    run_side_by_side(["0", "150"].map(part))
+}

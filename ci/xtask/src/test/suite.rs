@@ -1,0 +1,70 @@
+//! Which Rust tests belong to which tier, and what some of them need that a clone does not have.
+//!
+//! A test that needs outside data or rights is `#[ignore]`d, and fails if it is run without them. Its step looks first, so what is
+//! missing is reported as skipped and never as passed.
+
+use crate::command::{Failure, Outcome, Program, cargo, program, repository_root};
+use crate::tools;
+use std::path::PathBuf;
+
+/// Parts of the names of the tests that run in the CI tier and not in the quick one.
+pub const CI_TIER: &[&str] = &["suspend::", "shuffle::", "shorten::", "kept_seed::"];
+
+/// The targets of the one build. Examples are only linted.
+pub const TARGETS: [&str; 4] = ["--locked", "--lib", "--bins", "--tests"];
+
+/// Runs the tests that these arguments of the test harness select.
+pub fn run<'a>(selection: impl IntoIterator<Item = &'a str>) -> Result<Outcome, Failure> {
+    runner().args(["--"]).args(selection).run()
+}
+
+/// nextest runs the test programs side by side; `cargo test` runs them one after the other.
+fn runner() -> Program {
+    let command: &[&str] = match tools::has_nextest() {
+        true => &["nextest", "run", "--status-level", "slow", "--final-status-level", "slow"],
+        false => &["test", "--quiet"],
+    };
+    cargo(command).args(["--locked", "--tests", "--no-fail-fast"])
+}
+
+/// Something that a test needs beside the repository.
+#[derive(Clone, Copy)]
+pub enum Need {
+    /// A path below `../shared`.
+    Shared(&'static str),
+    /// The whole year of nycflights13.
+    Flights,
+    /// Python's `sqlite3`, as an oracle.
+    PythonSqlite,
+    /// Root on Linux, to mount small disks.
+    Root,
+}
+
+impl Need {
+    fn missing(self) -> Option<String> {
+        let shared = repository_root().join("../shared");
+        let (is_there, what) = match self {
+            Need::Shared(path) => (shared.join(path).exists(), format!("../shared/{path}")),
+            Need::Flights => {
+                let folder = std::env::var_os("ORRERY_FLIGHTS")
+                    .map_or(shared.join("data/nycflights13"), PathBuf::from);
+                (folder.join("flights.csv.gz").exists(), "all of nycflights13 (ORRERY_FLIGHTS=FOLDER)".into())
+            }
+            Need::PythonSqlite => {
+                (program("python3").args(["-c", "import sqlite3"]).succeeds(), "python3 with sqlite3".into())
+            }
+            Need::Root => (cfg!(target_os = "linux") && tools::is_root(), "root on Linux".into()),
+        };
+        (!is_there).then(|| format!("needs {what}"))
+    }
+}
+
+/// Runs `step`, or skips it and says what is missing.
+pub fn given(needs: &[Need], step: impl FnOnce() -> Result<Outcome, Failure>) -> Result<Outcome, Failure> {
+    needs.iter().find_map(|need| need.missing()).map_or_else(step, |why| Ok(Outcome::Skipped(why)))
+}
+
+/// Runs the ignored tests whose names contain one of `names`, if their needs are met.
+pub fn ignored(needs: &[Need], names: &[&'static str]) -> Result<Outcome, Failure> {
+    given(needs, || run(["--ignored"].into_iter().chain(names.iter().copied())))
+}
