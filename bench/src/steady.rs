@@ -302,7 +302,7 @@ fn open_peer(path: &Path, workload: &Workload) -> Peer {
     Peer(db)
 }
 
-/// Bytes of a database: its file, and what lies beside it.
+/// Bytes of a database: its file, and what is beside it.
 fn file_bytes(path: &Path) -> u64 {
     let name = path.file_name().expect("a name").to_string_lossy().into_owned();
     let len = |path: PathBuf| std::fs::metadata(path).map_or(0, |it| it.len());

@@ -1,6 +1,6 @@
 //! TPC-H, query by query, beside SQLite: rows from `tpchgen`, primary keys, indexes on the referencing columns, both analysed.
 //!
-//! What it deliberately does not do: hold the queries, which lie beside the repository (`orrery_tests::tpch`). The row is left
+//! What it deliberately does not do: hold the queries, which are beside the repository (`orrery_tests::tpch`). The row is left
 //! out where they are missing.
 
 use crate::measure::{Cost, OURS_ONLY, interleaved, per_unit};
@@ -124,7 +124,7 @@ fn text(value: rusqlite::types::Value) -> String {
 }
 
 /// A query in SQLite's dialect: dates are ISO texts there, functions have other names, and a subquery's columns cannot be
-/// renamed behind it.
+/// renamed after it.
 fn for_sqlite(query: &str) -> String {
     let query = query
         .replace(

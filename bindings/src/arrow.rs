@@ -3,7 +3,7 @@
 //!
 //! | SQL | Arrow |
 //! |---|---|
-//! | `numeric` (any scale a value), arrays, `json`, `inet` and their kin | Utf8, PostgreSQL's text; the field's metadata says the type: `orrery.type = integer[]` |
+//! | `numeric` (any scale a value), arrays, `json`, `inet` and the like | Utf8, PostgreSQL's text; the field's metadata says the type: `orrery.type = integer[]` |
 //! | `numeric(p,s)` | Decimal128(p, s) |
 //! | `interval` | Interval(MonthDayNano) |
 //! | `uuid` | FixedSizeBinary(16), Arrow's extension type `arrow.uuid` |

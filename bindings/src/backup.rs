@@ -1,6 +1,6 @@
 //! Backups: a copy of what is committed, made beside whoever goes on writing.
 //!
-//! - B1: the copy is made under another name (`TARGET.part`), walked by `check`, made durable, and then renamed: what lies at
+//! - B1: the copy is made under another name (`TARGET.part`), walked by `check`, made durable, and then renamed: what is at
 //!   TARGET is whole. A crash leaves at most the other name, which the next backup to the same place clears away.
 //! - B2: it is one snapshot: all of each transaction that was committed when it began, nothing of the others.
 
@@ -28,9 +28,9 @@ pub struct BackupSummary {
 const ATTEMPT_COUNT_MAX: usize = 5;
 
 impl Database {
-    /// Copies what is committed now into a new database file at `target`, while others go on reading and writing here. The past
+    /// Copies what is committed now into a new database file at `target`, while others go on reading and writing here. The history for time travel
     /// (`AS OF`) is not copied. Errors: 58030 when there is a file at `target`, XX001 for damage on either side, the disk's;
-    /// nothing lies at `target` then.
+    /// nothing is at `target` then.
     pub fn backup(&self, target: impl AsRef<Path>) -> Result<BackupSummary> {
         let target = target.as_ref();
         let part = Part::new(target)?;

@@ -100,8 +100,8 @@ impl Statement {
         self.0.param_count()
     }
 
-    /// The same SELECT over data and schema as they were at a moment: what was committed by then, and nothing later. Statements
-    /// of one moment see one state; they take no lock, and run beside an open transaction without being part of it. Errors:
+    /// The same SELECT over data and schema as they were at a point in time (time travel): what was committed by then, and nothing later. Statements
+    /// of one timestamp see one state; they take no lock, and run beside an open transaction without being part of it. Errors:
     /// 42601 for what is no SELECT or has `AS OF SYSTEM TIME` in its text; when it runs, 72000 for a time that the history does
     /// not reach ([`Options::history_seconds`](crate::Options)), 22023 for the future.
     ///

@@ -193,11 +193,11 @@ impl Housekeeping {
     fn start(
         task: Task<Result<()>>,
         driver: &Arc<dyn Driver>,
-        turns: Option<Arc<CooperativeDriver>>,
+        cooperative: Option<Arc<CooperativeDriver>>,
     ) -> Result<Self> {
-        if let Some(turns) = turns {
-            turns.adopt(task);
-            return Ok(Housekeeping::Cooperative(turns));
+        if let Some(cooperative) = cooperative {
+            cooperative.adopt(task);
+            return Ok(Housekeeping::Cooperative(cooperative));
         }
         let driver = driver.clone();
         // Its errors are the engine's state (poisoned): sessions hear of them.
@@ -255,12 +255,12 @@ impl Database {
             Some(now) => Arc::new(FixedClock { inner: driver, now }),
             None => driver,
         };
-        let turns = (!options.threads).then(|| Arc::new(CooperativeDriver::new(driver.clone())));
-        let driver: Arc<dyn Driver> = turns.clone().map_or(driver, |turns| turns);
+        let cooperative = (!options.threads).then(|| Arc::new(CooperativeDriver::new(driver.clone())));
+        let driver: Arc<dyn Driver> = cooperative.clone().map_or(driver, |cooperative| cooperative);
         let store = StoreOptions { in_memory, ..options.for_store(|| driver.entropy()) };
         let open = orrery_engine::Database::open(driver.hooks(), DatabaseOptions { store, name: None });
         let engine = orrery_drivers::run(&*driver, open)?;
-        let housekeeping = Housekeeping::start(engine.housekeeping(), &driver, turns)?;
+        let housekeeping = Housekeeping::start(engine.housekeeping(), &driver, cooperative)?;
         Ok(Database(Arc::new(Shared {
             engine: Engine::Embedded(engine),
             driver,
@@ -276,9 +276,9 @@ impl Database {
     /// Does the housekeeping that is due, where there are no threads; answers when it wants the next turn although no statement
     /// runs, in microseconds since the Unix epoch. With threads: nothing, never.
     pub fn housekeep(&self) -> Option<u64> {
-        let Housekeeping::Cooperative(turns) = &self.0.housekeeping else { return None };
-        turns.turn();
-        turns.wake_at()
+        let Housekeeping::Cooperative(cooperative) = &self.0.housekeeping else { return None };
+        cooperative.turn();
+        cooperative.wake_at()
     }
 
     /// A new connection: a session of its own.
@@ -392,7 +392,7 @@ impl Shared {
                 SqlState::DATA_CORRUPTED => replaced(&error),
                 _ => error,
             }),
-            Housekeeping::Cooperative(turns) if turns.take_stuck() => {
+            Housekeeping::Cooperative(cooperative) if cooperative.take_stuck() => {
                 answer.map_err(|error| match error.code() {
                     SqlState::QUERY_CANCELED => would_wait(),
                     _ => error,

@@ -1,6 +1,6 @@
 //! Backups of a server's data directory, and the way back into one.
 //!
-//! - D1: a directory is copied under another name (`TARGET.part`) and then renamed: what lies at TARGET is whole.
+//! - D1: a directory is copied under another name (`TARGET.part`) and then renamed: what is at TARGET is whole.
 //! - D2: a restore only reads the backup, and replaces nothing. No database gets its name before all are checked and copied.
 
 use crate::attached::Server;
@@ -19,7 +19,7 @@ type Made = Vec<(PathBuf, BackupSummary)>;
 
 impl Database {
     /// *Preview.* Copies every database of a data directory, served or not, into a new directory, each from a snapshot of its own. Answers
-    /// the files that it made. Errors: as [`Database::backup_file`]; 58P01 when there is no database; nothing lies at `target` then.
+    /// the files that it made. Errors: as [`Database::backup_file`]; 58P01 when there is no database; nothing is at `target` then.
     pub fn backup_directory(source: impl AsRef<Path>, target: impl AsRef<Path>) -> Result<Made> {
         // Without a slash at its end.
         let (source, target) = (source.as_ref(), target.as_ref().components().as_path());

@@ -13,7 +13,7 @@ use orrery_store::{Store, Txn, TxnOptions};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-/// Where the pairs lie: fixed trees, so that every program finds them. Long values lie in the second in parts, which take whole
+/// Where the pairs are: fixed trees, so that every program finds them. Long values are in the second in parts, which take whole
 /// pages: less than 256 KiB by a page's header and the key's first bytes.
 const PAIRS: LongMap = LongMap { values: TreeId(900), parts: TreeId(901), part_bytes: (256 << 10) - 256 };
 

@@ -40,11 +40,18 @@ pub struct SalvagedTable {
     pub is_mended: bool,
 }
 
+impl SalvagedTable {
+    /// Whether its indexes were rebuilt: the field `is_mended`.
+    pub fn is_repaired(&self) -> bool {
+        self.is_mended
+    }
+}
+
 impl Database {
     /// Reads what can be read of the database file at `source` into a new one at `target`. Pages whose checksum is wrong are never
     /// believed: where the newer state of the file cannot be read the older one is, brought up to date by the log; where neither can, rows
-    /// are lost, which the report tells. Indexes are made anew where they do not fit. The past is not salvaged. Errors: 58030 when
-    /// there is a file at `target`; XX001 when no superblock is whole or the catalogue cannot be understood; nothing lies at `target`
+    /// are lost, which the report tells. Indexes are made anew where they do not fit. The history for time travel is not salvaged. Errors: 58030 when
+    /// there is a file at `target`; XX001 when no superblock is whole or the catalogue cannot be understood; nothing is at `target`
     /// then.
     pub fn salvage(source: impl AsRef<Path>, target: impl AsRef<Path>) -> Result<SalvageReport> {
         let target = target.as_ref();

@@ -1,4 +1,4 @@
-//! Where a connection's statements run: in this process, or in the server that it has joined. All above this file is the same for both.
+//! Where a connection's statements run: in this process, or in the server that it is attached to. All above this file is the same for both.
 
 #[cfg(unix)]
 use crate::attached;

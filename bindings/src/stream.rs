@@ -135,7 +135,7 @@ impl State {
         self.read_ahead_by(link, usize::MAX);
     }
 
-    /// Reads until so many batches lie ahead.
+    /// Reads until so many batches are ahead.
     fn read_ahead_by(&mut self, link: &Link, batch_count: usize) {
         while self.ahead.len() < batch_count && self.error.is_none() && self.is_open() {
             match self.pull(link) {

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 /// Errors: 22023 for a time that no commit can have.
 pub(crate) fn micros_of(time: SystemTime) -> Result<Micros> {
     let since_epoch = time.duration_since(SystemTime::UNIX_EPOCH).ok();
-    // Beyond the upper end the clock of commits has no room for a time (I2 counts within a microsecond).
+    // Beyond the upper end the clock of commits cannot represent a time (I2 counts within a microsecond).
     let micros = since_epoch.and_then(|it| u64::try_from(it.as_micros()).ok()).filter(|it| it >> 51 == 0);
     micros.ok_or_else(|| {
         Error::new(SqlState::INVALID_PARAMETER_VALUE, "before 1970 and after 2041 there is nothing to read")

@@ -1,4 +1,4 @@
-//! What the other languages' doors stand on: streams, Arrow both ways, many rows of parameters, interrupts, fixed worlds.
+//! What the other languages' bindings stand on: streams, Arrow both ways, many rows of parameters, interrupts, fixed seeds and clocks.
 
 #![allow(clippy::unwrap_used, reason = "a test panics on the unexpected")]
 

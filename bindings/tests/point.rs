@@ -343,7 +343,7 @@ fn rows_without_a_key_are_phantoms_to_serializable() {
 }
 
 /// Runs `change` at this level while another transaction holds row 1 by `holder`, and ends with `end` once the change waits.
-fn behind(holder: &str, end: &str, level: &str, change: &str) -> (Result<u64, String>, Option<i64>) {
+fn waiting_for(holder: &str, end: &str, level: &str, change: &str) -> (Result<u64, String>, Option<i64>) {
     let (db, mut one) = open();
     let (mut two, mut watcher) = (db.connect(), db.connect());
     one.run("create index by_a on t (a); insert into t values (1, 1)").unwrap();
@@ -369,15 +369,15 @@ fn a_change_waits_for_its_row_and_judges_the_newest_version() {
     let (add, delete) = ("update t set a = a + 1 where id = 1", "delete from t where id = 1");
     let (add_to_one, moved) = (&format!("{add} and a = 1"), "update t set id = 2 where id = 1");
     let lost = || Err("40001".to_owned());
-    assert_eq!(behind(add, "commit", "read committed", add), (Ok(1), Some(3)));
-    assert_eq!(behind(add, "commit", "read committed", add_to_one), (Ok(0), Some(2)));
-    assert_eq!(behind(add, "commit", "read committed", delete), (Ok(1), None));
-    assert_eq!(behind(delete, "commit", "read committed", add), (Ok(0), None));
-    assert_eq!(behind(moved, "commit", "read committed", add), (Ok(0), None));
+    assert_eq!(waiting_for(add, "commit", "read committed", add), (Ok(1), Some(3)));
+    assert_eq!(waiting_for(add, "commit", "read committed", add_to_one), (Ok(0), Some(2)));
+    assert_eq!(waiting_for(add, "commit", "read committed", delete), (Ok(1), None));
+    assert_eq!(waiting_for(delete, "commit", "read committed", add), (Ok(0), None));
+    assert_eq!(waiting_for(moved, "commit", "read committed", add), (Ok(0), None));
     for level in ["repeatable read", "serializable"] {
-        assert_eq!(behind(add, "commit", level, add), (lost(), Some(2)));
-        assert_eq!(behind(delete, "commit", level, add), (lost(), None));
-        assert_eq!(behind(delete, "rollback", level, add), (Ok(1), Some(2)));
+        assert_eq!(waiting_for(add, "commit", level, add), (lost(), Some(2)));
+        assert_eq!(waiting_for(delete, "commit", level, add), (lost(), None));
+        assert_eq!(waiting_for(delete, "rollback", level, add), (Ok(1), Some(2)));
     }
 }
 

@@ -67,7 +67,7 @@ typedef enum {
      */
     ORRERY_OK = 0,
     /**
-     * The database refused: see `orrery_error_sqlstate` and its kin.
+     * The database refused: see `orrery_error_sqlstate` and the like.
      */
     ORRERY_ERROR = 1,
     /**
@@ -328,7 +328,7 @@ orrery_status orrery_bind_null(orrery_statement *statement,
 orrery_status orrery_bind_bool(orrery_statement *statement, uintptr_t index, bool value);
 
 /**
- * Binds an integer. It is of the smallest integer type that has room for it, and fits the larger ones.
+ * Binds an integer. It is of the smallest integer type that holds it, and fits the larger ones.
  */
 orrery_status orrery_bind_int64(orrery_statement *statement, uintptr_t index, int64_t value);
 

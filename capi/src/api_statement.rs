@@ -244,7 +244,7 @@ pub extern "C" fn orrery_bind_bool(
     on(statement, |state, _| state.bind(index, Value::Bool(value)))
 }
 
-/// Binds an integer. It is of the smallest integer type that has room for it, and fits the larger ones.
+/// Binds an integer. It is of the smallest integer type that holds it, and fits the larger ones.
 #[unsafe(no_mangle)]
 pub extern "C" fn orrery_bind_int64(
     statement: *mut orrery_statement,

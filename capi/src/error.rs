@@ -12,7 +12,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 pub enum orrery_status {
     /// Done.
     ORRERY_OK = 0,
-    /// The database refused: see `orrery_error_sqlstate` and its kin.
+    /// The database refused: see `orrery_error_sqlstate` and the like.
     ORRERY_ERROR = 1,
     /// A handle is NULL, closed or of another kind, a pointer is NULL, or an index is out of range.
     ORRERY_MISUSE = 2,

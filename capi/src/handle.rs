@@ -1,7 +1,7 @@
 //! Handles as numbers: the index of a slot and how often the slot was used. A closed handle's number never comes back (until
 //! a slot was used four thousand million times), so using it is noticed, not undefined.
 //!
-//! A value lies in its slot behind one lock: a call takes it once. Whoever must not wait for a call under way keeps its value in
+//! A value is in its slot behind one lock: a call takes it once. Whoever must not wait for a call under way keeps its value in
 //! an `Arc` and takes a copy of that.
 
 use crate::lock::{Lock, Locked};
@@ -38,7 +38,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Which block an index lies in, and where.
+/// Which block an index is in, and where.
 #[inline]
 fn place(index: usize) -> (usize, usize) {
     let block = (index / FIRST_BLOCK_SLOT_COUNT + 1).ilog2() as usize;

@@ -1,4 +1,4 @@
-//! The row that the last step gave. Texts and bytes lie in buffers that are used again from row to row, so that a row costs no
+//! The row that the last step gave. Texts and bytes are in buffers that are used again from row to row, so that a row costs no
 //! allocation.
 
 use orrerydb::{FromValue, Result, RowRef, Value, ValueRef};

@@ -32,16 +32,16 @@ const DOUBTS: [&str; 3] = ["08007", "58030", "57P03"];
 const UNBALANCED: &str = "SELECT id FROM accounts a WHERE balance <>
     (SELECT coalesce(sum(amount * ((payee = a.id)::int - (payer = a.id)::int)), 0) FROM transfers)";
 
-/// The clients' side of a world.
+/// The clients' side of a run.
 pub trait Network: Send + Sync {
     fn connect(&self) -> BoxFuture<'_, io::Result<Box<dyn Stream>>>;
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
 
-    /// Since the world began.
+    /// Since the run began.
     fn elapsed(&self) -> Duration;
 
-    /// Further errors that leave nothing, and that this world explains.
+    /// Further errors that leave nothing, and that this run explains.
     fn refusals(&self) -> &'static [&'static str] {
         &[]
     }

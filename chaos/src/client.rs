@@ -35,7 +35,7 @@ impl Client {
         self.exchange(&frame("Q", &format!("{sql}\0"))).await
     }
 
-    /// Statements by the extended protocol, with one Sync behind them.
+    /// Statements by the extended protocol, with one Sync after them.
     pub async fn pipeline(&mut self, statements: &[String]) -> Answer {
         let one = |sql| {
             [frame("P", &format!("\0{sql}\0\0\0")), frame("B", &"\0".repeat(8)), frame("E", &"\0".repeat(5))]

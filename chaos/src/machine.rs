@@ -14,7 +14,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-/// When simulated worlds begin.
+/// When simulated runs begin.
 const EPOCH: Micros = 1_800_000_000_000_000;
 
 /// What a simulator gives its hosts.
@@ -77,7 +77,7 @@ impl Machine {
         Server::start(self.config.clone(), "postgres", Arc::new(self.clone()), Box::new(self.clone())).await
     }
 
-    /// The power goes behind so many further requests: also between a write and its sync, and within recovery.
+    /// The power goes after so many further requests: also between a write and its sync, and within recovery.
     pub fn cut_power_after(&self, request_count: u64) {
         lock(&self.hardware).requests_until_power_cut.get_or_insert(request_count);
     }
@@ -93,7 +93,7 @@ impl Machine {
         hardware.disks.values_mut().for_each(|disk| disk.crash(Vec::new()));
     }
 
-    /// As on a file system that copies on write, where not even overwriting finds room.
+    /// As on a file system that copies on write, where not even overwriting finds space.
     pub fn set_full(&self, is_full: bool) {
         for disk in lock(&self.hardware).disks.values_mut() {
             disk.faults.copies_on_write = true;

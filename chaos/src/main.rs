@@ -1,6 +1,6 @@
 //! The real server in trouble, judged by what its clients were told: see `docs/simulation.md`.
 //!
-//! One workload ([`bank`]) runs in all worlds. In the simulated ones each seed runs twice, and both journals must be the same bytes.
+//! One workload ([`bank`]) is used by all scenarios. In the simulated ones each seed runs twice, and both journals must be the same bytes.
 
 mod bank;
 mod client;

@@ -1,4 +1,4 @@
-//! The bank on a real process with real files: kill -9 under load, and a disk that fills up and gets room again.
+//! The bank on a real process with real files: kill -9 under load, and a disk that fills up and gets space again.
 
 use crate::Verdict;
 use crate::bank::{ACKNOWLEDGED, Bank, Network, TELLER_COUNT};
@@ -13,7 +13,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use tokio::net::UnixStream;
 
-/// Whatever takes longer hangs. Using up the room that a database has reserved can take a minute.
+/// Whatever takes longer hangs. Using up the space that a database has reserved can take a minute.
 const TIMEOUT: Duration = Duration::from_secs(600);
 const DISK_FULL: &str = "53100";
 

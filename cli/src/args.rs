@@ -136,12 +136,12 @@ pub enum Verb {
         #[command(subcommand)]
         verb: KeyValueVerb,
     },
-    /// Run simulated worlds; exits 0 pass, 1 wrong answer or lost data, 2 no progress, 3 crash, 4 usage
+    /// Run deterministic simulations; exits 0 pass, 1 wrong answer or lost data, 2 no progress, 3 crash, 4 usage
     Sim {
-        /// The first world's seed
+        /// The first seed
         #[arg(long)]
         seed: u64,
-        /// How many worlds, with consecutive seeds
+        /// How many consecutive seeds
         #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
         seeds: u64,
         /// Print every event

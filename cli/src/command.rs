@@ -4,7 +4,7 @@ use crate::error::{Result, ShellError};
 use crate::format::{Expanded, Format};
 use crate::lists::List;
 
-/// Where `\echo` and its kin write.
+/// Where `\echo` and the like write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Echo {
     /// Standard output.
@@ -30,7 +30,7 @@ pub enum Command {
     Definition(&'static str, String),
     /// `\timing [on|off]`: show times; `None` switches.
     Timing(Option<bool>),
-    /// `\i FILE`: run a script; `\ir`: named from where this one lies.
+    /// `\i FILE`: run a script; `\ir`: named from where this one is.
     Include(String, bool),
     /// `\format NAME`: how results are written.
     Format(Format),
@@ -114,7 +114,7 @@ The rest
 A statement ends with ; and may span lines. Ctrl-C cancels it. Tab completes keywords, tables and columns.
 ";
 
-/// Parses the text behind the backslash.
+/// Parses the text after the backslash.
 ///
 /// # Errors
 /// A command that is not known, or whose argument is missing or superfluous.
@@ -182,7 +182,7 @@ pub fn parse(text: &str) -> Result<Command> {
     })
 }
 
-/// `\d` and its kin.
+/// `\d` and the like.
 fn of_catalog(name: &str, rest: &str) -> Option<Command> {
     let pattern = whole(rest.trim_end_matches(';'));
     let (plain, has_more) = match name.strip_suffix('+') {

@@ -1,4 +1,4 @@
-//! The data behind `COPY … FROM stdin` in a script or at a terminal: lines up to `\.` or the end.
+//! The data after `COPY … FROM stdin` in a script or at a terminal: lines up to `\.` or the end.
 //!
 //! What is such a COPY, the shell decides by its words, as it cuts statements: the database says what is wrong with it.
 
@@ -58,7 +58,7 @@ impl<'d> Lines<'d> {
         Lines { data, is_begun: false, is_over: false }
     }
 
-    /// The next line; `None` behind the last one and at `\.`.
+    /// The next line; `None` after the last one and at `\.`.
     ///
     /// # Errors
     /// The input fails.

@@ -40,7 +40,7 @@ pub trait Session {
         next: &mut dyn FnMut() -> Result<Option<ImportRow>>,
     ) -> Result<u64>;
 
-    /// Runs `COPY … FROM stdin`; `next` gives the lines behind it, with their ends, until `None`. Answers how many rows came.
+    /// Runs `COPY … FROM stdin`; `next` gives the lines after it, with their ends, until `None`. Answers how many rows came.
     ///
     /// # Errors
     /// The first row that does not fit, or what `next` says.

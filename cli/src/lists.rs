@@ -1,4 +1,4 @@
-//! What `\dt`, `\dv` and their kin show: questions to the catalog, with psql's patterns.
+//! What `\dt`, `\dv` and the like show: questions to the catalog, with psql's patterns.
 
 /// What is listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

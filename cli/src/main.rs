@@ -158,7 +158,7 @@ fn run_salvage(database: &str, target: &str) -> Result<ExitCode> {
         println!("{line}");
     }
     for table in &report.tables {
-        let indexes = if table.is_mended { ", indexes made anew" } else { "" };
+        let indexes = if table.is_repaired() { ", indexes made anew" } else { "" };
         let lost = match table.lost_count {
             0 => String::new(),
             count => format!(", at least {count} lost"),

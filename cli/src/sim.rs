@@ -1,7 +1,7 @@
-//! `orrery sim`: runs simulated worlds and says what they came to.
+//! `orrery sim`: runs simulations and says what they came to.
 //!
 //! Exit status (`4`, usage, is the command line's): 0 pass, 1 wrong answer or lost data, 2 no progress, 3 crash. It stops at
-//! the first world that does not pass.
+//! the first run that does not pass.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -14,7 +14,7 @@ use orrery_sim::{SeedOptions, run_seed};
 use crate::SIM_USAGE_STATUS;
 use crate::error::{Result, ShellError};
 
-/// Runs the worlds of `count` seeds from `first` on.
+/// Runs `count` seeds from `first` on.
 ///
 /// # Errors
 /// The output fails.

@@ -19,7 +19,7 @@ pub enum Piece {
     Command {
         /// Its text.
         text: String,
-        /// The unfinished statement that it stands behind, as it is.
+        /// The unfinished statement that it follows, as it is.
         pending: String,
         /// Where it stands in the input.
         line: usize,
@@ -76,7 +76,7 @@ impl Body {
 #[derive(Debug)]
 pub struct Splitter {
     buffer: String,
-    /// Where what waits begins; what lies before is dropped now and then, so that many statements cost their length once.
+    /// Where what waits begins; what is before is dropped now and then, so that many statements cost their length once.
     start: usize,
     /// How much of what waits has been scanned.
     scanned: usize,
@@ -116,7 +116,7 @@ impl Splitter {
         *self = Splitter { line: self.line, ..Splitter::default() };
     }
 
-    /// Puts an unfinished statement back before what waits: a command stood behind it.
+    /// Puts an unfinished statement back before what waits: a command came after it.
     pub fn give_back(&mut self, pending: &str) {
         let waiting = format!("{pending}\n{}", self.waiting());
         // The command's line end is the one that was put in.
@@ -216,7 +216,7 @@ impl Splitter {
     }
 }
 
-/// The places of a text that lie in no quotes and no comment; one where they begin counts.
+/// The places of a text that are in no quotes and no comment; one where they begin counts.
 pub fn outside_quotes(text: &str) -> impl Iterator<Item = usize> {
     let (mut state, mut next) = (State::Plain, 0);
     std::iter::from_fn(move || {
@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_stand_behind_statements() {
+    fn commands_can_follow_statements() {
         let mut splitter = Splitter::default();
         splitter.push("SELECT 1\n  + 2 \\gx\nSELECT '\\' \\p\n;\n");
         let command = |text: &str, pending: &str, line| {

@@ -48,7 +48,7 @@ impl Variables {
         filled + &text[from..]
     }
 
-    /// The value that the text behind a colon names, and how long that is.
+    /// The value that the text after a colon names, and how long that is.
     fn value_at(&self, rest: &str) -> Option<(String, usize)> {
         let quote = rest.chars().next().filter(|c| matches!(c, '\'' | '"'));
         let start = usize::from(quote.is_some());
@@ -69,7 +69,7 @@ fn is_name(c: char) -> bool {
     c.is_alphanumeric() || c == '_'
 }
 
-/// Whether this means yes to `\if` and its kin.
+/// Whether this means yes to `\if` and the like.
 ///
 /// # Errors
 /// It means nothing.

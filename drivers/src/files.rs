@@ -12,7 +12,7 @@
 //! A driver that closes removes `owner`, and the directory when nothing is left in it, so a closed database without
 //! a log is one file.
 //!
-//! `NAME` is where the file really lies: relative paths and symbolic links are resolved when it is opened, once. So a database has one log
+//! `NAME` is where the file really is: relative paths and symbolic links are resolved when it is opened, once. So a database has one log
 //! by whatever name it is opened, and wherever the process goes. What cannot be resolved are other names of the same file (hard
 //! links, a file mounted alone into a container) and renaming after a crash: then the log is missing, which the store tells.
 //!
@@ -505,7 +505,7 @@ pub fn sync_dir(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Where the file lies, or will: absolute, without symbolic links.
+/// Where the file is, or will be: absolute, without symbolic links.
 fn resolve(path: &Path) -> PathBuf {
     /// Links that follow each other; more are a circle, about which the system complains when the file is opened.
     const LINK_COUNT_MAX: usize = 40;

@@ -3,7 +3,7 @@
 //! - [`FileDriver`] (unix): files, positioned I/O, `fdatasync`, an exclusive lock, a pool of threads for sub-tasks.
 //! - [`MemoryDriver`]: a disk that lives as long as the process.
 //! - [`TestDriver`]: wraps another; suspends, reorders, fails or shortens requests.
-//! - [`CooperativeDriver`]: wraps another where there are no threads; background work is done in turns with the tasks.
+//! - [`CooperativeDriver`]: wraps another where there are no threads; background work is done between the tasks (cooperative scheduling).
 //!
 //! All of them may be used by many threads at once: each thread calls [`Driver::run`] with its own task, and performs
 //! the requests that came out of its own polls. So the leader of a group commit writes and syncs on its own thread.
@@ -94,7 +94,7 @@ pub trait Driver: Send + Sync {
         self.inner().map_or_else(entropy, |inner| inner.entropy())
     }
 
-    /// The world that tasks of this driver are made with.
+    /// The simulation hooks that tasks of this driver are made with.
     fn hooks(&self) -> Arc<SimHooks> {
         self.inner().map_or_else(SimHooks::quiet, |inner| inner.hooks())
     }

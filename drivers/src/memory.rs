@@ -8,7 +8,7 @@ use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult,
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
 
-/// A file's bytes lie in pieces of this size, each made when something is first written into it: room that is only allocated, as logs
+/// A file's bytes are in pieces of this size, each made when something is first written into it: space that is only allocated, as logs
 /// and data files have much of, costs nothing, and growing moves nothing. A sort with little memory leaves a thousand small files: each
 /// takes a whole piece.
 const PIECE_BYTES: usize = 64 << 10;
@@ -17,7 +17,7 @@ const PIECE_BYTES: usize = 64 << 10;
 #[derive(Default)]
 struct File {
     len: usize,
-    /// As many as `len` needs; `None` is zeros. Behind `len` there are zeros.
+    /// As many as `len` needs; `None` is zeros. After `len` there are zeros.
     pieces: Vec<Option<Box<[u8]>>>,
 }
 

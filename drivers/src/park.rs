@@ -58,7 +58,7 @@ impl Parker {
         self.state.woken.load(Ordering::Acquire)
     }
 
-    /// Returns once woken since the last return, after the time that lies between `now` and `until`, or after `at_most`. Somebody may set
+    /// Returns once woken since the last return, after the time that is between `now` and `until`, or after `at_most`. Somebody may set
     /// the clock meanwhile; what counts is how much time passes.
     pub(crate) fn park(&self, until: Option<Micros>, now: impl Fn() -> Micros, at_most: Option<Duration>) {
         // Who was woken already needs no clock: there is none in WebAssembly.

@@ -286,8 +286,8 @@ pub(crate) fn to_python<'py>(py: Python<'py>, value: ValueRef<'_>) -> PyResult<B
             let date = classes(py)?.date.bind(py).call_method1("fromordinal", (ordinal,));
             date.map_err(|_| out_of_range(py))?
         }
-        ValueRef::Timestamp(micros) => moment(py, &classes(py)?.epoch, micros)?,
-        ValueRef::Timestamptz(micros) => moment(py, &classes(py)?.epoch_utc, micros)?,
+        ValueRef::Timestamp(micros) => instant(py, &classes(py)?.epoch, micros)?,
+        ValueRef::Timestamptz(micros) => instant(py, &classes(py)?.epoch_utc, micros)?,
         ValueRef::Interval(Interval { months: 0, days, micros }) => {
             classes(py)?.timedelta.bind(py).call1((days, 0, micros))?
         }
@@ -315,7 +315,7 @@ fn level<'py>(
     Ok(list)
 }
 
-fn moment<'py>(py: Python<'py>, epoch: &Py<PyAny>, micros: i64) -> PyResult<Bound<'py, PyAny>> {
+fn instant<'py>(py: Python<'py>, epoch: &Py<PyAny>, micros: i64) -> PyResult<Bound<'py, PyAny>> {
     let delta = classes(py)?.timedelta.bind(py).call1((0, 0, micros));
     delta.and_then(|delta| epoch.bind(py).add(delta)).map_err(|_| out_of_range(py))
 }

@@ -18,7 +18,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 pub(crate) async fn serve(server: Arc<Server>, stream: Box<dyn Stream>, peer: Peer) {
     let limit = Duration::from_secs(server.config.login_timeout_seconds);
-    // Boxed, so that an idle connection does not keep the room that a handshake takes.
+    // Boxed, so that an idle connection does not keep the memory that a handshake takes.
     let (channel, session, client) =
         match Box::pin(server.platform.within(limit, enter(&server, stream, &peer))).await {
             Some(Ok(Some(entered))) => entered,
@@ -122,15 +122,15 @@ impl Host for Client {
         if let Some(node) = &self.server.cluster {
             Box::pin(node.catch_up(&self.database, self.max_staleness_ms)).await?;
         }
-        self.turn = self.server.turns.clone().try_acquire_owned().ok();
-        if self.turn.is_none() {
-            self.turn = Some(Box::pin(self.server.wait_for_admission(self.is_superuser)).await?);
+        self.permit = self.server.admission_permits.clone().try_acquire_owned().ok();
+        if self.permit.is_none() {
+            self.permit = Some(Box::pin(self.server.wait_for_admission(self.is_superuser)).await?);
         }
         Ok(())
     }
 
     fn release(&mut self) {
-        self.turn = None;
+        self.permit = None;
     }
 
     fn manage<'a>(

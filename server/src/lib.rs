@@ -1,7 +1,7 @@
 //! The server: it accepts connections, decides who comes in, keeps the databases of a directory open, and drives their tasks. The
 //! protocol is `orrery_wire`'s.
 //!
-//! [`Server`] knows the world through the traits of [`platform`] alone, so that it runs in a simulation as it does on a machine
+//! [`Server`] knows its environment through the traits of [`platform`] alone, so that it runs in a simulation as it does on a machine
 //! ([`system`]). Outside `system`: every `select!` is biased, no map is ordered by a hash, and time, threads and randomness come from
 //! the platform.
 

@@ -24,7 +24,7 @@ pub(crate) struct Client {
     pub(crate) key: CancelKey,
     pub(crate) runner: Runner,
     /// Its turn to work, while it has one.
-    pub(crate) turn: Option<OwnedSemaphorePermit>,
+    pub(crate) permit: Option<OwnedSemaphorePermit>,
     pub(crate) is_superuser: bool,
     /// As its session's last statement left it.
     pub(crate) max_staleness_ms: u64,
@@ -123,7 +123,7 @@ impl Server {
                 verifier,
                 key,
                 runner,
-                turn: None,
+                permit: None,
                 is_superuser,
                 max_staleness_ms,
                 _seat: seat,

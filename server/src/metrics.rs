@@ -89,11 +89,12 @@ fn register_cluster(registry: &mut Registry, status: &ClusterStatus) {
         "Leaders that it has come to know",
         ConstCounter::new(status.leader_change_count),
     );
-    registry.register(
-        "mended_pages",
-        "Damaged pages that it has replaced",
-        ConstCounter::new(status.repaired_page_count),
-    );
+    for (name, help) in [
+        ("repaired_pages", "Damaged pages that it has replaced"),
+        ("mended_pages", "The former name of orrery_cluster_repaired_pages"),
+    ] {
+        registry.register(name, help, ConstCounter::new(status.repaired_page_count));
+    }
     let lags = Labelled::<Gauge>::default();
     for (number, (matched, _)) in status.members.iter().filter_map(|it| Some((it.number, it.progress?))) {
         lags.get_or_create(&[("node", number.to_string())])

@@ -1,4 +1,4 @@
-//! What the server asks of the world: a runtime with a clock, connections, and a place for databases.
+//! What the server needs from its environment: a runtime with a clock, connections, and a place for databases.
 
 use orrery_base::Result;
 use orrery_base::task::BoxFuture;
@@ -103,7 +103,7 @@ pub trait Storage: Send + Sync {
     /// Makes a database with what is committed in another, which may be open.
     fn copy(&self, from: &str, to: &str) -> Result<()>;
 
-    /// What a process that wants to join a database knows its file by; `None` where there is no such file.
+    /// What a process that wants to attach to a database knows its file by; `None` where there is no such file.
     fn identity(&self, _name: &str) -> Option<String> {
         None
     }

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
-/// Connections of a listener beyond `max_connections`, for those that log in, cancel, or are told that there is no room.
+/// Connections of a listener beyond `max_connections`, for those that log in, cancel, or are told that the server is full.
 const LOBBY_COUNT: usize = 256;
 /// The pause after `accept` failed, as it does while the process has no descriptor left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -39,7 +39,7 @@ pub struct Server {
     pub(crate) databases: Databases,
     pub(crate) clients: Arc<Clients>,
     /// One for each session that may work at a time.
-    pub(crate) turns: Arc<Semaphore>,
+    pub(crate) admission_permits: Arc<Semaphore>,
     /// A few more for superusers, who may have to end those that have the others.
     reserved_permits: Arc<Semaphore>,
     pub(crate) metrics: Metrics,
@@ -72,7 +72,7 @@ impl Server {
             owner: owner.to_owned(),
             databases,
             clients: Arc::default(),
-            turns: Arc::new(Semaphore::new(config.max_active)),
+            admission_permits: Arc::new(Semaphore::new(config.max_active)),
             reserved_permits: Arc::new(Semaphore::new(RESERVED_COUNT)),
             metrics: Metrics::default(),
             started: platform.now(),
@@ -127,8 +127,8 @@ impl Server {
     }
 
     async fn accept_all(self: &Arc<Self>, mut listener: Box<dyn Listener>, protocol: Protocol) {
-        let room = Arc::new(Semaphore::new(self.config.max_connections + LOBBY_COUNT));
-        while let Ok(place) = room.clone().acquire_owned().await {
+        let slots = Arc::new(Semaphore::new(self.config.max_connections + LOBBY_COUNT));
+        while let Ok(place) = slots.clone().acquire_owned().await {
             match listener.accept().await {
                 Ok((stream, peer)) => {
                     let server = self.clone();
@@ -156,19 +156,19 @@ impl Server {
     /// Sessions that have a turn.
     pub(crate) fn active_count(&self) -> usize {
         self.config.max_active + RESERVED_COUNT
-            - self.turns.available_permits()
+            - self.admission_permits.available_permits()
             - self.reserved_permits.available_permits()
     }
 
     /// First come, first served. Errors: 53400 after `admission_timeout_seconds`.
     pub(crate) async fn wait_for_admission(&self, is_superuser: bool) -> Result<OwnedSemaphorePermit> {
-        let turn = tokio::select! {
+        let permit = tokio::select! {
             biased;
-            turn = self.turns.clone().acquire_owned() => turn.ok(),
-            turn = self.reserved_permits.clone().acquire_owned(), if is_superuser => turn.ok(),
+            permit = self.admission_permits.clone().acquire_owned() => permit.ok(),
+            permit = self.reserved_permits.clone().acquire_owned(), if is_superuser => permit.ok(),
             () = self.platform.sleep(Duration::from_secs(self.config.admission_timeout_seconds)) => None,
         };
-        turn.ok_or_else(|| {
+        permit.ok_or_else(|| {
             let message =
                 format!("the server is busy with {} transactions (max_active)", self.config.max_active);
             Error::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, message)

@@ -16,7 +16,7 @@
 //!   cache but no later sync will write it (Linux marks the pages clean). So acknowledged data is never touched: it was
 //!   covered by an earlier, successful sync.
 //! - *Full*: a write or allocation that makes a file longer than the capacity allows fails; overwriting does not, but where every change
-//!   goes to a new place (ZFS, snapshots): there a write needs room for itself until a sync, and what does not fit is not written.
+//!   goes to a new place (ZFS, snapshots): there a write needs space for itself until a sync, and what does not fit is not written.
 //! - *Damage* ([`crate::injure`] says which, and why each is legal): one in a seed.
 
 use orrery_base::AlignedBuf;
@@ -39,7 +39,7 @@ pub struct DiskFaults {
     pub sync_error_per_mille: u64,
     /// Bytes of all files together.
     pub capacity_bytes: u64,
-    /// Overwriting takes room, too.
+    /// Overwriting takes space, too.
     pub copies_on_write: bool,
 }
 
@@ -122,7 +122,7 @@ pub struct Disk {
     files: BTreeMap<FileId, SimFile>,
     /// Logs whose removal is not durable yet.
     removed_logs: Vec<(FileId, SimFile)>,
-    /// Settings may change while the world runs (space comes and goes).
+    /// Settings may change during a run (space comes and goes).
     pub faults: DiskFaults,
     /// See [`DiskCounts`].
     pub counts: DiskCounts,
@@ -165,7 +165,7 @@ impl Disk {
         }
     }
 
-    /// The point in the order of completions at which a request was submitted: a sync covers what lies before.
+    /// The point in the order of completions at which a request was submitted: a sync covers what is before.
     pub fn submission_mark(&self) -> u64 {
         self.next_sequence
     }
@@ -288,7 +288,7 @@ impl Disk {
     /// newer batch says that the older was durable.
     pub fn draw_old_log_byte(&self, rng: &mut Rng) -> Option<(FileId, u64)> {
         // A batch says which ones were durable when it was written. What no durable one can speak for is left alone, also where it
-        // lies in pieces, in two segments (each has a sync), or where its place was used before.
+        // is in pieces, in two segments (each has a sync), or where its place was used before.
         let last_word = self.synced_log_writes.iter().map(|it| it.submitted).max()?;
         let split = self.synced_log_writes.partition_point(|it| it.synced <= last_word);
         let (older, newest) = self.synced_log_writes.split_at(split);
@@ -368,9 +368,9 @@ impl Disk {
         }
         let mut start = usize::try_from(offset).expect("simulated files are small");
         self.reserve(file, offset + data.len() as u64)?;
-        if let Some(room) = self.room_to_copy().filter(|room| *room < data.len()) {
+        if let Some(free_bytes) = self.free_bytes_for_copies().filter(|free_bytes| *free_bytes < data.len()) {
             // What fits into whole sectors is there; the answer to that part would be a short write.
-            data.resize(room - room % self.faults.sector_bytes);
+            data.resize(free_bytes - free_bytes % self.faults.sector_bytes);
             if data.is_empty() {
                 self.counts.full_count += 1;
                 return Err(full());
@@ -429,7 +429,7 @@ impl Disk {
         if !failed {
             self.sync_entry(file_id);
             if let FileId::Log(_) = file_id {
-                // Whatever is submitted from now on comes behind it.
+                // Whatever is submitted from now on comes after it.
                 let synced_at = self.take_sequence() + 1;
                 let written = synced.into_iter().map(|(offset, len, submitted)| SyncedWrite {
                     file: file_id,
@@ -478,7 +478,7 @@ impl Disk {
         }
     }
 
-    /// Errors when the disk has no room for `file` to be `len` bytes long.
+    /// Errors when the disk has no space for `file` to be `len` bytes long.
     fn reserve(&mut self, file: FileId, len: u64) -> Result<(), DiskError> {
         let old_len = self.files.get(&file).map_or(0, |file| file.cache.len() as u64);
         if len > old_len && self.used_bytes() + (len - old_len) > self.faults.capacity_bytes {
@@ -489,7 +489,7 @@ impl Disk {
     }
 
     /// How much may be overwritten; `None`: anything.
-    fn room_to_copy(&self) -> Option<usize> {
+    fn free_bytes_for_copies(&self) -> Option<usize> {
         if !self.faults.copies_on_write || self.faults.capacity_bytes == u64::MAX {
             return None;
         }
@@ -498,8 +498,8 @@ impl Disk {
             Change::Truncate { .. } => 0,
         };
         let copied: u64 = self.files.values().flat_map(|file| &file.pending).map(copied).sum();
-        let room = self.faults.capacity_bytes.saturating_sub(self.used_bytes() + copied);
-        Some(usize::try_from(room).unwrap_or(usize::MAX))
+        let free_bytes = self.faults.capacity_bytes.saturating_sub(self.used_bytes() + copied);
+        Some(usize::try_from(free_bytes).unwrap_or(usize::MAX))
     }
 }
 

@@ -1,4 +1,4 @@
-//! What the sessions of a world did and saw: the checkers' only input beside the recovered state.
+//! What the sessions of a run did and saw: the checkers' only input beside the recovered state.
 //!
 //! Every written value carries a number of its own ([`ValueId`]), so each value that is read names the one write it
 //! came from. Transactions are numbered through all epochs of a seed; an epoch lasts from one recovery to the next
@@ -160,7 +160,7 @@ pub enum Seen {
 /// A condition on columns that follow from a row's write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Predicate {
-    /// `k` lies between these.
+    /// `k` is between these.
     K(i64, i64),
     /// `u` is this.
     U(i64),

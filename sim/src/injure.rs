@@ -89,12 +89,12 @@ fn flip_data_bit(disk: &mut Disk, rng: &mut Rng) -> bool {
 fn lose_logs(disk: &mut Disk) -> bool {
     let newest = superblocks(disk).into_iter().flatten().max_by_key(|superblock| superblock.sequence);
     let Some(newest) = newest.filter(|it| it.log_segment > 0) else { return false };
-    // Segments are used again: a newer salt says which of them lie behind the position, not their number.
+    // Segments are used again: a newer salt says which of them are after the position, not their number.
     let salt = |id: &FileId| {
         let bytes = disk.durable(*id).filter(|bytes| bytes.starts_with(b"OrLb"))?;
         Some(u64::from_le_bytes(bytes[16..24].try_into().expect("eight bytes")))
     };
-    // The named one may be empty: a commit that it had no room for went to the next.
+    // The named one may be empty: a commit that did not fit into it went to the next.
     let is_lost = |id: &FileId| match id {
         FileId::Log(number) => {
             *number == newest.log_segment || salt(id).is_some_and(|it| it >= newest.log_salt)

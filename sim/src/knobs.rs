@@ -1,4 +1,4 @@
-//! Swarm testing (Groce et al., 2012): each seed draws its own world, so that rare settings meet often enough. A knob
+//! Swarm testing (Groce et al., 2012): each seed draws its own configuration, so that rare settings meet often enough. A knob
 //! that is off in one seed is extreme in another.
 
 use crate::disk::DiskFaults;
@@ -36,13 +36,13 @@ pub struct Knobs {
     pub drop_per_mille: u64,
     /// The longest pause between checkpoints.
     pub checkpoint_pause_micros_max: u64,
-    /// The longest pause between changes of the tables' definitions; 0: there are none. Through the door of SQL only.
+    /// The longest pause between changes of the tables' definitions; 0: there are none. SQL workload only.
     pub schema_pause_micros_max: u64,
     /// How far somebody sets the clock, forwards or back, while the database runs; 0: nobody does.
     pub clock_step_micros_max: u64,
     /// Ends in a thousand at which only the process dies, and the machine goes on.
     pub kill_per_mille: u64,
-    /// Through which door.
+    /// Which workload runs.
     pub workload: Workload,
     /// What transactions do.
     pub mix: Mix,
@@ -57,7 +57,7 @@ pub enum Workload {
     Sql,
     /// Those of a database that tunes itself, with a workload and checks of their own. No seed draws it.
     Tuning,
-    /// The consensus alone, in a world of its own. No seed draws it.
+    /// The consensus alone, in a run of its own. No seed draws it.
     Raft,
     /// Stores as the nodes of a cluster, likewise.
     Cluster,
@@ -73,7 +73,7 @@ impl Workload {
         (Workload::Cluster, "cluster"),
     ];
 
-    /// The door of this name.
+    /// The workload of this name.
     pub fn named(name: &str) -> Option<Workload> {
         Workload::ALL.iter().find(|(_, known)| *known == name).map(|(workload, _)| *workload)
     }
@@ -102,7 +102,7 @@ pub struct Mix {
     pub savepoint_per_mille: u64,
     /// Statements in a thousand that roll back to one.
     pub rollback_to_per_mille: u64,
-    /// Of the writes that may send those before them out of memory, how many in a thousand do. Through the key-value door only.
+    /// Of the writes that may send those before them out of memory, how many in a thousand do. Key-value workload only.
     pub spill_per_mille: u64,
     /// Transactions in a thousand that roll back at their end.
     pub rollback_per_mille: u64,
@@ -118,12 +118,12 @@ pub struct Mix {
     pub advisory_both_per_mille: u64,
     /// The longest that a transaction waits for a lock; 0: for ever.
     pub lock_timeout_micros_max: u64,
-    /// Statements in a thousand that empty a table. Through the door of SQL only.
+    /// Statements in a thousand that empty a table. SQL workload only.
     pub truncate_per_mille: u64,
-    /// Statements in a thousand that join two tables, and group one. Through the door of SQL only.
+    /// Statements in a thousand that join two tables, and group one. SQL workload only.
     pub join_per_mille: u64,
-    /// Transactions in a thousand that read the past instead.
-    pub past_per_mille: u64,
+    /// Transactions in a thousand that read old snapshots (time travel) instead.
+    pub time_travel_per_mille: u64,
     /// Statements in a thousand before which the relations of the running database are read.
     pub watch_per_mille: u64,
 }
@@ -137,7 +137,7 @@ impl Mix {
 }
 
 impl Knobs {
-    /// Draws a world.
+    /// Draws a configuration.
     pub fn draw(seed: u64) -> Knobs {
         let mut knobs = Knobs::draw_first(seed);
         // Drawn apart, so that what is above stays as it was in seeds of old.
@@ -145,7 +145,7 @@ impl Knobs {
         knobs.store.history_micros = *rng.pick(&[0, 20_000, 3_600_000_000, 3_600_000_000]);
         knobs.store.history_bytes_max = *rng.pick(&[0, 64 << 10, 512 << 10]);
         if knobs.store.history_micros > 0 {
-            knobs.mix.past_per_mille = *rng.pick(&[0, 50, 200]);
+            knobs.mix.time_travel_per_mille = *rng.pick(&[0, 50, 200]);
         }
         let rng = &mut Rng::fork(seed, "lock knobs");
         knobs.mix.share_per_mille = *rng.pick(&[0, 50, 200]);
@@ -191,15 +191,15 @@ impl Knobs {
         knobs
     }
 
-    /// A world whose tables are large enough to be tuned, and whose statements take long enough to be told apart.
-    pub fn make_room_for_tuning(&mut self) {
+    /// A run whose tables are large enough to be tuned, and whose statements take long enough to be told apart.
+    pub fn enlarge_for_tuning(&mut self) {
         self.store.memtable_budget_bytes = self.store.memtable_budget_bytes.max(256 << 10);
         self.store.log_budget_bytes = self.store.log_budget_bytes.max(256 << 10);
         self.pace.poll_micros_max *= 100;
         (self.fills_up, self.injury, self.drop_per_mille) = (false, None, 0);
     }
 
-    /// A world in which it is known when a commit must be durable, whatever the clock says (`workload/interval.rs`).
+    /// A run in which it is known when a commit must be durable, whatever the clock says (`workload/interval.rs`).
     fn leave_only_the_clock(&mut self, rng: &mut Rng) {
         let sector_bytes = self.faults.sector_bytes;
         self.faults = DiskFaults { sector_bytes, ..DiskFaults::default() };
@@ -301,7 +301,7 @@ fn draw_mix(rng: &mut Rng) -> Mix {
         lock_timeout_micros_max: 0,
         truncate_per_mille: 0,
         join_per_mille: 0,
-        past_per_mille: 0,
+        time_travel_per_mille: 0,
         watch_per_mille: 0,
     }
 }

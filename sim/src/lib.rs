@@ -1,7 +1,7 @@
-//! The deterministic world: one seed gives a virtual disk, a clock, a scheduler, faults and a workload, and
+//! Deterministic simulation: one seed gives a virtual disk, a clock, a scheduler, faults and a workload, and
 //! the same run every time. See docs/simulation.md.
 //!
-//! [`run_seed`] is the door: `orrery-sim`, `orrery sim` and the planted bugs' runner all go through it.
+//! [`run_seed`] is the entry point: `orrery-sim`, `orrery sim` and the injected bugs' runner all go through it.
 
 mod canary;
 pub mod check;

@@ -53,7 +53,7 @@ pub struct Weather {
 const LATE_MICROS_MAX: Micros = 2_000_000;
 
 impl Weather {
-    /// That of one room.
+    /// A local network.
     pub const FAIR: Weather = Weather {
         delay_micros: 100..300,
         lost_per_mille: 0,

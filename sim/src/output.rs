@@ -36,7 +36,7 @@ impl<W: Write> Output<W> {
         }
     }
 
-    /// Prints a line to standard error, behind what was printed before.
+    /// Prints a line to standard error, after what was printed before.
     pub fn complain(&mut self, line: fmt::Arguments<'_>) {
         self.flush();
         // Where nobody listens there is nobody to tell either: the exit status says it.

@@ -48,7 +48,7 @@ impl SeedReport {
         self.outcome.message()
     }
 
-    /// The command that runs this world again.
+    /// The command that repeats this run.
     pub fn rerun_command(&self) -> String {
         rerun_command(self.seed, &self.options)
     }
@@ -58,7 +58,7 @@ impl SeedReport {
     }
 }
 
-/// The command that runs the world of `seed` again. A cut-down world is for those who have the source at hand.
+/// The command that runs `seed` again. A cut-down run is for those who have the source at hand.
 pub fn rerun_command(seed: u64, options: &SeedOptions) -> String {
     if options.op_count_max.is_none() && options.without.is_empty() && options.workload.is_none() {
         return format!("orrery sim --seed {seed}");

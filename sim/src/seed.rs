@@ -36,7 +36,7 @@ use std::sync::{Arc, Mutex};
 pub struct SeedOptions {
     /// Keep the lines of the trace.
     pub keep_trace: bool,
-    /// The planted bug; none is planted without the feature `orrery-base/injected_bugs`.
+    /// The injected bug; builds without debug assertions ignore it.
     pub bug: Option<InjectedBug>,
     /// Enter here, whatever the seed says.
     pub workload: Option<Workload>,
@@ -48,7 +48,7 @@ pub struct SeedOptions {
     pub canary: bool,
 }
 
-/// Runs the world of one seed from beginning to end.
+/// Runs one seed from beginning to end.
 pub fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
     match options.workload {
         Some(Workload::Raft) => return crate::raft::run_seed(seed, options),
@@ -68,7 +68,7 @@ pub fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
     run.report(outcome)
 }
 
-/// What a world came to, a panic too.
+/// What a run came to, a panic too.
 pub(crate) fn caught(run: impl FnOnce() -> SeedOutcome) -> SeedOutcome {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| SeedOutcome::Panic(panic_text(panic.as_ref())))
 }
@@ -114,7 +114,7 @@ impl Run {
         trouble::turn_off(&mut knobs, &options.without);
         knobs.workload = options.workload.unwrap_or(knobs.workload);
         if knobs.workload == Workload::Tuning {
-            knobs.make_room_for_tuning();
+            knobs.enlarge_for_tuning();
         }
         if let Some(max) = options.op_count_max {
             knobs.op_count = knobs.op_count.min(max);
@@ -122,7 +122,7 @@ impl Run {
         }
         let disk = Disk::new(seed, knobs.faults.clone());
         let mut sim = Simulator::new(seed, disk, knobs.pace.clone(), Trace::new(options.keep_trace));
-        sim.event("world", format_args!("{knobs:?}"));
+        sim.event("sim", format_args!("{knobs:?}"));
         Run {
             seed,
             hooks: SimHooks::simulated(seed, knobs.buggify_per_mille, options.bug),
@@ -441,7 +441,7 @@ impl Run {
         ]);
         reached.extend(self.hooks.probes());
         reached.retain(|_, count| *count > 0);
-        self.sim.event("world", format_args!("{outcome:?}"));
+        self.sim.event("sim", format_args!("{outcome:?}"));
         let trace = std::mem::replace(&mut self.sim.trace, Trace::new(false));
         SeedReport {
             seed: self.seed,

@@ -25,7 +25,7 @@ pub const STEP_COUNT_MAX: u64 = 20_000_000;
 /// When virtual time begins: 2026-01-01 UTC.
 pub const START_MICROS: Micros = 1_767_225_600_000_000;
 
-/// A task in the world, numbered in the order of spawning.
+/// A task in the simulator, numbered in the order of spawning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ActorId(pub u64);
 
@@ -114,7 +114,7 @@ struct InFlight {
 }
 
 impl Simulator {
-    /// A world without tasks.
+    /// A simulator without tasks.
     pub fn new(seed: u64, disk: Disk, pace: Pace, trace: Trace) -> Self {
         Simulator {
             disk,
@@ -163,7 +163,7 @@ impl Simulator {
     /// The process is killed: tasks are gone, the page cache stays.
     pub fn kill(&mut self) {
         self.crash_count += 1;
-        self.event("world", format_args!("kill"));
+        self.event("sim", format_args!("kill"));
         let in_flight = self.end_process();
         self.disk.outlive(in_flight);
     }
@@ -179,7 +179,7 @@ impl Simulator {
     /// Cuts the power: tasks are gone, the disk keeps what it keeps. The clock goes on, perhaps a little back.
     pub fn crash(&mut self) {
         self.crash_count += 1;
-        self.event("world", format_args!("crash"));
+        self.event("sim", format_args!("crash"));
         let in_flight = self.end_process();
         self.disk.crash(in_flight);
         if self.rng.chance(1, 4) {
@@ -222,7 +222,7 @@ impl Simulator {
         }
     }
 
-    /// When [`Simulator::step`] has something to do, in the time of [`Simulator::elapsed`]: for worlds that go in step with others.
+    /// When [`Simulator::step`] has something to do, in the time of [`Simulator::elapsed`]: for machines that go in step with others.
     pub fn next_due(&self) -> Option<Micros> {
         let is_woken = self.actors.iter().any(|actor| actor.flag.0.load(Ordering::Acquire));
         let at = if is_woken { Some(self.clock) } else { self.next_time() };
@@ -286,11 +286,11 @@ impl Simulator {
     /// Somebody sets the clock. Requests and timers under way take as long as they would have.
     pub fn set_clock(&mut self, now: Micros) {
         let before = std::mem::replace(&mut self.clock, now);
-        // As far before or behind the new time as it was of the old.
+        // As far before or after the new time as it was of the old.
         let shifted = |at: Micros| at.wrapping_sub(before).wrapping_add(now);
         self.in_flight.iter_mut().for_each(|request| request.due = shifted(request.due));
         self.actors.iter_mut().for_each(|actor| actor.wake_at = actor.wake_at.map(shifted));
-        self.event("world", format_args!("the clock is set from {before}"));
+        self.event("sim", format_args!("the clock is set from {before}"));
     }
 
     fn pass(&mut self, micros: Micros) {

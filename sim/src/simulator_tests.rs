@@ -57,7 +57,7 @@ async fn recover(cx: Cx, bug: Bug, found: Arc<Mutex<Vec<u64>>>) {
     }
 }
 
-/// Runs one world; gives what went wrong, and the trace's hash.
+/// Runs one seed; gives what went wrong, and the trace's hash.
 fn run(seed: u64, bug: Bug) -> (Result<(), String>, u64) {
     let hooks = orrery_base::SimHooks::quiet;
     let disk = Disk::new(seed, DiskFaults { capacity_bytes: 1 << 20, ..DiskFaults::default() });
@@ -120,7 +120,7 @@ fn each_wrong_log_is_caught() {
 }
 
 #[test]
-fn a_world_that_waits_for_nothing_is_stuck() {
+fn a_task_that_nothing_wakes_is_stuck() {
     let disk = Disk::new(0, DiskFaults::default());
     let mut sim = Simulator::new(0, disk, Pace::default(), Trace::new(true));
     sim.spawn("sleeper", Task::new(orrery_base::SimHooks::quiet(), |_| std::future::pending()));

@@ -1,7 +1,7 @@
-//! The trace of a world: one line an event, and a hash over all lines. Two runs of one binary with one seed give the
+//! The trace of a run: one line an event, and a hash over all lines. Two runs of one binary with one seed give the
 //! same hash; the first line that differs between two printed traces shows where determinism broke.
 //!
-//! Columns, separated by one blank: step, virtual microseconds since the world's start, who, what happened.
+//! Columns, separated by one blank: step, virtual microseconds since the run's start, who, what happened.
 
 use orrery_base::hash::hash64;
 use std::fmt::{self, Write as _};

@@ -17,7 +17,7 @@ fn a_reader_that_leaves_ends_the_printing_and_nothing_else() {
     assert_eq!(output.status.code(), Some(0));
     assert_eq!(String::from_utf8_lossy(&output.stderr), "");
 
-    // What went wrong still counts: this probe is in no world.
+    // What went wrong still counts: this probe is in no run.
     let probes = std::env::temp_dir().join(format!("orrery-sim-probes-{}", std::process::id()));
     std::fs::write(&probes, "no such probe\n").expect("a file");
     let arguments = ["--seed", "1", "--trace", "--probes", probes.to_str().expect("a path")];

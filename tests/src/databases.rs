@@ -35,7 +35,7 @@ impl Under {
         }
     }
 
-    /// A fresh database; a file of it lies in `dir`.
+    /// A fresh database; a file of it is in `dir`.
     ///
     /// # Errors
     /// What opening says.

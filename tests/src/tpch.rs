@@ -1,7 +1,7 @@
 //! TPC-H: its tables, filled by `tpchgen` (the rows of the council's own generator), and its queries and answers where the
 //! corpora are at hand.
 //!
-//! What it deliberately does not do: hold the queries. They lie with the answers beside the repository, and the tests that
+//! What it deliberately does not do: hold the queries. They are with the answers beside the repository, and the tests that
 //! need them say that they skipped.
 
 use orrerydb::{Connection, Result};
@@ -119,7 +119,7 @@ fn copy(connection: &mut Connection, table: &str, pieces: &[String]) -> Result<(
     copy.finish().map(drop)
 }
 
-/// Where queries and answers lie, if they are here.
+/// Where queries and answers are, if they are here.
 pub fn corpus() -> Option<PathBuf> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../shared/corpora/tpch");
     folder.join("q01.sql").exists().then_some(folder)
@@ -179,7 +179,7 @@ impl Answer {
     }
 }
 
-/// Where the golden plans lie.
+/// Where the golden plans are.
 pub fn plans() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("plans/tpch")
 }

@@ -19,7 +19,7 @@ pub struct Arguments {
     pub steps: u64,
 }
 
-/// Reads the words behind the program's name; `None` if they ask for help.
+/// Reads the words after the program's name; `None` if they ask for help.
 pub fn parse(mut words: impl Iterator<Item = OsString>) -> Result<Option<Arguments>, String> {
     let (mut samples, mut out, mut seed, mut steps) = (Vec::new(), None, 0, DEFAULT_STEPS);
     while let Some(word) = words.next() {

@@ -11,7 +11,7 @@ use crate::float::{Dense, FloatNetwork};
 use crate::samples::Sample;
 
 const WEIGHT_MAX: f64 = i8::MAX as f64;
-/// The most that a hidden unit comes to on the samples: larger plans than theirs have room before it saturates.
+/// The most that a hidden unit comes to on the samples: larger plans than theirs have headroom before it saturates.
 const ACTIVATION_MAX: f64 = (i16::MAX / 4) as f64;
 
 /// The integer network that is near to `float` on such plans as those of `samples`.
@@ -88,8 +88,8 @@ fn hidden<const INPUTS: usize, const UNITS: usize>(
 
 /// The output's unit is given, 1/256 of a doubling: only the shift is free.
 fn output<const INPUTS: usize>(dense: &Dense, inputs: &Inputs) -> Layer<INPUTS, 1> {
-    let room = inputs.fullest_scale(&dense.weights[0]).min(f64::from(BIAS_MAX / 2) / dense.biases[0].abs());
-    let shift = (room / f64::from(ONE)).log2().floor().clamp(0.0, SHIFT_MAX.into());
+    let headroom = inputs.fullest_scale(&dense.weights[0]).min(f64::from(BIAS_MAX / 2) / dense.biases[0].abs());
+    let shift = (headroom / f64::from(ONE)).log2().floor().clamp(0.0, SHIFT_MAX.into());
     rounded(dense, inputs, [f64::from(ONE) * shift.exp2()], shift as u8)
 }
 

@@ -23,7 +23,7 @@ const LONG: u8 = 4;
 const TEXT: u8 = 5;
 const BYTES: u8 = 6;
 const NUMERIC: u8 = 7;
-const MOMENT: u8 = 8;
+const TIMESTAMP: u8 = 8;
 const INT: u8 = 9;
 const LIST: u8 = 10;
 
@@ -81,7 +81,7 @@ impl Reader<'_> {
                 };
                 Value::Numeric(text.parse().map_err(|_| invalid())?)
             }
-            MOMENT => {
+            TIMESTAMP => {
                 let millis = f64::from_le_bytes(self.eight()?);
                 if millis.is_nan() {
                     return Err(Error::new(
@@ -157,7 +157,7 @@ pub(crate) fn write(into: &mut Vec<u8>, value: &ValueRef<'_>, ty: SqlType) -> Re
                 let message = "a timestamp outside of the years of JavaScript's Date: cast it to text";
                 return Err(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, message));
             }
-            write_float(into, MOMENT, millis as f64);
+            write_float(into, TIMESTAMP, millis as f64);
         }
         other => write_bytes(into, TEXT, format_value(&owned(other), ty).as_bytes()),
     }

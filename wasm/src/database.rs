@@ -125,7 +125,7 @@ impl Database {
         self.database()?.key_value().delete(key).map_err(thrown)
     }
 
-    /// Keys that begin with `prefix`, each followed by its value, each behind its length (u32, little-endian).
+    /// Keys that begin with `prefix`, each followed by its value, each after its length (u32, little-endian).
     #[wasm_bindgen(js_name = kvList)]
     pub fn kv_list(&self, prefix: &[u8], limit: u32) -> Result<Vec<u8>, JsValue> {
         let pairs = self.database()?.key_value().list(prefix, limit as usize).map_err(thrown)?;

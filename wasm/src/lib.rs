@@ -3,7 +3,7 @@
 //!
 //! - J1: parameters and rows cross as bytes in a buffer that the session owns (`codec.rs`); nothing else crosses by row.
 //! - J2: a disk is a number to Rust and an object to JavaScript (`js/host.js`): no JavaScript object is held here.
-//! - J3: there are no threads: the database does its housekeeping in turns with the statements.
+//! - J3: there are no threads: the database does its housekeeping between the statements (cooperative scheduling).
 //! - J4: a panic leaves the module without a state to rely on: JavaScript is told, and calls no more.
 
 mod codec;

@@ -1,4 +1,4 @@
-//! Sessions, statements and results. A call's parameters lie in the session's buffer, and so does what comes of it: a frame.
+//! Sessions, statements and results. A call's parameters are in the session's buffer, and so is its result: a frame.
 //!
 //! | bytes of a frame | what |
 //! |---|---|
@@ -184,7 +184,7 @@ impl Session {
         Ok(Statement { inner, fields: Vec::new(), shape: 0 })
     }
 
-    /// Room for `len` bytes of parameters: their address.
+    /// Space for `len` bytes of parameters: their address.
     pub fn room(&mut self, len: usize) -> usize {
         if self.buffer.len() < len {
             self.buffer.resize(len, 0);

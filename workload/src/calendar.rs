@@ -1,4 +1,4 @@
-//! The workloads' time: when the stream begins, how busy each hour of the week is, and a moment as text. There are no zones.
+//! The workloads' time: when the stream begins, how busy each hour of the week is, and a point in time as text. There are no zones.
 
 use std::fmt;
 
@@ -47,9 +47,9 @@ impl Pattern {
 }
 
 /// Writes `2025-01-06 13:05:00`, and microseconds where there are any.
-pub fn write_timestamp(f: &mut fmt::Formatter<'_>, moment: Micros) -> fmt::Result {
-    let (year, month, day) = date(moment / DAY);
-    let (second, fraction) = (moment % DAY / 1_000_000, moment % 1_000_000);
+pub fn write_timestamp(f: &mut fmt::Formatter<'_>, instant: Micros) -> fmt::Result {
+    let (year, month, day) = date(instant / DAY);
+    let (second, fraction) = (instant % DAY / 1_000_000, instant % 1_000_000);
     write!(f, "{year}-{month:02}-{day:02} {:02}:{:02}:{:02}", second / 3600, second / 60 % 60, second % 60)?;
     if fraction > 0 { write!(f, ".{fraction:06}") } else { Ok(()) }
 }
@@ -79,8 +79,8 @@ mod tests {
     use crate::Value;
 
     #[test]
-    fn moments_as_text() {
-        let check = |moment, text| assert_eq!(Value::Timestamp(moment).to_string(), text);
+    fn timestamps_as_text() {
+        let check = |instant, text| assert_eq!(Value::Timestamp(instant).to_string(), text);
         check(0, "1970-01-01 00:00:00");
         check(START, "2025-01-06 00:00:00");
         check(START - 5 * DAY - 1, "2024-12-31 23:59:59.999999");

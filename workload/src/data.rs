@@ -66,7 +66,7 @@ impl Data {
         Draws::new(self.seed, label, id)
     }
 
-    /// When a row came. The table's rows lie all over the history, each later than the one before.
+    /// When a row came. The table's rows are all over the history, each later than the one before.
     pub fn time(&self, table: &Table, id: u64) -> Micros {
         let step = HISTORY / self.count(table);
         START - HISTORY + (id - 1) * step + self.draws("time", id).below(step)
@@ -99,7 +99,7 @@ impl Data {
         self.of_rank(table, draws.zipf(count, count / 1000))
     }
 
-    /// The number of the row of this popularity, 0 the highest. Popular rows lie all over the table.
+    /// The number of the row of this popularity, 0 the highest. Popular rows are all over the table.
     pub fn of_rank(&self, table: &Table, rank: u64) -> u64 {
         let count = self.count(table);
         (rank * SCATTER + self.draws(table.name, 0).below(count)) % count + 1

@@ -15,7 +15,7 @@ pub enum Part {
     Data,
     /// `CREATE INDEX`, and `ANALYZE`.
     Indexes,
-    /// The first so many of the stream, each below a comment with its moment and its template.
+    /// The first so many of the stream, each below a comment with its time and its template.
     Statements(u64),
     /// The statements of the drift.
     Drift,
@@ -38,8 +38,8 @@ impl Workload {
                 self.best_indexes().iter().chain(&["ANALYZE"]).try_for_each(|sql| writeln!(out, "{sql};"))
             }
             Part::Statements(count) => (0..count).zip(self.statements()).try_for_each(|(_, statement)| {
-                let moment = Value::Timestamp(statement.moment);
-                writeln!(out, "-- {moment} {}\n{};", statement.template, statement.text)
+                let sent_at = Value::Timestamp(statement.sent_at);
+                writeln!(out, "-- {sent_at} {}\n{};", statement.template, statement.text)
             }),
             Part::Drift => self.drift().iter().try_for_each(|sql| writeln!(out, "{sql};")),
         }

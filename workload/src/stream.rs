@@ -1,6 +1,6 @@
-//! The stream of statements: templates, their values, and the moments at which they are sent.
+//! The stream of statements: templates, their values, and the times at which they are sent.
 //!
-//! Moments are drawn by thinning: candidates come at the rate of every template's peak, and each is kept as often as its
+//! Times are drawn by thinning: candidates come at the rate of every template's peak, and each is kept as often as its
 //! template's pattern says for that hour.
 
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use crate::value::Value;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Statement {
     /// When it is sent, in microseconds since 1970: later than the one before.
-    pub moment: Micros,
+    pub sent_at: Micros,
     /// The name of its template.
     pub template: &'static str,
     /// With literals.
@@ -55,7 +55,7 @@ pub struct Template {
 pub struct Client {
     pub data: Data,
     pub draws: Draws,
-    pub moment: Micros,
+    pub sent_at: Micros,
     /// How many rows the stream has inserted, by table.
     inserted: BTreeMap<&'static str, u64>,
 }
@@ -72,7 +72,7 @@ impl Statements {
         let candidates: u64 = peaks.iter().map(|(_, peak)| peak).sum();
         let gap = (DAY * kept / candidates / u64::from(per_day.get())).max(1);
         let client =
-            Client { data, draws: data.draws("stream", 0), moment: START, inserted: BTreeMap::new() };
+            Client { data, draws: data.draws("stream", 0), sent_at: START, inserted: BTreeMap::new() };
         Statements { client, peaks, gap }
     }
 }
@@ -83,12 +83,12 @@ impl Iterator for Statements {
     fn next(&mut self) -> Option<Statement> {
         let client = &mut self.client;
         loop {
-            client.moment += client.draws.between(1, 2 * self.gap - 1);
+            client.sent_at += client.draws.between(1, 2 * self.gap - 1);
             let template = client.draws.pick_weighted(&self.peaks);
-            if client.draws.percent(template.pattern.percent((client.moment - START) / HOUR)) {
+            if client.draws.percent(template.pattern.percent((client.sent_at - START) / HOUR)) {
                 let values = (template.values)(client);
                 return Some(Statement {
-                    moment: client.moment,
+                    sent_at: client.sent_at,
                     template: template.name,
                     text: with_literals(template.sql, &values),
                     parameterized: template.sql,
@@ -122,7 +122,7 @@ impl Client {
     }
 
     pub fn now(&self) -> Value {
-        Value::Timestamp(self.moment)
+        Value::Timestamp(self.sent_at)
     }
 
     /// The beginning and the end of so many whole days in the later half of the history.

@@ -43,7 +43,7 @@ impl fmt::Display for Value {
             Value::Null => f.write_str("\\N"),
             Value::Integer(number) => write!(f, "{number}"),
             Value::Text(text) => f.write_str(text),
-            Value::Timestamp(moment) => write_timestamp(f, *moment),
+            Value::Timestamp(instant) => write_timestamp(f, *instant),
         }
     }
 }

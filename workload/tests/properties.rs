@@ -82,9 +82,9 @@ fn tables_depend_on_each_other() {
 fn a_week_has_its_rate_and_every_template() {
     for schema in Schema::ALL {
         let workload = Workload::new(schema, 5, 0.1).unwrap();
-        let week: Vec<_> = workload.statements().take_while(|it| it.moment < START + 168 * HOUR).collect();
+        let week: Vec<_> = workload.statements().take_while(|it| it.sent_at < START + 168 * HOUR).collect();
         assert!((9_700..10_500).contains(&week.len()), "{}", week.len());
-        assert!(week.windows(2).all(|pair| pair[0].moment < pair[1].moment));
+        assert!(week.windows(2).all(|pair| pair[0].sent_at < pair[1].sent_at));
         let seen: BTreeSet<_> = week.iter().map(|statement| statement.template).collect();
         assert_eq!(seen, workload.templates().collect());
     }
@@ -93,7 +93,7 @@ fn a_week_has_its_rate_and_every_template() {
 #[test]
 fn the_mix_follows_the_hour_and_the_day() {
     let stream = Workload::new(Schema::Shop, 5, 0.1).unwrap().statements();
-    let week: Vec<_> = stream.take(10_000).map(|it| (it.template, (it.moment - START) / HOUR)).collect();
+    let week: Vec<_> = stream.take(10_000).map(|it| (it.template, (it.sent_at - START) / HOUR)).collect();
     let count = |template: &str, is_counted: fn(u64) -> bool| {
         week.iter().filter(|(name, hour)| *name == template && is_counted(*hour)).count()
     };

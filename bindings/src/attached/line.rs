@@ -84,7 +84,7 @@ impl Line {
         self.call_that_commits(call, watch, || false)
     }
 
-    /// The same, but 08007 when the line ends behind a call that may have arrived and that `commits`, which is asked only then.
+    /// The same, but 08007 when the line ends after a call that may have arrived and that `commits`, which is asked only then.
     pub(super) fn call_that_commits<T: Codec>(
         &self,
         call: &Call,

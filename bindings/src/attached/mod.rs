@@ -1,5 +1,5 @@
 //! A database that `orrery serve` has open, used through the server's Unix socket. Each connection is a session there, with a socket of its
-//! own. The messages are those of [`orrery_wire::join`].
+//! own. The messages are those of [`orrery_wire::attach`].
 
 mod line;
 mod session;

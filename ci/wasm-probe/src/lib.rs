@@ -1,8 +1,8 @@
 //! A WASM module around the core, built only to look at its import section (L1): a core that reached for a file, a
 //! clock or entropy would import it. `cargo xtask wasm` builds and reads it.
 //!
-//! It must reach the public doors of the core, or the linker would strip what the check is about: extend [`visit`] when a
-//! door is added. It does not test behaviour, and its disk mostly refuses.
+//! It must reach the public entry points of the core, or the linker would strip what the check is about: extend [`visit`] when a
+//! new one is added. It does not test behaviour, and its disk mostly refuses.
 #![allow(unsafe_code, reason = "an exported symbol needs `#[unsafe(no_mangle)]`")]
 
 use orrery_base::disk::DiskReply;
@@ -23,7 +23,7 @@ pub extern "C" fn orrery_probe(seed: u64) -> u64 {
     }
 }
 
-/// Goes through every door: open, statements, results, the chores, close.
+/// Goes through every entry point: open, statements, results, the background tasks, close.
 fn visit(seed: u64) -> Result<u64> {
     let db = drive(Database::open(SimHooks::quiet(), DatabaseOptions::default()), seed)?;
     let session = db.session();
@@ -64,5 +64,5 @@ fn drive<T>(mut task: Task<Result<T>>, seed: u64) -> Result<T> {
             }
         }
     }
-    Err(Error::internal("the probe's patience is at its end"))
+    Err(Error::internal("the probe ran out of steps"))
 }

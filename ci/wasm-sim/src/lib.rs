@@ -4,7 +4,7 @@
 
 use orrery_sim::{SeedOptions, run_seed};
 
-/// Runs the world of a seed; the hash of its trace, in which its outcome is the last line.
+/// Runs a seed; the hash of its trace, in which its outcome is the last line.
 // SAFETY: no other symbol of this name is linked into the module.
 #[unsafe(no_mangle)]
 pub extern "C" fn orrery_trace_hash(seed: u64) -> u64 {

@@ -27,8 +27,9 @@ pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
     }
     let (python, node) = (python_environment()?, npm::install(NODE_TESTS, "node-clients")?);
     let module = |name: &str| program(&python.to_string_lossy()).args(["-B", "-m", name]);
-    for path in
-        [TESTS, "bench/server.py", "bench/cluster.py"].into_iter().filter(|path| Path::new(path).exists())
+    for path in [TESTS, "bench/server.py", "bench/cluster.py", "bench/python/scans.py"]
+        .into_iter()
+        .filter(|path| Path::new(path).exists())
     {
         module("ruff").args(["check", "--no-cache", "--config", LINT_CONFIG, path]).run()?;
         let cache = target_folder().join("bindings/mypy");

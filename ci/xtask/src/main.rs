@@ -35,6 +35,7 @@ const USAGE: &str = "usage: cargo xtask COMMAND
   header             write capi/include/orrery.h anew
   wasm [core|package]
                      build the core for WASM, fail if it imports anything; then the npm package, and hold its size
+  npm-package FOLDER build the npm package into a folder
   sim ARGS...        run the simulator (orrery-sim) with these arguments
   fuzz [pages|log|sql|protocol]... [--iterations N] [--seed S]
                      mutate data files, logs, statements and a client's messages
@@ -87,6 +88,7 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         },
         ("wasm", [part]) if part == "core" => wasm::run(),
         ("wasm", [part]) if part == "package" => wasm::package::run(),
+        ("npm-package", [folder]) => wasm::package::install_into(folder),
         ("sim", rest) => {
             cargo(&["run", "--locked", "-p", "orrery-sim", "--bin", "orrery-sim", "--"]).args(rest).run()
         }

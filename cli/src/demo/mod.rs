@@ -2,7 +2,7 @@
 //! crash replayed from its number. Everything shown is measured in this run; a claim that does not hold ends the demo with
 //! status 1.
 //!
-//! The data lie inside the program (a copy of `data/nycflights13`), so the demo needs nothing beside it. It deliberately
+//! The data are inside the program (a copy of `data/nycflights13`), so the demo needs nothing beside it. It deliberately
 //! uses what users have: the shell's session, `import`, `check`, and for the process to kill the plain shell reading a
 //! script.
 
@@ -52,7 +52,7 @@ const TABLES: [(&str, Input, &str); 5] = [
     ("flights", embedded!("flights-2013-01.csv.gz"), ""),
 ];
 
-/// The world that is replayed.
+/// The run that is replayed.
 const SEED: u64 = 7;
 
 /// What the tour asks, each with the question in words.
@@ -180,9 +180,9 @@ fn plan(session: &mut dyn Session) -> Result<()> {
     Ok(())
 }
 
-/// Runs the world of [`SEED`] twice.
+/// Runs the simulation of [`SEED`] twice.
 fn simulate() -> Result<SeedReport> {
-    title(&format!("4. A power failure, simulated: world number {SEED}"))?;
+    title(&format!("4. A power failure, simulated: seed {SEED}"))?;
     say(format_args!(
         "kill -9 leaves the system's cache whole. So the same engine runs on a simulated disk that loses,\n\
          tears and reorders what was not synced, and every recovery is compared with what was acknowledged."
@@ -229,7 +229,7 @@ fn next(database: &str, elapsed: Duration) -> Result<()> {
         (format!("{program} {database}"), "the shell on these flights; \\d lists the tables, \\? helps"),
         (format!("{program} import my.db mine FILE.csv --create"), "your own data"),
         (format!("{program} demo tuning"), "a database that tunes itself"),
-        (format!("{program} sim --seed 8 --seeds 100"), "a hundred other worlds"),
+        (format!("{program} sim --seed 8 --seeds 100"), "a hundred other seeds"),
     ];
     let width = lines.iter().map(|(command, _)| command.len()).max().unwrap_or(0);
     for (command, what) in lines {

@@ -123,7 +123,7 @@ impl<R: BufRead> Reader<R> {
         let place: String = before.chars().rev().collect();
         SqlError {
             code: "22021".into(),
-            message: format!("{}, line {line}: what comes behind \"{place}\" is not {encoding}", self.name),
+            message: format!("{}, line {line}: what comes after \"{place}\" is not {encoding}", self.name),
             hint: Some("Say what it is: --encoding windows-1252 for files of Western Windows, latin1, utf-16, shift_jis, …".into()),
             ..SqlError::default()
         }
@@ -141,7 +141,7 @@ impl<R: BufRead> Reader<R> {
         Ok((Field { text: self.text(&rest[..length])?, is_quoted: false }, start + length))
     }
 
-    /// `start` is behind the opening quote. May read more lines. The answer's index is behind the closing quote.
+    /// `start` is after the opening quote. May read more lines. The answer's index is after the closing quote.
     fn quoted_field(&mut self, start: usize) -> Result<(Field, usize)> {
         let (mut bytes, mut at) = (Vec::new(), start);
         let first_line = self.line_number;
@@ -163,7 +163,7 @@ impl<R: BufRead> Reader<R> {
         let rest = self.trim_end(&self.line[at + 1..]);
         let blanks = rest.iter().take_while(|byte| **byte == b' ').count();
         if rest.get(blanks).is_some_and(|byte| *byte != self.dialect.delimiter) {
-            return Err(self.broken(self.line_number, "text behind a closing quote"));
+            return Err(self.broken(self.line_number, "text after a closing quote"));
         }
         Ok((Field { text: self.text(&bytes)?, is_quoted: true }, at + 1 + blanks))
     }
@@ -240,7 +240,7 @@ mod tests {
     fn damage_is_named_with_its_line() {
         for (text, message) in [
             (&b"a\n\"b\nc"[..], "line 2: a quoted field has no end"),
-            (&b"a\n\"b\"c\n"[..], "line 2: text behind a closing quote"),
+            (&b"a\n\"b\"c\n"[..], "line 2: text after a closing quote"),
             (&b"a\nb\xff\n"[..], "line 2: not UTF-8"),
             (&b"a\nb\0c\n"[..], "line 2: a zero byte"),
             (&b"a\nb\rc\n"[..], "line 2: a carriage return"),

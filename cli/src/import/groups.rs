@@ -3,7 +3,7 @@
 //!
 //! 1. They are sure only above names whose columns have numbers, dates or the like. Where all is text, the first row may as well name
 //!    some columns and the second be data: that is for the user to say.
-//! 2. A row of units lies below names that are complete, or under one group at most. It is not taken for names.
+//! 2. A row of units is below names that are complete, or under one group at most. It is not taken for names.
 
 use super::infer::{ColumnType, is_year};
 

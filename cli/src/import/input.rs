@@ -134,7 +134,7 @@ pub struct Text {
     ready: Vec<u8>,
     start: usize,
     is_over: bool,
-    /// What comes behind `ready` is not in the encoding.
+    /// What comes after `ready` is not in the encoding.
     is_broken: bool,
 }
 

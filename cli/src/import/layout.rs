@@ -41,7 +41,7 @@ pub struct Layout {
 const DELIMITERS: [u8; 4] = [b',', b';', b'\t', b'|'];
 /// Records that are looked at.
 const RECORD_COUNT_MAX: usize = 200;
-/// Records that may lie above the names.
+/// Records that may are above the names.
 const TITLE_COUNT_MAX: usize = 20;
 
 struct Record {
@@ -78,13 +78,13 @@ impl Record {
 pub fn judge(sample: &[u8], is_whole: bool, told: &Told, name: &str) -> Result<Layout> {
     let line_end = line_end(sample);
     let mut skip = told.skip.unwrap_or(0);
-    let mut sample = behind_lines(sample, line_end, skip);
+    let mut sample = after_lines(sample, line_end, skip);
     let mut delimiter = told.delimiter;
     let mut notes = Vec::new();
     if let Some(said) = said_by_excel(sample) {
         // Excel's own line, for Excel.
         delimiter = delimiter.or(Some(said));
-        (sample, skip) = (behind_lines(sample, line_end, 1), skip + 1);
+        (sample, skip) = (after_lines(sample, line_end, 1), skip + 1);
     }
     let delimiter = match delimiter {
         Some(delimiter) => delimiter,
@@ -151,7 +151,7 @@ fn line_end(sample: &[u8]) -> u8 {
     if returns { b'\r' } else { b'\n' }
 }
 
-fn behind_lines(sample: &[u8], line_end: u8, count: u64) -> &[u8] {
+fn after_lines(sample: &[u8], line_end: u8, count: u64) -> &[u8] {
     let mut rest = sample;
     for _ in 0..count {
         rest = rest.iter().position(|byte| *byte == line_end).map_or(&[], |at| &rest[at + 1..]);
@@ -237,7 +237,7 @@ fn guess_delimiter(sample: &[u8], is_whole: bool, line_end: u8, name: &str) -> R
     }
 }
 
-/// How many records lie above the names: each has little beside one text, where the others are full.
+/// How many records are above the names: each has little beside one text, where the others are full.
 fn title_count(records: &[Record], width: usize) -> usize {
     let is_title = |index: usize| {
         let (record, next) = (&records[index], records.get(index + 1));
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn blanks_behind_separators() {
+    fn blanks_after_separators() {
         let has_blanks =
             |text: &str| judge(text.as_bytes(), true, &Told::default(), "x").unwrap().dialect.has_blanks;
         assert!(has_blanks("id, title\n1, \"Paint, red\"\n"));

@@ -74,7 +74,7 @@ impl Thousands {
         }
     }
 
-    /// One of them; `beside_whole`: if there are whole numbers, too, so that the program did not write three digits behind each point.
+    /// One of them; `beside_whole`: if there are whole numbers, too, so that the program did not write three digits after each point.
     pub fn sample(&self, beside_whole: bool) -> Option<&str> {
         self.sample.as_deref().filter(|_| !self.has_others && (self.has_whole || !beside_whole))
     }

@@ -330,17 +330,17 @@ impl Places {
         let number_at = start + detail[start..].find(", line")? + ", line".len();
         let rest = detail[number_at..].trim_start_matches('s').trim_start();
         let mut ends = rest.splitn(2, |c: char| !c.is_ascii_digit());
-        let (first, behind) = (
+        let (first, after) = (
             ends.next()?.parse().ok()?,
             &rest[rest.find(|c: char| !c.is_ascii_digit()).unwrap_or(rest.len())..],
         );
         let (before, first) = (&detail[..start], self.line(first));
-        if let Some(last) = behind.strip_prefix(" to ") {
+        if let Some(last) = after.strip_prefix(" to ") {
             let digits = last.find(|c: char| !c.is_ascii_digit()).unwrap_or(last.len());
-            let (last, behind) = (self.line(last[..digits].parse().ok()?), &last[digits..]);
-            return Some(format!("{before}{name}, lines {first} to {last}{behind}"));
+            let (last, after) = (self.line(last[..digits].parse().ok()?), &last[digits..]);
+            return Some(format!("{before}{name}, lines {first} to {last}{after}"));
         }
-        Some(format!("{before}{name}, line {first}{behind}"))
+        Some(format!("{before}{name}, line {first}{after}"))
     }
 }
 
@@ -413,7 +413,7 @@ mod tests {
     fn lines_are_the_files_own() {
         let field = |text: &str| Field { text: text.into(), is_quoted: true };
         let mut places = Places::default();
-        // Two lines of a title and one of names lie before; the second record has three lines, and an empty line follows.
+        // Two lines of a title and one of names are before; the second record has three lines, and an empty line follows.
         for (line, text) in [(4, "a"), (5, "b\nc\nd"), (9, "e"), (10, "f")] {
             places.note(line, &[field(text)]);
         }

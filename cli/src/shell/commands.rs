@@ -22,7 +22,7 @@ use crate::variables;
 const LOOK: Duration = Duration::from_millis(50);
 
 impl<W: Write, E: Write> Shell<'_, W, E> {
-    /// Runs a command that stands behind the unfinished statement `pending` (or none).
+    /// Runs a command that comes after the unfinished statement `pending` (or none).
     pub(super) fn run_command(&mut self, command: Command, pending: &str) -> Result<Flow> {
         if !self.is_allowed(&command)? {
             return Ok(goes_on(pending));

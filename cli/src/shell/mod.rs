@@ -218,7 +218,7 @@ impl<'s, W: Write, E: Write> Shell<'s, W, E> {
     }
 
     /// Runs one statement or command. An error is shown here, once, and becomes `Reported`.
-    /// `data` gives the lines behind it, for `COPY … FROM stdin`: empty at the end.
+    /// `data` gives the lines after it, for `COPY … FROM stdin`: empty at the end.
     fn run_piece(&mut self, piece: &Piece, data: &mut dyn FnMut() -> Result<Vec<u8>>) -> Result<Flow> {
         let (result, statement, line) = match piece {
             Piece::Statement { text, line } => {
@@ -316,7 +316,7 @@ impl<'s, W: Write, E: Write> Shell<'s, W, E> {
     }
 }
 
-/// Whether tables or columns may have other names behind it.
+/// Whether tables or columns may have other names after it.
 fn changes_names(piece: &Piece) -> bool {
     let word = |text: &str| text.split_whitespace().next().unwrap_or_default().to_ascii_lowercase();
     match piece {
@@ -435,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn data_behind_a_copy_are_no_statements() {
+    fn data_after_a_copy_are_no_statements() {
         let script = "COPY t FROM stdin;\n1\ta;b\n\\N\t\\\\.\n\\.\nSELECT 1;\ncopy t from STDIN with (format csv);\nlast";
         let mut session = FakeSession::default();
         let (mut out, mut errors) = (Vec::new(), Vec::new());

@@ -252,7 +252,7 @@ fn tables_that_are_there() {
             && unknown.err.contains("column \"year\"")
             && unknown.err.contains("AlbumId, title, more")
     );
-    // The place is the file's own: behind a title, an empty line and a value of two lines.
+    // The place is the file's own: after a title, an empty line and a value of two lines.
     let bad = into("d.csv", b"Albums,,\n\nAlbumId,title,more\n5,\"a\nb\",1\n6,c,12a\n");
     assert!(bad.err.contains("d.csv, line 6, column more: \"12a\""), "{bad:?}");
     let rows = run(home, &["a.db", "--csv", "-c", "SELECT * FROM \"Album\" ORDER BY 1"], "").ok();

@@ -1,4 +1,4 @@
-//! A database and its log stay together: by whatever name the file is opened, wherever the process goes, and whatever lies beside it.
+//! A database and its log stay together: by whatever name the file is opened, wherever the process goes, and whatever is beside it.
 
 #![cfg(unix)]
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]

@@ -25,7 +25,7 @@ fn a_failed_copy_takes_its_data_with_it() {
     assert_eq!(run(home.path(), &["a.db", "--csv", "-c", "SELECT * FROM a"], "").ok(), "i\n1\n");
 }
 
-/// Cut anywhere behind its first line, in the middle of rows too.
+/// Cut anywhere after its first line, in the middle of rows too.
 #[test]
 fn half_an_export_is_no_database() {
     let home = tempfile::tempdir().unwrap();

@@ -47,7 +47,7 @@ impl Terminal {
         self.keys.write_all(keys.as_bytes()).unwrap();
     }
 
-    /// Waits until `text` is shown behind what was waited for before; answers everything up to its end.
+    /// Waits until `text` is shown after what was waited for before; answers everything up to its end.
     fn wait_for(&mut self, text: &str) -> String {
         let start = Instant::now();
         loop {
@@ -134,7 +134,7 @@ fn an_interrupt_cancels_the_statement_and_the_session_goes_on() {
 }
 
 #[test]
-fn lines_typed_ahead_all_run_and_are_remembered_behind_a_kill() {
+fn lines_typed_ahead_all_run_and_are_remembered_after_a_kill() {
     let home = tempfile::tempdir().unwrap();
     let mut terminal = Terminal::open(home.path());
     terminal.key("SELECT pg_sleep(0.2);\rSELECT 100 + 1;\rSELECT 100 + 2;\rSELECT 100 + 3;\r");

@@ -90,7 +90,7 @@ fn killed_imports_of_all_flights_are_absent_or_complete() {
     assert_eq!(value(home.path(), "SELECT count(*) FROM flights"), FULL_FLIGHT_COUNT.to_string());
 }
 
-/// Ten imports, each killed (SIGKILL) at another moment of its life; at last one that may end.
+/// Ten imports, each killed (SIGKILL) at another stage; at last one that may end.
 fn kill_imports(home: &Path, file: &str, row_count: u64) {
     import(home, "airlines", &data("airlines.csv"));
     let start = Instant::now();
@@ -99,7 +99,7 @@ fn kill_imports(home: &Path, file: &str, row_count: u64) {
     run(home, &["a.db", "-c", "DROP TABLE flights"], "").ok();
     let (mut absent, mut complete) = (0, 0);
     for round in 0..10_u32 {
-        // Spread over the whole life, the commit and the checkpoint at its end among it; never twice the same moment.
+        // Spread over the whole life, the commit and the checkpoint at its end among it; never twice the same point in time.
         let moment =
             life.mul_f64((f64::from(round) + 0.6) / 10.0) + Duration::from_micros(u64::from(round) * 337);
         let mut command = orrery(home);
@@ -206,7 +206,7 @@ fn check_names_the_damage() {
 }
 
 #[test]
-fn worlds_are_replayed_from_their_number() {
+fn simulations_are_replayed_from_their_seed() {
     let home = tempfile::tempdir().unwrap();
     let one = run(home.path(), &["sim", "--seed", "7"], "").ok();
     assert!(one.starts_with("seed 7: pass\ntrace hash "), "{one}");

@@ -1,7 +1,7 @@
 //! A byte buffer aligned to a disk's sector, so that column values in a page can be read in place and a driver may write
 //! past the system's page cache.
 //!
-//! What is shorter than any page is neither: it lies where the allocator likes, which costs a commit several hundred
+//! What is shorter than any page is neither: it is where the allocator likes, which costs a commit several hundred
 //! instructions less each time.
 
 use std::fmt;
@@ -100,7 +100,7 @@ impl AlignedBuf {
         AlignedBuf { blocks, len }
     }
 
-    /// An empty buffer with room for `capacity` bytes.
+    /// An empty buffer with space for `capacity` bytes.
     pub fn with_capacity(capacity: usize) -> Self {
         let count = capacity.div_ceil(BLOCK_BYTES);
         let blocks = match capacity {
@@ -113,14 +113,14 @@ impl AlignedBuf {
     /// Adds bytes at the end.
     #[inline(never)]
     pub fn extend_from_slice(&mut self, bytes: &[u8]) {
-        let room = self.len.next_multiple_of(BLOCK_BYTES) - self.len;
-        let (first, rest) = bytes.split_at(bytes.len().min(room));
+        let free_bytes = self.len.next_multiple_of(BLOCK_BYTES) - self.len;
+        let (first, rest) = bytes.split_at(bytes.len().min(free_bytes));
         let (whole, last) = rest.as_chunks::<BLOCK_BYTES>();
         match &mut self.blocks {
             // Copied into place, without zeros first: a large write has megabytes of them.
             Blocks::Aligned(blocks) if !whole.is_empty() => {
                 if let Some(begun) = blocks.last_mut() {
-                    begun.0[BLOCK_BYTES - room..].copy_from_slice(first);
+                    begun.0[BLOCK_BYTES - free_bytes..].copy_from_slice(first);
                 }
                 blocks.extend(whole.iter().map(|block| Block(*block)));
                 self.len += first.len() + whole.len() * BLOCK_BYTES;
@@ -139,7 +139,7 @@ impl AlignedBuf {
     /// Cuts, or grows with zeros.
     pub fn resize(&mut self, len: usize) {
         if len < self.len {
-            // What lies beyond the end is zero, always: growing again must give zeros.
+            // What is beyond the end is zero, always: growing again must give zeros.
             let old = self.len;
             self[len..old].fill(0);
         }

@@ -42,7 +42,7 @@ impl Stored for Bytes {
 }
 
 /// Implements [`Stored`] for a struct by its fields, for an enum without fields by the places of its variants, or for one with named
-/// fields by the tags given. Fields behind a semicolon are not stored, and begin as their defaults.
+/// fields by the tags given. Fields after a semicolon are not stored, and begin as their defaults.
 #[macro_export]
 macro_rules! stored {
     (enum $name:ident $(<$of:ident>)? { $($tag:literal = $variant:ident { $($field:ident),* }),+ $(,)? }) => {
@@ -220,7 +220,7 @@ impl<T: Stored + Ord> Stored for BTreeSet<T> {
     }
 }
 
-/// Room is made item by item: a length is not believed.
+/// Memory is allocated item by item: a length is not believed.
 fn take_items<T: Stored>(input: &mut &[u8]) -> Option<Vec<T>> {
     (0..usize::take(input)?).map(|_| T::take(input)).collect()
 }

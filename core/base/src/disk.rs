@@ -117,7 +117,7 @@ pub enum DiskErrorKind {
     Denied,
     /// The request was dropped and never performed.
     Abandoned,
-    /// Anything else: EIO and its kin.
+    /// Anything else: EIO and the like.
     Other,
 }
 

@@ -201,7 +201,7 @@ pub enum Duty {
     User,
     /// The file is damaged: restore, or `orrery check`.
     Corrupt,
-    /// The disk or the operating system refused: mend that, then try again.
+    /// The disk or the operating system refused: fix that, then try again.
     Io,
     /// A defect of ours, or an outcome that nobody knows.
     Misuse,

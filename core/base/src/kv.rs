@@ -68,7 +68,7 @@ impl KeyRange {
 
     /// Makes it that of [`KeyRange::prefix`], in the memory that it has.
     pub fn set_prefix(&mut self, prefix: &[u8]) {
-        let room = |bound: &mut Bound<Vec<u8>>| match std::mem::replace(bound, Bound::Unbounded) {
+        let reuse = |bound: &mut Bound<Vec<u8>>| match std::mem::replace(bound, Bound::Unbounded) {
             Bound::Included(mut key) | Bound::Excluded(mut key) => {
                 key.clear();
                 key.extend_from_slice(prefix);
@@ -76,11 +76,11 @@ impl KeyRange {
             }
             Bound::Unbounded => prefix.to_vec(),
         };
-        self.start = Bound::Included(room(&mut self.start));
-        self.end = above(room(&mut self.end));
+        self.start = Bound::Included(reuse(&mut self.start));
+        self.end = above(reuse(&mut self.end));
     }
 
-    /// Whether `key` lies in it.
+    /// Whether `key` is in it.
     pub fn contains(&self, key: &[u8]) -> bool {
         let above = match &self.start {
             Bound::Included(start) => key >= start.as_slice(),

@@ -2,7 +2,7 @@
 //!
 //! Nothing here does I/O, reads a clock or draws entropy (L1, L2): this crate only names things. It holds the error
 //! type with its SQLSTATE codes, ids and timestamps, the seeded generator and the one hash function, the task
-//! machinery by which the core asks the world for disk requests ([`task`], [`disk`]), the key-value traits at which
+//! machinery by which the core asks its driver for disk requests ([`task`], [`disk`]), the key-value traits at which
 //! SQL meets the store ([`kv`]), and the hooks by which the simulator looks inside ([`sim_hooks`]).
 
 pub mod buf;

@@ -4,7 +4,7 @@
 pub const PAGE_UNIT_BYTES: usize = 8192;
 /// Bytes of the longest encoded key, tag and escape bytes included.
 pub const KEY_BYTES_MAX: usize = 2048;
-/// Bytes of the longest value that lies in its leaf; longer ones go to overflow pages.
+/// Bytes of the longest value that is in its leaf; longer ones go to overflow pages.
 pub const INLINE_VALUE_BYTES_MAX: usize = 2048;
 /// Bytes of the longest value.
 pub const VALUE_BYTES_MAX: usize = 1 << 30;

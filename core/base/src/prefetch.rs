@@ -11,7 +11,7 @@ pub type MemoryHint = fn(*mut u8, usize);
 
 const HUGE_PAGE_BYTES: usize = 2 << 20;
 
-/// Gives the hint for the huge pages that lie wholly in a buffer's memory, if that is long. To be called when it is fresh: most of what large
+/// Gives the hint for the huge pages that are wholly in a buffer's memory, if that is long. To be called when it is fresh: most of what large
 /// buffers cost is their first touch.
 pub fn hint_huge_pages(hint: Option<MemoryHint>, buffer: &mut Vec<u8>) {
     if let Some(hint) = hint.filter(|_| buffer.capacity() >= 2 * HUGE_PAGE_BYTES) {
@@ -64,8 +64,8 @@ pub fn prefetch_span(start: *const u8, len: usize) {
 /// line is asked for twice, which costs less than a branch.)
 const ITEM_BYTES: usize = CACHE_LINE_BYTES / 2;
 
-/// Memory that a scan reads behind the rows that it hands over. The processor has room for a few dozen requests, and one more waits for
-/// that room: asking for a leaf at once takes as long as reading it. Spread over the loops that work on the rows before it, the
+/// Memory that a scan reads after the rows that it hands over. The processor has slots for a few dozen requests, and one more waits for
+/// a slot: asking for a leaf at once takes as long as reading it. Spread over the loops that work on the rows before it, the
 /// requests cost next to nothing (measured: 18 ns a row with a burst or none, 11.5 spread).
 ///
 /// Only addresses, which nobody reads through.

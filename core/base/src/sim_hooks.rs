@@ -1,19 +1,18 @@
-//! The simulator's hooks: probes for rare states, legal nastiness, planted bugs. All are off in production, where a
-//! [`SimHooks`] is quiet and each hook costs one branch; with the feature `quiet` they cost nothing.
+//! The simulator's hooks: probes for rare states, buggify points and injected bugs. In production [`SimHooks`] are quiet and each
+//! costs one branch; with the feature `quiet` they cost nothing.
 //!
-//! - `probe!(hooks, "log: torn tail cut")` marks a rare state; a run set that leaves a listed probe unreached fails.
-//! - `buggify!(hooks, "checkpoint: start early")` is true now and then in a simulated world: the code volunteers
-//!   something legal but unlikely. Each point draws from a generator of its own, as often as its world says: one that is added leaves
-//!   the others as they were. Having fired counts as a probe, `buggify: …`.
-//! - `injected_bug!(hooks, SkipSync)` is true where a planted bug was asked for. It is compiled in by the feature `injected_bugs` only
-//!   (enabled by the package `sim/injected_bugs`), and is the constant `false` elsewhere.
+//! - `probe!(hooks, "log: torn tail cut")` marks a rare state. A set of runs that never reaches a listed probe fails.
+//! - `buggify!(hooks, "checkpoint: start early")` is true now and then in a simulation, and the code then does something legal but
+//!   unlikely. Each point has its own generator, so a new point leaves the others as they were. Firing counts as the probe `buggify: …`.
+//! - `injected_bug!(hooks, SkipLogSync)` is true in a run that asked for that bug (mutation testing). Without debug assertions it is the
+//!   constant `false`, so release builds contain no injected bug.
 
 use crate::rng::Rng;
 use crate::task::lock;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-/// The hooks of one world.
+/// The hooks of one run.
 #[derive(Default)]
 pub struct SimHooks {
     simulated: Option<Simulated>,
@@ -28,7 +27,7 @@ struct Simulated {
     bug: Option<InjectedBug>,
 }
 
-/// A `buggify!` point in one world.
+/// A `buggify!` point in one run.
 struct Point {
     rng: Rng,
     per_mille: u64,
@@ -42,7 +41,7 @@ impl Simulated {
         let mut points = lock(&self.points);
         let point = points.entry(why).or_insert_with(|| {
             let mut rng = Rng::fork(self.seed, why);
-            // A point is off in one world and extreme in another.
+            // A point is off in one run and extreme in another.
             let usual = self.buggify_per_mille;
             let per_mille =
                 if usual < 1000 { *rng.pick(&[0, usual, usual, (4 * usual).min(900)]) } else { usual };
@@ -78,7 +77,7 @@ impl SimHooks {
     }
 
     /// Hooks drawn from `seed`: buggify points fire `buggify_per_mille` times in a thousand, some never and some more often, and all
-    /// of them always at 1000; at most one bug is planted.
+    /// of them always at 1000; at most one bug is injected.
     pub fn simulated(seed: u64, buggify_per_mille: u64, bug: Option<InjectedBug>) -> Arc<SimHooks> {
         let simulated =
             Simulated { probes: Mutex::default(), seed, buggify_per_mille, points: Mutex::default(), bug };
@@ -129,7 +128,7 @@ macro_rules! probe {
     };
 }
 
-/// True now and then in a simulated world: do something legal but unlikely.
+/// True now and then in a simulated run: do something legal but unlikely.
 #[macro_export]
 macro_rules! buggify {
     ($hooks:expr, $why:literal) => {
@@ -137,7 +136,7 @@ macro_rules! buggify {
     };
 }
 
-/// True where this bug was planted. Constant false without the feature `injected_bugs`.
+/// True where this bug was injected. Constant false without debug assertions.
 #[macro_export]
 macro_rules! injected_bug {
     ($hooks:expr, $bug:ident) => {
@@ -147,7 +146,7 @@ macro_rules! injected_bug {
 
 macro_rules! injected_bugs {
     ($($name:ident = $what:literal,)*) => {
-        /// The planted bugs: each is one wrong line in the core that some checker must catch.
+        /// The injected bugs: each is one wrong line in the core that some checker must catch.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum InjectedBug { $(#[doc = $what] $name,)* }
 
@@ -165,7 +164,7 @@ injected_bugs! {
     PublishBeforeInstall = "publish a commit's timestamp before its write set is in the memtable",
     RecycleLogEarly = "recycle log segments past the newer superblock instead of the older",
     FallBackToOldSuperblock = "open the older superblock when the newer one's log does not connect",
-    ResurrectCutBatch = "replay a batch that lies behind the first bad one",
+    ResurrectCutBatch = "replay a batch that comes after the first bad one",
     MissTombstoneInMerge = "drop a tombstone in the checkpoint merge instead of removing the row",
     ForgetCommittedReads = "forget what a SERIALIZABLE transaction read as soon as it has committed",
     SkipRecheckAfterLock = "skip the newest-version check when the lock was granted without waiting",
@@ -180,7 +179,7 @@ injected_bugs! {
     IgnorePageChecksum = "accept a page whose checksum differs from its pointer's",
     IgnoreIndexOnDelete = "leave the index entries of a deleted row",
     StaleFilter = "skip adding a key to the memtable's filter",
-    HistoryForgetsDeletes = "keep no tombstone in the history, so that a deleted row stays in the past",
+    HistoryForgetsDeletes = "keep no tombstone in the history, so that a deleted row stays visible to time travel",
     HistoryForgetsChains = "keep of each key only the version that the tree had",
     ShareLockIsForgotten = "let who wants to change a row have its lock, although one transaction shares it",
     UpgradeForgetsWaiters = "a holder that waits for a stronger mode takes the places of those that waited already",

@@ -21,7 +21,7 @@ impl Timestamp {
     pub const MAX: Timestamp = Timestamp(u64::MAX);
 
     /// No clock is right that says so late a time (2112): it is not believed, and a database that has such a commit is damaged. There must
-    /// be timestamps behind it.
+    /// be timestamps after it.
     pub const LATEST: Timestamp = Timestamp(u64::MAX - (1 << 56));
 
     /// The first timestamp of this microsecond; of one that no timestamp can tell, the last there is.
@@ -29,7 +29,7 @@ impl Timestamp {
         Timestamp(micros.saturating_mul(1 << COUNTER_BITS))
     }
 
-    /// The microsecond it lies in.
+    /// The microsecond it is in.
     pub fn micros(self) -> Micros {
         self.0 >> COUNTER_BITS
     }

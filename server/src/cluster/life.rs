@@ -1,7 +1,7 @@
 //! A node's database is opened, runs until it halts or is told to, is closed, and is opened again.
 //!
 //! - After a failed write or sync it is recovered, as at a restart.
-//! - Files whose damage the store cannot mend are put aside, never removed, and the node asks to be admitted as a new one: it gets the rows from the leader, and
+//! - Files whose damage the store cannot repair are put aside, never removed, and the node asks to be admitted as a new one: it gets the rows from the leader, and
 //!   votes once it has them. That takes a quorum of the others, so with fewer than three nodes it stays closed instead.
 //! - When it ceases to lead, its sessions end as soon as they are idle: their locks mean nothing any more, and their clients are to look
 //!   for the new leader.

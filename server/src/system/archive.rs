@@ -1,7 +1,7 @@
-//! A node's archive as files of a directory, and a database of any moment made of them (*preview*).
+//! A node's archive as files of a directory, and point-in-time recovery from them (*preview*).
 //!
 //! A file is `GENERATION-PART.archive`: the timestamp of the generation's base, and a number from 0. Part 0 holds the base, and gets its name
-//! when that is whole. A file is a run of blocks, each behind its length and its CRC-32 (u32, little-endian). One is never written to
+//! when that is whole. A file is a run of blocks, each after its length and its CRC-32 (u32, little-endian). One is never written to
 //! again after a restart or an error, so only its last block can be torn, and the next part then has those entries again.
 
 use super::{Tokio, failed};
@@ -108,7 +108,7 @@ impl Archiver<'_> {
         Ok(true)
     }
 
-    /// The one before is brought up to the new base first, so that no moment lies between them.
+    /// The one before is brought up to the new base first, so that no point in time is between them.
     async fn begin_generation(&self, before: Option<Writer>) -> Result<Writer> {
         let mut base = self.member.archive_base()?;
         if let Some(mut before) = before {
@@ -134,7 +134,7 @@ impl Archiver<'_> {
         }
         self.blocking(|| {
             file.sync_data()?;
-            // One of the same moment has no commit that this one lacks.
+            // One of the same point in time has no commit that this one lacks.
             list(self.folder)?
                 .remove(&generation)
                 .into_iter()
@@ -269,7 +269,7 @@ pub fn is_archive(folder: &Path) -> bool {
     list(folder).is_ok_and(|it| !it.is_empty())
 }
 
-/// Makes a plain database at `target`, where there is no file, of all that was committed until a moment, or of all there is. Gives the
+/// Makes a plain database at `target`, where there is no file, of all that was committed until a point in time, or of all there is. Gives the
 /// time of its last commit. Errors: 22023 for a moment that the archive does not have, XX001, the disk's; the file is of no use then.
 pub fn restore(folder: &Path, until: Option<Micros>, target: &Path) -> Result<Micros> {
     let unreadable = |error: io::Error| match error.kind() {

@@ -35,7 +35,7 @@ const SPARE_DESCRIPTOR_COUNT: u64 = 768;
 pub fn run(mut config: Config) -> Result<()> {
     config.check()?;
     start_log(&config)?;
-    config.max_connections = make_room_for(config.max_connections);
+    config.max_connections = raise_descriptor_limit(config.max_connections);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("orrery-worker")
@@ -172,18 +172,18 @@ fn start_log(config: &Config) -> Result<()> {
 }
 
 /// Takes all the descriptors that the system allows; answers how many of the connections they are enough for.
-fn make_room_for(connection_count: usize) -> usize {
+fn raise_descriptor_limit(connection_count: usize) -> usize {
     let limit = getrlimit(Resource::Nofile);
     let raised = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
     let allowed = raised.map_or(limit.current, |()| limit.maximum).unwrap_or(u64::MAX);
-    let room = allowed.saturating_sub(SPARE_DESCRIPTOR_COUNT).clamp(1, connection_count as u64) as usize;
-    if room < connection_count {
+    let count_max = allowed.saturating_sub(SPARE_DESCRIPTOR_COUNT).clamp(1, connection_count as u64) as usize;
+    if count_max < connection_count {
         tracing::warn!(
-            max_connections = room,
+            max_connections = count_max,
             "the limit on open files allows fewer connections than asked for"
         );
     }
-    room
+    count_max
 }
 
 fn shell_word(text: &str) -> String {

@@ -21,7 +21,7 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_COUNT: u32 = 6;
 
 /// What a node has sent to another and is not confirmed ends the connection after so long. Else TCP would try again ever more
-/// seldom, and a link that is mended would stay silent for as long as it was cut.
+/// seldom, and a link that is restored would stay silent for as long as it was cut.
 #[cfg(target_os = "linux")]
 const UNCONFIRMED_MILLIS: u32 = 3000;
 

@@ -1,4 +1,4 @@
-//! A disk in memory with bounds: whoever asks it too often, or for too much room, is found out.
+//! A disk in memory with bounds: whoever asks it too often, or for too much space, is found out.
 
 use orrerydb::disk::{DiskError, DiskErrorKind, DiskOp, DiskResult, FileId};
 use orrerydb::{Driver, MemoryDriver};
@@ -10,7 +10,7 @@ pub type Files = BTreeMap<FileId, Vec<u8>>;
 
 /// More requests than any piece of work has: the loop behind them has no end.
 const REQUEST_COUNT_MAX: u64 = 200_000;
-/// Room for each file.
+/// Space for each file.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
 /// See the head of the file.

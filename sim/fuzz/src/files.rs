@@ -53,7 +53,7 @@ fn seal_copy(copy: &mut [u8]) {
     copy[COPY_BYTES - 4..].copy_from_slice(&sum.to_le_bytes());
 }
 
-/// A page lies where another one should.
+/// A page is stored in the place of another.
 fn swap(image: &Image, data: &mut [u8], repairs: bool, rng: &mut Rng) {
     let (one, other) = (rng.pick(&image.pages), rng.pick(&image.pages));
     let len = one.len.min(other.len);
@@ -64,7 +64,7 @@ fn swap(image: &Image, data: &mut [u8], repairs: bool, rng: &mut Rng) {
     }
 }
 
-/// Gives the pointers to a page its checksum, and those to the pages they lie in, up to the superblock.
+/// Gives the pointers to a page its checksum, and those to the pages they are in, up to the superblock.
 fn fix_checksums(image: &Image, data: &mut [u8], page: &Page) {
     let (mut todo, mut done) = (vec![page.at], BTreeSet::new());
     while let Some(at) = todo.pop() {

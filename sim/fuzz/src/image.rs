@@ -1,5 +1,5 @@
 //! The files that are damaged: made by the engine, closed cleanly or cut off in the middle of its work, and where in them pages and
-//! the pointers to them lie.
+//! the pointers to them are.
 
 use crate::disk::{BoundedDisk, Files};
 use crate::visit::{self, Answers};
@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 /// The page unit of the files made here.
 pub const UNIT_BYTES: usize = 8192;
-/// Where superblock copies lie, and how long they are (docs/format.md).
+/// Where superblock copies are, and how long they are (docs/format.md).
 pub const COPIES: [usize; 4] = [0, 8_192, 524_288, 532_480];
 /// Bytes of a copy.
 pub const COPY_BYTES: usize = 4096;
@@ -35,7 +35,7 @@ pub struct Page {
     pub at: usize,
     /// Its length.
     pub len: usize,
-    /// Where the pointers to it lie, all over the file.
+    /// Where the pointers to it are, all over the file.
     pub pointers: Vec<usize>,
 }
 

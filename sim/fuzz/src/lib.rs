@@ -3,7 +3,7 @@
 //!
 //! 1. No panic, no iteration without an end, no memory beyond [`MEMORY_BYTES_MAX`], no disk request without a bound.
 //! 2. Only typed errors: XX000 is a finding, whatever was changed; from statements XX001 is, too.
-//! 3. Where a page was changed and its checksum was not mended, every answer is an error or the right one.
+//! 3. Where a page was changed and its checksum was not recomputed, every answer is an error or the right one.
 //! 4. After statements, whatever they were, the structural check finds nothing.
 //!
 //! Half of the changes to pages and log batches get checksums that fit, all the way up to the superblock, so that the code behind the

@@ -1,4 +1,4 @@
-//! Damage to the log: batches, what lies between them, files cut or gone.
+//! Damage to the log: batches, what is between them, files cut or gone.
 
 use crate::Tally;
 use crate::image::Image;

@@ -15,7 +15,7 @@ static ALLOCATOR: Counting = Counting;
 /// The iteration that runs: one more than its seed.
 static RUNNING: AtomicU64 = AtomicU64::new(0);
 /// An iteration takes far less.
-const PATIENCE_SECONDS: u64 = 120;
+const TIMEOUT_SECONDS: u64 = 120;
 
 struct Wanted {
     targets: Vec<(Target, &'static str)>,
@@ -90,8 +90,8 @@ fn watch() {
         let now = RUNNING.load(Ordering::Relaxed);
         seconds = if now == last && now != 0 { seconds + 1 } else { 0 };
         last = now;
-        if seconds > PATIENCE_SECONDS {
-            println!("seed {}: no end after {PATIENCE_SECONDS} s; the last statement:", now - 1);
+        if seconds > TIMEOUT_SECONDS {
+            println!("seed {}: no end after {TIMEOUT_SECONDS} s; the last statement:", now - 1);
             println!("{}", orrery_fuzz::statements::running());
             std::process::exit(2);
         }

@@ -20,7 +20,7 @@ const EDGES: [u64; 14] = [
     u64::MAX,
 ];
 
-/// Changes `bytes` in one to six places. Half of the changes lie in the first `head` bytes, where the fields are.
+/// Changes `bytes` in one to six places. Half of the changes are in the first `head` bytes, where the fields are.
 pub fn bytes(bytes: &mut [u8], head: usize, rng: &mut Rng) {
     for _ in 0..=rng.below(6) {
         one(bytes, head, rng);

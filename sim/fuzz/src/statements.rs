@@ -18,7 +18,7 @@ pub struct Script {
 /// Statements of an iteration.
 const STATEMENT_COUNT: usize = 40;
 /// A statement may take long (a join of everything); then it is cancelled.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// Rows of a result that are looked at.
 const ROW_COUNT_MAX: usize = 20_000;
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -81,7 +81,7 @@ pub fn iteration(scripts: &[Script], rng: &mut Rng, seen: &mut Tally) -> Result<
     let db =
         Database::with_driver(disk.clone(), &options).map_err(|error| format!("a new database: {error}"))?;
     let mut connection = db.connect();
-    let watch = |progress: Progress| progress.elapsed < PATIENCE;
+    let watch = |progress: Progress| progress.elapsed < TIMEOUT;
     connection.on_progress(LOOK_EVERY, Some(Arc::new(watch)));
     let script = rng.pick(scripts);
     let mut ran = Vec::new();
@@ -144,7 +144,7 @@ fn take_all(connection: &mut Connection, text: &str) -> Result<(), Error> {
         if let Outcome::Rows(mut rows) = connection.execute_statement(&statement, &[])? {
             // A recursion may give rows for ever, each of them soon.
             let start = Instant::now();
-            for row in rows.by_ref().take(ROW_COUNT_MAX).take_while(|_| start.elapsed() < PATIENCE) {
+            for row in rows.by_ref().take(ROW_COUNT_MAX).take_while(|_| start.elapsed() < TIMEOUT) {
                 let row = row?;
                 for column in 0..row.len() {
                     row.text(column)?;

@@ -4,7 +4,7 @@
 use orrery_base::sim_hooks::InjectedBug;
 use orrery_sim::{SeedOptions, SeedOutcome, Workload, run_seed};
 
-/// What one plant came to.
+/// What one injected bug came to.
 #[derive(Clone, Debug)]
 pub struct Finding {
     /// The bug's name.
@@ -44,11 +44,11 @@ pub const QUICK: &[InjectedBug] = &[
 /// Seeds for each of them.
 pub const QUICK_SEED_COUNT: u64 = 100;
 
-/// Plants one bug and runs seeds from 0 until a checker catches it, at most `seed_count_max`. The seeds must pass without
+/// Injects one bug and runs seeds from 0 until a checker catches it, at most `seed_count_max`. The seeds must pass without
 /// the bug, which the ordinary runs see to.
 pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
     let (_, name, what) =
-        *InjectedBug::ALL.iter().find(|(it, _, _)| *it == bug).expect("every plant is listed");
+        *InjectedBug::ALL.iter().find(|(it, _, _)| *it == bug).expect("every bug is listed");
     let workloads = [("Raft", Workload::Raft), ("Replica", Workload::Cluster)];
     let workload = workloads.into_iter().find(|it| name.starts_with(it.0)).map(|it| it.1);
     let options = SeedOptions { bug: Some(bug), workload, ..SeedOptions::default() };

@@ -13,7 +13,7 @@ struct Page {
     cluster: Cluster,
     /// What the checkers said last.
     verdict: String,
-    /// The last picture, with a zero byte behind it.
+    /// The last picture, with a zero byte after it.
     picture: String,
 }
 
@@ -21,7 +21,7 @@ thread_local! {
     static PAGE: RefCell<Option<Page>> = const { RefCell::new(None) };
 }
 
-/// Begins a world.
+/// Begins a run.
 // SAFETY: no other symbol of this name is linked into the module.
 #[unsafe(no_mangle)]
 pub extern "C" fn cluster_begin(seed: u64, node_count: u32) {
@@ -37,7 +37,7 @@ pub extern "C" fn cluster_begin(seed: u64, node_count: u32) {
     PAGE.set(Some(Page { cluster, verdict: String::new(), picture: String::new() }));
 }
 
-/// Lets time pass until a millisecond of the world.
+/// Lets time pass until a millisecond of the run.
 // SAFETY: as above.
 #[unsafe(no_mangle)]
 pub extern "C" fn cluster_advance_to(millis: u32) {
@@ -78,7 +78,7 @@ pub extern "C" fn cluster_act(letter: u32, place: u32) {
     });
 }
 
-/// Where the picture lies in the module's memory, until the next call.
+/// Where the picture is in the module's memory, until the next call.
 // SAFETY: as above.
 #[unsafe(no_mangle)]
 pub extern "C" fn cluster_picture() -> *const u8 {

@@ -1,7 +1,7 @@
 //! Durability and atomicity: what is found after a recovery is every acknowledged commit and, of those whose owners got
 //! no answer, some, each whole. None that another transaction saw may be missing: it was published, so it was durable.
 //!
-//! Per key the found value names a place in the key's chain of versions. It may not lie before the last acknowledged
+//! Per key the found value names a place in the key's chain of versions. It may not come before the last acknowledged
 //! version; the unanswered commits up to it happened, those after it did not. One commit must be told the same by all
 //! its keys: that is atomicity, and since a chain's order is the log's order, also that the log has no holes.
 //!

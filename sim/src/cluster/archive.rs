@@ -83,7 +83,7 @@ impl Cluster {
     }
 }
 
-/// In a world of its own.
+/// In a run of its own.
 fn restored(blocks: &[Block], until: Timestamp) -> Result<Contents, String> {
     let mut sim = Simulator::new(0, Disk::new(0, DiskFaults::default()), Pace::default(), Trace::new(false));
     let (blocks, slot) = (blocks.to_vec(), Arc::new(Mutex::new(None)));

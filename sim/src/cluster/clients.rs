@@ -14,7 +14,7 @@ use orrery_base::{Cx, Duty, Error, Result, SqlState, Timestamp, TreeId};
 use orrery_store::{Store, Txn, TxnOptions};
 use std::sync::{Arc, Mutex};
 
-/// Far behind the trees of SQL's tables.
+/// Far above the ids of SQL's tables.
 pub(super) const REGISTERS: TreeId = TreeId(1_000_000);
 pub(super) const RECEIPTS: TreeId = TreeId(1_000_001);
 const FIRST_SCRATCH: u32 = 1_000_010;
@@ -78,7 +78,7 @@ pub(super) enum Errand {
     Write { is_large: bool },
     ReadNewest,
     ReadLocally,
-    ReadPast,
+    TimeTravel,
 }
 
 impl Cluster {
@@ -92,7 +92,7 @@ impl Cluster {
             12 => (anybody, Errand::Write { is_large: false }),
             13..15 => (leader, Errand::ReadNewest),
             15..17 => (anybody, Errand::ReadNewest),
-            19 if self.setup.store.history_micros > 0 => (anybody, Errand::ReadPast),
+            19 if self.setup.store.history_micros > 0 => (anybody, Errand::TimeTravel),
             _ => (anybody, Errand::ReadLocally),
         };
         let machine = &self.machines[place];
@@ -195,7 +195,7 @@ impl Client {
             member.catch_up(&self.cx).await?;
         }
         let txn = match errand {
-            Errand::ReadPast => {
+            Errand::TimeTravel => {
                 let ago = *self.rng.pick(&[0, 100_000, 3_000_000]);
                 self.store.begin_at(&self.cx, Timestamp::from_micros(self.cx.now() - ago)).await?
             }

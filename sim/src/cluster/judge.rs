@@ -108,7 +108,7 @@ fn writers_of(key: u8, receipts: &BTreeMap<usize, Receipt>) -> Result<Vec<usize>
     }
 }
 
-/// Who has ended comes before who begins later. Node `calls.len() + n` is the moment at which call n ended; the moments form a chain.
+/// Who has ended comes before who begins later. Node `calls.len() + n` is the point in time at which call n ended; the times form a chain.
 fn real_time(calls: &[Call], receipts: &BTreeMap<usize, Receipt>) -> Vec<(usize, usize)> {
     let has_answer = |it: &usize| matches!(calls[*it].answer, Answer::Committed(_) | Answer::Read(..));
     let mut ended: Vec<usize> = (0..calls.len()).filter(has_answer).collect();
@@ -125,7 +125,7 @@ fn real_time(calls: &[Call], receipts: &BTreeMap<usize, Receipt>) -> Vec<(usize,
     edges
 }
 
-/// A node that lies on a cycle or behind one (Kahn's algorithm).
+/// A node that is on a cycle or after one (Kahn's algorithm).
 fn on_a_cycle(count: usize, edges: &[(usize, usize)]) -> Option<usize> {
     let (mut waiting, mut successors) = (vec![0; count], vec![Vec::new(); count]);
     for &(from, to) in edges {

@@ -1,5 +1,5 @@
 //! One machine of a simulated cluster: its process, and a supervisor that does what the server and systemd do. A node whose disk has
-//! failed is started again; one whose files cannot be mended begins anew without them.
+//! failed is started again; one whose files cannot be repaired begins anew without them.
 
 use super::archive::{self, Archive};
 use super::clients::Ledger;

@@ -1,4 +1,4 @@
-//! The door `cluster`: whole stores as the nodes of a cluster, each on a [`Simulator`](crate::simulator::Simulator) of its own with its disk
+//! The workload `cluster`: whole stores as the nodes of a cluster, each on a [`Simulator`](crate::simulator::Simulator) of its own with its disk
 //! and its clock, and a [`Network`] between them. Clients write and read throughout ([`clients`], [`sql`]); [`judge`] says what must hold.
 //!
 //! [`Cluster`] can be driven by hand, as the page that shows it does. [`script`] drives it from a seed.

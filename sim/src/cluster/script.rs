@@ -1,4 +1,4 @@
-//! One seed of the door `cluster`: trouble for a while, then none. The cluster must heal, take a commit, and hold the same rows on
+//! One seed of the workload `cluster`: trouble for a while, then none. The cluster must heal, take a commit, and hold the same rows on
 //! every node; and the clients' record must be true.
 //!
 //! Files are lost or damaged on one machine at a time, and only while the others are whole: more, three nodes cannot survive.
@@ -116,7 +116,7 @@ impl Cluster {
             && self.machines.iter().all(|it| !it.sim.has_task("client"))
     }
 
-    /// `None` where a damaged node has to be mended first, or to begin anew.
+    /// `None` where a damaged node has to be repaired first, or to begin anew.
     fn same_contents(&mut self) -> Result<Option<Contents>, String> {
         let mut all = Vec::new();
         for place in 0..self.machines.len() {

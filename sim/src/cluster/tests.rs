@@ -113,7 +113,7 @@ fn a_late_request_to_join_does_no_harm_whenever_it_comes() {
 }
 
 #[test]
-fn damaged_pages_are_mended_by_a_node_that_keeps_its_files() {
+fn damaged_pages_are_repaired_by_a_node_that_keeps_its_files() {
     for seed in 0..12 {
         let store = StoreOptions { history_micros: seed % 2 * 60_000_000, ..Setup::default().store };
         let setup = Setup { store, client_micros_max: 10_000, ..Setup::default() };

@@ -1,4 +1,4 @@
-//! The door `raft`: the consensus alone, on disks and state machines that are models. It is quick, so
+//! The workload `raft`: the consensus alone, on disks and state machines that are models. It is quick, so
 //! it reaches the corners of the protocol that whole databases ([`crate::cluster`]) seldom do.
 //!
 //! Trouble lasts a while; then the network heals, all but perhaps a minority come back, and the group must serve again.
@@ -93,7 +93,7 @@ struct Run {
     trace: Trace,
 }
 
-/// Runs the world of one seed.
+/// Runs one seed.
 pub(crate) fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
     let mut run = Run::new(seed, options);
     let outcome = caught(|| run.run().err().unwrap_or(SeedOutcome::Pass));

@@ -1,4 +1,4 @@
-//! What is done to the group of the door `raft`, and asked of it.
+//! What is done to the group of the workload `raft`, and asked of it.
 
 use super::{Event, Run, Value};
 use crate::network::Weather;
@@ -22,7 +22,7 @@ enum Kind {
     Campaign,
 }
 
-/// What a world has much of: each lacks some kinds of trouble altogether, so that the others go far.
+/// What a run has much of: each lacks some kinds of trouble altogether, so that the others go far.
 pub(super) struct Habits {
     kinds: Vec<Kind>,
     trouble_micros_max: Micros,

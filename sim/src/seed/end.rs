@@ -9,15 +9,15 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 /// Virtual time in which no session is polled, after which they are said to wait for ever: longer than any timer.
-const PATIENCE_MICROS: u64 = 100_000_000;
-/// Steps in which the sessions of the largest worlds finish many times over: whoever works on goes round in circles.
+const TIMEOUT_MICROS: u64 = 100_000_000;
+/// Steps in which the sessions of the largest runs finish many times over: whoever works on goes round in circles.
 const DRAIN_STEP_COUNT_MAX: u64 = 200_000;
 
 impl Run {
     /// Lets the sessions finish; each of them must.
     pub(super) fn drain(&mut self, crew: &mut Crew, shared: &Shared) -> Result<(), Stop> {
         shared.stop_checkpoints.store(true, Ordering::Relaxed);
-        let mut patience_end = self.sim.now() + PATIENCE_MICROS;
+        let mut deadline = self.sim.now() + TIMEOUT_MICROS;
         let last_step = self.sim.step_count() + DRAIN_STEP_COUNT_MAX;
         while !crew.actors.is_empty() {
             match self.sim.step() {
@@ -26,8 +26,8 @@ impl Run {
                 Step::Progress => {}
             }
             if self.sim.newest_poll(|id| crew.actors.contains_key(&id)) == self.sim.step_count() {
-                patience_end = self.sim.now() + PATIENCE_MICROS;
-            } else if self.sim.now() > patience_end {
+                deadline = self.sim.now() + TIMEOUT_MICROS;
+            } else if self.sim.now() > deadline {
                 return Err(self.stuck());
             }
             if self.sim.step_count() > last_step {

@@ -1,4 +1,4 @@
-//! The troubles of a world: which it has, when they come, and which errors they make legal.
+//! The troubles of a run: which it has, when they come, and which errors they make legal.
 
 use super::Run;
 use crate::disk::{Disk, DiskFaults};

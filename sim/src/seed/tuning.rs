@@ -1,4 +1,4 @@
-//! The world of `--workload tuning`: epochs of `workload/tuning.rs` beside the engine's own housekeeping, each ended by a crash. The decisions
+//! The run of `--workload tuning`: epochs of `workload/tuning.rs` beside the engine's own housekeeping, each ended by a crash. The decisions
 //! that a recovery finds go into the trace, so two runs of a seed have one hash only if they decide alike.
 
 use super::{Run, Slot, Stop};

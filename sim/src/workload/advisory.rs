@@ -92,7 +92,7 @@ impl Client {
         }
     }
 
-    /// The transaction is about to give back what it took behind a savepoint.
+    /// The transaction is about to give back what it took after a savepoint.
     pub(super) fn rolled_back_to(&mut self, len: usize) {
         for (key, mode) in self.of_txn.split_off(len) {
             self.forget(key, mode);

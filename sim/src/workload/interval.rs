@@ -1,4 +1,4 @@
-//! Beside the sessions of a world whose commits answer before they are durable: a sync follows within the interval, so what was
+//! Beside the sessions of a run whose commits answer before they are durable: a sync follows within the interval, so what was
 //! acknowledged longer ago survives a crash, whatever the clock says.
 
 use super::kv::{self, Shared};

@@ -5,7 +5,7 @@
 //! What the session knows for sure (its own writes, an error that may not happen) it checks on the spot; the rest it
 //! writes into the [`History`] for the checkers.
 
-mod past;
+mod time_travel;
 
 use super::advisory;
 use crate::history::{History, Key, Outcome, Read, Seen, Statement, TxnRecord, ValueId};
@@ -35,7 +35,7 @@ pub struct Shared {
     pub mix: Mix,
     /// What they did.
     pub log: Mutex<Log>,
-    /// Errors beyond the usual that this world may answer.
+    /// Errors beyond the usual that this run may answer.
     pub legal: Mutex<Legal>,
     /// Who holds which advisory lock.
     pub advisory: Mutex<advisory::Held>,
@@ -76,7 +76,7 @@ pub struct Legal {
 }
 
 impl Legal {
-    /// Whether this world may answer `error`.
+    /// Whether this run may answer `error`.
     pub fn allows(self, error: &Error) -> bool {
         match error.code() {
             SqlState::SERIALIZATION_FAILURE
@@ -96,8 +96,8 @@ impl Legal {
 
 /// Runs one transaction to its end. `number` is unique in the seed and grows.
 pub async fn transaction(cx: Cx, shared: Arc<Shared>, session: u64, number: u64, mut rng: Rng) {
-    if Rng::fork(number, "past").chance(shared.mix.past_per_mille, 1000) {
-        return past::run(cx, shared, session, number, rng).await;
+    if Rng::fork(number, "past").chance(shared.mix.time_travel_per_mille, 1000) {
+        return time_travel::run(cx, shared, session, number, rng).await;
     }
     let isolation = draw_level(&mut rng, &shared.mix);
     let floor = lock(&shared.log).history.newest_acked;
@@ -132,7 +132,7 @@ pub async fn pause(cx: &Cx, micros: u64) {
     .await;
 }
 
-/// Counts an error; one that this world may not answer is a failure.
+/// Counts an error; one that this run may not answer is a failure.
 pub fn record_error(shared: &Shared, what: &str, error: &Error) {
     let legal = lock(&shared.legal).allows(error);
     let mut log = lock(&shared.log);
@@ -417,8 +417,10 @@ impl Client {
             }
         }
         let Some(puts) = decide(value.is_some()) else { return Ok(()) };
-        let relief = mix.spill_per_mille;
-        if self.txn.needs_spill_or_escalation() && (relief >= 1000 || self.rng.chance(relief, 1000)) {
+        let spill_per_mille = mix.spill_per_mille;
+        if self.txn.needs_spill_or_escalation()
+            && (spill_per_mille >= 1000 || self.rng.chance(spill_per_mille, 1000))
+        {
             self.txn.spill_writes(&self.cx).await?;
         }
         self.write_count += 1;
@@ -498,11 +500,11 @@ impl Client {
         let mut range = KeyRange { start: bound(&mut self.rng), end: bound(&mut self.rng) };
         let reverse = self.rng.chance(1, 3);
         let limit = if self.rng.chance(1, 4) { self.rng.range(1..6) as usize } else { usize::MAX };
-        let mut sink = Collect { rows: vec![], batch: self.rng.range(1..20) as usize, room: 0 };
+        let mut sink = Collect { rows: vec![], batch: self.rng.range(1..20) as usize, rows_left: 0 };
         let mut scan = self.txn.scan(tree, range.clone(), ReadMode::Snapshot, reverse)?;
         let mut more = true;
         while more && sink.rows.len() < limit {
-            sink.room = sink.batch;
+            sink.rows_left = sink.batch;
             more = scan.next_batch(&self.cx, &mut sink).await?;
             // Time for others to commit between the batches of one scan.
             if self.rng.chance(1, 8) {
@@ -574,7 +576,7 @@ impl Client {
 struct Collect {
     rows: Vec<(Vec<u8>, Vec<u8>)>,
     batch: usize,
-    room: usize,
+    rows_left: usize,
 }
 
 impl RowSink for Collect {
@@ -584,8 +586,8 @@ impl RowSink for Collect {
             row.key_into(&mut key);
             self.rows.push((key, row.value.to_vec()));
         }
-        self.room = self.room.saturating_sub(rows.len());
-        Ok(if self.room == 0 { Flow::Full } else { Flow::More })
+        self.rows_left = self.rows_left.saturating_sub(rows.len());
+        Ok(if self.rows_left == 0 { Flow::Full } else { Flow::More })
     }
 }
 

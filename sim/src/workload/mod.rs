@@ -1,4 +1,4 @@
-//! What the sessions of a world do: `kv` works through the store's own transactions, `sql` through the engine's
+//! What the sessions of a run do: `kv` works through the store's own transactions, `sql` through the engine's
 //! sessions. Both record the same history, and the same checkers read it.
 
 pub mod advisory;

@@ -33,7 +33,7 @@ const INDEXES: [(&str, &str); 9] = [
 
 /// Goes on until the epoch ends, with pauses of up to `pause_max` microseconds.
 pub async fn run(cx: Cx, shared: Arc<Shared>, mut rng: Rng, pause_max: u64) {
-    let session = shared.db.as_ref().expect("the world has an engine").session();
+    let session = shared.db.as_ref().expect("the run has an engine").session();
     while !shared.stop_checkpoints.load(Ordering::Relaxed) {
         kv::pause(&cx, rng.range(1..pause_max)).await;
         let outcome = match rng.chance(1, 3) {

@@ -5,7 +5,7 @@
 //! noted where the store is asked for one (the probe `commit: asked for`), which is inside a statement when that is a
 //! transaction of its own.
 
-mod joined;
+mod joins;
 mod running;
 mod truncate;
 
@@ -28,7 +28,7 @@ pub async fn transaction(cx: Cx, shared: Arc<Shared>, session: u64, number: u64,
     let isolation = kv::draw_level(&mut rng, &shared.mix);
     let floor = lock(&shared.log).history.newest_acked;
     let record = lock(&shared.log).history.begin(TxnRecord::new(number, session, isolation));
-    let db = shared.db.as_ref().expect("the world has an engine");
+    let db = shared.db.as_ref().expect("the run has an engine");
     let session = db.session();
     let in_block = rng.chance(3, 4);
     let mix = shared.mix.clone();
@@ -90,7 +90,7 @@ impl Client {
                     SqlState::TRANSACTION_RESOLUTION_UNKNOWN => Outcome::Unknown,
                     _ => Outcome::RolledBack,
                 };
-                // Known from now on: the world may end during the pause.
+                // Known from now on: the run may end during the pause.
                 self.with_record(|record| record.outcome = outcome);
                 if error.code() == SqlState::CANNOT_CONNECT_NOW || error.code() == SqlState::IO_ERROR {
                     // A store that refuses everything must not spin: time passes between attempts.

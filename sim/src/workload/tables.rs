@@ -176,7 +176,7 @@ async fn read_table(
     let mut entries: Vec<BTreeMap<Vec<u8>, Vec<u8>>> = vec![BTreeMap::new(); table.indexes.len()];
     for (row_key, bytes) in scan(cx, txn, table.tree).await? {
         let datums = old.decode(&layout, &bytes)?;
-        // Columns that were added lie behind.
+        // Columns that were added come last.
         let row = Row::of(&datums[..COLUMNS.split(',').count()], mix)
             .map_err(|what| Error::internal(format!("{}: {what}", table.name)))?;
         for (index, entries) in table.indexes.iter().zip(&mut entries) {

@@ -20,7 +20,7 @@ pub const WAYS: [(&str, &str); 10] = [
 ];
 
 /// After which a statement is given up: a subquery in a join of everything runs for each pair of rows. It then counts as refused.
-const PATIENCE: &str = "2s";
+const TIMEOUT: &str = "2s";
 /// Steps of SQLite's machine after which it gives up too: about as long.
 #[cfg(feature = "sqlite")]
 const SQLITE_STEP_COUNT_MAX: i32 = 100_000_000;
@@ -38,7 +38,7 @@ impl Orrery {
         if let Some((name, value)) = way {
             connection.set(name, value)?;
         }
-        connection.set("statement_timeout", PATIENCE)?;
+        connection.set("statement_timeout", TIMEOUT)?;
         Ok(Orrery(connection))
     }
 
@@ -49,7 +49,7 @@ impl Orrery {
     pub fn run(&mut self, sql: &str) -> Result<()> {
         self.0.set("statement_timeout", "0")?;
         let done = self.0.run(sql);
-        self.0.set("statement_timeout", PATIENCE)?;
+        self.0.set("statement_timeout", TIMEOUT)?;
         done
     }
 

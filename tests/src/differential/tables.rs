@@ -36,7 +36,7 @@ pub struct Table {
     pub primary_key: Vec<usize>,
     /// Rows of literals.
     pub rows: Vec<Vec<String>>,
-    /// Indexes: what stands behind the table's name.
+    /// Indexes: what comes after the table's name.
     pub indexes: Vec<String>,
     /// Expressions and conditions of the indexes.
     pub indexed: Vec<Indexed>,

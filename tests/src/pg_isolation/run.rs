@@ -9,7 +9,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::{Duration, Instant};
 
 /// A step that neither ends nor waits for a lock for so long is cancelled.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What an interleaving came to.
 #[derive(Debug, Default)]
@@ -127,7 +127,7 @@ impl Stage<'_> {
                 if let Some(step) = &mut self.sessions[session].step {
                     step.outcomes = Some(outcomes);
                 }
-            } else if since.elapsed() > PATIENCE && !is_cancelled {
+            } else if since.elapsed() > TIMEOUT && !is_cancelled {
                 is_cancelled = true;
                 self.sessions.iter().for_each(|it| it.interrupt.interrupt());
             }

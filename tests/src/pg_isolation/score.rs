@@ -78,7 +78,7 @@ fn is_equal(expected: &Turn, actual: &Turn, is_last: bool) -> bool {
     expected.step == actual.step
         && expected.ended.len() == actual.ended.len()
         && expected.ended.iter().zip(&actual.ended).all(|((name, wanted), (actual_name, given))| {
-            // Behind the last step come the tables of what ends the sessions.
+            // After the last step come the tables of what ends the sessions.
             let is_of_end = |it: &Outcome| is_last && matches!(it, Outcome::Rows(_));
             name == actual_name
                 && wanted.len() >= given.len()
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn tables_behind_the_last_step_are_the_ends() {
+    fn tables_after_the_last_step_are_the_teardown() {
         let rows = |text: &str| Outcome::Rows(vec![vec![text.to_owned()]]);
         let mut expected = turn(&[("a", rows("1"))]);
         expected.ended[0].1.push(rows("of the end"));

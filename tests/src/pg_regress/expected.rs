@@ -107,7 +107,7 @@ impl Reader<'_> {
         expected
     }
 
-    /// An error, if one begins here; a table belongs to a statement behind.
+    /// An error, if one begins here; a table belongs to a later statement.
     fn outcome_without_rows(&mut self) -> Expected {
         let says = |line: &&str, word: &str| line.starts_with(word);
         while self.out.get(self.at).is_some_and(|line| says(line, "WARNING:") || says(line, "NOTICE:")) {

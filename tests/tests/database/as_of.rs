@@ -24,35 +24,35 @@ fn one(connection: &mut Connection, sql: &str) -> Result<String, SqlState> {
 }
 
 /// A moment as a literal; nothing is committed within its microsecond afterwards.
-fn moment(connection: &mut Connection) -> String {
+fn instant(connection: &mut Connection) -> String {
     std::thread::sleep(std::time::Duration::from_millis(2));
-    let moment = one(connection, "select now()").unwrap();
+    let instant = one(connection, "select now()").unwrap();
     std::thread::sleep(std::time::Duration::from_millis(2));
-    format!("'{moment}'")
+    format!("'{instant}'")
 }
 
 #[test]
 fn statements_see_data_and_schema_as_they_were() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("past.orrery");
-    let mut moments = Vec::new();
+    let mut instants = Vec::new();
     {
         let database = open(&path);
         let mut c = database.connect();
-        let before = moment(&mut c);
+        let before = instant(&mut c);
         assert_eq!(
             one(&mut c, &format!("select 1 from t as of system time {before}")),
             Err(SqlState::UNDEFINED_TABLE)
         );
         c.run("create table t (id integer primary key, v text); insert into t select g, 'old ' || g from generate_series(1, 500) g").unwrap();
-        moments.push((moment(&mut c), "500 old 7"));
+        instants.push((instant(&mut c), "500 old 7"));
         c.run("update t set v = 'new ' || id").unwrap();
-        moments.push((moment(&mut c), "500 new 7"));
+        instants.push((instant(&mut c), "500 new 7"));
         database.checkpoint().unwrap();
-        moments.push((moment(&mut c), "500 new 7"));
+        instants.push((instant(&mut c), "500 new 7"));
         c.run("delete from t where id % 2 = 0; create index t_v on t (v); update t set v = 'third' where id = 7").unwrap();
         database.checkpoint().unwrap();
-        moments.push((moment(&mut c), "250 third"));
+        instants.push((instant(&mut c), "250 third"));
         c.run("alter table t rename column v to w; insert into t values (2, 'back')").unwrap();
         assert_eq!(
             one(&mut c, "select count(*) || ' ' || max(w) filter (where id = 7) from t").unwrap(),
@@ -61,18 +61,18 @@ fn statements_see_data_and_schema_as_they_were() {
     }
     let database = open(&path);
     let mut c = database.connect();
-    for (moment, expected) in &moments {
+    for (instant, expected) in &instants {
         let sql = format!(
-            "select count(*) || ' ' || max(v) filter (where id = 7) from t as of system time {moment}"
+            "select count(*) || ' ' || max(v) filter (where id = 7) from t as of system time {instant}"
         );
-        assert_eq!(one(&mut c, &sql).unwrap(), *expected, "{moment}");
-        let by_key = format!("select v from t as of system time {moment} where id = 7");
-        assert!(expected.ends_with(&one(&mut c, &by_key).unwrap()), "{moment}");
-        let joined = format!("select count(*) from t a join t b using (v) as of system time {moment}");
-        assert_eq!(one(&mut c, &joined).unwrap(), expected.split(' ').next().unwrap(), "{moment}");
+        assert_eq!(one(&mut c, &sql).unwrap(), *expected, "{instant}");
+        let by_key = format!("select v from t as of system time {instant} where id = 7");
+        assert!(expected.ends_with(&one(&mut c, &by_key).unwrap()), "{instant}");
+        let joined = format!("select count(*) from t a join t b using (v) as of system time {instant}");
+        assert_eq!(one(&mut c, &joined).unwrap(), expected.split(' ').next().unwrap(), "{instant}");
     }
     // Through the index, where there was one already.
-    let (late, _) = &moments[3];
+    let (late, _) = &instants[3];
     assert_eq!(
         one(&mut c, &format!("select id from t as of system time {late} where v = 'third'")).unwrap(),
         "7"
@@ -82,7 +82,7 @@ fn statements_see_data_and_schema_as_they_were() {
         0
     );
     // In a block, beside the present; in EXPLAIN; prepared.
-    let early = &moments[0].0;
+    let early = &instants[0].0;
     c.run("begin; delete from t").unwrap();
     assert_eq!(one(&mut c, "select count(*) from t").unwrap(), "0");
     assert_eq!(one(&mut c, &format!("select count(*) from t as of system time {early}")).unwrap(), "500");
@@ -136,12 +136,12 @@ fn times_that_cannot_be_read() {
 fn rows_through_time() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("versions.orrery");
-    let mut moments = Vec::new();
+    let mut instants = Vec::new();
     {
         let database = open(&path);
         let mut c = database.connect();
         c.run("create table t (id integer primary key, v integer)").unwrap();
-        moments.push(moment(&mut c));
+        instants.push(instant(&mut c));
         for round in 1..=4 {
             c.run(&format!("insert into t values ({round}, {round})")).unwrap();
             c.run(&format!("update t set v = 10 * {round} where id = 1")).unwrap();
@@ -149,7 +149,7 @@ fn rows_through_time() {
             if round % 2 == 0 {
                 database.checkpoint().unwrap();
             }
-            moments.push(moment(&mut c));
+            instants.push(instant(&mut c));
         }
     }
     let database = open(&path);
@@ -161,12 +161,12 @@ fn rows_through_time() {
         one(&mut c, &sql)
     };
     assert_eq!(all("all").unwrap(), "1:1 1:10 1:20 1:30 1:40 2:2 3:3 4:4");
-    let at = |moment: usize| moments[moment].clone();
+    let at = |instant: usize| instants[instant].clone();
     assert_eq!(all(&format!("as of {}", at(2))).unwrap(), "1:20 2:2");
     assert_eq!(all(&format!("between {} and {}", at(1), at(2))).unwrap(), "1:10 1:20 2:2");
     assert_eq!(all(&format!("from {} to {}", at(2), at(3))).unwrap(), "1:20 1:30 2:2 3:3");
     assert_eq!(all(&format!("between {} and {}", at(0), at(0))).unwrap(), "NULL");
-    // What the whole statement reads of the past has no later versions.
+    // What the whole statement reads by time travel has no later versions.
     let both = format!("select count(*) from t for system_time all as of system time {}", at(2));
     assert_eq!(one(&mut c, &both).unwrap(), "4");
     let prepared = "prepare p as select count(*) from t for system_time between $1 and $2";

@@ -30,7 +30,7 @@ fn setup(db: &Database) {
 }
 
 #[test]
-fn a_backup_beside_writers_is_one_moment() {
+fn a_backup_beside_writers_is_one_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let db = Database::open_with(dir.path().join("a.db"), &options()).unwrap();
     setup(&db);
@@ -139,7 +139,7 @@ fn a_reader_beside_the_writer_sees_what_was_committed_and_changes_nothing() {
         value(&mut reader, "select count(*) from (select code, n from account order by code desc) s"),
         "2000"
     );
-    // The writer goes on, and replaces what the reader reads: it sees its moment, or is told; never a mixture.
+    // The writer goes on, and replaces what the reader reads: it sees its snapshot, or is told; never a mixture.
     for round in 0..20 {
         writer.run(&format!("update account set n = n + {round}")).unwrap();
         db.checkpoint().unwrap();

@@ -167,7 +167,7 @@ fn a_failed_statement_leaves_nothing() {
     one.run("commit").unwrap();
     assert_eq!(one.transaction_status(), None);
     assert_eq!(number(&mut one, "select count(*) from t"), 1);
-    // Behind a savepoint: what came before it stays.
+    // After a savepoint: what came before it stays.
     one.run("begin; insert into t (k) values (-1); savepoint s; insert into t (k) values (-2)").unwrap();
     assert_eq!(code(one.run(failing)), SqlState::UNIQUE_VIOLATION);
     one.run("rollback to s; insert into t (k) values (-3); commit").unwrap();
@@ -390,7 +390,7 @@ fn an_interrupt_ends_a_query_that_computes() {
 
 #[test]
 fn dropped_rows_release_everything() {
-    use orrery_base::disk::FileId;
+    use orrerydb::disk::FileId;
     use orrerydb::{MemoryDriver, Options};
     use std::sync::Arc;
     let driver = Arc::new(MemoryDriver::new());

@@ -144,7 +144,7 @@ fn a_cut_file_is_refused_or_whole() {
     assert_eq!(read_all(&path).unwrap(), TRANSACTION_COUNT);
 }
 
-/// Bytes of a page unit, and where the superblock copies lie (ARCHITECTURE, formats).
+/// Bytes of a page unit, and where the superblock copies are (ARCHITECTURE, formats).
 const UNIT_BYTES: usize = 8192;
 const SUPERBLOCKS: [usize; 4] = [0, 8_192, 524_288, 532_480];
 /// Page kinds by their first byte: inner, row leaf, overflow, free space, its root.

@@ -68,7 +68,7 @@ fn a_full_disk_loses_nothing_and_heals() {
     };
     assert_eq!(error.code().as_str(), "53100", "{error}");
     assert_eq!(history::read(&database, 0).unwrap_or_else(|verdict| panic!("{verdict:?}")), n);
-    // The same again: the session goes on, the error stays typed; or a checkpoint has made room meanwhile.
+    // The same again: the session goes on, the error stays typed; or a checkpoint has freed space meanwhile.
     match history::write(&mut connection, 0, n + 1) {
         Ok(()) => n += 1,
         Err(again) => assert_eq!(again.code().as_str(), "53100", "{again}"),

@@ -28,7 +28,7 @@ const TYPES: &[&str] = &[
     "mood",
     "s.pair",
 ];
-/// Statements in which a letter behind `$` is drawn: a table, a column, a type, a number, a default, an action of a foreign key.
+/// Statements in which a letter after `$` is drawn: a table, a column, a type, a number, a default, an action of a foreign key.
 const STATEMENTS: &[&str] = &[
     "create table $t ($c $y, $c $y default $d, $c $y not null)",
     "create table $t ($c integer primary key, $c $y, $c $y default $d)",

@@ -286,7 +286,7 @@ fn every_way_of_writing_keeps_every_kind_of_index() {
     (0..40).for_each(seed);
 }
 
-/// A file of version 0.1 from before there was one way to make entries: NULLs of NULLS NOT DISTINCT lie in two forms, entries are left
+/// A file of version 0.1 from before there was one way to make entries: NULLs of NULLS NOT DISTINCT are in two forms, entries are left
 /// without rows (`a`, `b`, `e`), and a second NULL came in (`c`).
 fn old_file(folder: &std::path::Path) -> std::path::PathBuf {
     let path = folder.join("old.db");

@@ -35,7 +35,7 @@ fn a_table_lock_holds_writers_up_and_lets_readers_through() {
     assert_eq!(value(&mut db.connect(), "select count(*) from t"), "2");
     let writer = start(db.connect(), "insert into t values (3, 0)");
     until_waiting(&db, 1);
-    // Fair: who comes behind the writer waits for it, though the holder would not mind.
+    // Fair: who comes after the writer waits for it, though the holder would not mind.
     let sharer = start(db.connect(), "begin; lock t in share mode; insert into other values (1); commit");
     until_waiting(&db, 2);
     assert_eq!(value(&mut holder, "select count(*) from t"), "2");

@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 const UNIT: usize = 8192;
-/// Where the superblock copies lie: generation 0, generation 1; first copy, second copy.
+/// Where the superblock copies are: generation 0, generation 1; first copy, second copy.
 const PLACES: [[usize; 2]; 2] = [[0, 524_288], [8_192, 532_480]];
 const ROWS: &str = "select id, a, u, b from t";
 
@@ -155,7 +155,7 @@ fn a_sound_file_is_salvaged_whole() {
         let (report, db) = salvaged(folder.path(), &image, |_, _| ()).unwrap();
         assert_eq!(judge(&image, &report, &db, "sound"), Some(0));
         assert!(!report.has_losses && report.lines.is_empty(), "{report:?}");
-        assert!(report.tables.iter().all(|it| !it.is_mended));
+        assert!(report.tables.iter().all(|it| !it.is_repaired()));
         db.connect()
             .run("insert into t values (5001, 1, 5001, ''); update t set a = 3 where u = 5001")
             .unwrap();
@@ -197,7 +197,7 @@ fn each_page_of_a_closed_file() {
         let Some((report, db)) = outcome else { continue };
         let missing = judge(&image, &report, &db, &what);
         lossy += u32::from(missing.is_some_and(|count| count > 0));
-        repaired += u32::from(missing == Some(0) && report.tables.iter().any(|it| it.is_mended));
+        repaired += u32::from(missing == Some(0) && report.tables.iter().any(|it| it.is_repaired()));
     }
     assert!(lossy > 10 && repaired > 5, "{lossy} with losses, {repaired} with indexes made anew only");
 }

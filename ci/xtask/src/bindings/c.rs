@@ -25,7 +25,7 @@ pub fn run() -> Result<Outcome, Failure> {
     if !missing.is_empty()
         && let Outcome::Skipped(why) = tools::install_debian(&missing)?
     {
-        return Ok(Outcome::Skipped(format!("the C door: {why}")));
+        return Ok(Outcome::Skipped(format!("the C binding: {why}")));
     }
     header::check()?;
     super::build_native()?;

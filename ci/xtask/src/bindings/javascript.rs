@@ -124,7 +124,7 @@ pub fn chromium() -> Result<Result<&'static str, String>, Failure> {
 fn walk_browser(built: &Path, how: Build) -> Result<Outcome, Failure> {
     let chromium = match chromium()? {
         Ok(chromium) => chromium,
-        Err(why) => return Ok(Outcome::Skipped(format!("the browser door: {why}"))),
+        Err(why) => return Ok(Outcome::Skipped(format!("the browser binding: {why}"))),
     };
     let tools = npm::tools()?;
     let site = site(built, how)?;

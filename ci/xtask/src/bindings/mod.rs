@@ -11,7 +11,7 @@ use crate::command::{Failure, Outcome, cargo, target_folder};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The steps that every door runs, and what they must print.
+/// The steps that every binding runs, and what they must print.
 const STEPS: &str = "tests/conformance/steps.txt";
 const TRANSCRIPT: &str = "tests/conformance/transcript.txt";
 
@@ -46,7 +46,7 @@ fn write(path: impl AsRef<Path>, text: &str) -> Result<(), Failure> {
     fs::write(path, text).map_err(|e| Failure::new(format!("{}: {e}", path.display())))
 }
 
-/// Holds a door's transcript against the golden one.
+/// Holds a binding's transcript against the golden one.
 fn compare(binding: &str, found: &str) -> Result<(), Failure> {
     hold(binding, found, TRANSCRIPT)
 }

@@ -31,7 +31,7 @@ pub fn installed() -> Result<Result<PathBuf, String>, Failure> {
         return Ok(Ok(python.clone()));
     }
     if !is_installed() {
-        return Ok(Err("the Python door needs python3, 3.10 or newer, with venv".into()));
+        return Ok(Err("the Python binding needs python3, 3.10 or newer, with venv".into()));
     }
     // The tool that builds wheels may stay from run to run; the environment that they are installed into is new.
     let tools = target_folder().join("bindings/python-tools");

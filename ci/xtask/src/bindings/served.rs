@@ -1,4 +1,4 @@
-//! A server for a door to join.
+//! A server for a binding to attach to.
 
 use super::{build_native, target_folder};
 use crate::command::Failure;

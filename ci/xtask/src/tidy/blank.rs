@@ -100,7 +100,7 @@ fn block_comment_length(rest: &[u8]) -> usize {
     rest.len()
 }
 
-/// From behind the opening quote to behind the closing one.
+/// From after the opening quote to after the closing one.
 fn string_length(rest: &[u8], hashes: usize, has_escapes: bool) -> usize {
     let mut at = 0;
     while at < rest.len() {

@@ -22,7 +22,7 @@ const BUILT_ALONE: &[&str] = &[
 /// The edges that `cargo build` follows.
 const BUILD: &str = "normal,build";
 
-/// Compares the features that each package gives to what lies below the engine with those of the default build.
+/// Compares the features that each package gives to what is below the engine with those of the default build.
 pub fn findings() -> Result<Vec<String>, Failure> {
     let below: BTreeSet<String> =
         resolved(BUILD, &["-p", "orrery-engine"])?.into_iter().map(|it| it.0).collect();

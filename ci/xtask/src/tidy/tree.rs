@@ -103,7 +103,7 @@ fn test_lines(code: &str) -> Vec<Range<usize>> {
     ranges
 }
 
-/// The byte behind the item that begins at `from`: its closing brace, or its `;`.
+/// The byte after the item that begins at `from`: its closing brace, or its `;`.
 pub fn item_end(code: &str, from: usize) -> usize {
     let mut depth = 0usize;
     for (offset, byte) in code.as_bytes()[from..].iter().enumerate() {

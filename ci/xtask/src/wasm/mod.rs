@@ -124,9 +124,7 @@ fn check(path: &Path) -> Result<Outcome, Failure> {
     println!("the core as WASM: {} bytes, {} gzipped", module.len(), gzip_bytes(&module)?);
     if !sections.imports.is_empty() {
         let list = sections.imports.join(", ");
-        return Err(Failure::new(format!(
-            "the core imports {list}: it may take nothing from the world (L1)"
-        )));
+        return Err(Failure::new(format!("the core imports {list}: it may take nothing from its host (L1)")));
     }
     println!("imports nothing");
     Ok(Outcome::Passed)

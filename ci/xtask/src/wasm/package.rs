@@ -15,6 +15,20 @@ const MODULE: &str = "orrerydb_wasm_bg.wasm";
 
 /// Builds it, as it is shipped also makes it small and holds its size; the folder, or what is missing.
 pub fn build(how: Build) -> Result<Result<PathBuf, String>, Failure> {
+    let built = assemble(how)?;
+    if let (Build::Shipped, Ok(package)) = (how, &built) {
+        check_size(package)?;
+    }
+    Ok(built)
+}
+
+/// Builds the shipped package into `folder`, for `npm install` from a git URL. Its size is not held: the user's compiler may differ.
+pub fn install_into(folder: &str) -> Result<Outcome, Failure> {
+    let package = assemble(Build::Shipped)?.map_err(Failure::new)?;
+    copy_files(&package.to_string_lossy(), Path::new(folder)).map(|()| Outcome::Passed)
+}
+
+fn assemble(how: Build) -> Result<Result<PathBuf, String>, Failure> {
     let toolchain = match find_toolchain()? {
         Ok(toolchain) => toolchain,
         Err(missing) => return Ok(Err(missing)),
@@ -33,9 +47,7 @@ pub fn build(how: Build) -> Result<Result<PathBuf, String>, Failure> {
         copy(Path::new(from), &package.join(to))?;
     }
     if how == Build::Shipped {
-        let bound = package.join(MODULE);
-        make_small(&bound)?;
-        check_size(&package)?;
+        make_small(&package.join(MODULE))?;
     }
     Ok(Ok(package))
 }

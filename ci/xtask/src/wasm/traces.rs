@@ -3,7 +3,7 @@
 use super::{Build, compile, find_toolchain};
 use crate::command::{Failure, Outcome, cargo, program, repository_root};
 
-/// Seeds that are compared: both doors, and a crash or two in each.
+/// Seeds that are compared: both workloads, and a crash or two in each.
 const SEED_COUNT: &str = "12";
 
 /// Runs them in Node and natively.

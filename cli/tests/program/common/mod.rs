@@ -1,4 +1,4 @@
-//! What the tests of the binary share: running it, and where the data lie.
+//! What the tests of the binary share: running it, and where the data are.
 
 #![allow(dead_code, reason = "each test uses its part")]
 

@@ -7,7 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 /// A test that waits for longer hangs.
-const PATIENCE: Option<Duration> = Some(Duration::from_secs(120));
+const TIMEOUT: Option<Duration> = Some(Duration::from_secs(120));
 
 trait Stream: Read + Write {}
 impl<T: Read + Write> Stream for T {}
@@ -24,13 +24,13 @@ pub struct Client {
 impl Client {
     pub fn local(server: &Server) -> Client {
         let stream = UnixStream::connect(server.socket()).expect("the socket");
-        stream.set_read_timeout(PATIENCE).expect("a timeout");
+        stream.set_read_timeout(TIMEOUT).expect("a timeout");
         Client::over(Box::new(stream))
     }
 
     pub fn remote(server: &Server) -> Client {
         let stream = TcpStream::connect(format!("127.0.0.1:{}", server.told("-p"))).expect("the port");
-        stream.set_read_timeout(PATIENCE).expect("a timeout");
+        stream.set_read_timeout(TIMEOUT).expect("a timeout");
         Client::over(Box::new(stream))
     }
 

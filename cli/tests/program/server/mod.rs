@@ -41,7 +41,7 @@ impl Server {
         (self.child, self.greeting) = spawn(&self.home);
     }
 
-    /// The word of the greeting behind this one.
+    /// The word of the greeting after this one.
     fn told(&self, before: &str) -> &str {
         self.greeting
             .split_whitespace()

@@ -5,10 +5,10 @@
 //! ```
 //! use orrery_base::disk::{DiskOp, DiskReply};
 //! use orrery_base::task::Task;
-//! use orrery_base::World;
+//! use orrery_base::SimHooks;
 //! use std::task::{Poll, Waker};
 //!
-//! let mut task = Task::new(World::quiet(), |cx| async move {
+//! let mut task = Task::new(SimHooks::quiet(), |cx| async move {
 //!     cx.disk(DiskOp::List).await.map(|_| 42).map_err(orrery_base::Error::from)
 //! });
 //! let answer = loop {
@@ -171,7 +171,7 @@ impl Cancel {
     }
 }
 
-/// What a computation of the core sees of the world: its disk, the time, its budget.
+/// What a computation of the core sees of its environment: its disk, the time, its budget.
 #[derive(Clone)]
 pub struct Cx(Arc<CxInner>);
 

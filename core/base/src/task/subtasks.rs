@@ -78,7 +78,7 @@ impl<T: Send + 'static> Part<T> {
     }
 }
 
-/// How a part stands behind its parent's look at it.
+/// The state of a part after its parent has looked at it.
 enum PartState {
     Done,
     /// For a reply, or for another thread.

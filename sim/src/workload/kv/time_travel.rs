@@ -1,4 +1,4 @@
-//! Transactions that read the past: at one time, or all versions of a period.
+//! Transactions that read old snapshots (time travel): at one time, or all versions of a period.
 
 use super::{Client, Shared, record_error};
 use crate::history::{Key, Outcome, Statement, TxnRecord};
@@ -10,8 +10,8 @@ use orrery_base::{Cx, Result, Timestamp, TreeId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Moments of a period that are looked at, at most.
-const MOMENT_COUNT_MAX: usize = 8;
+/// Times of a period that are looked at, at most.
+const TIMESTAMP_COUNT_MAX: usize = 8;
 
 /// Reads at a time between the epoch's beginning and now.
 pub(super) async fn run(cx: Cx, shared: Arc<Shared>, session: u64, number: u64, mut rng: Rng) {
@@ -45,7 +45,7 @@ pub(super) async fn run(cx: Cx, shared: Arc<Shared>, session: u64, number: u64, 
 }
 
 impl Client {
-    /// Reads all versions of a tree's rows from some time on. What they say of a moment is a read at that moment: those at which something
+    /// Reads all versions of a tree's rows from some time on. What they say of a timestamp counts as a read at it: those at which something
     /// began or ended are noted as such, so a version that is missing, or has wrong ends, is found there.
     async fn read_versions(&mut self, tree: TreeId, earliest: Timestamp, to: Timestamp) -> Result<()> {
         let from = Timestamp(self.rng.range(earliest.0.min(to.0)..to.0 + 1));
@@ -65,12 +65,12 @@ impl Client {
             self.fail(format!("versions of {tree} out of order"));
         }
         let ends = versions.iter().flat_map(|it| [it.since, it.until]);
-        let mut moments: BTreeSet<Timestamp> = ends.filter(|at| (from..=to).contains(at)).collect();
-        moments.extend([from, to]);
-        let moments: Vec<Timestamp> = moments.into_iter().collect();
+        let mut instants: BTreeSet<Timestamp> = ends.filter(|at| (from..=to).contains(at)).collect();
+        instants.extend([from, to]);
+        let instants: Vec<Timestamp> = instants.into_iter().collect();
         let (own, session) = (self.record, lock(&self.shared.log).history.txns[self.record].session);
-        for _ in 0..moments.len().min(MOMENT_COUNT_MAX) {
-            let at = *self.rng.pick(&moments);
+        for _ in 0..instants.len().min(TIMESTAMP_COUNT_MAX) {
+            let at = *self.rng.pick(&instants);
             let is_current = |it: &&RowVersion| it.since <= at && at < it.until;
             let found = versions.iter().filter(is_current).map(|it| (it.key.clone(), it.value.clone()));
             let found = found.collect();

@@ -1,4 +1,4 @@
-//! The shop's rows. A city lies in one country; brand and price follow the category; an order goes to its customer's
+//! The shop's rows. A city is in one country; brand and price follow the category; an order goes to its customer's
 //! country and is larger for a higher tier; each country has favourite products; stars follow the product.
 
 use crate::data::{Data, Size, Table};

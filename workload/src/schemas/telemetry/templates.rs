@@ -152,5 +152,5 @@ fn series(client: &mut Client) -> Vec<Value> {
 /// As many readings go as have come, but none that is younger than the history is long.
 fn expiry(client: &mut Client) -> Vec<Value> {
     let first_kept = client.last_id(&READINGS) - client.data.count(&READINGS) + 1;
-    values![Value::Timestamp(client.data.time(&READINGS, first_kept).min(client.moment - HISTORY))]
+    values![Value::Timestamp(client.data.time(&READINGS, first_kept).min(client.sent_at - HISTORY))]
 }
