@@ -298,6 +298,7 @@ impl Run {
                 }
                 Step::Progress => self.maybe_drop_one(crew, shared),
             }
+            shared.store.verify();
             if self.sim.disk.counts.sync_error_count > failed_syncs {
                 lock(&shared.legal).sync_failed = true;
             }

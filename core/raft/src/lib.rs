@@ -1,11 +1,15 @@
-//! Raft (Ongaro, "Consensus: Bridging Theory and Practice", 2014) as a pure state machine, with the message model of etcd's library,
-//! whose traces it is held against.
+//! Raft consensus as a pure state machine: leader election with pre-vote, log replication, membership changes
+//! by joint consensus, leadership transfer, snapshots, and linearizable reads by read index or leader lease.
 //!
-//! A [`Node`] is given messages, ticks and proposals. What follows from them comes out as a [`Ready`]: messages to send, one write for
-//! the disk with the answers that wait for it, entries to apply, reads to answer. Writing and applying take as long as they take; the node
-//! is told when they are done.
+//! Section numbers (§) in this crate refer to Ongaro's dissertation, "Consensus: Bridging Theory and
+//! Practice" (2014). The messages follow etcd's Raft library, and the tests replay that library's traces.
 //!
-//! It keeps a description of each entry since the last compaction. What an entry carries is its owner's ([`Payload`]), and may lie on a disk.
+//! The owner feeds a [`Node`] with messages, ticks and proposals. The node does no I/O. It returns its work
+//! as a [`Ready`]: messages to send, one disk write with the replies that must wait for it, entries to apply,
+//! and reads to answer. The owner writes and applies asynchronously and reports when it is done.
+//!
+//! The node holds a small record of each entry since the last log compaction. The entry's data belongs to the
+//! owner ([`Payload`]), which may keep it on disk.
 
 mod log;
 mod membership;

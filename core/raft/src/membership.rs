@@ -1,6 +1,8 @@
-//! Who votes and who only listens, and how that changes.
+//! Cluster membership: voters, learners (non-voting members, §4.2.1), and the changes between configurations,
+//! either one voter at a time (§4.1) or by joint consensus (§4.3).
 //!
-//! Invariants: a learner is no voter, old or new; who will be a learner is an outgoing voter until then; there is a voter, once there was one.
+//! [`Membership::is_well_formed`] states the invariants. A configuration that has a voter never loses its
+//! last one.
 
 use crate::message::NodeId;
 use orrery_base::stored;
@@ -11,33 +13,33 @@ use std::fmt;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
     pub voters: BTreeSet<NodeId>,
-    /// The voters before a change, while it is under way: the configuration is *joint* then.
+    /// The voters of the old configuration during joint consensus; empty otherwise.
     pub outgoing: BTreeSet<NodeId>,
     pub learners: BTreeSet<NodeId>,
-    /// Outgoing voters that will be learners.
+    /// Outgoing voters that become learners when the joint configuration ends.
     pub next_learners: BTreeSet<NodeId>,
-    /// The leader ends the joint configuration by itself.
-    pub leaves_by_itself: bool,
+    /// The leader proposes the end of the joint configuration without being asked.
+    pub auto_leave: bool,
 }
-stored!(Membership { voters, outgoing, learners, next_learners, leaves_by_itself });
+stored!(Membership { voters, outgoing, learners, next_learners, auto_leave });
 
 /// A step from one configuration to the next.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
     pub transition: Transition,
-    /// Carried out in order.
+    /// The actions are applied in order.
     pub actions: Vec<(Action, NodeId)>,
 }
 stored!(Change { transition, actions });
 
-/// How the old voters hand over.
+/// How the group gets from the old voters to the new ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Transition {
-    /// At once; one voter may come or go.
+    /// In one step, which may add or remove at most one voter (§4.1).
     Direct,
-    /// By a joint configuration that the leader leaves by itself.
+    /// Through a joint configuration, which the leader leaves automatically (§4.3).
     Joint,
-    /// Into a joint configuration that stays until [`Transition::Leave`].
+    /// Into a joint configuration, which lasts until a [`Transition::Leave`] is applied.
     EnterJoint,
     Leave,
 }
@@ -50,13 +52,14 @@ stored!(
     }
 );
 
-/// What becomes of one node.
+/// What a change does to one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     AddVoter,
     AddLearner,
     Remove,
-    /// Nothing here: the entry's payload says something new of it.
+    /// Leaves the configuration as it is. The entry's payload carries news about the node, such as its
+    /// address.
     Update,
 }
 stored!(
@@ -68,7 +71,7 @@ stored!(
     }
 );
 
-/// Why a change does not fit a configuration.
+/// Why a change cannot be applied to a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChangeError {
     AlreadyJoint,
@@ -76,7 +79,7 @@ pub enum ChangeError {
     NotJoint,
     JointWithoutVoters,
     NoVoterLeft,
-    /// Majorities before and after might not meet.
+    /// A direct change of several voters is unsafe: an old and a new majority might not overlap (§4.1).
     TooManyAtOnce,
 }
 
@@ -86,7 +89,7 @@ impl Change {
 }
 
 impl Membership {
-    /// A group of these voters.
+    /// Creates a configuration with these voters and no learners.
     pub fn of(voters: impl IntoIterator<Item = NodeId>) -> Membership {
         Membership { voters: voters.into_iter().collect(), ..Membership::default() }
     }
@@ -95,7 +98,7 @@ impl Membership {
         !self.outgoing.is_empty()
     }
 
-    /// Whether its vote counts, among the new voters or the old.
+    /// Whether the node votes, in the new or in the outgoing configuration.
     pub fn is_voter(&self, id: NodeId) -> bool {
         self.voters.contains(&id) || self.outgoing.contains(&id)
     }
@@ -104,19 +107,27 @@ impl Membership {
         self.is_voter(id) || self.learners.contains(&id)
     }
 
-    /// Voters and learners, in order.
+    /// Returns all voters and learners.
     pub fn all(&self) -> BTreeSet<NodeId> {
         self.voters.iter().chain(&self.outgoing).chain(&self.learners).copied().collect()
     }
 
-    /// The configuration after a change.
+    /// Whether the sets are consistent: no learner votes, and only outgoing voters wait to become learners.
+    pub fn is_well_formed(&self) -> bool {
+        self.learners.iter().all(|id| !self.is_voter(*id))
+            && self.next_learners.is_subset(&self.outgoing)
+            && self.next_learners.is_disjoint(&self.voters)
+            && (self.is_joint() || !self.auto_leave)
+    }
+
+    /// Returns the configuration that results from a change.
     pub fn changed(&self, change: &Change) -> Result<Membership, ChangeError> {
         let mut next = self.clone();
         match (change.transition, self.is_joint()) {
             (Transition::Leave, false) => return Err(ChangeError::NotJoint),
             (Transition::Leave, true) => {
                 next.learners.append(&mut next.next_learners);
-                return Ok(Membership { outgoing: BTreeSet::new(), leaves_by_itself: false, ..next });
+                return Ok(Membership { outgoing: BTreeSet::new(), auto_leave: false, ..next });
             }
             (Transition::Direct, true) => return Err(ChangeError::DirectWhileJoint),
             (Transition::Direct, false) => {}
@@ -124,20 +135,22 @@ impl Membership {
             _ if self.voters.is_empty() => return Err(ChangeError::JointWithoutVoters),
             (transition, _) => {
                 next.outgoing = self.voters.clone();
-                next.leaves_by_itself = transition == Transition::Joint;
+                next.auto_leave = transition == Transition::Joint;
             }
         }
-        change.actions.iter().for_each(|&(action, id)| next.carry_out(action, id));
+        change.actions.iter().for_each(|&(action, id)| next.apply_action(action, id));
         if next.voters.is_empty() {
             Err(ChangeError::NoVoterLeft)
         } else if !next.is_joint() && next.voters.symmetric_difference(&self.voters).count() > 1 {
             Err(ChangeError::TooManyAtOnce)
         } else {
+            // The old configuration may come from a damaged file, so it is not assumed to be well formed.
+            debug_assert!(next.is_well_formed() || !self.is_well_formed(), "{change:?} breaks {self:?}");
             Ok(next)
         }
     }
 
-    fn carry_out(&mut self, action: Action, id: NodeId) {
+    fn apply_action(&mut self, action: Action, id: NodeId) {
         if action == Action::Update {
             return;
         }

@@ -1,22 +1,23 @@
-//! What nodes keep and say to each other, and its bytes.
+//! Log entries, persistent state and the messages between nodes, with their encodings.
 
 use crate::membership::{Change, Membership};
 use orrery_base::stored;
 
-/// A member of a group. One that has lost what it had written comes back under another.
+/// Identifies a member of a group. A node that has lost its disk must rejoin under a new id (§3.8).
 pub type NodeId = u64;
-/// The time of one election and its leader.
+/// A Raft term: one election and the tenure of its leader, if it has one (§3.3).
 pub type Term = u64;
-/// A place in the log, from 1.
+/// A position in the log. The first entry has index 1.
 pub type Index = u64;
 
-/// What an entry carries. The default is nothing: a new leader's first entry.
+/// The data of an entry. The default value is the no-op that a new leader appends.
 pub trait Payload: Clone + Default {
-    /// What it counts for in messages and in what is applied at once.
+    /// The size that counts against the limits on messages and on entries being applied.
     fn byte_count(&self) -> u64;
 }
 
-/// Names an entry and the whole log before it. Of two logs, that with the greater last one is the more up to date.
+/// Identifies an entry and, by the Log Matching Property (§3.5), the whole log before it. The derived order
+/// compares the term first and then the index, which is Raft's "up-to-date" order of logs (§3.6.1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct EntryId {
     pub term: Term,
@@ -28,7 +29,7 @@ stored!(EntryId { term, index });
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry<P> {
     pub id: EntryId,
-    /// It takes effect when it is applied: see [`crate::Node::apply_change`].
+    /// A membership change. It takes effect when the entry is applied: see [`crate::Node::apply_change`].
     pub change: Option<Change>,
     pub payload: P,
 }
@@ -41,13 +42,14 @@ impl<P: Payload> Entry<P> {
 }
 
 impl<P> Entry<P> {
-    /// The same, carrying something else.
+    /// Returns a copy of the entry with another payload.
     pub fn with<Q>(&self, payload: Q) -> Entry<Q> {
         Entry { id: self.id, change: self.change.clone(), payload }
     }
 }
 
-/// What must outlive a crash beside the log. The commit index may lag, but for that of the write that brought the last entries.
+/// The state that must survive a crash, apart from the log (§3.8). The stored commit index may lag, except in
+/// the write that stores the last entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HardState {
     pub term: Term,
@@ -56,7 +58,7 @@ pub struct HardState {
 }
 stored!(HardState { term, vote, commit });
 
-/// Stands for a state machine that has applied the log up to an entry. Its owner ships the contents.
+/// Describes a state machine that has applied the log up to `last` (§5.1). The owner transfers the contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Snapshot {
     pub last: EntryId,
@@ -64,21 +66,23 @@ pub struct Snapshot {
 }
 stored!(Snapshot { last, membership });
 
-/// Messages may be lost, doubled, delayed and reordered.
+/// A message between two nodes. The network may lose, duplicate, delay and reorder messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Message<P> {
     pub from: NodeId,
     pub to: NodeId,
-    /// The sender's; of pre-votes that are asked for or granted, the term to come; 0 for what is passed on to a leader.
+    /// The sender's term. A pre-vote request or grant carries the term of the coming election, and a request
+    /// that is forwarded to the leader carries 0.
     pub term: Term,
     pub body: Body<P>,
 }
 stored!(Message<P> { from, to, term, body });
 
-/// See [`Message`].
+/// The contents of a [`Message`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Body<P> {
-    /// Would you vote for me? Nobody's term changes by it. Question and answer name the last entry that the sender knows to be committed.
+    /// Asks whether the receiver would grant its vote, without changing any node's term (§9.6). Request and
+    /// reply both name the last entry that their sender knows to be committed.
     PreVote {
         last: EntryId,
         committed: EntryId,
@@ -87,7 +91,8 @@ pub enum Body<P> {
         is_granted: bool,
         committed: EntryId,
     },
-    /// `is_transfer`: the leader has asked for this election, so that it is alive is no reason to refuse.
+    /// RequestVote (§3.4). `is_transfer` says that the leader asked for this election, so a live leader is no
+    /// reason to refuse (§4.2.3).
     Vote {
         last: EntryId,
         is_transfer: bool,
@@ -95,21 +100,23 @@ pub enum Body<P> {
     VoteReply {
         is_granted: bool,
     },
+    /// AppendEntries (§3.5).
     Append {
         previous: EntryId,
         entries: Vec<Entry<P>>,
         commit: Index,
     },
-    /// The log is the leader's up to there, durably.
+    /// The sender's log matches the leader's up to `index` and is durable that far.
     Appended {
         index: Index,
     },
-    /// The entry at `index` is not the leader's, and none behind `hint` can be.
+    /// The sender does not have the leader's entry at `index`, and no entry after `hint` can match.
     Rejected {
         index: Index,
         hint: EntryId,
     },
-    /// Rounds count up in a term. An answer says that the sender still led when the round began.
+    /// Heartbeats are numbered by round within a term. A reply confirms that the leader still led when the
+    /// round began (§6.4).
     Heartbeat {
         commit: Index,
         round: u64,
@@ -117,21 +124,22 @@ pub enum Body<P> {
     HeartbeatReply {
         round: u64,
     },
+    /// InstallSnapshot (§5.1).
     Snapshot {
         snapshot: Snapshot,
     },
-    /// Campaign at once.
+    /// Tells the target of a leadership transfer to start an election at once (§3.10).
     TimeoutNow,
-    /// To the leader: hand over.
+    /// Asks the leader to transfer its leadership.
     Transfer {
         to: NodeId,
     },
-    /// To the leader: append this.
+    /// Asks the leader to append an entry.
     Propose {
         change: Option<Change>,
         payload: P,
     },
-    /// To the leader: what must be applied for a read to see all that is committed?
+    /// Asks the leader which index must be applied before a linearizable read (§6.4).
     ReadIndex {
         id: u64,
     },
@@ -159,7 +167,7 @@ stored!(enum Body<P> {
 });
 
 impl<P> Body<P> {
-    /// Whether it promises something that must be on the sender's disk first.
+    /// Whether the message makes a promise that must be on the sender's disk before it is sent (RAFT1).
     pub(crate) fn waits_for_disk(&self) -> bool {
         use Body::*;
         matches!(self, PreVoteReply { .. } | VoteReply { .. } | Appended { .. } | Rejected { .. })
@@ -170,13 +178,13 @@ impl<P> Body<P> {
     }
 
     /// Whether only a leader sends it.
-    pub(crate) fn is_of_leader(&self) -> bool {
+    pub(crate) fn is_from_leader(&self) -> bool {
         matches!(self, Body::Append { .. } | Body::Heartbeat { .. } | Body::Snapshot { .. })
     }
 }
 
 impl<P> Message<P> {
-    /// The same, with other payloads.
+    /// Converts the payloads of the message.
     pub fn map<Q>(self, mut of: impl FnMut(P) -> Q) -> Message<Q> {
         use Body::*;
         let body = match self.body {

@@ -1,10 +1,12 @@
-//! The arithmetic of majorities. In a joint configuration a decision needs one of the old voters and one of the new.
+//! Quorum arithmetic. Under joint consensus a decision needs a majority of the old voters and a majority of
+//! the new ones (§4.3).
 
 use crate::membership::Membership;
 use crate::message::NodeId;
 use std::collections::BTreeSet;
 
-/// How a vote stands. The order is that in which two majorities combine: the lesser holds.
+/// The state of a vote. The variants are ordered so that the result of a joint vote is the minimum of its two
+/// halves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Tally {
     Lost,
@@ -13,19 +15,20 @@ pub enum Tally {
 }
 
 impl Membership {
-    /// The greatest number that a quorum has reached: an index, or a round. Without voters, the greatest there is.
+    /// Returns the highest value (a log index or a heartbeat round) that a quorum has reached, or `u64::MAX`
+    /// if there are no voters.
     pub fn reached(&self, of: impl Fn(NodeId) -> u64) -> u64 {
         reached(&self.voters, &of).min(reached(&self.outgoing, &of))
     }
 
-    /// `vote` gives `None` for who has not answered.
+    /// Counts votes. `vote` returns `None` for a node that has not replied.
     pub fn tally(&self, vote: impl Fn(NodeId) -> Option<bool>) -> Tally {
         tally(&self.voters, &vote).min(tally(&self.outgoing, &vote))
     }
 }
 
 fn reached(voters: &BTreeSet<NodeId>, of: &impl Fn(NodeId) -> u64) -> u64 {
-    // The greatest number that a majority has or exceeds; voters are few.
+    // Quadratic, which is faster than sorting for a handful of voters and needs no allocation.
     let has_majority =
         |number: &u64| voters.iter().filter(|id| of(**id) >= *number).count() > voters.len() / 2;
     voters.iter().map(|id| of(*id)).filter(has_majority).max().unwrap_or(u64::MAX)

@@ -1,8 +1,9 @@
-//! Checkpoints, the clean close, and the housekeeping task that runs them.
+//! Checkpoints, the clean shutdown, and the background task that runs them.
 //!
-//! A checkpoint freezes the active memtable, merges all frozen layers into the trees, publishes a view without them,
-//! and frees the log past the *older* superblock generation. Readers keep the view they have; writers go on in the new
-//! memtable. Whatever fails leaves the layers where they are (I6).
+//! A checkpoint freezes the active memtable, merges all frozen layers into the copy-on-write trees, publishes
+//! a view without those layers, and recycles the WAL before the position of the *older* superblock. Readers
+//! keep their view, and writers continue in the new memtable. A checkpoint that fails leaves the layers in
+//! place (I6).
 
 use crate::commit::queue::LogState;
 use crate::full_disk::Growth;
@@ -10,7 +11,7 @@ use crate::mem::merge::{AdoptedRun, MergedRun};
 use crate::mem::view::{Layer, View};
 use crate::observe::{CheckpointReason, CheckpointRecord};
 use crate::options::Durability;
-use crate::pages::{Beside, CheckpointReport, LogPosition, RunCursor, StoreState};
+use crate::pages::{CheckpointExtras, CheckpointReport, LogPosition, RunCursor, StoreState};
 use crate::recovery::remove_segments;
 use crate::replica::Replica;
 use crate::store::Store;
@@ -61,12 +62,13 @@ impl Store {
         })
     }
 
-    /// A checkpoint inside the gate.
+    /// Runs a checkpoint. The caller holds `checkpointing`.
     pub(crate) async fn checkpoint_alone(
         self: &Arc<Self>,
         cx: &Cx,
         reason: CheckpointReason,
     ) -> Result<CheckpointReport> {
+        assert!(self.checkpointing.is_taken(), "one checkpoint runs at a time");
         lock(&self.sequencer).check_poison()?;
         self.refuse_if_read_only()?;
         let begun = cx.now();
@@ -134,7 +136,12 @@ impl Store {
             Some((position, group)) => (position, Some(group)),
             None => (log_position, None),
         };
+        assert!(
+            log_position.batch_no <= installed.batch_no,
+            "recovery replays every batch that the trees lack"
+        );
         assert!(published <= sequencer.last_timestamp, "nothing is published that was not sequenced");
+        assert!(first_chunk.is_none() || group.is_none(), "a node's chunks are tracked by its replica");
         let state = StoreState {
             log_position,
             commit_timestamp: published,
@@ -147,7 +154,7 @@ impl Store {
         (layers, state)
     }
 
-    /// The annex is worth no commit: where there is no room for it, or its old pages are damaged, the checkpoint goes without.
+    /// The checkpoint metadata must not fail a checkpoint: if there is no space for it, or its old pages are damaged, the checkpoint goes without.
     async fn merge_with_metadata(
         &self,
         cx: &Cx,
@@ -166,7 +173,7 @@ impl Store {
                     return result;
                 }
                 Err(SqlState::DISK_FULL | SqlState::DATA_CORRUPTED) if !self.is_poisoned() => {
-                    probe!(self.hooks, "checkpoint: tried again without the annex");
+                    probe!(self.hooks, "checkpoint: tried again without its metadata");
                 }
                 Err(_) => return result,
             }
@@ -181,6 +188,10 @@ impl Store {
         checkpoint_metadata: Option<(TreeId, &[u8])>,
         state: StoreState,
     ) -> Result<CheckpointReport> {
+        debug_assert!(
+            !layers.iter().any(|it| Arc::ptr_eq(it, &self.views.current().0.layers[0])),
+            "only frozen layers are merged"
+        );
         let mut plan = self.history_plan(cx.now(), state.commit_timestamp);
         let mut run: Box<dyn RunCursor> = match layers {
             [layer] if let Layer::Run { writes, timestamp } = &**layer => {
@@ -199,8 +210,9 @@ impl Store {
         let skip_sync = injected_bug!(self.hooks, CheckpointWithoutLogSync);
         let before_superblock: BoxFuture<'_, Result<()>> =
             Box::pin(async move { if skip_sync { Ok(()) } else { self.sync_log(cx, batch_no).await } });
-        let beside = Beside { dropped_trees: &dropped, history: &plan, checkpoint_metadata, damage: None };
-        let report = self.pages.checkpoint(cx, &mut *run, beside, state, before_superblock).await?;
+        let extras =
+            CheckpointExtras { dropped_trees: &dropped, history: &plan, checkpoint_metadata, damage: None };
+        let report = self.pages.checkpoint(cx, &mut *run, extras, state, before_superblock).await?;
         self.show_merged(layers);
         Ok(report)
     }
@@ -210,6 +222,7 @@ impl Store {
         let _installing = lock(&self.install);
         let tree = self.pages.current();
         self.views.replace(|view| {
+            assert!(tree.sequence() >= view.tree.sequence(), "a view never goes back to older trees");
             let is_merged = |layer: &Arc<Layer>| layers.iter().any(|it| Arc::ptr_eq(it, layer));
             View { layers: view.layers.iter().filter(|it| !is_merged(it)).cloned().collect(), tree }
         });
@@ -224,6 +237,7 @@ impl Store {
         };
         let mut sequencer = lock(&self.sequencer);
         let Some(log) = &mut sequencer.log else { return Vec::new() };
+        assert!(free_before <= log.end.batch_no, "no superblock points past the end of the log");
         let of_group = |it: &Replica| it.free_before(free_before, log.space.used_bytes(), is_disk_full);
         log.space.free_before(self.replica.get().map_or(free_before, of_group), log.synced_through)
     }
@@ -268,12 +282,14 @@ impl Store {
         let mut sequencer = lock(&self.sequencer);
         sequencer.installed = state.log_position;
         let log = sequencer.log.as_mut().expect("the log stays");
+        assert!(log.unsynced.is_empty(), "nothing is logged before the superblock declares a log");
+        assert_eq!(log.end.batch_no, state.log_position.batch_no, "the superblock points to the first batch");
         log.end = state.log_position;
         log.is_superblock_clean = false;
         Ok(())
     }
 
-    /// Closes: nothing is accepted any more; what is in flight lands; the memtable is folded into the trees and the log goes, so that a
+    /// Closes: nothing is accepted any more; what is in flight completes; the memtable is folded into the trees and the log goes, so that a
     /// plain database is one file, about as long as what is in it; on a full disk the log stays. (Folding costs what the next opening would
     /// take to replay the log.) Of a database in memory what is not small is forgotten: who wants its file asks for a checkpoint
     /// before. Errors: as [`Store::checkpoint`]; the database is then as after a crash, with nothing lost.
@@ -297,8 +313,8 @@ impl Store {
             // Without a log nobody knows whether the file has everything.
             let is_log_needed = lock(&self.sequencer).log.as_ref().is_none_or(is_needed);
             // A close that was cut off may have left one generation clean, and the other not or damaged.
-            let is_behind = is_log_needed || !self.is_clean_throughout();
-            if is_behind {
+            let is_lagging = is_log_needed || !self.is_clean_throughout();
+            if is_lagging {
                 let _guard = self.checkpointing.enter().await;
                 match self.checkpoint_alone(cx, CheckpointReason::Close).await {
                     Ok(_) => self.seal_clean(cx).await?,
@@ -311,9 +327,9 @@ impl Store {
             }
             let files = lock(&self.sequencer).log.as_mut().map_or(Vec::new(), |log| log.space.take_all());
             remove_segments(cx, files).await?;
-            if is_behind {
+            if is_lagging {
                 self.compact(cx).await?;
-                // Only what a checkpoint was kept ready for; nothing lies there.
+                // Only what a checkpoint was kept ready for; nothing is there.
                 self.pages.give_tail_back(cx).await?;
             }
             Ok(())
@@ -348,6 +364,7 @@ impl Store {
 
     /// Refuses new commits and waits for those in flight.
     async fn drain(&self, cx: &Cx) -> Result<()> {
+        assert!(self.is_closed.load(Ordering::Acquire), "the queue drains only once it refuses new commits");
         let end = {
             let sequencer = lock(&self.sequencer);
             sequencer.check_poison()?;
@@ -356,21 +373,21 @@ impl Store {
         loop {
             let is_idle = {
                 let sequencer = lock(&self.sequencer);
-                sequencer.pending.is_empty() && sequencer.flight.is_none()
+                sequencer.pending.is_empty() && sequencer.in_flight.is_none()
             };
             if is_idle {
                 break;
             }
-            // A sync of everything formed so far; what is sequenced behind it comes with the next round.
+            // A sync of everything formed so far; what is sequenced after it comes with the next round.
             let end = {
                 let sequencer = lock(&self.sequencer);
-                let behind = u64::from(!sequencer.pending.is_empty());
-                sequencer.log.as_ref().map_or(0, |log| log.end.batch_no + behind)
+                let after = u64::from(!sequencer.pending.is_empty());
+                sequencer.log.as_ref().map_or(0, |log| log.end.batch_no + after)
             };
             self.sync_log(cx, end).await?;
         }
-        // What another thread saw land it may still be installing.
-        self.install_landed();
+        // Another thread may still be installing a batch that it saw complete.
+        self.install_written();
         self.sync_log(cx, end).await
     }
 
@@ -384,12 +401,12 @@ impl Store {
                 let mut sequencer = lock(&self.sequencer);
                 sequencer.check_poison()?;
                 sequencer.last_timestamp = sequencer.last_timestamp.max(at);
-                let behind = u64::from(!sequencer.pending.is_empty());
-                let end = sequencer.log.as_ref().map_or(0, |log| log.end.batch_no + behind);
+                let after = u64::from(!sequencer.pending.is_empty());
+                let end = sequencer.log.as_ref().map_or(0, |log| log.end.batch_no + after);
                 sequencer.has_commit_up_to(at).then_some(end)
             };
             // Who takes commits off the queue installs them under this lock.
-            self.install_landed();
+            self.install_written();
             let Some(end) = end else { return Ok(()) };
             probe!(self.hooks, "history: a commit on its way is waited for");
             // What is pending may be more than one batch: what this round leaves comes with the next.
@@ -426,8 +443,9 @@ impl Store {
 
     /// Both generations say that the log is not needed, whichever is found. The last checkpoint has done it if it could.
     async fn seal_clean(&self, cx: &Cx) -> Result<()> {
-        let is_behind = self.views.published() > self.pages.current().state().commit_timestamp;
-        let Some(state) = self.clean_state().filter(|_| !is_behind) else {
+        assert!(self.replica.get().is_none(), "a node's superblock never claims that there is no log");
+        let is_lagging = self.views.published() > self.pages.current().state().commit_timestamp;
+        let Some(state) = self.clean_state().filter(|_| !is_lagging) else {
             return Err(Error::internal("a commit arrived while the database was being closed"));
         };
         while !self.is_clean_throughout() {
@@ -439,10 +457,10 @@ impl Store {
 
     /// The store's own long-running task: the driver polls it beside the others. Checkpoints when one is due, syncs at
     /// the interval, makes the next log segment ready, and finishes batches whose owners are gone. Ends when the store
-    /// is closed. A failed chore is not an error here: whoever needs its effect meets the same failure.
+    /// is closed. A failed background task is not an error here: whoever needs its effect meets the same failure.
     pub fn housekeeping<'a>(self: &'a Arc<Self>, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            // When the interval's sync is due: other chores in between must not put it off.
+            // When the interval's sync is due: other background tasks in between must not put it off.
             let mut sync_due = None;
             loop {
                 let background_task = std::future::poll_fn(|context| {
@@ -471,7 +489,7 @@ impl Store {
                         }
                     }
                 }
-                // Housekeeping gives way between chores: a failing one must not spin.
+                // Yield between background tasks: a failing one must not spin.
                 cx.yield_now().await;
             }
         })

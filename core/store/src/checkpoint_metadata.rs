@@ -1,7 +1,8 @@
-//! The annex: bytes of the store's owner that ride along with checkpoints, in a tree of their own. They are in no log and no history, and
-//! cause no checkpoint: a crash takes them back to the last one, and a database that is only read stays as it is.
+//! Checkpoint metadata: bytes of the store's owner that each checkpoint stores in a tree of their own. They
+//! are not logged, have no history and never trigger a checkpoint. A crash resets them to the last
+//! checkpoint, and a database that is only read stays unchanged.
 //!
-//! In the tree, key n (u32, big-endian) has the n-th piece of [`PIECE_BYTES`].
+//! In the tree, key n (u32, big-endian) holds the n-th slice of [`PIECE_BYTES`].
 
 use crate::options::TxnOptions;
 use crate::pages::{RunCursor, RunEntry};
@@ -15,12 +16,12 @@ use std::sync::Arc;
 const PIECE_BYTES: usize = 1984;
 const _: () = assert!(PIECE_BYTES <= INLINE_VALUE_BYTES_MAX);
 
-/// Who has such bytes. One checkpoint at a time asks.
+/// The source of checkpoint metadata. Only one checkpoint calls it at a time.
 pub trait CheckpointMetadata: Send + Sync {
-    /// Where they lie.
+    /// The tree that stores the bytes.
     fn tree(&self) -> TreeId;
 
-    /// All of them; `None` if those last written will do.
+    /// Returns all the bytes, or `None` if the stored ones are still good.
     fn changed_bytes(&self) -> Option<Vec<u8>>;
 
     /// What [`CheckpointMetadata::changed_bytes`] gave last is durable.
@@ -33,7 +34,10 @@ impl Store {
     /// # Panics
     /// When there is one already.
     pub fn set_checkpoint_metadata(&self, checkpoint_metadata: Arc<dyn CheckpointMetadata>) {
-        assert!(self.checkpoint_metadata.set(checkpoint_metadata).is_ok(), "a store has one annex");
+        assert!(
+            self.checkpoint_metadata.set(checkpoint_metadata).is_ok(),
+            "a store has one source of checkpoint metadata"
+        );
     }
 
     /// What a checkpoint wrote last; nothing if none did. Suspends for pages. Errors: XX001, the disk's.
@@ -54,6 +58,7 @@ pub(crate) struct MetadataRun<'a> {
 
 impl<'a> MetadataRun<'a> {
     pub(crate) fn new(tree: TreeId, bytes: &'a [u8]) -> Self {
+        assert!(!crate::pages::is_history(tree), "{tree} belongs to the history");
         MetadataRun { tree, rest: bytes, key: [0; 4] }
     }
 }

@@ -1,15 +1,16 @@
-//! The full disk (I6): what is made sure before the log grows, and how room is made when it cannot.
+//! Handling a full disk (I6): what is reserved before the log grows, and how space is freed when it cannot
+//! grow.
 //!
-//! 1. Log is admitted only as far as the data file has room, allocated already, for the checkpoint that will fold it.
+//! 1. Log is admitted only as far as the data file has space, allocated already, for the checkpoint that will fold it.
 //!    So a full disk is met by a statement, before anything is sequenced, and never by the log's end.
 //! 2. A checkpoint that finds no places for all of its pages is merged in parts. After each part both generations are
 //!    put at one root, so that the pages which the part replaced are the places of the next one: what it takes beyond
 //!    that is only what the trees gain. The superblock keeps the old log position and commit timestamp until the last
 //!    part: after a crash everything is replayed over the trees that hold some of it already, which changes nothing.
 //! 3. A commit that only takes away may use the last of the log ([`crate::log::space`] keeps it). Its own checkpoint
-//!    gains nothing, so it needs no room beyond rule 2's.
+//!    gains nothing, so it needs no space beyond rule 2's.
 //!
-//! What it is not: room for a reader that pins old pages for long, nor for one long value whose extent finds no place in
+//! What it is not: space for a reader that pins old pages for long, nor for one long value whose extent finds no place in
 //! one piece; then a checkpoint can still meet a full disk, and is dropped whole.
 
 use crate::checkpoint::{RETRY_MICROS, not_before};
@@ -20,7 +21,7 @@ use crate::mem::view::Layer;
 use crate::observe::CheckpointReason;
 use crate::pages::{CheckpointReport, HistoryPlan, PageStore, RunCursor, RunEntry, StoreState};
 use crate::recovery::remove_segments;
-use crate::replica::kept_for_a_part;
+use crate::replica::group_state_for_part;
 use crate::store::Store;
 use orrery_base::disk::{DiskErrorKind, DiskOp, FileId};
 use orrery_base::task::lock;
@@ -45,13 +46,13 @@ pub(crate) struct Growth {
     /// Writes that are in no layer yet and will be.
     pub unfolded: Footprint,
     /// The item takes away, so it may use what the log keeps.
-    pub makes_room: bool,
+    pub frees_space: bool,
 }
 
 impl Growth {
     /// For an item of so many bytes, with nothing special about it.
     pub fn of(bytes: u64) -> Growth {
-        Growth { bytes, is_bulk: false, unfolded: Footprint::default(), makes_room: false }
+        Growth { bytes, is_bulk: false, unfolded: Footprint::default(), frees_space: false }
     }
 }
 
@@ -71,12 +72,12 @@ impl RunCursor for PartOf<'_> {
         self.left -= 1;
     }
 
-    fn is_hungry(&self) -> bool {
-        self.run.is_hungry()
+    fn needs_io(&self) -> bool {
+        self.run.needs_io()
     }
 
-    fn feed<'a>(&'a mut self, store: &'a PageStore, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
-        self.run.feed(store, cx)
+    fn load<'a>(&'a mut self, store: &'a PageStore, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+        self.run.load(store, cx)
     }
 }
 
@@ -85,7 +86,7 @@ fn is_full<T>(result: &Result<T>) -> bool {
 }
 
 impl Store {
-    /// Makes sure that the log has room for an item, and the data file for its checkpoint, before anything is sequenced;
+    /// Makes sure that the log has space for an item, and the data file for its checkpoint, before anything is sequenced;
     /// on a full disk it folds first what is there. `true`: the item may take what is kept. Errors: 53100, 57P03, the disk's.
     pub(crate) fn grow_log<'a>(
         self: &'a Arc<Self>,
@@ -99,7 +100,7 @@ impl Store {
             if is_full(&grown) && self.may_take_kept(growth) {
                 return Ok(true);
             }
-            if is_full(&grown) && Box::pin(self.make_space(cx, growth.makes_room)).await? {
+            if is_full(&grown) && Box::pin(self.make_space(cx, growth.frees_space)).await? {
                 grown = self.grow_alone(cx, growth).await;
                 if is_full(&grown) {
                     // Folding gained too little: the next statements need not try it.
@@ -108,10 +109,10 @@ impl Store {
                         return Ok(true);
                     }
                 } else {
-                    probe!(self.hooks, "log: room was made on a full disk");
+                    probe!(self.hooks, "log: space was freed on a full disk");
                 }
             }
-            grown.inspect_err(|error| self.give_way_on_full_disk(error))?;
+            grown.inspect_err(|error| self.transfer_on_full_disk(error))?;
             self.declare_log(cx).await?;
             Ok(false)
         })
@@ -120,17 +121,18 @@ impl Store {
     /// Rule 3.
     fn may_take_kept(&self, growth: Growth) -> bool {
         let sequencer = lock(&self.sequencer);
-        let has_room = sequencer
+        let has_space = sequencer
             .log
             .as_ref()
-            .is_some_and(|log| !log.is_superblock_clean && log.space.has_room(growth.bytes, true));
-        if growth.makes_room && has_room {
+            .is_some_and(|log| !log.is_superblock_clean && log.space.has_space(growth.bytes, true));
+        if growth.frees_space && has_space {
             probe!(self.hooks, "log: what is kept for a full disk is used");
         }
-        growth.makes_room && has_room
+        growth.frees_space && has_space
     }
 
     async fn grow_alone(&self, cx: &Cx, growth: Growth) -> Result<()> {
+        assert!(self.growing.is_taken(), "one task grows the log at a time");
         // Whoever made the file may have died before its sync, and a log without its data file is taken for damage.
         if self.pages.is_as_created() {
             let _guard = self.checkpointing.enter().await;
@@ -147,20 +149,20 @@ impl Store {
         self.admit(cx, growth).await
     }
 
-    /// Rule 1: admits as much log as checkpoints have room for, the item and some more at least: a disk that is nearly
+    /// Rule 1: admits as much log as checkpoints have space for, the item and some more at least: a disk that is nearly
     /// full must not be asked for every commit. Errors: 53100, the disk's.
     async fn admit(&self, cx: &Cx, growth: Growth) -> Result<()> {
         let mut unfolded = growth.unfolded;
         unfolded += self.views.current().0.footprint();
-        let room = {
+        let space = {
             let sequencer = lock(&self.sequencer);
             unfolded += sequencer.uninstalled();
-            sequencer.log.as_ref().map_or(0, |log| log.space.room())
+            sequencer.log.as_ref().map_or(0, |log| log.space.space())
         };
         let page_bytes = unfolded.page_bytes(self.pages.page_unit_bytes() as u64);
-        let least = growth.bytes.max(ADMITTED_BYTES_MIN.min(room));
+        let least = growth.bytes.max(ADMITTED_BYTES_MIN.min(space));
         // Not far ahead of its use: the data file need not grow for it long before.
-        let step = (unfolded.bytes / 4).max(ADMITTED_BYTES_FIRST).min(room);
+        let step = (unfolded.bytes / 4).max(ADMITTED_BYTES_FIRST).min(space);
         for admitted in [step.max(least), least] {
             // What will be written is not known: values that just do not fit into leaves take four times their bytes.
             let reserved = self.pages.reserve(cx, page_bytes + 4 * admitted).await;
@@ -177,7 +179,7 @@ impl Store {
 
     /// After a checkpoint: gives back what of the data file neither it nor the log that is admitted needs. Errors: the disk's.
     pub(crate) async fn shrink(&self, cx: &Cx) -> Result<()> {
-        // Whoever makes room is inside, and needs it himself.
+        // A task that is growing the log needs that space itself.
         let Some(_guard) = self.growing.try_enter() else { return Ok(()) };
         let mut unfolded = self.views.current().0.footprint();
         let admitted = {
@@ -189,25 +191,25 @@ impl Store {
         self.pages.shrink(cx, page_bytes + 4 * admitted).await
     }
 
-    /// Makes sure that a piece of a write set of this size leaves the room that rule 1 promised. Errors: 53100, the disk's.
+    /// Makes sure that a piece of a write set of this size leaves the space that rule 1 promised. Errors: 53100, the disk's.
     pub(crate) async fn reserve_for_spill(&self, cx: &Cx, piece: Footprint) -> Result<()> {
         let mut unfolded = self.views.current().0.footprint();
         let admitted = {
             let sequencer = lock(&self.sequencer);
             unfolded += sequencer.uninstalled();
-            sequencer.log.as_ref().map_or(0, |log| log.space.room())
+            sequencer.log.as_ref().map_or(0, |log| log.space.space())
         };
         unfolded += piece;
         let page_bytes = unfolded.page_bytes(self.pages.page_unit_bytes() as u64);
         self.pages.reserve(cx, page_bytes + 4 * admitted.min(ADMITTED_BYTES_FIRST)).await
     }
 
-    /// The segment to be made; `None` when there is room, or an idle one was taken.
+    /// The segment to be made; `None` when there is space, or an idle one was taken.
     fn segment_to_allocate(&self, growth: Growth) -> Result<Option<Segment>> {
         let mut sequencer = lock(&self.sequencer);
         sequencer.check_poison()?;
         let log = sequencer.log.as_mut().ok_or_else(|| Error::internal("there is no log to grow"))?;
-        if log.space.has_room(growth.bytes, false) && !log.space.wants_ready() {
+        if log.space.has_space(growth.bytes, false) && !log.space.wants_ready() {
             return Ok(None);
         }
         let len = log.space.len_for(growth.bytes);
@@ -216,6 +218,8 @@ impl Store {
 
     /// Allocates a segment; on a nearly full disk just as much as is needed. Errors: 53100, the disk's.
     async fn allocate_segment(&self, cx: &Cx, mut segment: Segment, growth: Growth) -> Result<Segment> {
+        assert!(!self.options.read_only, "a read-only store creates no log");
+        assert!(segment.len >= growth.bytes, "a batch never spans segments");
         let (file, fill) = (FileId::Log(segment.file), !growth.is_bulk);
         let len_min = {
             let sequencer = lock(&self.sequencer);
@@ -272,8 +276,9 @@ impl Store {
         Ok(true)
     }
 
-    /// Puts the older generation at the newer one's root: what only it held is free. Inside the checkpoints' gate.
+    /// Puts the older generation at the newer one's root: what only it held is free. The caller holds `checkpointing`.
     async fn level_generations(&self, cx: &Cx) -> Result<()> {
+        assert!(self.checkpointing.is_taken(), "no checkpoint writes a superblock meanwhile");
         self.write_both_generations(cx, true).await
     }
 
@@ -293,15 +298,20 @@ impl Store {
         layers: &[Arc<Layer>],
         state: &StoreState,
     ) -> Result<CheckpointReport> {
+        assert!(
+            !self.replica.get().is_some_and(|it| it.has_unlogged_layers()),
+            "replay repairs a checkpoint that stops between two parts"
+        );
         probe!(self.hooks, "checkpoint: in parts on a full disk");
         let old = self.pages.newest_state();
+        assert!(old.commit_timestamp <= state.commit_timestamp, "a checkpoint never takes the trees back");
         let part_state = StoreState {
             log_position: old.log_position,
             commit_timestamp: old.commit_timestamp,
             group: old
                 .group
                 .zip(state.group.as_deref())
-                .map(|(old, new)| kept_for_a_part(&old, new))
+                .map(|(old, new)| group_state_for_part(&old, new))
                 .transpose()?,
             ..state.clone()
         };
@@ -350,8 +360,8 @@ impl Store {
             if index > 0 {
                 run.advance();
             }
-            if run.is_hungry() {
-                run.feed(&self.pages, cx).await?;
+            if run.needs_io() {
+                run.load(&self.pages, cx).await?;
             }
         }
         Ok(())
@@ -366,12 +376,12 @@ impl Store {
         batch_no: u64,
     ) -> Result<CheckpointReport> {
         let before_superblock: BoxFuture<'_, Result<()>> = Box::pin(self.sync_log(cx, batch_no));
-        let beside = crate::pages::Beside {
+        let extras = crate::pages::CheckpointExtras {
             dropped_trees: dropped,
             history: plan,
             checkpoint_metadata: None,
             damage: None,
         };
-        self.pages.checkpoint(cx, part, beside, state, before_superblock).await
+        self.pages.checkpoint(cx, part, extras, state, before_superblock).await
     }
 }

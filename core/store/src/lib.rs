@@ -1,11 +1,17 @@
-//! The transactional ordered key-value store: one data file of immutable pages under copy-on-write
-//! B+ trees, one log, a multi-version memtable between them, snapshots, locks, and the life of a commit.
+//! The transactional, ordered key-value store: copy-on-write B+ trees in one data file, a write-ahead log
+//! (WAL) with group commit, and a memtable between them.
 //!
-//! - [`Store`] opens, recovers, checkpoints, closes; [`Txn`] implements [`orrery_base::kv::Transaction`].
-//! - [`kv`] is a small typed key-value interface over them.
-//! - [`Member`] is a store as a node of a cluster (*preview*).
+//! Transactions use multi-version concurrency control (MVCC). They run at READ COMMITTED, under snapshot
+//! isolation, or under serializable snapshot isolation (SSI), with row and table locks. Replaced row versions
+//! are kept for time travel.
 //!
-//! It knows no SQL type, no name and no collation: trees are numbers, keys and values are bytes.
+//! - [`Store`] opens, recovers, checkpoints and closes a database. [`Txn`] implements
+//!   [`orrery_base::kv::Transaction`].
+//! - [`kv`] is a small typed key-value interface on top of them.
+//! - [`Member`] is a store as a node of a Raft cluster (*preview*), and [`Restorer`] does point-in-time
+//!   recovery from a node's archive.
+//!
+//! The store knows no SQL types, names or collations: trees are numbers, and keys and values are bytes.
 
 mod checkpoint;
 mod checkpoint_metadata;

@@ -1,5 +1,5 @@
-//! What a running store tells of itself: its checkpoints of late, its budgets of memory. Everything here is a value taken at one
-//! moment; nothing waits for it.
+//! Statistics of a running store: its recent checkpoints and its memory budgets. Each value is a snapshot,
+//! and reading it blocks nothing.
 
 use crate::lock::list::LockInfo;
 use crate::pages::{CheckpointReport, TreeShape, TreeStats};
@@ -26,13 +26,13 @@ pub enum CheckpointReason {
     Layer,
     /// The log reached its budget.
     Log,
-    /// Writers waited for room in memory.
-    Room,
+    /// Writers waited for space in memory.
+    Backpressure,
     /// The disk was full.
     Disk,
     /// The database was closed.
     Close,
-    /// A simulated world volunteered it.
+    /// The simulator triggered it early.
     Early,
 }
 
@@ -44,7 +44,7 @@ impl CheckpointReason {
             CheckpointReason::Memtable => "memtable",
             CheckpointReason::Layer => "layer",
             CheckpointReason::Log => "log",
-            CheckpointReason::Room => "room",
+            CheckpointReason::Backpressure => "room",
             CheckpointReason::Disk => "disk",
             CheckpointReason::Close => "close",
             CheckpointReason::Early => "early",
@@ -147,7 +147,7 @@ impl Store {
         ]
     }
 
-    /// Locks that are held and waited for, part by part from 0 on; `None` behind the last.
+    /// Locks that are held and waited for, part by part from 0 on; `None` after the last.
     pub fn locks(&self, part: u64) -> Option<Vec<LockInfo>> {
         self.locks.list(part)
     }

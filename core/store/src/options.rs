@@ -9,14 +9,15 @@ use orrery_base::prefetch::MemoryHint;
 /// When a commit answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
-    /// After its batch is synced (I1).
+    /// After the fsync of its batch (I1).
     Full,
-    /// After its batch is written; a sync follows within `ms`. A crash loses a suffix, never a hole.
+    /// After its batch is written; an fsync follows within `ms`. A crash loses the last commits, never one in
+    /// the middle.
     Interval {
         /// Milliseconds between syncs.
         ms: u32,
     },
-    /// After its batch is written; syncs happen at checkpoints only.
+    /// After its batch is written; only checkpoints fsync the log.
     None,
 }
 
@@ -40,7 +41,7 @@ pub struct StoreOptions {
     pub page_unit_bytes: usize,
     /// Bytes of pages kept in memory.
     pub pool_budget_bytes: u64,
-    /// Asks for huge pages, where the system has them: for memory in which pages of a database lie.
+    /// Asks for huge pages, where the system has them: for memory that holds pages of a database.
     pub huge_pages: Option<MemoryHint>,
     /// Bytes of the memtable at which a checkpoint is due; 0: min(memory / 8, max(16 MiB, data / 4)).
     pub memtable_budget_bytes: u64,
@@ -66,7 +67,7 @@ pub struct StoreOptions {
     pub seed: u64,
     /// Nothing is written, not even by recovery.
     pub read_only: bool,
-    /// How long replaced versions are kept, in microseconds, so that the past can be read; 0: not at all.
+    /// How long replaced row versions are kept for time travel, in microseconds; 0: not at all.
     pub history_micros: u64,
     /// Bytes of pages that they may take; 0: max(64 MiB, 20 % of the data file).
     pub history_bytes_max: u64,

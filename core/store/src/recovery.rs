@@ -1,14 +1,16 @@
-//! Opening a database that exists (I3): replay the log from the superblock's position, then go on behind it in a new
-//! segment with a fresh salt. What was found is never appended to.
+//! Crash recovery (I3): replays the WAL from the superblock's position, and then continues the log in a new
+//! segment with a fresh salt. Recovery never appends to a segment that it found.
 //!
-//! A commit that the trees hold already (its timestamp is not above the superblock's) is skipped: a position may lie
-//! before such commits, because the chunks of a later one begin there. Chunks without their commit are dead.
+//! A commit whose timestamp is not above the superblock's is already in the trees and is skipped. The
+//! position can precede such commits because the chunks of a later commit begin there. Chunks without a
+//! commit frame are ignored.
 //!
-//! The log of a cluster's node is read to its end before anything of it is believed ([`crate::replica`]).
+//! The log of a cluster node is read to its end before any of it is applied ([`crate::replica`]).
 //!
-//! What a process reads is not what the disk has: after a failed sync the system keeps the bytes, calls them written and forgets the
-//! failure. So whatever is read here and not known durable is written again before it is synced ([`Doubtful`]). The superblocks come first: a
-//! replayed commit that leaves memory goes to pages that are free by them, and may be in use by those on the disk.
+//! What a process reads may not be on the disk: after a failed fsync the kernel keeps the pages, marks them
+//! clean and forgets the error. So everything that recovery reads and cannot prove durable is written again
+//! before it is synced ([`Doubtful`]). The superblocks are written first, because a replayed commit may spill
+//! to pages that they call free and that the superblocks on disk still use.
 
 use crate::log::format::{ChunkHeader, CommitHeader, FrameKind, frames, round_up_to_sector};
 use crate::log::read::{LogEnd, ReadBatch, Replay, read_log};
@@ -16,7 +18,7 @@ use crate::log::rebuild::{Chunks, Rebuilt};
 use crate::mem::sealed::SealedWrites;
 use crate::options::StoreOptions;
 use crate::pages::{PageStore, StoreState};
-use crate::replica::FoundLog;
+use crate::replica::RecoveredLog;
 use crate::store::{Store, page_options};
 use orrery_base::disk::{DiskOp, FileId};
 use orrery_base::task::lock;
@@ -55,7 +57,7 @@ impl Store {
         state: &StoreState,
     ) -> Result<Arc<Store>> {
         check_time(state.commit_timestamp.max(state.clock_bound))?;
-        let group = FoundLog::behind(state, &mut options)?;
+        let group = RecoveredLog::from_superblock(state, &mut options)?;
         let store = Store::assemble(cx, options, pages, state);
         store.measure_data(cx).await?;
         if store.options.in_memory {
@@ -86,7 +88,7 @@ impl Store {
         if !store.options.read_only && (!state.clean || end.has_segments()) {
             store.make_durable(cx, &end, doubtful).await?;
         }
-        store.continue_behind(end);
+        store.continue_after(end);
         if let Some(found) = group {
             store.resume_group(cx, found).await?;
         }
@@ -96,6 +98,7 @@ impl Store {
     /// What was found may have been read from the page cache of a process that died before its sync, or whose sync failed: it becomes
     /// durable before anyone sees it, and before anything of the log is used again.
     async fn make_durable(&self, cx: &Cx, end: &LogEnd, mut doubtful: Doubtful) -> Result<()> {
+        assert!(!self.options.read_only, "a read-only recovery writes nothing");
         if !injected_bug!(self.hooks, RecoveryOnlySyncs) {
             doubtful.write_all(cx).await?;
         }
@@ -115,9 +118,11 @@ impl Store {
         }
     }
 
-    /// The log goes on in a segment of its own, behind what was found.
-    fn continue_behind(&self, end: LogEnd) {
+    /// The log goes on in a segment of its own, after what was found.
+    fn continue_after(&self, end: LogEnd) {
         let mut sequencer = lock(&self.sequencer);
+        assert!(sequencer.items().next().is_none(), "nothing commits before recovery has ended");
+        assert!(end.position.batch_no >= sequencer.installed.batch_no, "replay only moves forward");
         sequencer.installed = end.position;
         sequencer.last_timestamp = sequencer.last_timestamp.max(self.views.published());
         let log = sequencer.log.as_mut().expect("recovery is of a log");
@@ -159,6 +164,10 @@ const DOUBTFUL_BYTES_MAX: usize = 8 << 20;
 
 impl Doubtful {
     async fn add(&mut self, cx: &Cx, batch: ReadBatch) -> Result<()> {
+        assert!(
+            self.batches.back().is_none_or(|it| it.header.batch_no < batch.header.batch_no),
+            "batches are replayed in order (I3)"
+        );
         while self.batches.front().is_some_and(|it| it.header.batch_no <= batch.header.synced_through) {
             self.take_first();
         }
@@ -174,6 +183,7 @@ impl Doubtful {
         while !self.batches.is_empty() {
             self.write_first(cx).await?;
         }
+        assert_eq!(self.byte_count, 0, "every doubtful batch was written again");
         Ok(())
     }
 
@@ -196,8 +206,8 @@ struct LogReplay<'a> {
     chunks: BTreeMap<TxnId, Chunks>,
     txn_id_max: TxnId,
     doubtful: Doubtful,
-    /// Of a cluster's node. Its frames are no commits yet: they are only noted.
-    group: Option<FoundLog>,
+    /// Of a cluster's node. Its frames are no commits yet: they are only recorded.
+    group: Option<RecoveredLog>,
 }
 
 impl Replay for LogReplay<'_> {
@@ -248,6 +258,10 @@ impl LogReplay<'_> {
     }
 
     fn install(&self, writes: Arc<SealedWrites>, is_adopted: bool, timestamp: Timestamp) {
+        assert!(
+            self.group.is_none(),
+            "a node installs entries only once they are known to be committed (REPL1)"
+        );
         let _installing = lock(&self.store.install);
         if is_adopted {
             self.store.adopt(writes, timestamp);

@@ -4,7 +4,7 @@
 //! Applying the log from the *older* generation's position on to rows of the newer one is right too: for each key the last change in the
 //! log wins, and what it changes no more is as the newer trees have it.
 //!
-//! Commits behind the first batch that does not verify are lost, and told: to apply later ones without them would make states that
+//! Commits after the first batch that does not verify are lost, and told: to apply later ones without them would make states that
 //! never were (I2).
 
 use crate::log::format::{BatchHeader, ChunkHeader, CommitHeader, FrameKind, Operation, frames, operations};
@@ -48,7 +48,7 @@ struct Chunks {
 struct Collect {
     chunks: BTreeMap<TxnId, Chunks>,
     found: LogSalvage,
-    /// The batch behind those that were read.
+    /// The batch after those that were read.
     next_batch: u64,
     /// Of each commit that was found: its index in a cluster's log, or 0.
     indexes: Vec<u64>,
@@ -98,7 +98,7 @@ impl Collect {
         let is_whole = chunks.next_no == header.chunk_count
             && (header.chunk_count == 0 || chunks.checksum == header.operations_checksum);
         if !is_whole {
-            // Its first chunks lie before where reading began, which is so only for a commit that the trees hold.
+            // Its first chunks are before where reading began, which is so only for a commit that the trees hold.
             let message = format!("log batch {}: the chunks of a commit begin before it", batch.batch_no);
             self.found.losses.push(message);
             return Ok(());
@@ -129,7 +129,7 @@ async fn connection_fault(cx: &Cx, state: &StoreState, database: u64) -> Result<
 }
 
 /// Reads the log of a database whose trees were salvaged: from the older generation's position if that reaches the newer one's, else from
-/// there. What lies before the newer trees' position must not be applied without the rest of it, since it would make their rows older.
+/// there. What is before the newer trees' position must not be applied without the rest of it, since it would make their rows older.
 /// The log is held in memory: it is bounded. Errors: the disk's, 57014; damage is in the answer.
 pub async fn salvage_log(cx: &Cx, file: &FileSalvage) -> Result<LogSalvage> {
     let states = file.states();

@@ -1,4 +1,5 @@
-//! The store: one data file, one log, the views over them, and everybody who waits.
+//! The store: one data file, one write-ahead log, the MVCC views over them, and the locks and queues in which
+//! tasks wait.
 //!
 //! Lock order: `install`, then `sequencer`, then `conflicts`, then the views' and the lock table's own. None is held across an await.
 
@@ -108,7 +109,7 @@ impl Store {
     pub fn open<'a>(cx: &'a Cx, options: StoreOptions) -> BoxFuture<'a, Result<Arc<Store>>> {
         Box::pin(async move {
             let store = match options.read_only {
-                true => Store::open_beside_a_writer(cx, options).await?,
+                true => Store::open_read_only(cx, options).await?,
                 false => Store::open_alone(cx, options).await?,
             };
             store.enter_group(cx).await?;
@@ -127,8 +128,8 @@ impl Store {
     }
 
     /// Whoever writes to the file may fold the log, and use its segments again, between a look at the superblock and one at the log. Then
-    /// there is a newer superblock, and it is begun anew.
-    async fn open_beside_a_writer(cx: &Cx, options: StoreOptions) -> Result<Arc<Store>> {
+    /// there is a newer superblock, and it is begun again.
+    async fn open_read_only(cx: &Cx, options: StoreOptions) -> Result<Arc<Store>> {
         /// Checkpoints in a row that are each faster than a reading: nobody has so many.
         const ATTEMPT_COUNT_MAX: usize = 100;
         let mut last = None;
@@ -200,8 +201,8 @@ impl Store {
             definitions: Definitions::default(),
             log,
             pending: VecDeque::new(),
-            flight: None,
-            landed: VecDeque::new(),
+            in_flight: None,
+            written: VecDeque::new(),
             installed: position,
             last_timestamp: state.commit_timestamp.max(state.clock_bound),
             unsealed: BTreeMap::new(),
@@ -419,7 +420,7 @@ impl Store {
         (self.write_set_budget() / 8).saturating_sub(piece_bytes)
     }
 
-    /// Whether replaced versions are kept, so that the past can be read.
+    /// Whether replaced row versions are kept for time travel.
     pub fn keeps_history(&self) -> bool {
         self.options.history_micros > 0
     }

@@ -203,12 +203,14 @@ impl Cluster {
                 self.trace.event_of(&bytes, self.now, "network", format_args!("{brief}"));
                 if let Some(member) = self.awake(to) {
                     member.deliver(envelope);
+                    member.verify();
                 }
             }
             Some(Event::Tick(place, life)) if self.machines[place].life == life => {
                 self.agenda.add(self.now + self.machines[place].tick_micros, Event::Tick(place, life));
                 if let Some(member) = self.awake(place) {
                     member.tick();
+                    member.verify();
                     self.look_at(place, &member.status())?;
                 }
             }
@@ -237,6 +239,7 @@ impl Cluster {
         if machine.sim.step_count() > machine.sim.step_count_max {
             return Err(format!("node {} is in a livelock", place + 1));
         }
+        machine.member().inspect(Member::verify);
         self.trace.absorb(&mut machine.sim.trace, place + 1);
         let sent = std::mem::take(&mut *lock(&machine.outgoing));
         for envelope in sent {

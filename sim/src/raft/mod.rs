@@ -176,10 +176,16 @@ impl Run {
         while self.agenda.next_time().is_some_and(|at| at <= end) {
             let Some((at, event)) = self.agenda.pop() else { break };
             self.now = at;
+            let touched = match &event {
+                Event::Arrival(message) => message.to as usize - 1..message.to as usize,
+                Event::Own(place, ..) => *place..place + 1,
+                Event::Trouble | Event::Client => 0..self.machines.len(),
+            };
             self.happen(event).map_err(SeedOutcome::Wrong)?;
             (0..self.machines.len())
                 .try_for_each(|place| self.take_ready(place))
                 .map_err(SeedOutcome::Wrong)?;
+            self.machines[touched].iter().flat_map(|it| &it.node).for_each(Node::verify);
         }
         self.now = end;
         Ok(())

@@ -25,6 +25,7 @@ impl Run {
                 Step::Finished(id) => drop(crew.actors.remove(&id)),
                 Step::Progress => {}
             }
+            shared.store.verify();
             if self.sim.newest_poll(|id| crew.actors.contains_key(&id)) == self.sim.step_count() {
                 deadline = self.sim.now() + TIMEOUT_MICROS;
             } else if self.sim.now() > deadline {
@@ -57,6 +58,7 @@ impl Run {
         };
         let id = self.sim.spawn("close", task);
         self.finish(id, "closing")?;
+        shared.store.verify();
         self.count("sim: clean closes", 1);
         Ok(())
     }
@@ -67,6 +69,7 @@ impl Run {
             if matches!(self.sim.step(), Step::Stuck | Step::Idle) {
                 return Err(self.stuck());
             }
+            shared.store.verify();
         }
         let found = Arc::new(Mutex::new(Ok(0)));
         let (store, into) = (shared.store.clone(), found.clone());

@@ -94,6 +94,7 @@ impl Run {
             if matches!(self.sim.step(), Step::Stuck | Step::Idle) {
                 break;
             }
+            shared.db.store().verify();
             let findings = lock(&shared.findings);
             self.log.op_count = findings.op_count;
             if let Some(failure) = findings.failures.first() {

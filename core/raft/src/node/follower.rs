@@ -1,13 +1,15 @@
-//! What a follower does with a leader's messages.
+//! The follower's side of log replication (§3.5) and of snapshot installation (§5.1).
 
 use super::election::Campaign;
-use super::{Node, Refusal};
+use super::ready::PendingSnapshot;
+use super::{Node, Refusal, Role};
 use crate::message::{Body, Entry, EntryId, Index, NodeId, Payload, Snapshot};
 use orrery_base::{injected_bug, probe};
 
 impl<P: Payload> Node<P> {
     pub(super) fn step_as_follower(&mut self, from: NodeId, body: Body<P>) -> Result<(), Refusal> {
-        if body.is_of_leader() {
+        debug_assert_eq!(self.role, Role::Follower);
+        if body.is_from_leader() {
             (self.leader, self.timers.election) = (Some(from), 0);
             self.timers.promised_until = self.timers.ticks + u64::from(self.config.election_ticks);
         }
@@ -24,13 +26,13 @@ impl<P: Payload> Node<P> {
                 self.send(from, Body::HeartbeatReply { round });
             }
             Body::Snapshot { snapshot } => {
-                self.take_snapshot(snapshot);
+                self.restore_snapshot(snapshot);
                 self.send(from, Body::Appended { index: self.log.committed });
             }
-            Body::TimeoutNow => self.campaign_if_fit(Campaign::Transfer),
+            Body::TimeoutNow => self.campaign_if_eligible(Campaign::Transfer),
             Body::ReadIndexReply { id, index } => self.out.reads.push(super::Read { id, index }),
             Body::Transfer { .. } => self.send(self.leader.ok_or(Refusal::NoLeader)?, body),
-            // Passed on once: the answer goes to the sender.
+            // A request is forwarded only once, because the leader replies to the node that sent it.
             Body::ReadIndex { .. } if from != self.id => {}
             Body::Propose { .. } | Body::ReadIndex { .. } => {
                 self.send_in(0, self.leader.ok_or(Refusal::NoLeader)?, body);
@@ -40,7 +42,7 @@ impl<P: Payload> Node<P> {
         Ok(())
     }
 
-    /// Gives the answer.
+    /// Handles AppendEntries (§3.5) and returns the reply.
     fn append(
         &mut self,
         previous: EntryId,
@@ -57,11 +59,11 @@ impl<P: Payload> Node<P> {
         }
         if !self.log.has(previous) {
             let index = previous.index.min(self.log.last().index);
-            let hint = self.log.last_shared_at_best(EntryId { index, ..previous });
+            let hint = self.log.find_conflict_by_term(EntryId { index, ..previous });
             return Ok(Body::Rejected { index: previous.index, hint });
         }
         if injected_bug!(self.hooks, RaftAppendAlwaysCuts) {
-            self.log.cut_behind(previous.index);
+            self.log.truncate_after(previous.index);
         }
         for entry in entries {
             if !self.log.has(entry.id) {
@@ -71,12 +73,13 @@ impl<P: Payload> Node<P> {
                 self.log.put(entry);
             }
         }
-        // What lies behind the message in this log may be another leader's.
+        // Entries after the end of the message may come from another leader, so they cannot be committed yet.
         self.log.commit(commit.min(last.index));
+        debug_assert!(self.log.has(last), "the follower acknowledges an entry that it does not have");
         Ok(Body::Appended { index: last.index })
     }
 
-    fn take_snapshot(&mut self, snapshot: Snapshot) {
+    fn restore_snapshot(&mut self, snapshot: Snapshot) {
         let last = snapshot.last;
         if last.index <= self.log.committed || !snapshot.membership.contains(self.id) {
             return;
@@ -93,6 +96,6 @@ impl<P: Payload> Node<P> {
             self.peers.configure(snapshot.membership.clone(), last.index);
         }
         self.applied = Snapshot { last, membership: self.membership().clone() };
-        self.out.snapshot = Some((snapshot, false));
+        self.out.snapshot = Some(PendingSnapshot { snapshot, is_handed_out: false });
     }
 }

@@ -1,4 +1,5 @@
-//! What a leader does: appends, sends, counts, and hands over.
+//! The leader: log replication (§3.5), commitment (§3.6.2), membership changes (chapter 4) and leadership
+//! transfer (§3.10).
 
 use super::{Node, Refusal, Role};
 use crate::membership::{Change, Membership};
@@ -9,38 +10,42 @@ use orrery_base::{injected_bug, probe};
 use std::borrow::Cow;
 
 impl<P: Payload> Node<P> {
-    /// Whether this node leads, and a proposal would be appended.
+    /// Whether this node leads and would append a proposal.
     pub fn takes_proposals(&self) -> bool {
         let members = self.membership();
-        // An entry that only a removed leader has would keep it from voting for the others, which may need that vote.
+        // A leader that is being removed takes no proposals (§4.2.2). An entry that only it has would keep it
+        // from voting for the other nodes, and they may need its vote.
         let is_leaving = self.config.steps_down_when_removed && !members.voters.contains(&self.id);
-        self.role == Role::Leader && self.successor.is_none() && members.contains(self.id) && !is_leaving
+        self.role == Role::Leader && self.transferee.is_none() && members.contains(self.id) && !is_leaving
     }
 
-    /// Whether a change of the members may be under way: another is not taken then (N2).
+    /// Whether a membership change may be in progress, in which case no other is accepted (RAFT2).
     pub fn is_changing(&self) -> bool {
         self.last_change > self.log.applied || self.membership().is_joint()
     }
 
-    /// The owner could not send to a follower: appends to it were probably lost.
+    /// Reports that the owner could not reach a follower, so appends to it were probably lost.
     pub fn report_unreachable(&mut self, id: NodeId) {
         if let Some(progress) = self.follower(id).filter(|it| it.flow == Flow::Replicate) {
             progress.enter(Flow::Probe);
         }
     }
 
-    /// The owner has shipped a snapshot, or has given up. Appends go on once the follower is heard.
+    /// Reports that a snapshot transfer has finished or failed. Replication resumes when the follower next
+    /// replies.
     pub fn report_snapshot(&mut self, id: NodeId, has_arrived: bool) {
         if let Some(progress) = self.follower(id).filter(|it| matches!(it.flow, Flow::Snapshot(_))) {
             if !has_arrived {
                 progress.flow = Flow::Snapshot(0);
             }
             progress.enter(Flow::Probe);
-            progress.waits = true;
+            progress.is_awaiting_reply = true;
         }
     }
 
     pub(super) fn become_leader(&mut self) {
+        assert_eq!(self.role, Role::Candidate, "only a candidate wins an election");
+        assert_eq!(self.vote, Some(self.id), "a leader has voted for itself");
         self.begin_role(Role::Leader, self.term);
         self.leader = Some(self.id);
         self.last_change = self.log.last().index;
@@ -48,14 +53,15 @@ impl<P: Payload> Node<P> {
             (own.matched, own.is_active) = (self.last_change, true);
             own.enter(Flow::Replicate);
         }
-        // Only an entry of its own term can be counted: this one commits all before it.
+        // A leader commits only entries of its own term by counting replicas (§3.6.2). This no-op commits all
+        // earlier entries with it.
         self.append_own(None, P::default());
     }
 
     pub(super) fn tick_as_leader(&mut self) {
         if self.timers.election >= self.config.election_ticks {
-            (self.timers.election, self.successor) = (0, None);
-            if self.config.checks_quorum && !self.hears_quorum() {
+            (self.timers.election, self.transferee) = (0, None);
+            if self.config.checks_quorum && !self.check_quorum() {
                 probe!(self.hooks, "raft: a leader without a quorum steps down");
                 return self.become_follower(self.term, None);
             }
@@ -69,7 +75,7 @@ impl<P: Payload> Node<P> {
     }
 
     pub(super) fn step_as_leader(&mut self, from: NodeId, body: Body<P>) -> Result<(), Refusal> {
-        // A vote that comes late says nothing of whether its sender hears this leader.
+        // A late vote does not show that its sender follows this leader, so it does not count as activity.
         let follows =
             matches!(body, Body::Appended { .. } | Body::Rejected { .. } | Body::HeartbeatReply { .. });
         if let Some(progress) = self.follower(from).filter(|_| follows) {
@@ -85,15 +91,16 @@ impl<P: Payload> Node<P> {
             Body::Appended { index } => self.on_appended(from, index),
             Body::Rejected { index, hint } => self.on_rejected(from, index, hint),
             Body::HeartbeatReply { round } => self.on_heartbeat_reply(from, round),
-            Body::Transfer { to } => self.hand_over(to),
+            Body::Transfer { to } => self.begin_transfer(to),
             Body::ReadIndex { id } => self.begin_read(from, id),
             _ => {}
         }
         Ok(())
     }
 
-    /// The members have changed.
-    pub(super) fn lead_changed_group(&mut self) {
+    /// Adapts the leader to a new configuration: it steps down if it was removed (§4.2.2), and otherwise
+    /// counts its quorums again.
+    pub(super) fn on_membership_changed(&mut self) {
         if !self.membership().is_voter(self.id) {
             if self.config.steps_down_when_removed {
                 probe!(self.hooks, "raft: a leader that was removed steps down");
@@ -105,19 +112,19 @@ impl<P: Payload> Node<P> {
         for id in self.others() {
             self.send_append(id, has_committed);
         }
-        self.successor = self.successor.filter(|id| self.membership().is_voter(*id));
+        self.transferee = self.transferee.filter(|id| self.membership().is_voter(*id));
         self.confirm_reads();
     }
 
     pub(super) fn leave_joint_if_due(&mut self) {
-        let is_due = self.membership().leaves_by_itself && self.log.applied >= self.last_change;
-        if is_due && self.role == Role::Leader && self.successor.is_none() {
+        let is_due = self.membership().auto_leave && self.log.applied >= self.last_change;
+        if is_due && self.role == Role::Leader && self.transferee.is_none() {
             self.propose_change(Change::LEAVE, P::default());
         }
     }
 
-    /// Whose majorities decide.
-    pub(super) fn deciders(&self) -> Cow<'_, Membership> {
+    /// Returns the configuration whose majorities decide elections, commits and reads.
+    pub(super) fn quorum_config(&self) -> Cow<'_, Membership> {
         let members = self.membership();
         if injected_bug!(self.hooks, RaftLeaveUncommittedJoint) && self.role == Role::Leader {
             let mut changes = self.entries_after(self.log.applied).filter_map(|it| it.change.as_ref());
@@ -132,13 +139,15 @@ impl<P: Payload> Node<P> {
     }
 
     pub(super) fn send_heartbeats(&mut self) {
+        assert_eq!(self.role, Role::Leader, "only a leader sends heartbeats");
         let round = self.begin_round();
         for id in self.others() {
             let committed = self.log.committed;
             let Some(progress) = self.follower(id) else { continue };
-            // A follower may commit only what it is known to have.
+            // A heartbeat has no consistency check, so it may commit only entries that the follower is known
+            // to have.
             let commit = committed.min(progress.matched);
-            progress.told_commit = commit;
+            progress.sent_commit = commit;
             self.send(id, Body::Heartbeat { commit, round });
         }
         self.confirm_reads();
@@ -148,16 +157,16 @@ impl<P: Payload> Node<P> {
         self.peers.progress.get_mut(&id).filter(|_| self.role == Role::Leader)
     }
 
-    /// Whether a quorum was heard since the last time that this was asked.
-    fn hears_quorum(&mut self) -> bool {
-        let tally = self.deciders().tally(|id| self.peers.progress.get(&id).map(|it| it.is_active));
+    /// CheckQuorum (§6.2): returns whether a quorum has replied since the previous call.
+    fn check_quorum(&mut self) -> bool {
+        let tally = self.quorum_config().tally(|id| self.peers.progress.get(&id).map(|it| it.is_active));
         self.peers.progress.iter_mut().for_each(|(id, it)| it.is_active = *id == self.id);
         tally == Tally::Won
     }
 
     fn propose_change(&mut self, change: Change, payload: P) {
-        let is_in_turn = self.last_change <= self.log.applied && self.membership().changed(&change).is_ok();
-        if self.config.checks_changes && !is_in_turn {
+        let is_allowed = self.last_change <= self.log.applied && self.membership().changed(&change).is_ok();
+        if self.config.checks_changes && !is_allowed {
             return self.append_own(None, P::default());
         }
         self.last_change = self.log.last().index + 1;
@@ -165,6 +174,7 @@ impl<P: Payload> Node<P> {
     }
 
     fn append_own(&mut self, change: Option<Change>, payload: P) {
+        assert_eq!(self.role, Role::Leader, "only a leader creates entries");
         let index = self.log.last().index + 1;
         self.log.put(Entry { id: EntryId { term: self.term, index }, change, payload });
         self.send(self.id, Body::Appended { index });
@@ -180,8 +190,9 @@ impl<P: Payload> Node<P> {
         }
     }
 
-    /// Sends the next entries, or a snapshot where they are gone. An empty append tells the commit index, and gets an answer where
-    /// others were lost. `false`: nothing was sent.
+    /// Sends a follower its next entries, or a snapshot if they were compacted. An empty append carries the
+    /// commit index, and provokes a reply when earlier appends were lost. Returns `false` if nothing was
+    /// sent.
     fn send_append(&mut self, to: NodeId, even_if_empty: bool) -> bool {
         let Some(progress) = self.peers.progress.get_mut(&to).filter(|it| !it.is_paused()) else {
             return false;
@@ -206,7 +217,7 @@ impl<P: Payload> Node<P> {
         }
         let commit = self.log.committed;
         progress.sent(entries.len(), bytes, limit);
-        progress.told_commit = commit;
+        progress.sent_commit = commit;
         self.send(to, Body::Append { previous: EntryId { term, index }, entries, commit });
         true
     }
@@ -214,31 +225,33 @@ impl<P: Payload> Node<P> {
     fn on_appended(&mut self, from: NodeId, index: Index) {
         let (base, last, committed) = (self.log.base().index, self.log.last().index, self.log.committed);
         let Some(progress) = self.follower(from) else { return };
+        debug_assert!(index <= last, "a follower acknowledges more than the leader has");
         if !(progress.accepted(index) || progress.flow == Flow::Probe && progress.matched == index) {
             return;
         }
         match progress.flow {
             Flow::Probe => progress.enter(Flow::Replicate),
-            // By whatever snapshot it came so far, the log can go on from there.
+            // The log can continue from the follower's index, no matter which snapshot took it there.
             Flow::Snapshot(_) if index >= base => progress.enter(Flow::Replicate),
             Flow::Snapshot(_) | Flow::Replicate => {}
         }
-        let could_learn = progress.could_learn(committed);
+        let can_advance_commit = progress.can_advance_commit(committed);
         if self.advance_commit() {
             self.send_appends();
-        } else if could_learn && from != self.id {
+        } else if can_advance_commit && from != self.id {
             self.send_append(from, true);
         }
         while from != self.id && self.send_append(from, false) {}
-        if self.successor == Some(from) && index == last {
+        if self.transferee == Some(from) && index == last {
             self.send(from, Body::TimeoutNow);
         }
     }
 
     fn on_rejected(&mut self, from: NodeId, index: Index, hint: EntryId) {
-        // Skips our entries of later terms than the follower's: a round trip for each term, not for each entry.
+        // Skip our entries whose term is above the follower's. That costs one round trip for each term
+        // instead of one for each entry (§3.5).
         let hint = EntryId { index: hint.index.min(index), ..hint };
-        let hint = if hint.term > 0 { self.log.last_shared_at_best(hint) } else { hint };
+        let hint = if hint.term > 0 { self.log.find_conflict_by_term(hint) } else { hint };
         if self.follower(from).is_some_and(|it| it.rejected(index, hint.index)) {
             self.send_append(from, true);
         }
@@ -247,22 +260,24 @@ impl<P: Payload> Node<P> {
     fn on_heartbeat_reply(&mut self, from: NodeId, round: u64) {
         let last = self.log.last().index;
         let Some(progress) = self.follower(from) else { return };
-        (progress.waits, progress.round) = (false, progress.round.max(round));
+        (progress.is_awaiting_reply, progress.round) = (false, progress.round.max(round));
         if progress.matched < last || progress.flow == Flow::Probe {
             self.send_append(from, true);
         }
         self.confirm_reads();
     }
 
-    /// `false`: nothing more is committed.
+    /// Commits what a quorum has stored. Returns `false` if the commit index did not move.
     fn advance_commit(&mut self) -> bool {
+        debug_assert_eq!(self.role, Role::Leader, "only a leader counts replicas");
         let matched = |id| self.peers.progress.get(&id).map_or(0, |it| it.matched);
-        let mut index = self.deciders().reached(matched);
+        let mut index = self.quorum_config().reached(matched);
         if injected_bug!(self.hooks, RaftUnsortedQuorum) {
             let voters = &self.membership().voters;
             index = voters.iter().nth(voters.len() / 2).map_or(0, |id| matched(*id));
         }
-        // An entry of an earlier term may be overwritten although a majority has it (figure 3.7 of the thesis).
+        // An entry of an earlier term can still be overwritten although a majority has it (§3.6.2, figure
+        // 3.7).
         let is_further = index > self.log.committed && self.log.has(EntryId { term: self.term, index });
         if is_further {
             self.log.commit(index);
@@ -271,16 +286,17 @@ impl<P: Payload> Node<P> {
         is_further
     }
 
-    fn hand_over(&mut self, to: NodeId) {
-        if !self.membership().is_voter(to) || self.successor == Some(to) {
+    /// Starts a leadership transfer (§3.10): the target gets the whole log and then a `TimeoutNow`.
+    fn begin_transfer(&mut self, to: NodeId) {
+        if !self.membership().is_voter(to) || self.transferee == Some(to) {
             return;
         }
-        self.successor = (to != self.id).then_some(to);
-        if self.successor.is_none() {
+        self.transferee = (to != self.id).then_some(to);
+        if self.transferee.is_none() {
             return;
         }
         self.timers.election = 0;
-        self.reads.has_offered_leadership = true;
+        self.reads.has_begun_transfer = true;
         match self.peers.progress[&to].matched == self.log.last().index {
             true => self.send(to, Body::TimeoutNow),
             false => _ = self.send_append(to, true),

@@ -1,15 +1,20 @@
-//! One member of a group: its state, and what it does with a message by the message's term. The rest is by role: [`election`],
-//! [`leader`], [`follower`]; [`reads`]; and [`ready`], where work comes out.
+//! One member of a Raft group: its state, and the rules for messages of a higher or lower term (§3.3).
 //!
-//! - N1: what a node promises (a vote, that it has entries) is sent once it is durable, also to itself.
-//! - N2: a change of the members takes effect when it is applied. One is under way at a time, and a new leader proposes none before it has
-//!   applied its whole inherited log; nobody campaigns with a committed one that is not applied.
+//! The roles are in [`election`], [`leader`] and [`follower`]. [`reads`] has the read index, [`ready`] hands
+//! work to the owner, and [`verify`] checks the invariants.
+//!
+//! - RAFT1: a node sends a promise (a vote, or an acknowledgement of entries) only after it is durable, even
+//!   to itself.
+//! - RAFT2: a membership change takes effect when it is applied, as in etcd, and not when it is appended, as
+//!   in §4.1. Only one change is in progress at a time. A new leader proposes none until it has applied the
+//!   log that it inherited, and no node campaigns while it has a committed change that is not applied.
 
 mod election;
 mod follower;
 mod leader;
 mod reads;
 mod ready;
+mod verify;
 
 pub use reads::Read;
 pub use ready::{Ready, Receipt, Write};
@@ -23,31 +28,38 @@ use orrery_base::{SimHooks, injected_bug};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Limits, and parts of the protocol that can be left out. The defaults are those to run with.
+/// Limits and optional parts of the protocol. The defaults are meant for production.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// A follower that hears no leader campaigns after a random time between so many ticks and twice as many.
+    /// A follower that hears no leader campaigns after a random timeout between this many ticks and twice as
+    /// many (§3.4).
     pub election_ticks: u32,
     pub heartbeat_ticks: u32,
-    /// Bytes of entries in one message; one entry always fits.
+    /// The maximum size of the entries in one message. A single entry is always allowed.
     pub message_bytes_max: u64,
-    /// Appends, and their bytes, that one follower has not answered.
+    /// The maximum number of unacknowledged appends to one follower (pipelining, §10.2.2).
     pub window_count_max: usize,
+    /// The maximum size of those appends.
     pub window_bytes_max: u64,
-    /// Bytes of entries that were given out and are not applied yet; one entry always fits.
+    /// The maximum size of the entries that are handed out and not yet applied. A single entry is always
+    /// allowed.
     pub applying_bytes_max: u64,
-    /// A node raises its term only if it could win: one that was cut off does not unseat the leader when it is back.
-    pub asks_before_campaign: bool,
-    /// A leader that hears no quorum steps down, and who hears a leader votes for no other.
+    /// Pre-vote (§9.6): a node raises its term only if it could win, so it does not unseat the leader when it
+    /// returns from a partition.
+    pub pre_vote: bool,
+    /// CheckQuorum: a leader that hears no quorum steps down (§6.2), and a node that hears a leader votes for
+    /// no other (§4.2.3).
     pub checks_quorum: bool,
-    /// A leader answers reads without asking, for half an election timeout after a quorum heard it. That needs `checks_quorum`, and
-    /// ticks that are nowhere twice as fast as on the leader: a process that is stopped for a while breaks it.
+    /// Lease reads (§6.4.1): for half an election timeout after a quorum has acknowledged it, the leader
+    /// answers reads without a round of heartbeats. This needs `checks_quorum`, and no node's ticks may run
+    /// twice as fast as the leader's. A paused process breaks that assumption.
     pub reads_by_lease: bool,
-    /// A leader that a change leaves out takes no more proposals, and steps down once it is out.
+    /// A leader that a change removes takes no more proposals, and steps down when the change is applied
+    /// (§4.2.2).
     pub steps_down_when_removed: bool,
-    /// A change that is proposed while another is under way becomes an empty entry (N2).
+    /// A change that is proposed while another is in progress is replaced by a no-op (RAFT2).
     pub checks_changes: bool,
-    /// Entries are applied only once this node has them durably.
+    /// Entries are applied only after they are durable on this node.
     pub applies_durable_only: bool,
 }
 
@@ -60,7 +72,7 @@ impl Default for Config {
             window_count_max: 256,
             window_bytes_max: 16 << 20,
             applying_bytes_max: 16 << 20,
-            asks_before_campaign: true,
+            pre_vote: true,
             checks_quorum: true,
             reads_by_lease: false,
             steps_down_when_removed: true,
@@ -70,20 +82,21 @@ impl Default for Config {
     }
 }
 
-/// What a node finds when it starts. The default is that of one that waits to be made a member.
+/// The state that a node reads from disk at startup. The default is that of a new node that waits to be
+/// added.
 #[derive(Clone, Debug, Default)]
 pub struct Recovered<P> {
     pub hard_state: HardState,
     /// What the state machine has applied.
     pub snapshot: Snapshot,
-    /// The log behind that.
+    /// The log entries after the snapshot.
     pub entries: Vec<Entry<P>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     Follower,
-    /// It asks whether it could win.
+    /// The node runs a pre-vote to learn whether it could win an election.
     PreCandidate,
     Candidate,
     Leader,
@@ -92,17 +105,17 @@ pub enum Role {
 /// Why a call or a message had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refusal {
-    /// No leader is known, or it is handing over.
+    /// No leader is known, or the leader is transferring its leadership.
     NoLeader,
-    /// An answer from who is no member.
+    /// A reply came from a node that is not a member.
     UnknownPeer,
-    /// No correct node sends this.
+    /// No correct node sends such a message.
     Malformed,
-    /// The leader knows of entries that this node had durably, and it does not have them: it must not go on under its id.
+    /// The node lacks entries that it once acknowledged as durable. It must not continue under its id.
     LostEntries,
 }
 
-/// See the module.
+/// One member of a Raft group. The crate's documentation says how to drive it.
 pub struct Node<P> {
     id: NodeId,
     config: Config,
@@ -114,12 +127,13 @@ pub struct Node<P> {
     leader: Option<NodeId>,
     log: Log<P>,
     peers: Peers,
-    /// What the state machine can ship.
+    /// The state machine's position and configuration, which is what a snapshot for a follower describes.
     applied: Snapshot,
-    /// A candidate's answers so far.
+    /// The replies that a candidate or pre-candidate has received.
     votes: BTreeMap<NodeId, bool>,
-    /// A leader's own: to whom it hands over, and the last entry that may be a change of the members.
-    successor: Option<NodeId>,
+    /// On a leader, the target of the leadership transfer in progress.
+    transferee: Option<NodeId>,
+    /// On a leader, the last index that may hold a membership change.
     last_change: Index,
     reads: reads::Reads,
     timers: Timers,
@@ -128,18 +142,19 @@ pub struct Node<P> {
 
 #[derive(Default)]
 struct Timers {
-    /// Since the node started.
+    /// Ticks since the node started.
     ticks: u64,
-    /// Since the leader was heard or a vote was given; on a leader, since it looked for its quorum.
+    /// Ticks since the node heard its leader or granted a vote. On a leader, ticks since the last quorum
+    /// check.
     election: u32,
     election_timeout: u32,
     heartbeat: u32,
-    /// The tick until which a leader may count on this node for its lease.
+    /// The tick until which a leader's lease may rely on this node not voting.
     promised_until: u64,
 }
 
 impl<P: Payload> Node<P> {
-    /// A follower. `rng` spreads the election timeouts.
+    /// Creates a follower from its recovered state. `rng` randomizes the election timeouts.
     pub fn new(
         id: NodeId,
         config: Config,
@@ -151,13 +166,14 @@ impl<P: Payload> Node<P> {
             config.heartbeat_ticks < config.election_ticks,
             "followers hear a leader before they give it up"
         );
+        assert!(config.window_count_max > 0, "a leader can send at least one append");
         assert!(config.checks_quorum || !config.reads_by_lease, "a lease rests on votes that are refused");
         let Recovered { hard_state, snapshot, entries } = recovered;
         let applied = snapshot.last.index;
         let log = Log::new(snapshot.last, entries, applied, hard_state.commit.max(applied));
         let mut peers = Peers::default();
         peers.configure(snapshot.membership.clone(), log.last().index);
-        // What it promised before it started, it does not know.
+        // A restarted node does not know which lease it supported before, so it assumes a full one.
         let promised_until = if hard_state.term > 0 { config.election_ticks.into() } else { 0 };
         let mut node = Node {
             id,
@@ -173,7 +189,7 @@ impl<P: Payload> Node<P> {
             peers,
             applied: snapshot,
             votes: BTreeMap::new(),
-            successor: None,
+            transferee: None,
             last_change: 0,
             reads: reads::Reads::default(),
             timers: Timers { promised_until, ..Timers::default() },
@@ -190,12 +206,12 @@ impl<P: Payload> Node<P> {
         self.role
     }
 
-    /// As far as this node knows.
+    /// Returns the current leader, as far as this node knows.
     pub fn leader(&self) -> Option<NodeId> {
         self.leader
     }
 
-    /// As it is now; it need not be durable yet.
+    /// Returns the current hard state, which may not be durable yet.
     pub fn hard_state(&self) -> HardState {
         HardState { term: self.term, vote: self.vote, commit: self.log.committed }
     }
@@ -212,7 +228,7 @@ impl<P: Payload> Node<P> {
         self.log.last()
     }
 
-    /// Up to where the log is known to be on the disk.
+    /// Returns the index up to which the log is known to be on disk.
     pub fn durable_index(&self) -> Index {
         if self.out.snapshot.is_some() { 0 } else { self.log.durable }
     }
@@ -222,17 +238,18 @@ impl<P: Payload> Node<P> {
         &self.applied
     }
 
-    /// The entries behind an index, as far as they are not compacted.
+    /// Returns the entries after an index, except those that were compacted.
     pub fn entries_after(&self, index: Index) -> impl Iterator<Item = &Entry<P>> {
         self.log.after(index.max(self.log.base().index))
     }
 
-    /// Forgets the entries up to an index, as far as they are applied. Who needs them gets a snapshot.
+    /// Compacts the log up to an index, as far as it is applied. A follower that needs those entries gets a
+    /// snapshot.
     pub fn compact(&mut self, index: Index) {
         self.log.compact(index);
     }
 
-    /// Time passes.
+    /// Advances the node's logical clock by one tick.
     pub fn tick(&mut self) {
         self.timers.ticks += 1;
         self.timers.election = self.timers.election.saturating_add(1);
@@ -242,17 +259,19 @@ impl<P: Payload> Node<P> {
         }
     }
 
-    /// Appends an entry, or passes it on to the leader. Whether it is ever committed, only applying tells.
+    /// Appends an entry, or forwards it to the leader. The caller learns that it was committed only when it
+    /// is applied.
     pub fn propose(&mut self, change: Option<Change>, payload: P) -> Result<(), Refusal> {
-        self.step_here(self.id, Body::Propose { change, payload })
+        self.step_in_role(self.id, Body::Propose { change, payload })
     }
 
-    /// Has the leader hand over to a voter, once that has the whole log. It gives up after an election timeout.
+    /// Asks the leader to transfer leadership to a voter (§3.10). The leader gives up after an election
+    /// timeout.
     pub fn transfer_leadership(&mut self, to: NodeId) -> Result<(), Refusal> {
-        self.step_here(self.id, Body::Transfer { to })
+        self.step_in_role(self.id, Body::Transfer { to })
     }
 
-    /// Takes in a message.
+    /// Handles a message from another node.
     pub fn step(&mut self, message: Message<P>) -> Result<(), Refusal> {
         if message.body.is_answer() && !self.peers.progress.contains_key(&message.from) {
             return Err(Refusal::UnknownPeer);
@@ -264,44 +283,46 @@ impl<P: Payload> Node<P> {
         if let Body::PreVote { committed, .. } | Body::PreVoteReply { committed, .. } = message.body {
             self.learn_of_change(committed);
         }
-        let is_passed_on = matches!(message.body, Body::Propose { .. } | Body::ReadIndex { .. });
+        let is_forwarded = matches!(message.body, Body::Propose { .. } | Body::ReadIndex { .. });
         let is_current = match message.term.cmp(&self.term) {
-            _ if is_passed_on => true,
-            std::cmp::Ordering::Greater => self.meet_later_term(&message),
-            std::cmp::Ordering::Less => self.meet_earlier_term(&message),
+            _ if is_forwarded => true,
+            std::cmp::Ordering::Greater => self.handle_higher_term(&message),
+            std::cmp::Ordering::Less => self.handle_lower_term(&message),
             std::cmp::Ordering::Equal => true,
         };
         match message.body {
             _ if !is_current => {}
             Body::PreVote { last, .. } => self.answer_pre_vote(message.from, message.term, last),
             Body::Vote { last, .. } => self.answer_vote(message.from, last),
-            // A grant names the term that it was asked for.
+            // A granted pre-vote carries the term that it was requested for; one for another term is stale.
             Body::PreVoteReply { is_granted: true, .. } if message.term != self.term + 1 => {}
-            body => return self.step_here(message.from, body),
+            body => return self.step_in_role(message.from, body),
         }
         Ok(())
     }
 
-    /// To be called for a committed entry that carries a change, when its turn has come. One that does not fit has no effect, on any node.
+    /// Applies the membership change of a committed entry. The owner calls this in log order. An invalid
+    /// change has no effect, on every node alike.
     pub fn apply_change(&mut self, id: EntryId, change: &Change) -> Result<(), ChangeError> {
-        // A snapshot that came meanwhile has it already.
+        // A snapshot that arrived in the meantime already contains the change.
         if id.index <= self.log.base().index {
             return Ok(());
         }
+        assert!(id.index <= self.log.committed, "only a committed change is applied");
         let membership = self.applied.membership.changed(change)?;
         self.peers.configure(membership.clone(), self.log.last().index);
         if self.role == Role::Leader {
-            self.lead_changed_group();
+            self.on_membership_changed();
         }
         self.applied = Snapshot { last: id, membership };
         Ok(())
     }
 
-    fn step_here(&mut self, from: NodeId, body: Body<P>) -> Result<(), Refusal> {
+    fn step_in_role(&mut self, from: NodeId, body: Body<P>) -> Result<(), Refusal> {
         match self.role {
             Role::Leader => self.step_as_leader(from, body),
             Role::Follower => self.step_as_follower(from, body),
-            Role::PreCandidate | Role::Candidate if body.is_of_leader() => {
+            Role::PreCandidate | Role::Candidate if body.is_from_leader() => {
                 self.become_follower(self.term, Some(from));
                 self.step_as_follower(from, body)
             }
@@ -309,19 +330,23 @@ impl<P: Payload> Node<P> {
         }
     }
 
-    /// `false`: the message is dropped.
-    fn meet_later_term(&mut self, message: &Message<P>) -> bool {
+    /// Handles a message of a higher term, which normally makes this node a follower (§3.3). Returns `false`
+    /// if the message must be dropped.
+    fn handle_higher_term(&mut self, message: &Message<P>) -> bool {
         match message.body {
-            Body::PreVote { .. } | Body::Vote { is_transfer: false, .. } if self.is_loyal() => return false,
+            Body::PreVote { .. } | Body::Vote { is_transfer: false, .. } if self.in_lease() => return false,
             Body::PreVote { .. } | Body::PreVoteReply { is_granted: true, .. } => {}
-            _ => self.become_follower(message.term, message.body.is_of_leader().then_some(message.from)),
+            _ => self.become_follower(message.term, message.body.is_from_leader().then_some(message.from)),
         }
         true
     }
 
-    /// Who is behind learns of it from the answer: its own messages of a later term would be dropped by the loyal. `false`: the message is dropped.
-    fn meet_earlier_term(&mut self, message: &Message<P>) -> bool {
-        let is_needed = self.config.checks_quorum || self.config.asks_before_campaign;
+    /// Handles a message of a lower term. Returns `false` if the message must be dropped.
+    ///
+    /// A stale leader gets a reply that carries this node's term. It would not learn that term otherwise,
+    /// because nodes that are in a lease ignore this node's requests for votes.
+    fn handle_lower_term(&mut self, message: &Message<P>) -> bool {
+        let is_needed = self.config.checks_quorum || self.config.pre_vote;
         match message.body {
             Body::Append { .. } | Body::Heartbeat { .. } if is_needed => {
                 self.send(message.from, Body::Appended { index: 0 });
@@ -349,12 +374,13 @@ impl<P: Payload> Node<P> {
         self.leader = leader;
     }
 
-    /// Forgets what was known in the role before.
+    /// Enters a role, and resets all state that belonged to the previous one.
     fn begin_role(&mut self, role: Role, term: Term) {
+        assert!(term >= self.term, "a node's term never decreases");
         if term != self.term {
             (self.term, self.vote) = (term, None);
         }
-        (self.role, self.leader, self.successor, self.last_change) = (role, None, None, 0);
+        (self.role, self.leader, self.transferee, self.last_change) = (role, None, None, 0);
         let ticks = self.config.election_ticks;
         self.timers.election_timeout = ticks + self.rng.below(ticks.into()) as u32;
         (self.timers.election, self.timers.heartbeat) = (0, 0);
@@ -364,7 +390,7 @@ impl<P: Payload> Node<P> {
         self.peers.progress.values_mut().for_each(|it| *it = Progress::new(next, false));
     }
 
-    /// The members but for this node.
+    /// Returns all members except this node.
     fn others(&self) -> Vec<NodeId> {
         self.peers.progress.keys().copied().filter(|id| *id != self.id).collect()
     }

@@ -26,7 +26,7 @@ struct Member {
     config: Config,
     /// As last shown.
     shown: (Option<NodeId>, Role),
-    /// The log on its disk, behind an index.
+    /// The log on its disk, after an index.
     disk: (u64, Vec<Entry<Text>>),
     writes: VecDeque<Write<Text>>,
     applies: VecDeque<Vec<Entry<Text>>>,
@@ -58,7 +58,7 @@ impl Letter {
                 let (EntryId { term, index }, own) = (receipt.last.unwrap_or_default(), receipt.term);
                 format!(
                     "AppendThread->{to} MsgStorageAppendResp Term:{own} Log:{term}/{index}{}",
-                    shipped(snapshot)
+                    snapshot_suffix(snapshot)
                 )
             }
             Letter::Applied(to, entries) => {
@@ -154,7 +154,7 @@ impl Group {
             window_count_max: command.number("inflight").map_or(usize::MAX, |it| it as usize),
             window_bytes_max: u64::MAX,
             applying_bytes_max: command.number("max-committed-size-per-ready").unwrap_or(u64::MAX),
-            asks_before_campaign: command.is_on("prevote"),
+            pre_vote: command.is_on("prevote"),
             checks_quorum: command.is_on("checkquorum"),
             reads_by_lease: command.value("read-only") == Some("lease-based"),
             steps_down_when_removed: command.is_on("step-down-on-removal"),
@@ -364,7 +364,7 @@ fn responses(id: NodeId, write: &Write<Text>) -> Vec<Letter> {
 fn show_write(id: NodeId, write: &Write<Text>) -> String {
     let state = write.hard_state.unwrap_or_default();
     let fields = [show::field("Commit", state.commit), show::field("Vote", state.vote.unwrap_or(0))].concat();
-    let carried = show::entries(&write.entries) + &shipped(&write.snapshot);
+    let carried = show::entries(&write.entries) + &snapshot_suffix(&write.snapshot);
     format!("{id}->AppendThread MsgStorageAppend Term:{} Log:0/0{fields}{carried}", state.term)
 }
 
@@ -372,7 +372,7 @@ fn show_apply(id: NodeId, entries: &[Entry<Text>]) -> String {
     format!("{id}->ApplyThread MsgStorageApply Term:0 Log:0/0{}", show::entries(entries))
 }
 
-fn shipped(snapshot: &Option<Snapshot>) -> String {
+fn snapshot_suffix(snapshot: &Option<Snapshot>) -> String {
     snapshot.iter().map(|it| format!("\nSnapshot: {}", show::snapshot(it))).collect()
 }
 

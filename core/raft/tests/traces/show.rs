@@ -93,7 +93,7 @@ pub fn snapshot(Snapshot { last, membership: it }: &Snapshot) -> String {
         [&it.voters, &it.outgoing, &it.learners, &it.next_learners].map(ids);
     format!(
         "Index:{} Term:{} ConfState:Voters:[{voters}] VotersOutgoing:[{outgoing}] Learners:[{learners}] LearnersNext:[{next}] AutoLeave:{}",
-        last.index, last.term, it.leaves_by_itself
+        last.index, last.term, it.auto_leave
     )
 }
 
@@ -107,7 +107,7 @@ pub fn membership(it: &Membership) -> String {
         (" learners=", &it.learners),
         (" learners_next=", &it.next_learners),
     ];
-    parts.map(|(name, set)| part(name, set)).concat() + if it.leaves_by_itself { " autoleave" } else { "" }
+    parts.map(|(name, set)| part(name, set)).concat() + if it.auto_leave { " autoleave" } else { "" }
 }
 
 pub fn progress(peers: &Peers, window_count_max: usize) -> Vec<String> {

@@ -1,4 +1,5 @@
-//! What a SERIALIZABLE transaction read or changed: keys, present or not, and ranges, empty ones too.
+//! The read set or write set of a SERIALIZABLE transaction, for SSI. It holds keys, whether or not they
+//! exist, and key ranges (predicate locks), even empty ones.
 
 use crate::mem::bounds_of;
 use orrery_base::TreeId;
@@ -6,12 +7,12 @@ use orrery_base::kv::KeyRange;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-/// Keys and ranges of one tree that are kept apart before the whole tree counts.
+/// With more keys and ranges than this in one tree, the set escalates to the whole tree.
 const COUNT_MAX: usize = 1 << 16;
-/// What a key takes beside its bytes, about.
+/// The approximate overhead of a key in memory.
 const KEY_BYTES: usize = 32;
 
-/// What is read or changed at once.
+/// The target of one read or write.
 #[derive(Clone, Copy)]
 pub enum Access<'a> {
     /// One key.
@@ -29,7 +30,7 @@ struct OfTree {
     is_whole: bool,
 }
 
-/// See the file's head.
+/// A set of keys, ranges and whole trees.
 #[derive(Default)]
 pub struct AccessSet {
     trees: BTreeMap<TreeId, OfTree>,
@@ -38,86 +39,86 @@ pub struct AccessSet {
 }
 
 impl AccessSet {
-    /// Notes something.
+    /// Adds a key, a range or a tree.
     pub fn add(&mut self, what: Access<'_>) {
         let (Access::Key(tree, _) | Access::Range(tree, _) | Access::Tree(tree)) = what;
-        let noted = self.trees.entry(tree).or_default();
-        if noted.is_whole {
+        let recorded = self.trees.entry(tree).or_default();
+        if recorded.is_whole {
             return;
         }
         match what {
-            Access::Key(_, key) if noted.keys.contains(key) => return,
+            Access::Key(_, key) if recorded.keys.contains(key) => return,
             Access::Key(_, key) => {
-                noted.keys.insert(key.to_vec());
+                recorded.keys.insert(key.to_vec());
                 self.byte_count += KEY_BYTES + key.len();
             }
-            Access::Range(_, range) if noted.ranges.last() == Some(range) => return,
+            Access::Range(_, range) if recorded.ranges.last() == Some(range) => return,
             Access::Range(_, range) => {
-                noted.ranges.push(range.clone());
+                recorded.ranges.push(range.clone());
                 self.byte_count += 2 * KEY_BYTES;
             }
-            Access::Tree(_) => noted.is_whole = true,
+            Access::Tree(_) => recorded.is_whole = true,
         }
-        if noted.keys.len() + noted.ranges.len() > COUNT_MAX {
-            *noted = OfTree { is_whole: true, ..OfTree::default() };
+        if recorded.keys.len() + recorded.ranges.len() > COUNT_MAX {
+            *recorded = OfTree { is_whole: true, ..OfTree::default() };
         }
     }
 
-    /// From now on whatever there is counts as noted.
+    /// Makes the set match everything from now on.
     pub fn add_all(&mut self) {
         self.is_all = true;
     }
 
-    /// Whether it was noted, or some of it.
+    /// Whether the set overlaps `what`.
     pub fn meets(&self, what: Access<'_>) -> bool {
         let (Access::Key(tree, _) | Access::Range(tree, _) | Access::Tree(tree)) = what;
-        let Some(noted) = self.trees.get(&tree) else { return self.is_all };
+        let Some(recorded) = self.trees.get(&tree) else { return self.is_all };
         self.is_all
-            || noted.is_whole
+            || recorded.is_whole
             || match what {
                 Access::Key(_, key) => {
-                    noted.keys.contains(key) || noted.ranges.iter().any(|range| range.contains(key))
+                    recorded.keys.contains(key) || recorded.ranges.iter().any(|range| range.contains(key))
                 }
                 Access::Range(_, range) => {
-                    has_key_in(&noted.keys, range) || noted.ranges.iter().any(|it| overlap(it, range))
+                    has_key_in(&recorded.keys, range) || recorded.ranges.iter().any(|it| overlap(it, range))
                 }
-                Access::Tree(_) => !noted.keys.is_empty() || !noted.ranges.is_empty(),
+                Access::Tree(_) => !recorded.keys.is_empty() || !recorded.ranges.is_empty(),
             }
     }
 
-    /// Whether something of it was noted there, too.
+    /// Whether the two sets overlap.
     pub fn meets_any(&self, other: &AccessSet) -> bool {
-        let meets = |(&tree, noted): (&TreeId, &OfTree)| {
-            noted.is_whole && self.meets(Access::Tree(tree))
-                || noted.keys.iter().any(|key| self.meets(Access::Key(tree, key)))
-                || noted.ranges.iter().any(|range| self.meets(Access::Range(tree, range)))
+        let meets = |(&tree, recorded): (&TreeId, &OfTree)| {
+            recorded.is_whole && self.meets(Access::Tree(tree))
+                || recorded.keys.iter().any(|key| self.meets(Access::Key(tree, key)))
+                || recorded.ranges.iter().any(|range| self.meets(Access::Range(tree, range)))
         };
         other.trees.iter().any(meets)
     }
 
-    /// Notes all that was noted there.
-    pub fn add_noted(&mut self, other: &AccessSet) {
-        for (&tree, noted) in &other.trees {
-            noted.keys.iter().for_each(|key| self.add(Access::Key(tree, key)));
-            noted.ranges.iter().for_each(|range| self.add(Access::Range(tree, range)));
-            if noted.is_whole {
+    /// Adds everything in `other`.
+    pub fn add_set(&mut self, other: &AccessSet) {
+        for (&tree, recorded) in &other.trees {
+            recorded.keys.iter().for_each(|key| self.add(Access::Key(tree, key)));
+            recorded.ranges.iter().for_each(|range| self.add(Access::Range(tree, range)));
+            if recorded.is_whole {
                 self.add(Access::Tree(tree));
             }
         }
     }
 
-    /// Bytes that it takes, about.
+    /// Returns the approximate size in memory.
     pub fn byte_count(&self) -> usize {
         self.byte_count
     }
 }
 
 fn has_key_in(keys: &BTreeSet<Vec<u8>>, range: &KeyRange) -> bool {
-    // A range that ends before it starts is none to a set.
+    // `BTreeSet::range` panics on a range that ends before it starts.
     !is_empty(&range.start, &range.end) && keys.range::<[u8], _>(bounds_of(range)).next().is_some()
 }
 
-/// Whether there may be a key in both.
+/// Whether a key can be in both ranges.
 fn overlap(one: &KeyRange, other: &KeyRange) -> bool {
     !is_empty(&one.start, &other.end) && !is_empty(&other.start, &one.end)
 }
@@ -140,28 +141,28 @@ mod tests {
 
     #[test]
     fn keys_ranges_and_trees_meet() {
-        let mut noted = AccessSet::default();
-        noted.add(Access::Key(TREE, b"absent"));
-        noted.add(Access::Range(TREE, &KeyRange::prefix(b"p")));
-        assert!(noted.meets(Access::Key(TREE, b"absent")) && noted.meets(Access::Key(TREE, b"p1")));
-        assert!(!noted.meets(Access::Key(TREE, b"q")) && !noted.meets(Access::Key(TreeId(1001), b"p")));
+        let mut recorded = AccessSet::default();
+        recorded.add(Access::Key(TREE, b"absent"));
+        recorded.add(Access::Range(TREE, &KeyRange::prefix(b"p")));
+        assert!(recorded.meets(Access::Key(TREE, b"absent")) && recorded.meets(Access::Key(TREE, b"p1")));
+        assert!(!recorded.meets(Access::Key(TREE, b"q")) && !recorded.meets(Access::Key(TreeId(1001), b"p")));
         let range = |start: &[u8], end: &[u8]| KeyRange {
             start: Bound::Excluded(start.to_vec()),
             end: Bound::Excluded(end.to_vec()),
         };
-        assert!(noted.meets(Access::Range(TREE, &range(b"a", b"b"))));
-        assert!(!noted.meets(Access::Range(TREE, &range(b"absent", b"b"))));
-        assert!(!noted.meets(Access::Range(TREE, &range(b"b", b"a"))), "an empty range");
-        assert!(noted.meets(Access::Range(TREE, &range(b"pa", b"pb"))));
-        assert!(noted.meets(Access::Tree(TREE)));
+        assert!(recorded.meets(Access::Range(TREE, &range(b"a", b"b"))));
+        assert!(!recorded.meets(Access::Range(TREE, &range(b"absent", b"b"))));
+        assert!(!recorded.meets(Access::Range(TREE, &range(b"b", b"a"))), "an empty range");
+        assert!(recorded.meets(Access::Range(TREE, &range(b"pa", b"pb"))));
+        assert!(recorded.meets(Access::Tree(TREE)));
     }
 
     #[test]
     fn many_keys_become_a_tree() {
-        let mut noted = AccessSet::default();
+        let mut recorded = AccessSet::default();
         for number in 0..=COUNT_MAX as u64 {
-            noted.add(Access::Key(TREE, &number.to_be_bytes()));
+            recorded.add(Access::Key(TREE, &number.to_be_bytes()));
         }
-        assert!(noted.meets(Access::Key(TREE, b"any")));
+        assert!(recorded.meets(Access::Key(TREE, b"any")));
     }
 }

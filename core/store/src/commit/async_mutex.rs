@@ -1,9 +1,10 @@
-//! A door that one task at a time may pass: checkpoints, log growth. Waiting is by `Waker`; a dropped holder opens it.
+//! An async mutex, which serializes checkpoints and log growth. Tasks wait by `Waker`, and dropping the guard
+//! unlocks it.
 
 use crate::sync::{Mutex, lock};
 use std::task::{Poll, Waker};
 
-/// See the file's head.
+/// A lock that a task may hold across an await.
 #[derive(Default)]
 pub struct AsyncMutex(Mutex<AsyncMutexState>);
 
@@ -13,11 +14,11 @@ struct AsyncMutexState {
     waiting: Vec<Waker>,
 }
 
-/// Opens the gate when dropped.
+/// Unlocks the mutex when dropped.
 pub struct AsyncMutexGuard<'a>(&'a AsyncMutex);
 
 impl AsyncMutex {
-    /// Waits until nobody is inside. Dropping the future gives the wait up.
+    /// Waits for the lock. Dropping the future cancels the wait.
     pub async fn enter(&self) -> AsyncMutexGuard<'_> {
         std::future::poll_fn(|context| {
             let mut state = lock(&self.0);
@@ -32,13 +33,13 @@ impl AsyncMutex {
         AsyncMutexGuard(self)
     }
 
-    /// Enters if nobody is inside; never waits.
+    /// Takes the lock if it is free, without waiting.
     pub fn try_enter(&self) -> Option<AsyncMutexGuard<'_>> {
         let was_taken = std::mem::replace(&mut lock(&self.0).is_taken, true);
         (!was_taken).then(|| AsyncMutexGuard(self))
     }
 
-    /// Whether somebody is inside.
+    /// Whether a task holds the lock.
     pub fn is_taken(&self) -> bool {
         lock(&self.0).is_taken
     }
@@ -48,6 +49,7 @@ impl Drop for AsyncMutexGuard<'_> {
     fn drop(&mut self) {
         let waiting = {
             let mut state = lock(&self.0.0);
+            assert!(state.is_taken, "a guard exists only while the mutex is locked");
             state.is_taken = false;
             std::mem::take(&mut state.waiting)
         };

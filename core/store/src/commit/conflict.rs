@@ -1,20 +1,25 @@
-//! SERIALIZABLE: who read what another changed beside it (Cahill, Röhm and Fekete, "Serializable isolation for snapshot
-//! databases", 2008; Ports and Grittner, "Serializable snapshot isolation in PostgreSQL", 2012).
+//! Serializable snapshot isolation (SSI): detects read-write antidependencies between concurrent transactions
+//! (Cahill, Röhm and Fekete, "Serializable isolation for snapshot databases", 2008; Ports and Grittner,
+//! "Serializable snapshot isolation in PostgreSQL", 2012).
 //!
-//! Terms: *R comes before W* when R read a row or a range that W changed, and R's snapshot does not have the change. A *pivot* comes
-//! before one transaction and after another.
+//! *R comes before W* (an rw-antidependency) if R read a row or range that W changed, and R's snapshot does
+//! not contain the change. A *pivot* comes before one transaction and after another.
 //!
-//! - S1: where transactions over snapshots have no serial order, there is `R before P before W` of which W committed first (R and W
-//!   may be one). One of the three is refused (40001): the pivot if it can still be, else whoever is at work. Nothing else is.
-//! - S2: a transaction is a member from its snapshot on, until no open member began before its end.
-//! - S3: reads and writes are noted when they are made and held against each other under one lock, so no pair is missed.
-//! - S4: a refused member stays refused: what it was told may have no place in any order.
-//! - S5: when a tree is dropped (TRUNCATE, DROP INDEX), who writes the table next writes elsewhere. Whoever has read the tree, or drops
-//!   it, counts as a reader of all that is written later.
+//! - SSI1: every non-serializable execution under snapshot isolation contains a dangerous structure `R before
+//!   P before W` in which W committed first (R and W may be the same). One of the three aborts with 40001:
+//!   the pivot if it has not committed, otherwise the transaction that is running. Nothing else aborts.
+//! - SSI2: a transaction is tracked, as a *member*, from its snapshot until no open member began before its
+//!   end.
+//! - SSI3: reads and writes are recorded when they happen and compared under one lock, so no conflict is
+//!   missed.
+//! - SSI4: a member that is marked to abort stays so, because what it has read may fit no serial order.
+//! - SSI5: after a tree is dropped (TRUNCATE, DROP INDEX), later writes to its table go to another tree. So a
+//!   member that read the tree, or drops it, counts as a reader of everything that is written later.
 //!
-//! Only SERIALIZABLE transactions take part, so the promise is one among them. Reads of newest versions are made under a lock that keeps
-//! writers out: they are noted here only when ROLLBACK TO SAVEPOINT gives the lock back, since what was read is known by then. Over its
-//! budget the oldest ended members are forgotten, and who is beside them is refused.
+//! Only SERIALIZABLE transactions take part, so the guarantee holds only among them. A read of the newest
+//! version holds a lock that keeps writers out, so it is recorded here only when ROLLBACK TO SAVEPOINT
+//! releases that lock. When the memory budget is exceeded, the oldest committed members are forgotten, and
+//! the open members that are concurrent with them abort.
 
 use super::access::{Access, AccessSet};
 use orrery_base::task::lock;
@@ -26,27 +31,27 @@ use std::task::Waker;
 /// A SERIALIZABLE transaction.
 struct Member {
     snapshot: Timestamp,
-    /// When it began, among all beginnings and ends.
+    /// The member's start in the sequence of all starts and commits.
     began: u64,
     read_only: bool,
     end: Option<End>,
-    is_refused: bool,
+    is_doomed: bool,
     reads: AccessSet,
     writes: AccessSet,
-    /// Members that come before it.
+    /// The members that come before this one (its incoming conflicts).
     before: BTreeSet<TxnId>,
-    /// Members that come after it.
+    /// The members that come after this one (its outgoing conflicts).
     after: BTreeSet<TxnId>,
 }
 
 /// How a member committed.
 #[derive(Clone, Copy)]
 struct End {
-    /// When, among all beginnings and ends.
+    /// The commit's place in the sequence of all starts and commits.
     order: u64,
-    /// Of its commit; `None`: it changed nothing.
+    /// The commit timestamp; `None` if the member wrote nothing.
     timestamp: Option<Timestamp>,
-    /// The first commit of those that it comes before and that ended before it.
+    /// The earliest commit timestamp among the members that come after this one and committed before it.
     first_after: Option<Timestamp>,
 }
 
@@ -55,8 +60,8 @@ impl Member {
         other.end.and_then(|end| end.timestamp).is_some_and(|at| at <= self.snapshot)
     }
 
-    /// Whether `other` was still open when this one began, as far as its snapshot tells.
-    fn is_beside(&self, other: &Member) -> bool {
+    /// Whether `other` is concurrent: it had not committed, or was not yet visible, when this member began.
+    fn is_concurrent(&self, other: &Member) -> bool {
         other.end.is_none_or(|end| {
             end.order > self.began || end.timestamp.is_some_and(|timestamp| timestamp > self.snapshot)
         })
@@ -67,32 +72,32 @@ impl Member {
     }
 }
 
-/// Whether what a read-only member reads may still turn out to have no place in any order.
+/// Whether a read-only member's snapshot is safe, that is, cannot be part of an anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Safety {
-    /// It cannot: the member need not take part any more.
+    /// The snapshot is safe, and the member no longer needs to be tracked.
     Safe,
-    /// It has none, perhaps: another snapshot may be better.
+    /// The snapshot may be part of an anomaly. A newer one may be safe.
     Unsafe,
-    /// Others that were at work at its beginning still are.
+    /// Not decided yet, because transactions that were open at its start are still running.
     Open,
 }
 
 #[derive(Default)]
 struct State {
-    /// Who waits for a safe snapshot.
+    /// The members that wait for a safe snapshot.
     waiting: BTreeMap<TxnId, Waker>,
-    /// Many while one transaction runs for long; the oldest go first.
+    /// A long transaction keeps many members alive. They are forgotten oldest first.
     members: BTreeMap<TxnId, Member>,
-    /// Members that committed, in order.
+    /// The committed members, in commit order.
     ended: VecDeque<TxnId>,
-    /// Bytes of their notes.
+    /// The size of their read and write sets.
     ended_bytes: usize,
-    /// Beginnings and ends so far.
+    /// The number of starts and commits so far.
     order: u64,
 }
 
-/// See the file's head.
+/// The SSI conflict tracker of a store.
 pub struct Conflicts {
     state: Mutex<State>,
     byte_count_max: usize,
@@ -100,12 +105,13 @@ pub struct Conflicts {
 }
 
 impl Conflicts {
-    /// Keeps notes of about so many bytes of transactions that have ended.
+    /// Creates a tracker that keeps about `byte_count_max` bytes for committed transactions.
     pub fn new(byte_count_max: usize, hooks: Arc<SimHooks>) -> Self {
         Conflicts { state: Mutex::default(), byte_count_max, hooks }
     }
 
-    /// A transaction begins: `snapshot` takes its snapshot, so that none ends between that and this.
+    /// Starts to track a transaction. `snapshot` runs under the lock, so no commit falls between the snapshot
+    /// and the registration.
     pub fn begin<S>(&self, txn: TxnId, read_only: bool, snapshot: impl FnOnce() -> (Timestamp, S)) -> S {
         let mut state = lock(&self.state);
         let (timestamp, snapshot) = snapshot();
@@ -115,17 +121,18 @@ impl Conflicts {
             began: state.order,
             read_only,
             end: None,
-            is_refused: false,
+            is_doomed: false,
             reads: AccessSet::default(),
             writes: AccessSet::default(),
             before: BTreeSet::new(),
             after: BTreeSet::new(),
         };
-        state.members.insert(txn, member);
+        let replaced = state.members.insert(txn, member);
+        assert!(replaced.is_none(), "a transaction is tracked under one snapshot at a time");
         snapshot
     }
 
-    /// It reads this in its snapshot. Errors: 40001.
+    /// Records a snapshot read. Errors: 40001.
     pub fn read(&self, txn: TxnId, what: Access<'_>) -> Result<()> {
         let mut state = lock(&self.state);
         let Some(me) = state.members.get_mut(&txn) else { return Ok(()) };
@@ -133,32 +140,34 @@ impl Conflicts {
         me.reads.add(what);
         let me = &state.members[&txn];
         let is_met = |it: &Member| !me.sees(it) && it.writes.meets(what);
-        let writers = state.beside(txn, is_met);
+        let writers = state.concurrent(txn, is_met);
         writers.into_iter().try_for_each(|writer| self.order(&mut state, txn, txn, writer))
     }
 
-    /// It gives back the locks under which it read this. If that leaves it without a place in any order, its next step fails.
-    pub fn read_under_locks(&self, txn: TxnId, noted: &AccessSet) {
+    /// Records reads whose locks the transaction is about to release. If they make it unserializable, its
+    /// next operation fails.
+    pub fn read_under_locks(&self, txn: TxnId, recorded: &AccessSet) {
         let mut state = lock(&self.state);
-        let Some(me) = state.members.get_mut(&txn).filter(|it| !it.is_refused) else { return };
-        me.reads.add_noted(noted);
+        let Some(me) = state.members.get_mut(&txn).filter(|it| !it.is_doomed) else { return };
+        me.reads.add_set(recorded);
         let me = &state.members[&txn];
-        let writers = state.beside(txn, |it| !me.sees(it) && it.writes.meets_any(noted));
-        // An error has refused it already.
+        let writers = state.concurrent(txn, |it| !me.sees(it) && it.writes.meets_any(recorded));
+        // On an error the member is already marked to abort.
         let _ = writers.into_iter().try_for_each(|writer| self.order(&mut state, txn, txn, writer));
     }
 
-    /// It is going to change this. Errors: 40001.
+    /// Records a write that is about to happen. Errors: 40001.
     pub fn write(&self, txn: TxnId, what: Access<'_>) -> Result<()> {
         let mut state = lock(&self.state);
         let Some(me) = state.members.get_mut(&txn) else { return Ok(()) };
         check(me)?;
         me.writes.add(what);
-        let readers = state.beside(txn, |it| it.reads.meets(what));
+        let readers = state.concurrent(txn, |it| it.reads.meets(what));
         readers.into_iter().try_for_each(|reader| self.order(&mut state, txn, reader, txn))
     }
 
-    /// It drops a tree, at any level, under a lock that keeps others out.
+    /// Records that a transaction of any isolation level drops a tree (SSI5). It holds a lock that keeps
+    /// others out.
     pub fn drop_tree(&self, txn: TxnId, tree: TreeId) {
         let mut state = lock(&self.state);
         let readers =
@@ -169,38 +178,49 @@ impl Conflicts {
         });
     }
 
-    /// Notes that `reader` comes before `writer`; `txn`, one of them, is at work. Errors: 40001 when it is `txn` that must go.
+    /// Records that `reader` comes before `writer`. `txn` is the one of them that is running. Errors: 40001
+    /// if `txn` must abort.
     fn order(&self, state: &mut State, txn: TxnId, reader: TxnId, writer: TxnId) -> Result<()> {
+        assert_ne!(reader, writer, "a transaction does not conflict with itself");
+        assert!(txn == reader || txn == writer, "only a party to a conflict reports it");
         let (r, w) = (&state.members[&reader], &state.members[&writer]);
-        if r.after.contains(&writer) || r.is_refused || w.is_refused {
+        debug_assert_eq!(
+            r.after.contains(&writer),
+            w.before.contains(&reader),
+            "both ends record a conflict"
+        );
+        if r.after.contains(&writer) || r.is_doomed || w.is_doomed {
             return Ok(());
         }
-        // Who changes nothing comes before all that it does not see, unless it sees somebody whom one of them comes before.
-        let has_seen_behind = |end: End| end.first_after.is_some_and(|at| at <= r.snapshot);
-        if r.read_only && w.end.is_some_and(|end| !has_seen_behind(end)) {
+        // The read-only optimization: a reader can be ordered before every commit that it does not see,
+        // unless it sees a transaction that one of those commits comes before.
+        let has_seen_later = |end: End| end.first_after.is_some_and(|at| at <= r.snapshot);
+        if r.read_only && w.end.is_some_and(|end| !has_seen_later(end)) {
             return Ok(());
         }
         let is_dangerous = is_pivot_written(state, r, w) || is_pivot_reading(state, r, w);
         if is_dangerous && (txn == writer || w.end.is_some()) {
             probe!(self.hooks, "serializable: refused at work");
-            state.member(txn).is_refused = true;
+            state.member(txn).is_doomed = true;
             return Err(serialization_failure("another transaction changed what it read"));
         }
         if is_dangerous {
             probe!(self.hooks, "serializable: another one refused at work");
-            state.member(writer).is_refused = true;
+            state.member(writer).is_doomed = true;
         }
         state.member(reader).after.insert(writer);
         state.member(writer).before.insert(reader);
         Ok(())
     }
 
-    /// It commits: from here on nobody can refuse it. `timestamp`: `None` when it changed nothing. Errors: 40001.
+    /// Marks a transaction as committed, after which it cannot be aborted. `timestamp` is `None` if it wrote
+    /// nothing. Errors: 40001.
     pub fn commit(&self, txn: TxnId, timestamp: Option<Timestamp>) -> Result<()> {
         self.commit_if(txn, timestamp, || true).map(drop)
     }
 
-    /// As [`Conflicts::commit`], if it may and `is_ready` then says yes; else nothing changes.
+    /// Like [`Conflicts::commit`], but commits only if `is_ready` also returns `true`. Otherwise nothing
+    /// changes.
     pub fn commit_if(
         &self,
         txn: TxnId,
@@ -213,7 +233,11 @@ impl Conflicts {
         if !is_ready() {
             return Ok(false);
         }
-        let is_open = |it: &Member| it.end.is_none() && !it.is_refused;
+        debug_assert!(
+            timestamp.is_none_or(|it| it > me.snapshot),
+            "a transaction commits after its snapshot"
+        );
+        let is_open = |it: &Member| it.end.is_none() && !it.is_doomed;
         let pivots = me.before.iter().filter(|pivot| {
             let Some(pivot) = state.members.get(pivot).filter(|it| is_open(it)) else { return false };
             let may_be_first = |first: &TxnId| {
@@ -224,7 +248,7 @@ impl Conflicts {
         let pivots: Vec<TxnId> = pivots.copied().collect();
         for pivot in pivots {
             probe!(self.hooks, "serializable: a pivot refused by a commit");
-            state.member(pivot).is_refused = true;
+            state.member(pivot).is_doomed = true;
         }
         let me = &state.members[&txn];
         let commits = me.after.iter().filter_map(|it| state.members.get(it)?.end?.timestamp);
@@ -244,19 +268,21 @@ impl Conflicts {
         Ok(true)
     }
 
-    /// Whether the snapshot of a read-only member is safe; while that is open, `waker` is woken when somebody ends.
+    /// Decides whether a read-only member's snapshot is safe. While that is open, `waker` is woken whenever a
+    /// member ends.
     pub fn safety(&self, txn: TxnId, waker: &Waker) -> Safety {
         let mut state = lock(&self.state);
         state.waiting.remove(&txn);
         let Some(me) = state.members.get(&txn) else { return Safety::Safe };
-        let beside = || state.members.values().filter(|it| !it.read_only && me.is_beside(it));
+        assert!(me.read_only, "only a read-only transaction has a safe snapshot");
+        let concurrent = || state.members.values().filter(|it| !it.read_only && me.is_concurrent(it));
         let was_before = |it: &Member| it.began < me.began;
         let is_pivot =
             |it: &Member| it.end.and_then(|end| end.first_after).is_some_and(|at| at <= me.snapshot);
-        if beside().any(is_pivot) {
+        if concurrent().any(is_pivot) {
             return Safety::Unsafe;
         }
-        if beside().any(|it| it.end.is_none() && was_before(it)) {
+        if concurrent().any(|it| it.end.is_none() && was_before(it)) {
             state.waiting.insert(txn, waker.clone());
             return Safety::Open;
         }
@@ -264,12 +290,12 @@ impl Conflicts {
         Safety::Safe
     }
 
-    /// How many wait for a safe snapshot.
+    /// Returns the number of members that wait for a safe snapshot.
     pub fn waiting_count(&self) -> usize {
         lock(&self.state).waiting.len()
     }
 
-    /// It is over. If it has not committed, it leaves no trace.
+    /// Ends a transaction. One that has not committed is forgotten at once.
     pub fn end(&self, txn: TxnId, published: Timestamp) {
         let waiting = self.end_quietly(txn, published);
         waiting.into_iter().for_each(|it| it.1.wake());
@@ -287,27 +313,29 @@ impl Conflicts {
         std::mem::take(&mut state.waiting)
     }
 
-    /// Forgets those that nobody can be beside any more (S2), and the oldest beyond the budget.
+    /// Forgets the committed members that no open member is concurrent with (SSI2), and the oldest ones
+    /// beyond the budget.
     fn prune(&self, state: &mut State, published: Timestamp) {
         while let Some(&oldest) = state.ended.front() {
             let member = &state.members[&oldest];
+            assert!(member.end.is_some(), "only committed members are queued to be forgotten");
             let is_open = |it: &&Member| it.end.is_none();
             let is_over = state.ended_bytes > self.byte_count_max;
-            // Snapshots to come see it.
+            // All future snapshots see a published commit.
             let is_published =
                 member.end.and_then(|end| end.timestamp).is_none_or(|timestamp| timestamp <= published);
             let is_needed =
-                !is_published || state.members.values().filter(is_open).any(|it| it.is_beside(member));
+                !is_published || state.members.values().filter(is_open).any(|it| it.is_concurrent(member));
             if is_needed && !(is_over && is_published) {
                 return;
             }
-            let beside: Vec<TxnId> = match is_needed {
-                true => state.beside_of(member),
+            let concurrent: Vec<TxnId> = match is_needed {
+                true => state.concurrent_with(member),
                 false => Vec::new(),
             };
-            for txn in beside {
+            for txn in concurrent {
                 probe!(self.hooks, "serializable: too old to be judged");
-                state.member(txn).is_refused = true;
+                state.member(txn).is_doomed = true;
             }
             state.ended.pop_front();
             state.forget(oldest);
@@ -317,19 +345,19 @@ impl Conflicts {
 
 impl State {
     fn member(&mut self, txn: TxnId) -> &mut Member {
-        self.members.get_mut(&txn).expect("whoever is noted is a member")
+        self.members.get_mut(&txn).expect("only members have conflicts")
     }
 
-    /// The others beside `txn` for which something holds: open ones, and those that ended since it began.
-    fn beside(&self, txn: TxnId, holds: impl Fn(&Member) -> bool) -> Vec<TxnId> {
+    /// Returns the other members that are concurrent with `txn` and satisfy `holds`.
+    fn concurrent(&self, txn: TxnId, holds: impl Fn(&Member) -> bool) -> Vec<TxnId> {
         let me = &self.members[&txn];
-        let all = self.members.iter().filter(|(id, it)| **id != txn && me.is_beside(it) && holds(it));
+        let all = self.members.iter().filter(|(id, it)| **id != txn && me.is_concurrent(it) && holds(it));
         all.map(|it| *it.0).collect()
     }
 
-    /// The open members that are beside one that has ended.
-    fn beside_of(&self, ended: &Member) -> Vec<TxnId> {
-        let open = self.members.iter().filter(|(_, it)| it.end.is_none() && it.is_beside(ended));
+    /// Returns the open members that are concurrent with a committed one.
+    fn concurrent_with(&self, ended: &Member) -> Vec<TxnId> {
+        let open = self.members.iter().filter(|(_, it)| it.end.is_none() && it.is_concurrent(ended));
         open.map(|it| *it.0).collect()
     }
 
@@ -347,7 +375,7 @@ impl State {
     }
 }
 
-/// Whether the writer comes before one that committed first: `reader before writer before W`.
+/// Whether the writer is a pivot: `reader before writer before W`, where W committed first.
 fn is_pivot_written(state: &State, reader: &Member, writer: &Member) -> bool {
     let is_first = |w: &Member| {
         w.end.is_some_and(|first| {
@@ -359,23 +387,22 @@ fn is_pivot_written(state: &State, reader: &Member, writer: &Member) -> bool {
         || writer.after.iter().filter_map(|it| state.members.get(it)).any(is_first)
 }
 
-/// Whether the reader comes behind one that did not end before the writer committed: `R before reader before writer`.
+/// Whether the reader is a pivot: `R before reader before writer`, where R did not commit before the writer.
 fn is_pivot_reading(state: &State, reader: &Member, writer: &Member) -> bool {
     let Some(end) = writer.end.filter(|_| !reader.read_only) else { return false };
     let mut before = reader.before.iter().filter_map(|it| state.members.get(it));
-    before.any(|r| {
-        !r.is_refused && !r.ended_by(end.order.saturating_sub(1)) && (!r.read_only || r.sees(writer))
-    })
+    before
+        .any(|r| !r.is_doomed && !r.ended_by(end.order.saturating_sub(1)) && (!r.read_only || r.sees(writer)))
 }
 
 fn check(member: &Member) -> Result<()> {
-    match member.is_refused {
+    match member.is_doomed {
         true => Err(serialization_failure("it stands between others in a way that leaves them no order")),
         false => Ok(()),
     }
 }
 
-/// 40001.
+/// SQLSTATE 40001.
 fn serialization_failure(why: &str) -> Error {
     let message = "could not serialize access due to read/write dependencies among transactions";
     Error::new(SqlState::SERIALIZATION_FAILURE, message)

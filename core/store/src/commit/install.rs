@@ -1,8 +1,9 @@
-//! The end of a commit: landed write sets go into the memtable in log order, then are published once, then their locks
-//! are released and their owners woken (I2). One at a time, under the install lock; so is everything that changes the
-//! layers of a view.
+//! The last step of a commit: written batches go into the memtable in log order, their newest timestamp is
+//! published to MVCC readers, and then their locks are released and their clients woken (I2).
+//!
+//! All of this happens under the install lock, as does every other change to the layers of a view.
 
-use super::queue::{Commit, Item, Landed};
+use super::queue::{Commit, Item, WrittenBatch};
 use crate::mem::memtable::Memtable;
 use crate::mem::sealed::SealedWrites;
 use crate::mem::view::{Layer, View};
@@ -12,18 +13,19 @@ use orrery_base::{Timestamp, probe};
 use std::sync::Arc;
 use std::task::Waker;
 
-/// Layers over the trees beyond which a large commit is copied into the memtable instead of becoming one more.
+/// With this many layers over the trees, a large commit is copied into the memtable instead of becoming
+/// another layer.
 const LAYER_COUNT_MAX: usize = 8;
 
 impl Store {
-    /// Installs everything that landed.
-    pub(crate) fn install_landed(&self) {
+    /// Installs every batch that has been written.
+    pub(crate) fn install_written(&self) {
         let mut wakers = Vec::new();
         {
             let _installing = lock(&self.install);
-            let mut next = lock(&self.sequencer).landed.pop_front();
-            while let Some(landed) = next {
-                next = self.install_one(landed, &mut wakers);
+            let mut next = lock(&self.sequencer).written.pop_front();
+            while let Some(written) = next {
+                next = self.install_one(written, &mut wakers);
             }
         }
         let any = !wakers.is_empty();
@@ -33,10 +35,11 @@ impl Store {
         }
     }
 
-    /// Gives the next one.
-    fn install_one(&self, landed: Landed, wakers: &mut Vec<Waker>) -> Option<Landed> {
+    /// Installs one batch, and returns the next one.
+    fn install_one(&self, written: WrittenBatch, wakers: &mut Vec<Waker>) -> Option<WrittenBatch> {
         let mut newest = None;
-        for commit in landed.items.iter().filter_map(|item| item.commit.as_ref()) {
+        for commit in written.items.iter().filter_map(|item| item.commit.as_ref()) {
+            assert!(newest < Some(commit.timestamp), "commits are installed in timestamp order (I2)");
             self.install_commit(commit);
             newest = Some(commit.timestamp);
         }
@@ -46,22 +49,23 @@ impl Store {
         let next = {
             let mut sequencer = lock(&self.sequencer);
             assert!(
-                landed.end.batch_no >= sequencer.installed.batch_no,
+                written.end.batch_no >= sequencer.installed.batch_no,
                 "batches are installed in log order"
             );
-            sequencer.installed = landed.end;
+            assert!(newest <= Some(sequencer.last_timestamp), "only a sequenced commit is published");
+            sequencer.installed = written.end;
             if !sequencer.unsealed.is_empty() {
-                for item in landed.items.iter().filter(|it| it.commit.is_some()) {
+                for item in written.items.iter().filter(|it| it.commit.is_some()) {
                     sequencer.unsealed.remove(&item.txn);
                 }
             }
-            sequencer.landed.pop_front()
+            sequencer.written.pop_front()
         };
-        wakers.extend(landed.items.into_iter().filter_map(|item| self.complete(item)));
+        wakers.extend(written.items.into_iter().filter_map(|item| self.complete(item)));
         next
     }
 
-    /// An item is published: its locks go, and its owner is to be woken.
+    /// Releases the locks of a published item, and returns the waker of its client.
     #[inline]
     pub(crate) fn complete(&self, mut item: Item) -> Option<Waker> {
         let timestamp = item.commit.as_ref().map_or(Timestamp::ZERO, |it| it.timestamp);
@@ -77,6 +81,10 @@ impl Store {
 
     pub(crate) fn install_commit(&self, commit: &Commit) {
         let (view, _) = self.views.current();
+        debug_assert!(
+            commit.timestamp > self.views.published(),
+            "no snapshot sees a commit before it is installed (I2)"
+        );
         let has_pieces = !commit.writes.pieces().0.is_empty();
         if has_pieces || (commit.is_adopted && view.layers.len() < LAYER_COUNT_MAX) {
             self.adopt(commit.writes.clone(), commit.timestamp);
@@ -86,8 +94,8 @@ impl Store {
         }
     }
 
-    /// Makes a large commit a layer of its own, between the active memtable so far and a new one. Under the install
-    /// lock (recovery has the store to itself).
+    /// Makes a large commit a layer of its own, between the current active memtable and a new one. The caller
+    /// holds the install lock.
     pub(crate) fn adopt(&self, writes: Arc<SealedWrites>, timestamp: Timestamp) {
         probe!(self.hooks, "memtable: large commit adopted as a run");
         let budget = self.memtable_budget();
@@ -99,7 +107,8 @@ impl Store {
         });
     }
 
-    /// Puts a new active memtable in front. Gives the layers behind it. Under the install lock.
+    /// Freezes the active memtable by putting a new one in front of it, and returns all frozen layers. The
+    /// caller holds the install lock.
     pub(crate) fn freeze(&self) -> Vec<Arc<Layer>> {
         let (budget, published) = (self.memtable_budget(), self.views.published());
         let view = self.views.replace(|view| {
@@ -110,6 +119,7 @@ impl Store {
             layers.extend(view.layers.iter().cloned());
             View { layers, tree: view.tree.clone() }
         });
+        debug_assert!(view.active().is_empty(), "no commit is installed while the memtable is frozen");
         view.layers[1..].to_vec()
     }
 }

@@ -1,12 +1,16 @@
-//! The life of a commit, in the order that is its correctness:
+//! The commit path. Its correctness depends on this order:
 //!
-//! 1. [`prepare`]: the write set is sealed and encoded, chunks of a large one are written: outside every lock.
-//! 2. [`prepare`]: the sequencer's lock is taken for the last look at the conflicts of a SERIALIZABLE transaction ([`conflict`]), the
-//!    timestamp, and the place in the queue. *Point of no return.*
-//! 3. [`queue`]: the first waiter becomes the leader: one write and one sync for all that is queued. The batch in flight
-//!    belongs to the queue: whoever polls next goes on with it.
-//! 4. [`install`]: write sets go into the memtable in log order, are published once, their locks are released, the
-//!    owners are woken.
+//! 1. [`prepare`] seals and encodes the write set, and writes the chunks of a large one, without holding a
+//!    lock.
+//! 2. [`prepare`] takes the sequencer's lock, runs the final SSI check of a SERIALIZABLE transaction
+//!    ([`conflict`]), assigns the commit timestamp and queues the commit. This is the *point of no return*.
+//! 3. [`queue`] does group commit: the first waiter leads, and issues one write and one fsync of the
+//!    write-ahead log (WAL) for everything that is queued. The batch belongs to the queue, so any waiter can
+//!    finish it.
+//! 4. [`install`] puts the write sets into the memtable in log order, publishes their timestamp, releases
+//!    their locks and wakes their clients.
+//!
+//! [`verify`] checks the invariants of the sequencer.
 
 mod access;
 pub mod async_mutex;
@@ -16,5 +20,6 @@ pub mod prepare;
 pub mod queue;
 pub mod schema;
 pub mod slot;
+pub mod verify;
 
 pub use access::{Access, AccessSet};

@@ -1,6 +1,7 @@
-//! A commit up to its point of no return: sealing, encoding, chunks, validation, sequencing.
+//! A commit up to its point of no return: encoding the write set as WAL frames, writing the chunks of a large
+//! one, validating it, and assigning its timestamp.
 
-use super::queue::{Commit, Item, Landed, LogState, NOBODY, Sequencer};
+use super::queue::{Commit, Item, LogState, NO_TXN, Sequencer, WrittenBatch};
 use super::schema::WrittenUnder;
 use super::slot::CommitSlot;
 use crate::full_disk::Growth;
@@ -21,15 +22,15 @@ use orrery_base::{AlignedBuf, BoxFuture, Cx, Result, Timestamp, TxnId, buggify, 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Bytes of operations that a commit frame carries itself; more are written ahead as chunks.
+/// The maximum size of the operations in a commit frame. A larger write set is written ahead as chunks.
 const INLINE_BYTES_MAX: usize = 256 << 10;
-/// Bytes of operations in one item of chunk frames.
+/// The size of the operations in one queue item of chunk frames.
 const CHUNK_ITEM_BYTES: usize = CHUNK_BYTES_MAX;
 
-/// Bytes of log that a commit which makes room on a full disk may take of the reserve.
+/// How much of the log's reserve one commit may use if it frees space on a full disk.
 pub(crate) const EMERGENCY_BYTES_MAX: u64 = 16 << 10;
 
-/// What the sequencer needs of a commit.
+/// A commit that is ready to be sequenced.
 pub(crate) struct Prepared {
     pub txn: TxnId,
     pub writes: Arc<SealedWrites>,
@@ -44,20 +45,21 @@ pub(crate) struct Prepared {
 enum Sequenced {
     /// Past the point of no return.
     Done,
-    /// The log needs room for this many bytes first.
+    /// The log must first get this much free space.
     NeedsSpace(u64),
 }
 
-/// Where an item goes once it has its place in the order of commits.
+/// Where a sequenced item goes.
 enum Destination<'a> {
     /// Into the next batch of the local log.
     Local,
-    /// To a cluster's group, whose entries reach the local log as those of any follower do.
+    /// To the Raft group. The entries then reach the local log in the same way as on a follower.
     Group(Proposer<'a>),
 }
 
 impl Destination<'_> {
-    /// Makes sure of room in the log (I6); else gives the bytes by which it must grow first.
+    /// Reserves log space (I6). If there is not enough, returns the number of bytes that the log must grow
+    /// for.
     #[inline]
     fn reserve(&mut self, log: &mut Option<LogState>, bytes: u64, is_emergency: bool) -> Option<u64> {
         let log = log.as_mut()?;
@@ -65,12 +67,18 @@ impl Destination<'_> {
             Destination::Local => {
                 (log.is_superblock_clean || !log.space.plan(bytes, is_emergency)).then_some(bytes)
             }
-            Destination::Group(proposer) => proposer.missing_room(log, bytes, is_emergency),
+            Destination::Group(proposer) => proposer.missing_space(log, bytes, is_emergency),
         }
     }
 
     #[inline]
     fn push(self, sequencer: &mut Sequencer, item: Item) {
+        assert!(!item.slot.is_settled(), "an item is queued before it has an outcome");
+        assert_eq!(
+            item.commit.is_some(),
+            item.frame.is_commit,
+            "a commit frame is queued with its write set"
+        );
         match self {
             Destination::Local => sequencer.pending.push_back(item),
             Destination::Group(proposer) => proposer.push(item),
@@ -78,7 +86,7 @@ impl Destination<'_> {
     }
 }
 
-/// All operations of sealed writes, in order.
+/// Returns the operations of a sealed write set in log order: dropped trees, then rows by tree and key.
 fn operations(writes: &SealedWrites) -> impl Iterator<Item = Operation<'_>> {
     let dropped = writes.dropped().iter().map(|&tree| Operation::DropTree { tree });
     let changed = writes.trees().iter().flat_map(|(&tree, sealed)| {
@@ -98,17 +106,17 @@ fn operation_len(operation: &Operation<'_>) -> usize {
     }
 }
 
-/// Whether a commit only takes away, and little of the reserve: deletes, or a tree that is dropped (what TRUNCATE and
-/// DROP TABLE write beside that is small).
-fn makes_room(writes: &SealedWrites, log_bytes: u64) -> bool {
+/// Whether a commit may use the log's reserve: it is small, and it only deletes rows or it drops a tree.
+/// (TRUNCATE and DROP TABLE also write a few catalog rows.)
+fn frees_space(writes: &SealedWrites, log_bytes: u64) -> bool {
     let is_delete = |operation: Operation<'_>| !matches!(operation, Operation::Put { .. });
     log_bytes <= EMERGENCY_BYTES_MAX && (!writes.dropped().is_empty() || operations(writes).all(is_delete))
 }
 
-/// Operations on their way into chunk frames.
+/// Buffers operations and writes them as chunk frames.
 struct Chunks<'s> {
     store: &'s Arc<Store>,
-    /// What the pages will take.
+    /// The space that the commit will need in the data file.
     unfolded: Footprint,
     buffer: Vec<u8>,
     header: CommitHeader,
@@ -129,14 +137,14 @@ impl<'s> Chunks<'s> {
         self.buffer.len() >= CHUNK_ITEM_BYTES
     }
 
-    /// Writes what was pushed, as far as it fills items. Errors: as [`Store::encode`].
+    /// Writes as many full items as the buffer holds. Errors: as [`Store::encode`].
     async fn flush_full(&mut self, cx: &Cx) -> Result<()> {
         self.flush(cx, self.buffer.len() / CHUNK_ITEM_BYTES * CHUNK_ITEM_BYTES).await
     }
 
-    /// Writes the first `bytes` of what was pushed.
+    /// Writes the first `bytes` of the buffer.
     async fn flush(&mut self, cx: &Cx, bytes: usize) -> Result<()> {
-        // Chunks are cut anywhere, also within an operation.
+        // A chunk may end in the middle of an operation.
         for part in self.buffer[..bytes].chunks(CHUNK_ITEM_BYTES) {
             let header = &mut self.header;
             header.operations_checksum = checksum_chain(header.operations_checksum, part);
@@ -149,16 +157,22 @@ impl<'s> Chunks<'s> {
         Ok(())
     }
 
-    /// Writes the rest. Gives the commit's frame. Errors: as [`Store::encode`].
+    /// Writes the rest of the buffer, and returns the commit frame that seals the chunks. Errors: as
+    /// [`Store::encode`].
     async fn finish(mut self, cx: &Cx) -> Result<EncodedFrame> {
         self.flush(cx, self.buffer.len()).await?;
+        assert_eq!(
+            self.header.chunk_count == 0,
+            self.header.operations_length == 0,
+            "the seal counts the chunks of its operations"
+        );
         Ok(EncodedFrame::commit(&self.header, 0, |_| {}))
     }
 }
 
 impl Store {
-    /// The commit frame of `writes`, empty where there is no log; a large write set is written ahead as chunks. Suspends for
-    /// the latter.
+    /// Returns the commit frame of `writes`, which is empty if there is no log. A large write set is first
+    /// written as chunks, and only then does this suspend.
     pub(crate) async fn encode(
         self: &Arc<Self>,
         cx: &Cx,
@@ -193,21 +207,22 @@ impl Store {
         }))
     }
 
-    /// Writes the operations of a commit that is not in memory, pieces and all, as chunk frames.
+    /// Writes a commit that has spilled to disk as chunk frames, merging its pieces on the way.
     fn encode_pieces<'a>(
         self: &'a Arc<Self>,
         cx: &'a Cx,
         txn: TxnId,
         writes: &'a Arc<SealedWrites>,
     ) -> BoxFuture<'a, Result<EncodedFrame>> {
+        debug_assert!(writes.trees().is_empty(), "a commit is either in memory or in pieces");
         Box::pin(async move {
             probe!(self.hooks, "log: commit of a spilled write set");
             let mut chunks = Chunks::new(self, txn, writes.footprint());
             writes.dropped().iter().for_each(|&tree| chunks.push(&Operation::DropTree { tree }));
             let mut run = MergedRun::new(Layer::of_commit(writes, Timestamp::ZERO));
             loop {
-                if run.is_hungry() {
-                    run.feed(&self.pages, cx).await?;
+                if run.needs_io() {
+                    run.load(&self.pages, cx).await?;
                 }
                 let Some(RunEntry { tree, key, value, .. }) = run.entry() else { break };
                 chunks.push(&match value {
@@ -251,28 +266,30 @@ impl Store {
         unfolded: Footprint,
     ) -> Result<()> {
         let slot = CommitSlot::new();
-        // Large writes follow at once: filling the segment first would only write everything twice.
-        let growth = Growth { bytes: frame.log_bytes(), is_bulk: true, unfolded, makes_room: false };
+        // More large writes follow at once, so filling a new segment with zeros would write everything twice.
+        let growth = Growth { bytes: frame.log_bytes(), is_bulk: true, unfolded, frees_space: false };
         let item = Item { txn, frame, commit: None, slot: slot.clone(), needs_sync: false };
         self.queue_item(cx, item, growth, self.replica.get()).await?;
         self.wait_for_commit(cx, slot).await.map(drop)
     }
 
-    /// Queues frames of a node's group for the local log. Errors: 53100, 58030, the disk's.
+    /// Queues a node's Raft entries for the local log. Errors: 53100, 58030, disk errors.
     pub(crate) async fn queue_frames(
         self: &Arc<Self>,
         cx: &Cx,
         frame: EncodedFrame,
         needs_sync: bool,
-        makes_room: bool,
+        frees_space: bool,
     ) -> Result<Arc<CommitSlot>> {
+        assert!(self.replica.get().is_some(), "only a cluster node logs frames that it has not sequenced");
         let (slot, bytes) = (CommitSlot::new(), frame.log_bytes());
-        let growth = Growth { makes_room, is_bulk: bytes >= CHUNK_ITEM_BYTES as u64, ..Growth::of(bytes) };
-        let item = Item { txn: NOBODY, frame, commit: None, slot: slot.clone(), needs_sync };
+        let growth = Growth { frees_space, is_bulk: bytes >= CHUNK_ITEM_BYTES as u64, ..Growth::of(bytes) };
+        let item = Item { txn: NO_TXN, frame, commit: None, slot: slot.clone(), needs_sync };
         self.queue_item(cx, item, growth, None).await.map(|()| slot)
     }
 
-    /// An item that is no commit goes to a group, or to the local log, once that has room.
+    /// Queues an item that is not a commit, for the group or for the local log, growing the log first if
+    /// needed.
     async fn queue_item(
         self: &Arc<Self>,
         cx: &Cx,
@@ -280,6 +297,10 @@ impl Store {
         growth: Growth,
         group: Option<&Replica>,
     ) -> Result<()> {
+        assert!(
+            item.commit.is_none(),
+            "a commit is queued only by the sequencer, which gives it a timestamp"
+        );
         let (txn, mut item, mut is_emergency) = (item.txn, Some(item), false);
         loop {
             let missing = self.with_destination(txn, group, |sequencer, mut destination| {
@@ -294,7 +315,8 @@ impl Store {
         }
     }
 
-    /// Under the sequencer's lock. Errors: 58030 when the store is poisoned, 57P03 when it is closed, 40001 when the node does not lead any more, those of `then`.
+    /// Calls `then` under the sequencer's lock. Errors: 58030 if the store is poisoned, 57P03 if it is
+    /// closed, 40001 if the node no longer leads, and those of `then`.
     #[inline]
     fn with_destination<T>(
         &self,
@@ -313,7 +335,8 @@ impl Store {
         }
     }
 
-    /// Sequences a prepared commit. `hand_over` is called at the point of no return, under the lock, and gives the row locks.
+    /// Sequences a prepared commit. `hand_over` is called under the lock at the point of no return, and
+    /// passes on the transaction's locks.
     pub(crate) async fn sequence(
         self: &Arc<Self>,
         cx: &Cx,
@@ -337,13 +360,13 @@ impl Store {
             match sequenced? {
                 Sequenced::Done => break,
                 Sequenced::NeedsSpace(bytes) => {
-                    let makes_room = prepared.as_ref().is_some_and(|it| makes_room(&it.writes, bytes));
-                    is_emergency = self.grow_log(cx, Growth { makes_room, ..Growth::of(bytes) }).await?;
+                    let frees_space = prepared.as_ref().is_some_and(|it| frees_space(&it.writes, bytes));
+                    is_emergency = self.grow_log(cx, Growth { frees_space, ..Growth::of(bytes) }).await?;
                 }
             }
         }
         if self.options.in_memory {
-            self.install_landed();
+            self.install_written();
         }
         Ok(slot)
     }
@@ -362,7 +385,7 @@ impl Store {
         }
         let bytes = prepared.as_ref().map_or(0, |it| it.frame.log_bytes());
         let timestamp = sequencer.last_timestamp.tick(cx.now());
-        // What is planned cannot be given back (I6), so everything that may refuse the commit comes before.
+        // Reserved log space cannot be returned (I6), so every check that can refuse the commit comes first.
         let mut missing = None;
         let mut plan = || {
             missing = destination.reserve(&mut sequencer.log, bytes, is_emergency);
@@ -379,6 +402,10 @@ impl Store {
             prepared.take().expect("a commit is sequenced once");
         self.schema_version.store(sequencer.definitions.change(&schema), Ordering::Release);
         assert!(timestamp > sequencer.last_timestamp, "each commit has a timestamp of its own");
+        debug_assert!(
+            is_adopted || writes.pieces().0.is_empty(),
+            "a spilled commit becomes a layer of its own"
+        );
         sequencer.last_timestamp = timestamp;
         let hand_over = hand_over.take().expect("a commit is sequenced once");
         let commit = Some(Commit { timestamp, writes, locks: hand_over(), is_adopted });
@@ -388,18 +415,19 @@ impl Store {
         } else {
             let items = vec![Item { txn, frame, commit, slot: slot.clone(), needs_sync }];
             let end = sequencer.installed;
-            sequencer.landed.push_back(Landed { items, end });
+            sequencer.written.push_back(WrittenBatch { items, end });
         }
         Ok(Sequenced::Done)
     }
 
-    /// Waits while the memtable is far over its budget (I7): a checkpoint must catch up first. Errors: what it gives.
-    pub(crate) async fn make_room(self: &Arc<Self>, cx: &Cx) -> Result<()> {
+    /// Backpressure: waits for a checkpoint while the memtables are far over their budget (I7). Errors: those
+    /// of the checkpoint.
+    pub(crate) async fn wait_for_memory(self: &Arc<Self>, cx: &Cx) -> Result<()> {
         lock(&self.sequencer).check_poison()?;
         let is_over = |store: &Store| store.views.current().0.byte_count() > 4 * store.memtable_budget();
         while is_over(self) && !injected_bug!(self.hooks, WritersNeverWait) {
-            probe!(self.hooks, "commit: waits for a checkpoint to make room");
-            self.checkpoint_for(cx, CheckpointReason::Room).await?;
+            probe!(self.hooks, "commit: waits for a checkpoint to free memory");
+            self.checkpoint_for(cx, CheckpointReason::Backpressure).await?;
         }
         Ok(())
     }

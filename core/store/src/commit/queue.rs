@@ -1,13 +1,15 @@
-//! The commit queue: sequenced commits, the batch in flight, and the one short lock around them.
+//! Group commit: the queue of sequenced commits, the batch that is being written to the WAL, and the short
+//! lock that guards both.
 //!
-//! At most one batch is in flight. Its leader is the task that polls its disk replies; when the leader is dropped, any
-//! other waiter takes over, and a request that was dropped unperformed is made again. A failed write or sync of the log
-//! poisons the store (I5): nobody knows what reached the disk, so nothing more is written and nothing in flight is
-//! answered with more than 08007.
+//! At most one batch is in flight, with one write and one fsync for all its commits. Its leader is the task
+//! that polls the disk's replies. If the leader is dropped, another waiter takes over and repeats any request
+//! that was not performed. A failed write or fsync poisons the store (I5): nobody knows what reached the
+//! disk, so nothing more is written and the commits in flight fail with 08007.
 //!
-//! A write that found the disk full is another matter: file systems that write every change to a new place refuse so even what
-//! lies in a preallocated file. The place is read back. If the batch is not there, it and all that is sequenced behind it fail with 53100, as if
-//! they had never been sequenced, and the next batch takes the same place.
+//! A write that fails because the disk is full does not poison the store. Copy-on-write file systems can
+//! refuse even a write into a preallocated file. The leader reads the location back. If the batch is not
+//! there, it and everything sequenced after it fail with 53100 as if they had never been sequenced, and the
+//! next batch uses the same location.
 
 use super::schema::Definitions;
 use super::slot::CommitSlot;
@@ -29,62 +31,61 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-/// Bytes of a batch beyond which no more items join it.
+/// A batch takes no more items once it has this size.
 const BATCH_BYTES_MAX: u64 = 8 << 20;
 
-/// Whose the frames are that a cluster's node writes for its group.
-pub const NOBODY: TxnId = TxnId(0);
+/// The owner of the frames that a cluster node writes for its Raft group.
+pub const NO_TXN: TxnId = TxnId(0);
 
 /// A sequenced commit.
 pub struct Commit {
-    /// Its place in time.
+    /// The commit timestamp.
     pub timestamp: Timestamp,
-    /// What it changes.
     pub writes: Arc<SealedWrites>,
-    /// What it releases once installed.
+    /// The locks to release once the commit is installed.
     pub locks: HeldLocks,
     /// Whether its writes become a layer of their own.
     pub is_adopted: bool,
 }
 
-/// An entry of the queue: a commit, or chunks of one to come.
+/// An entry of the queue: a commit, or chunks of a later commit.
 pub struct Item {
     pub txn: TxnId,
-    /// What is logged; empty without a log.
+    /// The bytes for the log; empty if there is no log.
     pub frame: EncodedFrame,
     /// `None` for chunks.
     pub commit: Option<Commit>,
-    /// Who waits.
+    /// Where the client waits for the outcome.
     pub slot: Arc<CommitSlot>,
-    /// Whether the answer waits for a sync.
+    /// Whether the commit is acknowledged only after an fsync.
     pub needs_sync: bool,
 }
 
-/// A batch that landed: to be installed.
-pub struct Landed {
+/// A batch that is written and waits to be installed.
+pub struct WrittenBatch {
     /// In log order.
     pub items: Vec<Item>,
-    /// Behind the batch.
+    /// The log position after the batch.
     pub end: LogPosition,
 }
 
-/// The log as the sequencer sees it.
+/// The sequencer's view of the log.
 pub struct LogState {
-    /// Its segments.
     pub space: LogSpace,
     /// A hash of the database's id.
     pub database: u64,
-    /// Behind the last batch formed.
+    /// The position after the last batch that was formed.
     pub end: LogPosition,
     /// Every batch up to this one is durable.
     pub synced_through: u64,
-    /// Someone waits until this batch is durable.
+    /// A task waits for this batch to become durable.
     pub sync_wanted: u64,
     /// Files with unsynced batches, oldest first.
     pub unsynced: Vec<u64>,
-    /// The superblock says that the log is empty: it must say otherwise before anything is logged.
+    /// The superblock says that the log is empty. It must be rewritten before anything is logged.
     pub is_superblock_clean: bool,
-    /// Writing the superblock that declares a log failed: a copy may be there, whatever `is_superblock_clean` says.
+    /// That rewrite failed, so a copy that declares a log may be on disk, whatever `is_superblock_clean`
+    /// says.
     pub is_superblock_in_doubt: bool,
 }
 
@@ -95,8 +96,8 @@ enum Stage {
         data: AlignedBuf,
         done: usize,
     },
-    /// The disk was full: so much of what is there has been compared with what was to be written.
-    LookBack {
+    /// The write found the disk full. The first `done` bytes on disk have been read back and match the batch.
+    ReadBack {
         file: u64,
         offset: u64,
         data: AlignedBuf,
@@ -108,8 +109,8 @@ enum Stage {
     },
 }
 
-/// The batch being written and synced.
-pub struct Flight {
+/// The group-commit batch that is being written and synced.
+pub struct Batch {
     items: Vec<Item>,
     stage: Stage,
     reply: Option<IoReply>,
@@ -119,48 +120,52 @@ pub struct Flight {
     /// Where the batch begins.
     start: LogPosition,
     end: LogPosition,
-    /// Bytes of the batch, without what fills its last sector.
+    /// The size of the batch without the padding of its last sector.
     batch_bytes: usize,
 }
 
-/// How a flight ended.
-enum Arrival {
-    /// Written, and synced if somebody waits for that.
-    Landed,
-    /// The disk was full, and the batch is not there.
-    TurnedBack(DiskError),
+/// How the write of a batch ended.
+enum BatchOutcome {
+    /// The batch is written, and synced if a waiter asked for that.
+    Written,
+    /// The disk was full, and the batch is not on it.
+    Aborted(DiskError),
 }
 
-/// Everything under the sequencer's lock.
+/// Assigns commit timestamps and orders commits for the log. All fields are guarded by one lock.
 pub struct Sequencer {
     /// See [`Definitions`].
     pub definitions: Definitions,
-    /// `None` in memory.
+    /// `None` for an in-memory database.
     pub log: Option<LogState>,
     /// Sequenced, not yet in a batch.
     pub pending: VecDeque<Item>,
-    /// The batch on its way.
-    pub flight: Option<Flight>,
-    /// Landed, not yet installed.
-    pub landed: VecDeque<Landed>,
-    /// Every batch before this is installed.
+    /// The batch in flight.
+    pub in_flight: Option<Batch>,
+    /// Batches that are written and not yet installed.
+    pub written: VecDeque<WrittenBatch>,
+    /// Every batch before this position is installed.
     pub installed: LogPosition,
-    /// The last timestamp given.
+    /// The last commit timestamp that was assigned.
     pub last_timestamp: Timestamp,
-    /// Where the chunks of commits to come begin.
+    /// The position of the first chunk of each large transaction that has not committed yet.
     pub unsealed: BTreeMap<TxnId, LogPosition>,
-    /// Why nothing is written any more.
+    /// The error that has stopped all writes (I5).
     pub poisoned: Option<Error>,
-    /// Who waits for a sync.
+    /// The tasks that wait for an fsync.
     pub sync_waiters: Vec<Waker>,
 }
 
 impl Sequencer {
-    /// What the commits that are sequenced and not yet in a layer will take in the trees, about.
+    /// Returns the items that are sequenced and not yet installed, in log order.
+    pub fn items(&self) -> impl Iterator<Item = &Item> {
+        let written = self.written.iter().flat_map(|batch| &batch.items);
+        written.chain(self.in_flight.iter().flat_map(|batch| &batch.items)).chain(&self.pending)
+    }
+
+    /// Estimates the space that the sequenced, uninstalled commits will need in the trees.
     pub fn uninstalled(&self) -> Footprint {
-        let flying = self.flight.iter().flat_map(|flight| &flight.items);
-        let landed = self.landed.iter().flat_map(|landed| &landed.items);
-        let commits = self.pending.iter().chain(flying).chain(landed).filter_map(|item| item.commit.as_ref());
+        let commits = self.items().filter_map(|item| item.commit.as_ref());
         let mut all = Footprint::default();
         commits.for_each(|commit| all += commit.writes.footprint());
         all
@@ -171,9 +176,9 @@ impl Sequencer {
         self.poisoned.clone().map_or(Ok(()), Err)
     }
 
-    /// Makes the next batch. `false`: there is nothing to do.
-    fn start_flight(&mut self, leader: &Arc<CommitSlot>, hooks: &SimHooks) -> bool {
-        assert!(self.flight.is_none(), "one batch is in flight at a time");
+    /// Forms the next batch. Returns `false` if there is nothing to write or sync.
+    fn start_batch(&mut self, leader: &Arc<CommitSlot>, hooks: &SimHooks) -> bool {
+        assert!(self.in_flight.is_none(), "one batch is in flight at a time");
         let Some(log) = &mut self.log else { return false };
         let needs_sync = log.sync_wanted > log.synced_through;
         let Some(first) = self.pending.pop_front() else {
@@ -181,7 +186,7 @@ impl Sequencer {
                 return false;
             }
             let stage = Stage::Sync { files: log.unsynced.iter().copied().collect() };
-            self.flight = Some(Flight {
+            self.in_flight = Some(Batch {
                 items: Vec::new(),
                 stage,
                 reply: None,
@@ -194,14 +199,15 @@ impl Sequencer {
             });
             return true;
         };
+        assert!(!log.is_superblock_clean, "the superblock declares a log before anything is logged");
         let place = log.space.place(first.frame.log_bytes(), log.end.batch_no);
         let start = LogPosition { segment: place.file, salt: place.salt, offset: place.offset, ..log.end };
-        let room = place.room.min(BATCH_BYTES_MAX);
+        let space = place.space.min(BATCH_BYTES_MAX);
         let mut items = vec![first];
         let mut data = std::mem::take(&mut items[0].frame.bytes);
         while let Some(next) = self.pending.front() {
             let joined = data.len() as u64 + next.frame.bytes.len() as u64 - BATCH_HEADER_BYTES as u64;
-            if round_up_to_sector(joined) > room || buggify!(hooks, "log: tiny batch") {
+            if round_up_to_sector(joined) > space || buggify!(hooks, "log: tiny batch") {
                 break;
             }
             let next = self.pending.pop_front().expect("it was just seen");
@@ -210,6 +216,16 @@ impl Sequencer {
         }
         let timestamps = items.iter().filter_map(|item| Some(item.commit.as_ref()?.timestamp));
         assert!(timestamps.is_sorted(), "commits are logged in the order of their timestamps");
+        assert_eq!(
+            round_up_to_sector(place.offset),
+            place.offset,
+            "recovery looks for batches at sector boundaries"
+        );
+        assert!(place.salt >= log.end.salt, "recovery follows the newest salt");
+        assert!(
+            log.synced_through < start.batch_no.max(1),
+            "a batch never vouches for its own durability (I3)"
+        );
         let header = BatchHeader {
             database: log.database,
             salt: place.salt,
@@ -223,7 +239,7 @@ impl Sequencer {
         let chain_checksum = header.seal(&mut data);
         let batch_bytes = data.len();
         data.resize(round_up_to_sector(data.len() as u64) as usize);
-        assert!(data.len() as u64 <= place.room, "a batch lies in the room that was planned for it (I6)");
+        assert!(data.len() as u64 <= place.space, "a batch fits the space that was planned for it (I6)");
         log.space.advance(data.len() as u64);
         if self.pending.is_empty() {
             log.space.forget_plan();
@@ -233,9 +249,9 @@ impl Sequencer {
         if log.unsynced.last() != Some(&place.file) {
             log.unsynced.push(place.file);
         }
-        // Chunks whose transaction is gone are dead: nothing need be kept for them.
+        // The chunks of an abandoned transaction will never be sealed, so no log is retained for them.
         for item in
-            items.iter().filter(|it| it.commit.is_none() && it.txn != NOBODY && !it.slot.is_abandoned())
+            items.iter().filter(|it| it.commit.is_none() && it.txn != NO_TXN && !it.slot.is_abandoned())
         {
             self.unsealed.entry(item.txn).or_insert(start);
         }
@@ -244,7 +260,7 @@ impl Sequencer {
         let stage = Stage::Write { file: place.file, offset: place.offset, data, done: 0 };
         let sync_files = if needs_sync { log.unsynced.iter().copied().collect() } else { VecDeque::new() };
         let (leader, end) = (leader.clone(), log.end);
-        self.flight = Some(Flight {
+        self.in_flight = Some(Batch {
             items,
             stage,
             reply: None,
@@ -258,37 +274,45 @@ impl Sequencer {
         true
     }
 
-    /// The flight's batch is not on the disk: the log ends before it again. Gives what was sequenced since, to be refused.
-    fn turn_back(&mut self) -> Vec<Item> {
-        let flight = self.flight.take().expect("a flight turns back once");
-        let log = self.log.as_mut().expect("only a log has flights");
-        log.space.retreat(flight.start.offset);
-        log.end = flight.start;
+    /// Aborts the batch in flight, which is not on the disk, and moves the end of the log back. Returns its
+    /// items and all later ones, which must fail.
+    fn abort_batch(&mut self) -> Vec<Item> {
+        let batch = self.in_flight.take().expect("a batch is aborted once");
+        let log = self.log.as_mut().expect("only a log has batches");
+        assert!(log.synced_through < batch.start.batch_no.max(1), "a durable batch is never taken back (I1)");
+        log.space.retreat(batch.start.offset);
+        log.end = batch.start;
         log.sync_wanted = log.sync_wanted.min(log.end.batch_no.saturating_sub(1));
-        let mut items = flight.items;
+        let mut items = batch.items;
         items.extend(self.pending.drain(..));
-        // Where their chunks begin is of no use to anybody.
+        // These commits fail, so their chunks need not be retained.
         for item in items.iter().filter(|it| it.commit.is_some()) {
             self.unsealed.remove(&item.txn);
         }
         items
     }
 
-    /// The flight is done. Gives the waiters to wake: who leads the next one, and who waited for a sync.
-    fn land(&mut self, me: &Arc<CommitSlot>) -> Vec<Waker> {
-        let flight = self.flight.take().expect("a flight lands once");
-        let log = self.log.as_mut().expect("only a log has flights");
+    /// Completes the batch in flight. Returns the wakers of the next leader and of the tasks that wait for an
+    /// fsync.
+    fn complete_batch(&mut self, me: &Arc<CommitSlot>) -> Vec<Waker> {
+        let batch = self.in_flight.take().expect("a batch completes once");
+        let log = self.log.as_mut().expect("only a log has batches");
+        assert!(
+            matches!(&batch.stage, Stage::Sync { .. }),
+            "a batch is complete only after all of it is written"
+        );
         let mut wakers = Vec::new();
-        if flight.needs_sync {
-            assert!(log.synced_through < flight.end.batch_no, "what is durable stays so");
-            log.synced_through = flight.end.batch_no - 1;
+        if batch.needs_sync {
+            assert!(log.synced_through < batch.end.batch_no, "what is durable stays so");
+            log.synced_through = batch.end.batch_no - 1;
             log.unsynced.clear();
         }
-        if flight.needs_sync || log.sync_wanted > log.synced_through {
-            // Whoever waits for a sync must look again, and lead it: this flight may have been without one.
+        if batch.needs_sync || log.sync_wanted > log.synced_through {
+            // Tasks that wait for an fsync must check again and lead one, because this batch may have had
+            // none.
             wakers.append(&mut self.sync_waiters);
         }
-        self.landed.push_back(Landed { items: flight.items, end: flight.end });
+        self.written.push_back(WrittenBatch { items: batch.items, end: batch.end });
         if !self.pending.iter().any(|it| Arc::ptr_eq(&it.slot, me)) {
             wakers.extend(
                 self.pending.iter().find(|it| !it.slot.is_abandoned()).and_then(|it| it.slot.waker()),
@@ -299,37 +323,49 @@ impl Sequencer {
 
     /// Whether a commit of this transaction is sequenced and not yet installed.
     fn has_commit_of(&self, txn: TxnId) -> bool {
-        let flying = self.flight.iter().flat_map(|flight| &flight.items);
-        let landed = self.landed.iter().flat_map(|landed| &landed.items);
-        flying.chain(landed).chain(&self.pending).any(|it| it.txn == txn && it.commit.is_some())
+        self.items().any(|it| it.txn == txn && it.commit.is_some())
     }
 
-    /// Whether a commit with a timestamp up to this one is sequenced and not yet taken to be installed.
+    /// Whether a commit at or before this timestamp is sequenced and not yet taken to be installed.
     pub fn has_commit_up_to(&self, at: Timestamp) -> bool {
-        let flying = self.flight.iter().flat_map(|flight| &flight.items);
-        let landed = self.landed.iter().flat_map(|landed| &landed.items);
-        let mut commits = flying.chain(landed).chain(&self.pending).filter_map(|it| it.commit.as_ref());
-        commits.any(|commit| commit.timestamp <= at)
+        self.items().filter_map(|it| it.commit.as_ref()).any(|commit| commit.timestamp <= at)
     }
 
-    /// Whether there is work that no waiter will do.
+    /// Whether the queue has work whose waiters are all gone.
     fn is_orphaned(&self) -> bool {
-        match &self.flight {
-            Some(flight) => flight.leader.is_abandoned(),
+        match &self.in_flight {
+            Some(batch) => batch.leader.is_abandoned(),
             None => !self.pending.is_empty() && self.pending.iter().all(|it| it.slot.is_abandoned()),
         }
     }
 }
 
-impl Flight {
-    /// Goes on with the batch. Errors: the disk's.
-    fn poll(&mut self, cx: &Cx, waker: &Waker, store: &Store) -> Poll<Result<Arrival, DiskError>> {
+impl Batch {
+    /// Panics unless the batch is the last one of `log`, and is synced if one of its commits needs that.
+    pub fn verify(&self, log: &LogState) {
+        assert_eq!(self.end, log.end, "a batch was formed while another was in flight");
+        assert_eq!(
+            self.end.batch_no - self.start.batch_no,
+            u64::from(self.batch_bytes > 0),
+            "batch numbers have a gap"
+        );
+        assert!(
+            self.needs_sync || self.items.iter().all(|it| !it.needs_sync),
+            "a commit would be acknowledged without its fsync (I1)"
+        );
+        if let Stage::Write { data, done, .. } = &self.stage {
+            assert!(*done < data.len(), "a finished write is still in progress");
+        }
+    }
+
+    /// Advances the batch by submitting its next disk request or handling a reply. Errors: disk errors.
+    fn poll(&mut self, cx: &Cx, waker: &Waker, store: &Store) -> Poll<Result<BatchOutcome, DiskError>> {
         loop {
             let reply = match &mut self.reply {
                 Some(reply) => reply,
                 None => match self.next_op(store) {
                     Some(op) => self.reply.insert(cx.submit(op)),
-                    None => return Poll::Ready(Ok(Arrival::Landed)),
+                    None => return Poll::Ready(Ok(BatchOutcome::Written)),
                 },
             };
             let Poll::Ready(answer) = Pin::new(reply).poll(&mut Context::from_waker(waker)) else {
@@ -342,31 +378,34 @@ impl Flight {
                 }
                 Ok(DiskReply::Read(found)) => {
                     if let Some(full) = self.compare(&found, store) {
-                        return Poll::Ready(Ok(Arrival::TurnedBack(full)));
+                        return Poll::Ready(Ok(BatchOutcome::Aborted(full)));
                     }
                 }
                 Ok(reply) => self.done(&reply, store),
-                // Dropped with its task and never performed: made again by whoever polls now.
+                // The request was dropped with its task and never performed, so the task that polls now
+                // repeats it.
                 Err(error) if error.kind == DiskErrorKind::Abandoned => {
                     probe!(cx.hooks(), "commit: request of a dropped leader redone");
                 }
-                Err(error) if error.kind == DiskErrorKind::Full && self.look_back(&error) => {}
+                Err(error) if error.kind == DiskErrorKind::Full && self.read_back(&error) => {}
                 Err(error) => return Poll::Ready(Err(error)),
             }
         }
     }
 
-    /// After a write that found the disk full: what is there will be read. `false`: it was no write.
-    fn look_back(&mut self, full: &DiskError) -> bool {
+    /// After a write has found the disk full, prepares to read the location back. Returns `false` if the
+    /// request was not a write.
+    fn read_back(&mut self, full: &DiskError) -> bool {
         let Stage::Write { file, offset, data, .. } = &mut self.stage else { return false };
         let data = std::mem::take(data);
-        self.stage = Stage::LookBack { file: *file, offset: *offset, data, done: 0, full: full.clone() };
+        self.stage = Stage::ReadBack { file: *file, offset: *offset, data, done: 0, full: full.clone() };
         true
     }
 
-    /// Compares what is there with the batch. `Some`: it is not there. If all of it is, it counts as written.
+    /// Compares bytes read from the disk with the batch. Returns the disk-full error if they differ. A batch
+    /// that is there in full counts as written.
     fn compare(&mut self, found: &[u8], store: &Store) -> Option<DiskError> {
-        let Stage::LookBack { data, done, full, .. } = &mut self.stage else {
+        let Stage::ReadBack { data, done, full, .. } = &mut self.stage else {
             unreachable!("nothing else is read")
         };
         let wanted = &data[*done..self.batch_bytes];
@@ -388,7 +427,7 @@ impl Flight {
                 let data = if *done == 0 { data.clone() } else { AlignedBuf::from(&data[*done..]) };
                 Some(DiskOp::Write { file: FileId::Log(*file), offset: offset + *done as u64, data })
             }
-            Stage::LookBack { file, offset, done, .. } => Some(DiskOp::Read {
+            Stage::ReadBack { file, offset, done, .. } => Some(DiskOp::Read {
                 file: FileId::Log(*file),
                 offset: offset + *done as u64,
                 len: self.batch_bytes - done,
@@ -413,7 +452,7 @@ impl Flight {
                 store.counters.syncs.add(1);
                 files.pop_front();
             }
-            (Stage::Write { .. } | Stage::LookBack { .. }, _) => {
+            (Stage::Write { .. } | Stage::ReadBack { .. }, _) => {
                 unreachable!("the driver answered another question")
             }
         }
@@ -421,33 +460,33 @@ impl Flight {
 }
 
 impl Store {
-    /// Does what can be done for the queue now: `me` leads when nobody else does.
+    /// Advances the queue as far as possible without waiting. `me` becomes the leader if there is none.
     pub(crate) fn drive(&self, cx: &Cx, me: &Arc<CommitSlot>, waker: &Waker) {
-        // A leader whose own commit landed leaves the next batch to one who waits for it.
+        // A leader whose own commit is done leaves the next batch to a task that waits for it.
         while !me.is_settled() {
             let mut sequencer = lock(&self.sequencer);
             if sequencer.poisoned.is_some() {
                 return;
             }
-            if sequencer.flight.is_none() && !sequencer.start_flight(me, &self.hooks) {
+            if sequencer.in_flight.is_none() && !sequencer.start_batch(me, &self.hooks) {
                 return;
             }
-            let flight = sequencer.flight.as_mut().expect("it was just made");
-            if !Arc::ptr_eq(&flight.leader, me) {
-                if !flight.leader.is_abandoned() {
+            let batch = sequencer.in_flight.as_mut().expect("it was just made");
+            if !Arc::ptr_eq(&batch.leader, me) {
+                if !batch.leader.is_abandoned() {
                     return;
                 }
                 probe!(self.hooks, "commit: another waiter took the batch over");
-                flight.leader = me.clone();
+                batch.leader = me.clone();
             }
             self.inject_early(&mut sequencer);
-            let flight = sequencer.flight.as_mut().expect("it is still there");
-            let landed = flight.poll(cx, waker, self);
-            let wakers = match landed {
+            let batch = sequencer.in_flight.as_mut().expect("it is still there");
+            let written = batch.poll(cx, waker, self);
+            let wakers = match written {
                 Poll::Pending => Vec::new(),
-                Poll::Ready(Ok(Arrival::Landed)) => sequencer.land(me),
-                Poll::Ready(Ok(Arrival::TurnedBack(full))) => {
-                    let items = sequencer.turn_back();
+                Poll::Ready(Ok(BatchOutcome::Written)) => sequencer.complete_batch(me),
+                Poll::Ready(Ok(BatchOutcome::Aborted(full))) => {
+                    let items = sequencer.abort_batch();
                     let waiters = std::mem::take(&mut sequencer.sync_waiters);
                     drop(sequencer);
                     probe!(self.hooks, "log: a batch found the disk full");
@@ -456,7 +495,7 @@ impl Store {
                     continue;
                 }
                 Poll::Ready(Err(error)) => {
-                    // Under the lock, so that nobody submits the request again (I5).
+                    // Poison the store under the lock, so that no other task repeats the request (I5).
                     let why = format!("the log could not be written: {error}");
                     sequencer.poisoned.get_or_insert_with(|| refusal(&why));
                     drop(sequencer);
@@ -464,56 +503,57 @@ impl Store {
                     return;
                 }
             };
-            let has_landed = !sequencer.landed.is_empty();
+            let has_written = !sequencer.written.is_empty();
             drop(sequencer);
             wakers.into_iter().for_each(Waker::wake);
-            if has_landed {
-                self.install_landed();
+            if has_written {
+                self.install_written();
             }
-            if landed.is_pending() {
+            if written.is_pending() {
                 return;
             }
             if me.is_settled() {
-                // What is left may be commits of dropped tasks only, which no waiter leads.
+                // The remaining commits may all belong to dropped tasks, and then no waiter would lead them.
                 self.kick_if_orphaned();
             }
         }
     }
 
-    /// Planted bugs that act between the submission of a batch and its landing.
+    /// Injected bugs that act between the submission of a batch and its completion.
     fn inject_early(&self, sequencer: &mut Sequencer) {
-        let Some(flight) = sequencer.flight.as_mut().filter(|flight| flight.reply.is_none()) else { return };
+        let Some(batch) = sequencer.in_flight.as_mut().filter(|batch| batch.reply.is_none()) else { return };
         if injected_bug!(self.hooks, PublishBeforeInstall)
-            && let Some(commit) = flight.items.iter().rev().find_map(|it| it.commit.as_ref())
+            && let Some(commit) = batch.items.iter().rev().find_map(|it| it.commit.as_ref())
         {
             self.views.publish(commit.timestamp.max(self.views.published()));
         }
         if injected_bug!(self.hooks, ReleaseLocksBeforeInstall) {
-            for item in &mut flight.items {
+            for item in &mut batch.items {
                 if let Some(commit) = &mut item.commit {
                     commit.locks.release_all(&self.locks, item.txn);
                 }
             }
         }
-        if injected_bug!(self.hooks, AckEarly) && !flight.items.is_empty() {
-            let landed = Landed { items: std::mem::take(&mut flight.items), end: flight.end };
-            sequencer.landed.push_back(landed);
+        if injected_bug!(self.hooks, AckEarly) && !batch.items.is_empty() {
+            let written = WrittenBatch { items: std::mem::take(&mut batch.items), end: batch.end };
+            sequencer.written.push_back(written);
         }
     }
 
-    /// Goes on with work whose waiters are all gone: called by tasks that wait for something else.
+    /// Advances work whose waiters are all gone. Tasks that wait for something else call this.
     pub(crate) fn drive_if_orphaned(&self, cx: &Cx, waker: &Waker) {
         let is_orphaned = lock(&self.sequencer).is_orphaned();
         if is_orphaned {
             probe!(self.hooks, "commit: orphaned batch finished by another task");
             let me = CommitSlot::new();
             self.drive(cx, &me, waker);
-            // Not a waiter of its own: the next look takes over again.
+            // This task does not stay as the leader, so the next caller takes over again.
             me.abandon();
         }
     }
 
-    /// Wakes everyone if there is work that no waiter will do: whoever looked after it goes away.
+    /// Wakes all waiters if work has lost its leader. A task calls this when it stops looking after the
+    /// queue.
     pub(crate) fn kick_if_orphaned(&self) {
         let is_orphaned = lock(&self.sequencer).is_orphaned();
         if is_orphaned {
@@ -521,7 +561,7 @@ impl Store {
         }
     }
 
-    /// Forgets where an ended transaction's chunks begin.
+    /// Stops retaining log for the chunks of a transaction that has ended.
     pub(crate) fn forget_chunks(&self, txn: TxnId) {
         if let Some(replica) = self.replica.get() {
             return replica.forget_chunks(txn);
@@ -535,13 +575,13 @@ impl Store {
         }
     }
 
-    /// Wakes everyone who could go on with the queue.
+    /// Wakes every task that could advance the queue.
     pub(crate) fn kick(&self) {
         let mut wakers = Vec::new();
         {
             let mut sequencer = lock(&self.sequencer);
             let sequencer = &mut *sequencer;
-            let in_flight = sequencer.flight.iter().flat_map(|flight| &flight.items);
+            let in_flight = sequencer.in_flight.iter().flat_map(|batch| &batch.items);
             for item in in_flight.chain(&sequencer.pending).filter(|it| !it.slot.is_abandoned()) {
                 wakers.extend(item.slot.waker());
             }
@@ -551,7 +591,7 @@ impl Store {
         self.wake_housekeeping();
     }
 
-    /// I5: nothing more is written or acknowledged. Commits in flight answer 08007; reads go on.
+    /// Stops all writes and acknowledgements (I5). Commits in flight fail with 08007, and reads continue.
     pub(crate) fn poison(&self, why: &str) {
         probe!(self.hooks, "store: poisoned");
         let unknown = Error::new(
@@ -563,7 +603,7 @@ impl Store {
         {
             let mut sequencer = lock(&self.sequencer);
             sequencer.poisoned.get_or_insert_with(|| refusal(why));
-            items.extend(sequencer.flight.take().into_iter().flat_map(|flight| flight.items));
+            items.extend(sequencer.in_flight.take().into_iter().flat_map(|batch| batch.items));
             items.extend(sequencer.pending.drain(..));
             wakers.append(&mut sequencer.sync_waiters);
         }
@@ -572,7 +612,7 @@ impl Store {
         self.wake_housekeeping();
     }
 
-    /// Gives back what sequenced commits hold, and this answer to those who wait for them.
+    /// Releases the locks of sequenced commits, and fails their clients with `error`.
     pub(crate) fn refuse(&self, items: Vec<Item>, error: &Error) {
         for mut item in items {
             if let Some(commit) = &mut item.commit {
@@ -582,7 +622,7 @@ impl Store {
         }
     }
 
-    /// Waits for the outcome of a commit or its chunks. On a cluster's node the node's chores bring it about.
+    /// Waits for the outcome of a commit or its chunks. On a cluster node the background tasks do the work.
     #[inline]
     pub(crate) async fn wait_for_commit(&self, cx: &Cx, slot: Arc<CommitSlot>) -> Result<Timestamp> {
         match self.replica.get() {
@@ -591,7 +631,8 @@ impl Store {
         }
     }
 
-    /// Waits for a slot's outcome, leading the queue where nobody else does. Dropped early, it hands the lead on.
+    /// Waits for a slot's outcome, and leads the queue if no other task does. If dropped early, it passes the
+    /// lead on.
     pub(crate) async fn wait_for(&self, cx: &Cx, slot: Arc<CommitSlot>) -> Result<Timestamp> {
         let waiting = Waiting { store: self, slot };
         std::future::poll_fn(|context| {
@@ -612,9 +653,9 @@ impl Store {
                 {
                     let mut sequencer = lock(&self.sequencer);
                     sequencer.check_poison()?;
-                    let is_idle = sequencer.pending.is_empty() && sequencer.flight.is_none();
+                    let is_idle = sequencer.pending.is_empty() && sequencer.in_flight.is_none();
                     let Some(log) = &mut sequencer.log else { return Poll::Ready(Ok(())) };
-                    // A batch that found the disk full will not come.
+                    // A batch that was aborted on a full disk will never be written.
                     let batch_no = if is_idle { batch_no.min(log.end.batch_no) } else { batch_no };
                     if log.synced_through + 1 >= batch_no {
                         return Poll::Ready(Ok(()));
@@ -635,7 +676,7 @@ fn refusal(why: &str) -> Error {
         .with_detail(why.to_owned())
 }
 
-/// Hands the lead on when the wait is given up.
+/// Passes the lead on if the wait is cancelled.
 struct Waiting<'a> {
     store: &'a Store,
     slot: Arc<CommitSlot>,

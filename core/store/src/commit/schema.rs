@@ -1,30 +1,31 @@
-//! Schema versions at the sequencer: a commit is refused when a table that it wrote to was defined anew after its first
-//! write there. Table locks keep that from happening; this notices if they ever do not.
+//! Schema version checks at the sequencer. A commit is refused if a table that it wrote to was redefined
+//! after its first write there. Table locks should prevent that; this check catches the case that they do
+//! not.
 //!
-//! A version is the number of schema changes sequenced before.
+//! A schema version is the number of schema changes that have been sequenced.
 
 use orrery_base::{Error, Result, SqlState, TreeId};
 use std::collections::BTreeMap;
 
-/// What a transaction knows of the schema.
+/// A transaction's record of schema changes.
 #[derive(Default)]
-pub struct SchemaNotes {
-    /// Trees of tables that it defines anew.
+pub struct SchemaChanges {
+    /// The trees of the tables that the transaction redefines.
     pub redefined: Vec<TreeId>,
-    /// Trees that it wrote to first under a later version than that of its beginning.
+    /// The trees that it first wrote to under a newer version than its initial one, each with that version.
     pub later: BTreeMap<TreeId, u64>,
 }
 
-/// Under which versions a commit was written.
+/// The schema versions under which a commit was written.
 #[derive(Default)]
 pub struct WrittenUnder {
-    /// That of the transaction's beginning.
+    /// The version at the start of the transaction.
     pub version: u64,
-    /// Where it was another, and what the commit changes itself.
-    pub notes: SchemaNotes,
+    /// The exceptions to it, and the commit's own schema changes.
+    pub changes: SchemaChanges,
 }
 
-/// Which table was defined anew in which version.
+/// The version in which each table was last redefined.
 #[derive(Default)]
 pub struct Definitions {
     version: u64,
@@ -32,14 +33,15 @@ pub struct Definitions {
 }
 
 impl Definitions {
-    /// Errors: 40001 when a tree that was written to has been defined anew since.
+    /// Errors: 40001 if one of the written `trees` has been redefined since the write.
     #[inline]
     pub fn check(&self, under: &WrittenUnder, mut trees: impl Iterator<Item = TreeId>) -> Result<()> {
         if under.version == self.version {
             return Ok(());
         }
+        assert!(under.version < self.version, "schema versions only increase");
         let is_stale = |tree: TreeId| {
-            let written = under.notes.later.get(&tree).copied().unwrap_or(under.version);
+            let written = under.changes.later.get(&tree).copied().unwrap_or(under.version);
             self.changed.get(&tree).is_some_and(|changed| *changed > written)
         };
         match trees.any(is_stale) {
@@ -52,11 +54,11 @@ impl Definitions {
         }
     }
 
-    /// Notes what a commit defines anew. Gives the version from now on.
+    /// Records the tables that a commit redefines, and returns the resulting version.
     pub fn change(&mut self, under: &WrittenUnder) -> u64 {
-        if !under.notes.redefined.is_empty() {
+        if !under.changes.redefined.is_empty() {
             self.version += 1;
-            for &tree in &under.notes.redefined {
+            for &tree in &under.changes.redefined {
                 self.changed.insert(tree, self.version);
             }
         }
@@ -73,10 +75,11 @@ mod tests {
         let (one, two) = (TreeId(1000), TreeId(1001));
         let mut definitions = Definitions::default();
         let mut redefines = WrittenUnder::default();
-        redefines.notes.redefined.push(one);
+        redefines.changes.redefined.push(one);
         let writes = |later: &[(TreeId, u64)]| {
-            let notes = SchemaNotes { later: later.iter().copied().collect(), ..SchemaNotes::default() };
-            WrittenUnder { version: 0, notes }
+            let changes =
+                SchemaChanges { later: later.iter().copied().collect(), ..SchemaChanges::default() };
+            WrittenUnder { version: 0, changes }
         };
         assert!(definitions.check(&writes(&[]), [one].into_iter()).is_ok());
         assert_eq!(definitions.change(&redefines), 1);

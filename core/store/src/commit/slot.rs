@@ -1,4 +1,4 @@
-//! Where a commit's owner waits for its outcome.
+//! The one-shot channel on which a client waits for the outcome of its commit.
 
 use orrery_base::task::lock;
 use orrery_base::{Result, Timestamp};
@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 
-/// Shared between an item of the commit queue and whoever waits for it.
+/// Shared between an item of the commit queue and its waiter.
 #[derive(Default)]
 pub struct CommitSlot {
     state: Mutex<SlotState>,
-    /// There is an outcome: asked so often that it is no question for the lock.
+    /// Whether there is an outcome. This is read so often that it is kept outside the lock.
     is_settled: AtomicBool,
     is_abandoned: AtomicBool,
 }
@@ -22,12 +22,12 @@ struct SlotState {
 }
 
 impl CommitSlot {
-    /// One without an outcome.
+    /// Creates a slot without an outcome.
     pub fn new() -> Arc<CommitSlot> {
         Arc::default()
     }
 
-    /// The outcome, if it is known; else `waker` is woken when it is.
+    /// Returns the outcome if it is known. Otherwise `waker` is woken when it is.
     pub fn poll(&self, waker: &Waker) -> Poll<Result<Timestamp>> {
         let mut state = lock(&self.state);
         match &state.outcome {
@@ -41,7 +41,7 @@ impl CommitSlot {
         }
     }
 
-    /// Sets the outcome. Gives whom to wake.
+    /// Sets the outcome, and returns the waiter's waker.
     pub fn settle(&self, outcome: Result<Timestamp>) -> Option<Waker> {
         let mut state = lock(&self.state);
         assert!(state.outcome.is_none(), "a commit has one outcome");
@@ -55,17 +55,18 @@ impl CommitSlot {
         self.is_settled.load(Ordering::Acquire)
     }
 
-    /// Nobody waits here any more.
+    /// Marks that the waiter is gone.
     pub fn abandon(&self) {
         self.is_abandoned.store(true, Ordering::Release);
     }
 
-    /// Whether nobody waits here any more. Who abandons a slot looks after the queue, under its lock, afterwards.
+    /// Whether the waiter is gone. A task that abandons a slot must afterwards check the queue under its
+    /// lock.
     pub fn is_abandoned(&self) -> bool {
         self.is_abandoned.load(Ordering::Acquire)
     }
 
-    /// Whom to wake for a look at the queue.
+    /// Returns the waiter's waker, so that it can be asked to lead the queue.
     pub fn waker(&self) -> Option<Waker> {
         lock(&self.state).waker.clone()
     }

@@ -1,11 +1,11 @@
 //! Values of any length, written and read part by part in memory that does not grow with them.
 //!
-//! A value of up to one part lies in its tree as it is. A longer one lies in a second tree in parts (key: the value's key, then
+//! A value of up to one part is stored in its tree unchanged. A longer one is in a second tree in parts (key: the value's key, then
 //! the part's number as u32 big-endian); the first tree has a *stub* in its place. So the log, checkpoints, snapshots, the
 //! history and recovery see rows as always, and a transaction that outgrows its memory puts parts down as it does any rows.
 //! The parts of a value that is replaced or removed go in the same transaction.
 //!
-//! - V1: a value that begins as a stub does is put down in parts, whatever its length: so what begins so is a stub.
+//! - LONG1: a value that begins as a stub does is put down in parts, whatever its length: so what begins so is a stub.
 //!
 //! | a stub's bytes | |
 //! |---|---|
@@ -35,13 +35,14 @@ pub struct Stub {
 }
 
 impl Stub {
-    /// Whether a value is a stub (V1).
+    /// Whether a value is a stub (LONG1).
     #[inline]
     pub fn is_one(value: &[u8]) -> bool {
         value.starts_with(&STUB_MARK)
     }
 
     fn encode(&self) -> Vec<u8> {
+        assert!(self.part_bytes > 0, "a reader refuses a stub with empty parts");
         [&STUB_MARK[..], &self.byte_count.to_le_bytes(), &self.part_bytes.to_le_bytes(), &self.key].concat()
     }
 
@@ -97,6 +98,8 @@ impl LongMap {
 
     /// Begins to write a value. Until [`LongWriter::finish`] the transaction writes nothing else.
     pub async fn write(&self, cx: &Cx, txn: &Arc<Txn>, key: &[u8]) -> Result<LongWriter> {
+        assert_ne!(self.values, self.parts, "parts have a tree of their own");
+        assert!(self.part_bytes > 0, "a value can be cut into parts");
         let (_, old) = self.lock(cx, txn, key).await?;
         Ok(LongWriter {
             map: *self,
@@ -168,7 +171,7 @@ pub struct LongWriter {
     txn: Arc<Txn>,
     key: Vec<u8>,
     old_part_count: u32,
-    /// Where its first write lies behind; `None`: it is finished.
+    /// The savepoint before its first write; `None`: it is finished.
     undo: Option<Savepoint>,
     /// The part that is not whole yet, or whole and perhaps the last.
     buffer: Vec<u8>,
@@ -188,8 +191,8 @@ impl LongWriter {
             if self.buffer.len() == self.map.part_bytes {
                 self.put_part(cx).await?;
             }
-            let room = self.map.part_bytes - self.buffer.len();
-            let (now, later) = bytes.split_at(room.min(bytes.len()));
+            let space = self.map.part_bytes - self.buffer.len();
+            let (now, later) = bytes.split_at(space.min(bytes.len()));
             self.buffer.extend_from_slice(now);
             bytes = later;
         }
@@ -197,6 +200,10 @@ impl LongWriter {
     }
 
     async fn put_part(&mut self, cx: &Cx) -> Result<()> {
+        assert!(
+            (1..=self.map.part_bytes).contains(&self.buffer.len()),
+            "a part is neither empty nor too long"
+        );
         if self.txn.needs_spill_or_escalation() {
             self.txn.spill_writes(cx).await?;
         }

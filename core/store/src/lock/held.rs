@@ -1,5 +1,5 @@
-//! The locks of one transaction, in the order they were taken, with the number of the write sequence at which: what
-//! ROLLBACK TO gives back, and what the end of the transaction releases.
+//! The locks of one transaction in the order of acquisition, each with the write sequence number at that
+//! time. ROLLBACK TO releases a suffix of them, and the end of the transaction releases all.
 
 use super::private::{HeldRow, PrivateRows};
 use super::session::{HeldAdvisory, SessionLocks};
@@ -27,7 +27,8 @@ pub struct HeldLocks {
     private: Option<Arc<PrivateRows>>,
     tables: Vec<HeldTable>,
     advisory: Option<Box<HeldAdvisory>>,
-    /// Trees of which no row need be locked, and since when: a table lock keeps everybody else's locks out.
+    /// Lock escalation: the trees whose rows need no locks, and since when, because a table lock keeps all
+    /// others out.
     covered: Vec<(TreeId, u32)>,
 }
 
@@ -40,6 +41,7 @@ impl HeldLocks {
 
     /// The table lock just taken covers these trees.
     pub fn cover(&mut self, trees: &[TreeId], sequence: u32) {
+        debug_assert!(!self.tables.is_empty(), "a table lock replaces the row locks");
         self.covered.extend(trees.iter().map(|tree| (*tree, sequence)));
     }
 
@@ -66,19 +68,20 @@ impl HeldLocks {
         }
     }
 
-    /// Notes a grant: `before` are the modes held until then.
+    /// Records a grant: `before` are the modes held until then.
     #[inline]
-    pub fn note(&mut self, id: LockId, mode: u8, before: Modes, sequence: u32) {
+    pub fn record(&mut self, id: LockId, mode: u8, before: Modes, sequence: u32) {
+        debug_assert!(mode < id.mode_count(), "{id:?} has no mode {mode}");
         match id {
             LockId::Row(hash) => self.rows.push(HeldRow { hash, sequence, mode, before }),
             LockId::Table(table) => {
                 self.tables.push(HeldTable { table, sequence, before, modes: before | (1 << mode) });
             }
-            LockId::Advisory(_) => debug_assert!(false, "a session holds it: see note_advisory"),
+            LockId::Advisory(_) => debug_assert!(false, "a session holds it: see record_advisory"),
         }
     }
 
-    /// Notes an advisory lock that the session holds for this transaction.
+    /// Records an advisory lock that the session holds for this transaction.
     pub fn record_advisory(
         &mut self,
         session: &Arc<SessionLocks>,

@@ -1,7 +1,8 @@
-//! The locks as a list, for people: part by part, so that a large lock table is never copied whole. Each part is right at the moment
-//! it is taken; together they are of no one moment.
+//! Lists the locks for display, part by part, so that a large lock table is never copied whole. Each part is
+//! consistent in itself, but the parts are read at different times.
 //!
-//! The table knows a row by its hash only; which table and key it is, it learns where somebody waits for it.
+//! The lock table knows a row only by its hash. It learns the table and key when a transaction waits for the
+//! row.
 
 use super::queue::Fat;
 use super::{FAT, LockId, LockTable, Modes, SHARD_COUNT, Thin};
@@ -69,7 +70,7 @@ pub(super) fn of_fat(id: LockId, fat: &Fat) -> Vec<LockInfo> {
 }
 
 impl LockTable {
-    /// The locks, part by part from 0 on; `None` behind the last. First those that are shared or waited for, and all of tables.
+    /// The locks, part by part from 0 on; `None` after the last. First those that are shared or waited for, and all of tables.
     pub fn list(&self, part: u64) -> Option<Vec<LockInfo>> {
         let part = usize::try_from(part).ok()?;
         if part == 0 {

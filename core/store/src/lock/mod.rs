@@ -5,10 +5,11 @@
 //! or waited for it is *fat*: holders and a fair queue under one mutex, where the wait-for graph is looked at whenever
 //! somebody starts to wait. Table locks are always fat.
 //!
-//! Rules: a request is granted at once when no other holder conflicts and, but for rows, nobody in the queue does (as in PostgreSQL,
-//! who shares a row does not wait behind who wants it alone); who holds a weaker mode already asks at the head of the queue. A cycle
-//! is broken by letting somebody pass in a queue, if that breaks it; else it has a victim (40P01): who has the least patience
-//! (`deadlock_timeout`), among equals the youngest.
+//! A request is granted at once if no other holder conflicts with it and, except for row locks, no waiter
+//! does. (As in PostgreSQL, a shared row lock does not queue after an exclusive one.) An upgrade goes to the
+//! head of the queue. Deadlock detection first tries to break a cycle by reordering a queue. Otherwise it
+//! aborts a victim with 40P01: the transaction with the shortest `deadlock_timeout`, or the youngest of
+//! those.
 //!
 //! While a single transaction has row locks it keeps them to itself ([`private`]).
 //!
@@ -106,7 +107,7 @@ pub fn table_mode(mode: TableLock) -> u8 {
 
 /// Who asks for a lock, and may wait for it.
 #[derive(Clone, Debug)]
-pub struct Asker {
+pub struct Requester {
     /// Who will hold it.
     pub owner: TxnId,
     /// The transaction that waits meanwhile.
@@ -117,8 +118,8 @@ pub struct Asker {
     pub row: Option<(TreeId, Vec<u8>)>,
     /// When it began to ask.
     pub since: Micros,
-    /// Of a cycle, who has the least is the victim.
-    pub patience: Micros,
+    /// The deadlock timeout. In a cycle, the waiter with the shortest one is the victim.
+    pub deadlock_timeout: Micros,
 }
 
 /// The answer to a request that does not wait.
@@ -234,9 +235,14 @@ impl LockTable {
     }
 
     /// Takes a lock or joins its queue. Errors: 40P01 when waiting would close a cycle whose youngest member is `txn`.
-    pub fn enqueue(&self, id: LockId, asker: Asker, mode: u8) -> Result<Result<Attempt, Arc<WaitSlot>>> {
+    pub fn enqueue(
+        &self,
+        id: LockId,
+        requester: Requester,
+        mode: u8,
+    ) -> Result<Result<Attempt, Arc<WaitSlot>>> {
         let _request = self.request();
-        let (owner, txn) = (asker.owner, asker.txn);
+        let (owner, txn) = (requester.owner, requester.txn);
         let attempt = self.attempt(id, owner, mode)?;
         if attempt != Attempt::Conflict {
             return Ok(Ok(attempt));
@@ -270,7 +276,7 @@ impl LockTable {
         if matches!(id, LockId::Advisory(_)) {
             probe!(self.hooks, "lock: somebody waits for an advisory lock");
         }
-        let slot = contended.enqueue(id, asker, mode);
+        let slot = contended.enqueue(id, requester, mode);
         drop(shard);
         let (wakers, is_victim) = match injected_bug!(self.hooks, SkipDeadlockCheck) {
             true => (Vec::new(), false),
@@ -336,6 +342,8 @@ impl LockTable {
 
     /// Takes modes away from `owner`, who may keep others: `keep` are those it is entitled to.
     pub fn exchange(&self, id: LockId, owner: TxnId, remove: Modes, keep: Modes) {
+        debug_assert!(matches!(id, LockId::Advisory(_)), "only sessions give up single modes");
+        debug_assert_eq!(remove & keep, 0, "a mode is either removed or kept");
         if keep != 0 {
             probe!(self.hooks, "lock: an advisory lock kept in its other mode");
         }
@@ -361,6 +369,7 @@ impl LockTable {
 /// Moves a thin entry among the contended.
 fn fatten(contended: &mut Contended, id: LockId, thin: &mut Thin) {
     if thin.holder != FAT {
+        debug_assert!(!contended.has(id), "a lock is thin or fat, never both");
         let holder = std::mem::replace(thin, Thin { holder: FAT, modes: 0 });
         *contended.fat(id) = Fat::held_by(holder.holder, holder.modes);
     }
@@ -404,7 +413,7 @@ mod tests {
             if number % 16 > 0 {
                 let before = LockId::of_row(tree, &(number - 1).to_be_bytes());
                 let LockId::Row(before) = before else { unreachable!() };
-                assert_eq!((hash ^ before) & !(15 | 15 << 57), 0, "neighbours lie together");
+                assert_eq!((hash ^ before) & !(15 | 15 << 57), 0, "neighbours share a cache line");
             }
         }
         for (tree, key) in [(tree, &b"\0"[..]), (TreeId(1001), b""), (tree, b"\x10"), (tree, b"\x10\0")] {

@@ -1,10 +1,10 @@
 //! Row locks that one transaction keeps to itself: while nobody else holds or asks for a row lock, a transaction that
 //! takes many (a bulk load) writes them into a list of its own, which costs a tenth of the shared table.
 //!
-//! - P1: while a list is private, no other transaction has an entry in the shared table, and its owner has none either.
-//! - P2: whoever is going to look into the shared table counts itself in `users` first and looks for a private list
+//! - PRIV1: while a list is private, no other transaction has an entry in the shared table, and its owner has none either.
+//! - PRIV2: whoever is going to look into the shared table counts itself in `users` first and looks for a private list
 //!   then; whoever makes its list private says so first and looks at `users` then. So one of the two sees the other.
-//! - P3: who sees a private list publishes it: the locks go into the shared table, as if they had been taken there, and
+//! - PRIV3: who sees a private list publishes it: the locks go into the shared table, as if they had been taken there, and
 //!   the list stays as the record of what its owner holds.
 //!
 //! Lock order: the owner's own locks, the slot of the private list, the list, a shard.
@@ -45,7 +45,7 @@ pub(super) struct Privacy {
     slot: Mutex<Option<Arc<PrivateRows>>>,
 }
 
-/// A request that looks into the shared table (P2).
+/// A request that looks into the shared table (PRIV2).
 pub(super) struct Request<'a>(&'a Privacy);
 
 impl Drop for Request<'_> {
@@ -62,10 +62,11 @@ impl Privacy {
 
     /// An entry was removed from the shared table.
     pub(super) fn removed(&self) {
-        self.users.fetch_sub(1, Ordering::SeqCst);
+        let before = self.users.fetch_sub(1, Ordering::SeqCst);
+        debug_assert!(before > 0, "every entry of the shared table was counted (PRIV2)");
     }
 
-    /// Some of the private list, from row `first` on, and whose it is; `None` behind its end.
+    /// Some of the private list, from row `first` on, and whose it is; `None` after its end.
     pub(super) fn rows(&self, first: usize, count: usize) -> Option<(TxnId, Vec<HeldRow>)> {
         let slot = lock(&self.slot);
         let list = lock(&slot.as_ref()?.0);
@@ -80,7 +81,7 @@ impl Privacy {
 }
 
 impl PrivateRows {
-    /// Notes a lock if the list is private and shorter than `limit`, and gives its length.
+    /// Records a lock if the list is private and shorter than `limit`, and gives its length.
     #[inline]
     pub(super) fn take(&self, row: HeldRow, limit: usize) -> Option<usize> {
         let mut list = lock(&self.0);
@@ -128,6 +129,7 @@ impl LockTable {
 
     /// Makes a transaction's locks private, if it alone has any. `rows`: all row locks it holds.
     pub(super) fn make_private(&self, txn: TxnId, rows: &mut Vec<HeldRow>) -> Option<Arc<PrivateRows>> {
+        assert_ne!(txn.0, 0, "the id 0 means that no list is private");
         let entry_count = rows.iter().filter(|row| row.before == 0).count();
         if self.privacy.users.load(Ordering::SeqCst) != entry_count {
             return None;
@@ -139,7 +141,7 @@ impl LockTable {
         self.privacy.owner.store(txn.0, Ordering::SeqCst);
         let is_thin =
             |row: &HeldRow| lock(self.shard(row.hash)).get(&row.hash).is_some_and(|it| it.holder == txn);
-        // From here on newcomers wait for the slot (P2): what is counted now is all there is.
+        // From here on newcomers wait for the slot (PRIV2): what is counted now is all there is.
         if self.privacy.users.load(Ordering::SeqCst) != entry_count || !rows.iter().all(is_thin) {
             self.privacy.owner.store(0, Ordering::SeqCst);
             return None;
@@ -156,7 +158,7 @@ impl LockTable {
         Some(list)
     }
 
-    /// Puts the private list into the shared table (P3).
+    /// Puts the private list into the shared table (PRIV3).
     #[cold]
     pub(super) fn publish(&self) {
         let mut slot = lock(&self.privacy.slot);
@@ -164,6 +166,7 @@ impl LockTable {
         probe!(self.hooks, "lock: private locks are published");
         let mut list = lock(&list.0);
         let Rows { txn, rows, is_published } = &mut *list;
+        assert!(!*is_published, "a list is published once (PRIV3)");
         for row in rows {
             row.before = match lock(self.shard(row.hash)).entry(row.hash) {
                 Entry::Vacant(vacant) => {
@@ -173,7 +176,7 @@ impl LockTable {
                 }
                 Entry::Occupied(occupied) => {
                     let thin = occupied.into_mut();
-                    assert!(thin.holder == *txn && *txn != FAT, "P1: nobody else has an entry");
+                    assert!(thin.holder == *txn && *txn != FAT, "PRIV1: nobody else has an entry");
                     let before = thin.modes;
                     thin.modes |= 1 << row.mode;
                     before
@@ -189,6 +192,10 @@ impl LockTable {
         let mut slot = lock(&self.privacy.slot);
         let mut rows = lock(&list.0);
         if !rows.is_published {
+            debug_assert!(
+                slot.as_ref().is_some_and(|it| Arc::ptr_eq(it, list)),
+                "a private list is the one in the slot"
+            );
             rows.is_published = true;
             rows.rows = Vec::new();
             *slot = None;
@@ -222,10 +229,10 @@ mod tests {
         if held.take_private(hash, mode, sequence, table).is_some() {
             return true;
         }
-        match table.attempt(LockId::Row(hash), TxnId(txn), mode).expect("room") {
+        match table.attempt(LockId::Row(hash), TxnId(txn), mode).expect("there is space") {
             Attempt::Held => true,
             Attempt::Granted(before) => {
-                held.note(LockId::Row(hash), mode, before, sequence);
+                held.record(LockId::Row(hash), mode, before, sequence);
                 held.consider_privacy(table, TxnId(txn));
                 true
             }

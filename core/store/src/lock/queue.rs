@@ -1,7 +1,7 @@
 //! Contended locks: holders, fair queues, and the wait-for graph, all under one mutex, so that a cycle is seen whole.
 
 use super::list::{self, LockInfo};
-use super::{Asker, Attempt, LockId, Modes};
+use super::{Attempt, LockId, Modes, Requester};
 use crate::sync::{Arc, Mutex, lock};
 use orrery_base::time::Micros;
 use orrery_base::{SimHooks, TreeId, TxnId, probe};
@@ -55,7 +55,7 @@ pub(super) struct Waiter {
     pub(super) row: Option<(TreeId, Vec<u8>)>,
     /// Since when.
     pub(super) since: Micros,
-    patience: Micros,
+    deadlock_timeout: Micros,
     slot: Arc<WaitSlot>,
 }
 
@@ -68,6 +68,7 @@ pub(super) struct Fat {
 
 impl Fat {
     pub(super) fn held_by(txn: TxnId, modes: Modes) -> Self {
+        debug_assert_ne!(modes, 0, "a holder has a mode");
         Fat { holders: vec![(txn, modes)], queue: VecDeque::new() }
     }
 
@@ -98,7 +99,15 @@ impl Fat {
         self.holders.iter().any(|it| it.0 != txn && it.1 & conflicts != 0)
     }
 
-    /// For a planted bug.
+    /// Whether no two holders have conflicting modes.
+    fn has_compatible_holders(&self, id: LockId) -> bool {
+        self.holders.iter().all(|&(txn, modes)| {
+            let mut held = (0..id.mode_count()).filter(|mode| modes & (1 << mode) != 0);
+            held.all(|mode| !self.is_blocked_by_holders(txn, id.conflicts(mode)))
+        })
+    }
+
+    /// For an injected bug.
     pub(super) fn forget_waiters(&mut self) {
         self.queue.clear();
     }
@@ -119,7 +128,7 @@ impl Fat {
     }
 
     /// Where a waiter stands, and the first place before it that conflicts with it, if `other` has one of those.
-    fn place_behind(&self, id: LockId, slot: &Arc<WaitSlot>, other: TxnId) -> Option<(usize, usize)> {
+    fn place_after(&self, id: LockId, slot: &Arc<WaitSlot>, other: TxnId) -> Option<(usize, usize)> {
         let from = self.queue.iter().position(|it| Arc::ptr_eq(&it.slot, slot))?;
         let conflicts = id.conflicts(self.queue[from].mode);
         let ahead =
@@ -149,6 +158,11 @@ impl Fat {
             }
             let waiter = self.queue.remove(index).expect("the index was just read");
             self.set_modes(waiter.txn, before | (1 << waiter.mode));
+            debug_assert_eq!(
+                waiter.slot.outcome(),
+                WaitOutcome::Waiting,
+                "a deadlock victim has left the queue"
+            );
             let waker = waiter.slot.settle(WaitOutcome::Granted(before));
             granted.push((waiter.waits, waiter.slot, waker));
         }
@@ -194,15 +208,17 @@ impl Contended {
         self.locks.contains_key(&id)
     }
 
-    /// Joins the queue: at its head (behind others like it) when a weaker mode is held already.
-    pub(super) fn enqueue(&mut self, id: LockId, asker: Asker, mode: u8) -> Arc<WaitSlot> {
+    /// Joins the queue: at its head (after others like it) when a weaker mode is held already.
+    pub(super) fn enqueue(&mut self, id: LockId, requester: Requester, mode: u8) -> Arc<WaitSlot> {
+        debug_assert!(self.has(id), "only a lock that exists has waiters");
         let slot = Arc::new(WaitSlot(Mutex::new((WaitOutcome::Waiting, None))));
-        let Asker { owner, txn, session, row, since, patience } = asker;
+        let Requester { owner, txn, session, row, since, deadlock_timeout } = requester;
         let fat = self.fat(id);
-        let waiter = Waiter { txn: owner, waits: txn, mode, row, since, patience, slot: slot.clone() };
+        let waiter =
+            Waiter { txn: owner, waits: txn, mode, row, since, deadlock_timeout, slot: slot.clone() };
         if fat.modes_of(owner) != 0 {
-            let behind = fat.queue.iter().take_while(|it| fat.modes_of(it.txn) != 0).count();
-            fat.queue.insert(behind, waiter);
+            let after = fat.queue.iter().take_while(|it| fat.modes_of(it.txn) != 0).count();
+            fat.queue.insert(after, waiter);
         } else {
             fat.queue.push_back(waiter);
         }
@@ -239,6 +255,7 @@ impl Contended {
     fn settle(&mut self, id: LockId) -> Vec<Waker> {
         let Some(fat) = self.locks.get_mut(&id) else { return Vec::new() };
         let granted = fat.grant(id);
+        debug_assert!(fat.has_compatible_holders(id), "{id:?} is held in conflicting modes");
         if fat.holders.is_empty() && fat.queue.is_empty() {
             self.spare = self.locks.remove(&id).unwrap_or_default();
         }
@@ -256,6 +273,10 @@ impl Contended {
             if places.is_empty() {
                 self.waiting.remove(&txn);
                 self.sessions.retain(|_, waits| *waits != txn);
+                debug_assert!(
+                    !self.waiting.is_empty() || self.sessions.is_empty(),
+                    "a session waits only through its transaction"
+                );
             }
         }
     }
@@ -295,14 +316,15 @@ impl Contended {
         self.sessions.get(&owner).copied().unwrap_or(owner)
     }
 
-    /// Lets a member of the cycle pass others in a queue, if it is only behind them that it waits and no cycle is left then. Gives the
+    /// Lets a member of the cycle pass others in a queue, if it is only after them that it waits and no cycle is left then. Gives the
     /// wakers of those granted by that.
     fn let_pass(&mut self, cycle: &[TxnId]) -> Option<Vec<Waker>> {
+        assert!(cycle.len() >= 2, "a transaction does not wait for itself");
         for (place, &txn) in cycle.iter().enumerate().rev() {
             let next = cycle[(place + 1) % cycle.len()];
             for (id, slot) in self.waiting.get(&txn).cloned().unwrap_or_default() {
                 let Some(fat) = self.locks.get_mut(&id) else { continue };
-                let Some((from, to)) = fat.place_behind(id, &slot, next) else { continue };
+                let Some((from, to)) = fat.place_after(id, &slot, next) else { continue };
                 fat.move_waiter(from, to);
                 // Whoever was passed waits for this one now: a new cycle would go through it.
                 if self.cycle_through(txn).is_none() {
@@ -314,11 +336,11 @@ impl Contended {
         None
     }
 
-    fn patience(&self, txn: TxnId) -> Micros {
+    fn deadlock_timeout(&self, txn: TxnId) -> Micros {
         let places = self.waiting.get(&txn).into_iter().flatten();
         let waiters = places
             .filter_map(|(id, slot)| self.locks.get(id)?.queue.iter().find(|it| Arc::ptr_eq(&it.slot, slot)));
-        waiters.map(|it| it.patience).min().unwrap_or(Micros::MAX)
+        waiters.map(|it| it.deadlock_timeout).min().unwrap_or(Micros::MAX)
     }
 
     /// Breaks every cycle through `txn`. Gives wakers, and whether `txn` itself is a victim.
@@ -331,8 +353,9 @@ impl Contended {
                 continue;
             }
             probe!(hooks, "lock: deadlock");
-            let victim = cycle.into_iter().min_by_key(|&it| (self.patience(it), Reverse(it)));
+            let victim = cycle.into_iter().min_by_key(|&it| (self.deadlock_timeout(it), Reverse(it)));
             let victim = victim.expect("a cycle has members");
+            assert!(self.waiting.contains_key(&victim), "only a waiting transaction can be a victim");
             for (id, slot) in self.waiting.get(&victim).cloned().unwrap_or_default() {
                 wakers.extend(slot.settle(WaitOutcome::Victim));
                 wakers.extend(self.leave(id, victim, &slot));
@@ -376,19 +399,26 @@ mod tests {
         LockTable::new(1 << 20, SimHooks::quiet())
     }
 
-    fn asker(txn: u64) -> Asker {
-        Asker { owner: TxnId(txn), txn: TxnId(txn), session: None, row: None, since: 0, patience: 1 }
+    fn requester(txn: u64) -> Requester {
+        Requester {
+            owner: TxnId(txn),
+            txn: TxnId(txn),
+            session: None,
+            row: None,
+            since: 0,
+            deadlock_timeout: 1,
+        }
     }
 
     fn wait(table: &LockTable, id: LockId, txn: u64, mode: RowLock) -> Arc<WaitSlot> {
-        match table.enqueue(id, asker(txn), row_mode(mode)).expect("no deadlock") {
+        match table.enqueue(id, requester(txn), row_mode(mode)).expect("no deadlock") {
             Err(slot) => slot,
             Ok(attempt) => panic!("{attempt:?} without waiting"),
         }
     }
 
     fn take(table: &LockTable, id: LockId, txn: u64, mode: RowLock) -> Attempt {
-        table.attempt(id, TxnId(txn), row_mode(mode)).expect("room")
+        table.attempt(id, TxnId(txn), row_mode(mode)).expect("there is space")
     }
 
     #[test]
@@ -448,16 +478,16 @@ mod tests {
         assert_eq!(old.outcome(), WaitOutcome::Granted(0));
         take(&table, LockId::Row(5), 3, Update);
         wait(&table, LockId::Row(5), 1, Update);
-        let error = table.enqueue(OTHER, asker(3), row_mode(Update)).err().expect("a cycle");
+        let error = table.enqueue(OTHER, requester(3), row_mode(Update)).err().expect("a cycle");
         assert_eq!(error.code(), SqlState::DEADLOCK_DETECTED);
     }
 
     #[test]
-    fn who_has_the_least_patience_is_the_victim() {
+    fn the_shortest_deadlock_timeout_is_the_victim() {
         let table = table();
         take(&table, ROW, 1, Update);
         take(&table, OTHER, 2, Update);
-        let hasty = Asker { patience: 0, ..asker(1) };
+        let hasty = Requester { deadlock_timeout: 0, ..requester(1) };
         let hasty = table.enqueue(OTHER, hasty, row_mode(Update)).expect("no cycle yet").expect_err("a wait");
         wait(&table, ROW, 2, Update);
         assert_eq!(hasty.outcome(), WaitOutcome::Victim);
@@ -467,13 +497,13 @@ mod tests {
     fn a_cycle_through_a_queue_is_broken_by_letting_somebody_pass() {
         let (table, one, two) = (table(), LockId::Table(TreeId(1)), LockId::Table(TreeId(2)));
         let (share, alone) = (0, 7);
-        let wait = |id, txn, mode| table.enqueue(id, asker(txn), mode).expect("no victim");
-        assert_eq!(table.attempt(one, TxnId(1), share).expect("room"), Attempt::Granted(0));
-        assert_eq!(table.attempt(two, TxnId(2), share).expect("room"), Attempt::Granted(0));
+        let wait = |id, txn, mode| table.enqueue(id, requester(txn), mode).expect("no victim");
+        assert_eq!(table.attempt(one, TxnId(1), share).expect("there is space"), Attempt::Granted(0));
+        assert_eq!(table.attempt(two, TxnId(2), share).expect("there is space"), Attempt::Granted(0));
         let first = wait(one, 3, alone).expect_err("a wait");
         let second = wait(two, 4, alone).expect_err("a wait");
-        let passes = wait(two, 1, share).expect_err("a wait: behind the second");
-        let last = wait(one, 2, share).expect_err("a wait: behind the first");
+        let passes = wait(two, 1, share).expect_err("a wait: after the second");
+        let last = wait(one, 2, share).expect_err("a wait: after the first");
         assert_eq!(passes.outcome(), WaitOutcome::Granted(0));
         table.reduce(one, TxnId(1), 0);
         table.reduce(two, TxnId(1), 0);
@@ -487,7 +517,7 @@ mod tests {
         take(&table, ROW, 1, Share);
         take(&table, ROW, 2, Share);
         let first = wait(&table, ROW, 1, Update);
-        assert!(table.enqueue(ROW, asker(2), row_mode(Update)).is_err());
+        assert!(table.enqueue(ROW, requester(2), row_mode(Update)).is_err());
         table.reduce(ROW, TxnId(2), 0);
         assert!(matches!(first.outcome(), WaitOutcome::Granted(_)));
     }
@@ -497,13 +527,13 @@ mod tests {
         let table = table();
         let advisory = LockId::Advisory(AdvisoryKey::One(7));
         let (session, other) = (TxnId(1), TxnId(2));
-        assert_eq!(table.attempt(advisory, session, 1).expect("room"), Attempt::Granted(0));
+        assert_eq!(table.attempt(advisory, session, 1).expect("there is space"), Attempt::Granted(0));
         // The session's transaction 10 waits for a row of 11, which waits for the session.
         take(&table, ROW, 11, Update);
-        let of_session = Asker { session: Some(session), ..asker(10) };
+        let of_session = Requester { session: Some(session), ..requester(10) };
         let older =
             table.enqueue(ROW, of_session, row_mode(Share)).expect("no cycle yet").expect_err("a wait");
-        let asks = Asker { owner: other, session: Some(other), ..asker(11) };
+        let asks = Requester { owner: other, session: Some(other), ..requester(11) };
         assert_eq!(
             table.enqueue(advisory, asks, 0).err().expect("a cycle").code(),
             SqlState::DEADLOCK_DETECTED
@@ -512,10 +542,10 @@ mod tests {
         assert!(matches!(older.outcome(), WaitOutcome::Granted(_)));
         assert!(lock(&table.contended).is_quiet());
         // Nobody waits any more, so the session may be waited for.
-        let asks = Asker { owner: other, ..asker(12) };
+        let asks = Requester { owner: other, ..requester(12) };
         assert!(table.enqueue(advisory, asks, 0).expect("no cycle").is_err());
         table.exchange(advisory, session, 0b10, 0);
-        assert_eq!(table.attempt(advisory, other, 0).expect("room"), Attempt::Held);
+        assert_eq!(table.attempt(advisory, other, 0).expect("there is space"), Attempt::Held);
     }
 
     #[test]
@@ -524,7 +554,7 @@ mod tests {
         let mut held = held::HeldLocks::default();
         for (sequence, id, mode) in [(1, ROW, KeyShare), (5, ROW, Update), (6, OTHER, Update)] {
             let Attempt::Granted(before) = take(&table, id, 1, mode) else { panic!("free") };
-            held.note(id, row_mode(mode), before, sequence);
+            held.record(id, row_mode(mode), before, sequence);
         }
         held.rollback_to(5, &table, TxnId(1));
         assert_eq!(take(&table, ROW, 2, Share), Attempt::Granted(0));

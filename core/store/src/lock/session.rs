@@ -1,9 +1,9 @@
 //! Advisory locks of a session: those it holds until it gives them back or ends, and those of its transactions. All are held
 //! in the session's own name, so that they never conflict with each other (PostgreSQL documentation, 13.3.5).
 //!
-//! - A1: the lock table says that the session holds a mode as long as it is counted here, for the session or for one of
+//! - ADV1: the lock table says that the session holds a mode as long as it is counted here, for the session or for one of
 //!   its transactions; only a grant that is being waited for may be there before it is counted.
-//! - A2: counting and the lock table change together, under `held`; nothing waits under it.
+//! - ADV2: counting and the lock table change together, under `held`; nothing waits under it.
 
 use super::{Attempt, LockId, LockTable, Modes};
 use crate::store::Store;
@@ -82,6 +82,7 @@ impl SessionLocks {
     fn release(&self, key: AdvisoryKey, mode: AdvisoryMode, take: impl FnOnce(&mut Counts) -> bool) -> bool {
         let mut held = lock(&self.held);
         let Some(counts) = held.get_mut(&(key, mode)) else { return false };
+        debug_assert!(counts.session > 0 || counts.txns > 0, "only held locks are listed (ADV1)");
         let was_held = take(counts);
         if counts.session == 0 && counts.txns == 0 {
             held.remove(&(key, mode));

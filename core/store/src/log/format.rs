@@ -112,6 +112,8 @@ impl BatchHeader {
     /// Fills the header of `batch` (whose frames are in place) and gives the batch's checksum. `length` and `checksum`
     /// are computed here.
     pub fn seal(mut self, batch: &mut [u8]) -> u32 {
+        assert!(batch.len() >= BATCH_HEADER_BYTES + FRAME_HEADER_BYTES, "a batch has a header and a frame");
+        debug_assert!(frames(batch).all(|it| it.is_ok()), "recovery can split the batch into frames");
         self.length = u32::try_from(batch.len()).expect("a batch fits a segment");
         batch[0..4].copy_from_slice(&BATCH_MAGIC);
         batch[4..6].copy_from_slice(&FORMAT_VERSION.to_le_bytes());
@@ -127,6 +129,11 @@ impl BatchHeader {
         batch[56..60].copy_from_slice(&header.to_le_bytes());
         let whole = batch_checksum(self.previous, batch);
         batch[60..64].copy_from_slice(&whole.to_le_bytes());
+        debug_assert_eq!(
+            BatchHeader::decode(batch),
+            Some(BatchHeader { checksum: whole, ..self }),
+            "recovery reads the header that was written"
+        );
         whole
     }
 
@@ -240,6 +247,10 @@ impl CommitHeader {
 
     /// Writes it at the start of `into`.
     pub fn encode(&self, into: &mut [u8]) {
+        assert!(
+            self.chunk_count > 0 || self.operations_checksum == 0,
+            "only chunks are sealed by a checksum"
+        );
         into[0..8].copy_from_slice(&self.txn.0.to_le_bytes());
         into[8..16].copy_from_slice(&self.timestamp.0.to_le_bytes());
         into[16..24].copy_from_slice(&self.wall_micros.to_le_bytes());
@@ -323,6 +334,8 @@ impl Operation<'_> {
             Operation::Delete { tree, key } => (OPERATION_DELETE, tree, key, &[]),
             Operation::DropTree { tree } => (OPERATION_DROP_TREE, tree, &[], &[]),
         };
+        debug_assert!(u16::try_from(key.len()).is_ok(), "the key's length fits its field");
+        debug_assert!(u32::try_from(value.len()).is_ok(), "the value's length fits its field");
         let mut header = [0; OPERATION_HEADER_BYTES];
         header[0..4].copy_from_slice(&tree.0.to_le_bytes());
         header[4..8].copy_from_slice(&(value.len() as u32).to_le_bytes());
@@ -341,6 +354,11 @@ impl Operation<'_> {
         into[..OPERATION_HEADER_BYTES].copy_from_slice(&header);
         into[OPERATION_HEADER_BYTES..key_end].copy_from_slice(key);
         into[key_end..].copy_from_slice(value);
+        debug_assert_eq!(
+            split_operation(into),
+            Some((*self, &[][..])),
+            "recovery reads the operation that was written"
+        );
         end
     }
 
@@ -356,7 +374,7 @@ impl Operation<'_> {
     }
 }
 
-/// The first operation in `bytes` and what lies behind it; `None` while it is not whole.
+/// The first operation in `bytes` and what follows it; `None` while it is not whole.
 pub fn first_operation(bytes: &[u8]) -> Option<(Operation<'_>, &[u8])> {
     split_operation(bytes)
 }
@@ -391,7 +409,7 @@ fn split_operation(bytes: &[u8]) -> Option<(Operation<'_>, &[u8])> {
     Some((operation, &bytes[end..]))
 }
 
-/// A commit or chunk frame with room for a batch header in front: the unit of the commit queue.
+/// A commit or chunk frame with space for a batch header in front: the unit of the commit queue.
 ///
 /// A batch of one frame is written from this very buffer; only the frames that join it are copied.
 #[derive(Debug)]
@@ -408,8 +426,10 @@ impl EncodedFrame {
         EncodedFrame { bytes: AlignedBuf::zeroed(BATCH_HEADER_BYTES), is_commit: false }
     }
 
-    /// Adds a frame of a group's log, with its index and term. Gives where in the batch its payload lies.
+    /// Adds a frame of a group's log, with its index and term. Gives where in the batch its payload is.
     pub fn push(&mut self, kind: FrameKind, (index, term): (u64, u64), payload: &[&[u8]]) -> usize {
+        assert_eq!(kind.is_entry(), index > 0, "exactly the Raft entries have an index");
+        assert!(!self.is_commit, "a commit frame is alone in its item");
         let mut header = [0; FRAME_HEADER_BYTES];
         encode_frame_header(&mut header, kind, payload.iter().map(|it| it.len()).sum());
         header[8..12].copy_from_slice(&FIRST_GROUP.to_le_bytes());
@@ -423,6 +443,11 @@ impl EncodedFrame {
 
     /// A commit frame. `fill` writes exactly `inline_len` bytes of operations.
     pub fn commit(header: &CommitHeader, inline_len: usize, fill: impl FnOnce(&mut [u8])) -> Self {
+        let expected_len = if header.chunk_count == 0 { header.operations_length } else { 0 };
+        assert_eq!(
+            inline_len as u64, expected_len,
+            "recovery checks the inline operations against the header"
+        );
         let payload = BATCH_HEADER_BYTES + FRAME_HEADER_BYTES;
         let mut bytes = AlignedBuf::zeroed(payload + COMMIT_HEADER_BYTES + inline_len);
         let length = COMMIT_HEADER_BYTES + inline_len;
@@ -434,6 +459,7 @@ impl EncodedFrame {
 
     /// One or more chunk frames, cut from `operations` into parts of `chunk_bytes`, numbered from `first_chunk_no`.
     pub fn chunks(txn: TxnId, first_chunk_no: u32, operations: &[u8], chunk_bytes: usize) -> Self {
+        assert!(!operations.is_empty(), "an item of chunks has a frame");
         let count = operations.len().div_ceil(chunk_bytes);
         let overhead = FRAME_HEADER_BYTES + CHUNK_HEADER_BYTES;
         let len = BATCH_HEADER_BYTES + count * overhead + operations.len();
@@ -447,12 +473,14 @@ impl EncodedFrame {
             bytes.extend_from_slice(&header);
             bytes.extend_from_slice(part);
         }
+        assert_eq!(bytes.len(), len, "log space was sized for these frames");
         EncodedFrame { bytes, is_commit: false }
     }
 
     /// Sets the commit's timestamp and wall time.
     pub fn stamp(&mut self, timestamp: Timestamp, wall_micros: u64) {
         assert!(self.is_commit, "only commit frames carry a timestamp");
+        debug_assert!(timestamp > Timestamp::ZERO, "recovery would skip a commit without a timestamp");
         let at = BATCH_HEADER_BYTES + FRAME_HEADER_BYTES;
         self.bytes[at + 8..at + 16].copy_from_slice(&timestamp.0.to_le_bytes());
         self.bytes[at + 16..at + 24].copy_from_slice(&wall_micros.to_le_bytes());
@@ -463,7 +491,7 @@ impl EncodedFrame {
         round_up_to_sector(self.bytes.len() as u64)
     }
 
-    /// Its frames, without the room for a batch header.
+    /// Its frames, without the space for a batch header.
     pub fn frames(&self) -> &[u8] {
         &self.bytes[BATCH_HEADER_BYTES..]
     }

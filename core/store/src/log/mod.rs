@@ -1,9 +1,12 @@
-//! The write-ahead log: its bytes ([`format`]), its space ([`space`]) and its reading at recovery ([`read`]).
+//! The write-ahead log (WAL): its byte format ([`format`]), its space management ([`space`]), and reading it
+//! at recovery ([`read`], [`rebuild`]).
 //!
-//! One batch is one write. Batches are numbered without gaps and chained by checksum over all segments; a segment is a
-//! preallocated file `Log(n)` that is used again, with a fresh salt, once both superblock generations lie past it.
+//! One batch is one write. Batches are numbered without gaps and chained by checksum across all segments. A
+//! segment is a preallocated file `Log(n)`, which is recycled with a fresh salt once both superblocks point
+//! past it.
 //!
-//! What it does not do: it knows nothing of transactions. Who writes batches and when is the commit queue's business.
+//! This module knows nothing of transactions. The commit queue decides who writes a batch and when it is
+//! synced.
 
 pub mod format;
 pub mod read;

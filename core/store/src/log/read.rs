@@ -1,10 +1,10 @@
-//! Reading the log at recovery (I3): from a position on, batch after batch, until the first that fails; then a look at
-//! everything behind it, to tell a torn tail from damage.
+//! Reads the WAL at recovery (I3), batch after batch from a position until one fails its checks. It then
+//! scans everything after that point, to tell a torn write from damage.
 //!
 //! - A batch counts when its number, its chain and both checksums are right.
-//! - Where a segment begins with the expected batch and carries a newer salt, reading goes on there, whatever lies at
+//! - Where a segment begins with the expected batch and carries a newer salt, reading goes on there, whatever is at
 //!   the old place: recovery seals a torn tail by starting such a segment.
-//! - If any batch behind the stop claims `synced_through` at or beyond the missing one, and that is still missing when it is read once
+//! - If any batch after the stop claims `synced_through` at or beyond the missing one, and that is still missing when it is read once
 //!   more, acknowledged data is damaged.
 //!
 //! It writes nothing and replays nothing: batches go to the caller one by one.
@@ -46,7 +46,7 @@ impl LogEnd {
 
 /// A whole batch, with right checksums.
 pub struct ReadBatch {
-    /// The segment that it lies in, at its header's offset.
+    /// The segment that it is in, at its header's offset.
     pub file: u64,
     /// Its header, decoded.
     pub header: BatchHeader,
@@ -64,13 +64,13 @@ pub trait Replay: Send {
 const WINDOW_BYTES: usize = 1 << 20;
 
 /// One log file as found.
-struct Found {
+struct SegmentFile {
     len: u64,
     head: Option<BatchHeader>,
 }
 
 /// Reads batches from `position` and hands them to `replay`. `clean`: the superblock says that the log was empty there.
-/// Segments with batches from `keep_from` on (the older superblock's position) count as used even when they lie before.
+/// Segments with batches from `keep_from` on (the older superblock's position) count as used even when they are before.
 /// Errors: XX001 when the log is missing, does not connect, or acknowledged batches are damaged; what `replay` gives.
 pub async fn read_log(
     cx: &Cx,
@@ -85,11 +85,11 @@ pub async fn read_log(
         Reader { cx, database, found, at: position, used: Vec::new(), window: Window::default() };
     let has_successor = reader.successor().is_some();
     if !has_successor && clean {
-        // Cleanly closed: what lies about is left over from before the close, or the file is an old copy.
+        // Cleanly closed: any segment is left over from before the close, or the file is an old copy.
         // A torn tail that came back after a crash has later batches too, but none that was acknowledged.
         if reader.heads().any(|(_, head)| head.batch_no >= position.batch_no) {
-            probe!(cx.hooks(), "recovery: later batches lie beside a clean file");
-            if let Some(proof) = reader.look_behind(replay).await?.proof {
+            probe!(cx.hooks(), "recovery: a clean file has later batches");
+            if let Some(proof) = reader.scan_tail(replay).await?.proof {
                 return Err(Error::corrupt(format!(
                     "the file is older than its log: segment {} goes on later",
                     proof.file
@@ -121,15 +121,15 @@ pub async fn read_log(
         if batch_count == 0 && !clean {
             connection.clone()?;
         }
-        let error = match reader.look_behind(replay).await {
-            Ok(Behind { proof: None, salt_max }) => break salt_max,
-            Ok(Behind { proof: Some(proof), .. }) => {
+        let error = match reader.scan_tail(replay).await {
+            Ok(TailScan { proof: None, salt_max }) => break salt_max,
+            Ok(TailScan { proof: Some(proof), .. }) => {
                 probe!(cx.hooks(), "recovery: acknowledged batch damaged");
                 proof.damage_at(&reader.at)
             }
             Err(error) => error,
         };
-        // Somebody may be writing this log: what lies behind its end proves damage only if that is still the end.
+        // Somebody may be writing this log: what follows its end proves damage only if that is still the end.
         reader.look_again().await?;
         next = reader.next_batch().await?;
         if next.is_none() {
@@ -137,11 +137,12 @@ pub async fn read_log(
         }
         probe!(cx.hooks(), "recovery: the log grew while it was read");
     };
+    assert_eq!(reader.at.batch_no, position.batch_no + batch_count, "replay skips no batch (I3)");
     reader.keep_older(position.batch_no, keep_from);
     Ok(reader.finish(batch_count, salt_max))
 }
 
-async fn find_segments(cx: &Cx, database: u64) -> Result<BTreeMap<u64, Found>> {
+async fn find_segments(cx: &Cx, database: u64) -> Result<BTreeMap<u64, SegmentFile>> {
     let DiskReply::Files(files) = cx.disk(DiskOp::List).await? else {
         return Err(Error::internal("the driver did not list the files"));
     };
@@ -156,7 +157,7 @@ async fn find_segments(cx: &Cx, database: u64) -> Result<BTreeMap<u64, Found>> {
                  put that there.",
             ));
         }
-        found.insert(number, Found { len, head });
+        found.insert(number, SegmentFile { len, head });
     }
     Ok(found)
 }
@@ -164,7 +165,7 @@ async fn find_segments(cx: &Cx, database: u64) -> Result<BTreeMap<u64, Found>> {
 struct Reader<'a> {
     cx: &'a Cx,
     database: u64,
-    found: BTreeMap<u64, Found>,
+    found: BTreeMap<u64, SegmentFile>,
     at: LogPosition,
     used: Vec<UsedSegment>,
     window: Window,
@@ -177,7 +178,7 @@ impl Reader<'_> {
         let refuse = |why: &str| {
             let detail = format!("the superblock needs batch {} at offset {}", at.batch_no, at.offset);
             Err(Error::corrupt(format!("log segment {} {why}", at.segment)).with_detail(detail).with_hint(
-                "The log lies in a folder beside the file, with -log behind the name under which the file was last open. It goes \
+                "The log is in a folder beside the file, with -log after the name under which the file was last open. It goes \
                  where the file goes; \"orrery backup\" makes one file of both.",
             ))
         };
@@ -280,10 +281,11 @@ impl Reader<'_> {
             (0..older.len()).filter(|&index| next_first(index, &older) > keep_from).map(|index| older[index]);
         let kept: Vec<UsedSegment> = if keep_from < start { kept.collect() } else { Vec::new() };
         self.used.splice(0..0, kept);
+        debug_assert!(self.used.is_sorted_by_key(|it| it.first_batch), "segments are recycled oldest first");
     }
 
-    /// Looks through everything behind the stop for a batch that proves that the missing one was durable.
-    async fn look_behind(&mut self, replay: &mut dyn Replay) -> Result<Behind> {
+    /// Looks through everything after the stop for a batch that proves that the missing one was durable.
+    async fn scan_tail(&mut self, replay: &mut dyn Replay) -> Result<TailScan> {
         let missing = self.at;
         let mut salt_max = missing.salt;
         let files: Vec<(u64, u64)> = self.found.iter().map(|(&file, found)| (file, found.len)).collect();
@@ -303,13 +305,13 @@ impl Reader<'_> {
                     if self.is_proof(&header, file, replay).await? {
                         let proof =
                             Proof { file, batch_no: header.batch_no, synced_through: header.synced_through };
-                        return Ok(Behind { salt_max, proof: Some(proof) });
+                        return Ok(TailScan { salt_max, proof: Some(proof) });
                     }
                 }
                 offset += SECTOR_BYTES as u64;
             }
         }
-        Ok(Behind { salt_max, proof: None })
+        Ok(TailScan { salt_max, proof: None })
     }
 
     async fn is_proof(&mut self, header: &BatchHeader, file: u64, replay: &mut dyn Replay) -> Result<bool> {
@@ -317,7 +319,7 @@ impl Reader<'_> {
         if header.batch_no <= missing.batch_no {
             return Ok(false);
         }
-        probe!(self.cx.hooks(), "recovery: a batch lies behind the torn one");
+        probe!(self.cx.hooks(), "recovery: a batch follows the torn one");
         if injected_bug!(self.cx.hooks(), ResurrectCutBatch) && header.salt == missing.salt {
             if let Some(batch) = self.batch_at(file, header.offset).await? {
                 replay.batch(batch).await?;
@@ -346,8 +348,8 @@ impl Reader<'_> {
     }
 }
 
-/// What lies behind the end of the log.
-struct Behind {
+/// What follows the end of the log.
+struct TailScan {
     /// The largest salt seen.
     salt_max: u64,
     /// Where it is there, the end is none: what is missing was acknowledged.

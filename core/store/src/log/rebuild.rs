@@ -2,7 +2,7 @@
 
 use super::format::{CommitHeader, Operation, first_operation, operations};
 use crate::mem::sealed::SealedWrites;
-use crate::mem::spill::Piece;
+use crate::mem::spill::SpilledPiece;
 use crate::mem::write_set::WriteSet;
 use crate::pages::is_history;
 use crate::recovery::ADOPT_BYTES_MIN;
@@ -57,9 +57,10 @@ impl Rebuilt {
     /// Writes what it has in memory to free pages. Errors: the disk's, but for a full one.
     pub async fn spill(&mut self, store: &Store, cx: &Cx) -> Result<()> {
         let Some(frozen) = self.writes.freeze() else { return Ok(()) };
+        assert!(!store.options.read_only, "a read-only store spills nothing");
         probe!(store.hooks, "recovery: a replayed commit leaves memory");
         let filter_bytes_max = store.piece_filter_bytes_max(self.writes.piece_bytes());
-        match Piece::write(&store.pages, cx, &frozen, filter_bytes_max).await {
+        match SpilledPiece::write(&store.pages, cx, &frozen, filter_bytes_max).await {
             Ok(piece) => self.writes.settle(&frozen, piece),
             // A full disk must not keep a database from being opened (I6).
             Err(error) if error.code() == SqlState::DISK_FULL => {
@@ -73,7 +74,7 @@ impl Rebuilt {
     }
 
     /// Errors: 53100 once it could not leave memory.
-    pub fn check_room(&self) -> Result<()> {
+    pub fn check_space(&self) -> Result<()> {
         if self.stays { Err(Error::new(SqlState::DISK_FULL, "the disk is full")) } else { Ok(()) }
     }
 
@@ -104,7 +105,7 @@ impl Rebuilt {
 /// The chunks of one transaction so far.
 #[derive(Default)]
 pub(crate) struct Chunks {
-    /// `None` where replay began behind its first ones, which is so only for a commit that the trees hold already.
+    /// `None` where replay began after its first ones, which is so only for a commit that the trees hold already.
     next_no: Option<u32>,
     /// The beginning of an operation that is not whole yet.
     rest: Vec<u8>,
@@ -129,10 +130,10 @@ impl Chunks {
         self.length += part.len() as u64;
         self.rest.extend_from_slice(part);
         let mut bytes = &self.rest[..];
-        while let Some((operation, behind)) = first_operation(bytes) {
+        while let Some((operation, after)) = first_operation(bytes) {
             self.rebuilt.add(operation)?;
             self.operation_count += 1;
-            bytes = behind;
+            bytes = after;
         }
         let done = self.rest.len() - bytes.len();
         self.rest.drain(..done);

@@ -1,9 +1,10 @@
-//! The log's space: which segment is written now, which are ready behind it, which wait to be used again.
+//! Space management of the WAL: the segment that is being written, the ones that are ready after it, and the
+//! ones that wait to be recycled.
 //!
-//! Plain data under the sequencer's lock: nothing here does I/O. Space is taken twice. *Planning* happens before a
-//! commit is sequenced and must succeed first (I6): each item is planned as a batch of its own, laid one after another
-//! over the segments. *Placing* happens when the leader forms a batch, and needs at most what was planned, because a
-//! batch of several items is never longer than the items apart.
+//! This is plain data under the sequencer's lock, with no I/O. Space is taken in two steps. *Planning*
+//! reserves it before a commit is sequenced (I6): each item is planned as a batch of its own, one after
+//! another across the segments. *Placing* happens when the leader forms a batch. It never needs more than was
+//! planned, because a batch of several items is no longer than the items apart.
 
 use std::collections::VecDeque;
 
@@ -26,14 +27,14 @@ pub struct UsedSegment {
 
 /// Where a batch goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct Placement {
     pub file: u64,
     /// Its salt.
     pub salt: u64,
     /// Where in it.
     pub offset: u64,
     /// How many bytes, at most, the batch may have here.
-    pub room: u64,
+    pub space: u64,
 }
 
 /// See the file's head.
@@ -54,7 +55,7 @@ pub struct LogSpace {
     len_max: u64,
     /// Bytes that were logged between two checkpoints, the newest first.
     recent: [u64; RECENT_COUNT],
-    /// Kept free for those who make room (I6).
+    /// Kept free for those who make space (I6).
     kept: u64,
     /// Bytes that may be planned before somebody makes sure again that a checkpoint could fold them (I6).
     admitted: u64,
@@ -68,7 +69,7 @@ const IDLE_SEGMENT_COUNT_MAX: usize = 2;
 const RECENT_COUNT: usize = 4;
 /// An item this long is a part of a large write.
 const BULK_BYTES_MIN: u64 = 512 << 10;
-/// Bytes kept free for those who make room on a full disk; less where segments are small.
+/// Bytes kept free for those who make space on a full disk; less where segments are small.
 const KEPT_BYTES_MAX: u64 = 64 << 10;
 
 impl LogSpace {
@@ -96,8 +97,30 @@ impl LogSpace {
         }
     }
 
+    /// Panics unless the write position, the reservations and the lists of segments agree.
+    pub fn verify(&self) {
+        if let Some(current) = self.current {
+            assert!(self.offset <= current.len, "the log ends outside its segment");
+            assert_eq!(
+                self.used.back().map(|it| it.segment),
+                Some(current),
+                "the current segment could be recycled"
+            );
+        }
+        assert!(
+            self.plan_segment <= self.ready.len(),
+            "space is reserved in a segment that does not exist (I6)"
+        );
+        assert!(self.used.iter().is_sorted_by_key(|it| it.first_batch), "segments are out of order");
+        let is_used = |segment: &Segment| self.used.iter().any(|it| it.segment.file == segment.file);
+        assert!(
+            !self.ready.iter().chain(&self.idle).any(is_used),
+            "a segment with live batches would be overwritten"
+        );
+    }
     /// Adds a segment that recovery read, oldest first.
     pub fn add_used(&mut self, used: UsedSegment) {
+        assert!(self.current.is_none(), "recovered segments precede the ones that are written");
         self.next_len = self.next_len.max((used.segment.len * 2).min(self.len_max));
         self.used.push_back(used);
     }
@@ -109,21 +132,26 @@ impl LogSpace {
 
     /// Adds a segment without anything of worth in it.
     pub fn add_idle(&mut self, segment: Segment) {
+        debug_assert!(
+            self.used.iter().all(|it| it.segment.file != segment.file),
+            "an idle segment has no live batch"
+        );
         self.idle.push(segment);
     }
 
-    /// Whether the segments have room for `bytes`, admitted or not; all of it for an emergency.
-    pub fn has_room(&self, bytes: u64, is_emergency: bool) -> bool {
+    /// Whether the segments have space for `bytes`, admitted or not; all of it for an emergency.
+    pub fn has_space(&self, bytes: u64, is_emergency: bool) -> bool {
         let end = self.end_of_plan(bytes);
-        end.is_some_and(|end| is_emergency || self.room_behind(end) >= self.kept)
+        end.is_some_and(|end| is_emergency || self.free_bytes_after(end) >= self.kept)
     }
 
-    /// Plans `bytes` for an item. `false`: there is no room, or it is not admitted, and nothing changed. An emergency
+    /// Plans `bytes` for an item. `false`: there is no space, or it is not admitted, and nothing changed. An emergency
     /// gets what is kept, and needs no admission.
     pub fn plan(&mut self, bytes: u64, is_emergency: bool) -> bool {
+        debug_assert!(bytes > 0, "every item takes log space");
         let Some(end) = self.end_of_plan(bytes) else { return false };
         if !is_emergency {
-            if self.admitted < bytes || self.room_behind(end) < self.kept {
+            if self.admitted < bytes || self.free_bytes_after(end) < self.kept {
                 return false;
             }
             self.admitted -= bytes;
@@ -148,7 +176,7 @@ impl LogSpace {
         }
     }
 
-    fn room_behind(&self, (segment, offset): (usize, u64)) -> u64 {
+    fn free_bytes_after(&self, (segment, offset): (usize, u64)) -> u64 {
         let len = match segment {
             0 => self.current.map_or(0, |it| it.len),
             _ => self.ready.get(segment - 1).map_or(0, |it| it.len),
@@ -156,9 +184,9 @@ impl LogSpace {
         len.saturating_sub(offset) + self.ready.iter().skip(segment).map(|it| it.len).sum::<u64>()
     }
 
-    /// Bytes that the segments have left behind the plan.
-    pub fn room(&self) -> u64 {
-        self.room_behind((self.plan_segment, self.plan_offset))
+    /// Bytes that the segments have left after the plan.
+    pub fn space(&self) -> u64 {
+        self.free_bytes_after((self.plan_segment, self.plan_offset))
     }
 
     /// A checkpoint can fold what is there and `bytes` more.
@@ -171,14 +199,18 @@ impl LogSpace {
         self.admitted
     }
 
-    /// The shortest segment that makes room for `bytes`.
+    /// The shortest segment that makes space for `bytes`.
     pub fn len_for(&self, bytes: u64) -> u64 {
         bytes + self.kept
     }
 
     /// Where the next batch goes, whose first item takes `bytes`. Moves on to the next segment when the current one has
-    /// no room for that item.
-    pub fn place(&mut self, bytes: u64, batch_no: u64) -> Place {
+    /// no space for that item.
+    pub fn place(&mut self, bytes: u64, batch_no: u64) -> Placement {
+        debug_assert!(
+            self.used.back().is_none_or(|it| it.first_batch <= batch_no),
+            "batches are placed in order"
+        );
         while self.current.is_none_or(|it| self.offset + bytes > it.len) {
             let next = self.ready.pop_front().expect("I6: space was planned before sequencing");
             self.current = Some(next);
@@ -191,7 +223,12 @@ impl LogSpace {
             self.used.push_back(UsedSegment { segment: next, first_batch: batch_no });
         }
         let current = self.current.expect("set above");
-        Place { file: current.file, salt: self.salt, offset: self.offset, room: current.len - self.offset }
+        Placement {
+            file: current.file,
+            salt: self.salt,
+            offset: self.offset,
+            space: current.len - self.offset,
+        }
     }
 
     /// The batch placed last takes `bytes`.
@@ -201,8 +238,9 @@ impl LogSpace {
         debug_assert!(self.current.is_some_and(|it| self.offset <= it.len), "a batch stays in its segment");
     }
 
-    /// What was placed behind `offset` of the current segment was not written, and nothing is planned any more.
+    /// What was placed after `offset` of the current segment was not written, and nothing is planned any more.
     pub fn retreat(&mut self, offset: u64) {
+        assert!(offset <= self.offset, "only the last batch is taken back");
         // A checkpoint may have begun a new count meanwhile.
         self.recent[0] = self.recent[0].saturating_sub(self.offset - offset);
         self.offset = offset;
@@ -219,7 +257,7 @@ impl LogSpace {
         self.ready.front().map(|it| (it.file, self.salt + 1))
     }
 
-    /// Takes an idle segment with room for `bytes` into use; else says which file to allocate. Segments for a large write
+    /// Takes an idle segment with space for `bytes` into use; else says which file to allocate. Segments for a large write
     /// (`is_bulk`) double on their own: the small commits that follow it need no large segment filled with zeros.
     pub fn grow(&mut self, bytes: u64, is_bulk: bool) -> Result<(), Segment> {
         if let Some(at) = self.idle.iter().position(|it| it.len >= bytes) {
@@ -235,6 +273,7 @@ impl LogSpace {
 
     /// The file asked for by [`LogSpace::grow`] is there.
     pub fn grown(&mut self, segment: Segment, is_bulk: bool) {
+        assert!(segment.file < self.next_file, "the segment was asked for");
         let next_len = if is_bulk { &mut self.next_bulk_len } else { &mut self.next_len };
         *next_len = (segment.len * 2).clamp(*next_len, self.len_max.max(*next_len));
         self.ready.push_back(segment);
@@ -251,13 +290,14 @@ impl LogSpace {
         !self.is_bulk && self.ready.is_empty() && self.current.is_some_and(|it| self.offset * 2 > it.len)
     }
 
-    /// Frees the segments that lie wholly before batch `batch_no`. Gives the files to remove.
+    /// Frees the segments that are wholly before batch `batch_no`. Gives the files to remove.
     ///
     /// The segment in which replay begins stays until the first batch of the next one is durable: a superblock may name
     /// the end of the one, and a crash may leave nothing in the other.
     pub fn free_before(&mut self, batch_no: u64, synced_through: u64) -> Vec<u64> {
         while self.used.len() > 1 && self.used[1].first_batch <= batch_no.min(synced_through) {
             let freed = self.used.pop_front().expect("there are two").segment;
+            assert_ne!(Some(freed), self.current, "the segment that is being written is never recycled");
             self.idle.push(freed);
         }
         let needed = self.needed_len();
@@ -295,7 +335,7 @@ impl LogSpace {
         files
     }
 
-    /// Bytes of segments that lie wholly before a batch, and are not free yet.
+    /// Bytes of segments that are wholly before a batch, and are not free yet.
     pub fn bytes_before(&self, batch_no: u64) -> u64 {
         let pairs = self.used.iter().zip(self.used.iter().skip(1));
         pairs.take_while(|it| it.1.first_batch <= batch_no).map(|it| it.0.segment.len).sum()
@@ -334,9 +374,9 @@ mod tests {
     #[test]
     fn a_part_is_kept() {
         let mut space = with_segments(&[1024]);
-        assert!(space.has_room(768, false) && !space.has_room(769, false) && space.has_room(1024, true));
+        assert!(space.has_space(768, false) && !space.has_space(769, false) && space.has_space(1024, true));
         assert!(!space.plan(512, false), "nothing is admitted yet");
-        space.admit(space.room());
+        space.admit(space.space());
         assert!(space.plan(512, false) && !space.plan(512, false) && space.plan(256, false));
         assert!(!space.plan(1, false) && space.plan(256, true));
         space.grown(Segment { file: 9, len: 1024 }, false);
@@ -381,7 +421,7 @@ mod tests {
                     while let Some(&first) = queue.front() {
                         let place = space.place(first, batch_no);
                         let mut used = 0;
-                        while let Some(&next) = queue.front().filter(|&&next| used + next <= place.room) {
+                        while let Some(&next) = queue.front().filter(|&&next| used + next <= place.space) {
                             used += next;
                             queue.pop_front();
                         }

@@ -1,11 +1,11 @@
-//! Bytes of a write set: keys and values one behind the other in chunks that never move, so that a large write set
+//! Bytes of a write set: keys and values one after the other in chunks that never move, so that a large write set
 //! costs no copying as it grows.
 //!
 //! It frees nothing but its end ([`Arena::truncate`], for rollbacks to a savepoint).
 
 use orrery_base::prefetch::{MemoryHint, hint_huge_pages};
 
-/// Where bytes lie.
+/// The location of bytes in an arena.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ArenaAt {
     chunk: u32,
@@ -36,7 +36,7 @@ impl Arena {
         self.huge_pages
     }
 
-    /// Adds a key and a value; they lie side by side.
+    /// Adds a key and a value; they are side by side.
     #[inline]
     pub fn push(&mut self, key: &[u8], value: &[u8]) -> ArenaAt {
         let len = key.len() + value.len();
@@ -45,6 +45,7 @@ impl Arena {
         }
         let chunk = self.chunks.len() - 1;
         let last = &mut self.chunks[chunk];
+        debug_assert!(last.capacity() - last.len() >= len, "a chunk never moves");
         let at = ArenaAt { chunk: chunk as u32, offset: last.len() as u32 };
         last.extend_from_slice(key);
         last.extend_from_slice(value);
@@ -76,6 +77,7 @@ impl Arena {
     /// Forgets everything from `at` on.
     pub fn truncate(&mut self, at: ArenaAt) {
         let keep = at.chunk as usize + 1;
+        debug_assert!(at.offset as usize <= self.chunks[keep - 1].len(), "only allocated bytes are freed");
         for chunk in self.chunks.drain(keep..) {
             self.reserved_bytes -= chunk.capacity();
         }

@@ -10,7 +10,7 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// Room for about `key_count` keys at 2–3 % false positives.
+    /// Space for about `key_count` keys at 2–3 % false positives.
     pub fn with_capacity(key_count: usize) -> Self {
         let words = (key_count / 5).clamp(8, 1 << 22).next_power_of_two();
         Filter { words: (0..words).map(|_| AtomicU64::new(0)).collect() }
@@ -19,6 +19,7 @@ impl Filter {
     /// One of `with_capacity` that knows all that this one does, for more keys: a word's keys go to words that end in its number.
     pub fn grown(&self, key_count: usize) -> Self {
         let larger = Filter::with_capacity(key_count);
+        assert!(larger.words.len() >= self.words.len(), "a filter that shrank would have false negatives");
         let mask = self.words.len() - 1;
         for (index, word) in larger.words.iter().enumerate() {
             word.store(self.words[index & mask].load(Ordering::Relaxed), Ordering::Relaxed);

@@ -53,7 +53,7 @@ impl FrozenWrites {
         self.trees.values().map(|tree| tree.order.len()).sum()
     }
 
-    /// Where the keys of each tree lie.
+    /// Where the keys of each tree are.
     pub fn spans(&self) -> BTreeMap<TreeId, Span> {
         let span = |FrozenTree { writes, order }: &FrozenTree| {
             let end = |id: Option<&u32>| writes.key(*id.expect("a frozen tree has a key")).to_vec();

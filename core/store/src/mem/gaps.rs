@@ -1,7 +1,7 @@
 //! Ranges of a tree in which every row is deleted, as scans found them: a table that serves as a queue has its oldest rows
 //! deleted one after the other, and a scan that begins there would pass over ever more of them until a checkpoint.
 //!
-//! - G1: no snapshot at or after a gap's `since` sees a row in it, in any view that has this memtable in front. Whoever
+//! - GAP1: no snapshot at or after a gap's `since` sees a row in it, in any view that has this memtable in front. Whoever
 //!   installs a row closes the gap around it before the commit is published.
 
 use orrery_base::Timestamp;
@@ -58,6 +58,7 @@ impl Gaps {
 
     /// Adds a gap; those that it touches become one with it.
     pub fn add(&mut self, first: &[u8], last: &[u8], since: Timestamp) {
+        debug_assert!(first <= last, "a gap's ends are in key order");
         let mut new = Gap { first: first.to_vec(), last: last.to_vec(), since };
         while let Some((first, (last, since))) =
             self.before(&new.last).filter(|(_, (last, _))| *last >= new.first)

@@ -1,4 +1,4 @@
-//! A hash table of the keys of a write set: from a key's hash to its number. The keys themselves lie elsewhere; the
+//! A hash table of the keys of a write set: from a key's hash to its number. The keys themselves are elsewhere; the
 //! caller compares them.
 //!
 //! Open addressing with linear probing over eight bytes a slot, at most five eighths full; a removal moves what
@@ -64,6 +64,7 @@ impl KeyTable {
             self.grow();
         }
         self.put(Slot { hash: hash as u32, number });
+        debug_assert!(self.count < self.slots.len() - 1, "a free slot ends every probe sequence");
         self.count += 1;
     }
 
@@ -78,6 +79,7 @@ impl KeyTable {
     #[cold]
     fn grow(&mut self) {
         let len = (self.slots.len() * 2).max(FIRST_SLOT_COUNT);
+        debug_assert!(len.is_power_of_two(), "slots are found by masking");
         let old = std::mem::replace(&mut self.slots, vec![Slot { hash: 0, number: EMPTY }; len]);
         for slot in old.into_iter().filter(|slot| slot.number != EMPTY) {
             self.put(slot);
@@ -94,7 +96,7 @@ impl KeyTable {
             if slot.number == EMPTY {
                 break;
             }
-            // It may move back unless its home lies behind the hole, on the way to where it is.
+            // It may move back unless its home comes after the hole, on the way to where it is.
             let home = slot.hash as usize & self.mask();
             let from_home = at.wrapping_sub(home) & self.mask();
             let from_hole = at.wrapping_sub(hole) & self.mask();

@@ -1,4 +1,5 @@
-//! The active memtable: committed versions by tree and key, newest first, until a checkpoint merges them into the trees.
+//! The memtable: the MVCC versions of committed rows by tree and key, newest first, until a checkpoint merges
+//! them into the trees.
 //!
 //! One writer at a time (whoever installs), many readers. A filter in front makes a miss cheap without the lock. A
 //! version goes soon after no snapshot can read it any more. Frozen, it gets no more writes.
@@ -26,7 +27,7 @@ const AHEAD_BYTES: usize = 256;
 const VERSION_BYTES: usize = 80;
 /// Replaced versions up to which a chain is walked with each new one.
 const SHORT_CHAIN_COUNT: u32 = 8;
-/// Keys that the first filter has room for.
+/// Keys that the first filter has space for.
 const FIRST_KEY_COUNT: usize = 1024;
 
 struct Stored {
@@ -78,6 +79,7 @@ impl Stored {
     /// Puts a newer version in front. Gives the bytes of versions that went, because no snapshot is older than
     /// `oldest_snapshot`.
     fn replace(&mut self, newer: Stored, oldest_snapshot: Timestamp) -> usize {
+        debug_assert!(newer.timestamp > self.timestamp, "a version chain is ordered by commit timestamp");
         let version = std::mem::replace(self, newer);
         let (count, walk_from) = version.older.as_ref().map_or((0, 0), |it| (it.count, it.walk_from));
         self.older = Some(Box::new(Replaced { version, count: count + 1, walk_from }));
@@ -86,7 +88,7 @@ impl Stored {
         if is_due && oldest_snapshot > Timestamp::ZERO { self.prune(oldest_snapshot) } else { 0 }
     }
 
-    /// Cuts the chain behind the newest version at or before `oldest_snapshot`. Gives the bytes freed.
+    /// Cuts the chain after the newest version at or before `oldest_snapshot`. Gives the bytes freed.
     fn prune(&mut self, oldest_snapshot: Timestamp) -> usize {
         let (mut kept, mut last) = (0, &mut *self);
         while last.timestamp > oldest_snapshot && last.older.is_some() {
@@ -132,12 +134,12 @@ impl TreeTable {
         let wanted = Wanted::new(key);
         let neighbour = |from, to| self.entries.range::<dyn Headed, _>((from, to));
         let before = neighbour(Bound::Unbounded, Bound::Excluded(&wanted as &dyn Headed)).next_back();
-        let behind = neighbour(Bound::Excluded(&wanted as &dyn Headed), Bound::Unbounded).next();
+        let after = neighbour(Bound::Excluded(&wanted as &dyn Headed), Bound::Unbounded).next();
         if let Some((before, _)) = before.filter(|(key, _)| *key.bytes() > *gap.first) {
             self.gaps.add(&gap.first, before.bytes(), gap.since);
         }
-        if let Some((behind, _)) = behind.filter(|(key, _)| *key.bytes() < *gap.last) {
-            self.gaps.add(behind.bytes(), &gap.last, gap.since);
+        if let Some((after, _)) = after.filter(|(key, _)| *key.bytes() < *gap.last) {
+            self.gaps.add(after.bytes(), &gap.last, gap.since);
         }
     }
 }
@@ -145,7 +147,7 @@ impl TreeTable {
 /// See the file's head.
 pub struct Memtable {
     trees: RwLock<BTreeMap<TreeId, TreeTable>>,
-    /// Of the first keys. Most databases that are opened for a moment get no more.
+    /// Of the first keys. Most databases that are opened briefly get no more.
     first_filter: Filter,
     /// Of all, once there are more.
     filter: OnceLock<Filter>,
@@ -157,7 +159,7 @@ pub struct Memtable {
     has_drops: AtomicBool,
     /// A bit for each tree that has something here, by its number modulo 64: most reads go no further.
     tree_bits: AtomicU64,
-    /// What lies behind it has no later commit, published or not.
+    /// The layers below it have no later commit, published or not.
     base: Timestamp,
 }
 
@@ -195,7 +197,7 @@ impl Memtable {
         self.filter.get().unwrap_or(&self.first_filter)
     }
 
-    /// The filter that has room for so many more keys. Under the lock for writing.
+    /// The filter that has space for so many more keys. Under the lock for writing.
     fn filter_for(&self, more: usize) -> &Filter {
         let key_count = self.version_count.load(Ordering::Relaxed) as usize + more;
         match key_count.min(self.key_count_max) > FIRST_KEY_COUNT {
@@ -246,6 +248,11 @@ impl Memtable {
         oldest_snapshot: Timestamp,
         hooks: &SimHooks,
     ) {
+        debug_assert!(
+            timestamp > self.base,
+            "a memtable holds only commits that are newer than the layers below it"
+        );
+        debug_assert!(writes.pieces().0.is_empty(), "a spilled commit becomes a layer of its own");
         let mut trees = self.write();
         let written = writes.trees().keys().chain(writes.dropped());
         self.tree_bits.fetch_or(written.fold(0, |bits, &tree| bits | tree_bit(tree)), Ordering::Release);
@@ -284,6 +291,10 @@ impl Memtable {
             }
         }
         for &tree in writes.dropped() {
+            debug_assert!(
+                !writes.trees().contains_key(&tree),
+                "sealing discards the writes to a dropped tree"
+            );
             trees.entry(tree).or_default().dropped.push(timestamp);
             self.has_drops.store(true, Ordering::Release);
             count += 1;
@@ -332,12 +343,12 @@ impl Memtable {
         }
     }
 
-    /// The last key, in scan direction, of the gap around `key` as a snapshot at `at` sees it; `None`: there is none behind it.
+    /// The last key, in scan direction, of the gap around `key` as a snapshot at `at` sees it; `None`: there is none after it.
     pub fn gap_end(&self, tree: TreeId, key: &[u8], at: Timestamp, reverse: bool) -> Option<Vec<u8>> {
         self.read().get(&tree)?.gaps.end_of(key, at, reverse).map(<[u8]>::to_vec)
     }
 
-    /// A scan at `at`, of a view with this memtable in front, saw no row from `first` to `last` (G1).
+    /// A scan at `at`, of a view with this memtable in front, saw no row from `first` to `last` (GAP1).
     pub fn add_gap(&self, tree: TreeId, first: &[u8], last: &[u8], at: Timestamp) {
         if at < self.base {
             // A commit that is installed and not published: other snapshots see what this one does not.
@@ -376,7 +387,7 @@ impl Memtable {
         let Some(table) = trees.get(&tree).filter(|_| !bounds_inverted(bounds)) else { return true };
         let wanted = wanted_bounds(bounds);
         let mut range = table.entries.range::<dyn Headed, _>(as_dyn(&wanted));
-        // Keys and values lie anywhere in memory: they are asked for some entries before they are read.
+        // Keys and values are anywhere in memory: they are asked for some entries before they are read.
         let mut ahead = range.clone();
         let mut ask = move || {
             let entry = if reverse { ahead.next_back() } else { ahead.next() };
@@ -449,7 +460,7 @@ mod tests {
         assert_eq!(get(&kept, 1, b"k"), Some(Some(b"v".to_vec())));
     }
 
-    /// G1: a row that is put into a gap cuts it, and what a scan did not see makes none.
+    /// GAP1: a row that is put into a gap cuts it, and what a scan did not see makes none.
     #[test]
     fn a_gap_ends_where_a_row_is_put() {
         let table = Memtable::new(1 << 20);
@@ -458,9 +469,9 @@ mod tests {
         }
         table.add_gap(TREE, b"a", b"g", Timestamp(3));
         assert_eq!(table.gap_end(TREE, b"a", Timestamp(9), false), None, "the last was deleted later");
-        let behind = Memtable::in_front_of(Timestamp(5), 1 << 20);
-        behind.add_gap(TREE, b"a", b"g", Timestamp(4));
-        assert_eq!(behind.gap_end(TREE, b"a", Timestamp(9), false), None, "a commit behind it was not seen");
+        let after = Memtable::in_front_of(Timestamp(5), 1 << 20);
+        after.add_gap(TREE, b"a", b"g", Timestamp(4));
+        assert_eq!(after.gap_end(TREE, b"a", Timestamp(9), false), None, "a commit below it was not seen");
         table.add_gap(TREE, b"a", b"g", Timestamp(4));
         assert_eq!(table.gap_end(TREE, b"a", Timestamp(4), false), Some(b"g".to_vec()));
         commit(&table, 5, 0, b"d", Some(b"row"));

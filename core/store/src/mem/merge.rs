@@ -5,15 +5,15 @@
 //! that are copied out, so no lock is held between chunks, and a chunk of one source never outruns the others: entries
 //! count only up to the nearest end of an unfinished source.
 //!
-//! What a large transaction spilled is read from pages, through a [`Feed`] each. A page that is missing is an answer, as everywhere:
-//! whoever reads loads it and asks again; what the other feeds have read stays.
+//! What a large transaction spilled is read from pages, through a [`MergeInput`] each. A page that is missing is an answer, as everywhere:
+//! whoever reads loads it and asks again; what the other inputs have read stays.
 
 mod runs;
 
 pub use runs::{AdoptedRun, MergedRun};
 
 use super::frozen::FrozenWrites;
-use super::spill::{Feed, Piece, Undone, visible_version};
+use super::spill::{MergeInput, SpilledPiece, Undone, visible_version};
 use super::view::Layer;
 use super::write_set::WriteSet;
 use super::{KeyBounds, Version, bounds_of};
@@ -50,14 +50,14 @@ pub struct Patches {
     items: Vec<Patch>,
     next: usize,
     chunk_count: usize,
-    /// Entries of the first window, and of the first one behind a gap.
+    /// Entries of the first window, and of the first one after a gap.
     first_chunk_count: usize,
     is_last: bool,
     /// The pieces among the sources, newest first.
-    feeds: Vec<Feed>,
-    /// Versions from feeds that newer ones of the window hide, in order.
+    inputs: Vec<MergeInput>,
+    /// Versions from inputs that newer ones of the window hide, in order.
     hidden: Vec<Patch>,
-    /// A long value read for a feed.
+    /// A long value read for an input.
     long: Option<LongValue>,
 }
 
@@ -84,18 +84,18 @@ impl Patches {
             chunk_count: CHUNK_COUNT_MIN,
             first_chunk_count: CHUNK_COUNT_MIN,
             is_last: false,
-            feeds: Vec::new(),
+            inputs: Vec::new(),
             hidden: Vec::new(),
             long: None,
         }
     }
 
-    /// Begins anew with the keys that begin with `prefix`.
+    /// Begins again with the keys that begin with `prefix`.
     pub fn restart(&mut self, prefix: &[u8]) {
         self.range.set_prefix(prefix);
         self.bytes.clear();
         self.items.clear();
-        self.feeds.clear();
+        self.inputs.clear();
         self.hidden.clear();
         (self.next, self.chunk_count, self.is_last, self.long) = (0, self.first_chunk_count, false, None);
     }
@@ -122,7 +122,7 @@ impl Patches {
         (self.next < self.items.len()).then_some(self.next)
     }
 
-    /// The entry behind `index` in the window.
+    /// The entry after `index` in the window.
     #[inline]
     pub fn after(&self, index: usize) -> Option<usize> {
         (index + 1 < self.items.len()).then_some(index + 1)
@@ -130,12 +130,14 @@ impl Patches {
 
     /// The first and the last key of the window when it is used up and more may come; `None`: not yet, or pieces are read.
     pub fn used_up(&self) -> Option<(&[u8], &[u8])> {
-        let is_used_up = self.wants_refill() && !self.items.is_empty() && self.feeds.is_empty();
+        let is_used_up = self.wants_refill() && !self.items.is_empty() && self.inputs.is_empty();
         is_used_up.then(|| (self.key(0), self.key(self.items.len() - 1)))
     }
 
-    /// Goes on behind `key`, in scan direction, when the window is used up.
-    pub fn go_on_behind(&mut self, key: &[u8]) {
+    /// Goes on after `key`, in scan direction, when the window is used up.
+    pub fn continue_after(&mut self, key: &[u8]) {
+        debug_assert!(self.wants_refill(), "a gap is skipped only at the end of a window");
+        debug_assert!(self.inputs.is_empty(), "no gap is skipped while spilled pieces are read");
         self.items.clear();
         (self.next, self.chunk_count) = (0, self.first_chunk_count);
         let from = Bound::Excluded(key.to_vec());
@@ -144,10 +146,14 @@ impl Patches {
 
     /// Reads so few entries at first: for who wants the first row only, or to see many windows of a small table.
     pub fn begin_with(&mut self, entry_count: usize) {
+        debug_assert!(
+            entry_count > 0 && self.items.is_empty(),
+            "the first window is not read yet, and can hold an entry"
+        );
         (self.chunk_count, self.first_chunk_count) = (entry_count, entry_count);
     }
 
-    /// Whether more may come behind the window.
+    /// Whether more may come after the window.
     #[inline]
     pub fn is_unfinished(&self) -> bool {
         !self.is_last
@@ -162,6 +168,7 @@ impl Patches {
     /// Goes on to the next entry.
     #[inline]
     pub fn advance(&mut self) {
+        debug_assert!(self.next < self.items.len(), "the window has an entry left");
         self.next += 1;
     }
 
@@ -194,18 +201,18 @@ impl Patches {
         pin: &Pin<'_>,
     ) -> Result<Option<PagePtr>> {
         while !self.refill_from_memory(sources)? {
-            if let Some(page) = self.feed(pages, pin)? {
+            if let Some(page) = self.load(pages, pin)? {
                 return Ok(Some(page));
             }
         }
         Ok(None)
     }
 
-    /// As [`Patches::refill`], as far as it gets without pages; `false`: the feeds need some. Errors: XX001.
+    /// As [`Patches::refill`], as far as it gets without pages; `false`: the inputs need some. Errors: XX001.
     fn refill_from_memory(&mut self, sources: Sources<'_>) -> Result<bool> {
         while self.wants_refill() {
             self.follow_pieces(sources);
-            if self.feeds.iter().any(Feed::is_hungry) {
+            if self.inputs.iter().any(MergeInput::needs_io) {
                 return Ok(false);
             }
             self.read_window(sources)?;
@@ -213,19 +220,19 @@ impl Patches {
         Ok(true)
     }
 
-    /// The pages behind the one that a hungry feed wants, where they are known.
+    /// The pages after the one that a starved input wants, where they are known.
     fn upcoming(&self, pages: &PageStore, pin: &Pin<'_>) -> Vec<PagePtr> {
-        self.feeds
+        self.inputs
             .iter()
-            .find(|feed| feed.is_hungry())
-            .map_or_else(Vec::new, |feed| feed.upcoming(pages, pin))
+            .find(|input| input.needs_io())
+            .map_or_else(Vec::new, |input| input.upcoming(pages, pin))
     }
 
-    /// Reads a leaf for each feed that has no row left. Answers a page that is missing. Errors: XX001.
-    fn feed(&mut self, pages: &PageStore, pin: &Pin<'_>) -> Result<Option<PagePtr>> {
-        for feed in &mut self.feeds {
-            while feed.is_hungry() {
-                if let Some(page) = feed.fill(pages, pin, self.long.as_ref())? {
+    /// Reads a leaf for each input that has no row left. Answers a page that is missing. Errors: XX001.
+    fn load(&mut self, pages: &PageStore, pin: &Pin<'_>) -> Result<Option<PagePtr>> {
+        for input in &mut self.inputs {
+            while input.needs_io() {
+                if let Some(page) = input.fill(pages, pin, self.long.as_ref())? {
                     return Ok(Some(page));
                 }
             }
@@ -233,59 +240,64 @@ impl Patches {
         Ok(None)
     }
 
-    /// A feed for each piece among the sources: own writes may have become one since the last window, and pieces go when
+    /// An input for each piece among the sources: own writes may have become one since the last window, and pieces go when
     /// they are rolled back.
     fn follow_pieces(&mut self, sources: Sources<'_>) {
-        if self.feeds.is_empty() && !sources.has_pieces() {
+        if self.inputs.is_empty() && !sources.has_pieces() {
             return;
         }
-        let mut old = std::mem::take(&mut self.feeds);
+        let mut old = std::mem::take(&mut self.inputs);
         let pieces = sources.pieces(self.tree, self.at);
-        self.feeds = pieces
-            .map(|piece| match old.iter().position(|feed| feed.is_of(piece)) {
+        self.inputs = pieces
+            .map(|piece| match old.iter().position(|input| input.is_of(piece)) {
                 Some(index) => old.swap_remove(index),
-                None => Feed::new(piece.clone(), self.tree, self.range.clone(), self.reverse),
+                None => MergeInput::new(piece.clone(), self.tree, self.range.clone(), self.reverse),
             })
             .collect();
     }
 
     fn read_window(&mut self, sources: Sources<'_>) -> Result<()> {
+        debug_assert!(self.wants_refill(), "no unread entry is discarded");
         self.bytes.clear();
         self.items.clear();
         self.hidden.clear();
         self.next = 0;
-        let mut window = Window { horizon: self.feeds_horizon(), filled_count: 0, rank: 0 };
+        let mut window = Window { horizon: self.inputs_horizon(), filled_count: 0, rank: 0 };
         if let Some((writes, limit)) = sources.own {
             let (pieces, undone) = writes.pieces();
             let done = self.gather(window.rank, |tree, bounds, reverse, take| {
                 writes.gather(tree, bounds, reverse, limit, &mut |key, value| take(key, Version::own(value)))
             });
-            self.note(&mut window, done);
+            self.record(&mut window, done);
             if let Some(frozen) = writes.frozen() {
                 let done = self.gather_frozen(window.rank, frozen, (limit, undone));
-                self.note(&mut window, done);
+                self.record(&mut window, done);
             }
             for piece in pieces.iter().rev() {
                 let visible = Visible { limit, undone, timestamp: Timestamp::MAX };
-                self.gather_feed(&mut window, piece, visible)?;
+                self.gather_input(&mut window, piece, visible)?;
             }
         }
         for layer in sources.layers {
             if let Some((piece, undone, timestamp)) = layer.piece() {
                 let visible = Visible { limit: u32::MAX, undone, timestamp };
-                self.gather_feed(&mut window, piece, visible)?;
+                self.gather_input(&mut window, piece, visible)?;
                 continue;
             }
             let at = self.at;
             let done = self.gather(window.rank, |tree, bounds, reverse, take| {
                 layer.gather(tree, bounds, reverse, at, take)
             });
-            self.note(&mut window, done);
+            self.record(&mut window, done);
         }
         if window.filled_count > 1 {
             self.merge();
         }
         self.end_window(window.horizon);
+        debug_assert!(
+            self.items.is_sorted_by(|a, b| self.order(a, b).is_lt()),
+            "a window has each key once, in scan order"
+        );
         Ok(())
     }
 
@@ -316,7 +328,7 @@ impl Patches {
     }
 
     /// After a source in memory: how far it reaches, and where the next one ranks.
-    fn note(&mut self, window: &mut Window, done: bool) {
+    fn record(&mut self, window: &mut Window, done: bool) {
         let has_some = self.items.last().is_some_and(|item| item.rank == window.rank);
         window.filled_count += usize::from(has_some);
         if !done {
@@ -327,26 +339,31 @@ impl Patches {
         window.rank += 1;
     }
 
-    /// Copies what a piece's feed has. Errors: XX001.
-    fn gather_feed(&mut self, window: &mut Window, piece: &Arc<Piece>, visible: Visible<'_>) -> Result<()> {
+    /// Copies what a piece's input has. Errors: XX001.
+    fn gather_input(
+        &mut self,
+        window: &mut Window,
+        piece: &Arc<SpilledPiece>,
+        visible: Visible<'_>,
+    ) -> Result<()> {
         let rank = window.rank;
         window.rank += 1;
-        let Some(index) = self.feeds.iter().position(|feed| feed.is_of(piece)) else { return Ok(()) };
-        let Patches { bytes, items, feeds, reverse, .. } = self;
-        let feed = &feeds[index];
+        let Some(index) = self.inputs.iter().position(|input| input.is_of(piece)) else { return Ok(()) };
+        let Patches { bytes, items, inputs, reverse, .. } = self;
+        let input = &inputs[index];
         let (first, byte_limit) = (items.len(), bytes.len() + CHUNK_BYTES_MAX);
-        // What lies behind the horizon would only be copied to be forgotten, for each window again.
+        // What is beyond the horizon would only be copied to be forgotten, for each window again.
         let is_near = |key: &[u8], horizon: &Option<Vec<u8>>| {
             horizon.as_ref().is_none_or(|it| in_direction(*reverse, key, it) != Ordering::Greater)
         };
         let mut taken = 0;
-        while taken < feed.len() && is_near(feed.row(taken).0, &window.horizon) {
+        while taken < input.len() && is_near(input.row(taken).0, &window.horizon) {
             if taken > 0 && bytes.len() >= byte_limit {
-                // It lies before the horizon.
-                window.horizon = Some(feed.row(taken - 1).0.to_vec());
+                // It is before the horizon.
+                window.horizon = Some(input.row(taken - 1).0.to_vec());
                 break;
             }
-            let (key, versions) = feed.row(taken);
+            let (key, versions) = input.row(taken);
             taken += 1;
             if let Some(value) = visible_version(versions, visible.limit, visible.undone)? {
                 let version = Version { timestamp: visible.timestamp, value, has_older: false };
@@ -357,14 +374,15 @@ impl Patches {
         Ok(())
     }
 
-    /// Up to where the feeds have everything; `None`: to the end.
-    fn feeds_horizon(&self) -> Option<Vec<u8>> {
-        let last = |feed: &Feed| {
-            let count = feed.len().min(self.chunk_count);
-            let is_all = count == feed.len() && feed.is_done();
+    /// Up to where the inputs have everything; `None`: to the end.
+    fn inputs_horizon(&self) -> Option<Vec<u8>> {
+        let last = |input: &MergeInput| {
+            debug_assert!(!input.needs_io(), "every piece has shown its next key");
+            let count = input.len().min(self.chunk_count);
+            let is_all = count == input.len() && input.is_done();
             (!is_all).then(|| count - 1)
         };
-        let ends = self.feeds.iter().filter_map(|feed| last(feed).map(|index| feed.row(index).0));
+        let ends = self.inputs.iter().filter_map(|input| last(input).map(|index| input.row(index).0));
         ends.min_by(|one, other| self.in_direction(one, other)).map(<[u8]>::to_vec)
     }
 
@@ -374,12 +392,12 @@ impl Patches {
         }
     }
 
-    /// Keeps what lies up to the horizon, and goes on behind it.
+    /// Keeps what is up to the horizon, and goes on after it.
     fn end_window(&mut self, horizon: Option<Vec<u8>>) {
         self.chunk_count = (self.chunk_count * 4).min(CHUNK_COUNT_MAX);
         self.is_last = horizon.is_none();
         let Some(horizon) = horizon else {
-            self.feeds.clear();
+            self.inputs.clear();
             return;
         };
         let is_near = |it: &Patch| {
@@ -390,9 +408,9 @@ impl Patches {
         self.items.truncate(keep);
         self.hidden.truncate(keep_hidden);
         let reverse = self.reverse;
-        for feed in &mut self.feeds {
-            while feed.len() > 0 && in_direction(reverse, feed.row(0).0, &horizon) != Ordering::Greater {
-                feed.pop();
+        for input in &mut self.inputs {
+            while input.len() > 0 && in_direction(reverse, input.row(0).0, &horizon) != Ordering::Greater {
+                input.pop();
             }
         }
         let from = Bound::Excluded(horizon);
@@ -413,7 +431,7 @@ impl Patches {
         let mut items = std::mem::take(&mut self.items);
         items.sort_by(|a, b| self.order(a, b).then(a.rank.cmp(&b.rank)));
         let mut hidden = Vec::new();
-        let keeps_hidden = !self.feeds.is_empty();
+        let keeps_hidden = !self.inputs.is_empty();
         items.dedup_by(|b, a| {
             let is_older = self.order(a, b) == Ordering::Equal;
             a.has_older |= is_older;
@@ -489,7 +507,7 @@ impl<'a> Sources<'a> {
     }
 
     /// The pieces with rows of a tree that count at `at`, newest first.
-    fn pieces(self, tree: TreeId, at: Timestamp) -> impl Iterator<Item = &'a Arc<Piece>> {
+    fn pieces(self, tree: TreeId, at: Timestamp) -> impl Iterator<Item = &'a Arc<SpilledPiece>> {
         let own = self.own.map_or(&[][..], |(writes, _)| writes.pieces().0);
         let layers = self.layers.iter().filter_map(move |layer| {
             let (piece, _, timestamp) = layer.piece()?;

@@ -1,8 +1,10 @@
-//! What lies in memory over the trees: write sets, the memtable, runs, and the views that bind them together.
+//! The in-memory side of MVCC: write sets, the memtable, sorted runs, and the views that tie them to the
+//! trees.
 //!
-//! A *write set* is private to a transaction; what does not fit into memory leaves it as *pieces*. Sealed, it is an immutable sorted run. Small ones are copied into the
-//! active *memtable* at install; large ones are adopted whole as a frozen layer. A *view* is the active memtable, the
-//! frozen layers newest first, and a tree version: all that a snapshot reads.
+//! A *write set* is private to a transaction. What does not fit into memory spills to disk as *pieces*. A
+//! sealed write set is an immutable sorted run. At install, a small one is copied into the active *memtable*,
+//! and a large one is adopted whole as a frozen layer. A *view* is everything that a snapshot reads: the
+//! active memtable, the frozen layers from newest to oldest, and a version of the trees.
 
 pub mod arena;
 pub mod filter;
@@ -34,7 +36,7 @@ pub fn key_hash(tree: TreeId, key: &[u8]) -> u64 {
 pub struct Footprint {
     /// Bytes of memory that they take.
     pub bytes: u64,
-    /// Of these, values that lie in pages of their own.
+    /// Of these, values that are in pages of their own.
     pub long_bytes: u64,
     pub long_count: u64,
 }

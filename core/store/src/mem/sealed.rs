@@ -2,7 +2,7 @@
 
 use super::arena::Arena;
 use super::filter::Filter;
-use super::spill::{Piece, Undone};
+use super::spill::{SpilledPiece, Undone};
 use super::write_set::{Entry, TOMBSTONE, sorted_span};
 use super::{Footprint, KeyBounds, key_hash};
 use orrery_base::TreeId;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 pub struct SealedTree {
     pub(super) arena: Arena,
     pub(super) entries: Vec<Entry>,
-    /// Which entries, in key order; `None`: all, as they lie.
+    /// Which entries, in key order; `None`: all, as they are stored.
     pub(super) order: Option<Vec<u32>>,
 }
 
@@ -78,13 +78,14 @@ pub struct SealedWrites {
     pub(super) byte_count: usize,
     pub(super) long: Footprint,
     pub(super) filter: Option<Filter>,
-    /// Where older writes lie that did not fit into memory, oldest first.
-    pub(super) pieces: Vec<Arc<Piece>>,
+    /// The older writes that did not fit into memory, oldest first.
+    pub(super) pieces: Vec<Arc<SpilledPiece>>,
     pub(super) undone: Undone,
 }
 
 impl SealedWrites {
     pub(super) fn build_filter(&mut self) {
+        assert!(self.filter.is_none(), "a filter's memory is counted once");
         let filter = Filter::with_capacity(self.trees.values().map(SealedTree::len).sum());
         for (&tree, writes) in &self.trees {
             for index in 0..writes.len() {
@@ -95,12 +96,12 @@ impl SealedWrites {
         self.filter = Some(filter);
     }
 
-    /// A planted bug.
+    /// An injected bug.
     pub fn forget_rollbacks(&mut self) {
         self.undone = Undone::default();
     }
 
-    /// A planted bug.
+    /// An injected bug.
     pub fn reverse_pieces(&mut self) {
         self.pieces.reverse();
     }
@@ -127,9 +128,9 @@ impl SealedWrites {
         all
     }
 
-    /// The pieces that lie under the writes in memory, oldest first, and which writes in them do not count; none for a
+    /// The pieces that are under the writes in memory, oldest first, and which writes in them do not count; none for a
     /// write set that stayed in memory.
-    pub fn pieces(&self) -> (&[Arc<Piece>], &Undone) {
+    pub fn pieces(&self) -> (&[Arc<SpilledPiece>], &Undone) {
         (&self.pieces, &self.undone)
     }
 

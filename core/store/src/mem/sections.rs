@@ -32,6 +32,10 @@ pub fn sections(tree: TreeId, layers: &[Arc<Layer>]) -> VecDeque<Section> {
         let layers: Vec<Arc<Layer>> = others.iter().filter(reaches).map(|&layer| layer.clone()).collect();
         (!layers.is_empty()).then_some(Section { range, layers, lone: None })
     };
+    debug_assert!(
+        lone.is_sorted_by(|a, b| a.1.greatest < b.1.least),
+        "sections are disjoint and in key order"
+    );
     let mut found = VecDeque::new();
     let mut start = Bound::Unbounded;
     for (index, span, lone) in lone {
@@ -51,7 +55,7 @@ fn span_of(tree: TreeId, layer: &Layer) -> Option<&Span> {
     piece.span(tree).filter(|_| layer.dropped(tree, Timestamp::MAX).is_none())
 }
 
-/// The spilled layers among whose keys nothing else lies, by their place among the layers, in key order.
+/// The spilled layers whose key range overlaps nothing else, by their place among the layers, in key order.
 fn lone_trees(tree: TreeId, layers: &[Arc<Layer>]) -> Vec<(usize, &Span, LoneTree)> {
     let spans = layers.iter().enumerate().filter_map(|(index, layer)| Some((index, span_of(tree, layer)?)));
     let mut spans: Vec<(usize, &Span)> = spans.collect();

@@ -31,6 +31,7 @@ pub struct Undone(Vec<(u32, u32)>);
 impl Undone {
     /// The writes from `limit` to `last` are undone.
     pub fn add(&mut self, limit: u32, last: u32) {
+        assert!(limit <= last, "a rollback undoes a range of writes");
         while self.0.last().is_some_and(|&(from, _)| from >= limit) {
             self.0.pop();
         }
@@ -77,7 +78,7 @@ pub struct Span {
 }
 
 impl Span {
-    /// Whether a key from the first to the last may lie in a range.
+    /// Whether a key from the first to the last may be in a range.
     pub fn reaches(&self, range: &KeyRange) -> bool {
         let from = match &range.start {
             Bound::Included(start) => *start <= self.greatest,
@@ -93,11 +94,11 @@ impl Span {
 }
 
 /// A part of a transaction's writes on the disk. It never changes.
-pub struct Piece {
+pub struct SpilledPiece {
     trees: SpilledTrees,
     /// `None`: there are too many pieces to have one for each.
     filter: Option<Filter>,
-    /// Of each tree: what a sorted load adds lies behind all pieces.
+    /// Of each tree: what a sorted load adds comes after all pieces.
     spans: BTreeMap<TreeId, Span>,
     /// The least and the greatest number of its writes.
     pub marks: (u32, u32),
@@ -110,7 +111,7 @@ pub struct Piece {
     value_bytes_max: u64,
 }
 
-impl Piece {
+impl SpilledPiece {
     /// Writes frozen writes out; with a filter if that takes no more than `filter_bytes_max`. Errors: as
     /// [`PageStore::spill`].
     pub async fn write(
@@ -118,7 +119,8 @@ impl Piece {
         cx: &Cx,
         frozen: &Arc<FrozenWrites>,
         filter_bytes_max: usize,
-    ) -> Result<Piece> {
+    ) -> Result<SpilledPiece> {
+        assert!(frozen.key_count() > 0, "an empty write set is not spilled");
         let filter = Filter::with_capacity(frozen.key_count());
         let filter = (filter.byte_count() <= filter_bytes_max).then_some(filter);
         if let Some(filter) = &filter {
@@ -129,9 +131,10 @@ impl Piece {
         let spans = frozen.spans();
         let mut run = FrozenRun::new(frozen.clone(), &spans);
         let trees = pages.spill(cx, &mut run).await?;
+        debug_assert!(spans.keys().copied().eq(trees.version().trees()), "every spilled tree has its span");
         let (marks, footprint) = (frozen.marks(), frozen.footprint());
         let (key_count, value_bytes_max) = (frozen.key_count(), run.value_bytes_max);
-        Ok(Piece { trees, filter, spans, marks, footprint, tier: 0, key_count, value_bytes_max })
+        Ok(SpilledPiece { trees, filter, spans, marks, footprint, tier: 0, key_count, value_bytes_max })
     }
 
     /// How its trees are read.
@@ -194,7 +197,7 @@ impl Piece {
     }
 }
 
-/// The answer of [`Piece::get`].
+/// The answer of [`SpilledPiece::get`].
 pub enum PieceGet<R> {
     /// Nothing of this key: look further.
     Nothing,
@@ -268,42 +271,42 @@ impl RunCursor for FrozenRun {
     }
 }
 
-struct FeedRow {
+struct InputRow {
     at: usize,
     key_len: usize,
     value_len: usize,
 }
 
 /// The rows of one tree of a piece, a leaf at a time, copied out: for whoever merges several sources.
-pub struct Feed {
-    piece: Arc<Piece>,
+pub struct MergeInput {
+    piece: Arc<SpilledPiece>,
     is_plain: bool,
     cursor: TreeCursor,
     bytes: Vec<u8>,
-    rows: VecDeque<FeedRow>,
+    rows: VecDeque<InputRow>,
     is_done: bool,
 }
 
-impl Feed {
+impl MergeInput {
     /// The rows of a range.
-    pub fn new(piece: Arc<Piece>, tree: TreeId, range: KeyRange, reverse: bool) -> Self {
+    pub fn new(piece: Arc<SpilledPiece>, tree: TreeId, range: KeyRange, reverse: bool) -> Self {
         let cursor = TreeCursor::new(piece.version().clone(), tree, range, reverse);
         let is_plain = piece.is_plain(tree);
-        Feed { piece, is_plain, cursor, bytes: Vec::new(), rows: VecDeque::new(), is_done: false }
+        MergeInput { piece, is_plain, cursor, bytes: Vec::new(), rows: VecDeque::new(), is_done: false }
     }
 
     /// Whether it reads this piece.
-    pub fn is_of(&self, piece: &Arc<Piece>) -> bool {
+    pub fn is_of(&self, piece: &Arc<SpilledPiece>) -> bool {
         Arc::ptr_eq(&self.piece, piece)
     }
 
     /// Whether a leaf must be read before it can say what comes next.
     #[inline]
-    pub fn is_hungry(&self) -> bool {
+    pub fn needs_io(&self) -> bool {
         self.rows.is_empty() && !self.is_done
     }
 
-    /// Whether nothing comes behind the rows that are copied out.
+    /// Whether nothing comes after the rows that are copied out.
     pub fn is_done(&self) -> bool {
         self.is_done
     }
@@ -321,6 +324,7 @@ impl Feed {
 
     /// Forgets the first row.
     pub fn pop(&mut self) {
+        debug_assert!(!self.rows.is_empty(), "a row is taken only after it was read");
         self.rows.pop_front();
     }
 
@@ -336,6 +340,7 @@ impl Feed {
         pin: &Pin<'_>,
         long: Option<&LongValue>,
     ) -> Result<Option<PagePtr>> {
+        debug_assert!(!self.is_done, "a piece is not read past its end");
         if self.rows.is_empty() {
             self.bytes.clear();
         }
@@ -360,7 +365,7 @@ impl Feed {
                         None => pages.overflow(pin, page, len)?,
                     };
                     if value.is_none() {
-                        // The rows before it are taken; the feed comes back for this one.
+                        // The rows before it are taken; the input comes back for this one.
                         self.cursor.seek_from(&self.bytes[at..]);
                         self.bytes.truncate(at);
                         return Ok(self.rows.is_empty().then_some(page));
@@ -374,7 +379,7 @@ impl Feed {
                 false => self.bytes.extend_from_slice(value),
             }
             let value_len = self.bytes.len() - at - key_len;
-            self.rows.push_back(FeedRow { at, key_len, value_len });
+            self.rows.push_back(InputRow { at, key_len, value_len });
         }
         Ok(None)
     }

@@ -1,12 +1,13 @@
-//! Views, and which snapshots are alive.
+//! MVCC views and the registry of live snapshots.
 //!
-//! A [`View`] is immutable: layers newest first (the first is the active memtable) over a tree version. A snapshot is
-//! (timestamp, view). I2: registering the snapshot, reading the published timestamp and loading the view are one step,
-//! here under one short lock; a commit is published only after its writes are in the view's layers.
+//! A [`View`] is immutable: layers from newest to oldest, starting with the active memtable, over a version
+//! of the trees. A snapshot is a timestamp and a view. For I2, registering a snapshot, reading the published
+//! timestamp and loading the view are one step under one short lock, and a commit is published only after its
+//! writes are in the view's layers.
 
 use super::memtable::Memtable;
 use super::sealed::SealedWrites;
-use super::spill::{Piece, Undone};
+use super::spill::{SpilledPiece, Undone};
 use super::{Footprint, KeyBounds, Version};
 use crate::pages::TreeVersion;
 use orrery_base::task::lock;
@@ -40,7 +41,7 @@ pub enum Layer {
 impl Layer {
     /// The piece that the layer is, with the writes in it that do not count, and when it was committed.
     #[inline]
-    pub fn piece(&self) -> Option<(&Arc<Piece>, &Undone, Timestamp)> {
+    pub fn piece(&self) -> Option<(&Arc<SpilledPiece>, &Undone, Timestamp)> {
         match self {
             Layer::Spilled { writes, index, timestamp } => {
                 let (pieces, undone) = writes.pieces();
@@ -83,7 +84,7 @@ impl Layer {
         }
     }
 
-    /// Whether the layer drops the tree, as seen at `at`: what lies in older layers and in the trees is gone.
+    /// Whether the layer drops the tree, as seen at `at`: what is in older layers and in the trees is gone.
     #[inline]
     pub fn dropped(&self, tree: TreeId, at: Timestamp) -> Option<Timestamp> {
         match self {
@@ -185,7 +186,7 @@ impl Layer {
 pub struct View {
     /// Newest first; the first is the active memtable.
     pub layers: Vec<Arc<Layer>>,
-    /// What lies below.
+    /// The trees below the layers.
     pub tree: Arc<TreeVersion>,
 }
 
@@ -244,6 +245,7 @@ impl Holders {
         let at = self.0.partition_point(|&(it, _)| it < timestamp);
         let (it, count) = self.0.get_mut(at).expect("a registered snapshot is known");
         assert_eq!(*it, timestamp, "a registered snapshot is known");
+        debug_assert!(*count > 0, "a snapshot is released once");
         *count -= 1;
         while self.0.front().is_some_and(|&(_, count)| count == 0) {
             self.0.pop_front();
@@ -284,6 +286,7 @@ pub struct Snapshot {
 impl Views {
     /// Starts with this view, everything up to `published` in it.
     pub fn new(view: View, published: Timestamp) -> Self {
+        assert_eq!(view.layers.len(), 1, "a store starts with only its active memtable");
         let state = State { view: Arc::new(view), published, snapshots: Holders::default() };
         Views { state: Mutex::new(state), epoch: AtomicU64::new(0) }
     }
@@ -306,7 +309,12 @@ impl Views {
 
     /// Registers once more at a timestamp that somebody holds.
     pub fn hold(&self, timestamp: Timestamp) {
-        lock(&self.state).snapshots.add(timestamp);
+        let mut state = lock(&self.state);
+        debug_assert!(
+            state.snapshots.oldest().is_some_and(|it| it <= timestamp),
+            "the versions of this snapshot may be gone"
+        );
+        state.snapshots.add(timestamp);
     }
 
     /// Gives a snapshot back.
@@ -349,6 +357,14 @@ impl Views {
     pub fn replace(&self, change: impl FnOnce(&View) -> View) -> Arc<View> {
         let mut state = lock(&self.state);
         let new = Arc::new(change(&state.view));
+        assert!(
+            matches!(new.layers.first().map(|it| &**it), Some(Layer::Memtable(_))),
+            "a view starts with the active memtable"
+        );
+        assert!(
+            new.tree.state().commit_timestamp <= state.published,
+            "the trees hold only published commits (I2)"
+        );
         let old = std::mem::replace(&mut state.view, new);
         self.epoch.fetch_add(1, Ordering::Release);
         let view = state.view.clone();

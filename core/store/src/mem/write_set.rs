@@ -17,7 +17,7 @@ use super::frozen::FrozenWrites;
 use super::index_key::{Headed, IndexKey, Wanted, as_dyn, head_of, wanted_bounds};
 use super::key_table::KeyTable;
 use super::sealed::{SealedTree, SealedWrites};
-use super::spill::{Piece, Undone};
+use super::spill::{SpilledPiece, Undone};
 use super::{Footprint, KeyBounds};
 use both::Both;
 use counted::Counted;
@@ -70,7 +70,7 @@ pub struct WriteSet {
     /// Older writes, on their way out of the memory.
     frozen: Option<Arc<FrozenWrites>>,
     /// Still older writes, oldest first.
-    pieces: Vec<Arc<Piece>>,
+    pieces: Vec<Arc<SpilledPiece>>,
     /// Which of these two do not count.
     undone: Undone,
     /// What of `byte_count` is counted with all others'.
@@ -162,8 +162,17 @@ impl TreeWrites {
 
     #[inline]
     fn write(&mut self, key: &[u8], value: Option<&[u8]>, sequence: u32) {
+        debug_assert!(u16::try_from(key.len()).is_ok(), "the key's length fits an entry");
+        debug_assert!(
+            value.is_none_or(|it| it.len() < TOMBSTONE as usize),
+            "a value is never taken for a tombstone"
+        );
         let id = self.entries.len() as u32;
         assert!(id != NONE, "a transaction makes fewer than 2^32 writes");
+        debug_assert!(
+            self.entries.last().is_none_or(|it| it.sequence <= sequence),
+            "a rollback undoes a suffix of the entries"
+        );
         let older = match self.search_sorted(key) {
             Ok(index) => std::mem::replace(&mut self.sorted[index], id),
             Err(index) if self.newest.is_empty() && index == self.sorted.len() => {
@@ -231,6 +240,7 @@ impl TreeWrites {
     }
 
     fn seal(self) -> SealedTree {
+        debug_assert!(!self.entries.is_empty(), "a tree without writes is not sealed");
         if self.newest.is_empty() && self.sorted.len() == self.entries.len() {
             return SealedTree { arena: self.arena, entries: self.entries, order: None };
         }
@@ -241,7 +251,7 @@ impl TreeWrites {
         SealedTree { arena: self.arena, entries: self.entries, order: Some(order) }
     }
 
-    /// A copy that lies in key order: it is walked several times, and each walk of scattered entries would cost a cache
+    /// Returns a copy in key order: it is walked several times, and each walk of scattered entries would cost a cache
     /// miss or two an entry.
     fn compacted(&self, order: &[u32]) -> SealedTree {
         let mut arena = Arena::new(self.arena.huge_pages());
@@ -266,10 +276,14 @@ impl TreeWrites {
             order.push(id);
         }
         order.extend(sorted);
+        debug_assert!(
+            order.is_sorted_by(|a, b| self.key(*a) < self.key(*b)),
+            "a key is either in the sorted list or in the hash table"
+        );
         order
     }
 
-    /// The keys that did not come in order, sorted by the eight bytes behind what all have in common: only where these are
+    /// The keys that did not come in order, sorted by the eight bytes after what all have in common: only where these are
     /// equal are the keys themselves looked at.
     fn sorted_newest(&self) -> Vec<u32> {
         let Some(&first) = self.newest.first() else { return Vec::new() };
@@ -303,7 +317,7 @@ impl WriteSet {
         self.trees.values().all(|tree| tree.entries.is_empty())
     }
 
-    /// Whether older writes lie elsewhere than in the set itself.
+    /// Whether older writes are elsewhere than in the set itself.
     #[inline]
     pub fn has_spilled(&self) -> bool {
         self.frozen.is_some() || !self.pieces.is_empty()
@@ -315,12 +329,12 @@ impl WriteSet {
     }
 
     /// The pieces, older than all others, oldest first; and which writes in them and in the frozen ones do not count.
-    pub fn pieces(&self) -> (&[Arc<Piece>], &Undone) {
+    pub fn pieces(&self) -> (&[Arc<SpilledPiece>], &Undone) {
         (&self.pieces, &self.undone)
     }
 
     /// The pieces, to be merged.
-    pub fn pieces_mut(&mut self) -> &mut Vec<Arc<Piece>> {
+    pub fn pieces_mut(&mut self) -> &mut Vec<Arc<SpilledPiece>> {
         &mut self.pieces
     }
 
@@ -355,8 +369,9 @@ impl WriteSet {
     }
 
     /// The frozen writes are in this piece. They may have been rolled back meanwhile.
-    pub fn settle(&mut self, frozen: &Arc<FrozenWrites>, piece: Piece) {
+    pub fn settle(&mut self, frozen: &Arc<FrozenWrites>, piece: SpilledPiece) {
         if self.frozen.as_ref().is_some_and(|it| Arc::ptr_eq(it, frozen)) {
+            assert_eq!(piece.marks, frozen.marks(), "the piece holds these frozen writes");
             self.frozen = None;
             self.pieces.push(Arc::new(piece));
             self.count_bytes();
@@ -507,7 +522,7 @@ fn hash_of(key: &[u8]) -> u64 {
     hash64(0, key)
 }
 
-/// The indexes of a sorted sequence that lie within `bounds`.
+/// The indexes of a sorted sequence that are within `bounds`.
 pub fn sorted_span<'a>(len: usize, bounds: KeyBounds<'_>, key: impl Fn(usize) -> &'a [u8]) -> (usize, usize) {
     let first = |is_below: &dyn Fn(&[u8]) -> bool| {
         let (mut low, mut high) = (0, len);
@@ -530,7 +545,7 @@ pub fn sorted_span<'a>(len: usize, bounds: KeyBounds<'_>, key: impl Fn(usize) ->
     (low, high.max(low))
 }
 
-/// Whether no key can lie within `bounds` (which `BTreeMap::range` would panic about).
+/// Whether no key can be within `bounds` (which `BTreeMap::range` would panic about).
 pub fn bounds_inverted(bounds: KeyBounds<'_>) -> bool {
     match bounds {
         (Bound::Unbounded, _) | (_, Bound::Unbounded) => false,
@@ -650,7 +665,7 @@ mod tests {
         drop(set.freeze());
         set.write(TREE, b"a", None, 3);
         set.thaw();
-        assert!(set.has_spilled(), "newer writes lie over it");
+        assert!(set.has_spilled(), "newer writes cover it");
         assert_eq!(set.get(TREE, b"a", u32::MAX), OwnWrite::Deleted);
         assert_eq!(set.get(TREE, b"a", 3), OwnWrite::Value(b"1"));
     }

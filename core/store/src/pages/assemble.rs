@@ -14,7 +14,7 @@ use orrery_base::{Error, PagePtr, Result, Timestamp};
 /// would soon be joined again.
 const FILL_MIN_PER_CENT: usize = 40;
 /// Pending bytes, in pages, from which pages are emitted although the old page goes on.
-const SWOLLEN_PAGES: usize = 8;
+const OVERFULL_PAGES: usize = 8;
 
 #[derive(Clone, Copy)]
 struct Item {
@@ -32,7 +32,7 @@ pub struct Assembler {
     /// Items of a page, at most.
     item_count_max: usize,
     arena: Vec<u8>,
-    /// The pending items, behind those whose pages are made.
+    /// The pending items, after those whose pages are made.
     items: Vec<Item>,
     /// How many those are. They go all at once, when more is pushed: what is pending would move for every page otherwise.
     made_count: usize,
@@ -57,7 +57,7 @@ pub struct Cut {
 pub enum Next {
     /// An old page that is rewritten too: what is left over goes there.
     Rewritten,
-    /// An old page that may stay as it is, or the end of the tree behind old rows.
+    /// An old page that may stay as it is, or the end of the tree after old rows.
     Kept,
     /// Nothing, and the last items were appended: pages are filled whole.
     Appended,
@@ -66,6 +66,7 @@ pub enum Next {
 impl Assembler {
     /// An empty one for pages of `level` (0: leaves).
     pub fn new(level: u32, unit_bytes: usize) -> Self {
+        assert!(u16::try_from(unit_bytes).is_ok(), "offsets inside a page have 16 bits");
         Assembler {
             level,
             unit_bytes,
@@ -82,6 +83,7 @@ impl Assembler {
     /// Pages get no more than so many items, however small they are: at least 2, or no level would have fewer pages than the one below.
     #[must_use]
     pub fn with_item_count_max(self, item_count_max: usize) -> Self {
+        assert!(item_count_max >= 2, "each level has fewer pages than the one below");
         Assembler { item_count_max, ..self }
     }
 
@@ -104,7 +106,7 @@ impl Assembler {
         self.emitted
     }
 
-    /// The next item, if it is the first pending, lies at or above `bound`.
+    /// The next item, if it is the first pending, is at or above `bound`.
     pub fn begin_at(&mut self, bound: &[u8]) {
         if self.is_empty() {
             self.bound.clear();
@@ -120,6 +122,14 @@ impl Assembler {
         overflow: bool,
         timestamp: Timestamp,
     ) -> Result<()> {
+        debug_assert!(
+            self.level == 0 || value.len() == PTR_BYTES && !overflow,
+            "an inner page holds child pointers"
+        );
+        debug_assert!(
+            !overflow || value.len() == leaf::OVERFLOW_REF_BYTES,
+            "a long value is stored as a reference"
+        );
         if self.made_count > 0 {
             self.forget_made();
         }
@@ -150,8 +160,8 @@ impl Assembler {
 
     /// Whether pages should be emitted before more is pushed.
     #[inline]
-    pub fn is_swollen(&self) -> bool {
-        self.raw_bytes > SWOLLEN_PAGES * self.unit_bytes
+    pub fn is_overfull(&self) -> bool {
+        self.raw_bytes > OVERFULL_PAGES * self.unit_bytes
     }
 
     /// The only pending child, as (pointer).
@@ -160,7 +170,7 @@ impl Assembler {
     }
 
     /// The next page to emit while the stream goes on: whole pages, as long as more than two remain.
-    pub fn cut_swollen(&self) -> Option<Cut> {
+    pub fn cut_overfull(&self) -> Option<Cut> {
         (self.raw_bytes > 2 * self.unit_bytes)
             .then(|| self.cut(0, self.capacity()))
             .filter(|cut| cut.count < self.pending().len())
@@ -225,6 +235,7 @@ impl Assembler {
 
     /// As many items from `from` as fit into a page and reach `target` bytes; at least one.
     fn cut(&self, from: usize, target: usize) -> Cut {
+        debug_assert!(from < self.pending().len(), "a page has an item");
         let keyed_from = if self.level == 0 { from } else { from + 1 };
         let mut cut = Cut { count: 0, prefix_len: 0, bytes: HEADER_BYTES };
         let end = self.pending().len().min(from.saturating_add(self.item_count_max));
@@ -261,6 +272,7 @@ impl Assembler {
 
     /// Encodes the page of `cut` into zeroed `page` and answers its lower bound.
     pub fn encode(&self, cut: Cut, tree: u32, page: &mut [u8]) -> Vec<u8> {
+        assert!(cut.bytes <= page.len(), "the items of a cut fit their page");
         if self.level == 0 {
             let rows = (0..cut.count).map(|index| LeafRow {
                 key: self.key(index),
@@ -279,6 +291,7 @@ impl Assembler {
 
     /// Forgets the items of `cut`: their page is made.
     pub fn consume(&mut self, cut: Cut) {
+        assert!((1..=self.pending().len()).contains(&cut.count), "a page is made of pending items");
         self.emitted += 1;
         if cut.count == self.pending().len() {
             self.made_count = 0;
@@ -291,6 +304,10 @@ impl Assembler {
         let shared = shared_len(self.key(cut.count - 1), next);
         // The shortest key above the last row of this page and not above the first of the next.
         self.bound = next[..shared + 1].to_vec();
+        debug_assert!(
+            self.key(cut.count - 1) < &self.bound[..],
+            "a separator is above every key of the page before it"
+        );
         let made = &self.pending()[..cut.count];
         let gone: usize = made.iter().map(|item| (item.key_len + item.value_len) as usize).sum();
         self.raw_bytes -= gone + cut.count * self.fixed_bytes();
@@ -298,6 +315,7 @@ impl Assembler {
     }
 
     fn forget_made(&mut self) {
+        debug_assert!(self.made_count < self.items.len(), "pages that take all items clear the assembler");
         let start = self.pending()[0].key_at;
         self.arena.drain(..start as usize);
         self.items.drain(..self.made_count);

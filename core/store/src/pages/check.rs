@@ -2,7 +2,7 @@
 //!
 //! Of each page: checksum, place, kind, tree; of each leaf and inner page: key order, bounds, heads, timestamps; of each
 //! tree: levels, rows, units; of the file: no page twice, free space = what nothing reaches, nothing reached is handed
-//! out, superblock copies whole. It reads from the disk, past the pool, and changes nothing. What the values mean is not
+//! out, superblock copies whole. It reads from the disk, bypassing the pool, and changes nothing. What the values mean is not
 //! its business.
 
 use super::checkpoint::META_TREE;
@@ -192,14 +192,14 @@ impl<'c> Check<'c, '_> {
         Ok(())
     }
 
-    /// Counts an extent as reached. `false`: it lies outside of the generation's file or was reached before, which is
+    /// Counts an extent as reached. `false`: it is outside of the generation's file or was reached before, which is
     /// reported; it is not walked then, so that numbers in a damaged page never make the walk longer than the file.
     fn reach(&mut self, extent: Extent, place: &str) -> bool {
         let end = extent.start.checked_add(extent.count);
         let unit_count = self.reached.unit_count();
         let problem = if end.is_none_or(|end| end > unit_count) || extent.count == 0 {
             let what = format!("page {} with {} units", extent.start, extent.count);
-            format!("{what} lies outside of the file's {unit_count}")
+            format!("{what} is outside of the file's {unit_count}")
         } else if self.reached.set(extent) > 0 {
             format!("page {} is reached twice", extent.start)
         } else {
@@ -299,7 +299,7 @@ impl<'c> Check<'c, '_> {
                 self.found(place, format!("row {row} is not above the one before"));
             }
             if key < todo.lower || todo.upper.as_ref().is_some_and(|upper| key >= *upper) {
-                self.found(place, format!("row {row} lies outside of the page's bounds"));
+                self.found(place, format!("row {row} is outside of the page's bounds"));
             }
             if leaf.timestamp(row) > leaf.timestamp_max() {
                 self.found(place, format!("row {row} is newer than the page says"));
@@ -358,7 +358,7 @@ impl<'c> Check<'c, '_> {
                 self.found(place, format!("separator {} is not above the one before", child + 1));
             }
             if upper > todo.upper && todo.upper.is_some() {
-                self.found(place, format!("separator {} lies outside of the page's bounds", child + 1));
+                self.found(place, format!("separator {} is outside of the page's bounds", child + 1));
             }
             stack.push(Todo { ptr: inner.child(child), level: todo.level - 1, lower, upper: upper.clone() });
             lower = upper.unwrap_or_default();

@@ -1,12 +1,12 @@
-//! The checkpoint: merge, free-space pages, sync, superblock copies, sync, publish. The order is the
-//! correctness:
+//! The checkpoint of the page store: merge, write the free-space map, fsync, write the superblock copies,
+//! fsync, publish. Its correctness depends on this order:
 //!
-//! - K1: the superblock is written when all its pages are durable, and the log up to its position is (the caller's
+//! - CKPT1: the superblock is written when all its pages are durable, and the log up to its position is (the caller's
 //!   `before_superblock`).
-//! - K2: the place of the generation that is *not* the newest is overwritten, so a whole one remains at every moment. A
+//! - CKPT2: the place of the generation that is *not* the newest is overwritten, so a whole one remains at all times. A
 //!   clean one, which needs no log, goes by the same sync into the second copy of the newest generation too, if the first is
 //!   known whole: so a database is closed with one sync less, and three copies of four are of its end.
-//! - K3: what the new version no longer reaches is handed out again when the older generation is past it too, and no
+//! - CKPT3: what the new version no longer reaches is handed out again when the older generation is past it too, and no
 //!   live [`TreeVersion`] is older (I4).
 
 use super::free_space::{CHUNK_UNIT_COUNT, Extent};
@@ -15,7 +15,9 @@ use super::merge::{self, ROOT_BYTES, TreeRoot};
 use super::page::{self, Header, PTR_BYTES, PageKind};
 use super::superblock::{COPY_BYTES, MetaRoot, PLACES, Superblock};
 use super::writer::PageWriter;
-use super::{Beside, CheckpointReport, PageStore, RunCursor, RunEntry, State, StoreState, TreeVersion};
+use super::{
+    CheckpointExtras, CheckpointReport, PageStore, RunCursor, RunEntry, State, StoreState, TreeVersion,
+};
 use crate::checkpoint_metadata::MetadataRun;
 use orrery_base::disk::FileId;
 use orrery_base::task::lock;
@@ -30,7 +32,7 @@ use std::sync::atomic::Ordering;
 /// The id under which the meta tree's pages are written.
 pub const META_TREE: TreeId = TreeId(u32::MAX);
 
-/// One writer at a time; and a superblock write cut by a drop poisons, because a late copy could land after the next
+/// One writer at a time; and a superblock write cut by a drop poisons, because a late copy could arrive after the next
 /// checkpoint's.
 struct WriteGuard<'s> {
     store: &'s PageStore,
@@ -66,7 +68,7 @@ pub async fn checkpoint(
     store: &PageStore,
     cx: &Cx,
     run: &mut dyn RunCursor,
-    Beside { dropped_trees, history, checkpoint_metadata, damage }: Beside<'_>,
+    CheckpointExtras { dropped_trees, history, checkpoint_metadata, damage }: CheckpointExtras<'_>,
     state: StoreState,
     before_superblock: BoxFuture<'_, Result<()>>,
 ) -> Result<CheckpointReport> {
@@ -138,6 +140,7 @@ impl Attempt<'_, '_> {
         before_superblock: BoxFuture<'_, Result<()>>,
     ) -> Result<Durable> {
         let (store, cx) = (writer.store(), writer.cx());
+        assert!(writer.version > self.base.sequence, "a page number and version are used together once");
         let mut replaced = self.history.is_kept.then(|| Replaced::new(self.history.bytes_max));
         let mut changes = self.merge_trees(writer, run, dropped_trees, replaced.as_mut()).await?;
         self.keep_remains(writer, &mut changes).await?;
@@ -146,6 +149,7 @@ impl Attempt<'_, '_> {
         self.move_tail(writer, &mut changes).await?;
         let meta = self.merge_meta(writer, &changes).await?;
         let roots = apply(&self.base.roots, &changes);
+        debug_assert!(roots.is_sorted_by(|a, b| a.0 < b.0), "roots are searched by bisection");
         let (free_space, free_space_extents, live) = self.write_free_space(writer).await?;
         writer.finish().await?;
         if !injected_bug!(cx.hooks(), SuperblockBeforePages) {
@@ -164,7 +168,7 @@ impl Attempt<'_, '_> {
         Ok(Durable { superblock, twin, roots, free_space_extents, live, history })
     }
 
-    /// The new superblock, and for K2 the newest generation's twin of it.
+    /// The new superblock, and for CKPT2 the newest generation's twin of it.
     fn superblocks(
         &self,
         store: &PageStore,
@@ -183,6 +187,10 @@ impl Attempt<'_, '_> {
             state: self.state.clone(),
             ..newest.clone()
         };
+        assert!(
+            superblock.sequence > newest.sequence,
+            "recovery takes the superblock with the highest sequence number"
+        );
         if !self.state.clean || !state.is_newest_whole {
             return (superblock, None);
         }
@@ -213,8 +221,8 @@ impl Attempt<'_, '_> {
             }
         }
         let mut last = None;
-        if run.is_hungry() {
-            run.feed(writer.store(), writer.cx()).await?;
+        if run.needs_io() {
+            run.load(writer.store(), writer.cx()).await?;
         }
         while let Some(tree) = run.entry().map(|entry| entry.tree) {
             if last.replace(tree).is_some_and(|last| last >= tree) || history::is_history(tree) {
@@ -230,7 +238,7 @@ impl Attempt<'_, '_> {
         Ok(changes)
     }
 
-    /// After damage the meta tree begins anew, and trees that the run has no rows for may have lost pages too.
+    /// After damage the meta tree begins again, and trees that the run has no rows for may have lost pages too.
     async fn keep_remains(
         &mut self,
         writer: &mut PageWriter<'_>,
@@ -248,7 +256,7 @@ impl Attempt<'_, '_> {
         Ok(())
     }
 
-    /// Writes the annex's tree anew, unless the run had rows of it: those of a copy that is being made.
+    /// Writes the checkpoint metadata's tree again, unless the run had rows of it: those of a copy that is being made.
     async fn write_checkpoint_metadata(
         &mut self,
         writer: &mut PageWriter<'_>,
@@ -265,7 +273,7 @@ impl Attempt<'_, '_> {
         Ok(())
     }
 
-    /// Moves what lies in the file's tail of trees that did not change.
+    /// Moves what is in the file's tail of trees that did not change.
     async fn move_tail(
         &mut self,
         writer: &mut PageWriter<'_>,
@@ -283,7 +291,7 @@ impl Attempt<'_, '_> {
         Ok(())
     }
 
-    /// Writes what was replaced as a run, lets old runs go, and answers what is known of the past now.
+    /// Writes what was replaced as a run, lets old runs go, and answers the new history.
     async fn write_history(
         &mut self,
         writer: &mut PageWriter<'_>,
@@ -301,7 +309,7 @@ impl Attempt<'_, '_> {
                 }
                 replaced.is_over()
             }
-            // A part of a checkpoint has versions of commits behind the state's.
+            // A part of a checkpoint has versions of commits after the state's.
             None => new.since.is_some() || plan.to > self.state.commit_timestamp || writer.damage.is_some(),
         };
         if everything_goes {
@@ -353,8 +361,12 @@ impl Attempt<'_, '_> {
         let bytes = replaced.byte_count() + small.iter().map(|run| run.bytes).sum::<u64>();
         let after = small.first().map_or(self.base.state.commit_timestamp, |run| run.after);
         let tree = new.add(&self.base.history, after, self.history.to, bytes);
+        debug_assert!(
+            !new.runs[..new.runs.len() - 1].iter().any(|it| it.tree == tree),
+            "a run gets a tree of its own (HIST3)"
+        );
         let mut rows = replaced.over(&older, tree);
-        // A run that will not be merged again is read by those who look at the past only.
+        // A run that will not be merged again is read only by time travel.
         writer.is_pooled = bytes <= history::MERGED_RUN_BYTES_MAX;
         let merged = merge::merge_tree(writer, &mut rows, tree, None, None).await;
         writer.is_pooled = true;
@@ -384,7 +396,7 @@ impl Attempt<'_, '_> {
         }))
     }
 
-    /// Writes the bitmap of what the new version reaches, its own pages included (F2).
+    /// Writes the bitmap of what the new version reaches, its own pages included (FREE2).
     async fn write_free_space(
         &mut self,
         writer: &mut PageWriter<'_>,
@@ -424,6 +436,10 @@ impl Attempt<'_, '_> {
             live.grow(unit_count);
             live
         };
+        debug_assert!(
+            places.iter().all(|it| live.is_set(it.start)),
+            "the bitmap covers its own pages (FREE2)"
+        );
         let mut root = unit_count.to_le_bytes().to_vec();
         let mut chunk = 0;
         while chunk < unit_count.div_ceil(CHUNK_UNIT_COUNT) {
@@ -508,6 +524,12 @@ async fn write_superblock(
     superblock: &Superblock,
     twin: Option<&Superblock>,
 ) -> Result<u64> {
+    assert!(store.is_writing.load(Ordering::Acquire), "one task writes superblocks at a time");
+    if let Some(twin) = twin {
+        assert!(twin.state.clean, "only a superblock that needs no log overwrites both generations (CKPT2)");
+        assert_ne!(twin.generation, superblock.generation, "the twin goes to the other generation (CKPT2)");
+    }
+    assert!(!store.is_poisoned(), "no superblock is written after a failed fsync (I5)");
     let mut copies = PLACES[superblock.generation].map(|at| (at, superblock)).to_vec();
     copies.extend(twin.map(|twin| (PLACES[twin.generation][1], twin)));
     if buggify!(cx.hooks(), "pages: superblock copies in the other order") {
@@ -527,6 +549,11 @@ fn publish(store: &PageStore, cx: &Cx, durable: Durable, writer: PageWriter<'_>)
     let busy = state.free.busy().set_count();
     state.demand.end_checkpoint(busy, written);
     let Durable { superblock, twin, roots, free_space_extents, live, history } = durable;
+    assert!(superblock.sequence > state.current.sequence, "tree versions are published in order");
+    assert_ne!(
+        superblock.generation, state.newest.generation,
+        "a checkpoint spares the newest generation (CKPT2)"
+    );
     let version = Arc::new(TreeVersion {
         sequence: superblock.sequence,
         state: superblock.state.clone(),
@@ -545,7 +572,7 @@ fn publish(store: &PageStore, cx: &Cx, durable: Durable, writer: PageWriter<'_>)
     release(store, &mut state, cx);
 }
 
-/// Hands out again what neither generation nor a live version reaches (K3).
+/// Hands out again what neither generation nor a live version reaches (CKPT3).
 fn release(store: &PageStore, state: &mut State, cx: &Cx) {
     let State { versions, current, free, newest, older, .. } = state;
     versions.retain(|version| version.strong_count() > 0);
@@ -561,6 +588,7 @@ fn release(store: &PageStore, state: &mut State, cx: &Cx) {
     if oldest_held < older_sequence {
         probe!(cx.hooks(), "pages: a held version keeps pages from being freed");
     }
+    assert!(oldest_held <= current.sequence, "the current version pins its pages (I4)");
     for extent in free.release(oldest_held.min(older_sequence)) {
         (0..extent.count).for_each(|unit| store.pool.remove(extent.start + unit));
     }

@@ -1,6 +1,6 @@
 //! A cursor over one tree of one version: a leaf at a time, forward or backward.
 //!
-//! It keeps its path as pointers, not as pages, so it holds nothing in memory between calls, and it can be set behind any
+//! It keeps its path as pointers, not as pages, so it holds nothing in memory between calls, and it can be set after any
 //! key of its range ([`TreeCursor::seek_after`]).
 
 use super::inner::InnerView;
@@ -15,14 +15,14 @@ use orrery_base::{PagePtr, Result, Timestamp, TreeId};
 use std::ops::{Bound, Range};
 use std::sync::Arc;
 
-/// The rows of one leaf that lie in a cursor's range, counted in scan order.
+/// The rows of one leaf that are in a cursor's range, counted in scan order.
 #[derive(Clone, Copy)]
 pub struct LeafRows<'p> {
     leaf: LeafView<'p>,
     start: usize,
     end: usize,
     is_reverse: bool,
-    /// The leaf behind it: its memory is asked for while this one is read.
+    /// The leaf after it: its memory is asked for while this one is read.
     next_leaf: Option<LeafView<'p>>,
 }
 
@@ -96,7 +96,7 @@ impl<'p> LeafRows<'p> {
         self.leaf.mean_row_bytes()
     }
 
-    /// What a scan reads behind this leaf.
+    /// What a scan reads after this leaf.
     #[inline]
     pub fn ahead(&self) -> Ahead {
         self.next_leaf.map_or(Ahead::default(), |leaf| leaf.ahead())
@@ -135,19 +135,19 @@ pub struct TreeCursor {
     is_reverse: bool,
     /// The inner pages above the next leaf, from the root, each with the child to take next.
     path: Vec<(PagePtr, usize)>,
-    place: Place,
+    place: Position,
     /// The leaf that the path leads to.
     leaf: Option<PagePtr>,
     /// Whether it is the first since the seek, and how many of its rows in the range were dealt with before.
     at_hand: (bool, usize),
     /// The two leaves after the next one, when they are known cheaply.
     following: [Option<PagePtr>; 2],
-    /// Going forward, the children of the path's lowest page before this one lie before the range's end with all their rows.
+    /// Going forward, the children of the path's lowest page before this one are before the range's end with all their rows.
     whole_until: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Place {
+enum Position {
     /// Descend to the range's start.
     Seek,
     /// As `Seek`, unless the range starts inside this leaf, which the path leads to.
@@ -168,7 +168,7 @@ impl TreeCursor {
             range,
             is_reverse,
             path: Vec::new(),
-            place: Place::Seek,
+            place: Position::Seek,
             leaf: None,
             at_hand: (true, 0),
             following: [None; 2],
@@ -176,12 +176,12 @@ impl TreeCursor {
         }
     }
 
-    /// Begins anew with the keys that begin with `prefix`. Only forward cursors do.
+    /// Begins again with the keys that begin with `prefix`. Only forward cursors do.
     pub fn restart(&mut self, prefix: &[u8]) {
         assert!(!self.is_reverse, "a cursor that goes backward starts once");
         self.range.set_prefix(prefix);
         self.whole_until = 0;
-        self.place = self.leaf.map_or(Place::Seek, Place::Near);
+        self.place = self.leaf.map_or(Position::Seek, Position::Near);
     }
 
     /// The version it reads.
@@ -192,11 +192,16 @@ impl TreeCursor {
     /// Gives the leaf that came last once more, without its first `done` rows.
     pub fn set_back(&mut self, done: usize) {
         let leaf = self.leaf.expect("a leaf came before");
+        debug_assert_ne!(
+            self.place,
+            Position::Seek,
+            "a cursor is set back only to the leaf that it just gave"
+        );
         let (is_first, before) = self.at_hand;
-        self.place = Place::At(leaf, is_first, before + done);
+        self.place = Position::At(leaf, is_first, before + done);
     }
 
-    /// Goes on behind `key`, in scan direction.
+    /// Goes on after `key`, in scan direction.
     pub fn seek_after(&mut self, key: &[u8]) {
         let bound = Bound::Excluded(key.to_vec());
         if self.is_reverse {
@@ -204,7 +209,7 @@ impl TreeCursor {
         } else {
             self.range.start = bound;
         }
-        self.place = Place::Seek;
+        self.place = Position::Seek;
     }
 
     /// Goes on at `key`, in scan direction.
@@ -215,30 +220,30 @@ impl TreeCursor {
         } else {
             self.range.start = bound;
         }
-        self.place = Place::Seek;
+        self.place = Position::Seek;
     }
 
     /// The next leaf's rows in the range. Leaves without any are passed over.
     pub fn next<'p>(&mut self, store: &PageStore, pin: &'p Pin<'_>) -> Result<CursorStep<'p>> {
         loop {
             match self.place {
-                Place::End => return Ok(CursorStep::End),
-                Place::Near(ptr) => {
+                Position::End => return Ok(CursorStep::End),
+                Position::Near(ptr) => {
                     self.following = [None; 2];
                     let is_inside = self.starts_inside(&store.pool, pin, &ptr);
-                    self.place = if is_inside { Place::At(ptr, true, 0) } else { Place::Seek };
+                    self.place = if is_inside { Position::At(ptr, true, 0) } else { Position::Seek };
                 }
-                Place::Seek => {
+                Position::Seek => {
                     if let Some(missing) = self.seek(&store.pool, pin)? {
                         return Ok(CursorStep::Missing(missing));
                     }
                 }
-                Place::Climb => {
+                Position::Climb => {
                     if let Some(missing) = self.climb(&store.pool, pin)? {
                         return Ok(CursorStep::Missing(missing));
                     }
                 }
-                Place::At(ptr, is_first, done) => {
+                Position::At(ptr, is_first, done) => {
                     let Some(page) = store.pool.lookup(pin, &ptr) else {
                         return Ok(CursorStep::Missing(ptr));
                     };
@@ -267,7 +272,7 @@ impl TreeCursor {
             false => (*index..inner.len().min(index + count)).map(|index| inner.child(index)).collect(),
             true => (index.saturating_sub(count)..*index).rev().map(|index| inner.child(index)).collect(),
         };
-        if let Place::At(next, ..) = self.place {
+        if let Position::At(next, ..) = self.place {
             children.insert(0, next);
         }
         children.retain(|child| store.pool.lookup(pin, child).is_none());
@@ -277,7 +282,7 @@ impl TreeCursor {
     /// Descends from the root to the leaf where the range begins. Answers a missing page.
     fn seek(&mut self, pool: &Pool, pin: &Pin<'_>) -> Result<Option<PagePtr>> {
         let Some(root) = self.version.root(self.tree) else {
-            self.place = Place::End;
+            self.place = Position::End;
             return Ok(None);
         };
         let (mut ptr, height) = (root.ptr, root.height);
@@ -295,7 +300,7 @@ impl TreeCursor {
             ptr = inner.child(index);
             self.record_page(&inner, index);
         }
-        (self.place, self.leaf) = (Place::At(ptr, true, 0), Some(ptr));
+        (self.place, self.leaf) = (Position::At(ptr, true, 0), Some(ptr));
         Ok(None)
     }
 
@@ -317,7 +322,7 @@ impl TreeCursor {
         [child(index + 1), child(index + 2)]
     }
 
-    /// The leaf behind the one that was just found, its slots asked for; of the leaf behind that, the header.
+    /// The leaf after the one that was just found, its slots asked for; of the leaf after that, the header.
     fn look_ahead<'p>(&mut self, pool: &Pool, pin: &'p Pin<'_>) -> Option<LeafView<'p>> {
         let [next, after] = self.following;
         if let Some(after) = after {
@@ -340,7 +345,7 @@ impl TreeCursor {
         let (mut ptr, mut index);
         let inner = loop {
             if kept == 0 {
-                self.place = Place::End;
+                self.place = Position::End;
                 return Ok(None);
             }
             (ptr, index) = self.path[kept - 1];
@@ -355,12 +360,12 @@ impl TreeCursor {
             // The usual case: the next child of the same page.
             let child = if self.is_reverse { index - 1 } else { index };
             if !self.is_reverse && child >= self.whole_until && self.ends_before(&inner, child) {
-                self.place = Place::End;
+                self.place = Position::End;
                 return Ok(None);
             }
             self.path[depth - 1].1 = self.next_index(child);
             let leaf = inner.child(child);
-            (self.place, self.leaf) = (Place::At(leaf, false, 0), Some(leaf));
+            (self.place, self.leaf) = (Position::At(leaf, false, 0), Some(leaf));
             self.following = self.following(&inner, child);
             return Ok(None);
         }
@@ -375,12 +380,13 @@ impl TreeCursor {
             ptr = inner.child(child);
             self.record_page(&inner, child);
         }
+        debug_assert_eq!(path.len(), depth, "all leaves are at the same depth");
         self.path = path;
-        (self.place, self.leaf) = (Place::At(ptr, false, 0), Some(ptr));
+        (self.place, self.leaf) = (Position::At(ptr, false, 0), Some(ptr));
         Ok(None)
     }
 
-    /// Notes what the lowest page of the path says beside its child `index`.
+    /// Records what the lowest page of the path says beside its child `index`.
     fn record_page(&mut self, inner: &InnerView<'_>, index: usize) {
         self.following = self.following(inner, index);
         self.whole_until = match &self.range.end {
@@ -410,7 +416,7 @@ impl TreeCursor {
                 Bound::Unbounded => 0,
             };
         }
-        // The path has the number behind the leaf's.
+        // The path has the number after the leaf's.
         let is_whole = self.path.last().is_some_and(|(_, next)| *next <= self.whole_until);
         if is_first && self.is_reverse || !self.is_reverse && !is_whole {
             end = match &self.range.end {
@@ -420,7 +426,7 @@ impl TreeCursor {
             };
         }
         let is_last = if self.is_reverse { start > 0 } else { end < leaf.len() };
-        self.place = if is_last { Place::End } else { Place::Climb };
+        self.place = if is_last { Position::End } else { Position::Climb };
         LeafRows { leaf, start: start.min(end), end, is_reverse: self.is_reverse, next_leaf: None }
     }
 }

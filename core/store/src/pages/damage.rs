@@ -1,8 +1,8 @@
 //! What is left of a version with damaged pages, so that a checkpoint can go on from there. Its run brings the rows that the lost pages had;
 //! where those come from is the caller's business.
 //!
-//! Nobody knows what hung below a lost page. So all that is whole is counted anew, and whatever else the version had is freed: with it the
-//! history, of which a part may be lost, and the meta tree, which is written anew.
+//! Nobody knows what hung below a lost page. So all that is whole is counted again, and whatever else the version had is freed: with it the
+//! history, of which a part may be lost, and the meta tree, which is written again.
 
 use super::checkpoint::META_TREE;
 use super::free_space::{Bitmap, Extent, difference, superblock_extents};
@@ -77,6 +77,7 @@ impl PageStore {
                 roots.push((tree, walked.root));
             }
         }
+        assert_eq!(self.current().sequence, version.sequence, "no checkpoint runs during a survey");
         let freed = difference(lock(&self.state).free.live(), &kept);
         let remains = TreeVersion { roots, meta: None, history: Arc::default(), ..(*version).clone() };
         Ok(Damage { lost, page_count, remains: Arc::new(remains), freed })

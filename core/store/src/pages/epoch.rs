@@ -59,7 +59,8 @@ impl Epochs {
     /// Gives a pin back.
     #[inline]
     pub fn unpin(&self, slot: &Slot) {
-        slot.0.fetch_sub(1, Ordering::Release);
+        let before = slot.0.fetch_sub(1, Ordering::Release);
+        debug_assert_ne!(before & COUNT_MASK, 0, "a pin is released once");
     }
 
     /// The tag of something that was just unlinked.

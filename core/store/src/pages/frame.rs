@@ -1,13 +1,14 @@
-//! Frames: the memory of the buffer pool. A frame is a head and a page, one behind the other, and never moves.
+//! Frames: the memory of the buffer pool. A frame is a head and a page, one after the other, and never moves.
 //!
-//! The first [`SINGLE_BYTES_MAX`] of a pool are allocations of their own. What comes then lies in regions of 2 MiB, for each of
+//! The first [`SINGLE_BYTES_MAX`] of a pool are allocations of their own. What comes then is in regions of 2 MiB, for each of
 //! which the system is asked for one huge page: a read of a random row looks at five or so places that no cache
 //! holds, and with small pages the processor looks up the address of each of them in memory, too (`docs/decisions.md` has
 //! what it saves). Gaps of a region are joined when frames are freed. Regions without frames stay, as many as there are with some, while all
 //! are within the pool's budget: pages come and go by the thousand at a checkpoint, and the first touch of fresh memory costs
 //! more than what is written there.
 //!
-//! R1. A region is allocated as long as a frame lies in it. R2. Frames and gaps of a region do not overlap, and fill it.
+//! - FRAME1: a region stays allocated as long as it contains a frame.
+//! - FRAME2: the frames and gaps of a region do not overlap, and together they fill it.
 #![allow(unsafe_code, reason = "frames are plain memory, shared with readers that hold no lock")]
 
 use orrery_base::PagePtr;
@@ -21,7 +22,7 @@ const HEAD_BYTES: usize = 64;
 /// Two cache lines, which processors fetch together.
 const ALIGNMENT: usize = 128;
 const REGION_BYTES: usize = 2 << 20;
-/// Frames that are longer than this stand alone: gaps behind them would be long, too.
+/// Frames that are longer than this stand alone: gaps after them would be long, too.
 const SHARED_BYTES_MAX: usize = REGION_BYTES / 8;
 /// One region without frames is always kept for the next page.
 const EMPTY_COUNT_MIN: usize = 1;
@@ -55,7 +56,7 @@ const _: () = assert!(size_of::<FrameHead>() <= HEAD_BYTES);
 #[derive(Clone, Copy)]
 pub struct Frame(pub *mut u8);
 
-// SAFETY: a frame is plain memory with atomics; who may free it is ruled by the pool's P2, not by the thread.
+// SAFETY: a frame is plain memory with atomics; who may free it is ruled by the pool's POOL2, not by the thread.
 unsafe impl Send for Frame {}
 
 impl Frame {
@@ -67,7 +68,7 @@ impl Frame {
 
     /// Caller: the frame is alive as long as `'f`.
     pub unsafe fn page<'f>(self) -> &'f [u8] {
-        // SAFETY: `Frames::make` wrote that many bytes behind the head; nobody writes them again (P3).
+        // SAFETY: `Frames::make` wrote that many bytes after the head; nobody writes them again (POOL3).
         unsafe { std::slice::from_raw_parts(self.0.add(HEAD_BYTES), self.head().page_bytes) }
     }
 
@@ -87,6 +88,7 @@ fn layout(bytes: usize, alignment: usize) -> Layout {
 }
 
 fn allocate(layout: Layout) -> *mut u8 {
+    assert!(layout.size() > 0, "the allocator takes no empty layout");
     // SAFETY: no layout here is empty.
     let base = unsafe { alloc(layout) };
     if base.is_null() {
@@ -148,6 +150,7 @@ impl Frames {
     }
 
     fn remove_region(&mut self, longest: usize, address: usize) {
+        assert_eq!(longest, REGION_BYTES, "only a region without frames is freed (FRAME1)");
         self.by_gap.remove(&(longest, address));
         self.regions.remove(&address);
         self.empty_count -= 1;
@@ -172,7 +175,8 @@ impl Frames {
             is_single,
             page_bytes: page.len(),
         };
-        // SAFETY: `bytes` from `base` on are ours alone and aligned (R2); head and page lie in them and do not overlap `page`.
+        debug_assert!(base.addr().is_multiple_of(ALIGNMENT), "a frame is aligned");
+        // SAFETY: `bytes` from `base` on are ours alone and aligned (FRAME2); head and page are in them and do not overlap `page`.
         unsafe {
             base.cast::<FrameHead>().write(head);
             base.add(HEAD_BYTES).copy_from_nonoverlapping(page.as_ptr(), page.len());
@@ -180,7 +184,7 @@ impl Frames {
         Frame(base)
     }
 
-    /// Caller: nobody can reach the frame (P2), and these frames made it.
+    /// Caller: nobody can reach the frame (POOL2), and these frames made it.
     pub unsafe fn free(&mut self, frame: Frame) {
         // SAFETY: the caller's; the head needs no drop.
         let (page_bytes, is_single) = unsafe { (frame.head().page_bytes, frame.head().is_single) };
@@ -194,8 +198,12 @@ impl Frames {
         }
     }
 
-    /// Room in the region whose longest gap fits best, so that others become empty.
+    /// Space in the region whose longest gap fits best, so that others become empty.
     fn take(&mut self, bytes: usize, hint: MemoryHint) -> *mut u8 {
+        assert!(
+            bytes.is_multiple_of(ALIGNMENT) && bytes <= REGION_BYTES,
+            "frames keep the gaps of a region aligned"
+        );
         let known = self.by_gap.range((bytes, 0)..).next().copied();
         let (longest, address) = known.unwrap_or_else(|| self.add_region(hint));
         let region = self.regions.get_mut(&address).expect("it is listed by its gap");
@@ -210,7 +218,7 @@ impl Frames {
             self.empty_count -= 1;
         }
         self.list(address, longest, now);
-        // SAFETY: the gap lies inside of the region (R2).
+        // SAFETY: the gap is inside of the region (FRAME2).
         unsafe { base.add(offset) }
     }
 
@@ -225,9 +233,11 @@ impl Frames {
     }
 
     fn give_back(&mut self, address: usize, bytes: usize) {
-        let (&start, region) = self.regions.range_mut(..=address).next_back().expect("R1");
+        let (&start, region) = self.regions.range_mut(..=address).next_back().expect("FRAME1");
         let longest = region.longest_gap();
         let (mut from, mut to) = (address - start, address - start + bytes);
+        assert!(to <= REGION_BYTES, "a frame ends inside its region (FRAME2)");
+        debug_assert!(region.gaps.range(from..to).next().is_none(), "a frame is freed once (FRAME2)");
         if let Some((&before, &len)) = region.gaps.range(..from).next_back()
             && before + len == from
         {
@@ -260,7 +270,7 @@ impl Frames {
 
 impl Drop for Region {
     fn drop(&mut self) {
-        // SAFETY: `add_region` allocated it with this layout, and no frame is left in it (R1).
+        // SAFETY: `add_region` allocated it with this layout, and no frame is left in it (FRAME1).
         unsafe { dealloc(self.base, layout(REGION_BYTES, REGION_BYTES)) }
     }
 }

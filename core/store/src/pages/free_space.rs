@@ -1,9 +1,9 @@
 //! Free space: which units of the file are taken, in memory as bitmaps, on disk as pages written whole by each
 //! checkpoint.
 //!
-//! - F1: `busy` ⊇ everything that the newest superblock, the older one, or a live tree version reaches (I4). Only units
+//! - FREE1: `busy` ⊇ everything that the newest superblock, the older one, or a live tree version reaches (I4). Only units
 //!   outside of `busy` are handed out.
-//! - F2: what a checkpoint writes down is what *its own* tree version reaches (its free-space pages and the superblock
+//! - FREE2: what a checkpoint writes down is what *its own* tree version reaches (its free-space pages and the superblock
 //!   places included), so the older generation's taken units are known from its own pages.
 //!
 //! On disk: a `FreeSpaceRoot` page whose payload is: units covered u64, then a 24-byte pointer for each chunk. A chunk is a
@@ -57,7 +57,7 @@ impl Bitmap {
         self.groups.resize(self.words.len().div_ceil(GROUP_WORDS), 0);
     }
 
-    /// Covers no more than `unit_count` units; what lies behind is forgotten.
+    /// Covers no more than `unit_count` units; what follows is forgotten.
     pub fn truncate(&mut self, unit_count: u64) {
         if unit_count < self.unit_count {
             let (start, count) = (unit_count, self.unit_count - unit_count);
@@ -157,6 +157,7 @@ impl Bitmap {
             if start >= self.unit_count {
                 return None;
             }
+            debug_assert!(!self.is_set(start), "a free run starts at a free unit");
             return Some(Extent { start, count: self.free_run(start, count) });
         }
         None
@@ -164,6 +165,7 @@ impl Bitmap {
 
     /// Length of the free run at `start`, up to `count`.
     fn free_run(&self, start: u64, count: u64) -> u64 {
+        debug_assert!(count > 0, "a run has a unit");
         let end = (start + count).min(self.unit_count);
         let mut unit = start;
         while unit < end {
@@ -199,6 +201,7 @@ impl Bitmap {
 
     /// The part of the bitmap in chunk `chunk`, as bytes.
     pub fn chunk_bytes(&self, chunk: u64) -> Vec<u8> {
+        assert!(chunk * CHUNK_UNIT_COUNT < self.unit_count, "the bitmap covers the chunk");
         let words = (CHUNK_UNIT_COUNT / 64) as usize;
         let start = (chunk as usize * words).min(self.words.len());
         let end = (start + words).min(self.words.len());
@@ -255,9 +258,9 @@ struct Deferred {
 #[derive(Debug)]
 #[cfg_attr(test, derive(Clone))]
 pub struct FreeSpace {
-    /// Reached by the newest tree version (F2).
+    /// Reached by the newest tree version (FREE2).
     live: Bitmap,
-    /// Not to be handed out (F1).
+    /// Not to be handed out (FREE1).
     busy: Bitmap,
     deferred: Vec<Deferred>,
     /// Of a checkpoint that failed when its superblock was perhaps written: freed one checkpoint after the next.
@@ -305,7 +308,7 @@ impl FreeSpace {
         self.longer_than_all = u64::MAX;
     }
 
-    /// The file ends behind its last unit in use, or at `unit_count_min`, if there are more than `slack` units behind
+    /// The file ends after its last unit in use, or at `unit_count_min`, if there are more than `slack` units after
     /// that. Answers where.
     pub fn cut_tail(&mut self, unit_count_min: u64, slack: u64) -> Option<u64> {
         let end = self.busy.end().max(self.live.end()).max(unit_count_min);
@@ -345,6 +348,7 @@ impl FreeSpace {
     /// only where more than a quarter of the file is free, so that checkpoints write long runs and the file still stays
     /// bounded.
     pub fn take(&mut self, count: u64, need: Need) -> Option<Extent> {
+        assert!(count > 0, "a page has a unit");
         let found = self.take_below_ceiling(count, need);
         if found.is_some() || self.ceiling == u64::MAX {
             return found;
@@ -365,7 +369,12 @@ impl FreeSpace {
             }
             for from in [self.cursor, 0] {
                 if let Some(extent) = self.find(from, minimum, count) {
-                    self.busy.set(extent);
+                    let taken_count = self.busy.set(extent);
+                    assert_eq!(taken_count, 0, "only free units are handed out (FREE1): {extent:?}");
+                    assert!(
+                        need != Need::All || extent.count == count,
+                        "a page of several units is contiguous"
+                    );
                     self.cursor = extent.start + extent.count;
                     return Some(extent);
                 }
@@ -389,6 +398,10 @@ impl FreeSpace {
 
     /// Gives units back that were taken and never reached.
     pub fn give_back(&mut self, extent: Extent) {
+        debug_assert!(
+            extent.count == 0 || !self.live.is_set(extent.start),
+            "a published page is not given back (I4)"
+        );
         let before = self.busy.clear(extent);
         assert_eq!(before, extent.count, "units given back were taken: {extent:?}");
         self.cursor = self.cursor.min(extent.start);
@@ -402,6 +415,14 @@ impl FreeSpace {
 
     /// A checkpoint is published: `taken` is reached by it, `freed` no longer.
     pub fn publish(&mut self, sequence: u64, live: Bitmap, mut freed: Vec<Extent>) {
+        debug_assert!(
+            self.deferred.iter().all(|it| it.sequence < sequence),
+            "versions are published in order"
+        );
+        debug_assert!(
+            difference(&live, &self.busy).is_empty(),
+            "reachable units are never handed out (FREE1)"
+        );
         self.live = live;
         freed.append(&mut self.orphans);
         self.deferred.push(Deferred { sequence, extents: freed });
@@ -438,6 +459,10 @@ impl FreeSpace {
         self.deferred = waiting;
         let extents: Vec<Extent> = Vec::into_iter(ready).flat_map(|it: Deferred| it.extents).collect();
         for extent in &extents {
+            debug_assert!(
+                extent.count == 0 || !self.live.is_set(extent.start),
+                "a reachable page is not freed (I4)"
+            );
             let before = self.busy.clear(*extent);
             assert_eq!(before, extent.count, "a unit is freed once: {extent:?}");
         }
@@ -453,8 +478,9 @@ pub fn difference(of: &Bitmap, without: &Bitmap) -> Vec<Extent> {
     in_runs((0..of.words.len()).flat_map(|index| units_of(index, of.word(index) & !without.word(index))))
 }
 
-/// What is left of extents without others, of which each lies within them. Both in order.
+/// What is left of extents without others, of which each is within them. Both in order.
 pub fn without(of: &[Extent], taken_out: &[Extent]) -> Vec<Extent> {
+    debug_assert!(of.is_sorted() && taken_out.is_sorted(), "extents are subtracted in order");
     let (mut left, mut holes) = (Vec::new(), taken_out.iter().peekable());
     for extent in of {
         let (mut start, end) = (extent.start, extent.start + extent.count);
@@ -529,7 +555,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_cut_behind_its_last_unit() {
+    fn a_file_is_cut_after_its_last_unit() {
         let mut live = Bitmap::new(1000);
         live.set(Extent { start: 3, count: 130 });
         let mut free = FreeSpace::new(live.clone(), None, 1000);
@@ -614,7 +640,7 @@ mod tests {
         let mut live = Bitmap::new(64);
         live.set(Extent { start: 0, count: 10 });
         let mut free = FreeSpace::new(live, None, 64);
-        let taken = free.take(4, Need::LongRun).expect("room");
+        let taken = free.take(4, Need::LongRun).expect("there is space");
         assert_eq!(taken, Extent { start: 10, count: 4 });
         let freed = vec![Extent { start: 3, count: 2 }];
         let live = free.live_after(&[taken], &freed).unwrap();

@@ -1,6 +1,6 @@
 //! The array of 8-byte key heads at the front of leaves and inner pages, and the search in it.
 //!
-//! A head is the first eight bytes of a key's suffix (behind the page's common prefix), zero-padded. Heads lie in the
+//! A head is the first eight bytes of a key's suffix (after the page's common prefix), zero-padded. Heads are in the
 //! page as those very bytes, so they are read as big-endian numbers and compare like the keys: a smaller head is a
 //! smaller key, and only among equal heads must whole suffixes be compared. A suffix of up to eight bytes has no other
 //! copy in the page.
@@ -92,7 +92,7 @@ pub fn lower_bound(heads: &[[u8; 8]], (first, last): (u64, u64), wanted: u64) ->
         }
         let low = guess.clamp(WINDOW, count - 1 - WINDOW) - WINDOW;
         let high = low + 2 * WINDOW;
-        // One jump to the left or right when the answer lies outside of the window.
+        // One jump to the left or right when the answer is outside of the window.
         if (low == 0 || at(low - 1) < wanted) && (high == count || at(high) >= wanted) {
             return halve(heads, low, high, wanted);
         }
@@ -118,6 +118,7 @@ pub fn first_looks(count: usize, (first, last): (u64, u64), wanted: u64) -> std:
 /// first < wanted <= last, so the quotient is in 0..count (32 bits of the distance are plenty for a guess).
 #[inline]
 fn interpolate(count: usize, (first, last): (u64, u64), wanted: u64) -> usize {
+    debug_assert!(first < wanted && wanted <= last, "interpolation stays between the ends");
     let shift = 32 - (last - first).leading_zeros().min(32);
     let guess = ((wanted - first) >> shift) * (count as u64 - 1) / ((last - first) >> shift).max(1);
     (guess as usize).min(count - 1)
@@ -126,6 +127,7 @@ fn interpolate(count: usize, (first, last): (u64, u64), wanted: u64) -> usize {
 /// Halving in `low..high` without branches on the data; answers `high` where all are below.
 #[inline]
 fn halve(heads: &[[u8; 8]], low: usize, high: usize, wanted: u64) -> usize {
+    debug_assert!(low <= high && high <= heads.len(), "the search stays inside the page");
     let (mut base, mut size) = (low, high - low);
     while size > 0 {
         let half = size.div_ceil(2);

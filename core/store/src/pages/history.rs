@@ -1,14 +1,14 @@
-//! History: the versions that newer ones replaced, so that the past can be read.
+//! The history: replaced MVCC row versions, which are kept on disk for time travel.
 //!
 //! Each checkpoint that replaces something writes a *history run*: a tree of its own in the range [`HISTORY_FIRST`], made
 //! durable with the trees. Runs are listed in the tree [`HISTORY_LIST`] and, decoded, in the [`TreeVersion`].
 //!
-//! - H1: a version that was replaced or deleted by a commit in a run's interval (`after`, `to`] is in that run; so is the
+//! - HIST1: a version that was replaced or deleted by a commit in a run's interval (`after`, `to`] is in that run; so is the
 //!   tombstone, where the newest version at the run's end is one. Hence of a key at `t` the newest version at or before `t` in
 //!   the tree, the layers and the runs with `to` > `t` is what a snapshot taken at `t` saw.
-//! - H2: what the runs say holds for times from [`History::since`] on; below it, and for a tree before it was last dropped
+//! - HIST2: what the runs say holds for times from [`History::since`] on; below it, and for a tree before it was last dropped
 //!   ([`History::dropped_at`]), nothing is known.
-//! - H3: a run is immutable. Small runs are merged into the next one; expiry drops whole runs, the oldest first.
+//! - HIST3: a run is immutable. Small runs are merged into the next one; expiry drops whole runs, the oldest first.
 //!
 //! Formats, little-endian but for keys. A run's key is the tree's id (u32, big-endian) and the key in it; the value is the
 //! key's versions, newest first, each: timestamp u64, length u32 ([`TOMBSTONE`]: deleted), value. The list's rows:
@@ -61,14 +61,14 @@ pub struct HistoryRun {
     pub bytes: u64,
 }
 
-/// What is known of the past of one tree version.
+/// The history that belongs to one tree version.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct History {
     /// The runs, oldest first.
     pub runs: Vec<HistoryRun>,
     /// Trees that were dropped, and when last.
     pub dropped_at: BTreeMap<TreeId, Timestamp>,
-    /// See H2; `None`: no history was ever kept.
+    /// See HIST2; `None`: no history was ever kept.
     pub since: Option<Timestamp>,
 }
 
@@ -85,7 +85,7 @@ pub struct HistoryPlan {
     pub expire_before: Timestamp,
     /// Bytes of pages of all runs, at most; beyond, the oldest expire.
     pub bytes_max: u64,
-    /// A planted bug: nobody is told what expired.
+    /// An injected bug: nobody is told what expired.
     pub hides_expiry: bool,
 }
 
@@ -97,7 +97,7 @@ impl History {
         if next < HISTORY_LIST {
             return next;
         }
-        // After a thousand million runs the numbers begin anew.
+        // After a thousand million runs the numbers begin again.
         let is_free = |tree: &TreeId| self.runs.iter().all(|run| run.tree != *tree);
         (HISTORY_FIRST.0..HISTORY_LIST.0)
             .map(TreeId)
@@ -147,7 +147,7 @@ impl History {
         Rows { tree: HISTORY_LIST, rows: rows.collect(), index: 0 }
     }
 
-    /// Takes the runs off that a new one of `bytes` is merged with: they are the newest, so they stay in order (H3).
+    /// Takes the runs off that a new one of `bytes` is merged with: they are the newest, so they stay in order (HIST3).
     pub(super) fn take_small(&mut self, bytes: u64) -> Vec<HistoryRun> {
         let (mut taken, mut bytes) = (Vec::new(), bytes);
         while let Some(last) = self.runs.last() {
@@ -163,7 +163,7 @@ impl History {
         taken
     }
 
-    /// A run with these bytes, behind all others.
+    /// A run with these bytes, after all others.
     pub(super) fn add(&mut self, base: &History, after: Timestamp, to: Timestamp, bytes: u64) -> TreeId {
         // The numbers of runs that go with this checkpoint are not used again in it.
         let tree = base.next_tree().max(self.next_tree());
@@ -249,6 +249,7 @@ impl Replaced {
 
     /// Begins a key.
     pub fn begin(&mut self, tree: TreeId, key: &[u8]) {
+        debug_assert!(!self.is_over, "nothing is collected once the budget is exceeded");
         self.keys.push((self.bytes.len(), self.bytes.len() + KEY_PREFIX_BYTES + key.len()));
         self.bytes.extend_from_slice(&tree.0.to_be_bytes());
         self.bytes.extend_from_slice(key);
@@ -256,6 +257,7 @@ impl Replaced {
 
     /// Adds the next older version of the key.
     pub fn push(&mut self, timestamp: Timestamp, value: Option<&[u8]>) {
+        debug_assert!(!self.keys.is_empty(), "a version belongs to a key");
         encode_version(&mut self.bytes, timestamp, value);
     }
 
@@ -297,6 +299,7 @@ impl Replaced {
 
     /// A run of all, over older runs' rows (each in order), oldest run first.
     pub(super) fn over<'a>(&'a self, older: &'a [Vec<Row>], tree: TreeId) -> Rows<'a> {
+        assert!(!self.is_over, "a run has all versions that were replaced (HIST1)");
         let mut merged: BTreeMap<&[u8], Cow<'a, [u8]>> = BTreeMap::new();
         for index in 0..self.keys.len() {
             let (key, versions) = self.row(index);
@@ -318,6 +321,10 @@ pub type KeptVersion<'a> = (Timestamp, Option<&'a [u8]>);
 
 /// Appends a version.
 pub fn encode_version(into: &mut Vec<u8>, timestamp: Timestamp, value: Option<&[u8]>) {
+    debug_assert!(
+        value.is_none_or(|it| it.len() < TOMBSTONE as usize),
+        "a value is never read as a tombstone"
+    );
     into.extend_from_slice(&timestamp.0.to_le_bytes());
     into.extend_from_slice(&value.map_or(TOMBSTONE, |it| it.len() as u32).to_le_bytes());
     into.extend_from_slice(value.unwrap_or_default());
@@ -353,7 +360,7 @@ pub fn version_at(bytes: &[u8], at: Timestamp) -> Result<Option<KeptVersion<'_>>
 
 /// Reads all rows of a small tree. Errors: XX001, the disk's.
 pub(super) async fn read_rows(store: &PageStore, cx: &Cx, root: &TreeRoot) -> Result<Vec<Row>> {
-    // No room ahead: the count is the file's word.
+    // No space ahead: the count is the file's word.
     let mut rows = Vec::new();
     let mut stack = vec![(root.ptr, root.height)];
     while let Some((ptr, height)) = stack.pop() {

@@ -1,6 +1,6 @@
 //! Inner pages.
 //!
-//! Layout behind the header ([`super::page`]), for n children and a common separator prefix of p bytes, little-endian:
+//! Layout after the header ([`super::page`]), for n children and a common separator prefix of p bytes, little-endian:
 //!
 //! | bytes | field |
 //! |---|---|
@@ -32,6 +32,11 @@ impl<'p> InnerView<'p> {
     /// The view of a page of kind `Inner`.
     #[inline]
     pub fn new(page: &'p [u8]) -> Self {
+        debug_assert_eq!(
+            page::kind_byte(page),
+            page::PageKind::Inner as u8,
+            "the caller has checked the page's kind"
+        );
         InnerView { page, count: page::entry_count(page) }
     }
 
@@ -56,6 +61,7 @@ impl<'p> InnerView<'p> {
     /// The rest of separator `index` (from 1).
     #[inline]
     pub fn suffix(&self, index: usize) -> &'p [u8] {
+        debug_assert!((1..self.count).contains(&index), "the first child has no separator");
         let slot = HEADER_BYTES + self.count * HEAD_BYTES + index * 4;
         let len = usize::from(u16_at(self.page, slot + 2));
         if len <= HEAD_BYTES {
@@ -86,6 +92,7 @@ impl<'p> InnerView<'p> {
     /// The pointer to child `index`.
     #[inline]
     pub fn child(&self, index: usize) -> PagePtr {
+        debug_assert!(index < self.count, "the page has this child");
         let at = HEADER_BYTES + self.count * (HEAD_BYTES + 4) + index * PTR_BYTES;
         page::decode_ptr(&self.page[at..at + PTR_BYTES])
     }
@@ -145,11 +152,13 @@ pub fn encode<'a>(
     prefix_len: usize,
     children: impl Iterator<Item = (&'a [u8], &'a [u8])>,
 ) {
+    assert!(count > 0, "a reader refuses an inner page without children");
     let (slots, ptrs) = (HEADER_BYTES + count * 8, HEADER_BYTES + count * 12);
     let prefix_at = HEADER_BYTES + count * CHILD_FIXED_BYTES;
     let mut heap = prefix_at + page::heap_prefix_bytes(prefix_len);
     let mut prefix: &[u8] = &[];
     for (index, (separator, ptr)) in children.enumerate() {
+        debug_assert!(index < count, "children beyond the count would overwrite the heap");
         page[ptrs + index * PTR_BYTES..ptrs + (index + 1) * PTR_BYTES].copy_from_slice(ptr);
         if index == 0 {
             continue;
@@ -157,6 +166,7 @@ pub fn encode<'a>(
         if index == 1 {
             prefix = &separator[..prefix_len];
         }
+        debug_assert!(separator.starts_with(prefix), "all separators share the page's prefix");
         let suffix = &separator[prefix_len..];
         let head = HEADER_BYTES + index * HEAD_BYTES;
         page[head..head + 8].copy_from_slice(&heads::head_of(suffix).to_be_bytes());
@@ -180,9 +190,10 @@ pub fn encode<'a>(
     // A page of one child has no separator; its search begins with the zeros of the first.
     let first = if count > 1 { HEADER_BYTES + HEAD_BYTES } else { HEADER_BYTES };
     page::encode_search_start(page, first..slots, prefix, prefix_at);
+    debug_assert_eq!(verify_bounds(page), Ok(()), "a reader accepts the inner page");
 }
 
-/// Checks that everything in the page lies in the page.
+/// Checks that everything in the page is in the page.
 pub fn verify_bounds(page: &[u8]) -> Result<(), String> {
     let count = page::entry_count(page);
     let heap = HEADER_BYTES + count * CHILD_FIXED_BYTES + page::heap_prefix_bytes(page::prefix_bytes(page));
@@ -193,7 +204,7 @@ pub fn verify_bounds(page: &[u8]) -> Result<(), String> {
         let slot = HEADER_BYTES + count * HEAD_BYTES + index * 4;
         let (at, len) = (usize::from(u16_at(page, slot)), usize::from(u16_at(page, slot + 2)));
         if at < heap || (len > HEAD_BYTES && at + len > page.len()) {
-            return Err(format!("separator {index} lies outside of it"));
+            return Err(format!("separator {index} is outside of it"));
         }
     }
     Ok(())

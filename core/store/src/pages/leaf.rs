@@ -1,6 +1,6 @@
 //! Row leaves.
 //!
-//! Layout behind the header ([`super::page`]), for n rows and a key prefix of p bytes, little-endian:
+//! Layout after the header ([`super::page`]), for n rows and a key prefix of p bytes, little-endian:
 //!
 //! | bytes | field |
 //! |---|---|
@@ -10,7 +10,7 @@
 //! | 64 + 24 n + p | heap: for each row its suffix (only when longer than 8 bytes; else the head is the suffix) and its value |
 //!
 //! Value length 65535 marks a long value: its place in the heap holds the 24-byte pointer to its overflow page and the
-//! length as u64. Rows lie in key order, everywhere.
+//! length as u64. Rows are in key order, everywhere.
 
 use super::heads::{self, HEAD_BYTES};
 use super::page::{self, HEADER_BYTES, PTR_BYTES, u16_at, u64_at};
@@ -31,6 +31,7 @@ pub const OVERFLOW_MARK: u16 = u16::MAX;
 /// version under which it was written, and other numbers for timestamps. The pointer to it has the commit's timestamp for a version,
 /// and the checksum of the page with that in all these places.
 pub fn date(page: &mut [u8], timestamp: Timestamp) {
+    debug_assert_eq!(page::kind_byte(page), page::PageKind::RowLeaf as u8, "only leaves have timestamps");
     let (count, bytes) = (page::entry_count(page), timestamp.0.to_le_bytes());
     page[16..24].copy_from_slice(&bytes);
     page[32..40].copy_from_slice(&bytes);
@@ -70,6 +71,11 @@ impl<'p> LeafView<'p> {
     /// The view of a page of kind `RowLeaf`.
     #[inline]
     pub fn new(page: &'p [u8]) -> Self {
+        debug_assert_eq!(
+            page::kind_byte(page),
+            page::PageKind::RowLeaf as u8,
+            "the caller has checked the page's kind"
+        );
         LeafView { page, count: page::entry_count(page) }
     }
 
@@ -201,7 +207,7 @@ impl<'p> LeafView<'p> {
         prefetch_bytes(self.slots(near).as_flattened(), usize::MAX);
     }
 
-    /// Row `index`'s value as it lies in the heap (a reference for a long one), and whether it is long.
+    /// Row `index`'s value as it is in the heap (a reference for a long one), and whether it is long.
     pub fn raw_value(&self, index: usize) -> (&'p [u8], bool) {
         let slot = self.slot(index);
         let suffix_len = usize::from(u16_at(slot, 2));
@@ -298,6 +304,7 @@ pub fn encode<'a>(
     prefix_len: usize,
     rows: impl Iterator<Item = LeafRow<'a>>,
 ) {
+    assert!(count > 0, "a reader refuses a leaf without rows");
     let slots = HEADER_BYTES + count * HEAD_BYTES;
     let prefix_at = HEADER_BYTES + count * ROW_FIXED_BYTES;
     let mut heap = prefix_at + page::heap_prefix_bytes(prefix_len);
@@ -307,9 +314,15 @@ pub fn encode<'a>(
         if index == 0 {
             prefix = &row.key[..prefix_len];
         }
+        debug_assert!(row.key.starts_with(prefix), "all keys share the page's prefix");
+        debug_assert!(
+            row.value.len() < usize::from(OVERFLOW_MARK),
+            "an inline value is never read as a reference"
+        );
         let suffix = &row.key[prefix_len..];
         let head = HEADER_BYTES + index * HEAD_BYTES;
         page[head..head + 8].copy_from_slice(&heads::head_of(suffix).to_be_bytes());
+        debug_assert!(index < count, "rows beyond the count would overwrite the slots");
         let value_len = if row.overflow { OVERFLOW_MARK } else { row.value.len() as u16 };
         let lens = u64::from(heap as u16) | (suffix.len() as u64) << 16 | u64::from(value_len) << 32;
         let slot = &mut page[slots + index * SLOT_BYTES..slots + (index + 1) * SLOT_BYTES];
@@ -333,9 +346,10 @@ pub fn encode<'a>(
     };
     header.encode(page);
     page::encode_search_start(page, HEADER_BYTES..slots, prefix, prefix_at);
+    debug_assert_eq!(verify_bounds(page), Ok(()), "a reader accepts the leaf");
 }
 
-/// Checks that everything in the page lies in the page.
+/// Checks that everything in the page is in the page.
 pub fn verify_bounds(page: &[u8]) -> Result<(), String> {
     let count = page::entry_count(page);
     let heap = HEADER_BYTES + count * ROW_FIXED_BYTES + page::heap_prefix_bytes(page::prefix_bytes(page));
@@ -352,7 +366,7 @@ pub fn verify_bounds(page: &[u8]) -> Result<(), String> {
         };
         let stored = if suffix_len > HEAD_BYTES { suffix_len } else { 0 };
         if at < heap || at + stored + value_len > page.len() {
-            return Err(format!("row {index} lies outside of it"));
+            return Err(format!("row {index} is outside of it"));
         }
     }
     Ok(())

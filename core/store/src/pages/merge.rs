@@ -4,12 +4,12 @@
 //! pointer, as high up as possible. A leaf that is touched is rewritten once, and so is the path above it. Everything
 //! flows through one [`Assembler`] a level, which decides by fill where pages end.
 //!
-//! - M1: items reach each level in key order; a subtree is adopted into a level only when nothing is pending below.
-//! - M2: every old page that is not adopted is freed, and every row not carried over frees its long value.
-//! - M3: the counts kept for the tree (rows, units) change by exactly what was done.
+//! - MERGE1: items reach each level in key order; a subtree is adopted into a level only when nothing is pending below.
+//! - MERGE2: every old page that is not adopted is freed, and every row not carried over frees its long value.
+//! - MERGE3: the counts kept for the tree (rows, units) change by exactly what was done.
 //!
-//! - M4: a page in the tail that the file is to lose is not adopted, as far as the walk comes by it.
-//! - M5: a lost page ([`super::Damage`]) is not read: it counts as empty, and is neither counted nor freed here.
+//! - MERGE4: a page in the tail that the file is to lose is not adopted, as far as the walk comes by it.
+//! - MERGE5: a lost page ([`super::Damage`]) is not read: it counts as empty, and is neither counted nor freed here.
 //!
 //! Old pages are read into buffers of the merge's own (from the pool's copy where there is one), so a checkpoint neither
 //! pins pages across awaits nor washes the pool out.
@@ -64,6 +64,7 @@ impl TreeRoot {
         for (index, number) in numbers.into_iter().enumerate() {
             bytes[32 + index * 8..40 + index * 8].copy_from_slice(&number.to_le_bytes());
         }
+        debug_assert_eq!(TreeRoot::decode(&bytes), Some(*self), "a reader finds the root that was written");
         bytes
     }
 
@@ -165,7 +166,7 @@ pub struct TreeMerge<'a, 's> {
     taken_count: u64,
     leaf_count: u64,
     adopted_leaf_count: u64,
-    /// Keys that lead to pages in the file's tail, which are not adopted but written anew elsewhere.
+    /// Keys that lead to pages in the file's tail, which are not adopted but written again elsewhere.
     tail_keys: VecDeque<Vec<u8>>,
     /// Lost pages that the walk has still to come by.
     holes: VecDeque<LostPage>,
@@ -195,6 +196,7 @@ pub async fn merge_tree(
     let counts =
         old.map(|root| (root.entry_count, root.unit_count, root.overflow_unit_count, root.timestamp_max));
     let (entry_count, unit_count, overflow_unit_count, timestamp_max) = counts.unwrap_or_default();
+    assert!(!run.needs_io(), "a run that waits for pages would look empty");
     let tail_keys = writer.tail.take_keys(tree);
     let holes = writer.damage.map(|it| it.holes_of(tree)).unwrap_or_default();
     let is_thin = buggify!(writer.cx().hooks(), "pages: three items a page");
@@ -234,8 +236,9 @@ impl TreeMerge<'_, '_> {
             }
             Some(root) => self.walk(root).await?,
         };
+        assert!(self.entry_below(None).is_none(), "a merge takes every row of its tree");
         let (root, height) = self.finish(next).await?.unzip();
-        assert_eq!(root.is_none(), self.entry_count == 0, "a tree without rows has no pages (M3)");
+        assert_eq!(root.is_none(), self.entry_count == 0, "a tree without rows has no pages (MERGE3)");
         let root = root.zip(height).map(|(ptr, height)| TreeRoot {
             ptr,
             height,
@@ -295,7 +298,7 @@ impl TreeMerge<'_, '_> {
         Ok(edge)
     }
 
-    /// M5.
+    /// MERGE5.
     #[cold]
     async fn fill_hole(&mut self, child: &Child) -> Result<()> {
         self.levels[0].begin_at(&child.lower);
@@ -319,13 +322,13 @@ impl TreeMerge<'_, '_> {
         Ok(Node { page, level, next_index: 0, lower, upper, was_touched: false })
     }
 
-    /// An old page is not adopted (M2).
+    /// An old page is not adopted (MERGE2).
     fn drop_page(&mut self, ptr: &PagePtr) {
         self.writer.free(ptr);
         self.unit_count -= u64::from(ptr.unit_count);
     }
 
-    /// The run's entry, if it belongs to this tree and lies below `upper`.
+    /// The run's entry, if it belongs to this tree and is below `upper`.
     fn entry_below(&self, upper: Option<&[u8]>) -> Option<RunEntry<'_>> {
         self.run
             .entry()
@@ -335,15 +338,15 @@ impl TreeMerge<'_, '_> {
     /// Whether a subtree has something in the file's tail, as far as is known.
     #[inline]
     fn leads_to_tail(&mut self, child: &Child) -> bool {
-        let lies_there = self.writer.tail.has(&child.ptr);
+        let is_there = self.writer.tail.has(&child.ptr);
         let is_below = |key: &mut Vec<u8>| child.upper.as_ref().is_none_or(|upper| *key < *upper);
         let has_key = self.tail_keys.front_mut().is_some_and(is_below);
         if child.level > 0 || !has_key {
-            return lies_there || has_key;
+            return is_there || has_key;
         }
         while self.tail_keys.pop_front_if(is_below).is_some() {}
-        // If the leaf itself lies elsewhere, the key may be that of a long value.
-        lies_there || self.overflow_unit_count > 0
+        // If the leaf itself is elsewhere, the key may be that of a long value.
+        is_there || self.overflow_unit_count > 0
     }
 
     fn is_clean_up_to(&self, level: u32) -> bool {
@@ -360,6 +363,10 @@ impl TreeMerge<'_, '_> {
     }
 
     fn adopt(&mut self, child: &Child) -> Result<()> {
+        debug_assert!(
+            self.is_clean_up_to(child.level),
+            "nothing is pending below an adopted subtree (MERGE1)"
+        );
         let ptr = page::encode_ptr(&child.ptr);
         self.level(child.level as usize + 1).push([&child.lower, &[]], &ptr, false, Timestamp::ZERO)
     }
@@ -501,7 +508,7 @@ impl TreeMerge<'_, '_> {
         Ok(())
     }
 
-    /// Takes all entries below `upper`: no old row lies among them. Here a bulk load spends its time.
+    /// Takes all entries below `upper`: no old row is among them. Here a bulk load spends its time.
     async fn insert_below(&mut self, upper: Option<&[u8]>) -> Result<()> {
         while self.entry_below(upper).is_some() {
             if self.run.lone_tree().is_some() && self.adopt_leaves(upper).await? {
@@ -517,6 +524,7 @@ impl TreeMerge<'_, '_> {
     #[inline]
     async fn take_entry(&mut self) -> Result<()> {
         let entry = self.run.entry().expect("the caller saw it");
+        debug_assert_eq!(entry.tree, self.tree, "a merge takes only the rows of its tree");
         if entry.key.len() > KEY_BYTES_MAX + KEY_PREFIX_BYTES {
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "a key is too long"));
         }
@@ -531,8 +539,8 @@ impl TreeMerge<'_, '_> {
             }
         }
         self.advance().await?;
-        if self.levels[0].is_swollen() {
-            self.emit_swollen(0).await?;
+        if self.levels[0].is_overfull() {
+            self.emit_overfull(0).await?;
         }
         Ok(())
     }
@@ -540,8 +548,8 @@ impl TreeMerge<'_, '_> {
     #[inline]
     async fn advance(&mut self) -> Result<()> {
         self.run.advance();
-        if self.run.is_hungry() {
-            return self.run.feed(self.writer.store(), self.writer.cx()).await;
+        if self.run.needs_io() {
+            return self.run.load(self.writer.store(), self.writer.cx()).await;
         }
         Ok(())
     }
@@ -568,10 +576,10 @@ impl TreeMerge<'_, '_> {
     }
 
     /// Emits whole pages of the levels that have many pending, so that memory stays bounded.
-    async fn emit_swollen(&mut self, from: usize) -> Result<()> {
+    async fn emit_overfull(&mut self, from: usize) -> Result<()> {
         let mut level = from;
-        while level < self.levels.len() && self.levels[level].is_swollen() {
-            while let Some(cut) = self.levels[level].cut_swollen() {
+        while level < self.levels.len() && self.levels[level].is_overfull() {
+            while let Some(cut) = self.levels[level].cut_overfull() {
                 self.emit(level, cut).await?;
             }
             level += 1;
@@ -583,8 +591,8 @@ impl TreeMerge<'_, '_> {
         while let Some(cut) = self.level(level as usize).cut_at_boundary(next) {
             self.emit(level as usize, cut).await?;
         }
-        if self.levels.get(level as usize + 1).is_some_and(Assembler::is_swollen) {
-            self.emit_swollen(level as usize + 1).await?;
+        if self.levels.get(level as usize + 1).is_some_and(Assembler::is_overfull) {
+            self.emit_overfull(level as usize + 1).await?;
         }
         Ok(())
     }
@@ -592,7 +600,7 @@ impl TreeMerge<'_, '_> {
     /// Makes one page of `level` and hands it to the level above.
     async fn emit(&mut self, level: usize, cut: Cut) -> Result<()> {
         let stream = if level == 0 { Stream::Leaves } else { Stream::Inner };
-        self.writer.make_room(stream).await?;
+        self.writer.reserve_page(stream).await?;
         let (assembler, tree) = (&self.levels[level], self.tree.0);
         let (ptr, lower) = self.writer.put(stream, |page| assembler.encode(cut, tree, page));
         self.levels[level].consume(cut);
@@ -614,6 +622,10 @@ impl TreeMerge<'_, '_> {
                 && self.levels[level + 1..].iter().all(is_unused)
                 && let Some(root) = self.levels[level].only_child()
             {
+                assert!(
+                    level > 0 && self.levels[..level].iter().all(Assembler::is_empty),
+                    "every row is under the root"
+                );
                 return Ok(Some((root, level as u32)));
             }
             while let Some(cut) = self.levels[level].cut_at_end(if level == 0 { next } else { Next::Kept }) {

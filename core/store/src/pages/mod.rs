@@ -2,15 +2,14 @@
 //! B+ trees. The rest of the store hands it sorted runs ([`PageStore::checkpoint`]) and reads the trees of one
 //! [`TreeVersion`] ([`PageStore::get`], [`PageStore::cursor`]).
 //!
-//! Invariants (ARCHITECTURE's numbers):
-//! - I4: no page reachable from any superblock copy, or from a live [`TreeVersion`], is ever overwritten.
-//! - I5: after a failed sync nothing more is written ([`PageStore::is_poisoned`]).
-//! - I6: a checkpoint that fails leaves everything as it was.
-//! - L4: pages are immutable, so a pointer to one stays true as long as its version is pinned.
+//! It upholds these rules of ARCHITECTURE.md:
+//! - no page that a superblock copy or a live [`TreeVersion`] reaches is ever overwritten (I4);
+//! - after a failed fsync nothing more is written (I5, [`PageStore::is_poisoned`]);
+//! - a checkpoint that fails leaves everything as it was (I6);
+//! - pages are immutable, so a pointer stays valid as long as its version is pinned (L4).
 //!
 //! It knows no transaction, no log and no memtable: [`StoreState`] is carried for its owner, not read.
 
-mod ahead;
 mod assemble;
 mod check;
 mod checkpoint;
@@ -27,6 +26,7 @@ mod merge;
 mod open;
 mod page;
 mod pool;
+mod prefetch;
 mod salvage;
 mod shape;
 mod size;
@@ -139,8 +139,8 @@ pub enum TreeGet<'p> {
 
 /// What a checkpoint does beside merging its run.
 #[derive(Clone, Copy)]
-pub struct Beside<'a> {
-    /// Run entries of these trees start them anew.
+pub struct CheckpointExtras<'a> {
+    /// Run entries of these trees start them again.
     pub dropped_trees: &'a [TreeId],
     /// What becomes of replaced versions.
     pub history: &'a HistoryPlan,
@@ -174,7 +174,7 @@ pub trait RunCursor: Send {
     /// The versions that the entry under the cursor replaces in the same run, newest first.
     fn older(&self, _each: &mut dyn FnMut(Timestamp, Option<&[u8]>)) {}
     /// From the entry under the cursor on, the run is this tree up to its greatest key: its leaves may be taken as they are, and the
-    /// cursor goes on behind them with [`RunCursor::pass_lone_tree`].
+    /// cursor goes on after them with [`RunCursor::pass_lone_tree`].
     #[inline]
     fn lone_tree(&self) -> Option<&LoneTree> {
         None
@@ -182,13 +182,13 @@ pub trait RunCursor: Send {
     /// See [`RunCursor::lone_tree`].
     fn pass_lone_tree(&mut self) {}
     /// Whether pages must be read before the cursor stands anywhere: it is asked nothing else until
-    /// [`RunCursor::feed`] read them. To be asked after each [`RunCursor::advance`], and of a new cursor.
+    /// [`RunCursor::load`] read them. To be asked after each [`RunCursor::advance`], and of a new cursor.
     #[inline]
-    fn is_hungry(&self) -> bool {
+    fn needs_io(&self) -> bool {
         false
     }
     /// Reads them. Errors: XX001, disk errors.
-    fn feed<'a>(&'a mut self, _store: &'a PageStore, _cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+    fn load<'a>(&'a mut self, _store: &'a PageStore, _cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         Box::pin(async { Ok(()) })
     }
 }
@@ -208,7 +208,7 @@ impl LongValue {
 
 /// What [`TreeCursor::next`] gives.
 pub enum CursorStep<'p> {
-    /// The rows of the next leaf that lie in the range.
+    /// The rows of the next leaf that are in the range.
     Leaf(LeafRows<'p>),
     /// A page is not in memory: [`PageStore::load`] it and call again.
     Missing(PagePtr),
@@ -339,7 +339,7 @@ impl PageStore {
         open::open(cx, options, false).await
     }
 
-    /// Opens the *older* generation: for salvage, and for the planted bug that falls back to it. XX001 without one.
+    /// Opens the *older* generation: for salvage, and for the injected bug that falls back to it. XX001 without one.
     pub async fn open_older(cx: &Cx, options: PageStoreOptions) -> Result<(Arc<PageStore>, StoreState)> {
         open::open(cx, options, true).await
     }
@@ -398,9 +398,9 @@ impl PageStore {
         tree::get(&self.pool, version, pin, tree, key)
     }
 
-    /// Asks the processor for what [`PageStore::get`] reads for each of these keys.
+    /// Prefetches the memory that [`PageStore::get`] will read for each of these keys.
     pub fn prefetch_keys(&self, version: &TreeVersion, pin: &Pin<'_>, tree: TreeId, keys: &[&[u8]]) {
-        ahead::prefetch_keys(&self.pool, version, pin, tree, keys);
+        prefetch::prefetch_keys(&self.pool, version, pin, tree, keys);
     }
 
     /// Like [`PageStore::get`]; a long value may be one that the caller has.
@@ -429,7 +429,7 @@ impl PageStore {
         Ok(())
     }
 
-    /// A long value's page, read past the pool, which may be too small for it. Errors: XX001, disk errors.
+    /// A long value's page, read bypassing the pool, which may be too small for it. Errors: XX001, disk errors.
     pub(crate) async fn read_long(&self, cx: &Cx, ptr: PagePtr) -> Result<LongValue> {
         let page = self.read_from_disk(cx, &ptr).await?;
         match page::kind_byte(&page) == page::PageKind::Overflow as u8 {
@@ -438,7 +438,7 @@ impl PageStore {
         }
     }
 
-    /// Brings pages in together: what lies side by side on the disk comes in one read, and all reads are in flight at
+    /// Brings pages in together: what is side by side on the disk comes in one read, and all reads are in flight at
     /// once. For scans: see [`TreeCursor::upcoming`]. Errors: XX001, disk errors.
     pub async fn load_all(&self, cx: &Cx, ptrs: &[PagePtr]) -> Result<()> {
         let mut sorted = ptrs.to_vec();
@@ -511,7 +511,7 @@ impl PageStore {
         tree::stats(version, tree, self.unit_bytes)
     }
 
-    /// What a tree is made of, from reading all of its pages but long values'. Reads from the disk, past the pool. Errors: XX001,
+    /// What a tree is made of, from reading all of its pages but long values'. Reads from the disk, bypassing the pool. Errors: XX001,
     /// disk errors, 57014.
     pub async fn tree_shape(&self, cx: &Cx, version: &TreeVersion, tree: TreeId) -> Result<TreeShape> {
         shape::shape(self, cx, version, tree).await
@@ -528,11 +528,11 @@ impl PageStore {
         &self,
         cx: &Cx,
         run: &mut dyn RunCursor,
-        beside: Beside<'_>,
+        extras: CheckpointExtras<'_>,
         state: StoreState,
         before_superblock: BoxFuture<'_, Result<()>>,
     ) -> Result<CheckpointReport> {
-        checkpoint::checkpoint(self, cx, run, beside, state, before_superblock).await
+        checkpoint::checkpoint(self, cx, run, extras, state, before_superblock).await
     }
 
     /// Writes a run as trees that no superblock reaches; see [`SpilledTrees`]. It may run beside a checkpoint. Errors: 53100, 58030, disk errors.
@@ -565,7 +565,7 @@ impl PageStore {
         self.is_suspect.store(is_suspect, Ordering::SeqCst);
     }
 
-    /// Walks every page of both generations and says what is wrong where. Reads from the disk, past the pool. Errors:
+    /// Walks every page of both generations and says what is wrong where. Reads from the disk, bypassing the pool. Errors:
     /// disk errors and cancellation; damage is reported, not an error. A checkpoint may run beside it.
     pub async fn check(
         &self,

@@ -57,6 +57,11 @@ pub async fn create(cx: &Cx, options: PageStoreOptions, state: StoreState) -> Re
         file_unit_count,
         state,
     };
+    debug_assert_eq!(
+        Superblock::decode(&first.encode(), 0).as_ref(),
+        Ok(&first),
+        "a new database can be opened"
+    );
     let second =
         Superblock { sequence: 2, parent_checksum: first.checksum(), generation: 1, ..first.clone() };
     for superblock in [&first, &second] {
@@ -221,6 +226,11 @@ fn store(
     damaged_copies: Vec<String>,
 ) -> Arc<PageStore> {
     let unit_bytes = newest.unit_bytes;
+    assert!(
+        older.as_ref().is_none_or(|it| it.generation != newest.generation),
+        "the two superblocks are of different generations"
+    );
+    debug_assert!(roots.is_sorted_by(|a, b| a.0 < b.0), "the meta tree was checked to be in order");
     let current = Arc::new(super::TreeVersion {
         sequence: newest.sequence,
         state: newest.state.clone(),
@@ -291,7 +301,7 @@ impl Loader<'_> {
 
     /// A superblock's bitmap, and the extents of its pages.
     pub async fn free_space(&self, superblock: &Superblock) -> Result<(Bitmap, Vec<Extent>)> {
-        // What the superblock says of the file's size may be damage; what lies behind the file is not kept anyway.
+        // What the superblock says of the file's size may be damage; what is beyond the end of the file is not kept anyway.
         let mut bitmap = reserved(self.unit_bytes, superblock.file_unit_count.min(self.file_unit_count));
         let Some(root) = superblock.free_space else { return Ok((bitmap, vec![])) };
         let page = self.page_of_kind(&root, PageKind::FreeSpaceRoot).await?;

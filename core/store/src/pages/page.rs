@@ -24,7 +24,7 @@
 //! A pointer is 24 bytes: page number u64, unit count u32, checksum u32, version u64. The checksum is the pointer's, not
 //! the page's: it covers every byte of the page, and a page cannot vouch for itself.
 //!
-//! [`verify`] also checks that all offsets inside lie in the page, so that readers slice without asking again. A page
+//! [`verify`] also checks that all offsets inside are in the page, so that readers slice without asking again. A page
 //! that passes may still hold wrong keys (a bug, not rot): `check` looks at those.
 
 use super::{inner, leaf};
@@ -33,7 +33,7 @@ use orrery_base::{Error, PageNo, PagePtr, Result, Timestamp};
 
 /// Bytes of the header. The body begins 64-byte aligned.
 pub const HEADER_BYTES: usize = 64;
-/// Bytes of the longest prefix that lies in the header.
+/// Bytes of the longest prefix that is in the header.
 const PREFIX_IN_HEADER_BYTES: usize = 8;
 /// Bytes of an encoded pointer.
 pub const PTR_BYTES: usize = 24;
@@ -75,6 +75,14 @@ pub struct Header {
 impl Header {
     /// Writes the fields into `page`.
     pub fn encode(&self, page: &mut [u8]) {
+        assert!(
+            u16::try_from(self.entry_count.max(self.prefix_bytes)).is_ok(),
+            "the counts fit their fields"
+        );
+        assert!(
+            self.payload_bytes <= (page.len() - HEADER_BYTES) as u64,
+            "a reader refuses a payload that is longer than its page"
+        );
         page[0] = self.kind as u8;
         page[1] = 0;
         page[2..4].copy_from_slice(&(self.entry_count as u16).to_le_bytes());
@@ -87,6 +95,7 @@ impl Header {
 
 /// Gives an encoded page its place and answers the pointer to it.
 pub fn finish(page: &mut [u8], page_no: PageNo, unit_count: u32, version: u64) -> PagePtr {
+    assert!(unit_count > 0, "a pointer without units means that there is no page");
     page[4..8].copy_from_slice(&unit_count.to_le_bytes());
     page[8..16].copy_from_slice(&page_no.0.to_le_bytes());
     page[16..24].copy_from_slice(&version.to_le_bytes());
@@ -132,7 +141,7 @@ pub fn heap_prefix_bytes(prefix_bytes: usize) -> usize {
     if prefix_bytes > PREFIX_IN_HEADER_BYTES { prefix_bytes } else { 0 }
 }
 
-/// What all keys of the page begin with; a long one lies at `at`.
+/// What all keys of the page begin with; a long one is at `at`.
 #[inline]
 pub fn prefix(page: &[u8], at: usize) -> &[u8] {
     match prefix_bytes(page) {
@@ -148,7 +157,7 @@ pub fn edge_heads(page: &[u8]) -> (u64, u64) {
     (at(40), at(48))
 }
 
-/// Writes what a search begins with, behind [`Header::encode`]. `heads` are all of the page's, `long_prefix_at` is where
+/// Writes what a search begins with, after [`Header::encode`]. `heads` are all of the page's, `long_prefix_at` is where
 /// a prefix goes that is too long for the header.
 pub fn encode_search_start(
     page: &mut [u8],
@@ -156,6 +165,7 @@ pub fn encode_search_start(
     prefix: &[u8],
     long_prefix_at: usize,
 ) {
+    debug_assert_eq!(prefix.len(), prefix_bytes(page), "the header has the prefix's length");
     page.copy_within(heads.start..heads.start + 8, 40);
     page.copy_within(heads.end - 8..heads.end, 48);
     let at = if prefix.len() <= PREFIX_IN_HEADER_BYTES { 56 } else { long_prefix_at };
@@ -227,14 +237,14 @@ pub fn verify_place(ptr: &PagePtr, file_unit_count: u64) -> Result<()> {
     match end.is_some_and(|end| ptr.unit_count > 0 && end <= file_unit_count) {
         true => Ok(()),
         false => {
-            let what = format!("its {} units lie outside of the file's {file_unit_count}", ptr.unit_count);
+            let what = format!("its {} units are outside of the file's {file_unit_count}", ptr.unit_count);
             Err(damaged(ptr, what))
         }
     }
 }
 
 /// Checks a page that came from the disk against the pointer to it, and completes it if it is a leaf that was written before its commit
-/// ([`leaf::date`]). `ignore_checksum` is the planted bug. Errors: XX001 with what is wrong.
+/// ([`leaf::date`]). `ignore_checksum` is the injected bug. Errors: XX001 with what is wrong.
 pub fn verify(page: &mut [u8], ptr: &PagePtr, unit_bytes: usize, ignore_checksum: bool) -> Result<()> {
     let wanted = ptr.unit_count as usize * unit_bytes;
     if page.len() != wanted {
@@ -267,7 +277,7 @@ pub fn verify(page: &mut [u8], ptr: &PagePtr, unit_bytes: usize, ignore_checksum
     verify_bounds(page).map_err(|what| damaged(ptr, what))
 }
 
-/// Checks that all offsets inside lie in the page.
+/// Checks that all offsets inside are in the page.
 pub fn verify_bounds(page: &[u8]) -> Result<(), String> {
     let kind = kind_byte(page);
     if page[1] != 0 {
@@ -313,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_lies_in_the_file() {
+    fn a_place_is_in_the_file() {
         let ptr =
             |page_no, unit_count| PagePtr { page_no: PageNo(page_no), unit_count, version: 9, checksum: 0 };
         for (page_no, unit_count) in [(0, 1), (99, 1), (90, 10)] {

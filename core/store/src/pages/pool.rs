@@ -3,7 +3,7 @@
 //! - A lookup takes no lock and writes nothing but a two-bit counter: table entry, frame head, page.
 //! - Pages are immutable (L4), so there is no dirty bit and no write-back; the table may hold an old version of a page
 //!   number, so the frame's version and checksum are compared with the pointer's.
-//! - Eviction is S3-FIFO (Yang et al., "FIFO queues are all you need for cache eviction", 2023): new pages enter a small
+//! - Eviction is SPILL3-FIFO (Yang et al., "FIFO queues are all you need for cache eviction", 2023): new pages enter a small
 //!   queue and leave it early unless they are touched again, so a scan does not wash the pool out.
 //! - Frames unlinked from the table are freed when no pin can see them ([`super::epoch`]).
 //!
@@ -12,9 +12,10 @@
 //! - The pages loaded last stay, whatever the budget: a way down and the long value at its end must be in memory together,
 //!   or their reader would go round for ever.
 //!
-//! P1. A frame reachable from the table is alive. P2. A frame is freed once: by whoever took it out of the table and put
-//! it into `limbo`, when its tag is older than every pin, or by the pool's drop. P3. A frame's bytes are never written
-//! after it is linked, but for its atomics.
+//! - POOL1: a frame that the table points to is alive.
+//! - POOL2: a frame is freed once: from `limbo` when its tag is older than every pin, or when the pool is
+//!   dropped.
+//! - POOL3: a linked frame's bytes are never written again, except for its atomics.
 #![allow(unsafe_code, reason = "frames are plain memory, shared with readers that hold no lock")]
 
 use super::PoolStats;
@@ -128,7 +129,7 @@ fn place(page_no: u64) -> (usize, usize) {
 }
 
 impl Pool {
-    /// An empty pool. The hint is given for memory in which pages will lie for long.
+    /// An empty pool. The hint is given for memory that will hold pages for long.
     pub fn new(budget_bytes: u64, huge_pages: Option<MemoryHint>) -> Self {
         Pool {
             chunks: [const { OnceLock::new() }; CHUNK_COUNT],
@@ -220,6 +221,7 @@ impl Pool {
 
     /// Puts a page in, in place of whatever has its number.
     pub fn insert(&self, ptr: &PagePtr, page: &[u8], loaded: bool) {
+        assert!(!page.is_empty() && ptr.unit_count > 0, "the pool accounts for a frame by its size");
         let mut queues = lock(&self.queues);
         let budget = self.budget_bytes.load(Ordering::Relaxed);
         let id = (ptr.page_no.0, ptr.version);
@@ -245,7 +247,7 @@ impl Pool {
         let bytes = page.len() as u64;
         let is_full = queues.used_bytes + bytes > budget;
         if !loaded && is_full && self.recent_bytes(&queues) + bytes > budget {
-            // Nobody asked for it yet, and those loaded last need the room.
+            // Nobody asked for it yet, and those loaded last need the space.
             return;
         }
         self.shrink(&mut queues, budget.saturating_sub(bytes));
@@ -267,7 +269,8 @@ impl Pool {
             let count = FIRST_CHUNK << chunk;
             (0..count).map(|_| AtomicPtr::new(null_mut())).collect()
         });
-        entries[index].store(frame.0, Ordering::SeqCst);
+        let replaced = entries[index].swap(frame.0, Ordering::SeqCst);
+        assert!(replaced.is_null(), "a frame leaves the table only through limbo (POOL2)");
         self.collect(&mut queues, LIMBO_COUNT);
     }
 
@@ -314,6 +317,7 @@ impl Pool {
     fn unlink(&self, queues: &mut Queues, page_no: u64) {
         let entry = self.entry(page_no).expect("the page is linked");
         let frame = Frame(entry.swap(null_mut(), Ordering::SeqCst));
+        assert!(!frame.0.is_null(), "only a linked frame is unlinked (POOL1)");
         // SAFETY: under the mutex, as in `copy_into`.
         let head = unsafe { frame.head() };
         let bytes = head.page_bytes as u64;
@@ -322,6 +326,12 @@ impl Pool {
         if !head.in_main.load(Ordering::Relaxed) {
             queues.small_bytes -= bytes;
         }
+        debug_assert!(queues.small_bytes <= queues.used_bytes, "the small queue is a part of the pool");
+        debug_assert_eq!(
+            queues.page_count == 0,
+            queues.used_bytes == 0,
+            "pages and bytes are counted together"
+        );
         queues.limbo.push_back((self.epochs.retire(), frame));
         self.drop_stale_ids(queues);
     }
@@ -343,7 +353,7 @@ impl Pool {
         let oldest = self.epochs.oldest_pin();
         while queues.limbo.front().is_some_and(|(tag, _)| *tag < oldest) {
             let (_, frame) = queues.limbo.pop_front().expect("just seen");
-            // SAFETY: unlinked before its tag was drawn, and every pin is younger than the tag (P2).
+            // SAFETY: unlinked before its tag was drawn, and every pin is younger than the tag (POOL2).
             unsafe { queues.frames.free(frame) };
         }
     }
@@ -444,7 +454,7 @@ impl Drop for Pool {
         for entry in self.chunks.iter_mut().filter_map(OnceLock::get_mut).flatten() {
             let frame = Frame(std::mem::replace(entry.get_mut(), null_mut()));
             if !frame.0.is_null() {
-                // SAFETY: readers hold an `Arc` of the pool, so none is left; each linked frame is in one entry (P2).
+                // SAFETY: readers hold an `Arc` of the pool, so none is left; each linked frame is in one entry (POOL2).
                 unsafe { queues.frames.free(frame) };
             }
         }
@@ -542,7 +552,7 @@ mod tests {
 
     /// A few bytes in the small queue, and in the main queue only what was loaded last: there is an end.
     #[test]
-    fn pages_of_all_sizes_find_room() {
+    fn pages_of_all_sizes_find_space() {
         let pool = Arc::new(Pool::new(64 << 10, None));
         let (reader, mut rng) = (Reader::new(&pool), Rng::new(7));
         for _ in 0..100_000 {

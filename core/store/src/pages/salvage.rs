@@ -1,10 +1,10 @@
 //! Reading what can be read of a damaged data file: both superblock generations, tree by tree, past everything that does not verify.
 //!
-//! - V1: a page counts only if its checksum, its place and its version are what the pointer to it says. Without a whole superblock copy
+//! - SALV1: a page counts only if its checksum, its place and its version are what the pointer to it says. Without a whole superblock copy
 //!   there is no pointer to begin with, and nothing is read.
-//! - V2: where a page of the newer generation does not verify, the older generation is read for just that range of keys. What it has
+//! - SALV2: where a page of the newer generation does not verify, the older generation is read for just that range of keys. What it has
 //!   there is older; the log from the older generation's position on makes it the newest again ([`crate::salvage`]).
-//! - V3: what is read from neither is told: where, of which tree, which keys.
+//! - SALV3: what is read from neither is told: where, of which tree, which keys.
 //!
 //! It writes nothing, needs no free space and no history, and reads each page at most twice.
 
@@ -24,7 +24,7 @@ use std::collections::BTreeMap;
 /// Something that could not be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
-    /// The tree, if it lies in one.
+    /// The tree, if it is in one.
     pub tree: Option<TreeId>,
     /// What is wrong where.
     pub message: String,
@@ -222,7 +222,7 @@ impl FileSalvage {
     }
 
     /// Reads the next page and hands its rows to `take`; `false`: all was read. The rows of one tree come one after the other, but in no
-    /// order that matters. Errors: the disk's where it is not about one place; damage is noted.
+    /// order that matters. Errors: the disk's where it is not about one place; damage is recorded.
     pub async fn next(&mut self, cx: &Cx, take: &mut TakeRow<'_>) -> Result<bool> {
         let Some(todo) = self.stack.pop() else {
             let Some(tree) = self.waiting.pop() else { return Ok(false) };
@@ -259,7 +259,7 @@ impl FileSalvage {
         true
     }
 
-    /// A page does not verify: the older generation is asked (V2), or the range is lost (V3).
+    /// A page does not verify: the older generation is asked (SALV2), or the range is lost (SALV3).
     fn give_up(&mut self, tree: TreeId, todo: Todo, error: &Error) {
         let is_replaced = self.begin(todo.generation + 1, tree, todo.lower.clone(), todo.upper.clone());
         if !is_replaced {
@@ -298,11 +298,11 @@ impl FileSalvage {
                     self.trees.entry(tree).or_default().row_count += 1;
                 }
                 Err(error) => {
-                    let behind = [&key[..], &[0]].concat();
+                    let after = [&key[..], &[0]].concat();
                     let Todo { generation, ptr, level, .. } = *todo;
                     self.give_up(
                         tree,
-                        Todo { generation, ptr, level, lower: key, upper: Some(behind) },
+                        Todo { generation, ptr, level, lower: key, upper: Some(after) },
                         &error,
                     );
                 }
@@ -337,6 +337,7 @@ fn contains((lower, upper): &Range, key: &[u8]) -> bool {
 
 /// The children of an inner page that may have keys of the range, the first one last.
 fn push_children(page: &[u8], todo: &Todo, stack: &mut Vec<Todo>) {
+    assert!(todo.level > 0, "a leaf has no children");
     let inner = InnerView::new(page);
     for child in (0..inner.len()).rev() {
         let own_lower = if child > 0 { inner.separator(child) } else { Vec::new() };

@@ -1,4 +1,4 @@
-//! What a tree is made of: pages by kind, and how full its leaves are. It walks the tree on the disk, past the pool, so that looking
+//! What a tree is made of: pages by kind, and how full its leaves are. It walks the tree on the disk, bypassing the pool, so that looking
 //! does not wash the pool out; the version that is walked keeps its pages (I4).
 
 use super::inner::InnerView;
@@ -19,7 +19,7 @@ pub struct TreeShape {
     pub leaf_bytes: u64,
     /// Bytes of them that hold something.
     pub leaf_used_bytes: u64,
-    /// Values that lie in pages of their own.
+    /// Values that are in pages of their own.
     pub long_value_count: u64,
 }
 

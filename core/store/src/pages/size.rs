@@ -1,12 +1,12 @@
-//! How long the data file is: room made ahead for checkpoints (I6), and its tail given back while the database is open.
+//! How long the data file is: space made ahead for checkpoints (I6), and its tail given back while the database is open.
 //!
-//! A checkpoint that finds the file much longer than it was needed of late moves what lies at its end to free units before,
+//! A checkpoint that finds the file much longer than it was needed of late moves what is at its end to free units before,
 //! within a budget. When neither generation nor a reader reaches the tail any more, it is cut off.
 //!
-//! - R1: the file keeps what the last few checkpoints and reservations needed at once, so a steady state is left alone.
-//! - R2: where the pages of the tail hang is guessed from what they say of themselves. A wrong guess costs a page written for
+//! - SIZE1: the file keeps what the last few checkpoints and reservations needed at once, so a steady state is left alone.
+//! - SIZE2: where the pages of the tail hang is guessed from what they say of themselves. A wrong guess costs a page written for
 //!   nothing, or leaves one where it is; what moves is decided by the pointers to it.
-//! - R3: the file grows and is cut by one task at a time, and nobody is given a unit of a tail that is being cut. A cut that was
+//! - SIZE3: the file grows and is cut by one task at a time, and nobody is given a unit of a tail that is being cut. A cut that was
 //!   asked for may happen after its task was dropped, so whoever comes next waits for it.
 
 use super::free_space::Extent;
@@ -35,7 +35,7 @@ const LAST_MOVED_UNITS_MAX: u64 = 32 << 10;
 /// Bytes of one read of the tail.
 const READ_BYTES_MAX: u64 = 1 << 20;
 
-/// Units of the file that were needed at once, by checkpoint, the newest first (R1).
+/// Units of the file that were needed at once, by checkpoint, the newest first (SIZE1).
 #[derive(Debug)]
 pub struct Demand {
     recent: [u64; RECENT_COUNT],
@@ -66,10 +66,10 @@ impl Demand {
     }
 }
 
-/// Who changes the file's length (R3).
+/// Who changes the file's length (SIZE3).
 #[derive(Default)]
 pub struct Resizing {
-    gate: AsyncMutex,
+    mutex: AsyncMutex,
     /// A cut on its way.
     cut: Mutex<Option<IoReply>>,
 }
@@ -154,7 +154,7 @@ impl PageStore {
         }
     }
 
-    /// A key of each page that seems to begin in a run of units (R2). What cannot be read stays where it is.
+    /// A key of each page that seems to begin in a run of units (SIZE2). What cannot be read stays where it is.
     async fn keys_of_run(&self, cx: &Cx, run: Extent) -> Vec<(TreeId, Vec<u8>)> {
         let (unit, mut found) = (self.unit_bytes as u64, Vec::new());
         let (mut at, end) = (run.start, run.start + run.count);
@@ -197,7 +197,7 @@ impl PageStore {
                 key
             });
         }
-        // The first child has no separator here; the one behind it leads through the same page.
+        // The first child has no separator here; the one after it leads through the same page.
         let inner = (kind == PageKind::Inner as u8).then(|| InnerView::new(first_unit))?;
         (inner.len() > 1).then(|| inner.separator(1))
     }
@@ -223,7 +223,7 @@ impl PageStore {
         if missing().is_none() {
             return Ok(());
         }
-        let _alone = self.resizing.gate.enter().await;
+        let _alone = self.resizing.mutex.enter().await;
         match missing() {
             Some(unit_count) => Ok(self.grow_alone(cx, unit_count).await?),
             None => Ok(()),
@@ -232,11 +232,12 @@ impl PageStore {
 
     /// Makes the file longer, up to so many units.
     pub(super) async fn grow(&self, cx: &Cx, unit_count: u64) -> Result<(), DiskError> {
-        let _alone = self.resizing.gate.enter().await;
+        let _alone = self.resizing.mutex.enter().await;
         self.grow_alone(cx, unit_count).await
     }
 
     async fn grow_alone(&self, cx: &Cx, unit_count: u64) -> Result<(), DiskError> {
+        assert!(self.resizing.mutex.is_taken(), "one task resizes the file at a time (SIZE3)");
         // A file that could not be cut is long enough.
         let _ = self.resizing.settle().await;
         let len = unit_count * self.unit_bytes as u64;
@@ -245,7 +246,7 @@ impl PageStore {
         Ok(())
     }
 
-    /// The next checkpoint is the last one: it need not keep room for more, and may move much. Answers whether it is worth while, since the
+    /// The next checkpoint is the last one: it need not keep space for more, and may move much. Answers whether it is worth while, since the
     /// file has far more units before its last page than pages.
     pub fn expect_no_more(&self) -> bool {
         let mut state = lock(&self.state);
@@ -257,7 +258,7 @@ impl PageStore {
         is_loose
     }
 
-    /// Cuts the file behind its last page, if much is unused there: at a clean close, when both generations are at one
+    /// Cuts the file after its last page, if much is unused there: at a clean close, when both generations are at one
     /// root. Errors: disk errors.
     pub async fn give_tail_back(&self, cx: &Cx) -> Result<()> {
         self.cut(cx, 0, TAIL_UNITS_MAX).await
@@ -276,14 +277,16 @@ impl PageStore {
     }
 
     async fn cut(&self, cx: &Cx, keep: u64, slack: u64) -> Result<()> {
-        let _alone = self.resizing.gate.enter().await;
+        let _alone = self.resizing.mutex.enter().await;
         self.resizing.settle().await?;
         let unit = self.unit_bytes as u64;
         let unit_count_min = keep.max(open::FIRST_FILE_BYTES / unit);
         let Some(end) = lock(&self.state).free.cut_tail(unit_count_min, slack) else {
             return Ok(());
         };
+        assert!(end * unit >= open::FIRST_FILE_BYTES, "a cut spares the superblocks");
         probe!(cx.hooks(), "pages: the file's tail is given back");
+        debug_assert!(lock(&self.resizing.cut).is_none(), "one truncation is in flight at a time (SIZE3)");
         *lock(&self.resizing.cut) = Some(cx.submit(DiskOp::Truncate { file: FileId::Data, len: end * unit }));
         Ok(self.resizing.settle().await?)
     }

@@ -1,10 +1,10 @@
 //! Trees of writes that are not committed yet, or not yet merged: what a large transaction puts down when it outgrows its
-//! memory. They lie in the data file beside everything else and are read as any tree is, but no superblock reaches them: after a crash
+//! memory. They are in the data file beside everything else and are read as any tree is, but no superblock reaches them: after a crash
 //! their units are free. Hence nothing of them is synced.
 //!
-//! - S1: their units are taken in the bitmap of busy units (F1) and in no other, from before the first write until
+//! - SPILL1: their units are taken in the bitmap of busy units (FREE1) and in no other, from before the first write until
 //!   [`SpilledUnits`] is dropped, after whose last holder nobody can read them any more.
-//! - S2: a checkpoint may take leaves as they are ([`LoneTree`]). Once it is published, their units are the database's, which frees
+//! - SPILL2: a checkpoint may take leaves as they are ([`LoneTree`]). Once it is published, their units are the database's, which frees
 //!   them when nobody holds a tree version from before; whoever reads the spilled trees holds one.
 //!
 //! What they hold is the caller's business: here a value is bytes.
@@ -68,12 +68,13 @@ impl SpilledTrees {
 impl SpilledUnits {
     /// Whether one of them reaches into what `is_there` knows.
     pub(super) fn any(&self, is_there: impl Fn(&PagePtr) -> bool) -> bool {
+        debug_assert!(self.extents.iter().all(|it| it.count > 0), "spilled extents are not empty");
         let ends = self.extents.iter().map(|it| it.start + it.count - 1);
         let last_unit = |unit| PagePtr { page_no: PageNo(unit), unit_count: 1, version: 0, checksum: 0 };
         ends.map(last_unit).any(|ptr| is_there(&ptr))
     }
 
-    /// A published version of the database reaches these now (S2).
+    /// A published version of the database reaches these now (SPILL2).
     pub(super) fn hand_over(&self, extents: Vec<Extent>) {
         lock(&self.adopted).extents.extend(extents);
     }
@@ -103,7 +104,7 @@ impl Drop for SpilledUnits {
 }
 
 /// Writes a run as trees of its own. Errors: 53100, 58030 after a failed sync, the disk's; what was written is free again. Suspends on the
-/// disk; dropping it leaves the units that had writes in flight taken until the next open (W1).
+/// disk; dropping it leaves the units that had writes in flight taken until the next open (WRITE1).
 pub async fn spill(store: &Arc<PageStore>, cx: &Cx, run: &mut dyn RunCursor) -> Result<SpilledTrees> {
     if store.is_poisoned() {
         return Err(Error::new(
@@ -147,12 +148,14 @@ async fn write_trees(
     writer: &mut PageWriter<'_>,
     run: &mut dyn RunCursor,
 ) -> Result<Vec<(TreeId, TreeRoot)>> {
-    let mut roots = Vec::new();
+    let mut roots: Vec<(TreeId, TreeRoot)> = Vec::new();
     while let Some(tree) = run.entry().map(|entry| entry.tree) {
         if let Some(root) = merge_tree(writer, run, tree, None, None).await?.root {
+            assert!(roots.last().is_none_or(|(last, _)| *last < tree), "roots are searched by bisection");
             roots.push((tree, root));
         }
     }
+    assert!(!run.needs_io(), "the run has ended, and does not wait for pages");
     writer.finish().await?;
     Ok(roots)
 }

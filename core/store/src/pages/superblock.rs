@@ -26,7 +26,7 @@
 //! | 96–119 | reserved, zero bytes (the list of history runs is a tree: `history.rs`) |
 //! | 120–123 | levels of the meta tree |
 //! | 124–127 | encryption epoch: reserved, 0 |
-//! | 128–135 | the file's units at the time (a clean close may cut unused ones off behind it) |
+//! | 128–135 | the file's units at the time (a clean close may cut unused ones off after it) |
 //! | 136–143 | entries of the meta tree |
 //! | 144–151 | units of the meta tree's pages |
 //! | 152–183 | log position: segment, salt, batch number, offset |
@@ -48,7 +48,7 @@ use orrery_base::{Error, PagePtr, Result, SqlState, Timestamp};
 pub const COPY_BYTES: usize = 4096;
 /// Bytes kept for a copy.
 pub const PLACE_BYTES: u64 = 8192;
-/// Where the copies lie: `[generation][copy]`.
+/// Where the copies are: `[generation][copy]`.
 pub const PLACES: [[u64; 2]; 2] = [[0, 524_288], [8_192, 532_480]];
 const MAGIC: [u8; 8] = *b"ORRERYDB";
 const FORMAT_VERSION: u32 = 0;
@@ -100,6 +100,8 @@ pub struct MetaRoot {
 impl Superblock {
     /// The 4,096 bytes of a copy.
     pub fn encode(&self) -> Vec<u8> {
+        assert!(self.generation < PLACES.len(), "there are two generations");
+        assert!(is_unit_bytes(self.unit_bytes), "a reader refuses this page size");
         let mut bytes = vec![0; COPY_BYTES];
         let mut put = |at: usize, field: &[u8]| bytes[at..at + field.len()].copy_from_slice(field);
         put(0, &MAGIC);

@@ -42,7 +42,7 @@ impl TreeVersion {
         self.roots.iter().map(|(tree, _)| *tree).filter(|tree| !is_history(*tree))
     }
 
-    /// What is known of the past.
+    /// Its history, for time travel.
     pub fn history(&self) -> &History {
         &self.history
     }
@@ -138,7 +138,7 @@ pub fn stats(version: &TreeVersion, tree: TreeId, unit_bytes: usize) -> TreeStat
     })
 }
 
-/// A separator where it lies: what it shares with the others of its page, and the rest.
+/// A separator in place: what it shares with the others of its page, and the rest.
 type Separator<'p> = (&'p [u8], &'p [u8]);
 
 /// Cuts `range` into at most `parts` pieces at separators of inner pages in memory, the highest level that has enough.

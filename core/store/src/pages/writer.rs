@@ -1,9 +1,9 @@
-//! Writes the pages of one checkpoint: gives them places in long runs, in key order, and keeps several large writes in
-//! flight.
+//! Writes the pages of one checkpoint. It allocates them in long contiguous runs, in key order, and keeps
+//! several large writes in flight.
 //!
-//! W1. Every unit an attempt takes is known in `taken` before anything is written to it. An attempt that fails gives all
-//! of them back after its last write is done; one that is *dropped* with writes in flight never gives them back (a late
-//! write may still land there), they are found free again at the next open.
+//! - WRITE1: every unit that an attempt takes is in `taken` before anything is written to it. A failed
+//!   attempt returns all of them after its last write has completed. An attempt that is *dropped* with writes
+//!   in flight never returns them, because a late write may still arrive; the next open finds them free.
 
 use super::PageStore;
 use super::free_space::{Extent, Need};
@@ -25,7 +25,7 @@ const FIRST_RUN_UNITS: u64 = 4;
 /// Long values up to this enter the pool when written.
 const POOLED_OVERFLOW_BYTES_MAX: usize = 256 << 10;
 
-/// Which run of places a page goes to: leaves and inner pages lie apart, each in key order.
+/// Which run of places a page goes to: leaves and inner pages are apart, each in key order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stream {
     /// Leaves.
@@ -169,8 +169,8 @@ impl<'s> PageWriter<'s> {
         }
     }
 
-    /// Makes room for one page of `stream`, to be filled with [`PageWriter::put`] next.
-    pub async fn make_room(&mut self, stream: Stream) -> Result<()> {
+    /// Makes space for one page of `stream`, to be filled with [`PageWriter::put`] next.
+    pub async fn reserve_page(&mut self, stream: Stream) -> Result<()> {
         let run = &self.runs[stream as usize];
         if (run.pages.len() as u64) < run.unit_count {
             return Ok(());
@@ -185,6 +185,7 @@ impl<'s> PageWriter<'s> {
         };
         let extent = self.take(count, Need::LongRun).await?;
         let run = &mut self.runs[stream as usize];
+        assert!(run.pages.is_empty(), "the previous run was written");
         run.start = extent.start;
         run.unit_count = extent.count;
         run.taken_index = self.taken.len() - 1;
@@ -194,7 +195,7 @@ impl<'s> PageWriter<'s> {
         Ok(())
     }
 
-    /// An empty buffer with room for so many bytes: one whose write is done, if there is one.
+    /// An empty buffer with space for so many bytes: one whose write is done, if there is one.
     async fn buffer(&mut self, bytes: usize) -> Result<AlignedBuf> {
         while self.in_flight.front().is_some_and(|oldest| oldest.reply.is_ready()) {
             self.wait_oldest().await?;
@@ -203,12 +204,12 @@ impl<'s> PageWriter<'s> {
         Ok(spare.unwrap_or_else(|| AlignedBuf::with_capacity(bytes)))
     }
 
-    /// Puts a page of one unit where [`PageWriter::make_room`] made room; `encode` fills its zeroed bytes.
+    /// Puts a page of one unit where [`PageWriter::reserve_page`] made space; `encode` fills its zeroed bytes.
     pub fn put<T>(&mut self, stream: Stream, encode: impl FnOnce(&mut [u8]) -> T) -> (PagePtr, T) {
         let (unit, version) = (self.store.unit_bytes, self.version);
         let run = &mut self.runs[stream as usize];
         let index = run.pages.len();
-        assert!((index as u64) < run.unit_count, "room was made");
+        assert!((index as u64) < run.unit_count, "a page was reserved");
         run.buf.resize((index + 1) * unit);
         let bytes = &mut run.buf[index * unit..];
         let answer = encode(bytes);
@@ -224,6 +225,10 @@ impl<'s> PageWriter<'s> {
         let used = run.pages.len() as u64;
         if used < run.unit_count {
             let rest = Extent { start: run.start + used, count: run.unit_count - used };
+            assert_eq!(
+                self.taken[run.taken_index].start, run.start,
+                "an open run is listed as taken (WRITE1)"
+            );
             self.taken[run.taken_index].count = used;
             lock(&self.store.state).free.give_back(rest);
         }
@@ -232,6 +237,7 @@ impl<'s> PageWriter<'s> {
             return Ok(());
         }
         let buf = std::mem::take(&mut run.buf);
+        assert_eq!(buf.len() as u64, used * unit as u64, "a write ends with the run's last page");
         for (index, (ptr, _)) in run.pages.drain(..).enumerate().filter(|(_, (_, is_pooled))| *is_pooled) {
             self.store.pool.insert(&ptr, &buf[index * unit..(index + 1) * unit], false);
         }
@@ -243,7 +249,9 @@ impl<'s> PageWriter<'s> {
         while self.in_flight.len() >= IN_FLIGHT_MAX {
             self.wait_oldest().await?;
         }
+        assert!(offset.is_multiple_of(self.store.unit_bytes as u64), "pages start at unit boundaries");
         let data = data.into_shared();
+        assert!(data.len().is_multiple_of(self.store.unit_bytes), "only whole units are written");
         self.bytes_written += data.len() as u64;
         let reply = self.cx.submit(DiskOp::Write { file: FileId::Data, offset, data: data.clone() });
         self.in_flight.push_back(InFlight { reply, offset, data });
@@ -251,7 +259,7 @@ impl<'s> PageWriter<'s> {
     }
 
     async fn wait_oldest(&mut self) -> Result<()> {
-        // Stays in the queue while it is awaited: a drop in between must still see it in flight (W1).
+        // Stays in the queue while it is awaited: a drop in between must still see it in flight (WRITE1).
         let Some(oldest) = self.in_flight.front_mut() else { return Ok(()) };
         let reply = (&mut oldest.reply).await;
         let InFlight { offset, data, .. } = self.in_flight.pop_front().expect("just seen");
@@ -267,7 +275,7 @@ impl<'s> PageWriter<'s> {
         Ok(())
     }
 
-    /// Writes one long value into a page of its own, behind it the key of its row: who finds the page knows where it hangs.
+    /// Writes one long value into a page of its own, after it the key of its row: who finds the page knows where it hangs.
     pub async fn write_overflow(&mut self, tree: TreeId, key: &[u8], value: &[u8]) -> Result<PagePtr> {
         let header = Header {
             kind: PageKind::Overflow,
@@ -288,6 +296,11 @@ impl<'s> PageWriter<'s> {
 
     /// Gives a place back that nothing was written to.
     pub fn give_back(&mut self, extent: Extent) {
+        debug_assert!(self.taken.contains(&extent), "only units of this attempt are given back (WRITE1)");
+        debug_assert!(
+            self.runs.iter().all(|it| it.unit_count == 0),
+            "no open run refers to `taken` by index"
+        );
         self.taken.retain(|taken| *taken != extent);
         lock(&self.store.state).free.give_back(extent);
     }
@@ -297,13 +310,17 @@ impl<'s> PageWriter<'s> {
         &mut self,
         extent: Extent,
         header: Header,
-        [payload, behind]: [&[u8]; 2],
+        [payload, after]: [&[u8]; 2],
     ) -> Result<PagePtr> {
         let unit = self.store.unit_bytes;
+        assert!(
+            HEADER_BYTES + payload.len() + after.len() <= extent.count as usize * unit,
+            "the page fits its extent"
+        );
         let mut bytes = self.buffer(extent.count as usize * unit).await?;
         bytes.resize(HEADER_BYTES);
         bytes.extend_from_slice(payload);
-        bytes.extend_from_slice(behind);
+        bytes.extend_from_slice(after);
         bytes.resize(extent.count as usize * unit);
         header.encode(&mut bytes);
         let ptr = page::finish(&mut bytes, PageNo(extent.start), extent.count as u32, self.version);
@@ -334,7 +351,7 @@ impl<'s> PageWriter<'s> {
         Ok(())
     }
 
-    /// The attempt failed: waits for its writes and gives all units back (W1). With `is_reachable` a superblock on disk
+    /// The attempt failed: waits for its writes and gives all units back (WRITE1). With `is_reachable` a superblock on disk
     /// may point to them, so they stay taken for two more checkpoints.
     pub async fn abandon(mut self, is_reachable: bool) {
         while !self.in_flight.is_empty() {
@@ -360,12 +377,21 @@ impl<'s> PageWriter<'s> {
 
     /// Nothing points to what was written, and its owner frees it: answers the units.
     pub fn settle_unpublished(mut self) -> Vec<Extent> {
+        assert!(self.in_flight.is_empty(), "spilled pages are written before they are read");
+        assert!(
+            self.freed.is_empty() && self.adopted.is_empty(),
+            "a spill leaves the database's trees alone"
+        );
         self.is_settled = true;
         std::mem::take(&mut self.taken).into_iter().filter(|extent| extent.count > 0).collect()
     }
 
     /// The attempt is durable and published: answers what it freed.
     pub fn settle(mut self) -> Vec<Extent> {
+        assert!(
+            self.in_flight.is_empty(),
+            "a version is published only after all its pages are written (CKPT1)"
+        );
         self.is_settled = true;
         self.adopted.drain(..).for_each(|(units, extents)| units.hand_over(extents));
         std::mem::take(&mut self.freed)

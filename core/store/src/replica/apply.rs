@@ -1,5 +1,7 @@
-//! Committed entries become the store's state, in the order of the log. A commit that was proposed here still has its write set and
-//! its locks; any other is rebuilt from its frames.
+//! The replicated state machine: applies committed Raft entries to the store, in log order.
+//!
+//! A commit that this node proposed still has its write set and its locks in memory. Any other commit is
+//! rebuilt from its log frames.
 
 use super::group::{Addresses, Applied};
 use super::record::{Record, load, payload_of};
@@ -18,32 +20,35 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Waker;
 
-/// What is applied, beside the rows. It changes under the install lock.
+/// The applied state, apart from the rows. It changes only under the install lock.
 #[derive(Default)]
 pub(super) struct Machine {
     pub applied: Applied,
-    /// Of commits to come.
+    /// The chunks of large transactions whose commit entry has not been applied yet.
     pub chunks: BTreeMap<TxnId, Unsealed>,
-    /// Superblocks go no further than this, so that the archive finds the log behind it after a restart too.
+    /// Checkpoints record no later position than this, so the archive still finds its next entries after a
+    /// restart.
     pub archived: Option<Applied>,
-    /// Entries are being applied.
+    /// The apply task has taken entries and has not finished them.
     pub is_busy: bool,
 }
 
+/// The chunks of one transaction that has neither committed nor aborted.
 pub(super) struct Unsealed {
-    /// What was applied before the first.
+    /// The applied state just before the first chunk.
     before: Applied,
     records: Vec<Record>,
 }
 
 impl Machine {
-    /// G3.
+    /// Returns the latest state from which the log can be replayed: the one before the oldest open chunk
+    /// (REPL3).
     pub fn resumable(&self) -> &Applied {
         self.chunks.values().map(|it| &it.before).min_by_key(|it| it.index()).unwrap_or(&self.applied)
     }
 }
 
-/// What an entry says.
+/// The decoded payload of an entry.
 enum Content<'a> {
     Chunk(TxnId),
     Commit(CommitHeader, &'a [u8]),
@@ -76,14 +81,16 @@ impl<'a> Content<'a> {
 impl State {
     pub(super) fn take_committed(&mut self) -> Option<Vec<Entry<Record>>> {
         let entries = self.committed.pop_front()?;
+        assert!(!self.machine.is_busy, "one task applies entries");
         self.machine.is_busy = true;
         Some(entries)
     }
 
     fn record_applied(&mut self, entry: &Entry<Record>, content: Content<'_>) {
         let Machine { applied, chunks, .. } = &mut self.machine;
+        assert_eq!(entry.id.index, applied.index() + 1, "entries are applied in log order, without gaps");
         if entry.id.term > applied.snapshot.last.term {
-            // Their leader is gone.
+            // The leader that wrote those chunks is gone, so their transactions can never commit.
             chunks.clear();
         }
         let mut addresses = Addresses::new();
@@ -106,20 +113,20 @@ impl State {
 }
 
 impl Store {
-    /// Runs until the node halts.
+    /// The background task that applies entries. Runs until the node halts.
     pub(super) async fn apply_entries(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
         loop {
             let entries = replica.until(Topic::Apply, State::take_committed).await?;
             let mut done_count = 0;
             while let Err(error) = self.apply_from(cx, replica, &entries, &mut done_count, true).await {
-                self.bear(replica, Topic::Apply, error).await?;
+                self.wait_to_retry(replica, Topic::Apply, error).await?;
             }
             self.end_applying(replica, &entries);
             self.nudge_housekeeping();
         }
     }
 
-    /// Applies what is known to be committed, before anybody else works. Errors: XX001, the disk's.
+    /// During recovery, applies the entries that are known to be committed. Errors: XX001, disk errors.
     pub(super) async fn apply_recovered(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
         replica.with(|_| ());
         while let Some(entries) = replica.with(State::take_committed) {
@@ -129,8 +136,9 @@ impl Store {
         Ok(())
     }
 
-    /// Work has failed. Errors: where it cannot be tried again; else this waits until it can.
-    pub(super) async fn bear(&self, replica: &Replica, topic: Topic, error: Error) -> Result<()> {
+    /// Waits before failed work is retried, and marks the node as stuck meanwhile. Returns the error if it is
+    /// fatal.
+    pub(super) async fn wait_to_retry(&self, replica: &Replica, topic: Topic, error: Error) -> Result<()> {
         if self.is_fatal(replica, &error) {
             return Err(error);
         }
@@ -153,15 +161,16 @@ impl Store {
         let entries = &entries[*done_count..];
         for (entry, bytes) in entries.iter().zip(load(cx, entries.iter().map(|it| &it.payload)).await?) {
             let content = Content::of(entry, &bytes)?;
-            // One that is committed stays there, whatever happens to the reign, until the node halts.
-            let is_own = lock(&replica.state).proposed.front().is_some_and(|it| it.0 == entry.id);
+            // A committed proposal stays in the queue until it is applied or the node halts, even if
+            // leadership is lost.
+            let is_own = lock(&replica.state).proposed.front().is_some_and(|it| it.id == entry.id);
             let mut foreign = None;
             if let Content::Commit(header, inline) = &content
                 && !is_own
                 && header.timestamp > self.views.published()
             {
                 if keeps_budget {
-                    self.make_room(cx).await?;
+                    self.wait_for_memory(cx).await?;
                 }
                 foreign = Some(self.rebuild(cx, replica, header, inline).await?);
             }
@@ -194,7 +203,8 @@ impl Store {
         Ok(foreign_commit(Rebuilt::of_commit(header, inline, Some(chunks))?, header.timestamp))
     }
 
-    /// Errors: why the node has halted.
+    /// Installs one entry, and answers its proposer if that is on this node. Errors: the reason why the node
+    /// has halted.
     fn apply_one(
         &self,
         replica: &Replica,
@@ -205,20 +215,21 @@ impl Store {
         let installing = lock(&self.install);
         let own = replica.with(|state| {
             state.halted.clone().map_or(Ok(()), Err)?;
-            Ok::<_, Error>(state.proposed.pop_front_if(|it| it.0 == entry.id))
+            Ok::<_, Error>(state.proposed.pop_front_if(|it| it.id == entry.id))
         })?;
-        if let Some(commit) = own.as_ref().and_then(|it| it.1.commit.as_ref()) {
+        assert!(own.is_none() || foreign.is_none(), "a commit is installed once");
+        if let Some(commit) = own.as_ref().and_then(|it| it.item.commit.as_ref()) {
             self.install_commit(commit);
             self.views.publish(commit.timestamp);
         }
         foreign.iter().for_each(|commit| self.install_foreign(replica, commit));
         replica.with(|state| state.record_applied(entry, content));
         drop(installing);
-        own.and_then(|(_, item)| self.complete(item)).into_iter().for_each(Waker::wake);
+        own.and_then(|it| self.complete(it.item)).into_iter().for_each(Waker::wake);
         Ok(())
     }
 
-    /// Under the install lock.
+    /// Installs and publishes a commit of another node. The caller holds the install lock.
     pub(super) fn install_foreign(&self, replica: &Replica, commit: &Commit) {
         probe!(self.hooks, "replica: another's commit is installed");
         let mut install = || {
@@ -240,15 +251,16 @@ impl Store {
 
     fn end_applying(&self, replica: &Replica, entries: &[Entry<Record>]) {
         replica.with(|state| {
+            assert!(state.machine.is_busy, "entries were taken to be applied");
             state.node.record_applied(entries);
             state.machine.is_busy = false;
             let term = state.term();
             let has_caught_up =
                 state.node.role() == Role::Leader && state.machine.applied.snapshot.last.term == term;
-            if has_caught_up && state.reign != Some(term) && state.halted.is_none() {
+            if has_caught_up && state.leader_term != Some(term) && state.halted.is_none() {
                 probe!(self.hooks, "replica: a node begins to lead");
                 replica.observer.get().inspect(|it| it.begin_leading());
-                state.reign = Some(term);
+                state.leader_term = Some(term);
                 replica.first_writer.store(self.next_txn_id.load(Ordering::SeqCst), Ordering::SeqCst);
             }
             state.wake(Topic::Clients);
@@ -256,11 +268,11 @@ impl Store {
                 state.wake(Topic::Receive);
             }
         });
-        self.release_orphans(replica);
+        self.fail_in_doubt(replica);
     }
 }
 
-/// Nobody here waits for it, and it holds no locks.
+/// Wraps the rebuilt writes of another node as a commit. It holds no locks, and no client waits for it here.
 pub(super) fn foreign_commit(rebuilt: Rebuilt, timestamp: Timestamp) -> Commit {
     let (writes, is_adopted) = rebuilt.seal();
     Commit { timestamp, writes, locks: Default::default(), is_adopted }

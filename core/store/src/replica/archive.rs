@@ -1,7 +1,8 @@
-//! An archive of a node's log, and the way back from it to the rows of any moment. The driver keeps the bytes.
+//! Log archiving and point-in-time recovery (PITR) for a cluster node. The driver stores the bytes.
 //!
-//! A *generation* is the rows of one moment, its *base*, and then every entry that the node applies, in blocks. The node keeps its log
-//! for the archive as far as it would for a follower; an archive that has fallen behind that begins a new generation.
+//! A *generation* of the archive is a *base* (all rows at one timestamp) followed by every entry that the
+//! node applies, cut into blocks. The node retains its log for the archive as it would for a follower. An
+//! archive that lags further than that starts a new generation.
 
 use super::Member;
 use super::group::Applied;
@@ -20,14 +21,15 @@ use orrery_raft::{Entry, Payload};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A part of a generation.
+/// One block of a generation.
 #[derive(Clone, Debug)]
 pub enum Block {
-    /// Rows of the base, as operations of the log; cut anywhere.
+    /// Rows of the base, encoded as log operations. A block may end in the middle of an operation.
     Rows { bytes: Bytes },
-    /// The base is whole. Entries follow from behind `index`; commits among them up to `timestamp` are in it already.
+    /// Ends the base. Entries follow from `index + 1`. The base already contains their commits up to
+    /// `timestamp`.
     Base { cluster: u64, index: u64, timestamp: u64 },
-    /// With the term of each. Up to `timestamp` no commit is missing any more.
+    /// Entries, each with its term. With this block the archive has every commit up to `timestamp`.
     Entries { cluster: u64, first_index: u64, entries: Vec<(u64, Bytes)>, timestamp: u64 },
 }
 stored!(enum Block {
@@ -37,10 +39,10 @@ stored!(enum Block {
 });
 
 impl Block {
-    /// No block is longer, as bytes.
+    /// The maximum size of an encoded block.
     pub const BYTES_MAX: usize = 4 * CHUNK_BYTES_MAX;
 
-    /// The cluster, and the last of its entries that the generation has with this block.
+    /// Returns the cluster's id and the last index that the generation covers with this block.
     pub fn end(&self) -> Option<(u64, u64)> {
         match self {
             Block::Rows { .. } => None,
@@ -52,24 +54,24 @@ impl Block {
     }
 }
 
-/// What a node has for its archive.
+/// The next thing that a node has for its archive.
 pub enum ForArchive {
     /// Nothing new.
     None,
-    /// To be made durable, and then named to [`Member::record_archived`].
+    /// The driver makes the block durable, and then passes the mark to [`Member::record_archived`].
     Block(Block, ArchiveMark),
-    /// The log does not reach back so far.
+    /// The requested entries were compacted, so a new generation must begin.
     Gone,
 }
 
-/// Up to where an archive needs no log.
+/// The position up to which the archive no longer needs the log.
 pub struct ArchiveMark(Option<Applied>);
 
-/// The rows of one moment, on their way into blocks.
+/// Reads the base of a generation, block by block.
 pub struct Base {
     rows: AllRows,
     last: Option<Block>,
-    /// The node had applied this entry then.
+    /// The node's applied index when the base was taken.
     pub applied_index: u64,
 }
 
@@ -78,7 +80,7 @@ impl Base {
         self.rows.timestamp()
     }
 
-    /// `None` behind the last. Errors: XX001, the disk's.
+    /// Returns the next block, or `None` after the last one. Errors: XX001, disk errors.
     pub async fn next(&mut self, cx: &Cx) -> Result<Option<Block>> {
         let bytes = self.rows.next_bytes(cx, CHUNK_BYTES_MAX).await?;
         Ok(bytes.map(|bytes| Block::Rows { bytes }).or_else(|| self.last.take()))
@@ -97,7 +99,7 @@ impl Member {
         Ok(Base { rows, last, applied_index: state.machine.applied.index() })
     }
 
-    /// The next entries behind `index` that are applied. Errors: the disk's.
+    /// Returns the next applied entries after `index`. Errors: disk errors.
     pub async fn applied_after(&self, cx: &Cx, index: u64) -> Result<ForArchive> {
         let (entries, cluster, reached) = {
             let _installing = lock(&self.0.install);
@@ -138,10 +140,11 @@ impl Member {
         Ok(ForArchive::Block(block, ArchiveMark(mark)))
     }
 
-    /// The log before that may go.
+    /// Reports that a block is durable in the archive, so the log before its mark may be freed.
     pub fn record_archived(&self, mark: ArchiveMark) {
         let machine = &mut lock(&self.replica().state).machine;
-        // Where none was held, a checkpoint may have passed it since; the next one can be held from what is applied now.
+        // If no position was held, a checkpoint may have passed the mark already. Hold the current position
+        // instead.
         let held = machine
             .archived
             .as_ref()
@@ -150,26 +153,27 @@ impl Member {
     }
 }
 
-/// Takes the blocks of one generation into an empty, plain store.
+/// Point-in-time recovery: replays the blocks of one generation into an empty store that is not a node.
 pub struct Restorer {
     store: Arc<Store>,
     until: Timestamp,
-    /// Of the base, and of large commits.
+    /// The open transactions: one for the base, and one for each large commit whose chunks are being read.
     open: BTreeMap<TxnId, Partial>,
-    /// The last entry, and its term.
+    /// The index of the last entry that was replayed.
     index: Option<u64>,
     term: u64,
-    /// The last commit that was taken in.
+    /// The timestamp of the last commit that was restored.
     pub restored: Timestamp,
-    /// No commit up to the time that was asked for is missing.
+    /// Whether every commit up to the requested timestamp is restored.
     pub is_complete: bool,
 }
 
 struct Partial {
     txn: Arc<Txn>,
-    /// `None`: it began before the base, which has its commit.
+    /// The number of the next chunk. `None`: the transaction began before the base, which contains its
+    /// commit.
     next_no: Option<u32>,
-    /// The beginning of an operation that is not whole yet.
+    /// The start of an operation that continues in the next block or chunk.
     rest: Vec<u8>,
 }
 
@@ -193,7 +197,8 @@ impl Restorer {
             Block::Rows { bytes } => {
                 let mut partial = self.take(TxnId(0))?;
                 partial.add(cx, &bytes.0).await?;
-                // A transaction for each block: nobody sees the store before its end.
+                // One transaction for each block is enough, because nobody reads the store until the restore
+                // has ended.
                 std::mem::replace(&mut partial.txn, self.begin()?).commit(cx).await?;
                 self.open.insert(TxnId(0), partial);
             }
@@ -269,13 +274,13 @@ impl Partial {
     async fn add(&mut self, cx: &Cx, bytes: &[u8]) -> Result<()> {
         self.rest.extend_from_slice(bytes);
         let mut left = &self.rest[..];
-        while let Some((operation, behind)) = first_operation(left) {
+        while let Some((operation, after)) = first_operation(left) {
             match operation {
                 Operation::Put { tree, key, value } => self.txn.put(tree, key, value)?,
                 Operation::Delete { tree, key } => self.txn.delete(tree, key)?,
                 Operation::DropTree { tree } => self.txn.drop_tree(tree)?,
             }
-            left = behind;
+            left = after;
         }
         let done = self.rest.len() - left.len();
         self.rest.drain(..done);

@@ -1,32 +1,38 @@
-//! What a node keeps of its group beside the log: in the superblock, and in the snapshots that it ships.
+//! The state of the Raft group that a node keeps outside the log: in its superblock, and in the snapshots
+//! that it sends.
 
 use orrery_base::codec::Stored;
 use orrery_base::{Error, Result, stored};
 use orrery_raft::{Change, EntryId, HardState, NodeId, Snapshot};
 use std::collections::BTreeMap;
 
-/// Members of a group, learners too. With addresses of the greatest length, a superblock holds them.
+/// The maximum number of members, learners included. That many addresses of the maximum length fit into a
+/// superblock.
 pub const MEMBER_COUNT_MAX: usize = 15;
-/// Bytes of a member's address.
+/// The maximum length of a member's address.
 pub const ADDRESS_BYTES_MAX: usize = 200;
 
-/// What the operator calls a node. It stays when the node's disk is replaced.
+/// The operator's name for a node. It stays the same when the node's disk is replaced.
 pub type NodeNumber = u16;
 
-/// The number in a node's id. The bits above it are drawn when the node's files are made: a node that has lost its files has lost its
-/// votes and what it acknowledged, so to Raft it is another, which has to be admitted and to catch up before it counts.
+/// Returns the node number in the low bits of a Raft id.
+///
+/// The high bits are drawn at random when the node's files are created. A node that has lost its files has
+/// also lost its votes and acknowledged entries (§3.8), so Raft must treat it as a new member, which is
+/// admitted and catches up before it votes.
 pub fn number_of(id: NodeId) -> NodeNumber {
     id as NodeNumber
 }
 
 pub(super) fn new_id(number: NodeNumber, random: u64) -> NodeId {
+    assert!(number > 0, "node numbers start at 1");
     (random | 1) << NodeNumber::BITS | u64::from(number)
 }
 
-/// Where the other nodes find each member, in the driver's words.
+/// Each member's network address. Only the driver interprets it.
 pub(super) type Addresses = BTreeMap<NodeId, String>;
 
-/// What the entries up to one have made of the group.
+/// The group's configuration and addresses as of one applied entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Applied {
     pub snapshot: Snapshot,
@@ -39,7 +45,7 @@ impl Applied {
         self.snapshot.last.index
     }
 
-    /// One that does not fit has no effect.
+    /// Applies a membership change. An invalid change has no effect.
     pub fn change(&mut self, id: EntryId, change: &Change, mut addresses: Addresses) {
         self.snapshot.last = id;
         let Ok(membership) = self.snapshot.membership.changed(change) else { return };
@@ -49,30 +55,31 @@ impl Applied {
     }
 }
 
-/// A superblock's part.
+/// The group state that is stored in the superblock.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Kept {
-    /// Drawn by the first node; 0 while this one waits to be admitted.
+pub(super) struct GroupState {
+    /// The cluster's id, drawn by its first node. It is 0 while this node waits to be admitted.
     pub cluster: u64,
     pub id: NodeId,
     pub hard_state: HardState,
-    /// Replay goes on behind this. The trees may hold later commits (G3).
+    /// Recovery replays the log after this entry. The trees may already contain later commits (REPL3).
     pub applied: Applied,
-    /// The timestamp of the last snapshot that was taken in: of the time before it, versions are missing.
+    /// The timestamp of the last installed snapshot. The node has no row versions from before it.
     pub history_from: u64,
 }
-stored!(Kept { cluster, id, hard_state, applied, history_from });
+stored!(GroupState { cluster, id, hard_state, applied, history_from });
 
-impl Kept {
-    pub fn read(bytes: &[u8]) -> Result<Kept> {
-        Kept::from_bytes(bytes)
+impl GroupState {
+    pub fn read(bytes: &[u8]) -> Result<GroupState> {
+        GroupState::from_bytes(bytes)
             .ok_or_else(|| Error::corrupt("the superblock's state of the cluster is malformed"))
     }
 }
 
-/// The superblock's part while a checkpoint is merged in parts: replay begins where it did, and goes as far as the parts do. Errors: XX001.
-pub(crate) fn kept_for_a_part(old: &[u8], new: &[u8]) -> Result<Vec<u8>> {
-    Ok(Kept { applied: Kept::read(old)?.applied, ..Kept::read(new)? }.to_bytes())
+/// Returns the group state for an intermediate superblock of a checkpoint in parts. Replay starts at the old
+/// position, and runs to the new commit index. Errors: XX001.
+pub(crate) fn group_state_for_part(old: &[u8], new: &[u8]) -> Result<Vec<u8>> {
+    Ok(GroupState { applied: GroupState::read(old)?.applied, ..GroupState::read(new)? }.to_bytes())
 }
 
 #[cfg(test)]
@@ -89,7 +96,8 @@ mod tests {
         let applied =
             Applied { snapshot, addresses: ids().map(|id| (id, "a".repeat(ADDRESS_BYTES_MAX))).collect() };
         let hard_state = HardState { term: u64::MAX, vote: Some(u64::MAX), commit: u64::MAX };
-        let kept = Kept { cluster: u64::MAX, id: u64::MAX, hard_state, applied, history_from: u64::MAX };
+        let kept =
+            GroupState { cluster: u64::MAX, id: u64::MAX, hard_state, applied, history_from: u64::MAX };
         assert!(kept.to_bytes().len() <= crate::pages::GROUP_BYTES_MAX);
     }
 }

@@ -1,8 +1,9 @@
-//! A node as its driver sees it. The driver carries messages both ways, calls [`Member::tick`] at a steady pace, and polls the chores.
+//! The interface between a cluster node and its driver. The driver carries messages in both directions, calls
+//! [`Member::tick`] at a steady rate, and polls the node's background tasks.
 
 use super::group::{NodeNumber, number_of};
-use super::note::{Envelope, Note};
-use super::open::unfit;
+use super::message::{Envelope, PeerMessage};
+use super::open::invalid_state;
 use super::record::Record;
 use super::{Replica, State, Topic};
 use crate::store::Store;
@@ -11,16 +12,17 @@ use orrery_base::{Cx, Error, Result, SqlState, Timestamp, TreeId, probe};
 use orrery_raft::{Body, Flow, Message, NodeId, Refusal, Role};
 use std::sync::Arc;
 
-/// Who keeps something in memory that follows from the rows.
+/// Hooks for a layer that caches something derived from the rows, such as the catalog.
 pub trait Observer: Send + Sync {
-    /// A commit of another node changes these trees: `install` must be called once, and makes it visible.
+    /// Called when a commit of another node changes these trees. The observer must call `install` exactly
+    /// once, which makes the commit visible.
     fn install(&self, trees: &[TreeId], install: &mut dyn FnMut());
 
-    /// Transactions are about to write on this node, after others may have on another.
+    /// Called before transactions start to write on this node, after they may have written on another.
     fn begin_leading(&self);
 }
 
-/// See the module. Cheap to clone.
+/// A handle on a store that is a cluster node. Cheap to clone.
 #[derive(Clone)]
 pub struct Member(pub(super) Arc<Store>);
 
@@ -28,28 +30,28 @@ pub struct Member(pub(super) Arc<Store>);
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClusterStatus {
     pub number: NodeNumber,
-    /// 0 while it waits to be admitted.
+    /// The cluster's id; 0 while the node waits to be admitted.
     pub cluster: u64,
     /// `leader`, `follower`, `candidate`, `learner`, `joining`, `removed` or `halted`.
     pub role: &'static str,
     pub term: u64,
     pub leader: Option<NodeNumber>,
-    /// How often it has come to know a new leader since it was opened.
+    /// The number of new leaders that the node has seen since it was opened.
     pub leader_change_count: u64,
-    /// Indexes in its own log.
+    /// The last index of the node's own log.
     pub last_index: u64,
     pub durable_index: u64,
     pub commit_index: u64,
     pub applied_index: u64,
-    /// The last commit that it has applied.
+    /// The timestamp of the last commit that the node has applied.
     pub published: Timestamp,
-    /// Its disk refuses.
+    /// The node cannot write to its disk at present.
     pub is_stuck: bool,
-    /// It has met damage, and looks for it or mends it.
+    /// The node has found damage and is locating or repairing it.
     pub is_repairing: bool,
-    /// Damaged pages that it has replaced since it was opened.
+    /// The number of damaged pages that the node has replaced since it was opened.
     pub repaired_page_count: u64,
-    /// A change of the members is under way.
+    /// A membership change is in progress.
     pub is_changing: bool,
     pub members: Vec<MemberStatus>,
 }
@@ -60,50 +62,54 @@ pub struct MemberStatus {
     pub number: NodeNumber,
     pub address: String,
     pub is_voter: bool,
-    /// On the leader: up to where its log is known to be the leader's, and how it is fed: `probe`, `replicate` or `snapshot`.
+    /// Known only on the leader: the member's match index, and its replication mode (`probe`, `replicate` or
+    /// `snapshot`).
     pub progress: Option<(u64, &'static str)>,
 }
 
-/// Ticks that a transfer or a removal may take.
+/// The timeout of a leadership transfer or a removal, in ticks.
 const COMMAND_TICKS: u64 = 100;
 
 impl Store {
-    /// `None` unless it was opened as a node.
+    /// Returns `None` unless the store was opened as a cluster node.
     pub fn member(self: &Arc<Self>) -> Option<Member> {
         self.replica.get().map(|_| Member(self.clone()))
     }
 
-    /// The node takes no part any more. Who waits for it hears why.
+    /// Stops the node for good. Every task that waits for it gets `why`.
     pub(crate) fn halt(&self, replica: &Replica, why: Error) {
         replica.with(|state| {
             state.halted.get_or_insert(why);
-            state.abdicate(0);
+            state.step_down(0);
             state.wake_all();
         });
-        self.release_orphans(replica);
+        self.fail_in_doubt(replica);
     }
 }
 
 impl Member {
-    /// The pace that timeouts are made for: a follower campaigns after 10 to 20 ticks.
+    /// The tick interval that all timeouts assume. A follower campaigns after 10 to 20 ticks.
     pub const TICK_MICROS: u64 = 50_000;
 
-    /// The tasks that do a node's work, with their names: each is to be polled beside the others. They end when the node halts, with the
-    /// reason: 57P03 when the store was closed; XX001 when its files cannot be trusted any more; 58030.
+    /// Returns the node's background tasks with their names. The driver polls them concurrently. They end
+    /// when the node halts, and return the reason: 57P03 if the store was closed, XX001 if its files cannot
+    /// be trusted, or 58030.
     pub fn background_tasks(&self) -> Vec<(&'static str, Task<Error>)> {
         let background_task = |name| {
             let member = self.clone();
             (name, Task::new(self.0.hooks.clone(), move |cx| async move { member.work(&cx, name).await }))
         };
-        ["write", "apply", "load", "ship", "receive", "mend", "lend"].map(background_task).into()
+        ["write", "apply", "load", "snapshot", "receive", "repair", "serve repairs"]
+            .map(background_task)
+            .into()
     }
 
-    /// There is one, from before the chores begin.
+    /// Sets the node's only observer. Call this before the background tasks start.
     pub fn set_observer(&self, observer: Arc<dyn Observer>) {
         assert!(self.replica().observer.set(observer).is_ok(), "a node has one observer");
     }
 
-    /// Time passes.
+    /// Advances the node's clock by one tick.
     pub fn tick(&self) {
         let replica = self.replica();
         if let Some(error) =
@@ -121,36 +127,39 @@ impl Member {
             {
                 state.node.campaign();
             }
-            state.look_after_members(&replica.options);
+            state.reconcile_members(&replica.options);
             state.ask_again_if_due();
             state.propose_aborts();
-            state.hand_over_if_stuck();
+            state.transfer_if_stuck();
             state.wake_all();
         });
     }
 
-    /// A message has come. One for another cluster, or for an earlier life of this node, is dropped.
+    /// Handles a message from a peer. A message for another cluster, or for an earlier id of this node, is
+    /// dropped.
     pub fn deliver(&self, envelope: Envelope) {
-        let Envelope { cluster, from, to, term, note } = envelope;
+        let Envelope { cluster, from, to, term, message } = envelope;
         let mut close_time = None;
         let stepped = self.change(|state| {
             if state.cluster == 0 && to == state.node.id() {
                 state.cluster = cluster;
             }
-            match note {
-                Note::Join { address } if cluster == 0 || cluster == state.cluster => {
+            match message {
+                PeerMessage::Join { address } if cluster == 0 || cluster == state.cluster => {
                     state.admit(from, address)
                 }
                 _ if (cluster, to) != (state.cluster, state.node.id()) => {}
-                Note::Raft { body } => return state.step(Message { from, to, term, body }),
-                Note::CloseTime { at } => close_time = Some(Timestamp(at)),
-                Note::Piece { shipment, number, piece } => {
-                    state.record_piece(from, term, shipment, number, piece)
+                PeerMessage::Raft { body } => return state.step(Message { from, to, term, body }),
+                PeerMessage::CloseTime { at } => close_time = Some(Timestamp(at)),
+                PeerMessage::SnapshotChunk { transfer, number, chunk } => {
+                    state.record_chunk(from, term, transfer, number, chunk)
                 }
-                Note::PiecesTaken { shipment, count } => state.record_pieces_taken(shipment, count),
-                Note::Borrow { request } => state.record_request(from, request),
-                Note::Lend { loan, number, lent } => state.record_lent(loan, number, lent),
-                Note::Join { .. } => {}
+                PeerMessage::SnapshotAck { transfer, count } => state.record_snapshot_ack(transfer, count),
+                PeerMessage::RepairRequest { request } => state.record_request(from, request),
+                PeerMessage::RepairResponse { fetch, number, response } => {
+                    state.record_response(fetch, number, response)
+                }
+                PeerMessage::Join { .. } => {}
             }
             Ok(())
         });
@@ -164,22 +173,23 @@ impl Member {
         }
     }
 
-    /// Waits for messages to send. Errors: why the node has halted.
+    /// Waits for messages to send. Errors: the reason why the node has halted.
     pub async fn outgoing(&self) -> Result<Vec<Envelope>> {
         self.replica()
             .until(Topic::Send, |it| Some(std::mem::take(&mut it.outgoing)).filter(|it| !it.is_empty()))
             .await
     }
 
-    /// Messages to a node were lost.
+    /// Reports that messages to a node were lost.
     pub fn report_unreachable(&self, number: NodeNumber) {
         self.change(|state| {
             state.removal_of(number).iter().for_each(|it| state.node.report_unreachable(it.1))
         });
     }
 
-    /// Waits until this node has applied all that its cluster had committed when this was called: a transaction that begins afterwards
-    /// sees it. Errors: 57P03 when that takes 100 ticks; 57014.
+    /// Waits until this node has applied everything that the cluster had committed at the time of the call,
+    /// so a transaction that begins afterwards reads linearizably (§6.4). Errors: 57P03 after 100 ticks;
+    /// 57014.
     pub async fn catch_up(&self, cx: &Cx) -> Result<()> {
         self.replica().catch_up(cx).await
     }
@@ -189,12 +199,13 @@ impl Member {
         self.replica().is_leading()
     }
 
-    /// Waits until [`Member::is_leading`] is not `now`. Errors: why the node has halted.
+    /// Waits until [`Member::is_leading`] differs from `now`. Errors: the reason why the node has halted.
     pub async fn leadership_changed(&self, now: bool) -> Result<()> {
-        self.replica().until(Topic::Clients, |state| (state.reign.is_some() != now).then_some(())).await
+        self.replica().until(Topic::Clients, |state| (state.leader_term.is_some() != now).then_some(())).await
     }
 
-    /// Has a voter lead; without a number, another than this one. Errors: 55000, 57P03 when it does not come about.
+    /// Transfers leadership to a voter (§3.10); without a number, to any other voter. Errors: 55000, 57P03 on
+    /// a timeout.
     pub async fn transfer(&self, to: Option<NodeNumber>) -> Result<()> {
         let (replica, own) = (self.replica(), self.replica().options.number);
         let attempt = |state: &mut State| {
@@ -204,17 +215,18 @@ impl Member {
             }
             let voter =
                 |number| state.node.membership().voters.iter().copied().find(|id| number_of(*id) == number);
-            let successor = to.map_or_else(|| state.best_successor(), voter);
+            let transferee = to.map_or_else(|| state.best_transferee(), voter);
             let named = to.map_or("there is no other voter".to_owned(), |it| {
                 format!("node {it} is no voter of the cluster")
             });
-            let _ = state.node.transfer_leadership(successor.ok_or_else(|| unfit(named))?);
+            let _ = state.node.transfer_leadership(transferee.ok_or_else(|| invalid_state(named))?);
             Ok(false)
         };
-        replica.insist("the leadership could not be handed over", attempt).await
+        replica.retry_each_tick("the leadership could not be handed over", attempt).await
     }
 
-    /// Takes a node out of the cluster. Errors: 55000 on a node that does not lead, for the last voter and for who is no member; 57P03.
+    /// Removes a node from the cluster. Errors: 55000 if this node does not lead, or if the node is the last
+    /// voter or not a member; 57P03.
     pub async fn remove(&self, number: NodeNumber) -> Result<()> {
         let mut is_first_look = true;
         let attempt = |state: &mut State| {
@@ -222,12 +234,14 @@ impl Member {
             let is_last = state.node.membership().voters.iter().all(|id| number_of(*id) == number);
             match () {
                 () if is_first && removal.is_empty() => {
-                    Err(unfit(format!("node {number} is no member of the cluster")))
+                    Err(invalid_state(format!("node {number} is no member of the cluster")))
                 }
-                () if is_first && state.reign.is_none() => {
-                    Err(unfit("only the leader removes nodes".to_owned()))
+                () if is_first && state.leader_term.is_none() => {
+                    Err(invalid_state("only the leader removes nodes".to_owned()))
                 }
-                () if is_last => Err(unfit(format!("node {number} is the last voter of the cluster"))),
+                () if is_last => {
+                    Err(invalid_state(format!("node {number} is the last voter of the cluster")))
+                }
                 () if removal.is_empty() => Ok(true),
                 () => {
                     state.propose_change(removal, &Default::default());
@@ -236,7 +250,7 @@ impl Member {
             }
         };
         self.replica()
-            .insist(
+            .retry_each_tick(
                 "the node could not be removed: the others are no quorum, or the leader has changed",
                 attempt,
             )
@@ -266,7 +280,7 @@ impl Member {
             role: state.role(),
             term: state.term(),
             leader: node.leader().map(number_of),
-            leader_change_count: state.leaders.1,
+            leader_change_count: state.leader_change_count,
             last_index: node.last_entry().index,
             durable_index: node.durable_index(),
             commit_index: node.hard_state().commit,
@@ -280,20 +294,26 @@ impl Member {
         }
     }
 
-    /// The terms of the last entries of its log, as far as that reaches back.
+    /// Returns the terms of the last `count` entries, except those that were compacted.
     pub fn last_terms(&self, count: u64) -> Vec<u64> {
         let node = &lock(&self.replica().state).node;
         node.entries_after(node.last_entry().index.saturating_sub(count)).map(|it| it.id.term).collect()
+    }
+
+    /// Checks the invariants of the Raft node, the replica and the store below them: see [`Store::verify`].
+    pub fn verify(&self) {
+        self.0.verify();
     }
 
     pub(super) fn replica(&self) -> &Replica {
         self.0.replica.get().expect("a member has one")
     }
 
-    /// `None` when the node has halted.
+    /// Changes the state, and then answers proposals whose outcome has become unknown. Returns `None` if the
+    /// node has halted.
     fn change<T>(&self, change: impl FnOnce(&mut State) -> T) -> Option<T> {
         let answer = self.replica().with(|state| state.halted.is_none().then(|| change(state)));
-        self.0.release_orphans(self.replica());
+        self.0.fail_in_doubt(self.replica());
         answer
     }
 
@@ -303,19 +323,22 @@ impl Member {
             "write" => store.write_entries(cx, replica).await,
             "apply" => store.apply_entries(cx, replica).await,
             "load" => store.send_from_log(cx, replica).await,
-            "ship" => store.ship_snapshots(cx, replica).await,
-            "mend" => store.repair_pages(cx, replica).await,
-            "lend" => store.lend_rows(cx, replica).await,
+            "snapshot" => store.send_snapshots(cx, replica).await,
+            "repair" => store.repair_pages(cx, replica).await,
+            "serve repairs" => store.serve_repairs(cx, replica).await,
             _ => store.receive_snapshots(cx, replica).await,
         };
-        store.halt(replica, ended.err().unwrap_or_else(|| Error::internal("a chore of the node has ended")));
+        store.halt(
+            replica,
+            ended.err().unwrap_or_else(|| Error::internal("a background task of the node has ended")),
+        );
         lock(&replica.state).halted.clone().expect("it has just halted")
     }
 }
 
 impl Replica {
-    /// Tries once a tick, until `attempt` says that it is done.
-    async fn insist(
+    /// Calls `attempt` once in each tick until it returns `true`, and fails with `otherwise` on a timeout.
+    async fn retry_each_tick(
         &self,
         otherwise: &str,
         mut attempt: impl FnMut(&mut State) -> Result<bool>,
@@ -332,7 +355,8 @@ impl Replica {
 
 impl State {
     fn step(&mut self, message: Message<orrery_base::codec::Bytes>) -> Result<(), Refusal> {
-        // Snapshots come as pieces, and only the leader's own transactions propose.
+        // Snapshots arrive in chunks and only the leader's own transactions propose, so no peer sends these
+        // two.
         let mut is_sound = !matches!(message.body, Body::Snapshot { .. } | Body::Propose { .. });
         let message = message.map(|bytes| {
             let record = Record::received(bytes);

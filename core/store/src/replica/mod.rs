@@ -1,27 +1,31 @@
-//! A store as a node of a cluster (*preview*): its log is the log of a Raft group.
+//! Replication: a store as a node of a cluster (*preview*), whose write-ahead log is the log of a Raft group.
 //!
-//! The leader runs transactions as a single node does, and [`propose`]s their frames. [`write`] puts the group's entries and votes into
-//! the local log; [`apply`] installs what is committed. A node that lags beyond the log gets a snapshot ([`ship`], [`receive`]). The
-//! leader admits and promotes members ([`steward`]). [`reads`] wait until they are up to date; [`archive`] keeps what is applied; [`repair`]
-//! replaces damaged pages. A driver holds a [`Member`].
+//! The leader runs transactions as a single node does, and proposes their log frames ([`propose`]). [`write`]
+//! stores the group's entries and votes in the local log, and [`apply`] installs the committed entries. A
+//! follower that needs compacted entries gets a snapshot ([`send`], [`receive`]). The leader admits and
+//! promotes members ([`membership`]). [`reads`] makes reads linearizable, [`archive`] feeds point-in-time
+//! recovery, and [`repair`] repairs damaged pages. A driver holds a [`Member`]. Section numbers (§) refer to
+//! Ongaro's Raft dissertation.
 //!
-//! - G1: a frame in the log is no commit. Nothing is installed, so nothing is checkpointed, that the group has not committed and this node
-//!   does not have durably.
-//! - G2: an entry replaces the one at its index and all behind it. Each batch ends with the hard state that goes with it, so every whole
-//!   prefix of the log is a state that the node was in.
-//! - G3: superblocks and snapshots name the entry before the first chunk of any commit that is still to come. Their trees may hold
-//!   commits behind that entry: those are known by their timestamps, and skipped.
-//! - G4: a transaction may write if it began while this node led and had applied all entries of earlier terms, and may commit as long
-//!   as that lasts. So its locks were the only ones.
+//! - REPL1: a frame in the log is not yet a commit. An entry is installed, and so checkpointed, only after
+//!   the group has committed it and this node has it on disk.
+//! - REPL2: an entry overwrites the entry at its index and all after it. Each batch ends with the matching
+//!   hard state, so every prefix of whole batches is a state that the node was in.
+//! - REPL3: superblocks and snapshots point to the entry before the first chunk of any transaction that is
+//!   still open. Their trees may contain commits after that entry, which replay recognizes by their
+//!   timestamps and skips.
+//! - REPL4: a transaction may write only if it began while this node led and had applied all entries of
+//!   earlier terms, and it may commit only during that term. So no other node held conflicting locks.
 //!
 //! Lock order: the store's `install`, its `sequencer`, then [`Replica::state`].
 
 mod apply;
 mod archive;
+mod fetch;
 mod group;
-mod loan;
 mod member;
-mod note;
+mod membership;
+mod message;
 mod open;
 mod propose;
 mod reads;
@@ -29,21 +33,21 @@ mod receive;
 mod record;
 mod repair;
 mod rows;
-mod ship;
-mod steward;
+mod send;
+mod verify;
 mod write;
 
 pub use archive::{ArchiveMark, Base, Block, ForArchive, Restorer};
-pub(crate) use group::kept_for_a_part;
+pub(crate) use group::group_state_for_part;
 pub use group::{ADDRESS_BYTES_MAX, MEMBER_COUNT_MAX, NodeNumber};
 pub use member::{ClusterStatus, Member, MemberStatus, Observer};
-pub use note::Envelope;
-pub(crate) use open::FoundLog;
+pub use message::Envelope;
+pub(crate) use open::RecoveredLog;
 pub use open::{Cluster, NodeOptions};
-pub(crate) use propose::{Proposer, deposed};
+pub(crate) use propose::{Proposer, not_leader};
 
 use crate::commit::queue::Item;
-use note::Note;
+use message::PeerMessage;
 use orrery_base::task::lock;
 use orrery_base::{Error, Result, Timestamp, TxnId};
 use orrery_raft::{Body, Entry, EntryId, Message, Node, NodeId, Role, Term};
@@ -53,18 +57,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Poll, Waker};
 
-/// Ticks after which work that failed is tried again.
+/// Ticks before failed work is retried.
 const RETRY_TICKS: u64 = 4;
-/// Messages that wait for the driver; more are lost.
+/// The maximum number of messages that wait for the driver. Further ones are dropped.
 const OUTGOING_COUNT_MAX: usize = 1 << 16;
 
-/// See the module.
+/// The replication state of a store that is a cluster node.
 pub(crate) struct Replica {
     options: NodeOptions,
     state: Mutex<State>,
-    /// The first transaction that may write (G4); `u64::MAX` while none may.
+    /// The id of the first transaction that may write (REPL4); `u64::MAX` while none may.
     first_writer: AtomicU64,
-    /// The batch at which the log ended when the last checkpoint began.
+    /// The batch number at the end of the log when the last checkpoint began.
     checkpointed_batch: AtomicU64,
     observer: OnceLock<Arc<dyn Observer>>,
 }
@@ -73,47 +77,56 @@ struct State {
     node: Node<Record>,
     cluster: u64,
     ticks: u64,
-    /// Why this node does nothing any more.
+    /// The reason why the node has stopped for good.
     halted: Option<Error>,
-    /// The term in which transactions may write here (G4).
-    reign: Option<Term>,
-    /// The last time that was closed in this reign.
+    /// The term in which this node leads and transactions may write (REPL4).
+    leader_term: Option<Term>,
+    /// The last timestamp that this leader has closed: no later commit gets an earlier one.
     closed: Timestamp,
-    /// The tick at which it last handed the leadership over for its full disk.
-    gave_way: Option<u64>,
-    /// It has been a voter: if it is none now, it was removed.
+    /// The tick at which the node last transferred leadership because its disk was full.
+    full_disk_transfer_at: Option<u64>,
+    /// The node has been a voter. If it is not one now, it was removed.
     has_voted: bool,
-    /// What was proposed here and is waited for, in order.
-    proposed: VecDeque<(EntryId, Item)>,
-    /// Of those, the ones that nobody can say anything of any more.
-    orphans: Vec<Item>,
+    /// This node's proposals that a client waits for, in log order.
+    proposed: VecDeque<Proposal>,
+    /// Proposals whose outcome is unknown because leadership was lost. Their clients get an error once the
+    /// lock is released.
+    in_doubt: Vec<Item>,
     outgoing: Vec<Envelope>,
     log: write::Log,
-    /// Committed, to be applied.
+    /// Committed entries that wait for the apply task.
     committed: VecDeque<Vec<Entry<Record>>>,
     machine: apply::Machine,
     chunking: propose::Chunking,
-    reads: reads::Questions,
-    shipping: ship::Shipping,
+    reads: reads::ReadRequests,
+    sending: send::Sending,
     receiving: receive::Receiving,
-    repairing: repair::Repairing,
-    loans: loan::Loans,
-    steward: steward::Steward,
-    /// The leader as last known, and how often another came.
-    leaders: (Option<(NodeId, Term)>, u64),
+    repairing: repair::RepairState,
+    fetches: fetch::Fetches,
+    controller: membership::MembershipController,
+    /// The last known leader, with its term.
+    last_leader: Option<(NodeId, Term)>,
+    leader_change_count: u64,
     wakers: [Vec<Waker>; Topic::Clients as usize + 1],
 }
 
-/// Who waits for the state to change. All are woken with each tick, too.
+/// A commit, or chunks of one, that this node has proposed.
+struct Proposal {
+    /// The last entry that the item was appended as.
+    id: EntryId,
+    item: Item,
+}
+
+/// A group of tasks that wait for the state to change. Every tick also wakes all of them.
 #[derive(Clone, Copy)]
 enum Topic {
     Write,
     Apply,
     Load,
-    Ship,
+    SendSnapshot,
     Receive,
     Repair,
-    Lend,
+    ServeRepair,
     Send,
     Clients,
 }
@@ -124,23 +137,23 @@ impl Replica {
         self.first_writer.load(Ordering::SeqCst) != u64::MAX
     }
 
-    /// G4.
+    /// Whether this transaction may write (REPL4).
     pub fn lets_write(&self, txn: TxnId) -> bool {
         txn.0 >= self.first_writer.load(Ordering::SeqCst)
     }
 
-    /// Changes the state, and hands out the work that follows.
+    /// Changes the state under its lock, and then hands the Raft node's new work to the background tasks.
     fn with<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
         let mut state = lock(&self.state);
         let answer = change(&mut state);
         state.hand_out_work();
-        if state.reign.is_none() {
+        if state.leader_term.is_none() {
             self.first_writer.store(u64::MAX, Ordering::SeqCst);
         }
         answer
     }
 
-    /// Waits until `take` gives something. Errors: why the node has halted.
+    /// Waits until `take` returns a value. Errors: the reason why the node has halted.
     async fn until<T>(&self, topic: Topic, mut take: impl FnMut(&mut State) -> Option<T>) -> Result<T> {
         std::future::poll_fn(|context| {
             self.with(|state| {
@@ -157,7 +170,7 @@ impl Replica {
         .await
     }
 
-    /// Waits before something is tried again.
+    /// Waits before a retry.
     async fn pause(&self, topic: Topic) -> Result<()> {
         let end = lock(&self.state).ticks + RETRY_TICKS;
         self.until(topic, |state| (state.ticks >= end).then_some(())).await
@@ -173,9 +186,9 @@ impl State {
         self.wakers.iter_mut().flat_map(|it| it.drain(..)).for_each(Waker::wake);
     }
 
-    fn send(&mut self, to: NodeId, term: Term, note: Note) {
+    fn send(&mut self, to: NodeId, term: Term, message: PeerMessage) {
         if self.outgoing.len() < OUTGOING_COUNT_MAX {
-            self.outgoing.push(Envelope { cluster: self.cluster, from: self.node.id(), to, term, note });
+            self.outgoing.push(Envelope { cluster: self.cluster, from: self.node.id(), to, term, message });
         }
         self.wake(Topic::Send);
     }
@@ -198,34 +211,37 @@ impl State {
             }
         }
         let leader = self.node.leader().map(|id| (id, self.term()));
-        if leader.is_some() && leader != self.leaders.0 {
-            self.leaders = (leader, self.leaders.1 + 1);
+        if leader.is_some() && leader != self.last_leader {
+            self.last_leader = leader;
+            self.leader_change_count += 1;
             self.ask_again();
         }
-        if self.reign.is_some_and(|term| term != self.term() || self.node.role() != Role::Leader) {
-            self.abdicate(self.node.hard_state().commit);
+        if self.leader_term.is_some_and(|term| term != self.term() || self.node.role() != Role::Leader) {
+            self.step_down(self.node.hard_state().commit);
         }
     }
 
     fn dispatch(&mut self, message: Message<Record>) {
+        assert_eq!(message.from, self.node.id(), "a node sends only its own messages");
         match &message.body {
-            Body::Snapshot { .. } => self.queue_shipment(message.to),
+            Body::Snapshot { .. } => self.queue_snapshot(message.to),
             Body::Append { entries, .. } if self.must_wait_for_log(message.to, entries) => {
                 self.queue_load(message)
             }
             _ => {
                 let Message { to, term, body, .. } = message.map(|it| it.bytes().expect("it is in memory"));
-                self.send(to, term, Note::Raft { body });
+                self.send(to, term, PeerMessage::Raft { body });
             }
         }
     }
 
-    /// The reign ends. What was proposed behind `last` may be committed by another leader, or never.
-    fn abdicate(&mut self, last: u64) {
-        (self.reign, self.closed) = (None, Timestamp::ZERO);
+    /// Stops accepting writes. Proposals after index `last` get an unknown outcome: another leader may still
+    /// commit them.
+    fn step_down(&mut self, last: u64) {
+        (self.leader_term, self.closed) = (None, Timestamp::ZERO);
         self.chunking = propose::Chunking::default();
-        while let Some((_, item)) = self.proposed.pop_back_if(|it| it.0.index > last) {
-            self.orphans.push(item);
+        while let Some(proposal) = self.proposed.pop_back_if(|it| it.id.index > last) {
+            self.in_doubt.push(proposal.item);
         }
         self.wake(Topic::Apply);
         self.wake(Topic::Clients);

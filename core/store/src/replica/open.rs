@@ -1,7 +1,8 @@
-//! How a file becomes a node, is opened as one, and becomes a plain file again.
+//! Turns a database file into a cluster node, recovers a node's Raft state from its log, and turns a node
+//! back into a plain file.
 
-use super::group::{ADDRESS_BYTES_MAX, Applied, Kept, NodeNumber, new_id, number_of};
-use super::record::{Place, Record};
+use super::group::{ADDRESS_BYTES_MAX, Applied, GroupState, NodeNumber, new_id, number_of};
+use super::record::{LogOffset, Record};
 use super::{Replica, State, apply, reads, write};
 use crate::full_disk::Growth;
 use crate::log::format::{BATCH_HEADER_BYTES, FRAME_HEADER_BYTES, Frame, FrameKind, frames};
@@ -18,15 +19,16 @@ use orrery_raft::{Change, Config, Entry, EntryId, HardState, Membership, Node, R
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
-/// What a store is to a cluster (*preview*).
+/// A store's role in a cluster (*preview*).
 #[derive(Clone, Debug, Default)]
 pub enum Cluster {
-    /// Nothing. A node's file is opened for reading only, with all that its log has: that may be more than was committed, and less.
+    /// Not a node. A node's file is opened read-only with every entry of its log applied, which may be more
+    /// or less than the cluster committed.
     #[default]
     None,
-    /// A node's file becomes a plain one, with all that its log has.
+    /// Converts a node's file into a plain one, with every entry of its log applied.
     Leave,
-    /// A node. A new file asks to be admitted.
+    /// A node. If the file is new, the node asks to be admitted.
     Node(NodeOptions),
 }
 
@@ -34,32 +36,33 @@ pub enum Cluster {
 #[derive(Clone, Debug, Default)]
 pub struct NodeOptions {
     pub number: NodeNumber,
-    /// Where the others find it, in the driver's words.
+    /// The node's network address. Only the driver interprets it.
     pub address: String,
-    /// Whom it asks to be admitted.
+    /// The nodes that it asks for admission.
     pub peers: Vec<NodeNumber>,
-    /// A file that is no node yet becomes the first of a new cluster, with what it holds.
+    /// A file that is not a node yet founds a new cluster, with the data that it has.
     pub is_first: bool,
-    /// Its log is kept for an archive from the start: see [`super::Member::applied_after`].
+    /// The node retains its log for an archive from the start: see [`super::Member::applied_after`].
     pub is_archived: bool,
 }
 
-/// The group's log as recovery reads it.
-pub(crate) struct FoundLog {
-    kept: Kept,
+/// The Raft log and hard state, as recovery collects them from the local log.
+pub(crate) struct RecoveredLog {
+    kept: GroupState,
     entries: Vec<Entry<Record>>,
     log: write::Log,
     cache_bytes_max: u64,
 }
 
-impl FoundLog {
-    /// `None` for a plain file. Errors: 55000 for another node's, XX001.
-    pub fn behind(state: &StoreState, options: &mut StoreOptions) -> Result<Option<FoundLog>> {
-        let Some(kept) = state.group.as_deref().map(Kept::read).transpose()? else { return Ok(None) };
+impl RecoveredLog {
+    /// Starts from a superblock's state. Returns `None` for a plain file. Errors: 55000 for another node's
+    /// file, XX001.
+    pub fn from_superblock(state: &StoreState, options: &mut StoreOptions) -> Result<Option<RecoveredLog>> {
+        let Some(kept) = state.group.as_deref().map(GroupState::read).transpose()? else { return Ok(None) };
         match &options.cluster {
             Cluster::None => options.read_only = true,
             Cluster::Node(node) if node.number != number_of(kept.id) => {
-                return Err(unfit(format!(
+                return Err(invalid_state(format!(
                     "the file is that of node {}, not of node {}",
                     number_of(kept.id),
                     node.number
@@ -67,11 +70,11 @@ impl FoundLog {
             }
             Cluster::Node(_) | Cluster::Leave => {}
         }
-        Ok(Some(FoundLog::new(kept, options)))
+        Ok(Some(RecoveredLog::new(kept, options)))
     }
 
-    fn new(kept: Kept, options: &StoreOptions) -> FoundLog {
-        FoundLog {
+    pub(super) fn new(kept: GroupState, options: &StoreOptions) -> RecoveredLog {
+        RecoveredLog {
             kept,
             entries: Vec::new(),
             log: write::Log::default(),
@@ -92,7 +95,7 @@ impl FoundLog {
         let mut end = header.offset + BATCH_HEADER_BYTES as u64;
         for frame in frames(&batch.bytes) {
             let frame = frame?;
-            let place = Place { file: batch.file, offset: end + FRAME_HEADER_BYTES as u64 };
+            let place = LogOffset { file: batch.file, offset: end + FRAME_HEADER_BYTES as u64 };
             end = place.offset + frame.payload.len() as u64;
             let added = match frame.kind {
                 FrameKind::HardState => {
@@ -108,7 +111,7 @@ impl FoundLog {
         Ok(())
     }
 
-    /// The superblock's may be the later one.
+    /// Keeps the later of the two hard states, because the superblock's may be newer than the log's.
     fn add_hard_state(&mut self, found: HardState) {
         let known = self.kept.hard_state;
         let later = if (found.term, found.vote.is_some()) > (known.term, known.vote.is_some()) {
@@ -119,14 +122,15 @@ impl FoundLog {
         self.kept.hard_state = HardState { commit: known.commit.max(found.commit), ..later };
     }
 
-    /// G2.
-    fn add_entry(&mut self, frame: &Frame<'_>, start: LogPosition, place: Place) -> Option<()> {
+    /// Adds an entry, which overwrites the one at its index and all after it (REPL2). Returns `None` if it is
+    /// malformed.
+    fn add_entry(&mut self, frame: &Frame<'_>, start: LogPosition, place: LogOffset) -> Option<()> {
         let before = frame.index.checked_sub(self.kept.applied.index() + 1);
         if before.is_some_and(|it| it > self.entries.len() as u64) || frame.index == 0 {
             return None;
         }
         self.entries.truncate(before.unwrap_or(0) as usize);
-        self.log.places.note(frame.index, start);
+        self.log.places.record(frame.index, start);
         let mut payload = frame.payload;
         let change =
             if frame.kind == FrameKind::Membership { Some(Change::take(&mut payload)?) } else { None };
@@ -144,8 +148,9 @@ impl FoundLog {
 }
 
 impl Store {
-    /// Recovery has read a node's log. Errors: XX001, the disk's.
-    pub(crate) async fn resume_group(self: &Arc<Self>, cx: &Cx, mut found: FoundLog) -> Result<()> {
+    /// Restarts the node after recovery has read its log. Errors: XX001, disk errors.
+    pub(crate) async fn resume_group(self: &Arc<Self>, cx: &Cx, mut found: RecoveredLog) -> Result<()> {
+        assert!(self.replica.get().is_none(), "a store is recovered once");
         let last = found.kept.applied.index() + found.entries.len() as u64;
         if found.kept.hard_state.commit > last {
             return Err(Error::corrupt(format!(
@@ -153,7 +158,8 @@ impl Store {
             )));
         }
         let Cluster::Node(options) = &self.options.cluster else {
-            // What it has acknowledged may be known to be committed only on other nodes.
+            // Apply the whole log: entries that this node acknowledged may be committed without its
+            // knowledge.
             found.kept.hard_state.commit = last;
             self.apply_recovered(cx, &self.new_replica(NodeOptions::default(), found)).await?;
             return if self.options.read_only {
@@ -168,11 +174,12 @@ impl Store {
         let replica = self.new_replica(options.clone(), found);
         let replica = self.replica.get_or_init(|| replica);
         self.apply_recovered(cx, replica).await?;
-        // A snapshot, or the joining itself, may have reached one generation only.
+        // A snapshot, or the conversion into a node, may have reached only one of the two superblocks.
         self.write_both_generations(cx, false).await
     }
 
-    /// Makes a node of a plain store that was opened to be one. Errors: 55000 for one with rows that is not to be the first, the disk's.
+    /// Converts a plain store into a node if its options ask for that. Errors: 55000 if it has rows and is
+    /// not the first node; disk errors.
     pub(crate) async fn enter_group(self: &Arc<Self>, cx: &Cx) -> Result<()> {
         let Cluster::Node(options) = &self.options.cluster else { return Ok(()) };
         if options.number == 0
@@ -189,29 +196,34 @@ impl Store {
             return Ok(());
         }
         if !options.is_first && self.views.published() > Timestamp::ZERO {
-            return Err(unfit("the database has data of its own, and is no node of a cluster".to_owned())
+            return Err(invalid_state("the database has data of its own, and is no node of a cluster".to_owned())
                 .with_hint("Make it the first node of a cluster, or put it away: a node that joins begins without a file."));
         }
         probe!(self.hooks, "replica: a file becomes a node");
         let mut rng = Rng::fork(self.options.seed, "node");
-        let mut kept = Kept { id: new_id(options.number, rng.next_u64()), ..Kept::default() };
+        let mut kept = GroupState { id: new_id(options.number, rng.next_u64()), ..GroupState::default() };
         if options.is_first {
-            // As if a log had led here: so every other node begins with a snapshot.
+            // Start as if entry 1 had been compacted, so that every other node begins with a snapshot of the
+            // existing rows.
             let snapshot =
                 Snapshot { last: EntryId { term: 1, index: 1 }, membership: Membership::of([kept.id]) };
             kept.applied = Applied { snapshot, addresses: [(kept.id, options.address.clone())].into() };
             (kept.cluster, kept.hard_state) =
                 (rng.next_u64() | 1, HardState { term: 1, vote: None, commit: 1 });
         }
-        // A node's superblock never says that there is no log.
+        // A node's superblock must never claim that there is no log.
         self.grow_log(cx, Growth::of(0)).await?;
-        self.replica.get_or_init(|| self.new_replica(options.clone(), FoundLog::new(kept, &self.options)));
+        self.replica
+            .get_or_init(|| self.new_replica(options.clone(), RecoveredLog::new(kept, &self.options)));
         self.checkpoint_both(cx, CheckpointReason::Requested).await
     }
 
-    fn new_replica(&self, options: NodeOptions, found: FoundLog) -> Replica {
-        let FoundLog {
-            kept: Kept { cluster, id, hard_state, applied, history_from }, entries, mut log, ..
+    pub(super) fn new_replica(&self, options: NodeOptions, found: RecoveredLog) -> Replica {
+        let RecoveredLog {
+            kept: GroupState { cluster, id, hard_state, applied, history_from },
+            entries,
+            mut log,
+            ..
         } = found;
         self.history_from.store(history_from, Ordering::Relaxed);
         (log.places.end, log.hard_state) = (lock(&self.sequencer).installed, hard_state);
@@ -219,7 +231,7 @@ impl Store {
         let recovered = Recovered { hard_state, snapshot: applied.snapshot.clone(), entries };
         let node = Node::new(id, Config::default(), recovered, self.hooks.clone(), Rng::new(rng.next_u64()));
         let mut state = State {
-            // One that has applied something and is no learner votes, or was removed.
+            // A node that has applied entries and is not a learner either votes or was removed.
             has_voted: applied.index() > 0 && !node.membership().learners.contains(&id),
             node,
             cluster,
@@ -229,26 +241,27 @@ impl Store {
                 applied,
                 ..Default::default()
             },
-            reads: reads::Questions::new(rng.next_u64()),
+            reads: reads::ReadRequests::new(rng.next_u64()),
             ticks: 0,
             halted: None,
-            reign: None,
-            gave_way: None,
+            leader_term: None,
+            full_disk_transfer_at: None,
             closed: Timestamp::ZERO,
             proposed: Default::default(),
-            orphans: Default::default(),
+            in_doubt: Default::default(),
             outgoing: Default::default(),
             committed: Default::default(),
             chunking: Default::default(),
-            shipping: Default::default(),
+            sending: Default::default(),
             receiving: Default::default(),
             repairing: Default::default(),
-            loans: Default::default(),
-            steward: Default::default(),
-            leaders: Default::default(),
+            fetches: Default::default(),
+            controller: Default::default(),
+            last_leader: None,
+            leader_change_count: 0,
             wakers: Default::default(),
         };
-        (state.shipping.id, state.loans.asked.0) = (rng.next_u64(), rng.next_u64());
+        (state.sending.id, state.fetches.asked.fetch) = (rng.next_u64(), rng.next_u64());
         Replica {
             options,
             state: Mutex::new(state),
@@ -259,7 +272,7 @@ impl Store {
     }
 }
 
-/// 55000
-pub(super) fn unfit(message: String) -> Error {
+/// SQLSTATE 55000.
+pub(super) fn invalid_state(message: String) -> Error {
     Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
 }

@@ -1,7 +1,8 @@
-//! The leader's end of a commit: its frames become entries, and their owner waits until those are applied here.
+//! The leader's side of a commit: its log frames become Raft entries, and the client waits until this node
+//! has applied them.
 
 use super::record::Record;
-use super::{Replica, State};
+use super::{Proposal, Replica, State};
 use crate::commit::queue::{Item, LogState};
 use crate::log::format::{EncodedFrame, FrameKind, frames};
 use crate::store::Store;
@@ -9,30 +10,37 @@ use orrery_base::task::lock;
 use orrery_base::{Error, Result, SqlState, TxnId, probe};
 use std::collections::BTreeSet;
 
-/// Transactions whose chunks are in the log. Each must end there too, or every node would keep its log from the first chunk on.
+/// Tracks the transactions that have chunks in the log. Each must end with a commit or an abort entry, or
+/// every node would retain its log from the first chunk on.
 #[derive(Default)]
 pub(super) struct Chunking {
     open: BTreeSet<TxnId>,
-    /// Given up while nothing could be proposed.
+    /// Transactions that ended while the node could not propose their abort entry.
     aborted: Vec<TxnId>,
 }
 
-/// Under the sequencer's lock and the replica's: a transaction that may propose now.
+/// The right to propose for one transaction. It exists only under the sequencer's lock and the replica's.
 pub(crate) struct Proposer<'a>(&'a mut State);
 
 impl Replica {
-    /// Calls `propose` if a transaction may commit. Errors: 40001 where it may not (G4), why the node has halted, those of `propose`.
+    /// Calls `propose` if the transaction may commit. Errors: 40001 if it may not (REPL4), the reason why the
+    /// node has halted, and those of `propose`.
     pub fn propose<T>(&self, txn: TxnId, propose: impl FnOnce(Proposer<'_>) -> Result<T>) -> Result<T> {
         self.with(|state| {
             state.halted.clone().map_or(Ok(()), Err)?;
             if !self.lets_write(txn) || !state.node.takes_proposals() {
-                return Err(deposed());
+                return Err(not_leader());
             }
+            assert_eq!(
+                state.leader_term,
+                Some(state.term()),
+                "transactions write only in the term of their leader (REPL4)"
+            );
             propose(Proposer(state))
         })
     }
 
-    /// A transaction has ended, with a commit or without.
+    /// Reports that a transaction has ended. If it left chunks without a commit, an abort entry is proposed.
     pub fn forget_chunks(&self, txn: TxnId) {
         self.with(|state| {
             if state.chunking.open.remove(&txn) {
@@ -44,14 +52,15 @@ impl Replica {
 }
 
 impl Proposer<'_> {
-    /// What the local log must have room for, if it has not: these bytes and all before them. So a full disk fails the statement (I6).
-    pub fn missing_room(&self, log: &LogState, bytes: u64, is_emergency: bool) -> Option<u64> {
+    /// Returns the space that the local log needs for these bytes and all queued ones, if it does not have
+    /// that much. So a full disk fails the statement and not the node (I6).
+    pub fn missing_space(&self, log: &LogState, bytes: u64, is_emergency: bool) -> Option<u64> {
         let bytes = bytes + self.0.log.unplanned_bytes;
         let is_admitted = is_emergency || log.space.admitted() >= bytes;
-        (!is_admitted || !log.space.has_room(bytes, is_emergency)).then_some(bytes)
+        (!is_admitted || !log.space.has_space(bytes, is_emergency)).then_some(bytes)
     }
 
-    /// The point of no return.
+    /// Appends the item to the Raft log. This is the commit's point of no return.
     pub fn push(self, mut item: Item) {
         let state = self.0;
         state.propose_frames(&item.frame);
@@ -60,30 +69,41 @@ impl Proposer<'_> {
             Some(_) => state.chunking.open.remove(&item.txn),
             None => state.chunking.open.insert(item.txn),
         };
-        state.proposed.push_back((state.node.last_entry(), item));
+        let id = state.node.last_entry();
+        assert!(
+            state.proposed.back().is_none_or(|it| it.id.index < id.index),
+            "each proposal adds an entry to the log"
+        );
+        state.proposed.push_back(Proposal { id, item });
     }
 }
 
 impl Store {
-    /// A leader whose disk is full cannot lead well: another may have room.
-    pub(crate) fn give_way_on_full_disk(&self, error: &Error) {
+    /// Transfers leadership after a disk-full error, because another node may have free space.
+    pub(crate) fn transfer_on_full_disk(&self, error: &Error) {
         if let Some(replica) = self.replica.get().filter(|_| error.code() == SqlState::DISK_FULL) {
-            replica.with(State::give_way);
+            replica.with(State::transfer_for_space);
         }
     }
 }
 
 impl State {
-    /// Seldom: where all disks are full, statements that delete must find a leader that stays.
-    fn give_way(&mut self) {
-        const GIVING_WAY_TICKS: u64 = 1200;
-        if self.reign.is_some() && self.gave_way.is_none_or(|at| self.ticks >= at + GIVING_WAY_TICKS) {
-            self.gave_way = Some(self.ticks);
-            let _ = self.best_successor().map(|id| self.node.transfer_leadership(id));
+    /// Rate-limited, because if all disks are full, statements that delete data need a stable leader.
+    fn transfer_for_space(&mut self) {
+        const TRANSFER_INTERVAL_TICKS: u64 = 1200;
+        if self.leader_term.is_some()
+            && self.full_disk_transfer_at.is_none_or(|at| self.ticks >= at + TRANSFER_INTERVAL_TICKS)
+        {
+            self.full_disk_transfer_at = Some(self.ticks);
+            let _ = self.best_transferee().map(|id| self.node.transfer_leadership(id));
         }
     }
 
     pub(super) fn propose_frames(&mut self, encoded: &EncodedFrame) {
+        assert!(
+            self.leader_term.is_some(),
+            "a leader proposes commits only after it has applied all earlier terms"
+        );
         for frame in frames(&encoded.bytes) {
             let frame = frame.expect("it was just encoded");
             self.node.propose(None, Record::new(frame.kind, frame.payload)).expect("it takes proposals");
@@ -101,24 +121,25 @@ impl State {
 }
 
 impl Store {
-    /// Answers those who wait for entries whose fate this node will not learn in time. Under no lock.
-    pub(super) fn release_orphans(&self, replica: &Replica) {
-        let orphans = std::mem::take(&mut lock(&replica.state).orphans);
+    /// Fails the proposals whose outcome is unknown: commits with 08007, chunks with 40001. The caller holds
+    /// no lock.
+    pub(super) fn fail_in_doubt(&self, replica: &Replica) {
+        let in_doubt = std::mem::take(&mut lock(&replica.state).in_doubt);
         let (commits, chunks): (Vec<Item>, Vec<Item>) =
-            orphans.into_iter().partition(|it| it.commit.is_some());
+            in_doubt.into_iter().partition(|it| it.commit.is_some());
         if !commits.is_empty() {
             probe!(self.hooks, "replica: a commit's outcome is unknown");
             let message = "the outcome of the transaction is unknown: this node has ceased to lead while it was being committed";
             self.refuse(commits, &Error::new(SqlState::TRANSACTION_RESOLUTION_UNKNOWN, message));
         }
         if !chunks.is_empty() {
-            self.refuse(chunks, &deposed());
+            self.refuse(chunks, &not_leader());
         }
     }
 }
 
-/// 40001
-pub(crate) fn deposed() -> Error {
+/// SQLSTATE 40001.
+pub(crate) fn not_leader() -> Error {
     Error::new(SqlState::SERIALIZATION_FAILURE, "could not commit, because the cluster's leader has changed")
         .with_hint("Nothing of the transaction was committed. Run it again on the leader.")
 }

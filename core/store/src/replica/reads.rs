@@ -1,7 +1,7 @@
-//! Reads that must not be behind: a wait until this node has applied all that the cluster had committed, and a wait until nothing
-//! more can be committed before a time.
+//! Linearizable reads on any node by read index (§6.4), and closed timestamps for time travel: a wait until
+//! no more commits can get a timestamp at or before a given one.
 
-use super::note::Note;
+use super::message::PeerMessage;
 use super::{Replica, State, Topic};
 use crate::log::format::{CommitHeader, EncodedFrame};
 use crate::store::Store;
@@ -9,30 +9,51 @@ use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, SqlState, Timestamp, TxnId};
 use orrery_raft::{Index, Read};
 
-/// Ticks after which a question is asked again.
+/// Ticks after which a request is sent again.
 const ASK_AGAIN_TICKS: u64 = 3;
-/// Ticks that a reader waits for a leader's answer: several elections.
-const PATIENCE_TICKS: u64 = 100;
+/// How many ticks a reader waits for a leader's answer. That is long enough for several elections.
+const TIMEOUT_TICKS: u64 = 100;
 
-/// Readers share questions: one is under way at a time, and answers all who came before it was asked.
+/// Batches read-index requests. One is in flight at a time, and its answer serves every reader that arrived
+/// before it was sent.
 #[derive(Default)]
-pub(super) struct Questions {
-    /// Drawn at each start, so that no answer to an earlier life is believed.
+pub(super) struct ReadRequests {
+    /// Drawn at random at each start, so that an answer to a request from before a restart is ignored.
     first_id: u64,
     asked_count: u64,
-    /// The tick of the last one, while it has no answer.
+    /// The tick at which the last request was sent, while it is unanswered.
     asked_at: Option<u64>,
-    /// So many must have been asked for the last reader's sake.
+    /// The number of the request that the latest reader needs.
     wanted_count: u64,
-    /// How many were asked up to the latest that has an answer, and that answer.
-    answered: (u64, Index),
+    /// The latest answer.
+    answered: Answer,
     /// The tick of the last answer.
     pub answered_at: Option<u64>,
 }
 
-impl Questions {
-    pub fn new(first_id: u64) -> Questions {
-        Questions { first_id, ..Questions::default() }
+#[derive(Clone, Copy, Default)]
+struct Answer {
+    /// Which request it answers, counted from 1.
+    number: u64,
+    index: Index,
+}
+
+impl ReadRequests {
+    pub fn new(first_id: u64) -> ReadRequests {
+        ReadRequests { first_id, ..ReadRequests::default() }
+    }
+
+    /// Panics unless the counters are in order.
+    pub fn verify(&self) {
+        assert!(self.answered.number <= self.asked_count, "a request was answered before it was sent");
+        assert!(
+            self.wanted_count <= self.asked_count + 1,
+            "a reader waits for a request that will not be sent"
+        );
+        assert!(
+            self.wanted_count <= self.answered.number || self.asked_at.is_some(),
+            "a reader waits and no request is in flight"
+        );
     }
 }
 
@@ -40,18 +61,18 @@ impl State {
     pub(super) fn record_read(&mut self, read: Read) {
         let reads = &mut self.reads;
         let count = read.id.wrapping_sub(reads.first_id);
-        if (reads.answered.0 + 1..=reads.asked_count).contains(&count) {
-            (reads.answered, reads.asked_at, reads.answered_at) =
-                ((count, read.index), None, Some(self.ticks));
+        if (reads.answered.number + 1..=reads.asked_count).contains(&count) {
+            reads.answered = Answer { number: count, index: read.index };
+            (reads.asked_at, reads.answered_at) = (None, Some(self.ticks));
             self.ask_again();
             self.wake(Topic::Clients);
         }
     }
 
-    /// Asks, if somebody waits for an answer.
+    /// Sends a new read-index request if a reader waits for one.
     pub(super) fn ask_again(&mut self) {
         let reads = &mut self.reads;
-        if reads.wanted_count > reads.answered.0 {
+        if reads.wanted_count > reads.answered.number {
             (reads.asked_count, reads.asked_at) = (reads.asked_count + 1, Some(self.ticks));
             let _ = self.node.read_index(reads.first_id.wrapping_add(reads.asked_count));
         }
@@ -65,7 +86,8 @@ impl State {
 }
 
 impl Replica {
-    /// Errors: 57P03 when no leader answers or this node cannot follow it, 57014, why the node has halted.
+    /// Errors: 57P03 if no leader answers or this node cannot catch up, 57014, and the reason why the node
+    /// has halted.
     pub(super) async fn catch_up(&self, cx: &Cx) -> Result<()> {
         let count = self.with(|state| {
             state.reads.wanted_count = state.reads.asked_count + 1;
@@ -76,17 +98,18 @@ impl Replica {
             count
         });
         let mut index = None;
-        self.wait_patiently(cx, |state| {
-            index = index.or(Some(state.reads.answered).filter(|it| it.0 >= count).map(|it| it.1));
-            // A leader's transactions may write once it has applied its own first entry.
-            let is_settled = state.reign.is_some() || state.node.role() != orrery_raft::Role::Leader;
+        self.wait_with_timeout(cx, |state| {
+            index = index.or(Some(state.reads.answered).filter(|it| it.number >= count).map(|it| it.index));
+            // A new leader also waits until it has applied its no-op, because only then may its transactions
+            // write.
+            let is_settled = state.leader_term.is_some() || state.node.role() != orrery_raft::Role::Leader;
             is_settled && index.is_some_and(|index| state.machine.applied.index() >= index)
         })
         .await
     }
 
-    async fn wait_patiently(&self, cx: &Cx, mut is_done: impl FnMut(&mut State) -> bool) -> Result<()> {
-        let end = lock(&self.state).ticks + PATIENCE_TICKS;
+    async fn wait_with_timeout(&self, cx: &Cx, mut is_done: impl FnMut(&mut State) -> bool) -> Result<()> {
+        let end = lock(&self.state).ticks + TIMEOUT_TICKS;
         let look = |state: &mut State| match (is_done(state), cx.check_cancel()) {
             (true, _) => Some(Ok(())),
             (_, Err(error)) => Some(Err(error)),
@@ -97,7 +120,8 @@ impl Replica {
 }
 
 impl Store {
-    /// Waits until a commit at or behind `at` is applied: timestamps grow along the log, whoever leads. Errors: as [`Replica::catch_up`].
+    /// Waits until a commit at or after `at` is applied. That closes `at`, because timestamps increase along
+    /// the log under every leader. Errors: as [`Replica::catch_up`].
     pub(crate) async fn close_time_in_group(&self, cx: &Cx, replica: &Replica, at: Timestamp) -> Result<()> {
         while self.views.published() < at {
             self.commit_nothing_at(replica, at);
@@ -108,22 +132,22 @@ impl Store {
                     leader.filter(|_| asked_at.is_none_or(|at| state.ticks >= at + ASK_AGAIN_TICKS))
                 {
                     asked_at = Some(state.ticks);
-                    state.send(leader, 0, Note::CloseTime { at: at.0 });
+                    state.send(leader, 0, PeerMessage::CloseTime { at: at.0 });
                 }
-                // It has come to lead meanwhile.
+                // If this node has become the leader in the meantime, it must propose the commit itself.
                 self.views.published() >= at
-                    || state.reign.is_some() && state.node.takes_proposals() && state.closed < at
+                    || state.leader_term.is_some() && state.node.takes_proposals() && state.closed < at
             };
-            replica.wait_patiently(cx, is_done).await?;
+            replica.wait_with_timeout(cx, is_done).await?;
         }
         Ok(())
     }
 
-    /// On a leader, proposes a commit without operations, unless one at or behind `at` is on its way.
+    /// On a leader, proposes an empty commit at or after `at`, unless one is already proposed.
     pub(super) fn commit_nothing_at(&self, replica: &Replica, at: Timestamp) {
         let mut sequencer = lock(&self.sequencer);
         replica.with(|state| {
-            if state.reign.is_none()
+            if state.leader_term.is_none()
                 || !state.node.takes_proposals()
                 || state.closed >= at
                 || at >= Timestamp::LATEST

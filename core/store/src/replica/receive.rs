@@ -1,10 +1,12 @@
-//! A follower takes a snapshot in. It compares the rows that come with its own, and the difference becomes one commit that is in no
-//! log: a checkpoint makes it durable, all or nothing. Until then the node is what it was, with its votes and its entries, and its
-//! readers go on throughout.
+//! The follower's side of a snapshot transfer (InstallSnapshot, §5.1).
+//!
+//! The follower compares the incoming rows with its own. The difference becomes one commit that bypasses the
+//! log, and a checkpoint makes it durable atomically. Until then the node keeps its old state, votes and
+//! entries, and readers are never blocked.
 
 use super::apply::{Machine, foreign_commit};
 use super::group::Applied;
-use super::note::{Note, Piece};
+use super::message::{PeerMessage, SnapshotChunk};
 use super::rows::AllRows;
 use super::{Replica, State, Topic};
 use crate::commit::queue::Commit;
@@ -18,75 +20,108 @@ use orrery_raft::{Body, Message, NodeId, Term};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Ticks without a piece after which a shipment is forgotten: it holds a snapshot.
-const PATIENCE_TICKS: u64 = 200;
+/// Ticks without a chunk after which a transfer is dropped, because it pins an MVCC snapshot.
+const TIMEOUT_TICKS: u64 = 200;
 
 #[derive(Default)]
 pub(super) struct Receiving {
-    /// The shipment under way, and how many of its pieces were taken.
-    current: Option<(Sender, u64)>,
-    next: Option<Piece>,
-    /// A piece has come and is not taken yet.
+    /// The transfer in progress.
+    current: Option<Incoming>,
+    next: Option<SnapshotChunk>,
+    /// A chunk has arrived and is not fully processed.
     is_busy: bool,
-    /// Raft has accepted it.
+    /// A complete snapshot that Raft has accepted and that the write task must install.
     staged: Option<(Commit, Applied)>,
     pub waits_for_applying: bool,
-    /// The layers hold a snapshot that no superblock has.
+    /// The memtables hold a snapshot that is in neither the log nor a checkpoint.
     is_unlogged: bool,
+}
+
+#[derive(Clone, Copy)]
+struct Incoming {
+    sender: Sender,
+    /// The number of chunks that were processed.
+    count: u64,
+}
+
+impl Receiving {
+    /// Whether Raft has moved to a snapshot that the state machine does not have yet.
+    pub fn is_staged(&self) -> bool {
+        self.staged.is_some()
+    }
+
+    /// Panics unless the stages of a transfer are consistent.
+    pub fn verify(&self) {
+        assert!(self.current.is_some() || !self.is_busy, "a chunk belongs to no transfer");
+        assert!(self.is_busy || self.next.is_none(), "a queued chunk could be overwritten");
+        assert!(
+            self.is_busy || !self.is_staged() && !self.is_unlogged,
+            "a snapshot was acknowledged before it was durable"
+        );
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Sender {
     id: NodeId,
     term: Term,
-    shipment: u64,
+    transfer: u64,
 }
 
-/// What must be done to the own rows so far.
+/// The changes so far that turn this node's rows into the snapshot's.
 struct Difference {
     own: AllRows,
     changes: Rebuilt,
-    /// The beginning of a row that is not whole yet.
+    /// The start of a row that continues in the next chunk.
     rest: Vec<u8>,
 }
 
 impl State {
-    pub(super) fn record_piece(&mut self, id: NodeId, term: Term, shipment: u64, number: u64, piece: Piece) {
-        let (sender, receiving) = (Sender { id, term, shipment }, &mut self.receiving);
-        let is_new = receiving.current.is_none_or(|it| it.0 != sender);
+    pub(super) fn record_chunk(
+        &mut self,
+        id: NodeId,
+        term: Term,
+        transfer: u64,
+        number: u64,
+        chunk: SnapshotChunk,
+    ) {
+        let (sender, receiving) = (Sender { id, term, transfer }, &mut self.receiving);
+        let is_new = receiving.current.is_none_or(|it| it.sender != sender);
         if term < self.node.hard_state().term || is_new && (number > 0 || receiving.is_busy) {
             return;
         }
         if is_new {
-            receiving.current = Some((sender, 0));
+            receiving.current = Some(Incoming { sender, count: 0 });
         }
-        let count = receiving.current.map_or(0, |it| it.1);
+        let count = receiving.current.map_or(0, |it| it.count);
         if number == count && !receiving.is_busy {
-            (receiving.next, receiving.is_busy) = (Some(piece), true);
+            (receiving.next, receiving.is_busy) = (Some(chunk), true);
             self.wake(Topic::Receive);
         } else {
-            // It is alive, and at work.
-            self.send(id, term, Note::PiecesTaken { shipment, count });
+            // A duplicate: tell the sender that this node is alive, and how far it has come.
+            self.send(id, term, PeerMessage::SnapshotAck { transfer, count });
         }
     }
 
-    fn end_piece(&mut self, is_taken: bool) {
+    fn end_chunk(&mut self, is_taken: bool) {
+        assert!(self.receiving.is_busy, "a chunk was being processed");
         self.receiving.is_busy = false;
         self.receiving.current =
-            self.receiving.current.filter(|_| is_taken).map(|(sender, count)| (sender, count + 1));
-        if let Some((Sender { id, term, shipment }, count)) = self.receiving.current {
-            self.send(id, term, Note::PiecesTaken { shipment, count });
+            self.receiving.current.filter(|_| is_taken).map(|it| Incoming { count: it.count + 1, ..it });
+        if let Some(Incoming { sender: Sender { id, term, transfer }, count }) = self.receiving.current {
+            self.send(id, term, PeerMessage::SnapshotAck { transfer, count });
         }
     }
 
-    /// Whether nothing will be installed unless a message comes.
-    fn is_at_rest(&self) -> bool {
+    /// Whether every committed entry is applied, so the rows cannot change until another message arrives.
+    fn is_fully_applied(&self) -> bool {
         self.machine.applied.index() == self.node.hard_state().commit && !self.machine.is_busy
     }
 }
 
 impl Replica {
-    /// A checkpoint in parts needs a log to replay over them.
+    /// Whether the memtables hold rows that are not in the log. A checkpoint in parts is unsafe then, because
+    /// it relies on replay.
     pub fn has_unlogged_layers(&self) -> bool {
         lock(&self.state).receiving.is_unlogged
     }
@@ -108,20 +143,20 @@ impl Difference {
         let mut rest = std::mem::take(&mut self.rest);
         rest.extend_from_slice(bytes);
         let mut left = &rest[..];
-        while let Some((put @ Operation::Put { tree, key, value }, behind)) = first_operation(left) {
+        while let Some((put @ Operation::Put { tree, key, value }, after)) = first_operation(left) {
             self.delete_before(store, cx, Some((tree, key))).await?;
             let own = self.own.next_if(cx, |it| it.tree == tree && it.key == key).await?;
             if own.is_none_or(|it| it.value != value) {
                 self.change(store, cx, put).await?;
             }
-            left = behind;
+            left = after;
         }
         rest.drain(..rest.len() - left.len());
         self.rest = rest;
         Ok(())
     }
 
-    /// `None`: all that are left.
+    /// Deletes this node's rows before `end`, or all remaining ones if `end` is `None`.
     async fn delete_before(&mut self, store: &Store, cx: &Cx, end: Option<(TreeId, &[u8])>) -> Result<()> {
         while let Some(row) =
             self.own.next_if(cx, |it| end.is_none_or(|end| (it.tree, &it.key[..]) < end)).await?
@@ -136,27 +171,27 @@ impl Difference {
         if self.changes.is_large(store) {
             self.changes.spill(store, cx).await?;
         }
-        self.changes.check_room()
+        self.changes.check_space()
     }
 }
 
 impl Store {
-    /// Runs until the node halts.
+    /// The background task that receives snapshots. Runs until the node halts.
     pub(super) async fn receive_snapshots(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
         let mut difference = None;
         loop {
-            let end = lock(&replica.state).ticks + PATIENCE_TICKS;
+            let end = lock(&replica.state).ticks + TIMEOUT_TICKS;
             let look = |state: &mut State| match state.receiving.next.take() {
                 None if state.ticks < end => None,
                 None => state.receiving.current.take().map(|_| None),
-                piece => Some(piece),
+                chunk => Some(chunk),
             };
-            let Some(piece) = replica.until(Topic::Receive, look).await? else {
+            let Some(chunk) = replica.until(Topic::Receive, look).await? else {
                 difference = None;
                 continue;
             };
-            let taken = self.take_piece(cx, replica, piece, difference.take()).await;
-            replica.with(|state| state.end_piece(taken.is_ok()));
+            let taken = self.process_chunk(cx, replica, chunk, difference.take()).await;
+            replica.with(|state| state.end_chunk(taken.is_ok()));
             match taken {
                 Ok(rest) => difference = rest,
                 Err(error) if self.is_fatal(replica, &error) => return Err(error),
@@ -165,23 +200,25 @@ impl Store {
         }
     }
 
-    async fn take_piece(
+    async fn process_chunk(
         self: &Arc<Self>,
         cx: &Cx,
         replica: &Replica,
-        piece: Piece,
+        chunk: SnapshotChunk,
         difference: Option<Difference>,
     ) -> Result<Option<Difference>> {
-        match (piece, difference) {
-            (Piece::Begin { trees }, _) => {
-                self.until_at_rest(replica, |_| ()).await?;
+        match (chunk, difference) {
+            (SnapshotChunk::Begin { trees }, _) => {
+                self.until_fully_applied(replica, |_| ()).await?;
                 Difference::begin(self, &trees).map(Some)
             }
-            (Piece::Rows { bytes }, Some(mut difference)) => {
+            (SnapshotChunk::Rows { bytes }, Some(mut difference)) => {
                 difference.add(self, cx, &bytes.0).await?;
                 Ok(Some(difference))
             }
-            (Piece::End { timestamp, applied }, Some(mut difference)) if difference.rest.is_empty() => {
+            (SnapshotChunk::End { timestamp, applied }, Some(mut difference))
+                if difference.rest.is_empty() =>
+            {
                 difference.delete_before(self, cx, None).await?;
                 let Difference { own, changes, .. } = difference;
                 let base = own.timestamp();
@@ -193,10 +230,14 @@ impl Store {
         }
     }
 
-    /// Gives Raft the snapshot, if the rows that it was compared with are still the newest, and waits until it is durable or refused.
+    /// Passes the snapshot to Raft, unless the rows have changed since they were compared with it. Waits
+    /// until it is durable or refused.
     async fn offer(&self, replica: &Replica, staged: (Commit, Applied), base: Timestamp) -> Result<()> {
         let offer = |state: &mut State| {
-            let Some((Sender { id, term, .. }, _)) = state.receiving.current else { return };
+            let Some(Incoming { sender: Sender { id, term, .. }, .. }) = state.receiving.current else {
+                return;
+            };
+            assert!(!state.receiving.is_staged(), "snapshots are installed one at a time");
             let snapshot = staged.1.snapshot.clone();
             if self.views.published() == base {
                 let (last, before) = (snapshot.last, state.node.applied().last);
@@ -210,8 +251,8 @@ impl Store {
                     (state.node.applied().last == last && before != last).then_some(staged);
             }
         };
-        self.until_at_rest(replica, offer).await?;
-        self.release_orphans(replica);
+        self.until_fully_applied(replica, offer).await?;
+        self.fail_in_doubt(replica);
         replica
             .until(Topic::Receive, |it| {
                 (it.receiving.staged.is_none() && !it.receiving.is_unlogged).then_some(())
@@ -219,26 +260,31 @@ impl Store {
             .await
     }
 
-    async fn until_at_rest(&self, replica: &Replica, then: impl FnOnce(&mut State)) -> Result<()> {
+    async fn until_fully_applied(&self, replica: &Replica, then: impl FnOnce(&mut State)) -> Result<()> {
         let mut then = Some(then);
         let look = |state: &mut State| {
-            state.receiving.waits_for_applying = !state.is_at_rest();
-            then.take_if(|_| state.is_at_rest()).map(|then| then(state))
+            state.receiving.waits_for_applying = !state.is_fully_applied();
+            then.take_if(|_| state.is_fully_applied()).map(|then| then(state))
         };
         replica.until(Topic::Receive, look).await
     }
 
-    /// Installs what Raft has accepted, and makes it durable in both generations: the log behind the older one does not go on from it.
+    /// Installs the snapshot that Raft has accepted, and checkpoints it into both superblocks, because the
+    /// log does not connect to the older one any more.
     pub(super) async fn install_snapshot(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
         {
-            // A checkpoint under way is of the state before.
+            // Wait for a running checkpoint, which belongs to the state before the snapshot.
             let _guard = self.checkpointing.enter().await;
             let _installing = lock(&self.install);
             let (commit, applied) = replica.with(|state| {
+                assert!(
+                    state.committed.is_empty() && !state.machine.is_busy,
+                    "no entry is applied under a snapshot"
+                );
                 state.receiving.is_unlogged = true;
                 state.receiving.staged.take().expect("Raft accepts only what was staged")
             });
-            // This node's rows may be newer already (G3).
+            // This node's rows may already be newer than the snapshot's (REPL3).
             if commit.timestamp > self.views.published() {
                 self.history_from.store(commit.timestamp.0, Ordering::SeqCst);
                 self.install_foreign(replica, &commit);
@@ -249,7 +295,7 @@ impl Store {
             });
         }
         while let Err(error) = self.checkpoint_both(cx, CheckpointReason::Layer).await {
-            self.bear(replica, Topic::Write, error).await?;
+            self.wait_to_retry(replica, Topic::Write, error).await?;
         }
         probe!(self.hooks, "replica: a snapshot was installed");
         replica.with(|state| {

@@ -1,5 +1,7 @@
-//! What an entry of the group's log carries: the kind and the payload of a frame. The newest are in memory; the others are read from
-//! the log again when a follower lags or a large commit is applied (I7).
+//! The payload of a Raft entry: the kind and the bytes of one log frame.
+//!
+//! The newest payloads are cached in memory. Older ones are read back from the log when a follower lags or a
+//! large commit is applied (I7).
 
 use crate::log::format::{FRAME_HEADER_BYTES, FrameKind};
 use orrery_base::codec::Bytes;
@@ -11,10 +13,10 @@ use orrery_raft::Payload;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
-/// Records that lie within so many bytes of a segment are read at once.
+/// Records within this many bytes of each other in a segment are fetched by one read.
 const SPAN_BYTES_MAX: u64 = 4 << 20;
 
-/// The default is that of a new leader's first entry.
+/// The default is the no-op of a new leader.
 #[derive(Clone, Default)]
 pub(crate) struct Record(Option<Arc<Shared>>);
 
@@ -26,15 +28,15 @@ struct Shared {
 
 #[derive(Clone)]
 enum Body {
-    /// As it is sent: the kind's number, then the payload.
+    /// In memory, in its wire form: the frame kind, then the payload.
     Here(Bytes),
-    /// The segment may be used again before it is read: the checksum tells.
-    Logged(Place, u32),
+    /// On disk, with its checksum, which detects that the segment was recycled before the read.
+    Logged(LogOffset, u32),
 }
 
-/// Where a payload lies in the log.
+/// The location of a payload in the log.
 #[derive(Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct LogOffset {
     pub file: u64,
     pub offset: u64,
 }
@@ -47,10 +49,11 @@ impl Payload for Record {
 
 impl Record {
     pub fn new(kind: FrameKind, payload: &[u8]) -> Record {
-        Record::of(kind, joined(kind, payload))
+        Record::of(kind, wire_form(kind, payload))
     }
 
-    /// Of what [`Record::bytes`] gave on another node. `None`: no entry is of that kind.
+    /// Decodes what [`Record::bytes`] returned on another node. Returns `None` if the frame kind is not that
+    /// of an entry.
     pub fn received(bytes: Bytes) -> Option<Record> {
         let Some(&kind) = bytes.0.first() else { return Some(Record::default()) };
         FrameKind::from_byte(kind).filter(|it| it.is_entry()).map(|kind| Record::of(kind, bytes))
@@ -60,7 +63,7 @@ impl Record {
         self.0.as_ref().map_or(FrameKind::Empty, |it| it.kind)
     }
 
-    /// As it is sent, if it is in memory.
+    /// Returns the wire form, if the record is in memory.
     pub fn bytes(&self) -> Option<Bytes> {
         match self.0.as_ref().map(|it| lock(&it.body).clone()) {
             None => Some(Bytes::default()),
@@ -70,6 +73,8 @@ impl Record {
     }
 
     fn of(kind: FrameKind, bytes: Bytes) -> Record {
+        assert!(kind.is_entry(), "a {kind:?} frame is not a Raft entry");
+        debug_assert_eq!(bytes.0.first(), Some(&(kind as u8)), "the wire form starts with the frame kind");
         Record(Some(Arc::new(Shared { kind, len: bytes.0.len() - 1, body: Mutex::new(Body::Here(bytes)) })))
     }
 
@@ -78,24 +83,34 @@ impl Record {
     }
 }
 
-/// The payload in what [`Record::bytes`] gives.
+/// Returns the payload part of a record's wire form.
 pub(super) fn payload_of(bytes: &Bytes) -> &[u8] {
     bytes.0.get(1..).unwrap_or_default()
 }
 
-fn joined(kind: FrameKind, payload: &[u8]) -> Bytes {
+fn wire_form(kind: FrameKind, payload: &[u8]) -> Bytes {
     Bytes(std::iter::once(kind as u8).chain(payload.iter().copied()).collect())
 }
 
-/// The records that are in the log and in memory too, oldest first.
+/// The records that are both in the log and in memory, oldest first.
 #[derive(Default)]
 pub(super) struct Cache {
-    records: VecDeque<(Record, Place)>,
+    records: VecDeque<(Record, LogOffset)>,
     byte_count: u64,
 }
 
 impl Cache {
-    pub fn add(&mut self, record: &Record, place: Place, bytes_max: u64) {
+    /// Panics unless the byte count agrees with the records.
+    pub fn verify(&self) {
+        assert_eq!(
+            self.records.is_empty(),
+            self.byte_count == 0,
+            "the entry cache has lost count of its size"
+        );
+    }
+
+    /// Adds a record that was written to `place`, and evicts the oldest ones beyond `bytes_max`.
+    pub fn add(&mut self, record: &Record, place: LogOffset, bytes_max: u64) {
         if !matches!(record.kind(), FrameKind::Chunk | FrameKind::Commit) {
             return;
         }
@@ -112,12 +127,13 @@ impl Cache {
     }
 }
 
-/// The bytes of records, from memory or from the log. Errors: XX001 for one that is not in its place, the disk's.
+/// Returns the wire form of records, from memory or from the log. Errors: XX001 if a record is no longer at
+/// its location; disk errors.
 pub(super) async fn load<'a>(cx: &Cx, records: impl Iterator<Item = &'a Record>) -> Result<Vec<Bytes>> {
     let body = |it: &Record| it.0.as_ref().map_or(Body::Here(Bytes::default()), |it| lock(&it.body).clone());
     let bodies: Vec<(Body, FrameKind, usize)> = records.map(|it| (body(it), it.kind(), it.len())).collect();
     let mut loaded = Vec::with_capacity(bodies.len());
-    let mut span: Option<(Place, orrery_base::AlignedBuf)> = None;
+    let mut span: Option<(LogOffset, orrery_base::AlignedBuf)> = None;
     for (at, (body, kind, len)) in bodies.iter().enumerate() {
         let (place, sum) = match body {
             Body::Here(bytes) => {
@@ -141,12 +157,13 @@ pub(super) async fn load<'a>(cx: &Cx, records: impl Iterator<Item = &'a Record>)
         let payload = payload.filter(|it| checksum(it) == sum).ok_or_else(|| {
             Error::corrupt(format!("log segment {} is damaged at offset {}", place.file, place.offset))
         })?;
-        loaded.push(joined(*kind, payload));
+        loaded.push(wire_form(*kind, payload));
     }
+    debug_assert_eq!(loaded.len(), bodies.len(), "callers pair each record with its bytes");
     Ok(loaded)
 }
 
-fn within(start: Place, bytes: &[u8], place: Place, len: usize) -> Option<&[u8]> {
+fn within(start: LogOffset, bytes: &[u8], place: LogOffset, len: usize) -> Option<&[u8]> {
     let from = usize::try_from(place.offset.checked_sub(start.offset)?).ok()?;
     bytes.get(from..from + len).filter(|_| place.file == start.file)
 }

@@ -1,36 +1,47 @@
-//! A node with damaged pages mends them while it runs. No other node has the same pages, so it borrows the rows that they stood for
-//! ([`super::loan`]), and a checkpoint puts those in their place.
+//! Online repair of damaged pages.
 //!
-//! - D1: the rows are those of a time at which this node had applied all that its trees hold, and which it has reached itself before they
-//!   go into them. Whatever has changed since lies in the layers and the log, over them: as with a checkpoint in parts.
-//! - D2: a node that cannot be mended halts with XX001, if two others vote: then it can be replaced. One whose peers are away waits for them.
+//! Each node checkpoints on its own, so no peer has the same pages. The node therefore fetches the rows that
+//! the damaged pages held ([`super::fetch`]), and a checkpoint writes them in place of those pages.
+//!
+//! - REPAIR1: the fetched rows are read at a timestamp that is no older than this node's trees, and the node
+//!   has applied that timestamp before it merges them. Later changes are in the memtables and the log, which
+//!   override the trees, as after a checkpoint in parts.
+//! - REPAIR2: a node that cannot be repaired halts with XX001 if two other nodes vote, because it can then be
+//!   replaced. A node whose peers are unreachable waits for them.
 
-use super::group::kept_for_a_part;
-use super::loan::{Borrowed, RANGE_COUNT_MAX, Range};
+use super::fetch::{FetchedRows, RANGE_COUNT_MAX, Range};
+use super::group::group_state_for_part;
 use super::{Replica, State, Topic};
 use crate::log::format::{Operation, first_operation};
 use crate::observe::CheckpointReason;
-use crate::pages::{Beside, Damage, HistoryPlan, RunCursor, RunEntry, StoreState};
+use crate::pages::{CheckpointExtras, Damage, HistoryPlan, RunCursor, RunEntry, StoreState};
 use crate::store::Store;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Duty, Error, Result, SqlState, Timestamp, injected_bug, probe};
 use std::sync::Arc;
 
-/// Damage that is still there, or there again, after so many attempts stays.
+/// Damage that remains or returns after this many attempts counts as permanent.
 const ATTEMPT_COUNT_MAX: usize = 3;
-/// Ticks between two examinations, at least.
+/// The minimum pause between two scans for damage, in ticks.
 const REST_TICKS: u64 = 10;
-/// Ticks that the node may take to reach the time of the rows (D1).
-const PATIENCE_TICKS: u64 = 100;
+/// How many ticks the node may take to apply the timestamp of the fetched rows (REPAIR1).
+const TIMEOUT_TICKS: u64 = 100;
 
 #[derive(Default)]
-pub(super) struct Repairing {
-    /// Damage was met, and may yet be mended.
-    is_under_way: bool,
-    /// It could not be, and nobody can take this node's place.
-    is_given_up: bool,
-    /// Since the node was opened.
+pub(super) struct RepairState {
+    pub phase: RepairPhase,
+    /// The number of pages repaired since the node was opened.
     pub page_count: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum RepairPhase {
+    #[default]
+    Idle,
+    /// Damage was found, and may still be repaired.
+    InProgress,
+    /// The damage is permanent, and the node keeps running because the cluster cannot replace it (REPAIR2).
+    Failed,
 }
 
 impl State {
@@ -40,41 +51,51 @@ impl State {
 }
 
 impl Store {
-    /// Whether it is no use to try again what has failed so.
+    /// Whether it is pointless to retry work that failed with this error.
     pub(super) fn is_fatal(&self, replica: &Replica, error: &Error) -> bool {
         self.is_poisoned() || error.duty() == Duty::Corrupt && !self.is_repairing(&lock(&replica.state))
     }
 
-    /// Or about to.
+    /// Whether a repair is in progress or about to start.
     pub(super) fn is_repairing(&self, state: &State) -> bool {
-        let has_hope = !state.repairing.is_given_up || state.can_be_replaced();
-        state.repairing.is_under_way || self.pages.is_suspect() && has_hope
+        match state.repairing.phase {
+            RepairPhase::Idle => self.pages.is_suspect(),
+            RepairPhase::InProgress => true,
+            RepairPhase::Failed => self.pages.is_suspect() && state.can_be_replaced(),
+        }
     }
 
-    /// Runs until the node halts.
+    /// The background task that repairs pages. Runs until the node halts.
     pub(super) async fn repair_pages(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
         loop {
             let begin = |state: &mut State| {
-                state.repairing.is_under_way = self.is_repairing(state);
-                state.repairing.is_under_way.then_some(state.ticks)
+                self.is_repairing(state).then(|| {
+                    state.repairing.phase = RepairPhase::InProgress;
+                    state.ticks
+                })
             };
             let begun = replica.until(Topic::Repair, begin).await?;
             let repaired = self.repair(cx, replica).await;
-            let is_hopeless = repaired.as_ref().is_err_and(|it| it.duty() == Duty::Corrupt);
-            if is_hopeless && lock(&replica.state).can_be_replaced() {
+            let is_permanent = repaired.as_ref().is_err_and(|it| it.duty() == Duty::Corrupt);
+            if is_permanent && lock(&replica.state).can_be_replaced() {
                 return repaired;
             }
-            // Readers of old snapshots may meet the same damage again and again: looking takes no more than half of the time.
+            // Readers of old snapshots may hit the same damage again and again, so scanning is limited to
+            // half of the time.
             let end = replica.with(|state| {
-                state.repairing.is_under_way = repaired.is_err() && !is_hopeless;
-                state.repairing.is_given_up = is_hopeless;
+                assert_eq!(state.repairing.phase, RepairPhase::InProgress, "one task repairs pages");
+                state.repairing.phase = match repaired {
+                    Ok(()) => RepairPhase::Idle,
+                    Err(_) if is_permanent => RepairPhase::Failed,
+                    Err(_) => RepairPhase::InProgress,
+                };
                 state.ticks + REST_TICKS.max(state.ticks - begun)
             });
             replica.until(Topic::Repair, |state| (state.ticks >= end).then_some(())).await?;
         }
     }
 
-    /// Errors: XX001 where there is no hope; the disk's, and 57P03, where there is.
+    /// Errors: XX001 if the damage is permanent; disk errors and 57P03 if a retry may succeed.
     async fn repair(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
         let mut attempt_count = 0;
         while let Some(damage) = self.find_damage(cx).await? {
@@ -88,16 +109,18 @@ impl Store {
                 Duty::Corrupt => Error::corrupt(format!("{}, and {}", damage.message(), error.message())),
                 _ => error,
             })?;
-            // The older generation has them too.
+            // The older superblock still points to the damaged pages.
             self.write_both_generations(cx, false).await?;
         }
         Ok(())
     }
 
-    /// Only checksums and structure count: what is wrong in the rows themselves is wrong on every node.
+    /// Checks only checksums and structure, because an error in the rows themselves is the same on every
+    /// node.
     async fn find_damage(self: &Arc<Self>, cx: &Cx) -> Result<Option<Error>> {
         self.pages.set_suspect(false);
-        // It reads what large commits have spilled, and writes superblocks and free space anew.
+        // A checkpoint reads the pages that large commits have spilled, and rewrites the superblocks and the
+        // free-space map.
         match self.checkpoint_for(cx, CheckpointReason::Requested).await {
             Err(error) if error.duty() == Duty::Corrupt => return Ok(Some(error)),
             Err(error) if error.code() != SqlState::DISK_FULL => return Err(error),
@@ -108,8 +131,8 @@ impl Store {
         Ok(first.map(|it| Error::corrupt(it.to_string())))
     }
 
-    /// Inside the checkpoints' gate.
     async fn replace_lost_pages(&self, cx: &Cx, replica: &Replica) -> Result<()> {
+        assert!(self.checkpointing.is_taken(), "no checkpoint runs between the survey and the repair");
         let damage = self.pages.survey(cx, self.checkpoint_metadata.get().map(|it| it.tree())).await?;
         if damage.page_count == 0 {
             return Ok(());
@@ -124,43 +147,49 @@ impl Store {
             true => self.history_since(),
             false => self.views.published(),
         };
-        let borrowed = replica.borrow(damage.lost.iter().map(Range::of).collect(), since).await?;
-        let end = lock(&replica.state).ticks + PATIENCE_TICKS;
-        let has_reached = || self.views.published() >= borrowed.timestamp;
+        let fetched = replica.fetch_rows(damage.lost.iter().map(Range::of).collect(), since).await?;
+        let end = lock(&replica.state).ticks + TIMEOUT_TICKS;
+        let has_reached = || self.views.published() >= fetched.timestamp;
         replica.until(Topic::Repair, |state| (has_reached() || state.ticks >= end).then_some(())).await?;
         if has_reached() {
-            self.merge_borrowed(cx, &damage, &borrowed)
-                .await
-                .inspect_err(|it| self.poison_if_pages_are(it))?;
+            self.merge_fetched(cx, &damage, &fetched).await.inspect_err(|it| self.poison_if_pages_are(it))?;
             probe!(self.hooks, "replica: damaged pages are replaced");
             lock(&replica.state).repairing.page_count += damage.page_count;
         }
         Ok(())
     }
 
-    /// D1.
-    async fn merge_borrowed(&self, cx: &Cx, damage: &Damage, borrowed: &Borrowed) -> Result<()> {
+    /// Writes the fetched rows into the trees.
+    async fn merge_fetched(&self, cx: &Cx, damage: &Damage, fetched: &FetchedRows) -> Result<()> {
         let (old, (_, new)) = (self.pages.newest_state(), self.freeze_for_checkpoint());
+        assert!(
+            fetched.timestamp <= new.commit_timestamp,
+            "the node has applied the fetched rows' timestamp (REPAIR1)"
+        );
         let group = old.group.as_deref().zip(new.group.as_deref());
         let state =
-            StoreState { group: group.map(|(old, new)| kept_for_a_part(old, new)).transpose()?, ..old };
+            StoreState { group: group.map(|(old, new)| group_state_for_part(old, new)).transpose()?, ..old };
         let history = HistoryPlan { to: new.commit_timestamp, ..HistoryPlan::default() };
-        let beside =
-            Beside { dropped_trees: &[], history: &history, checkpoint_metadata: None, damage: Some(damage) };
-        let mut run = BorrowedRun { rest: &borrowed.operations, timestamp: borrowed.timestamp };
-        // What is applied is durable (G1).
-        self.pages.checkpoint(cx, &mut run, beside, state, Box::pin(async { Ok(()) })).await?;
+        let extras = CheckpointExtras {
+            dropped_trees: &[],
+            history: &history,
+            checkpoint_metadata: None,
+            damage: Some(damage),
+        };
+        let mut run = FetchedRun { rest: &fetched.operations, timestamp: fetched.timestamp };
+        // The log needs no fsync first, because everything that is applied is already durable (REPL1).
+        self.pages.checkpoint(cx, &mut run, extras, state, Box::pin(async { Ok(()) })).await?;
         self.show_merged(&[]);
         Ok(())
     }
 }
 
-struct BorrowedRun<'a> {
+struct FetchedRun<'a> {
     rest: &'a [u8],
     timestamp: Timestamp,
 }
 
-impl RunCursor for BorrowedRun<'_> {
+impl RunCursor for FetchedRun<'_> {
     fn entry(&self) -> Option<RunEntry<'_>> {
         let (Operation::Put { tree, key, value }, _) = first_operation(self.rest)? else { return None };
         Some(RunEntry { tree, key, timestamp: self.timestamp, value: Some(value) })

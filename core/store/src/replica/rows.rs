@@ -1,5 +1,7 @@
-//! The rows of one snapshot, in the order of tree and key: what is shipped or lent, and what a shipment is compared with.
+//! Reads all rows of one MVCC snapshot in the order of tree and key, for snapshot transfers and repair
+//! responses.
 
+use super::Envelope;
 use crate::log::format::Operation;
 use crate::options::TxnOptions;
 use crate::pages::is_history;
@@ -11,17 +13,17 @@ use orrery_base::{Cx, Result, Timestamp, TreeId};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Bytes of rows that are read ahead.
+/// The size of the read-ahead buffer.
 const AHEAD_BYTES: usize = 256 << 10;
 
-/// Holds its snapshot, and with it the pages, until it is dropped.
+/// Pins its snapshot, and so its pages, until it is dropped.
 pub(super) struct AllRows {
     txn: Arc<Txn>,
-    /// Those not begun yet.
+    /// The ranges that have not been started.
     pub ranges: VecDeque<(TreeId, KeyRange)>,
     scan: Option<Box<dyn Scan>>,
     ahead: Ahead,
-    /// Rows as bytes, and how many of those were given out.
+    /// Encoded rows, of which the first `given` bytes were returned.
     encoded: Vec<u8>,
     given: usize,
 }
@@ -57,7 +59,8 @@ impl Store {
 }
 
 impl AllRows {
-    /// What is each node's own is left out: the history, and the annex. Errors: 57P03 when the store is closed.
+    /// Reads all replicated trees. The history and the checkpoint metadata are local to each node and are
+    /// left out. Errors: 57P03 when the store is closed.
     pub fn of(store: &Arc<Store>) -> Result<AllRows> {
         let mut rows = AllRows::within(store.begin_reading()?, VecDeque::new())?;
         let checkpoint_metadata = store.checkpoint_metadata.get().map(|it| it.tree());
@@ -67,8 +70,9 @@ impl AllRows {
         Ok(rows)
     }
 
-    /// Of a transaction that has read nothing yet.
+    /// Reads some ranges in a transaction that has not read anything yet.
     pub fn within(txn: Arc<Txn>, ranges: VecDeque<(TreeId, KeyRange)>) -> Result<AllRows> {
+        assert!(txn.options.read_only, "only committed rows are sent to peers");
         txn.begin_statement()?;
         Ok(AllRows {
             txn,
@@ -84,8 +88,10 @@ impl AllRows {
         self.txn.snapshot_timestamp()
     }
 
-    /// The next bytes of the rows as operations of the log, cut anywhere; `None` at their end. Errors: XX001, the disk's.
+    /// Returns up to `len` bytes of rows encoded as log operations, or `None` at the end. An operation may be
+    /// split between two calls. Errors: XX001, disk errors.
     pub async fn next_bytes(&mut self, cx: &Cx, len: usize) -> Result<Option<Bytes>> {
+        assert!((1..=Envelope::BYTES_MAX / 2).contains(&len), "a chunk of rows fits into a message");
         if self.encoded.len() - self.given < len {
             self.encoded.drain(..std::mem::take(&mut self.given));
         }
@@ -99,7 +105,7 @@ impl AllRows {
         Ok(bytes.map(|it| Bytes(it.into())))
     }
 
-    /// The next row, if there is one and it is wanted. Errors: XX001, the disk's.
+    /// Returns the next row, if there is one and `is_wanted` accepts it. Errors: XX001, disk errors.
     pub async fn next_if(&mut self, cx: &Cx, is_wanted: impl FnOnce(&Row) -> bool) -> Result<Option<Row>> {
         while self.ahead.rows.is_empty() {
             self.ahead.byte_count = 0;

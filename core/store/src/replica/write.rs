@@ -1,8 +1,11 @@
-//! The group's entries and votes on their way into the local log: one batch at a time, of all that waits, and then the answers that
-//! waited for it. Also where each entry lies, and how much of the log must stay.
+//! Writes Raft entries and the hard state to the local write-ahead log (§3.8).
+//!
+//! All queued writes go into one batch with one fsync (group commit), and the replies that waited for them
+//! are sent afterwards. This file also tracks where each entry is stored and how much of the log must be
+//! retained.
 
-use super::group::Kept;
-use super::record::{Cache, Place, Record, payload_of};
+use super::group::GroupState;
+use super::record::{Cache, LogOffset, Record, payload_of};
 use super::{Replica, State, Topic};
 use crate::commit::prepare::EMERGENCY_BYTES_MAX;
 use crate::log::format::{CommitHeader, EncodedFrame, FrameKind, Operation, operations};
@@ -16,73 +19,111 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Bytes of entries beyond which no more join a batch.
+/// A batch takes no more entries once it has this size.
 const BATCH_BYTES_MAX: u64 = 4 << 20;
-/// A leader keeps so many entries for a follower that is away; their descriptions take memory.
+/// The maximum number of entries that a leader retains for an absent follower. Each takes some memory.
 const RETAINED_ENTRY_COUNT_MAX: u64 = 1 << 19;
-/// And so many bytes of log.
+/// The maximum size of the log that it retains for that follower.
 const RETAINED_BYTES_MAX: u64 = 1 << 30;
 
-/// The local log as the group sees it.
+/// The replica's view of the local log.
 #[derive(Default)]
 pub(super) struct Log {
     queue: VecDeque<Write<Record>>,
     is_writing: bool,
-    /// Bytes of entries that have no room in the log yet.
+    /// The size of the entries for which no log space is reserved yet.
     pub unplanned_bytes: u64,
-    /// The disk refuses.
+    /// The last write to the disk failed and is being retried.
     pub is_stuck: bool,
-    /// As of the last write that was taken from the queue.
+    /// The hard state of the last write that was taken from the queue.
     pub hard_state: HardState,
-    /// The commit index of the last write that came; of the last that told of a committed change of members, until that is durable.
+    /// The commit index of the last write that was queued.
     seen_commit: Index,
+    /// A commit index that covers a membership change and is not durable yet.
     pub unwritten_change: Option<Index>,
-    pub places: Places,
+    pub places: BatchIndex,
     pub cache: Cache,
 }
 
-/// Where the batches with entries begin, by the first index of each.
+impl Log {
+    /// Panics unless the queue and its counters agree with each other and with the Raft node's hard state.
+    pub fn verify(&self, node: HardState) {
+        assert!(self.hard_state.term <= node.term, "the log has a term that the node has not reached");
+        assert!(
+            self.hard_state.commit.max(self.seen_commit) <= node.commit,
+            "the log claims an uncommitted entry"
+        );
+        assert!(
+            self.unwritten_change.is_none_or(|it| it <= self.seen_commit),
+            "an uncommitted change waits for its fsync"
+        );
+        if self.queue.is_empty() && !self.is_writing {
+            assert_eq!(self.unplanned_bytes, 0, "log space is requested for entries that are written");
+            assert_eq!(self.unwritten_change, None, "no queued write makes the membership change durable");
+        }
+        if let Some(newest) = self.places.batches.back() {
+            assert!(newest.first_index <= self.places.last, "a batch starts after the last entry");
+            assert!(
+                newest.position.batch_no < self.places.end.batch_no,
+                "an entry is stored after the end of the log"
+            );
+        }
+        self.cache.verify();
+    }
+}
+
+/// Maps entry indexes to the log batches that hold them.
 #[derive(Default)]
-pub(super) struct Places {
-    batches: VecDeque<(Index, LogPosition)>,
+pub(super) struct BatchIndex {
+    batches: VecDeque<BatchStart>,
     last: Index,
-    /// Behind the last batch.
+    /// The position after the last batch.
     pub end: LogPosition,
 }
 
-impl Places {
-    /// The entry at `index` lies in the batch at `start` now, and none is behind it (G2).
-    pub fn note(&mut self, index: Index, start: LogPosition) {
-        while self.batches.pop_back_if(|it| it.0 >= index).is_some() {}
-        if self.batches.back().is_none_or(|it| it.1 != start) {
-            self.batches.push_back((index, start));
+struct BatchStart {
+    first_index: Index,
+    position: LogPosition,
+}
+
+impl BatchIndex {
+    /// Records that the entry at `index` is in the batch at `start`, and that it overwrote all later entries
+    /// (REPL2).
+    pub fn record(&mut self, index: Index, start: LogPosition) {
+        assert!(index > 0, "log indexes start at 1");
+        while self.batches.pop_back_if(|it| it.first_index >= index).is_some() {}
+        if self.batches.back().is_none_or(|it| it.position != start) {
+            self.batches.push_back(BatchStart { first_index: index, position: start });
         }
         self.last = index;
     }
 
-    /// No entry counts any more.
+    /// Forgets all entries, after a snapshot has replaced them.
     pub fn clear(&mut self) {
-        *self = Places { end: self.end, ..Places::default() };
+        *self = BatchIndex { end: self.end, ..BatchIndex::default() };
     }
 
-    /// From where the log must be read for the entries behind `index`.
-    fn behind(&self, index: Index) -> LogPosition {
-        let count = self.batches.partition_point(|it| it.0 <= index + 1);
-        self.batches.get(count.saturating_sub(1)).filter(|_| index < self.last).map_or(self.end, |it| it.1)
+    /// Returns the position from which the log must be read to find the entries after `index`.
+    fn after(&self, index: Index) -> LogPosition {
+        let count = self.batches.partition_point(|it| it.first_index <= index + 1);
+        self.batches
+            .get(count.saturating_sub(1))
+            .filter(|_| index < self.last)
+            .map_or(self.end, |it| it.position)
     }
 
-    /// Gives the last index that lay before a batch.
+    /// Forgets the batches before `batch_no`, and returns the last index that they held.
     fn forget_before(&mut self, batch_no: u64) -> Index {
-        while self.batches.pop_front_if(|it| it.1.batch_no < batch_no).is_some() {}
-        self.batches.front().map_or(self.last, |it| it.0 - 1)
+        while self.batches.pop_front_if(|it| it.position.batch_no < batch_no).is_some() {}
+        self.batches.front().map_or(self.last, |it| it.first_index - 1)
     }
 }
 
-/// What is written at once.
+/// The work of one disk write.
 #[derive(Default)]
 struct Batch {
     entries: Vec<Entry<Record>>,
-    /// The writes that are done with it, without their entries.
+    /// The Raft writes that this batch completes. Their entries have moved to `entries`.
     done: Vec<Write<Record>>,
 }
 
@@ -91,7 +132,9 @@ impl State {
         let log = &mut self.log;
         if let Some(HardState { commit, .. }) = write.hard_state {
             let before = std::mem::replace(&mut log.seen_commit, commit);
-            // Else all nodes could go back to the members before it in one power cut, and wait for a vote of one that is long gone.
+            // A commit index that covers a membership change must be synced. Otherwise one power cut could
+            // take all nodes back to the old configuration, where they would wait for the vote of a node that
+            // is long gone.
             if self
                 .node
                 .entries_after(before)
@@ -108,7 +151,8 @@ impl State {
                 log.hard_state = write.hard_state.unwrap_or(log.hard_state);
                 return self.node.record_written(write.answers, write.receipt);
             }
-            // While the disk is stuck the leader asks the same again and again.
+            // While the disk is stuck, the leader repeats its requests. Keep only the newest reply of each
+            // kind.
             Some(last) if is_answers_only && last.snapshot.is_none() => {
                 let same =
                     |it: &orrery_raft::Message<Record>| (it.to, it.term, std::mem::discriminant(&it.body));
@@ -122,9 +166,10 @@ impl State {
         self.wake(Topic::Write);
     }
 
-    /// A snapshot goes alone.
+    /// Takes the next batch from the queue. A snapshot gets a batch of its own.
     fn take_batch(&mut self) -> Option<(Batch, HardState)> {
         let (log, mut batch, mut bytes) = (&mut self.log, Batch::default(), 0);
+        assert!(!log.is_writing, "one batch is written at a time");
         log.is_writing = !log.queue.is_empty();
         while let Some(write) = log.queue.front_mut() {
             let is_snapshot = write.snapshot.is_some();
@@ -140,7 +185,8 @@ impl State {
             batch.entries.extend(write.entries.drain(..count));
             log.hard_state = write.hard_state.unwrap_or(log.hard_state);
             if let Some(rest) = write.entries.first() {
-                // What lies there in the log is still to be overwritten.
+                // The log may still hold stale entries from this index on, so the stored commit index must
+                // stop before them.
                 let commit = log.hard_state.commit.min(rest.id.index - 1);
                 return Some((batch, HardState { commit, ..log.hard_state }));
             }
@@ -152,10 +198,10 @@ impl State {
         log.is_writing.then_some((batch, log.hard_state))
     }
 
-    /// A leader that cannot write cannot apply either.
-    pub(super) fn hand_over_if_stuck(&mut self) {
+    /// Transfers leadership while the disk is stuck, because a leader that cannot write cannot apply either.
+    pub(super) fn transfer_if_stuck(&mut self) {
         if self.log.is_stuck && self.node.role() == Role::Leader {
-            let _ = self.best_successor().map(|id| self.node.transfer_leadership(id));
+            let _ = self.best_transferee().map(|id| self.node.transfer_leadership(id));
         }
     }
 }
@@ -165,28 +211,33 @@ fn bytes_of(entries: &[Entry<Record>]) -> u64 {
 }
 
 impl Replica {
-    /// Under the install lock: where replay would begin, and the superblock's part.
+    /// Returns the position where replay must start, and the group state for the superblock. The caller holds
+    /// the install lock.
     pub fn checkpoint_state(&self, store: &Store) -> (LogPosition, Vec<u8>) {
         let state = lock(&self.state);
         let candidates = state.machine.archived.iter().chain([state.machine.resumable()]);
         let applied = candidates.min_by_key(|it| it.index()).expect("there is one at least").clone();
         self.checkpointed_batch.store(state.log.places.end.batch_no, Ordering::Relaxed);
-        let kept = Kept {
+        let kept = GroupState {
             cluster: state.cluster,
             id: state.node.id(),
             hard_state: HardState { commit: state.machine.applied.index(), ..state.node.hard_state() },
             history_from: store.history_from.load(Ordering::Relaxed),
             applied,
         };
-        (state.log.places.behind(kept.applied.index()), kept.to_bytes())
+        assert!(kept.applied.index() <= kept.hard_state.commit, "replay starts at an applied entry (REPL1)");
+        (state.log.places.after(kept.applied.index()), kept.to_bytes())
     }
 
     pub fn checkpointed_batch(&self) -> u64 {
         self.checkpointed_batch.load(Ordering::Relaxed)
     }
 
-    /// The superblocks need no batch before `batch_no`. Gives the one before which the log may go, and forgets the entries there.
-    /// `log_bytes` is what it takes now; on a full disk nothing is kept for others.
+    /// Compacts the Raft log after a checkpoint, and returns the batch before which the local log may be
+    /// freed.
+    ///
+    /// The superblocks need no batch before `batch_no`, but followers and the archive may. `log_bytes` is the
+    /// current size of the log. On a full disk nothing is retained for them.
     pub fn free_before(&self, batch_no: u64, log_bytes: u64, is_disk_full: bool) -> u64 {
         self.with(|state| {
             let (node, places) = (&state.node, &mut state.log.places);
@@ -201,9 +252,10 @@ impl Replica {
                 .filter(|it| !matches!(it.flow, Flow::Snapshot(_)))
                 .map(|it| it.matched)
                 .filter(is_near);
-            // Else a snapshot that takes longer than two checkpoints would be followed by the next.
-            let needed = needed.chain(state.shipping.index).min().filter(|_| !is_disk_full);
-            let batch_no = needed.map_or(batch_no, |index| places.behind(index).batch_no.min(batch_no));
+            // Retain the log after a snapshot in transit. Otherwise a transfer that outlasts two checkpoints
+            // would need another one.
+            let needed = needed.chain(state.sending.index).min().filter(|_| !is_disk_full);
+            let batch_no = needed.map_or(batch_no, |index| places.after(index).batch_no.min(batch_no));
             let index = places.forget_before(batch_no);
             state.node.compact(index.min(state.machine.resumable().index()));
             batch_no
@@ -212,7 +264,7 @@ impl Replica {
 }
 
 impl Store {
-    /// Runs until the node halts.
+    /// The background task that writes the log. Runs until the node halts.
     pub(super) async fn write_entries(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
         loop {
             let (batch, hard_state) = replica.until(Topic::Write, State::take_batch).await?;
@@ -222,7 +274,7 @@ impl Store {
             if !batch.entries.is_empty() || batch.done.iter().any(|it| it.must_sync) {
                 while let Err(error) = self.write_batch(cx, replica, &batch.entries, hard_state).await {
                     probe!(self.hooks, "replica: the log cannot be written for now");
-                    self.bear(replica, Topic::Write, error.clone()).await?;
+                    self.wait_to_retry(replica, Topic::Write, error.clone()).await?;
                     if error.code() == SqlState::DISK_FULL && injected_bug!(self.hooks, ReplicaStaysFull) {
                         replica.until(Topic::Write, |_| None::<()>).await?;
                     }
@@ -254,20 +306,21 @@ impl Store {
         }
         frame.push(FrameKind::HardState, (0, 0), &[&hard_state.to_bytes()]);
         let (log_bytes, entry_bytes) = (frame.log_bytes(), bytes_of(entries));
-        let makes_room =
+        let frees_space =
             log_bytes <= 2 * EMERGENCY_BYTES_MAX && entries.iter().all(|it| adds_nothing(&it.payload));
         let needs_sync = !injected_bug!(self.hooks, ReplicaAnswersUnsynced);
-        let slot = self.queue_frames(cx, frame, needs_sync, makes_room).await?;
+        let slot = self.queue_frames(cx, frame, needs_sync, frees_space).await?;
         replica.with(|state| state.log.unplanned_bytes -= entry_bytes);
         if let Err(error) = self.wait_for(cx, slot).await {
             replica.with(|state| state.log.unplanned_bytes += entry_bytes);
             return Err(error);
         }
-        // Nobody else writes to this log.
+        // This task is the log's only writer, so the log ends with this batch.
         let end = lock(&self.sequencer).installed;
         let cache_bytes_max = self.options.entry_cache_bytes();
         replica.with(|state| {
             let Log { places, cache, .. } = &mut state.log;
+            assert_eq!(end.batch_no, places.end.batch_no + 1, "no other task writes to a node's log");
             let start = LogPosition {
                 segment: end.segment,
                 salt: end.salt,
@@ -275,8 +328,8 @@ impl Store {
                 ..places.end
             };
             for (entry, offset) in entries.iter().zip(offsets) {
-                places.note(entry.id.index, start);
-                let place = Place { file: start.segment, offset: start.offset + offset as u64 };
+                places.record(entry.id.index, start);
+                let place = LogOffset { file: start.segment, offset: start.offset + offset as u64 };
                 cache.add(&entry.payload, place, cache_bytes_max);
             }
             places.end = end;
@@ -285,7 +338,8 @@ impl Store {
     }
 }
 
-/// Whether it may use what the log keeps for a full disk: it is no commit, or one that takes away.
+/// Whether an entry may use the log's reserve for a full disk: it carries no rows, or it is a commit that
+/// only frees space.
 fn adds_nothing(record: &Record) -> bool {
     let bytes = record.bytes().unwrap_or_default();
     match (record.kind(), CommitHeader::decode(payload_of(&bytes))) {

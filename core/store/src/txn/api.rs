@@ -1,10 +1,10 @@
-//! [`Transaction`] for [`Txn`]: the door through which SQL comes in.
+//! Implements [`Transaction`] for [`Txn`], which is the interface that SQL uses.
 
 use super::Txn;
 use crate::commit::Access;
 use crate::lock::session::SessionLocks;
 use crate::lock::{
-    Asker, Attempt, LockId, Modes, WaitOutcome, WaitSlot, deadlock, not_available, row_mode, table_mode,
+    Attempt, LockId, Modes, Requester, WaitOutcome, WaitSlot, deadlock, not_available, row_mode, table_mode,
     timed_out,
 };
 use crate::mem::write_set::OwnWrite;
@@ -50,14 +50,14 @@ impl Transaction for Txn {
 
     fn prefetch_keys(&self, tree: TreeId, keys: &[&[u8]]) {
         let (reading, reader) = (self.reading(), self.reader.as_ref());
-        if let Some((reading, reader)) = reading.as_ref().zip(reader).filter(|_| !self.is_past) {
+        if let Some((reading, reader)) = reading.as_ref().zip(reader).filter(|_| !self.is_time_travel) {
             self.store.pages.prefetch_keys(&reading.view.tree, &reader.pin(), tree, keys);
         }
     }
 
     fn load<'a>(&'a self, cx: &'a Cx, missing: PagePtr) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            if self.is_past && missing.unit_count > 1 {
+            if self.is_time_travel && missing.unit_count > 1 {
                 let long = self.store.pages.read_long(cx, missing).await?;
                 lock(&self.lookups).long.push(long);
                 return Ok(());
@@ -69,8 +69,8 @@ impl Transaction for Txn {
     }
 
     fn scan(&self, tree: TreeId, range: KeyRange, mode: ReadMode, reverse: bool) -> Result<Box<dyn Scan>> {
-        if self.is_past {
-            return Ok(Box::new(self.scan_past(tree, range, reverse)?));
+        if self.is_time_travel {
+            return Ok(Box::new(self.scan_history(tree, range, reverse)?));
         }
         Ok(Box::new(self.scan_range(tree, range, mode, reverse)?))
     }
@@ -82,7 +82,7 @@ impl Transaction for Txn {
         reverse: bool,
         wants: &mut dyn FnMut(&[u8]) -> bool,
     ) -> Result<Option<Lookup>> {
-        if self.is_past { Ok(None) } else { self.first_row(tree, range, reverse, wants) }
+        if self.is_time_travel { Ok(None) } else { self.first_row(tree, range, reverse, wants) }
     }
 
     fn versions_since(&self, tree: TreeId) -> Result<Timestamp> {
@@ -151,14 +151,14 @@ impl Transaction for Txn {
 
     #[inline]
     fn needs_spill_or_escalation(&self) -> bool {
-        self.has_writes.load(Ordering::Relaxed) && self.is_relief_due()
+        self.has_writes.load(Ordering::Relaxed) && self.is_under_pressure()
     }
 
     fn escalate_locks(&self, table: TreeId, trees: &[TreeId]) -> Result<()> {
         if !self.has_many_row_locks() {
             return Ok(());
         }
-        self.record_cover_tried();
+        self.record_escalation_tried();
         let is_covered = {
             let held = lock(&self.held);
             trees.iter().all(|tree| held.covers(*tree))
@@ -168,7 +168,7 @@ impl Transaction for Txn {
             let mut held = lock(&self.held);
             if self.is_open() {
                 held.cover(trees, self.mark.load(Ordering::Relaxed));
-                self.has_cover.store(true, Ordering::Relaxed);
+                self.has_escalated.store(true, Ordering::Relaxed);
             }
         }
         Ok(())
@@ -193,11 +193,15 @@ impl Transaction for Txn {
     }
 
     fn rollback_to(&self, savepoint: Savepoint) {
+        debug_assert!(
+            mark_of(savepoint) <= self.mark.load(Ordering::Relaxed),
+            "the savepoint is one of this transaction"
+        );
         self.undo_writes_to(savepoint);
         if self.is_serializable() {
             // Before others may change it.
-            let noted = lock(&self.read_under_locks).take().unwrap_or_default();
-            self.store.conflicts.read_under_locks(self.id, &noted);
+            let recorded = lock(&self.read_under_locks).take().unwrap_or_default();
+            self.store.conflicts.read_under_locks(self.id, &recorded);
         }
         let mut held = lock(&self.held);
         held.rollback_to(mark_of(savepoint), &self.store.locks, self.id);
@@ -310,6 +314,10 @@ impl Txn {
             .with_hint("commit more often, or raise the store's memory"));
         }
         self.record_schema(tree, &writes);
+        debug_assert!(
+            self.statement_start.load(Ordering::Relaxed) <= self.mark.load(Ordering::Relaxed),
+            "a statement does not see its own writes"
+        );
         writes.write(tree, key, value, self.mark.load(Ordering::Relaxed));
         writes.count_in(&self.store.gauges.write_sets);
         self.record_written(writes.byte_count());
@@ -321,7 +329,7 @@ impl Txn {
     /// Whether row locks of a tree need not be taken. Errors: 25000.
     #[inline]
     fn covers(&self, tree: TreeId) -> Result<bool> {
-        if !self.has_cover.load(Ordering::Relaxed) {
+        if !self.has_escalated.load(Ordering::Relaxed) {
             return Ok(false);
         }
         self.check_open()?;
@@ -350,12 +358,12 @@ impl Txn {
         })
     }
 
-    /// Notes a granted lock. A lock granted to a transaction that has ended meanwhile is given back at once.
+    /// Records a granted lock. A lock granted to a transaction that has ended meanwhile is given back at once.
     #[inline]
     fn record_lock(&self, id: LockId, mode: u8, before: Modes) {
         let mut held = lock(&self.held);
         if self.is_open() {
-            held.note(id, mode, before, self.mark.load(Ordering::Relaxed));
+            held.record(id, mode, before, self.mark.load(Ordering::Relaxed));
             held.consider_privacy(&self.store.locks, self.id);
             self.record_row_locks(held.row_count());
         } else {
@@ -379,7 +387,7 @@ impl Txn {
             Wait::Skip => return Ok(false),
             Wait::Block => {}
         }
-        let slot = match self.store.locks.enqueue(id, self.asker(cx, self.id, row), mode)? {
+        let slot = match self.store.locks.enqueue(id, self.requester(cx, self.id, row), mode)? {
             Ok(attempt) => {
                 if let Attempt::Granted(before) = attempt {
                     self.record_lock(id, mode, before);
@@ -388,14 +396,15 @@ impl Txn {
             }
             Err(slot) => slot,
         };
-        self.wait(cx, LockWait::new(self, id, Hold::TextBacked(mode), slot)).await
+        self.wait(cx, LockWait::new(self, id, Hold::Txn(mode), slot)).await
     }
 
-    fn asker(&self, cx: &Cx, owner: TxnId, row: Option<(TreeId, &[u8])>) -> Asker {
+    fn requester(&self, cx: &Cx, owner: TxnId, row: Option<(TreeId, &[u8])>) -> Requester {
         let session = self.session.get().map(|session| session.owner());
         let row = row.map(|(tree, key)| (tree, key.to_vec()));
-        let patience = self.patience_micros.load(Ordering::Relaxed);
-        Asker { owner, txn: self.id, session, row, since: cx.now(), patience }
+        let deadlock_timeout = self.deadlock_timeout_micros.load(Ordering::Relaxed);
+        debug_assert!(owner == self.id || session.is_some(), "only a session holds locks for a transaction");
+        Requester { owner, txn: self.id, session, row, since: cx.now(), deadlock_timeout }
     }
 
     /// Takes an advisory lock in the session's name, for the session or for this transaction. `Ok(false)` only under
@@ -420,7 +429,7 @@ impl Txn {
         }
         let id = LockId::Advisory(key);
         let hold = Hold::Session(session, key, mode, scope);
-        match self.store.locks.enqueue(id, self.asker(cx, session.owner(), None), mode as u8)? {
+        match self.store.locks.enqueue(id, self.requester(cx, session.owner(), None), mode as u8)? {
             Ok(_) => {
                 self.hold(hold, id, 0);
                 Ok(true)
@@ -447,10 +456,10 @@ impl Txn {
         }
     }
 
-    /// Notes a lock that was granted.
+    /// Records a lock that was granted.
     fn hold(&self, hold: Hold<'_>, id: LockId, before: Modes) {
         match hold {
-            Hold::TextBacked(mode) => self.record_lock(id, mode, before),
+            Hold::Txn(mode) => self.record_lock(id, mode, before),
             Hold::Session(session, key, mode, scope) => {
                 session.granted(key, mode, scope);
                 self.record_advisory(session, key, mode, scope);
@@ -489,7 +498,7 @@ impl Txn {
     }
 }
 
-/// Leaves the queue when dropped; a lock granted by then is noted as held, but not one for the session that nobody was told of.
+/// Leaves the queue when dropped; a lock granted by then is recorded as held, but not one for the session that nobody was told of.
 struct LockWait<'a> {
     txn: &'a Txn,
     id: LockId,
@@ -513,7 +522,7 @@ impl<'a> LockWait<'a> {
 #[derive(Clone, Copy)]
 enum Hold<'a> {
     /// The transaction, in this mode.
-    TextBacked(u8),
+    Txn(u8),
     /// The session.
     Session(&'a Arc<SessionLocks>, AdvisoryKey, AdvisoryMode, AdvisoryScope),
 }

@@ -1,5 +1,6 @@
-//! How far a scan is, and what it does about long runs of deleted rows: when a whole window of newer entries gave no row, it
-//! tells the memtable of the gap, and passes at once over what another scan found to be one (G1 of [`crate::mem::gaps`]).
+//! Tracks a scan's progress, and skips long runs of tombstones. When a whole window of newer entries yields
+//! no row, the scan records a gap in the memtable, and it jumps over gaps that other scans have recorded
+//! (GAP1 in [`crate::mem::gaps`]).
 
 use super::scan::SourcesOf;
 use crate::mem::KeyBounds;

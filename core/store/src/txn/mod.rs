@@ -1,25 +1,26 @@
-//! Transactions: a snapshot, a private write set, locks; what SERIALIZABLE ones read and write is noted ([`crate::commit::conflict`]). What they do is in [`read`],
-//! [`scan`] and [`api`]; how they end is here.
+//! MVCC transactions: a snapshot, a private write set and locks. SERIALIZABLE ones also report their reads
+//! and writes to SSI ([`crate::commit::conflict`]). Their operations are in [`read`], [`scan`] and [`api`];
+//! this file begins and ends them.
 //!
-//! A transaction is open until [`Txn::commit`] or [`Txn::rollback`] takes it; dropping an open one rolls it back. From
-//! the point of no return on, its writes and row locks belong to the commit queue.
+//! A transaction is open until [`Txn::commit`] or [`Txn::rollback`]. Dropping an open one rolls it back. From
+//! the commit's point of no return on, its writes and locks belong to the commit queue.
 
 pub mod api;
 mod deferrable;
 mod gap;
-pub mod past;
+mod pressure;
 pub mod read;
-mod relief;
 pub mod scan;
 mod sources;
+pub mod time_travel;
 pub mod versions;
 
 use crate::commit::prepare::Prepared;
-use crate::commit::schema::{SchemaNotes, WrittenUnder};
+use crate::commit::schema::{SchemaChanges, WrittenUnder};
 use crate::commit::{Access, AccessSet};
 use crate::lock::held::HeldLocks;
 use crate::lock::session::SessionLocks;
-use crate::mem::spill::{Piece, tiers};
+use crate::mem::spill::{SpilledPiece, tiers};
 use crate::mem::view::{Snapshot, View};
 use crate::mem::write_set::WriteSet;
 use crate::options::{Durability, TxnOptions};
@@ -37,9 +38,9 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 /// PostgreSQL's `deadlock_timeout`, as it is by default.
-const PATIENCE_MICROS: u64 = 1_000_000;
+const DEADLOCK_TIMEOUT_MICROS: u64 = 1_000_000;
 
-/// Write sets lie in huge pages where they may take so much memory.
+/// Write sets are in huge pages where they may take so much memory.
 const HUGE_PAGES_BUDGET_BYTES_MIN: usize = 1 << 30;
 
 const OPEN: u8 = 0;
@@ -70,22 +71,22 @@ pub struct Txn {
     pub(crate) held: Mutex<HeldLocks>,
     /// What a SERIALIZABLE one has read in its newest version, under locks.
     read_under_locks: Mutex<Option<AccessSet>>,
-    relief: relief::Relief,
+    pressure: pressure::MemoryPressure,
     /// A table lock covers rows, or did.
-    pub(crate) has_cover: AtomicBool,
+    pub(crate) has_escalated: AtomicBool,
     /// The session it belongs to, if that holds locks of its own.
     pub(crate) session: OnceLock<Arc<SessionLocks>>,
     /// A wait for a lock ends after so long; 0: never.
     pub(crate) lock_timeout_micros: AtomicU64,
     /// See [`Txn::set_deadlock_timeout`].
-    pub(crate) patience_micros: AtomicU64,
+    pub(crate) deadlock_timeout_micros: AtomicU64,
     /// The schema's version at its beginning.
     schema_version: u64,
-    schema: Mutex<SchemaNotes>,
-    /// Whether the snapshot lies at a time of the caller's choice.
-    pub(crate) is_past: bool,
-    /// Of a past one.
-    pub(crate) lookups: Mutex<past::PastLookups>,
+    schema: Mutex<SchemaChanges>,
+    /// Whether this is a time-travel transaction, whose snapshot is at a timestamp that the caller chose.
+    pub(crate) is_time_travel: bool,
+    /// The unfinished lookups of a time-travel transaction.
+    pub(crate) lookups: Mutex<time_travel::HistoryLookups>,
     /// The view in which a read of the newest version met a page that must be loaded: its spilled write sets may not be freed
     /// before that has come. Such reads are made one after the other.
     pub(crate) awaited: Mutex<Option<Arc<View>>>,
@@ -94,12 +95,17 @@ pub struct Txn {
 impl Txn {
     pub(crate) fn begin(store: Arc<Store>, options: TxnOptions) -> Arc<Txn> {
         let id = TxnId(store.next_txn_id.fetch_add(1, Ordering::Relaxed));
+        debug_assert_ne!(
+            id,
+            crate::commit::queue::NO_TXN,
+            "a transaction's chunks are retained under its id"
+        );
         let snapshot = take_snapshot(&store, id, options);
         Txn::with_snapshot(store, id, options, snapshot, false)
     }
 
     /// See [`Store::begin_at`].
-    pub(crate) fn begin_past(store: Arc<Store>, at: Timestamp) -> Arc<Txn> {
+    pub(crate) fn begin_time_travel(store: Arc<Store>, at: Timestamp) -> Arc<Txn> {
         let snapshot = store.views.snapshot_at(at);
         let options = TxnOptions { isolation: Isolation::RepeatableRead, read_only: true };
         let id = TxnId(store.next_txn_id.fetch_add(1, Ordering::Relaxed));
@@ -111,8 +117,9 @@ impl Txn {
         id: TxnId,
         options: TxnOptions,
         snapshot: Snapshot,
-        is_past: bool,
+        is_time_travel: bool,
     ) -> Arc<Txn> {
+        debug_assert!(!is_time_travel || options.read_only, "a time-travel transaction only reads");
         let reading = Reading { timestamp: snapshot.timestamp, view: snapshot.view, epoch: snapshot.epoch };
         let reader = Some(store.take_reader());
         let schema_version = store.schema_version.load(Ordering::Acquire);
@@ -134,14 +141,14 @@ impl Txn {
             has_writes: AtomicBool::new(false),
             held: Mutex::default(),
             read_under_locks: Mutex::default(),
-            relief: relief::Relief::default(),
-            has_cover: AtomicBool::new(false),
+            pressure: pressure::MemoryPressure::default(),
+            has_escalated: AtomicBool::new(false),
             session: OnceLock::new(),
             lock_timeout_micros: AtomicU64::new(0),
-            patience_micros: AtomicU64::new(PATIENCE_MICROS),
+            deadlock_timeout_micros: AtomicU64::new(DEADLOCK_TIMEOUT_MICROS),
             schema_version,
             schema: Mutex::default(),
-            is_past,
+            is_time_travel,
             lookups: Mutex::default(),
             awaited: Mutex::default(),
         })
@@ -157,9 +164,10 @@ impl Txn {
         self.lock_timeout_micros.store(micros.unwrap_or(0), Ordering::Relaxed);
     }
 
-    /// Of a cycle of transactions that wait for each other, who has the least patience is the victim.
+    /// Sets the deadlock timeout. In a cycle of waiting transactions, the one with the shortest timeout is
+    /// the victim.
     pub fn set_deadlock_timeout(&self, micros: Micros) {
-        self.patience_micros.store(micros, Ordering::Relaxed);
+        self.deadlock_timeout_micros.store(micros, Ordering::Relaxed);
     }
 
     /// The transaction changes the definition of this tree's table: others that have written to it by then cannot commit (40001).
@@ -168,7 +176,7 @@ impl Txn {
         lock(&self.schema).redefined.push(tree);
     }
 
-    /// Before a write: notes under which version of the schema it writes to a tree first.
+    /// Before a write: records under which version of the schema it writes to a tree first.
     #[inline]
     pub(crate) fn record_schema(&self, tree: TreeId, writes: &WriteSet) {
         let version = self.store.schema_version.load(Ordering::Acquire);
@@ -238,6 +246,11 @@ impl Txn {
 
     /// READ COMMITTED: takes a fresh snapshot if anything was published or merged since.
     pub(crate) fn renew_snapshot(&self) {
+        debug_assert_eq!(
+            self.options.isolation,
+            Isolation::ReadCommitted,
+            "higher levels keep their snapshot"
+        );
         let is_stale = self.reading().as_ref().is_some_and(|it| !self.store.views.is_current(it.epoch));
         if is_stale {
             let fresh = self.store.views.snapshot();
@@ -265,9 +278,10 @@ impl Txn {
             }
             return Ok(snapshot);
         }
+        debug_assert!(!self.options.read_only, "a read-only transaction has no writes");
         probe!(self.store.hooks, "commit: asked for");
-        self.store.make_room(cx).await?;
-        // A commit lies in memory or in pieces, never in both.
+        self.store.wait_for_memory(cx).await?;
+        // A commit is in memory or in pieces, never in both.
         while lock(&self.writes).has_spilled() && self.spill(cx).await? {}
         let writes = std::mem::take(&mut *lock(&self.writes));
         let is_adopted = writes.has_spilled()
@@ -286,7 +300,7 @@ impl Txn {
         let needs_sync = durability == Durability::Full;
         let is_serializable = self.is_serializable();
         let schema =
-            WrittenUnder { version: self.schema_version, notes: std::mem::take(&mut *lock(&self.schema)) };
+            WrittenUnder { version: self.schema_version, changes: std::mem::take(&mut *lock(&self.schema)) };
         let prepared =
             Prepared { txn: self.id, writes, frame, is_adopted, needs_sync, is_serializable, schema };
         let hand_over = || std::mem::take(&mut *lock(&self.held));
@@ -305,7 +319,7 @@ impl Txn {
             let filter_bytes_max = self.store.piece_filter_bytes_max(lock(&self.writes).piece_bytes());
             let reserved = self.store.reserve_for_spill(cx, frozen.footprint()).await;
             let written = match reserved {
-                Ok(()) => Piece::write(&self.store.pages, cx, &frozen, filter_bytes_max).await,
+                Ok(()) => SpilledPiece::write(&self.store.pages, cx, &frozen, filter_bytes_max).await,
                 Err(error) => Err(error),
             };
             match written {
@@ -331,9 +345,9 @@ impl Txn {
             let merged_bytes: usize = pieces.iter().map(|piece| piece.byte_count()).sum();
             let other_bytes = lock(&self.writes).piece_bytes().saturating_sub(merged_bytes);
             let filter_bytes_max = self.store.piece_filter_bytes_max(other_bytes);
-            let reserved = self.store.reserve_for_spill(cx, Piece::footprint_of(&pieces)).await;
+            let reserved = self.store.reserve_for_spill(cx, SpilledPiece::footprint_of(&pieces)).await;
             let merged = match reserved {
-                Ok(()) => Piece::merge(&self.store.pages, cx, &pieces, filter_bytes_max).await,
+                Ok(()) => SpilledPiece::merge(&self.store.pages, cx, &pieces, filter_bytes_max).await,
                 Err(error) => Err(error),
             };
             match merged {
@@ -361,13 +375,14 @@ impl Txn {
 
     /// A SERIALIZABLE one ends without writes. Errors: 40001, also where another node may have committed what it conflicts with.
     fn commit_reads(&self) -> Result<()> {
+        debug_assert!(self.is_serializable(), "only SSI tracks reads");
         match self.store.replica.get().is_some_and(|it| !it.lets_write(self.id)) {
-            true => Err(crate::replica::deposed()),
+            true => Err(crate::replica::not_leader()),
             false => self.store.conflicts.commit(self.id, None),
         }
     }
 
-    /// Notes what it is about to read. Errors: 40001.
+    /// Records what it is about to read. Errors: 40001.
     #[inline]
     fn record_read(&self, mode: ReadMode, what: Access<'_>) -> Result<()> {
         if self.is_serializable() { self.record_serializable_read(mode, what) } else { Ok(()) }
@@ -385,7 +400,7 @@ impl Txn {
         }
     }
 
-    /// Whether what it reads and writes is noted.
+    /// Whether what it reads and writes is recorded.
     #[inline]
     pub(crate) fn is_serializable(&self) -> bool {
         self.options.isolation == Isolation::Serializable

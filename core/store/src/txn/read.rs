@@ -1,10 +1,11 @@
-//! Point reads: own writes, then the layers newest first, then the tree. No allocation, no await.
+//! MVCC point reads: the transaction's own writes, then the layers from newest to oldest, then the tree. They
+//! neither allocate nor await.
 
 use super::Txn;
-use super::past::PastLookup;
+use super::time_travel::HistoryLookup;
 use crate::commit::Access;
 use crate::mem::key_hash;
-use crate::mem::spill::{Piece, PieceGet, Undone};
+use crate::mem::spill::{PieceGet, SpilledPiece, Undone};
 use crate::mem::view::{Layer, View};
 use crate::mem::write_set::{OwnWrite, WriteSet};
 use crate::pages::TreeGet;
@@ -52,7 +53,7 @@ impl Txn {
             ReadMode::Snapshot => {
                 let at = reading.timestamp;
                 let lookup = self.read_view(&reading.view, at, at, tree, key, found)?;
-                if self.is_past && !matches!(lookup, Lookup::Missing(_)) {
+                if self.is_time_travel && !matches!(lookup, Lookup::Missing(_)) {
                     lock(&self.lookups).done(tree, key);
                 }
                 Ok(lookup)
@@ -104,7 +105,7 @@ impl Txn {
 
     fn read_piece(
         &self,
-        piece: &Piece,
+        piece: &SpilledPiece,
         (tree, key, hash): (TreeId, &[u8], u64),
         visible: (u32, &Undone),
         newer: bool,
@@ -115,9 +116,9 @@ impl Txn {
         }
         let reader = self.reader.as_ref().expect("an open transaction has its reader");
         let pin = reader.pin();
-        // The past reads long values past the pool.
-        let mut past = self.is_past.then(|| lock(&self.lookups));
-        let long = past.as_ref().map_or(&[][..], |lookups| &lookups.long);
+        // Time travel reads long values without the buffer pool.
+        let mut time_travel = self.is_time_travel.then(|| lock(&self.lookups));
+        let long = time_travel.as_ref().map_or(&[][..], |lookups| &lookups.long);
         let answer = piece.get(&self.store.pages, &pin, (tree, key, long), visible, |value| match value {
             Some(value) => {
                 found(value);
@@ -125,8 +126,8 @@ impl Txn {
             }
             None => Lookup::Absent { newer },
         })?;
-        if let (Some(lookups), PieceGet::Missing(_)) = (&mut past, &answer) {
-            lookups.wait((tree, key.to_vec()), PastLookup::default());
+        if let (Some(lookups), PieceGet::Missing(_)) = (&mut time_travel, &answer) {
+            lookups.wait((tree, key.to_vec()), HistoryLookup::default());
         }
         Ok(match answer {
             PieceGet::Nothing => None,
@@ -180,8 +181,8 @@ impl Txn {
                 return Ok(Lookup::Absent { newer: dropped > snapshot });
             }
         }
-        if self.is_past {
-            return self.read_past(view, at, tree, key, found);
+        if self.is_time_travel {
+            return self.read_history(view, at, tree, key, found);
         }
         if !view.tree.has_rows(tree) {
             return Ok(Lookup::Absent { newer: false });

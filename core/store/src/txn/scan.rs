@@ -44,8 +44,8 @@ pub struct StoreScan {
     last_key: LastKey,
     is_done: bool,
     progress: Progress,
-    /// Room for the rows of a push, used again leaf after leaf.
-    room: Rows<'static>,
+    /// Space for the rows of a push, used again leaf after leaf.
+    buffer: Rows<'static>,
 }
 
 /// The last key of the tree that a scan has dealt with.
@@ -57,7 +57,8 @@ struct LastKey {
 
 impl LastKey {
     /// `done` rows of a leaf, at least one, are dealt with. Errors: XX001 when that leads back: a scan of such a tree might never end.
-    fn note(&mut self, rows: &LeafRows<'_>, done: usize, reverse: bool) -> Result<()> {
+    fn record(&mut self, rows: &LeafRows<'_>, done: usize, reverse: bool) -> Result<()> {
+        debug_assert!((1..=rows.len()).contains(&done), "the last key is one of the leaf");
         let (prefix, suffix) = (rows.prefix(), rows.suffix(done - 1));
         if self.is_known {
             let (begin, end) = self.bytes.split_at(prefix.len().min(self.bytes.len()));
@@ -81,7 +82,7 @@ enum Step {
     Leaf,
     /// A page is missing.
     Load(PagePtr),
-    /// All rows up to this key are deleted: the scan goes on behind it.
+    /// All rows up to this key are deleted: the scan goes on after it.
     Gap(Vec<u8>),
     /// There is no more.
     End,
@@ -147,7 +148,7 @@ impl Txn {
             last_key: LastKey::default(),
             is_done: false,
             progress: Progress::default(),
-            room: Rows::default(),
+            buffer: Rows::default(),
         })
     }
 
@@ -244,7 +245,7 @@ impl Drop for StoreScan {
 }
 
 impl StoreScan {
-    /// Deals with one leaf, or with what lies behind the last one.
+    /// Deals with one leaf, or with what follows the last one.
     fn step(&mut self, sink: &mut dyn RowSink) -> Result<Step> {
         // The reader is taken out so that the pin does not borrow all of `self`.
         let reader = self.reader.take().expect("a scan has its reader");
@@ -274,7 +275,7 @@ impl StoreScan {
                     &mut done,
                     sink,
                     &mut self.progress,
-                    &mut self.room,
+                    &mut self.buffer,
                 );
                 self.after_leaf(&rows, done, step)
             }
@@ -284,14 +285,15 @@ impl StoreScan {
         step
     }
 
-    /// Pushes leaves over which nothing newer lies, several together: the sink does its work a call, not a leaf.
+    /// Pushes leaves that no newer entry covers, several together: the sink does its work a call, not a leaf.
     fn push_leaves<'p>(
         &mut self,
         first: LeafRows<'p>,
         sink: &mut dyn RowSink,
         pin: &'p Pin<'_>,
     ) -> Result<Step> {
-        let mut out = Output::new(sink, std::mem::take(&mut self.room));
+        debug_assert!(self.patches.is_done(), "leaves go out unmerged only if nothing newer covers them");
+        let mut out = Output::new(sink, std::mem::take(&mut self.buffer));
         let (mut rows, mut done) = (first, 0);
         let stretch = loop {
             out.ahead = rows.ahead();
@@ -302,7 +304,7 @@ impl StoreScan {
             if stretch != Stretch::LeafDone || is_enough {
                 break stretch;
             }
-            self.last_key.note(&rows, done, self.reverse)?;
+            self.last_key.record(&rows, done, self.reverse)?;
             let cursor = self.cursor.as_mut().expect("a leaf came from it");
             match cursor.next(&self.store.pages, pin)? {
                 CursorStep::Leaf(next) => (rows, done) = (next, 0),
@@ -317,14 +319,15 @@ impl StoreScan {
             _ => Step::Leaf,
         };
         self.progress.add(out.row_count, out.byte_count);
-        self.room = out.rows.emptied();
+        self.buffer = out.rows.emptied();
         self.after_leaf(&rows, done, Ok(step))
     }
 
-    /// Notes how far the leaf was dealt with, and sets the cursor back where it was not.
+    /// Records how far the leaf was dealt with, and sets the cursor back where it was not.
     fn after_leaf(&mut self, rows: &LeafRows<'_>, done: usize, step: Result<Step>) -> Result<Step> {
+        debug_assert!(done <= rows.len(), "a scan consumes only the rows of its leaf");
         if done > 0 {
-            self.last_key.note(rows, done, self.reverse)?;
+            self.last_key.record(rows, done, self.reverse)?;
         }
         if done < rows.len() {
             self.cursor.as_mut().expect("a leaf came from it").set_back(done);
@@ -332,17 +335,17 @@ impl StoreScan {
         step
     }
 
-    /// Goes on behind a key up to which nothing is left.
+    /// Goes on after a key up to which nothing is left.
     fn pass_gap(&mut self, last_key: Vec<u8>) {
         probe!(self.store.hooks, "scan: a gap was passed over");
-        self.patches.go_on_behind(&last_key);
+        self.patches.continue_after(&last_key);
         if let Some(cursor) = &mut self.cursor {
             cursor.seek_after(&last_key);
         }
         self.last_key = LastKey { bytes: last_key, is_known: true };
     }
 
-    /// Pushes the patches behind the last leaf.
+    /// Pushes the patches after the last leaf.
     fn finish(&mut self, sink: &mut dyn RowSink, pin: &Pin<'_>) -> Result<Step> {
         loop {
             let (own, view, pages) = (&self.own, &*self.view, &*self.store.pages);
@@ -353,7 +356,7 @@ impl StoreScan {
             if self.patches.peek().is_none() {
                 return Ok(Step::End);
             }
-            let mut out = Output::new(sink, std::mem::take(&mut self.room));
+            let mut out = Output::new(sink, std::mem::take(&mut self.buffer));
             let mut next = self.patches.peek();
             let mut taken = 0;
             while let Some(index) = next.filter(|_| !out.is_full) {
@@ -366,7 +369,7 @@ impl StoreScan {
             out.flush()?;
             let is_full = out.is_full;
             self.progress.add(out.row_count, out.byte_count);
-            self.room = out.rows.emptied();
+            self.buffer = out.rows.emptied();
             (0..taken).for_each(|_| self.patches.advance());
             if is_full {
                 return Ok(Step::Full);
@@ -428,19 +431,19 @@ fn overlay_leaf(
     next: &mut usize,
     sink: &mut dyn RowSink,
     progress: &mut Progress,
-    room: &mut Rows<'static>,
+    buffer: &mut Rows<'static>,
 ) -> Result<Step> {
     loop {
         if let Some(step) = refill(patches, progress, sources)? {
             return Ok(step);
         }
-        let mut out = Output::new(sink, std::mem::take(room));
+        let mut out = Output::new(sink, std::mem::take(buffer));
         let mut taken = 0;
         let stretch = overlay_window(patches, &mut taken, leaf, next, &mut out);
         let flushed = out.flush();
         let is_full = out.is_full;
         progress.add(out.row_count, out.byte_count);
-        *room = out.rows.emptied();
+        *buffer = out.rows.emptied();
         (0..taken).for_each(|_| patches.advance());
         flushed?;
         match stretch? {
@@ -490,20 +493,21 @@ fn overlay_window<'a>(
     }
 }
 
-/// Pushes the leaf's rows up to `until` as they lie.
+/// Pushes the leaf's rows up to `until` as they are.
 fn push_rows<'a>(
     leaf: Leaf<'a>,
     next: &mut usize,
     until: usize,
     out: &mut Output<'a, '_>,
 ) -> Result<Stretch> {
+    debug_assert!(until <= leaf.rows.len(), "a stretch ends inside its leaf");
     let prefix = leaf.rows.prefix();
     while *next < until {
         if out.is_full {
             return Ok(Stretch::Full);
         }
         if !out.wants_keys {
-            let until = until.min(*next + out.room());
+            let until = until.min(*next + out.free_count());
             let count = out.push_values(&leaf.rows, *next..until)?;
             *next += count;
             if count > 0 {
@@ -531,7 +535,7 @@ struct Rows<'a> {
 }
 
 impl Rows<'_> {
-    /// The room for them. Collecting an emptied vector into one of the same layout keeps its allocation.
+    /// The space for them. Collecting an emptied vector into one of the same layout keeps its allocation.
     fn emptied(mut self) -> Rows<'static> {
         self.rows.clear();
         self.values.clear();
@@ -552,18 +556,22 @@ struct Output<'a, 's> {
     wanted_bytes: usize,
     /// Rows of one call.
     wanted_rows: usize,
-    /// Of the leaf behind the one under work.
+    /// Of the leaf after the one under work.
     ahead: Ahead,
     row_count: usize,
     byte_count: usize,
 }
 
 impl<'a, 's> Output<'a, 's> {
-    fn new(sink: &'s mut dyn RowSink, room: Rows<'static>) -> Self {
+    fn new(sink: &'s mut dyn RowSink, buffer: Rows<'static>) -> Self {
+        debug_assert!(
+            buffer.rows.is_empty() && buffer.values.is_empty(),
+            "no row of an earlier push is sent again"
+        );
         let (wants_keys, wanted_bytes) = (sink.wants_keys(), sink.wanted_bytes());
         let wanted_rows = sink.wanted_rows().clamp(1, SINK_ROW_COUNT_MAX);
         Output {
-            rows: room,
+            rows: buffer,
             sink,
             is_full: false,
             wants_keys,
@@ -583,14 +591,16 @@ impl<'a, 's> Output<'a, 's> {
 
     /// How many rows it takes before the sink gets them; never none.
     #[inline]
-    fn room(&self) -> usize {
+    fn free_count(&self) -> usize {
         self.wanted_rows - self.len()
     }
 
-    /// Pushes these rows of a leaf up to the first long one, no more than there is room for; answers how many. For sinks that want no
+    /// Pushes these rows of a leaf up to the first long one, no more than there is space for; answers how many. For sinks that want no
     /// keys.
     #[inline]
     fn push_values(&mut self, leaf: &LeafRows<'a>, which: Range<usize>) -> Result<usize> {
+        debug_assert!(!self.wants_keys, "this sink needs keys with its values");
+        debug_assert!(which.len() <= self.free_count(), "a batch keeps the sink's limit");
         let values = &mut self.rows.values;
         let before = values.len();
         leaf.inline_values(which, self.wanted_bytes, values, &mut self.ahead);
@@ -612,7 +622,7 @@ impl<'a, 's> Output<'a, 's> {
         self.flush_if_full()
     }
 
-    /// Behind a leaf: hands over what is worth a call, so that the next leaf comes into the cache meanwhile.
+    /// After a leaf: hands over what is worth a call, so that the next leaf comes into the cache meanwhile.
     #[inline]
     fn end_leaf(&mut self) -> Result<()> {
         if 2 * self.len() >= self.wanted_rows { self.flush() } else { Ok(()) }
@@ -625,6 +635,7 @@ impl<'a, 's> Output<'a, 's> {
 
     fn flush(&mut self) -> Result<()> {
         if self.len() > 0 {
+            debug_assert!(self.len() <= self.wanted_rows, "the sink gets no more rows than it asked for");
             let Rows { rows, values } = &self.rows;
             let flow =
                 if self.wants_keys { self.sink.rows(rows) } else { self.sink.values(values, self.ahead) };

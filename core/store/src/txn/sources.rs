@@ -1,5 +1,5 @@
-//! What is read of the past from pages: a tree as the last checkpoint left it, and the history's runs over what that one
-//! and those before it replaced (history's H1). For scans, which merge these sources row by row.
+//! The on-disk sources of a time-travel scan: a tree as of the last checkpoint, and the history runs with the
+//! versions that checkpoints replaced (HIST1). The scan merges them row by row.
 
 use crate::mem::view::View;
 use crate::pages::{
@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use std::ops::Bound;
 
 /// A version of a row.
-pub(super) struct PastRow {
+pub(super) struct HistoryRow {
     pub key: Vec<u8>,
     pub timestamp: Timestamp,
     /// `None`: deleted.
@@ -34,7 +34,7 @@ pub(super) struct Wanted {
 struct Source {
     cursor: TreeCursor,
     is_run: bool,
-    rows: VecDeque<PastRow>,
+    rows: VecDeque<HistoryRow>,
     is_done: bool,
 }
 
@@ -91,15 +91,15 @@ impl PageSources {
     }
 
     /// Whether a source must be read on before any row can be taken.
-    pub fn is_hungry(&self) -> bool {
+    pub fn needs_io(&self) -> bool {
         self.sources.iter().any(|it| it.rows.is_empty() && !it.is_done)
     }
 
     /// Reads on until each source has a row or is done. Errors: XX001, the disk's, 57014.
-    pub async fn feed(&mut self, store: &Store, cx: &Cx) -> Result<()> {
+    pub async fn load(&mut self, store: &Store, cx: &Cx) -> Result<()> {
         let reader = store.take_reader();
         let mut byte_count = 0;
-        while self.is_hungry() {
+        while self.needs_io() {
             let missing = self.fill(&store.pages, &reader.pin(), &mut byte_count)?;
             if let Some(page) = missing {
                 match page.unit_count > 1 {
@@ -113,10 +113,10 @@ impl PageSources {
         Ok(())
     }
 
-    /// Reads a hungry source's next leaf. Answers a page that is missing.
+    /// Reads the next leaf of a source that has no row left. Answers a page that is missing.
     fn fill(&mut self, pages: &PageStore, pin: &Pin<'_>, byte_count: &mut usize) -> Result<Option<PagePtr>> {
-        let hungry = self.sources.iter_mut().find(|it| it.rows.is_empty() && !it.is_done);
-        let Some(Source { cursor, is_run, rows, is_done }) = hungry else { return Ok(None) };
+        let starved = self.sources.iter_mut().find(|it| it.rows.is_empty() && !it.is_done);
+        let Some(Source { cursor, is_run, rows, is_done }) = starved else { return Ok(None) };
         let leaf = match cursor.next(pages, pin)? {
             CursorStep::Missing(page) => return Ok(Some(page)),
             CursorStep::End => {
@@ -150,7 +150,7 @@ impl PageSources {
             };
             *byte_count += key.len() + value.len();
             match *is_run {
-                false => rows.push_back(PastRow {
+                false => rows.push_back(HistoryRow {
                     key,
                     timestamp: leaf.timestamp(row),
                     value: Some(value.to_vec()),
@@ -167,7 +167,8 @@ impl PageSources {
     }
 
     /// Takes what the sources have of a key, the newest of each first.
-    pub fn take(&mut self, key: &[u8], each: &mut dyn FnMut(PastRow)) {
+    pub fn take(&mut self, key: &[u8], each: &mut dyn FnMut(HistoryRow)) {
+        debug_assert!(!self.needs_io(), "every source has shown its next key");
         for source in &mut self.sources {
             while source.rows.front().is_some_and(|row| row.key == key) {
                 source.rows.pop_front().into_iter().for_each(&mut *each);
@@ -177,10 +178,10 @@ impl PageSources {
 }
 
 /// Takes what is wanted of a run's row.
-fn take_versions(wanted: Wanted, key: &[u8], row: &[u8], rows: &mut VecDeque<PastRow>) -> Result<()> {
+fn take_versions(wanted: Wanted, key: &[u8], row: &[u8], rows: &mut VecDeque<HistoryRow>) -> Result<()> {
     let mut take = |(timestamp, value): (Timestamp, Option<&[u8]>)| {
         if timestamp > wanted.after && timestamp <= wanted.at {
-            rows.push_back(PastRow { key: key.to_vec(), timestamp, value: value.map(<[u8]>::to_vec) });
+            rows.push_back(HistoryRow { key: key.to_vec(), timestamp, value: value.map(<[u8]>::to_vec) });
         }
     };
     match wanted.all {

@@ -1,9 +1,10 @@
-//! Every version of a row: what was current at some time of a period, and from when to when (history's H1 and H2). The newest
-//! commit that counts is the snapshot's; what the transaction itself wrote has no time yet, and does not.
+//! Lists every version of a row that was current at some time in a period, with its interval of validity
+//! (HIST1, HIST2). Only commits up to the snapshot count. The transaction's own writes have no timestamp yet
+//! and are left out.
 
 use super::Txn;
-use super::past::{dropped_before, too_old};
-use super::sources::{PageSources, PastRow, Wanted};
+use super::sources::{HistoryRow, PageSources, Wanted};
+use super::time_travel::{dropped_before, too_old};
 use crate::mem::merge::{Patches, Sources};
 use crate::mem::view::View;
 use crate::store::Store;
@@ -83,7 +84,7 @@ impl Versions for VersionScan {
     fn next_batch<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Vec<RowVersion>>> {
         Box::pin(async move {
             while !self.is_done && !self.is_full() {
-                self.sources.feed(&self.store, cx).await?;
+                self.sources.load(&self.store, cx).await?;
                 if let Some(page) = self.take_keys()? {
                     self.store.pages.load(cx, page).await?;
                 }
@@ -109,7 +110,7 @@ impl VersionScan {
     /// Takes keys with all their versions until a source is used up or there are enough. Answers a page that the layers miss.
     fn take_keys(&mut self) -> Result<Option<PagePtr>> {
         let reader = self.store.take_reader();
-        while !self.is_full() && !self.sources.is_hungry() {
+        while !self.is_full() && !self.sources.needs_io() {
             let layers = &self.view.layers[..self.depth];
             let missing =
                 self.patches.refill(Sources { own: None, layers }, &self.store.pages, &reader.pin())?;
@@ -133,7 +134,7 @@ impl VersionScan {
                 }
                 self.patches.advance();
             }
-            self.sources.take(&key, &mut |row: PastRow| versions.push((row.timestamp, row.value)));
+            self.sources.take(&key, &mut |row: HistoryRow| versions.push((row.timestamp, row.value)));
             self.give(&key, versions);
         }
         self.store.give_reader(reader);
@@ -153,6 +154,7 @@ impl VersionScan {
             }
             if let Some(value) = value.filter(|_| since <= self.period.to) {
                 self.out_bytes += key.len() + value.len();
+                debug_assert!(since <= until, "versions are visited from newest to oldest");
                 self.out.push(RowVersion { key: key.to_vec(), value, since, until });
             }
             until = since;

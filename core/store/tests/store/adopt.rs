@@ -1,5 +1,5 @@
-//! Bulk loads whose leaves a checkpoint takes as they are, against a model: loads into an empty tree, behind what is there and into gaps, with long
-//! values, rollbacks and changes before the checkpoint; older snapshots, the past, crashes, and the file's space.
+//! Bulk loads whose leaves a checkpoint takes as they are, against a model: loads into an empty tree, after what is there and into gaps, with long
+//! values, rollbacks and changes before the checkpoint; older snapshots, time travel, crashes, and the file's space.
 #![allow(clippy::unwrap_used, reason = "tests may unwrap")]
 
 use crate::txn_support::{Disk, Driver, each_seed};
@@ -122,9 +122,9 @@ async fn loads(cx: Cx, store: Arc<Store>, mut state: Rows, mut rng: Rng) -> Outc
         compare(&cx, &older.0, &older.1, "an older snapshot").await;
         compare(&cx, &begin(&store), &state, "now").await;
         let (at, then) = rng.pick(&past);
-        // A checkpoint in parts gives the past up.
+        // A checkpoint in parts drops the history.
         match store.begin_at(&cx, *at).await {
-            Ok(txn) => compare(&cx, &txn, then, "the past").await,
+            Ok(txn) => compare(&cx, &txn, then, "time travel").await,
             Err(error) => assert_eq!(error.code(), SqlState::SNAPSHOT_TOO_OLD),
         }
     }

@@ -1,4 +1,4 @@
-//! The annex: it is in the file as the last checkpoint had it, whole, however it grows and shrinks.
+//! The checkpoint metadata: it is in the file as the last checkpoint had it, whole, however it grows and shrinks.
 #![allow(clippy::unwrap_used, reason = "tests may unwrap")]
 
 use crate::txn_support::sim::{small, started};

@@ -81,7 +81,7 @@ fn a_crash_anywhere_in_a_close_loses_nothing() {
     assert!(step_count > 10, "{step_count} steps");
 }
 
-/// A closed database's newest superblock has one copy: the next checkpoint must not write there (K2).
+/// A closed database's newest superblock has one copy: the next checkpoint must not write there (CKPT2).
 #[test]
 fn a_crash_in_a_checkpoint_of_a_closed_database_leaves_a_superblock() {
     let (mut sim, store) = started(small());
@@ -104,7 +104,7 @@ fn a_crash_in_a_checkpoint_of_a_closed_database_leaves_a_superblock() {
 }
 
 /// The first commit of an opening makes a log and a superblock that names it; a large one writes chunks before it is sequenced. The
-/// close must leave neither behind its own.
+/// close must leave neither after its own.
 #[test]
 fn a_close_beside_a_commit_leaves_one_whole_file() {
     for (len, seed) in [3, 2 << 20].into_iter().flat_map(|len| (0..4).map(move |seed| (len, seed))) {

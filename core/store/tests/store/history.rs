@@ -1,5 +1,5 @@
-//! The past as it was: random commits, drops, checkpoints, crashes and clean closes with time passing, and reads at times
-//! before all that, held against what was committed by then (history's H1 and H2).
+//! Time travel: random commits, drops, checkpoints, crashes and clean closes with time passing, and reads at times
+//! before all that, held against what was committed by then (HIST1 and HIST2).
 #![allow(clippy::unwrap_used, reason = "tests may unwrap")]
 
 use crate::txn_support::{Disk, Driver};
@@ -57,7 +57,7 @@ fn key(number: u64) -> Vec<u8> {
     vec![b'k'; 1 + (number % 7) as usize].into_iter().chain((number / 7).to_be_bytes()).collect()
 }
 
-/// What is expected of the past.
+/// What time travel should read.
 #[derive(Default)]
 struct Model {
     now: [Rows; 2],
@@ -117,7 +117,7 @@ fn in_range(rows: &Rows, range: &KeyRange) -> Rows {
         .collect()
 }
 
-/// Reads both trees at a time in the past.
+/// Reads both trees at an earlier timestamp.
 async fn read(cx: &Cx, store: &Arc<Store>, at: Timestamp, range: KeyRange) -> Answer {
     let txn = match store.begin_at(cx, at).await {
         Ok(txn) => txn,
@@ -290,7 +290,7 @@ impl Test {
         }
     }
 
-    /// What versions say of each moment since `from` is what was committed by then.
+    /// What versions say of each timestamp since `from` is what was committed by then.
     fn read_versions(&mut self) {
         let Some(&(first, _)) = self.model.states.first() else { return };
         let from = Timestamp(self.rng.range(first.0 - 1..self.store.published().0 + 1));
@@ -307,9 +307,9 @@ impl Test {
             assert!(found.is_sorted_by_key(|it| (&it.key, it.since)), "versions come in order");
             assert!(found.iter().all(|it| it.until > from));
             let later = self.model.states.iter().map(|state| state.0).filter(|at| *at > from);
-            let moments: Vec<Timestamp> = std::iter::once(from).chain(later).collect();
+            let timestamps: Vec<Timestamp> = std::iter::once(from).chain(later).collect();
             self.model.version_count += found.len();
-            for at in moments {
+            for at in timestamps {
                 let current = found.iter().filter(|it| it.since <= at && at < it.until);
                 let rows = current.map(|it| (it.key.clone(), it.value.clone())).collect();
                 let what = format!("versions of {} since {from} at {at}", TREES[tree]);
@@ -361,7 +361,7 @@ impl Test {
 }
 
 #[test]
-fn the_past_stays_as_it_was() {
+fn time_travel_reads_what_was_committed() {
     let (mut read_count, mut replaced_read_count, mut too_old_count, mut version_count) = (0, 0, 0, 0);
     for seed in 0..24 {
         let mut test = Test::new(seed);

@@ -96,7 +96,7 @@ fn steps(rng: &mut Rng, keys: &[Vec<u8>], state: &mut Values) -> Vec<Step> {
         let mut value = vec![0; len];
         rng.fill(&mut value);
         if rng.chance(1, 8) {
-            // As a stub begins (V1).
+            // As a stub begins (LONG1).
             value.splice(0..0, [0xf3, 0x1d, 0x9a, 0x62, 0xc7, 0x05, 0xbe, 0x48, 0x91, 0x7c, 0xe0, 0x2b]);
             value.splice(12..12, [0xd6, 0x3f, 0xa4, 0x58]);
         }
@@ -182,7 +182,7 @@ fn values_in_parts() {
 }
 
 #[test]
-fn a_key_without_room_for_a_parts_number() {
+fn a_key_without_space_for_a_parts_number() {
     let mut driver: Driver<Answer> = Driver::new(Disk::default(), 1, Arc::new(SimHooks::default()));
     driver.block_on(|cx| async move {
         let store = Store::open(&cx, StoreOptions::default()).await.unwrap();

@@ -11,7 +11,7 @@ use orrery_store::pages::{CheckFinding, PageStore, StoreState};
 use std::sync::Arc;
 
 const UNIT: usize = 8192;
-/// Where the superblock copies lie: generation 0, generation 1; first copy, second copy.
+/// Where the superblock copies are: generation 0, generation 1; first copy, second copy.
 const PLACES: [[usize; 2]; 2] = [[0, 524_288], [8_192, 532_480]];
 
 fn rows(tree: u32, numbers: std::ops::Range<u32>, value_bytes: usize, timestamp: u64) -> VecRun {
@@ -79,7 +79,7 @@ fn a_flipped_byte_in_any_page_is_found() {
 }
 
 /// Writes `bytes` at `at` of the page that the pointer at `ptr_at` names, and makes all checksums right again, so that
-/// only the numbers themselves are wrong. `ptr_at` lies in both superblock generations, which are at one root.
+/// only the numbers themselves are wrong. `ptr_at` is in both superblock generations, which are at one root.
 fn forge(data: &mut [u8], ptr_at: usize, page_offset: usize, bytes: &[u8]) {
     let number = |data: &[u8], at: usize| u64::from_le_bytes(data[at..at + 8].try_into().unwrap());
     let start = number(data, ptr_at) as usize * UNIT;
@@ -103,7 +103,7 @@ fn absurd_numbers_are_found_at_once() {
     const FREE_SPACE: usize = 72;
     let disk = sealed();
     let meta_leaf = u64::from_le_bytes(disk.data[META..META + 8].try_into().unwrap()) as usize * UNIT;
-    // The first tree's root is the leaf's first value, behind its key of 4 bytes, which is in the head: the slot says where.
+    // The first tree's root is the leaf's first value, after its key of 4 bytes, which is in the head: the slot says where.
     let slot = meta_leaf + 64 + 2 * 8;
     let root_at = u16::from_le_bytes(disk.data[slot..slot + 2].try_into().unwrap()) as usize;
     let cases: [(&str, usize, usize, &[u8]); 10] = [
@@ -221,7 +221,7 @@ fn cut_and_foreign_files() {
     assert_eq!(code(&|data| *data = b"SQLite format 3\0".repeat(100_000)), SqlState::SYSTEM_ERROR);
     assert_eq!(code(&|data| *data = b"a note".to_vec()), SqlState::SYSTEM_ERROR);
     assert_eq!(code(&|data| *data = vec![0; 1 << 20]), SqlState::UNDEFINED_FILE);
-    // What exists is not made anew.
+    // What exists is not made again.
     let mut copy = MemDisk { data: disk.data.clone(), exists: true, ..MemDisk::new() };
     let made = copy.run(|cx| async move {
         PageStore::create(&cx, crate::pages_disk::options(), StoreState::default()).await
@@ -268,7 +268,7 @@ fn a_full_disk_drops_the_checkpoint_whole() {
         assert_eq!(error.code(), SqlState::DISK_FULL);
         assert_eq!(store.current().sequence(), sequence);
         assert_eq!(findings(&mut disk, &store), []);
-        // A small one still has room, and so has the emptying of the tree.
+        // A small one still has space, and so has the emptying of the tree.
         let small = disk.checkpoint(&store, rows(1000, 7..8, 50, 3), &[]);
         assert!(small.is_ok() || sequence == store.current().sequence());
         if small.is_ok() {

@@ -1,5 +1,5 @@
 //! The data file gets shorter while it is open: what is left of large trees moves to its front, and everything stays readable,
-//! also after a crash at any moment.
+//! also after a crash at any time.
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 use crate::pages_disk::{MemDisk, VecRun};
@@ -67,7 +67,7 @@ fn shrink(disk: &mut MemDisk, stays: impl Fn(u64) -> bool) -> (usize, usize) {
 }
 
 #[test]
-fn the_tail_goes_wherever_the_rest_lies() {
+fn the_tail_goes_wherever_the_rest_is() {
     for (what, stays) in [
         ("the first", (|number| number < ROWS / 3) as fn(u64) -> bool),
         ("the last", |number| number >= ROWS / 3 * 2),

@@ -51,7 +51,7 @@ async fn check(cx: &Cx, txn: &Txn, rows: &Rows, (from, reverse, count): (u32, bo
     assert_eq!(sink.0, expected);
 }
 
-/// A transaction's changes: rows behind the last one, the first ones away, perhaps one where all are gone.
+/// A transaction's changes: rows after the last one, the first ones away, perhaps one where all are gone.
 fn change(txn: &Txn, rows: &mut Rows, next: &mut u32, rng: &mut Rng) {
     let write = |rows: &mut Rows, key: u32, value: Option<u64>| {
         let (key, value) = (key.to_be_bytes().to_vec(), value.map(|it| it.to_be_bytes().to_vec()));
@@ -80,9 +80,9 @@ fn change(txn: &Txn, rows: &mut Rows, next: &mut u32, rng: &mut Rng) {
     }
 }
 
-#[allow(clippy::disallowed_methods, reason = "which bug to plant is asked of the environment")]
+#[allow(clippy::disallowed_methods, reason = "which bug to inject is asked of the environment")]
 fn injected() -> Option<InjectedBug> {
-    let wanted = std::env::var("TXN_PLANT").ok()?;
+    let wanted = std::env::var("TXN_INJECTED_BUG").ok()?;
     InjectedBug::ALL.iter().find(|it| it.1 == wanted).map(|it| it.0)
 }
 

@@ -1,5 +1,5 @@
 //! Transactions whose writes leave memory, piece by piece, against a model: own reads, statements, savepoints, older snapshots,
-//! the past, crashes before and after the commit, and the file's space.
+//! time travel, crashes before and after the commit, and the file's space.
 #![allow(clippy::unwrap_used, reason = "tests may unwrap")]
 
 use crate::txn_support::{Disk, Driver, each_seed};
@@ -172,7 +172,7 @@ fn options(rng: &mut Rng) -> StoreOptions {
     }
 }
 
-/// Transactions one after the other, with readers of older snapshots and of the past beside them.
+/// Transactions one after the other, with readers of older snapshots and time travel beside them.
 async fn history(cx: Cx, store: Arc<Store>, mut state: State, mut rng: Rng) -> Outcome {
     let mut commits: Vec<(Timestamp, State)> = Vec::new();
     let mut readers: Vec<(Arc<Txn>, State)> = Vec::new();
@@ -217,7 +217,7 @@ async fn check(
             let is_known =
                 TREES.iter().all(|tree| past.scan(*tree, KeyRange::all(), ReadMode::Snapshot, false).is_ok());
             if is_known && store.keeps_history() {
-                compare(&cx, &past, &then, ReadMode::Snapshot, &mut rng, "the past").await;
+                compare(&cx, &past, &then, ReadMode::Snapshot, &mut rng, "time travel").await;
             }
         }
     }
@@ -343,7 +343,7 @@ fn hundreds_of_pieces_are_merged_in_tiers() {
     }
 }
 
-/// A page of a spilled write set that was committed behind the reader's snapshot: the read of the newest version that waits for it
+/// A page of a spilled write set that was committed after the reader's snapshot: the read of the newest version that waits for it
 /// gets it, although a checkpoint has no more use for it meanwhile.
 async fn awaited_page(cx: Cx, store: Arc<Store>) -> Outcome {
     async fn write(cx: &Cx, store: &Arc<Store>, numbers: impl Iterator<Item = u64>, spills: bool) {
@@ -387,8 +387,8 @@ fn a_page_that_a_read_waits_for_is_not_freed() {
     driver.block_on(move |cx| awaited_page(cx, store));
 }
 
-/// The past reads long values past the pool, also those of a piece that no checkpoint has merged yet: here they are twice the pool.
-async fn long_values_of_the_past(cx: Cx, store: Arc<Store>) -> Outcome {
+/// Time travel reads long values bypassing the pool, also those of a piece that no checkpoint has merged yet: here they are twice the pool.
+async fn long_values_by_time_travel(cx: Cx, store: Arc<Store>) -> Outcome {
     let txn = store.begin(TxnOptions::default()).unwrap();
     (0..10).for_each(|number| txn.put(TREES[0], &key_of(number), &[7; 100_000]).unwrap());
     txn.spill_writes(&cx).await.unwrap();
@@ -412,7 +412,7 @@ async fn long_values_of_the_past(cx: Cx, store: Arc<Store>) -> Outcome {
 }
 
 #[test]
-fn a_long_value_of_the_past_is_loaded_once() {
+fn a_long_value_of_the_history_is_loaded_once() {
     let options = StoreOptions {
         pool_budget_bytes: 1 << 19,
         memory_bytes: 64 << 20,
@@ -422,5 +422,5 @@ fn a_long_value_of_the_past_is_loaded_once() {
     };
     let mut driver = Driver::new(Disk::default(), 6, SimHooks::quiet());
     let store = open(&mut driver, options);
-    driver.block_on(move |cx| long_values_of_the_past(cx, store));
+    driver.block_on(move |cx| long_values_by_time_travel(cx, store));
 }

@@ -71,7 +71,7 @@ fn a_full_disk_refuses_before_sequencing_and_writes_resume() {
     assert_eq!(sim.get(&store, done + 1), None);
 }
 
-/// I6: on a full disk a checkpoint still runs, rows can be deleted, and their room is used again; whatever the rows'
+/// I6: on a full disk a checkpoint still runs, rows can be deleted, and their space is used again; whatever the rows'
 /// size, the segments', and the order of keys.
 #[test]
 fn a_full_disk_can_be_emptied_again() {
@@ -401,7 +401,7 @@ fn a_crash_in_the_middle_of_chunks_leaves_nothing() {
     let reopened = crashed.open(small()).unwrap();
     assert_eq!((crashed.get(&reopened, 0), crashed.get(&reopened, 1)), (Some(b"warm".to_vec()), None));
     crashed.put(&reopened, 1, b"after").unwrap();
-    // The transaction that goes on is whole after its own crash, although a checkpoint lies between its chunks.
+    // The transaction that goes on is whole after its own crash, although a checkpoint is between its chunks.
     sim.put(&store, 200_000, b"other").unwrap();
     sim.checkpoint(&store).unwrap();
     sim.0.run();
@@ -438,7 +438,7 @@ fn write_skew_is_refused_under_serializable_only() {
 }
 
 #[test]
-fn old_snapshots_read_their_own_past_over_checkpoints_and_drops() {
+fn old_snapshots_read_their_own_versions_over_checkpoints_and_drops() {
     let (mut sim, store) = started(small());
     for key in 0..50 {
         sim.put(&store, key, b"old").unwrap();

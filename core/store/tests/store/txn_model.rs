@@ -237,13 +237,13 @@ fn open(driver: &mut Driver<Outcome>, options: StoreOptions) -> Arc<Store> {
     store.unwrap()
 }
 
-/// The planted bug that the environment names, to see that this model catches it. Only with the feature
+/// The injected bug that the environment names, to see that this model catches it. Only with the feature
 /// `orrery-base/injected_bugs`.
-#[allow(clippy::disallowed_methods, reason = "which bug to plant is asked of the environment")]
+#[allow(clippy::disallowed_methods, reason = "which bug to inject is asked of the environment")]
 fn injected() -> Option<InjectedBug> {
-    let wanted = std::env::var("TXN_PLANT").ok()?;
+    let wanted = std::env::var("TXN_INJECTED_BUG").ok()?;
     let bug = InjectedBug::ALL.iter().find(|it| it.1 == wanted);
-    Some(bug.expect("a planted bug of this name").0)
+    Some(bug.expect("an injected bug of this name").0)
 }
 
 /// Four lives of a database; one that is in memory ends none of them by a crash.

@@ -2,7 +2,7 @@
 
 use super::{Model, block_on};
 use crate::parts::lock::held::HeldLocks;
-use crate::parts::lock::{Asker, Attempt, LockId, LockTable, WaitOutcome, row_mode};
+use crate::parts::lock::{Attempt, LockId, LockTable, Requester, WaitOutcome, row_mode};
 use crate::sync::Arc;
 use crate::sync::atomic::{AtomicU64, Ordering};
 use orrery_base::kv::RowLock;
@@ -11,12 +11,12 @@ use shuttle::thread;
 use std::task::Poll;
 
 const UNTOLD: &str = "a private list is not made public when another transaction asks";
-const NO_RELEASE: &str = "who has given up keeps what it was granted at the last moment";
+const NO_RELEASE: &str = "who has given up keeps what it was granted at the last step";
 
 pub const EXCLUSION: Model = Model { name: "locks", run: exclude, wrong_forms: &[UNTOLD] };
 pub const WAITING: Model = Model { name: "waits", run: wait, wrong_forms: &[NO_RELEASE] };
 
-/// In this world transactions keep their row locks to themselves from the first one on.
+/// With these hooks transactions keep their row locks to themselves from the first one on.
 fn table() -> Arc<LockTable> {
     Arc::new(LockTable::new(1 << 10, SimHooks::simulated(1, 1000, None)))
 }
@@ -27,10 +27,10 @@ fn take(table: &LockTable, held: &mut HeldLocks, txn: TxnId, row: u64, sequence:
     if held.take_private(row, mode, sequence, table).is_some() {
         return true;
     }
-    match table.attempt(LockId::Row(row), txn, mode).expect("there is room") {
+    match table.attempt(LockId::Row(row), txn, mode).expect("there is space") {
         Attempt::Held => true,
         Attempt::Granted(before) => {
-            held.note(LockId::Row(row), mode, before, sequence);
+            held.record(LockId::Row(row), mode, before, sequence);
             held.consider_privacy(table, txn);
             true
         }
@@ -70,14 +70,15 @@ fn exclude(wrong: Option<&'static str>) {
 /// One holds a row, one waits for it, one waits and gives up.
 fn wait(wrong: Option<&'static str>) {
     let (table, row, mode) = (table(), LockId::Row(1), row_mode(RowLock::Update));
-    assert_eq!(table.attempt(row, TxnId(1), mode).expect("there is room"), Attempt::Granted(0));
+    assert_eq!(table.attempt(row, TxnId(1), mode).expect("there is space"), Attempt::Granted(0));
     let threads: Vec<_> = [2, 3]
         .map(|txn| {
             let table = table.clone();
             thread::spawn(move || {
                 let txn = TxnId(txn);
-                let asker = Asker { owner: txn, txn, session: None, row: None, since: 0, patience: 1 };
-                let is_granted = match table.enqueue(row, asker, mode).expect("there is no cycle") {
+                let requester =
+                    Requester { owner: txn, txn, session: None, row: None, since: 0, deadlock_timeout: 1 };
+                let is_granted = match table.enqueue(row, requester, mode).expect("there is no cycle") {
                     Ok(_) => true,
                     Err(slot) if txn.0 == 3 => {
                         thread::yield_now();

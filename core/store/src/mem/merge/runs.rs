@@ -15,14 +15,14 @@ pub struct MergedRun {
     trees: Vec<TreeId>,
     dropped: BTreeMap<TreeId, Timestamp>,
     next_tree: usize,
-    /// What is left of the tree under the cursor, behind the section that is read.
+    /// What is left of the tree under the cursor, after the section that is read.
     sections: VecDeque<Section>,
     /// The layers of that section.
     read_from: Vec<Arc<Layer>>,
     /// What that section is, as long as the cursor stands at its beginning.
     lone: Option<LoneTree>,
     patches: Option<Patches>,
-    is_hungry: bool,
+    needs_io: bool,
     /// Damage found while it went on without being asked.
     error: Option<Error>,
 }
@@ -47,7 +47,7 @@ impl MergedRun {
             read_from: Vec::new(),
             lone: None,
             patches: None,
-            is_hungry: false,
+            needs_io: false,
             error: None,
         };
         run.settle();
@@ -71,7 +71,7 @@ impl MergedRun {
 
     /// Goes on until an entry is under the cursor, or there is none, or pages are needed.
     fn settle(&mut self) {
-        self.is_hungry = false;
+        self.needs_io = false;
         loop {
             if let Some(patches) = &mut self.patches {
                 let refilled = patches.refill_from_memory(Sources { own: None, layers: &self.read_from });
@@ -79,8 +79,8 @@ impl MergedRun {
                     return;
                 }
                 if !matches!(refilled, Ok(true)) {
-                    // Whoever feeds it is told of the damage.
-                    self.is_hungry = true;
+                    // Whoever loads it is told of the damage.
+                    self.needs_io = true;
                     self.error = refilled.err();
                     return;
                 }
@@ -98,17 +98,17 @@ impl MergedRun {
         }
     }
 
-    /// Reads the pages that the feeds need.
+    /// Reads the pages that the inputs need.
     async fn read_pages(&mut self, store: &PageStore, cx: &Cx) -> Result<()> {
         let reader = store.reader();
-        while self.is_hungry {
+        while self.needs_io {
             if let Some(error) = self.error.take() {
                 return Err(error);
             }
-            let patches = self.patches.as_mut().expect("it is hungry for patches");
+            let patches = self.patches.as_mut().expect("only patches need pages");
             let missing = {
                 let pin = reader.pin();
-                let missing = patches.feed(store, &pin)?;
+                let missing = patches.load(store, &pin)?;
                 missing.map(|page| (page, patches.upcoming(store, &pin)))
             };
             match missing {
@@ -143,6 +143,7 @@ impl RunCursor for MergedRun {
     }
 
     fn advance(&mut self) {
+        debug_assert!(!self.needs_io, "a run is advanced only after its pages are loaded");
         self.lone = None;
         if let Some(patches) = &mut self.patches {
             patches.advance();
@@ -163,11 +164,11 @@ impl RunCursor for MergedRun {
         }
     }
 
-    fn is_hungry(&self) -> bool {
-        self.is_hungry
+    fn needs_io(&self) -> bool {
+        self.needs_io
     }
 
-    fn feed<'a>(&'a mut self, store: &'a PageStore, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+    fn load<'a>(&'a mut self, store: &'a PageStore, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.read_pages(store, cx))
     }
 
@@ -197,6 +198,8 @@ pub struct AdoptedRun {
 impl AdoptedRun {
     /// Of this commit.
     pub fn new(writes: Arc<SealedWrites>, timestamp: Timestamp) -> Self {
+        debug_assert!(writes.pieces().0.is_empty(), "only a commit in memory is read in place");
+        debug_assert!(writes.trees().values().all(|it| it.len() > 0), "a sealed tree has a key");
         let trees = writes.trees().keys().copied().collect();
         AdoptedRun { writes, timestamp, trees, tree: 0, index: 0 }
     }

@@ -1,12 +1,12 @@
 //! Pieces of a transaction are merged in tiers, so that a read that no filter spares looks at a number of them that grows with the
-//! logarithm of theirs: as soon as the newest so many are of one tier and lie over each other, they become one piece of the next tier.
+//! logarithm of theirs: as soon as the newest so many are of one tier and overlap, they become one piece of the next tier.
 //!
-//! - T1: the merged piece has of each key what the merged ones have, newest first; of several writes of one statement the last.
+//! - TIER1: the merged piece has of each key what the merged ones have, newest first; of several writes of one statement the last.
 //!   So whoever may see writes below a limit, or without those that were undone, sees the same.
-//! - T2: it takes their place only if they all are there still, side by side: a rollback may have taken some away meanwhile.
-//! - T3: pieces that lie beside each other, as a sorted load makes them, are not merged: their spans spare the reads already.
+//! - TIER2: it takes their place only if they all are there still, side by side: a rollback may have taken some away meanwhile.
+//! - TIER3: pieces with disjoint key ranges, as a sorted load makes them, are not merged: their spans spare the reads already.
 
-use super::{Feed, Filter, Footprint, Piece, Span};
+use super::{Filter, Footprint, MergeInput, Span, SpilledPiece};
 use crate::mem::key_hash;
 use crate::pages::{LongValue, PageStore, RunCursor, RunEntry, encode_version, versions};
 use orrery_base::kv::KeyRange;
@@ -18,16 +18,16 @@ use std::sync::Arc;
 const VALUE_BYTES_MAX: u64 = 16 << 20;
 
 /// The newest `count` of these pieces (oldest first), if they are to become one.
-pub fn to_be_merged(pieces: &[Arc<Piece>], count: usize) -> Option<Vec<Arc<Piece>>> {
+pub fn to_be_merged(pieces: &[Arc<SpilledPiece>], count: usize) -> Option<Vec<Arc<SpilledPiece>>> {
     let newest = &pieces[pieces.len().checked_sub(count.max(2))?..];
     let tier = newest[0].tier;
     let value_bytes: u64 = newest.iter().map(|it| it.value_bytes_max).sum();
     let fits = newest.iter().all(|it| it.tier == tier) && value_bytes <= VALUE_BYTES_MAX;
-    (fits && lie_over_each_other(newest)).then(|| newest.to_vec())
+    (fits && any_overlap(newest)).then(|| newest.to_vec())
 }
 
-/// Puts the merged piece into the place of those that it was made of (T2).
-pub fn replace(pieces: &mut Vec<Arc<Piece>>, of: &[Arc<Piece>], merged: Piece) {
+/// Puts the merged piece into the place of those that it was made of (TIER2).
+pub fn replace(pieces: &mut Vec<Arc<SpilledPiece>>, of: &[Arc<SpilledPiece>], merged: SpilledPiece) {
     let first = pieces.iter().position(|it| Arc::ptr_eq(it, &of[0]));
     let Some(first) = first.filter(|first| first + of.len() <= pieces.len()) else { return };
     let places = first..first + of.len();
@@ -36,8 +36,8 @@ pub fn replace(pieces: &mut Vec<Arc<Piece>>, of: &[Arc<Piece>], merged: Piece) {
     }
 }
 
-fn lie_over_each_other(pieces: &[Arc<Piece>]) -> bool {
-    let meet = |one: &Piece, other: &Piece| {
+fn any_overlap(pieces: &[Arc<SpilledPiece>]) -> bool {
+    let meet = |one: &SpilledPiece, other: &SpilledPiece| {
         one.spans.iter().any(|(tree, span)| other.spans.get(tree).is_some_and(|other| overlap(span, other)))
     };
     pieces.iter().enumerate().any(|(at, one)| pieces[at + 1..].iter().any(|other| meet(one, other)))
@@ -47,9 +47,9 @@ fn overlap(one: &Span, other: &Span) -> bool {
     one.least <= other.greatest && other.least <= one.greatest
 }
 
-impl Piece {
+impl SpilledPiece {
     /// What these pieces will take as one.
-    pub fn footprint_of(pieces: &[Arc<Piece>]) -> Footprint {
+    pub fn footprint_of(pieces: &[Arc<SpilledPiece>]) -> Footprint {
         let mut footprint = Footprint::default();
         pieces.iter().for_each(|piece| footprint += piece.footprint);
         footprint
@@ -60,9 +60,11 @@ impl Piece {
     pub async fn merge(
         pages: &Arc<PageStore>,
         cx: &Cx,
-        pieces: &[Arc<Piece>],
+        pieces: &[Arc<SpilledPiece>],
         filter_bytes_max: usize,
-    ) -> Result<Piece> {
+    ) -> Result<SpilledPiece> {
+        assert!(pieces.len() >= 2, "a merge reduces the number of pieces");
+        debug_assert!(pieces.iter().all(|it| it.tier == pieces[0].tier), "pieces are merged within a tier");
         let filter = Filter::with_capacity(pieces.iter().map(|piece| piece.key_count).sum());
         let filter = (filter.byte_count() <= filter_bytes_max).then_some(filter);
         let spans = spans_of(pieces);
@@ -73,11 +75,12 @@ impl Piece {
             ..TierRun::default()
         };
         run.settle();
-        // What is hungry has no tree yet.
-        run.feed(pages, cx).await?;
+        // A run that needs pages has no current tree yet.
+        run.load(pages, cx).await?;
         let trees = pages.spill(cx, &mut run).await?;
+        debug_assert!(pieces.iter().all(|it| it.key_count <= run.key_count), "a merge loses no key (TIER1)");
         probe!(cx.hooks(), "spill: pieces became one");
-        Ok(Piece {
+        Ok(SpilledPiece {
             trees,
             filter: run.filter,
             spans,
@@ -85,7 +88,7 @@ impl Piece {
                 pieces.iter().map(|it| it.marks.0).min().unwrap_or(0),
                 pieces.iter().map(|it| it.marks.1).max().unwrap_or(0),
             ),
-            footprint: Piece::footprint_of(pieces),
+            footprint: SpilledPiece::footprint_of(pieces),
             tier: pieces.first().map_or(0, |it| it.tier) + 1,
             key_count: run.key_count,
             value_bytes_max: run.value_bytes_max,
@@ -93,19 +96,19 @@ impl Piece {
     }
 }
 
-/// Where the keys of all these pieces lie. What is plain and lies beside each other stays plain.
-fn spans_of(pieces: &[Arc<Piece>]) -> BTreeMap<TreeId, Span> {
+/// Where the keys of all these pieces are. Plain pieces with disjoint ranges stay plain.
+fn spans_of(pieces: &[Arc<SpilledPiece>]) -> BTreeMap<TreeId, Span> {
     let mut spans: BTreeMap<TreeId, Vec<&Span>> = BTreeMap::new();
     for (tree, span) in pieces.iter().flat_map(|piece| &piece.spans) {
         spans.entry(*tree).or_default().push(span);
     }
     let united = |mut spans: Vec<&Span>| {
         spans.sort_by(|one, other| one.least.cmp(&other.least));
-        let lie_apart = spans.windows(2).all(|pair| pair[0].greatest < pair[1].least);
+        let are_disjoint = spans.windows(2).all(|pair| pair[0].greatest < pair[1].least);
         Span {
             least: spans[0].least.clone(),
             greatest: spans.iter().map(|span| &span.greatest).max().cloned().unwrap_or_default(),
-            is_plain: lie_apart && spans.iter().all(|span| span.is_plain),
+            is_plain: are_disjoint && spans.iter().all(|span| span.is_plain),
         }
     };
     BTreeMap::from_iter(spans.into_iter().map(|(tree, spans)| (tree, united(spans))))
@@ -115,19 +118,19 @@ fn spans_of(pieces: &[Arc<Piece>]) -> BTreeMap<TreeId, Span> {
 #[derive(Default)]
 struct TierRun {
     /// Newest first.
-    pieces: Vec<Arc<Piece>>,
+    pieces: Vec<Arc<SpilledPiece>>,
     /// And whether the merged one's rows are plain.
     trees: Vec<(TreeId, bool)>,
     /// Which of the trees.
     tree: usize,
     /// Of this tree, newest first; none before it is begun.
-    feeds: Vec<Feed>,
-    is_hungry: bool,
+    inputs: Vec<MergeInput>,
+    needs_io: bool,
     has_entry: bool,
     key: Vec<u8>,
     value: Vec<u8>,
     long: Option<LongValue>,
-    /// Damage: whoever feeds the run is told.
+    /// Damage: whoever loads the run is told.
     error: Option<Error>,
     filter: Option<Filter>,
     key_count: usize,
@@ -137,27 +140,28 @@ struct TierRun {
 impl TierRun {
     /// Goes to the next row, or to where pages are needed.
     fn settle(&mut self) {
-        (self.has_entry, self.is_hungry) = (false, false);
+        (self.has_entry, self.needs_io) = (false, false);
         while let Some(&(tree, _)) = self.trees.get(self.tree) {
-            if self.feeds.is_empty() {
+            if self.inputs.is_empty() {
                 let with_rows = self.pieces.iter().filter(|piece| piece.spans.contains_key(&tree));
-                let feeds = with_rows.map(|piece| Feed::new(piece.clone(), tree, KeyRange::all(), false));
-                self.feeds = feeds.collect();
+                let inputs =
+                    with_rows.map(|piece| MergeInput::new(piece.clone(), tree, KeyRange::all(), false));
+                self.inputs = inputs.collect();
             }
-            if self.feeds.iter().any(Feed::is_hungry) {
-                self.is_hungry = true;
+            if self.inputs.iter().any(MergeInput::needs_io) {
+                self.needs_io = true;
                 return;
             }
-            let rows = self.feeds.iter().filter(|feed| feed.len() > 0).map(|feed| feed.row(0));
+            let rows = self.inputs.iter().filter(|input| input.len() > 0).map(|input| input.row(0));
             let Some(least) = rows.map(|row| row.0).min() else {
-                self.feeds.clear();
+                self.inputs.clear();
                 self.tree += 1;
                 continue;
             };
             self.key.clear();
             self.key.extend_from_slice(least);
             if let Err(error) = self.gather() {
-                (self.error, self.is_hungry) = (Some(error), true);
+                (self.error, self.needs_io) = (Some(error), true);
                 return;
             }
             if let Some(filter) = &self.filter {
@@ -170,12 +174,12 @@ impl TierRun {
         }
     }
 
-    /// The writes of the key (T1).
+    /// The writes of the key (TIER1).
     fn gather(&mut self) -> Result<()> {
         self.value.clear();
         let mut last = u64::MAX;
-        for feed in self.feeds.iter().filter(|feed| feed.len() > 0 && feed.row(0).0 == self.key) {
-            for version in versions(feed.row(0).1) {
+        for input in self.inputs.iter().filter(|input| input.len() > 0 && input.row(0).0 == self.key) {
+            for version in versions(input.row(0).1) {
                 let (number, value) = version?;
                 if number.0 < last {
                     last = number.0;
@@ -186,27 +190,27 @@ impl TierRun {
         Ok(())
     }
 
-    /// Reads the pages that the feeds need.
+    /// Reads the pages that the inputs need.
     async fn read_pages(&mut self, store: &PageStore, cx: &Cx) -> Result<()> {
         let reader = store.reader();
-        while self.is_hungry {
+        while self.needs_io {
             if let Some(error) = self.error.take() {
                 return Err(error);
             }
             let missing = {
                 let pin = reader.pin();
                 let mut missing = None;
-                for feed in &mut self.feeds {
-                    while feed.is_hungry() && missing.is_none() {
-                        missing = feed.fill(store, &pin, self.long.as_ref())?;
+                for input in &mut self.inputs {
+                    while input.needs_io() && missing.is_none() {
+                        missing = input.fill(store, &pin, self.long.as_ref())?;
                     }
                     if missing.is_some() {
                         break;
                     }
                 }
                 missing.map(|page| {
-                    let hungry = self.feeds.iter().filter(|feed| feed.is_hungry());
-                    (page, hungry.flat_map(|feed| feed.upcoming(store, &pin)).collect::<Vec<_>>())
+                    let starved = self.inputs.iter().filter(|input| input.needs_io());
+                    (page, starved.flat_map(|input| input.upcoming(store, &pin)).collect::<Vec<_>>())
                 })
             };
             match missing {
@@ -239,20 +243,21 @@ impl RunCursor for TierRun {
     }
 
     fn advance(&mut self) {
-        let TierRun { feeds, key, .. } = self;
-        for feed in feeds.iter_mut().filter(|feed| feed.len() > 0) {
-            if feed.row(0).0 == key.as_slice() {
-                feed.pop();
+        debug_assert!(self.has_entry, "a run is advanced only from an entry");
+        let TierRun { inputs, key, .. } = self;
+        for input in inputs.iter_mut().filter(|input| input.len() > 0) {
+            if input.row(0).0 == key.as_slice() {
+                input.pop();
             }
         }
         self.settle();
     }
 
-    fn is_hungry(&self) -> bool {
-        self.is_hungry
+    fn needs_io(&self) -> bool {
+        self.needs_io
     }
 
-    fn feed<'a>(&'a mut self, store: &'a PageStore, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
+    fn load<'a>(&'a mut self, store: &'a PageStore, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.read_pages(store, cx))
     }
 }

@@ -1,4 +1,4 @@
-//! Leaves that a large transaction wrote before it committed become the tree's as they are, where nothing else lies among their keys:
+//! Leaves that a large transaction wrote before it committed become the tree's as they are, where nothing else is among their keys:
 //! a bulk load writes each leaf once. What they lack, the commit's timestamp, the pointers to them say ([`leaf::date`]). The inner
 //! pages over them are written as always.
 
@@ -11,17 +11,17 @@ use orrery_base::hash::checksum;
 use orrery_base::{AlignedBuf, PagePtr, Result, Timestamp, probe};
 
 impl TreeMerge<'_, '_> {
-    /// Takes the spilled tree under the cursor, if it ends below `upper`, up to where no old row lies; whether it did.
+    /// Takes the spilled tree under the cursor, if it ends below `upper`, the key up to which there is no old row. Returns whether it did.
     pub(super) async fn adopt_leaves(&mut self, upper: Option<&[u8]>) -> Result<bool> {
         let Some(lone) = self.run.lone_tree() else { return Ok(false) };
         let is_free = upper.is_none_or(|upper| lone.greatest.as_slice() < upper);
-        // M4: what the file is to lose is written elsewhere.
+        // MERGE4: what the file is to lose is written elsewhere.
         if !is_free || lone.units.any(|ptr| self.writer.tail.has(ptr)) {
             return Ok(false);
         }
         let lone = lone.clone();
         let least = self.run.entry().map_or_else(Vec::new, |entry| entry.key.to_vec());
-        // M1
+        // MERGE1
         while let Some(cut) = self.levels[0].cut_at_end(Next::Appended) {
             self.emit(0, cut).await?;
         }
@@ -52,8 +52,8 @@ impl TreeMerge<'_, '_> {
         self.timestamp_max = self.timestamp_max.max(lone.timestamp);
         probe!(self.writer.cx().hooks(), "checkpoint: leaves of a large transaction adopted");
         self.run.pass_lone_tree();
-        if self.run.is_hungry() {
-            self.run.feed(self.writer.store(), self.writer.cx()).await?;
+        if self.run.needs_io() {
+            self.run.load(self.writer.store(), self.writer.cx()).await?;
         }
         if let Some(entry) = self.run.entry() {
             self.levels[0].begin_at(entry.key);
@@ -87,8 +87,8 @@ impl TreeMerge<'_, '_> {
         self.writer.store().pool.insert(&ptr, &page, false);
         self.spare = page;
         self.level(1).push([&child.lower, &[]], &page::encode_ptr(&ptr), false, Timestamp::ZERO)?;
-        if self.levels[1].is_swollen() {
-            self.emit_swollen(1).await?;
+        if self.levels[1].is_overfull() {
+            self.emit_overfull(1).await?;
         }
         self.writer.cx().charge(self.writer.store().unit_bytes).await
     }

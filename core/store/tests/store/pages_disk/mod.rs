@@ -232,7 +232,7 @@ pub async fn checkpoint(
     let state = StoreState { commit_timestamp: Timestamp(timestamp), ..StoreState::default() };
     let before: BoxFuture<'_, Result<()>> = Box::pin(async { Ok::<(), Error>(()) });
     let history = &HistoryPlan::default();
-    let beside = orrery_store::pages::Beside {
+    let beside = orrery_store::pages::CheckpointExtras {
         dropped_trees: dropped,
         history,
         checkpoint_metadata: None,

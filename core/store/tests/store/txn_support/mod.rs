@@ -1,4 +1,4 @@
-//! A small world for the store's own tests: an in-memory disk that keeps only synced bytes over a crash, and a
+//! A small simulator for the store's own tests: an in-memory disk that keeps only synced bytes over a crash, and a
 //! single-threaded driver that polls only woken tasks and completes requests in random order.
 #![allow(dead_code, clippy::unwrap_used, reason = "each test file uses its part; tests may unwrap")]
 
@@ -42,7 +42,7 @@ impl Disk {
         self.files.values().map(|file| file.cached.len() as u64).sum()
     }
 
-    fn room_for(&self, file: FileId, len: usize) -> Result<(), DiskError> {
+    fn check_space(&self, file: FileId, len: usize) -> Result<(), DiskError> {
         let now = self.files.get(&file).map_or(0, |it| it.cached.len());
         let grown = len.saturating_sub(now) as u64;
         match self.capacity {
@@ -69,7 +69,7 @@ impl Disk {
                 Ok(DiskReply::Read(AlignedBuf::from(&bytes[start..end])))
             }
             DiskOp::Write { file, offset, data } => {
-                self.room_for(file, offset as usize + data.len())?;
+                self.check_space(file, offset as usize + data.len())?;
                 self.write_count += 1;
                 let file = self.files.entry(file).or_default();
                 let (start, end) = (offset as usize, offset as usize + data.len());
@@ -91,7 +91,7 @@ impl Disk {
                 Ok(DiskReply::Done)
             }
             DiskOp::Allocate { file, len, .. } => {
-                self.room_for(file, len as usize)?;
+                self.check_space(file, len as usize)?;
                 if matches!(file, FileId::Log(_)) && !self.files.contains_key(&file) {
                     self.removed_logs.clear();
                 }
@@ -294,7 +294,7 @@ impl<T> Driver<T> {
     }
 }
 
-/// Runs a world for each of so many seeds from 0 on, or for those that the environment names.
+/// Runs a test for each of so many seeds from 0 on, or for those that the environment names.
 #[allow(clippy::disallowed_methods, reason = "which seeds to run is asked of the environment")]
 pub fn each_seed(count: u64, hooks: impl Fn(u64) + std::panic::RefUnwindSafe) {
     let told = |name| std::env::var(name).ok().and_then(|it| it.parse().ok());

@@ -1,4 +1,4 @@
-//! A store on the small world, one call at a time.
+//! A store on the small simulator, one call at a time.
 
 use super::{Disk, Driver};
 use orrery_base::rng::Rng;

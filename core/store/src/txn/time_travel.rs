@@ -1,8 +1,9 @@
-//! Reading the past: a transaction whose snapshot lies at a time of the caller's choice ([`Store::begin_at`]). A row is
-//! looked for in the layers, the tree and the history's runs; the newest version at or before the snapshot counts
-//! (history's H1).
+//! Time travel: a transaction whose snapshot is at a timestamp that the caller chose ([`Store::begin_at`]). A
+//! lookup searches the layers, the tree and the history's runs, and takes the newest version at or before the
+//! snapshot (HIST1).
 //!
-//! Scans merge all sources row by row: simple rather than fast, the present is read by [`super::scan`].
+//! Scans merge all sources row by row, which is simple and not fast. Scans of current data use
+//! [`super::scan`].
 
 use super::Txn;
 use super::sources::{PageSources, Wanted, history_key};
@@ -18,9 +19,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 impl Store {
-    /// Begins a read-only transaction that sees what was committed up to `at`, which may lie in the past. Errors: 22023 for
-    /// a time in the future, 72000 for one before [`Store::history_since`], 57P03 when the store is closed. Suspends until no
-    /// commit can get a timestamp up to `at` any more (I2).
+    /// Begins a read-only transaction that sees what was committed up to `at`. Errors: 22023 for a future
+    /// timestamp, 72000 for one before [`Store::history_since`], 57P03 when the store is closed. Suspends
+    /// until no commit can get a timestamp up to `at` any more (I2).
     pub fn begin_at<'a>(self: &'a Arc<Self>, cx: &'a Cx, at: Timestamp) -> BoxFuture<'a, Result<Arc<Txn>>> {
         Box::pin(async move {
             // The clock of commits may be ahead of the wall.
@@ -34,7 +35,7 @@ impl Store {
                 return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "this database keeps no history"));
             }
             self.close_time(cx, at).await?;
-            let txn = Txn::begin_past(self.clone(), at);
+            let txn = Txn::begin_time_travel(self.clone(), at);
             let since = txn.reading().as_ref().map_or(Timestamp::ZERO, |it| self.history_since_in(&it.view));
             match at >= since {
                 true => Ok(txn),
@@ -46,7 +47,7 @@ impl Store {
         })
     }
 
-    /// From when on the past can be read.
+    /// Returns the earliest timestamp that time travel can read.
     pub fn history_since(&self) -> Timestamp {
         self.history_since_in(&self.views.current().0)
     }
@@ -61,7 +62,7 @@ pub(super) fn too_old() -> Error {
     Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old: the history does not reach back to it")
 }
 
-/// From when on versions of a tree count at `at`: behind its last drop. Errors: 72000 when it was dropped later.
+/// From when on versions of a tree count at `at`: after its last drop. Errors: 72000 when it was dropped later.
 pub(super) fn dropped_before(view: &View, tree: TreeId, at: Timestamp) -> Result<Timestamp> {
     match view.tree.history().dropped_at.get(&tree) {
         Some(dropped) if *dropped > at => Err(too_old().with_detail("the table or index was dropped since")),
@@ -73,19 +74,19 @@ pub(super) fn dropped_before(view: &View, tree: TreeId, at: Timestamp) -> Result
 /// Lookups that wait for a page, at most; more are of tasks that were cancelled.
 const LOOKUPS_MAX: usize = 64;
 
-/// The lookups of a past transaction that wait for a page.
+/// The lookups of a time-travel transaction that wait for a page.
 #[derive(Default)]
-pub(crate) struct PastLookups {
-    begun: BTreeMap<(TreeId, Vec<u8>), PastLookup>,
+pub(crate) struct HistoryLookups {
+    begun: BTreeMap<(TreeId, Vec<u8>), HistoryLookup>,
     /// The long values read for them, which may not fit into the pool.
     pub(crate) long: Vec<LongValue>,
 }
 
-impl PastLookups {
+impl HistoryLookups {
     /// A lookup waits for a page.
-    pub(crate) fn wait(&mut self, name: (TreeId, Vec<u8>), lookup: PastLookup) {
+    pub(crate) fn wait(&mut self, name: (TreeId, Vec<u8>), lookup: HistoryLookup) {
         if self.begun.len() >= LOOKUPS_MAX {
-            // Whoever began them may never come back; who does begins anew.
+            // Whoever began them may never come back; who does begins again.
             self.begun.clear();
         }
         // How far it came with the tree and the runs stays, whatever piece in front of them it waits for.
@@ -105,7 +106,7 @@ impl PastLookups {
 
 /// A lookup on its way through the tree and the runs.
 #[derive(Default)]
-pub(crate) struct PastLookup {
+pub(crate) struct HistoryLookup {
     /// How many sources were asked: the tree, then the runs.
     source_count: usize,
     /// The newest version found; its value is `None` when it was deleted.
@@ -114,7 +115,7 @@ pub(crate) struct PastLookup {
 
 impl Txn {
     /// What the tree and the runs know of a key, where the layers know nothing.
-    pub(crate) fn read_past(
+    pub(crate) fn read_history(
         &self,
         view: &View,
         at: Timestamp,
@@ -122,10 +123,11 @@ impl Txn {
         key: &[u8],
         found: &mut dyn FnMut(&[u8]),
     ) -> Result<Lookup> {
+        debug_assert!(self.is_time_travel, "only time travel reads the history");
         let name = (tree, key.to_vec());
         let begun = lock(&self.lookups).begun.remove(&name);
         let mut lookup = begun.unwrap_or_default();
-        if let Some(page) = self.look_up_past(view, at, (tree, key), &mut lookup)? {
+        if let Some(page) = self.look_up_history(view, at, (tree, key), &mut lookup)? {
             lock(&self.lookups).wait(name, lookup);
             return Ok(Lookup::Missing(page));
         }
@@ -140,12 +142,12 @@ impl Txn {
 
     /// Goes on with a lookup. Answers a page that is missing: with it in the pool, the next call gets further, even when
     /// the pool cannot hold the pages of all runs together.
-    fn look_up_past(
+    fn look_up_history(
         &self,
         view: &View,
         at: Timestamp,
         (tree, key): (TreeId, &[u8]),
-        lookup: &mut PastLookup,
+        lookup: &mut HistoryLookup,
     ) -> Result<Option<PagePtr>> {
         let dropped = dropped_before(view, tree, at)?;
         let reader = self.reader.as_ref().expect("an open transaction has its reader");
@@ -180,12 +182,18 @@ impl Txn {
         Ok(None)
     }
 
-    /// A scan of the past.
-    pub(crate) fn scan_past(&self, tree: TreeId, range: KeyRange, reverse: bool) -> Result<PastScan> {
+    /// Starts a time-travel scan.
+    pub(crate) fn scan_history(
+        &self,
+        tree: TreeId,
+        range: KeyRange,
+        reverse: bool,
+    ) -> Result<TimeTravelScan> {
         self.check_open()?;
         let reading = self.reading();
         let reading = reading.as_ref().ok_or_else(super::not_open)?;
         let (at, view) = (reading.timestamp, reading.view.clone());
+        debug_assert!(self.is_time_travel, "this scan ignores the transaction's own writes");
         let (depth, sees_tree) = view.depth(tree, at);
         let sources = match sees_tree {
             true => {
@@ -195,7 +203,7 @@ impl Txn {
             false => PageSources::none(Wanted { at, after: at, all: false }),
         };
         self.store.views.hold(at);
-        Ok(PastScan {
+        Ok(TimeTravelScan {
             reader: Some(self.store.take_reader()),
             store: self.store.clone(),
             at,
@@ -211,7 +219,7 @@ impl Txn {
 }
 
 /// See the file's head.
-pub struct PastScan {
+pub struct TimeTravelScan {
     store: Arc<Store>,
     reader: Option<Reader>,
     at: Timestamp,
@@ -225,12 +233,12 @@ pub struct PastScan {
     is_done: bool,
 }
 
-impl Scan for PastScan {
+impl Scan for TimeTravelScan {
     fn next_batch<'a>(&'a mut self, cx: &'a Cx, sink: &'a mut dyn RowSink) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             loop {
                 while self.out.len() < SINK_ROW_COUNT_MAX && !self.is_done {
-                    self.sources.feed(&self.store, cx).await?;
+                    self.sources.load(&self.store, cx).await?;
                     if let Some(page) = self.take_rows()? {
                         self.store.pages.load(cx, page).await?;
                     }
@@ -247,11 +255,12 @@ impl Scan for PastScan {
     }
 }
 
-impl PastScan {
+impl TimeTravelScan {
     fn hand_over(&self, sink: &mut dyn RowSink) -> Result<Flow> {
         if self.out.is_empty() {
             return Ok(Flow::More);
         }
+        debug_assert!(self.out.len() <= SINK_ROW_COUNT_MAX, "a batch keeps the sink's limit");
         if !sink.wants_keys() {
             let values: Vec<&[u8]> = self.out.iter().map(|(_, value)| value.as_slice()).collect();
             return sink.values(&values, Ahead::default());
@@ -262,7 +271,7 @@ impl PastScan {
     }
 }
 
-impl Drop for PastScan {
+impl Drop for TimeTravelScan {
     fn drop(&mut self) {
         self.store.views.release(self.at);
         if let Some(reader) = self.reader.take() {
@@ -271,12 +280,12 @@ impl Drop for PastScan {
     }
 }
 
-impl PastScan {
+impl TimeTravelScan {
     /// Takes rows until a source is used up or there are enough. Answers a page that the layers miss.
     fn take_rows(&mut self) -> Result<Option<PagePtr>> {
         let reader = self.reader.as_ref().expect("a scan has its reader");
         let pin = reader.pin();
-        while self.out.len() < SINK_ROW_COUNT_MAX && !self.sources.is_hungry() {
+        while self.out.len() < SINK_ROW_COUNT_MAX && !self.sources.needs_io() {
             let sources = Sources { own: None, layers: &self.view.layers[..self.depth] };
             let missing = self.patches.refill(sources, &self.store.pages, &pin)?;
             if missing.is_some() {

@@ -1,6 +1,6 @@
-//! Asking the processor for the memory that lookups are going to read. A lookup reads a chain of places, each known from the one
-//! before; of several lookups the first places are asked for together, then the second ones, and so on, so that all wait for
-//! memory about as long as one.
+//! Software prefetching for a batch of lookups. A lookup reads a chain of addresses, each known only from the
+//! one before. This code prefetches the first address of all lookups, then the second, and so on, so that
+//! they wait for memory about as long as one lookup does.
 
 use super::inner::InnerView;
 use super::leaf::LeafView;

@@ -1,4 +1,6 @@
-//! When a transaction should take less memory: noted where it takes more, so that asking, which each write does, takes no lock.
+//! Decides when a transaction should spill its write set or escalate its row locks to a table lock (lock
+//! escalation). The counters are updated where memory grows, so the check that each write makes takes no
+//! lock.
 
 use super::Txn;
 use crate::lock::held::HeldLocks;
@@ -8,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// What a transaction holds, about.
 #[derive(Default)]
-pub(crate) struct Relief {
+pub(crate) struct MemoryPressure {
     written_bytes: AtomicUsize,
     row_lock_count: AtomicUsize,
     /// How many row locks there were when it was last tried to make them one of their table.
@@ -16,18 +18,19 @@ pub(crate) struct Relief {
 }
 
 impl Txn {
-    /// Whether the write set should leave memory, or row locks should become one.
+    /// Whether the write set should spill, or the row locks should escalate.
     #[inline]
-    pub(super) fn is_relief_due(&self) -> bool {
-        let written_bytes = self.relief.written_bytes.load(Ordering::Relaxed);
+    pub(super) fn is_under_pressure(&self) -> bool {
+        let written_bytes = self.pressure.written_bytes.load(Ordering::Relaxed);
         written_bytes >= self.store.spill_bytes_min() || self.has_many_row_locks()
     }
 
-    /// Whether there are so many row locks that the lock table could fill up, and an eighth more than when that was last looked into.
+    /// Whether the row locks could fill the lock table, and have grown by an eighth since escalation was last
+    /// tried.
     #[inline]
     pub(super) fn has_many_row_locks(&self) -> bool {
-        let count = self.relief.row_lock_count.load(Ordering::Relaxed);
-        let tried = self.relief.tried_row_lock_count.load(Ordering::Relaxed);
+        let count = self.pressure.row_lock_count.load(Ordering::Relaxed);
+        let tried = self.pressure.tried_row_lock_count.load(Ordering::Relaxed);
         (count >= self.store.locks.many_rows() && count >= tried + tried / 8)
             || (count > 0 && buggify!(self.store.hooks, "lock: a table for few rows"))
     }
@@ -35,7 +38,7 @@ impl Txn {
     /// The write set has so many bytes now.
     #[inline]
     pub(super) fn record_written(&self, bytes: usize) {
-        self.relief.written_bytes.store(bytes, Ordering::Relaxed);
+        self.pressure.written_bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// As [`Txn::record_written`], after something else than a write.
@@ -46,18 +49,18 @@ impl Txn {
     /// There are so many row locks now.
     #[inline]
     pub(super) fn record_row_locks(&self, count: usize) {
-        self.relief.row_lock_count.store(count, Ordering::Relaxed);
+        self.pressure.row_lock_count.store(count, Ordering::Relaxed);
     }
 
     /// Locks were given back: what was tried may be tried again.
     pub(super) fn record_row_locks_anew(&self, held: &HeldLocks) {
         self.record_row_locks(held.row_count());
-        self.relief.tried_row_lock_count.store(0, Ordering::Relaxed);
+        self.pressure.tried_row_lock_count.store(0, Ordering::Relaxed);
     }
 
-    /// It was tried to make the row locks one of their table.
-    pub(super) fn record_cover_tried(&self) {
-        let count = self.relief.row_lock_count.load(Ordering::Relaxed);
-        self.relief.tried_row_lock_count.store(count, Ordering::Relaxed);
+    /// Records that lock escalation was tried.
+    pub(super) fn record_escalation_tried(&self) {
+        let count = self.pressure.row_lock_count.load(Ordering::Relaxed);
+        self.pressure.tried_row_lock_count.store(count, Ordering::Relaxed);
     }
 }

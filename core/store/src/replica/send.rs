@@ -1,0 +1,205 @@
+//! What a leader sends from its disk: entries that were evicted from memory, and snapshots (InstallSnapshot,
+//! §5.1).
+//!
+//! A snapshot consists of rows and not of pages, because each node checkpoints on its own and no two have the
+//! same pages. The rows come from an MVCC snapshot, so the transfer blocks nothing. One follower is served at
+//! a time.
+
+use super::message::{PeerMessage, SnapshotChunk};
+use super::record::{Record, load};
+use super::rows::AllRows;
+use super::{Replica, State, Topic};
+use crate::store::Store;
+use orrery_base::limits::CHUNK_BYTES_MAX;
+use orrery_base::task::lock;
+use orrery_base::{Cx, Result, SqlState, buggify, probe};
+use orrery_raft::{Body, Entry, Flow, Index, Message, NodeId, Role, Term};
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// Ticks without an acknowledgement after which a chunk is sent again.
+const RESEND_TICKS: u64 = 10;
+/// Ticks without an acknowledgement after which the transfer is given up.
+const TIMEOUT_TICKS: u64 = 50;
+
+#[derive(Default)]
+pub(super) struct Sending {
+    /// Appends whose entries must be read from disk first, and later appends to the same followers, which
+    /// must not overtake them.
+    loads: VecDeque<Message<Record>>,
+    /// Followers that need a snapshot.
+    wanted: VecDeque<NodeId>,
+    /// The last index of the snapshot being sent. The log after it is retained.
+    pub index: Option<Index>,
+    /// The id of the latest transfer.
+    pub id: u64,
+    /// The number of its chunks that the follower has acknowledged.
+    acked_count: u64,
+    /// The tick of the last acknowledgement.
+    heard: u64,
+}
+
+/// A snapshot transfer in progress.
+struct SnapshotTransfer<'a> {
+    replica: &'a Replica,
+    to: NodeId,
+    term: Term,
+    sent_count: u64,
+}
+
+impl State {
+    pub(super) fn must_wait_for_log(&self, to: NodeId, entries: &[Entry<Record>]) -> bool {
+        self.sending.loads.iter().any(|it| it.to == to)
+            || entries.iter().any(|it| it.payload.bytes().is_none())
+    }
+
+    pub(super) fn queue_load(&mut self, message: Message<Record>) {
+        self.sending.loads.push_back(message);
+        self.wake(Topic::Load);
+    }
+
+    pub(super) fn queue_snapshot(&mut self, to: NodeId) {
+        if !self.sending.wanted.contains(&to) {
+            self.sending.wanted.push_back(to);
+            self.wake(Topic::SendSnapshot);
+        }
+    }
+
+    pub(super) fn record_snapshot_ack(&mut self, transfer: u64, count: u64) {
+        if transfer == self.sending.id {
+            (self.sending.acked_count, self.sending.heard) =
+                (count.max(self.sending.acked_count), self.ticks);
+            self.wake(Topic::SendSnapshot);
+        }
+    }
+
+    fn wants_snapshot(&self, id: NodeId, term: Term) -> bool {
+        let waits =
+            self.node.peers().progress().get(&id).is_some_and(|it| matches!(it.flow, Flow::Snapshot(_)));
+        waits && self.node.role() == Role::Leader && self.term() == term
+    }
+}
+
+impl SnapshotTransfer<'_> {
+    /// Sends a chunk and waits for its acknowledgement. Returns `false` if the transfer is given up. Errors:
+    /// the reason why the node has halted.
+    async fn send(&mut self, chunk: SnapshotChunk) -> Result<bool> {
+        assert_eq!(
+            matches!(chunk, SnapshotChunk::Begin { .. }),
+            self.sent_count == 0,
+            "a transfer starts with its list of trees"
+        );
+        let (number, mut sent_at) = (self.sent_count, None);
+        self.sent_count += 1;
+        let look = |state: &mut State| {
+            if sent_at.is_none() {
+                state.sending.heard = state.ticks;
+            }
+            if state.sending.acked_count > number {
+                return Some(true);
+            }
+            if !state.wants_snapshot(self.to, self.term) || state.ticks > state.sending.heard + TIMEOUT_TICKS
+            {
+                return Some(false);
+            }
+            if sent_at.is_none_or(|at| state.ticks >= at + RESEND_TICKS) {
+                sent_at = Some(state.ticks);
+                state.send(
+                    self.to,
+                    self.term,
+                    PeerMessage::SnapshotChunk { transfer: state.sending.id, number, chunk: chunk.clone() },
+                );
+            }
+            None
+        };
+        self.replica.until(Topic::SendSnapshot, look).await
+    }
+}
+
+impl Store {
+    /// The background task that reads entries from disk for lagging followers. Runs until the node halts.
+    pub(super) async fn send_from_log(&self, cx: &Cx, replica: &Replica) -> Result<()> {
+        loop {
+            let message = replica.until(Topic::Load, |state| state.sending.loads.front().cloned()).await?;
+            let Body::Append { entries, .. } = &message.body else {
+                unreachable!("only appends have entries")
+            };
+            let last = entries.last().map_or(0, |it| it.id.index);
+            let loaded = load(cx, entries.iter().map(|it| &it.payload)).await;
+            replica.with(|state| {
+                state.sending.loads.pop_front();
+                match loaded.map(Vec::into_iter) {
+                    Ok(mut bytes) => {
+                        let Message { to, term, body, .. } =
+                            message.map(|_| bytes.next().expect("all were loaded"));
+                        state.send(to, term, PeerMessage::Raft { body });
+                    }
+                    // That part of the log is damaged or was recycled. The trees contain its effects, so
+                    // compact it and send a snapshot instead.
+                    Err(error)
+                        if matches!(error.code(), SqlState::DATA_CORRUPTED | SqlState::UNDEFINED_FILE) =>
+                    {
+                        probe!(self.hooks, "replica: entries for a follower are gone");
+                        state.node.compact(last.min(state.machine.resumable().index()));
+                    }
+                    // Raft treats the append as lost and sends it again.
+                    Err(_) => {}
+                }
+            });
+        }
+    }
+
+    /// The background task that sends snapshots. Runs until the node halts.
+    pub(super) async fn send_snapshots(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
+        loop {
+            let (to, term) = replica
+                .until(Topic::SendSnapshot, |state| Some((state.sending.wanted.pop_front()?, state.term())))
+                .await?;
+            let sent = self.send_snapshot(cx, SnapshotTransfer { replica, to, term, sent_count: 0 }).await;
+            if sent.as_ref().is_err_and(|it| self.is_fatal(replica, it)) {
+                return sent.map(drop);
+            }
+            replica.with(|state| {
+                if state.term() == term {
+                    // The follower's reply to the next append shows whether it installed the snapshot.
+                    state.node.report_snapshot(to, false);
+                }
+                state.sending.index = None;
+            });
+        }
+    }
+
+    /// Errors: XX001, disk errors, and the reason why the node has halted.
+    async fn send_snapshot(self: &Arc<Self>, cx: &Cx, mut transfer: SnapshotTransfer<'_>) -> Result<()> {
+        let (mut rows, applied) = {
+            let _installing = lock(&self.install);
+            let rows = AllRows::of(self)?;
+            let mut state = lock(&transfer.replica.state);
+            let applied = state.machine.resumable().clone();
+            let sending = &mut state.sending;
+            assert!(sending.index.is_none(), "one snapshot is sent at a time");
+            (sending.id, sending.acked_count, sending.index) =
+                (sending.id.wrapping_add(1), 0, Some(applied.index()));
+            (rows, applied)
+        };
+        let trees: Vec<u32> = rows.ranges.iter().map(|(tree, _)| tree.0).collect();
+        debug_assert!(trees.is_sorted(), "the receiver searches the list of trees by bisection");
+        if !applied.snapshot.membership.contains(transfer.to)
+            || !transfer.send(SnapshotChunk::Begin { trees }).await?
+        {
+            return Ok(());
+        }
+        let chunk_bytes = if buggify!(self.hooks, "replica: small pieces") { 700 } else { CHUNK_BYTES_MAX };
+        while let Some(bytes) = rows.next_bytes(cx, chunk_bytes).await? {
+            if !transfer.send(SnapshotChunk::Rows { bytes }).await? {
+                return Ok(());
+            }
+        }
+        let timestamp = rows.timestamp().0;
+        drop(rows);
+        if transfer.send(SnapshotChunk::End { timestamp, applied }).await? {
+            probe!(self.hooks, "replica: a snapshot was sent");
+        }
+        Ok(())
+    }
+}
