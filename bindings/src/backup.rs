@@ -7,7 +7,7 @@
 use crate::database::{Database, Engine, Options, attach, open_file};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::run;
-use orrery_engine::Piece;
+use orrery_engine::BackupChunk;
 use orrery_store::Durability;
 use std::fs::File;
 use std::io;
@@ -103,7 +103,7 @@ impl Database {
     }
 
     /// Hands over all that one snapshot sees.
-    fn each_piece(&self, mut take: impl FnMut(Piece) -> Result<()>) -> Result<()> {
+    fn each_piece(&self, mut take: impl FnMut(BackupChunk) -> Result<()>) -> Result<()> {
         self.0.check_process()?;
         match &self.0.engine {
             Engine::Embedded(engine) => {

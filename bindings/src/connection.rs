@@ -3,6 +3,7 @@
 use crate::database::Shared;
 use crate::row_ref::RowRef;
 use crate::rows::Rows;
+use crate::runner::{self, Blocking};
 use crate::session::{Session, Work};
 use crate::stream::{self, Link, RowStream, State as StreamState};
 use crate::timestamps;
@@ -411,22 +412,8 @@ impl Connection {
         found: &mut dyn FnMut(RowRef<'_>),
     ) -> Result<Option<u64>> {
         let Some(session) = self.session.embedded() else { return Ok(None) };
-        let driver = &*self.link.shared.driver;
-        loop {
-            let found = &mut |row: &PointRow<'_>| found(RowRef::of_point(row));
-            match session.point(&statement.0, params, &|| driver.now(), found) {
-                PointStep::Done(row_count) => return Ok(Some(row_count)),
-                PointStep::Commit(row_count, task) => {
-                    return self.link.answer(task).map(|()| Some(row_count));
-                }
-                PointStep::General => return Ok(None),
-                PointStep::Load(task) => {
-                    if orrery_drivers::run(driver, task).is_err() {
-                        return Ok(None);
-                    }
-                }
-            }
-        }
+        let found = |row: &PointRow<'_>| found(RowRef::of_point(row));
+        runner::complete(session.run_point(&mut Blocking(&self.link), &statement.0, params, found))
     }
 
     /// Runs a text of any number of statements, rows thrown away. Stops at the first error.

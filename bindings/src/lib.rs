@@ -44,6 +44,7 @@ mod machine;
 mod many;
 mod row_ref;
 mod rows;
+mod runner;
 #[cfg(unix)]
 mod salvage;
 mod session;

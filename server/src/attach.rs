@@ -35,6 +35,6 @@ impl Server {
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint(hint));
         }
         let database = self.databases.find(&login.database).await?;
-        self.let_in(database, login).await.inspect(|(session, _)| session.join())
+        self.let_in(database, login).await.inspect(|(session, _)| session.attach())
     }
 }

@@ -8,9 +8,9 @@ use crate::server::Server;
 use orrery_base::task::BoxFuture;
 use orrery_base::time::Micros;
 use orrery_base::{Duty, Error, Result, SqlState};
-use orrery_engine::{DatabaseCommand, Mailbox, Prepared, Session, Settings, Tag, Task};
+use orrery_engine::{DatabaseCommand, Host, Mailbox, Prepared, Session, Settings, Tag, Task, TaskRunner};
 use orrery_wire::startup::{self, Login, Opening};
-use orrery_wire::{Backend, Channel, Host, Transport};
+use orrery_wire::{Backend, Channel, Transport};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,7 +69,7 @@ async fn enter(
     };
     if let Some(error) = entered.as_ref().err() {
         server.metrics.refused_logins.inc_by(u64::from(error.code() != SqlState::CONNECTION_FAILURE));
-        channel.say_fatal(error).await;
+        channel.send_fatal(error).await;
     }
     entered.map(|(session, client)| Some((channel, session, client)))
 }
@@ -105,17 +105,19 @@ fn lost(error: io::Error) -> Error {
     Error::new(SqlState::CONNECTION_FAILURE, format!("connection to client lost: {error}"))
 }
 
-impl Host for Client {
+impl TaskRunner for Client {
     fn now(&self) -> Micros {
         self.server.platform.now()
     }
 
-    fn sleep(&self, micros: u64) -> BoxFuture<'static, ()> {
-        self.server.platform.sleep(Duration::from_micros(micros))
-    }
-
     fn run<T: Send>(&mut self, task: Task<T>) -> impl Future<Output = T> + Send {
         self.runner.run(task)
+    }
+}
+
+impl Host for Client {
+    fn sleep(&self, micros: u64) -> BoxFuture<'static, ()> {
+        self.server.platform.sleep(Duration::from_micros(micros))
     }
 
     async fn admit(&mut self) -> Result<()> {

@@ -8,7 +8,7 @@ use crate::stream::{Link, RowStream};
 use orrery_base::Result;
 use orrery_engine::{Cancel, Parser, Prepared, Tag};
 use orrery_types::datum::Datum;
-use orrery_wire::attach::{Call, Codec, Executed, Source};
+use orrery_wire::attach::{Call, Codec, Executed, Source, Values};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -52,7 +52,7 @@ impl Session {
             Some(has_failed) => !has_failed && prepared.ends_block() && !prepared.is_rollback(),
             None => prepared.may_write(),
         };
-        let call = Call::Execute { statement: Source::of(prepared), params };
+        let call = Call::Execute { statement: Source::of(prepared), params: Values::of(&params) };
         let stream = match self.line()?.call_that_commits(&call, link.watch.as_ref(), commits)? {
             Executed::Done { tag } => return Ok(Answer::Done(tag)),
             Executed::Row { fields, format, values } => {
@@ -106,7 +106,7 @@ impl Drop for Session {
             && Arc::strong_count(&self.block) == 1
             && let (Ok(line), Ok(rollback)) = (&self.line, self.parser.prepare("rollback"))
         {
-            let call = Call::Execute { statement: Source::of(&rollback), params: Vec::new() };
+            let call = Call::Execute { statement: Source::of(&rollback), params: Values::default() };
             drop(line.call::<Executed>(&call, None));
         }
     }

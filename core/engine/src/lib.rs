@@ -1,35 +1,46 @@
-//! The only crate that wires the core together, and the only door into it: databases, sessions, statements.
+//! The database engine: it wires the store and the SQL crates into databases, sessions and statements.
 //!
-//! Everything here comes as a [`Task`]: the caller (a driver) polls it and performs its disk requests. A session runs one
-//! statement at a time; its state survives a dropped task (a dropped statement is a cancelled one).
+//! Every operation is a [`Task`]: a driver polls it and performs its disk requests. A session runs one
+//! statement at a time, and dropping a statement's task cancels the statement.
 //!
-//! Life of a statement: [`Session::execute`] → `bind::prepare_to_run` (catalog, plan, table locks) → `run` (executor) →
-//! `transaction` (commit when implicit) → [`Execution`].
+//! The crate has four layers. Each may use only itself and those listed before it, which `cargo xtask tidy`
+//! checks:
+//!
+//! | layer | contents |
+//! |---|---|
+//! | `state` | what a database and a session hold between statements: settings, transaction block, caches, statistics |
+//! | `statement` | runs one statement on that state: binding, table locks, the executor, results, system views |
+//! | `session` | the public [`Database`] and [`Session`], and the statement runner that every protocol uses |
+//! | `tuning`, `tools`, `open` | self-tuning; check, backup, export and salvage; opening a database |
+//!
+//! The lower layers call the top one only through the trait `state::tuning_hooks::TuningHooks`.
 
-mod database;
-mod observe;
+mod open;
 mod session;
+mod state;
 mod statement;
 mod tools;
 mod tuning;
 
-pub use database::{Database, DatabaseOptions};
-pub use observe::describe::{
-    CheckDescription, ColumnDescription, IdentityDescription, IndexDescription, StatementDescription,
-    TableDescription, describe_system_views,
-};
+pub use open::DatabaseOptions;
 pub use session::Session;
 pub use session::attached::Parser;
+pub use session::database::Database;
+pub use session::describe::{
+    CheckDescription, ColumnDescription, IdentityDescription, IndexDescription, TableDescription,
+    describe_system_views,
+};
 pub use session::login::Credentials;
-pub use session::mailbox::{Mailbox, Notification};
-pub use session::served::Described;
-pub use session::settings::Settings;
-pub use statement::auto_parameters::{ForText, Places};
+pub use session::runner::{Answer, DirectOutput, Host, Request, TaskRunner};
+pub use state::auto_parameters::{ForText, Places};
+pub use state::described::{Described, StatementDescription};
+pub use state::mailbox::{Mailbox, Notification};
+pub use state::prepared::Prepared;
+pub use state::settings::Settings;
 pub use statement::copy::{CopyIn, CopyLayout, CopyOut};
-pub use statement::plans::Prepared;
 pub use statement::point::PointStep;
 pub use statement::result::{Execution, Rows, Tag};
-pub use tools::backup::{BackupSource, Piece};
+pub use tools::backup::{BackupChunk, BackupSource};
 pub use tools::export::{SchemaScript, TableRows};
 pub use tools::salvage::{RepairedTable, Salvage};
 

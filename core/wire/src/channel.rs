@@ -1,17 +1,17 @@
-//! A stream of bytes cut into messages, and the buffer of answers (W1, W2).
+//! A stream of bytes cut into messages, and the buffer of answers (WIRE1, WIRE2).
 
 use crate::output::{Output, Severity};
 use crate::violation;
 use orrery_base::{Error, Result};
 
-/// Answers are sent from so many bytes on.
+/// The output buffer is sent when it reaches this size.
 const SEND_BYTES: usize = 64 << 10;
-/// Room for one read: little for a client that says little.
+/// The size of one read. It stays small for a client that sends little.
 const RECEIVE_BYTES: std::ops::RangeInclusive<usize> = 1 << 10..=256 << 10;
 /// What a buffer keeps while its connection is idle.
 pub(crate) const IDLE_BYTES: usize = 4 << 10;
 
-/// The way to the client. Both methods answer 08006 when it is gone.
+/// The byte stream to the client. Both methods return 08006 when the client is gone.
 pub trait Transport: Send {
     /// Appends at least one byte, within the vector's spare capacity. Dropping the future loses none.
     fn receive(&mut self, into: &mut Vec<u8>) -> impl Future<Output = Result<()>> + Send;
@@ -20,7 +20,7 @@ pub trait Transport: Send {
     fn send(&mut self, bytes: &[u8]) -> impl Future<Output = Result<()>> + Send;
 }
 
-/// See the module.
+/// A connection's input and output buffers.
 pub struct Channel<T> {
     transport: T,
     input: Vec<u8>,
@@ -40,11 +40,11 @@ impl<T: Transport> Channel<T> {
         self.transport
     }
 
-    /// Tells the client why its connection ends, as far as it can still hear.
-    pub async fn say_fatal(&mut self, error: &Error) {
+    /// Sends the client a FATAL error, if the stream is still usable.
+    pub async fn send_fatal(&mut self, error: &Error) {
         if !self.is_torn {
             self.output.report(Severity::Fatal, error);
-            // There is nobody else to tell.
+            // The connection is ending, so a failed send cannot be reported.
             drop(self.flush().await);
         }
     }
@@ -54,8 +54,8 @@ impl<T: Transport> Channel<T> {
         self.input.get(self.taken).copied()
     }
 
-    /// The next message's type; its body goes into `body`. `bytes_max` says how long one of a type may be. With nothing to send,
-    /// dropping the future loses nothing. Errors: 08P01, 08006.
+    /// The next message's type; its body goes into `body`. `bytes_max` says how long one of a type may be.
+    /// With nothing to send, dropping the future loses nothing. Errors: 08P01, 08006.
     pub(crate) async fn message(
         &mut self,
         body: &mut Vec<u8>,
@@ -84,7 +84,7 @@ impl<T: Transport> Channel<T> {
         Ok(())
     }
 
-    /// Waits until so many bytes are there.
+    /// Waits until `count` unread bytes have arrived.
     async fn fill(&mut self, count: usize) -> Result<()> {
         while self.input.len() - self.taken < count {
             self.flush().await?;
@@ -111,7 +111,7 @@ impl<T: Transport> Channel<T> {
         Ok(())
     }
 
-    /// Gives back what large messages took, unless more are waiting.
+    /// Frees the memory of large messages, unless more input is waiting.
     pub(crate) fn shrink(&mut self) {
         if self.peek().is_none() {
             self.taken = 0;

@@ -1,4 +1,4 @@
-//! The messages that a client sends once it is in, taken apart in place. Texts are still in its encoding.
+//! The frontend messages after start-up, parsed in place. Strings are still in the client's encoding.
 
 use crate::violation;
 use orrery_base::{Error, Result, SqlState, limits};
@@ -47,7 +47,7 @@ pub(crate) enum Formats {
 /// How long a message of a type may be; `None`: there is no such type.
 pub(crate) fn bytes_max(tag: u8) -> Option<usize> {
     match tag {
-        // With room for the parser to say that a text is too long.
+        // Twice the limit, so that the parser can report a statement that is too long.
         b'Q' | b'P' => Some(2 * limits::STATEMENT_BYTES_MAX),
         b'B' | b'd' | b'F' => Some(limits::VALUE_BYTES_MAX),
         b'D' | b'E' | b'C' | b'H' | b'S' | b'c' | b'f' | b'X' => Some(SMALL_BYTES_MAX),
@@ -103,7 +103,7 @@ impl Formats {
         })
     }
 
-    /// Errors: 08P01 unless they are for so many values; 22023 for a format that there is not.
+    /// Errors: 08P01 unless the formats fit `count` values; 22023 for an unknown format code.
     pub(crate) fn check(&self, count: usize, of_what: &str) -> Result<()> {
         let codes = match self {
             Formats::All(code) => std::slice::from_ref(code),

@@ -1,23 +1,30 @@
-//! PostgreSQL's frontend/backend protocol, versions 3.0 and 3.2, over a session of the engine. It has no socket, clock or runtime: bytes
-//! come and go through a [`Transport`], and a [`Host`] runs the engine's tasks.
+//! PostgreSQL's frontend/backend protocol, versions 3.0 and 3.2, over a session of the engine. It has no
+//! socket, clock or runtime: bytes pass through a [`Transport`], and a [`orrery_engine::Host`] runs the
+//! engine's tasks.
 //!
-//! Life of a connection: [`startup::opening`] (again after TLS) → [`scram::authenticate`] → [`Backend::serve`]. Who may come in, and to
-//! which database, is the server's affair.
+//! A connection goes through [`startup::opening`] (again after TLS), [`scram::authenticate`] and
+//! [`Backend::serve`]. The server decides who may connect to which database.
 //!
-//! - W1: answers gather in one buffer, which is sent at Sync and Flush, before a wait for the client, and from 64 KiB on. So a prepared
-//!   read costs one write, and a client that does not read holds that buffer and one batch of rows.
-//! - W2: memory for a message grows as its bytes arrive, never by the length that it claims.
-//! - W3: a message that cannot be taken apart ends its connection; any other error ends the statement.
+//! - WIRE1: responses collect in one buffer, which is sent at Sync and Flush, before waiting for the client,
+//!   and once it holds 64 KiB. So a prepared read costs one write, and a client that does not read pins only
+//!   that buffer and one batch of rows.
+//! - WIRE2: the memory for a message grows with the bytes that have arrived, never with a length that it
+//!   claims.
+//! - WIRE3: a malformed message ends its connection; any other error ends only the statement.
 
 pub mod attach;
 mod backend;
 mod channel;
 mod frontend;
+#[cfg(test)]
+mod message_tests;
 mod output;
 pub mod scram;
 pub mod startup;
+#[cfg(test)]
+mod testing;
 
-pub use backend::{Backend, CancelKey, Host};
+pub use backend::{Backend, CancelKey};
 pub use channel::{Channel, Transport};
 
 use orrery_base::{Error, SqlState};

@@ -248,7 +248,8 @@ impl Output {
             (b'c', error.subject(Subject::Column)),
             (b'd', error.subject(Subject::DataType)),
             (b'n', error.subject(Subject::Constraint)),
-            // Drivers know by the name of PostgreSQL's routine that they may prepare anew and try again.
+            // Drivers recognise by this PostgreSQL routine name that they may prepare the statement again and
+            // retry.
             (b'R', (error.message() == Described::STALE).then_some("RevalidateCachedQuery")),
         ];
         self.message(tag, |out| {

@@ -1,6 +1,8 @@
-//! The server's side of SCRAM-SHA-256 (RFC 5802, RFC 7677), with channel binding by the server's certificate (RFC 5929).
+//! The server's side of SCRAM-SHA-256 (RFC 5802, RFC 7677), with channel binding by the server's certificate
+//! (RFC 5929).
 //!
-//! A role that does not exist, or has no password, goes through the same exchange as one with a wrong password.
+//! A role that does not exist, or has no password, goes through the same exchange as one with a wrong
+//! password.
 
 use crate::channel::{Channel, Transport};
 use crate::frontend::SMALL_BYTES_MAX;
@@ -15,7 +17,7 @@ use subtle::ConstantTimeEq;
 
 const PLAIN: &str = "SCRAM-SHA-256";
 const BOUND: &str = "SCRAM-SHA-256-PLUS";
-/// As verifiers are made, for the decoy.
+/// The iteration count of real verifiers, used for the mock exchange.
 const ITERATION_COUNT: u32 = 4096;
 const SALT_BYTES: usize = 16;
 
@@ -90,7 +92,8 @@ impl Exchange {
         let (flag, bare) = first.split_once(",,")?;
         let bound_to = match (mechanism, flag, challenge.end_point) {
             (BOUND, "p=tls-server-end-point", Some(end_point)) => end_point,
-            // "y" says that the client saw no offer of binding: where there was one, somebody took it out.
+            // "y" means that the client saw no offer of channel binding. If the server made one, an attacker
+            // removed it.
             (PLAIN, "n", _) | (PLAIN, "y", None) => &[],
             _ => return None,
         };

@@ -1,4 +1,5 @@
-//! The first packets of a connection, which have no type byte: a request for encryption, a cancellation, or who the client is.
+//! The first packets of a connection, which have no type byte: a request for encryption, a cancellation, or
+//! who the client is.
 
 use crate::backend::CancelKey;
 use crate::channel::{Channel, Transport};
@@ -14,13 +15,13 @@ pub(crate) const CANCEL_REQUEST: u32 = 1234 << 16 | 5678;
 const TLS_REQUEST: u32 = 1234 << 16 | 5679;
 const GSS_REQUEST: u32 = 1234 << 16 | 5680;
 
-/// What a client came for.
+/// What a client's first packet asks for.
 pub enum Opening {
-    /// It was told to go ahead with the TLS handshake; behind that comes another opening.
+    /// The client was told to start the TLS handshake. Another opening follows it.
     Tls,
     Cancel(CancelKey),
     Login(Login),
-    /// With the value of [`join::OPTION`].
+    /// With the value of [`attach::OPTION`].
     Join(Login, String),
 }
 
@@ -29,13 +30,14 @@ pub enum Opening {
 pub struct Login {
     pub user: String,
     pub database: String,
-    /// Of two for one name the later counts.
+    /// A later entry overrides an earlier one of the same name.
     pub settings: Vec<(String, String)>,
     /// How long a secret its version of the protocol takes for a [`CancelKey`].
     pub secret_bytes: usize,
 }
 
-/// Reads up to the packet that says what the client wants. Errors: 08P01, 08006; 0A000 for another protocol; 28000 without a user.
+/// Reads up to the packet that says what the client wants. Errors: 08P01, 08006; 0A000 for another protocol;
+/// 28000 without a user.
 pub async fn opening(channel: &mut Channel<impl Transport>, offers_tls: bool) -> Result<Opening> {
     let (mut body, mut refused) = (Vec::new(), Vec::new());
     loop {
@@ -48,7 +50,7 @@ pub async fn opening(channel: &mut Channel<impl Transport>, offers_tls: bool) ->
                     secret: reader.rest().to_vec(),
                 }));
             }
-            // Whoever stands between could have put them there, and they would pass for encrypted.
+            // A man in the middle could have injected these bytes, and they would pass as encrypted.
             TLS_REQUEST if channel.peek().is_some() => {
                 return Err(violation("received unencrypted data after SSL request"));
             }
@@ -80,7 +82,7 @@ pub async fn opening(channel: &mut Channel<impl Transport>, offers_tls: bool) ->
 /// The start-up packet, and the extensions of the protocol that it asks for.
 fn login(version: u32, mut reader: Reader<'_>) -> Result<(Opening, Vec<String>)> {
     let mut login = Login { secret_bytes: if version >= VERSION_3_2 { 32 } else { 4 }, ..Login::default() };
-    let (mut unknown, mut joins) = (Vec::new(), None);
+    let (mut unknown, mut attach_option) = (Vec::new(), None);
     while reader.0 != [0] {
         let (name, value) = (text::from_utf8(reader.string()?)?, text::from_utf8(reader.string()?)?);
         match name {
@@ -89,7 +91,7 @@ fn login(version: u32, mut reader: Reader<'_>) -> Result<(Opening, Vec<String>)>
             "options" => drop(login.settings.splice(..0, options(value)?)),
             "replication" if matches!(value, "0" | "false" | "off" | "no") => {}
             "replication" => return Err(Error::unsupported("a replication connection")),
-            attach::OPTION => joins = Some(value.to_owned()),
+            attach::OPTION => attach_option = Some(value.to_owned()),
             _ if name.starts_with("_pq_.") => unknown.push(name.to_owned()),
             _ => login.settings.push((name.to_owned(), value.to_owned())),
         }
@@ -101,7 +103,7 @@ fn login(version: u32, mut reader: Reader<'_>) -> Result<(Opening, Vec<String>)>
     if login.database.is_empty() {
         login.database.clone_from(&login.user);
     }
-    match joins {
+    match attach_option {
         Some(option) => Ok((Opening::Join(login, option), unknown)),
         None => Ok((Opening::Login(login), unknown)),
     }

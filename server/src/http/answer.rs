@@ -20,7 +20,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::sync::mpsc;
 
-/// Lines are sent from so many bytes on.
+/// Buffered lines are sent when they reach this size.
 const CHUNK_BYTES: usize = 64 << 10;
 /// An answer that is one document is held until its transaction has committed.
 const DOCUMENT_BYTES_MAX: usize = 64 << 20;

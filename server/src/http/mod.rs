@@ -36,9 +36,9 @@ struct Visit {
 
 /// Answers the requests of one connection; under TLS if the server has a certificate.
 pub(crate) async fn serve(server: Arc<Server>, mut stream: Box<dyn Stream>, peer: Peer) {
-    let patience = Duration::from_secs(server.config.login_timeout_seconds);
+    let login_timeout = Duration::from_secs(server.config.login_timeout_seconds);
     if let Some(tls) = &server.tls {
-        match server.platform.within(patience, tls.acceptor.accept(stream)).await {
+        match server.platform.within(login_timeout, tls.acceptor.accept(stream)).await {
             Some(Ok(secured)) => stream = Box::new(secured),
             _ => return tracing::debug!(%peer, "no TLS handshake"),
         }
@@ -47,7 +47,7 @@ pub(crate) async fn serve(server: Arc<Server>, mut stream: Box<dyn Stream>, peer
     let mut http = hyper::server::conn::http1::Builder::new();
     let connection = http
         .timer(TokioTimer::new())
-        .header_read_timeout(patience)
+        .header_read_timeout(login_timeout)
         .serve_connection(TokioIo::new(stream), service);
     let mut connection = std::pin::pin!(connection);
     let ended = tokio::select! {

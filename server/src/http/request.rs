@@ -41,7 +41,7 @@ pub(super) enum RowForm {
     Texts,
 }
 
-/// What stands around the results.
+/// How the results are framed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Framing {
     /// One result, as one document.

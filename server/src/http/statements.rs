@@ -8,37 +8,37 @@ use crate::login::Client;
 use crate::rules::{Method, Visitor};
 use axum::response::Response;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Execution, Prepared, Session};
+use orrery_engine::{Execution, Host, Prepared, Request, Session, TaskRunner};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
-use orrery_wire::Host;
+
 use orrery_wire::startup::Login;
 use std::future::poll_fn;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-/// Nobody is told the key that would cancel a request's statement, and nobody must guess it.
+/// The length of the request's cancellation secret. It is never sent, but must not be guessable.
 const SECRET_BYTES: usize = 32;
 
 pub(super) async fn answer(visit: &Visit, token: &Token, work: Work) -> Result<Response, Failure> {
-    let mut run = log_in(visit, token, &work).await?;
+    let mut request_session = log_in(visit, token, &work).await?;
     let ((sender, chunks), framing) = (mpsc::channel(1), work.framing);
     visit.server.platform.spawn(Box::pin(async move {
-        let mailbox = run.session.mailbox().clone();
+        let mailbox = request_session.session.mailbox().clone();
         let last = tokio::select! {
             biased;
             error = poll_fn(|context| mailbox.poll_end(context.waker())) => Err(error.into()),
             () = sender.closed() => return,
-            last = run.all(&work, &sender) => last,
+            last = request_session.all(&work, &sender) => last,
         };
-        drop(run);
-        // Whoever has left needs no answer.
+        drop(request_session);
+        // The send fails only if the client has disconnected.
         drop(sender.send(last).await);
     }));
     answer::response(chunks, framing).await
 }
 
-async fn log_in(Visit { server, peer }: &Visit, token: &Token, work: &Work) -> Result<Run> {
+async fn log_in(Visit { server, peer }: &Visit, token: &Token, work: &Work) -> Result<RequestSession> {
     let user = token.user.clone().ok_or_else(|| Error::denied("this token is for status and metrics"))?;
     let database = work.database.as_ref().or(token.database.as_ref()).unwrap_or(&user).clone();
     let visitor = Visitor { peer, has_tls: server.tls.is_some(), database: &database, user: &user };
@@ -49,15 +49,15 @@ async fn log_in(Visit { server, peer }: &Visit, token: &Token, work: &Work) -> R
     let settings = [&[("application_name".to_owned(), "http".to_owned())], &work.settings[..]].concat();
     let (session, client) =
         server.let_in(found, Login { user, database, settings, secret_bytes: SECRET_BYTES }).await?;
-    Ok(Run { session, client })
+    Ok(RequestSession { session, client })
 }
 
-struct Run {
+struct RequestSession {
     session: Session,
     client: Client,
 }
 
-impl Run {
+impl RequestSession {
     async fn all(&mut self, work: &Work, chunks: &mpsc::Sender<Chunk>) -> Chunk {
         self.client.admit().await?;
         let mut writer = Writer::new(work.rows, work.framing, chunks);
@@ -100,11 +100,8 @@ impl Run {
         writer: &mut Writer<'_>,
     ) -> Result<()> {
         let params = self.parameters(prepared, statement).await?;
-        let execution = match self.session.database_command(prepared)? {
-            Some(command) => Execution::Done(self.client.manage(&self.session, command).await?),
-            None => self.client.run(self.session.execute(prepared, params)).await?,
-        };
-        let mut rows = match execution {
+        let answer = self.session.run(&mut self.client, Request::new(prepared, params)).await?;
+        let mut rows = match answer.into_execution() {
             Execution::Done(tag) => return writer.begin(&[]).map(|()| writer.end(&tag)),
             Execution::Rows(rows) => rows,
         };

@@ -6,7 +6,7 @@ use axum::http::header::AUTHORIZATION;
 use orrery_base::{Error, Result, SqlState};
 use serde::Deserialize;
 
-/// What whoever shows a secret may do.
+/// The rights of a client that presents a token's secret.
 #[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Token {

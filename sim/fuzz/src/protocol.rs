@@ -7,9 +7,11 @@ use orrery_base::task::BoxFuture;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::{Driver, MemoryDriver};
-use orrery_engine::{Database, DatabaseCommand, DatabaseOptions, Prepared, Session, Settings, Tag, Task};
+use orrery_engine::{
+    Database, DatabaseCommand, DatabaseOptions, Host, Prepared, Session, Settings, Tag, Task, TaskRunner,
+};
 use orrery_wire::startup::{self, Opening};
-use orrery_wire::{Backend, CancelKey, Channel, Host, Transport, scram};
+use orrery_wire::{Backend, CancelKey, Channel, Transport, scram};
 use std::task::{Context, Poll, Waker};
 
 /// Its type byte (none for the first packets) and its body.
@@ -216,17 +218,19 @@ impl Transport for Pipe<'_> {
 /// Runs tasks on the spot, and lets no time pass.
 struct Inline<'a>(&'a MemoryDriver);
 
-impl Host for Inline<'_> {
+impl TaskRunner for Inline<'_> {
     fn now(&self) -> Micros {
         self.0.now()
     }
 
-    fn sleep(&self, _: u64) -> BoxFuture<'static, ()> {
-        Box::pin(std::future::pending())
-    }
-
     async fn run<T: Send>(&mut self, task: Task<T>) -> T {
         self.0.run(task)
+    }
+}
+
+impl Host for Inline<'_> {
+    fn sleep(&self, _: u64) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::pending())
     }
 
     async fn admit(&mut self) -> Result<()> {

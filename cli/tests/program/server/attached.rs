@@ -5,6 +5,7 @@ use crate::common::run;
 use orrerydb::{Answer, Connection, Database, Progress, Result, RowStream, Value, list_value};
 use std::fmt::Debug;
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -262,6 +263,17 @@ fn what_does_not_travel_is_refused() {
     assert_eq!(code(connection.run("select 1")), "57P03");
     let parameters = [("user", "orrery"), ("database", "postgres"), ("_pq_.orrery_join", "")];
     assert_eq!(super::Client::remote(&server).startup(3 << 16, &parameters).answer(), "fatal 28000");
+}
+
+#[test]
+fn a_process_of_release_0_1_is_refused_by_its_version() {
+    let server = Server::start("");
+    let file = fs::metadata(server.home.path().join(FILE)).unwrap();
+    let option = format!("0.1.0/1 {}:{}", file.dev(), file.ino());
+    let parameters = [("user", "orrery"), ("database", "postgres"), ("_pq_.orrery_join", &option)];
+    let mut client = super::Client::local(&server);
+    assert_eq!(client.startup(3 << 16 | 2, &parameters).answer(), "fatal 0A000");
+    assert!(client.error_field(b'M').contains("version 0.1.0/1"));
 }
 
 #[test]

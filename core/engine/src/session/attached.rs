@@ -1,13 +1,15 @@
-//! What it takes to use a session from another process as if it were embedded there: that process parses, the server does the rest.
+//! Support for an attached process, which uses a server's session as if it were embedded. That process parses
+//! the statements and the server does the rest.
 
-use crate::database::Database;
 use crate::session::Session;
-use crate::statement::params::refuse_nul;
-use crate::statement::plans::{PlanCache, Prepared};
+use crate::session::database::Database;
+use crate::state::params::refuse_nul;
+use crate::state::plan_cache::PlanCache;
+use crate::state::prepared::Prepared;
 use orrery_base::Result;
 use std::sync::Arc;
 
-/// Makes statements without a database.
+/// Parses statements without a database.
 #[derive(Default)]
 pub struct Parser(PlanCache);
 
@@ -26,20 +28,21 @@ impl Parser {
 }
 
 impl Prepared {
-    /// Whether it may leave something behind outside a transaction block, as far as its text tells. It parses the text again.
+    /// Whether, judging by its text, it may write outside a transaction block. It parses the text again.
     pub fn may_write(&self) -> bool {
         !self.is_control() && orrery_sql::bind::may_write(&self.parsed)
     }
 }
 
 impl Session {
-    /// After [`Session::serve`]: its client is a process that has joined the database, and wants the answers of an embedded one.
-    pub fn join(&self) {
-        self.slot.with(|state| Arc::make_mut(&mut state.settings).is_attached = true);
+    /// Marks the client, after [`Session::serve`], as an attached process that expects the behaviour of an
+    /// embedded session.
+    pub fn attach(&self) {
+        self.handle.slot.with(|state| Arc::make_mut(&mut state.settings).is_attached = true);
     }
 
     /// The database that it is in.
     pub fn database(&self) -> Database {
-        Database(self.db.clone())
+        Database(self.handle.db.clone())
     }
 }

@@ -1,9 +1,9 @@
-//! What a server asks before it lets a client in, and the session that it then gives it.
+//! What a server needs to authenticate a client, and the session that the client then gets.
 
-use crate::database::Database;
-use crate::session::identity::Login;
-use crate::session::{Session, schema};
-use crate::tools::export::roles;
+use crate::session::Session;
+use crate::session::database::Database;
+use crate::state::catalog_cache;
+use crate::state::identity::Login;
 use orrery_base::Result;
 use orrery_base::task::Task;
 use orrery_base::time::Micros;
@@ -22,9 +22,10 @@ pub struct Credentials {
     /// It owns this database, or is a member of the role that does.
     pub owns_database: bool,
     pub connection_limit: Option<u32>,
-    /// `SCRAM-SHA-256$iterations:salt$stored key:server key`; `None` without a password, and after its VALID UNTIL.
+    /// `SCRAM-SHA-256$iterations:salt$stored key:server key`; `None` without a password, and after its VALID
+    /// UNTIL.
     pub verifier: Option<String>,
-    /// What ALTER DATABASE and ALTER ROLE set for its sessions; of two the later counts.
+    /// The settings of ALTER DATABASE and ALTER ROLE. A later entry overrides an earlier one.
     pub settings: Vec<(String, String)>,
 }
 
@@ -46,11 +47,11 @@ impl Credentials {
 }
 
 impl Database {
-    /// The newest that is committed of a role; `None` where there is none of this name.
+    /// Reads a role's latest committed credentials; `None` if the role does not exist.
     pub fn credentials(&self, role: &str) -> Task<Result<Option<Credentials>>> {
         let (db, name) = (self.0.clone(), role.to_owned());
         Task::new(self.hooks().clone(), move |cx| async move {
-            let access = &schema::newest(&db, &cx).await?.access;
+            let access = &catalog_cache::newest(&db, &cx).await?.access;
             Ok(access.role_named(&name).map(|role| Credentials::of(access, role, cx.now())))
         })
     }
@@ -58,31 +59,22 @@ impl Database {
     /// A new session of a role that the caller has authenticated.
     pub fn session_as(&self, role: &str) -> Session {
         let session = self.session();
-        let mut state = session.slot.borrow().expect("a new session runs no statement");
+        let mut state = session.handle.slot.borrow().expect("a new session runs no statement");
         state.login = Some(Login { name: role.into(), id: None });
         state.view(&self.0);
         drop(state);
         session
-    }
-
-    /// The statements that make this database's roles, with passwords and memberships, in one that has none.
-    pub fn roles_script(&self) -> Task<Result<String>> {
-        let db = self.0.clone();
-        Task::new(self.hooks().clone(), move |cx| async move {
-            let statements = roles::statements(&schema::newest(&db, &cx).await?.access);
-            Ok(statements.into_iter().map(|it| it + ";\n").collect())
-        })
     }
 }
 
 impl Session {
     /// `current_user`; empty while a statement runs, and once the session may not be that role any more.
     pub fn current_role(&self) -> String {
-        let Some(mut state) = self.slot.borrow() else { return String::new() };
+        let Some(mut state) = self.handle.slot.borrow() else { return String::new() };
         let own = state.explicit.as_ref().filter(|it| it.own.changed).and_then(|it| it.own.catalog.clone());
-        let Some(catalog) = own.or_else(|| self.db.schema.last_known()) else {
+        let Some(catalog) = own.or_else(|| self.handle.db.schema.last_known()) else {
             return state.login.as_ref().map_or(ROLE_NAME, |it| &it.name).to_owned();
         };
-        catalog.access.name_of(state.view(&self.db).of(&catalog).viewer.current).to_owned()
+        catalog.access.name_of(state.view(&self.handle.db).of(&catalog).viewer.current).to_owned()
     }
 }

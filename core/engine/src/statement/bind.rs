@@ -1,76 +1,31 @@
-//! From a parsed statement to one that may run: the right catalog, a plan, the table locks.
+//! Makes a parsed statement ready to run: finds its catalog, binds and plans it, and takes its table locks.
 
-use crate::database::Inner;
-use crate::session::schema::{keeps_trees, same_definition};
-use crate::session::view::CatalogView;
-use crate::session::{Session, StateGuard};
-use crate::statement::params::Params;
-use crate::statement::plans::{Planned, Prepared};
-use crate::statement::{rights, run};
-use crate::tuning::{Guided, Profile, Steering};
+use crate::state::catalog_cache::{keeps_trees, same_definition};
+use crate::state::cluster::with_leader;
+use crate::state::database::DatabaseState;
+use crate::state::params::Params;
+use crate::state::prepared::{Planned, Prepared, Ready};
+use crate::state::session::{SessionHandle, StateGuard};
+use crate::state::transaction::{OwnCatalog, Scope};
+use crate::state::tuning_hooks::Steering;
+use crate::statement::{privileges, run};
 use orrery_base::kv::{Isolation, TableLock, Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
-use orrery_exec::point::PointPlan;
 use orrery_plan::{Plan, Relations, Statement, With};
-use orrery_sql::bind::{BindSettings, Bound, Control};
+use orrery_sql::bind::{Bound, Control};
 use orrery_sql::ddl;
 use orrery_store::{Txn, TxnOptions};
 use orrery_types::catalog::{Catalog, Table};
 use std::sync::Arc;
 
-/// The transaction a statement runs in, and what it knows of the schema.
-pub(crate) struct Scope {
-    pub(crate) txn: Arc<Txn>,
-    pub(crate) isolation: Isolation,
-    pub(crate) read_only: bool,
-    /// What of the session's settings plans depend on.
-    pub(crate) settings: BindSettings,
-    /// When the transaction began.
-    pub(crate) start: u64,
-    /// The catalog of the transaction's own making, or of its one snapshot.
-    pub(crate) own: OwnCatalog,
-    /// How the session sees the catalog.
-    pub(crate) view: Arc<CatalogView>,
-    /// It reads at a time of the statement's choice.
-    pub(crate) is_past: bool,
-    /// The statement only locks tables, and the snapshot is taken by the first one behind it.
-    pub(crate) is_locking: bool,
-    /// Self-tuning's say in the statement, if it has one.
-    pub(crate) guided: Option<Guided>,
-}
-
-/// See [`Scope::own`].
-#[derive(Clone, Default)]
-pub(crate) struct OwnCatalog {
-    /// The catalog as the transaction sees it.
-    pub(crate) catalog: Option<Arc<Catalog>>,
-    /// The epoch at which the committed part of it was right: if no other moved since, it is the newest once the transaction commits.
-    pub(crate) base_epoch: Option<u64>,
-    /// What the snapshot of a higher level saw, before DDL of its own.
-    pub(crate) snapshot: Option<Arc<Catalog>>,
-    /// The transaction changed the schema.
-    pub(crate) changed: bool,
-    /// It writes tables that its role may not read in full: see [`rights::redacted`].
-    pub(crate) hides_values: bool,
-}
-
-/// A statement that may run.
-pub(crate) struct Ready {
-    pub(crate) bound: Arc<Bound>,
-    pub(crate) catalog: Arc<Catalog>,
-    pub(crate) point: Option<Arc<PointPlan>>,
-    /// Values of parameters must lose nothing when they are cast.
-    pub(crate) is_exact: bool,
-    pub(crate) profile: Option<Arc<Profile>>,
-}
-
-/// Rounds of waiting for locks and finding the schema changed before giving up.
+/// How often a statement is bound again after a lock wait or a schema change before it fails.
 const ROUND_COUNT_MAX: usize = 100;
 
-/// Binds, plans and locks. Suspends for locks and the catalog's pages. Errors: those of binding, 40P01, 55P03, 40001 when a
-/// transaction of a higher level would write under a schema newer than its snapshot, 25006.
+/// Binds and plans a statement and takes its table locks. It suspends for locks and catalog pages. Errors:
+/// those of binding; 40P01, 55P03, 25006; 40001 if a transaction above READ COMMITTED would write under a
+/// schema newer than its snapshot.
 pub(crate) async fn prepare_to_run(
-    db: &Arc<Inner>,
+    db: &Arc<DatabaseState>,
     cx: &Cx,
     scope: &mut Scope,
     prepared: &Prepared,
@@ -80,10 +35,10 @@ pub(crate) async fn prepare_to_run(
     for _ in 0..ROUND_COUNT_MAX {
         scope.txn.begin_statement()?;
         let base = catalog(db, cx, scope).await?;
-        let catalog = rights::current(db, cx, scope, &base).await?;
-        let steering = scope.guided.as_ref().map(|guided| Steering { tuner: &db.tuner, guided });
+        let catalog = privileges::current(db, cx, scope, &base).await?;
+        let steering = scope.guided.as_ref().map(|guided| Steering { tuning: &*db.tuning, guided });
         let mut planned = prepared.bind_for(&catalog, scope.settings, params, steering)?;
-        if planned.is_outgrown(&*scope.txn) {
+        if planned.has_stale_sizes(&*scope.txn) {
             prepared.forget_plans();
             planned = prepared.bind_for(&catalog, scope.settings, params, steering)?;
         }
@@ -91,15 +46,17 @@ pub(crate) async fn prepare_to_run(
         if let Some(profile) =
             profile.as_ref().filter(|_| !scope.guided.as_ref().is_some_and(|it| it.is_explained))
         {
-            db.tuner.record_uses(profile, cx.now());
+            db.tuning.record_index_uses(profile, cx.now());
         }
-        rights::note(scope, &catalog, &bound)?;
+        privileges::check_bound(scope, &catalog, &bound)?;
         if scope.read_only {
-            refuse_writes(&bound).map_err(|error| crate::observe::cluster::with_leader(db, error))?;
+            refuse_writes(&bound).map_err(|error| with_leader(db, error))?;
         }
-        // Nobody changes the past: its tables need no lock, even when they are dropped meanwhile.
-        if !scope.is_past && lock_tables(cx, &scope.txn, &bound).await? {
-            // Whoever held the lock may have changed the data or the schema: a fresh snapshot, and the plan again.
+        // A time-travel query reads immutable versions, so it needs no table locks, even if a table is
+        // dropped meanwhile.
+        if !scope.is_time_travel && lock_tables(cx, &scope.txn, &bound).await? {
+            // The previous lock holder may have changed the data or the schema, so take a new snapshot and
+            // plan again.
             if scope.is_locking {
                 scope.txn.restart_snapshot()?;
                 scope.own = OwnCatalog::default();
@@ -110,8 +67,8 @@ pub(crate) async fn prepare_to_run(
             check_definitions(db, cx, scope, &bound).await?;
             return Ok(Ready { bound, catalog, point, is_exact, profile });
         }
-        // The schema may have changed between the snapshot and the locks. Then all is done again under the locks: a newer snapshot alone
-        // would not fit the views, functions and policies that the plan was made of.
+        // If the schema changed between the snapshot and the locks, repeat everything while holding the
+        // locks. A newer snapshot alone would not match the views, functions and policies in the plan.
         let needed = if is_newest(db, &scope.own, &base) { Vec::new() } else { locks_on_definitions(&bound) };
         if needed.iter().all(|it| held.contains(it)) {
             return Ok(Ready { bound, catalog, point, is_exact, profile });
@@ -124,11 +81,15 @@ pub(crate) async fn prepare_to_run(
     ))
 }
 
-/// For whoever only looks at the schema: the session's state, where its transaction stands, and the catalog there. Errors: 25P02.
-pub(crate) async fn look(session: &Session, cx: &Cx) -> Result<(StateGuard, Scope, Arc<Catalog>)> {
+/// Takes the session's state and returns it with a scope and its catalog, for callers that only read the
+/// schema. Errors: 25P02.
+pub(crate) async fn read_catalog(
+    session: &SessionHandle,
+    cx: &Cx,
+) -> Result<(StateGuard, Scope, Arc<Catalog>)> {
     let mut state = session.slot.take()?;
-    // Nothing is changed, whatever happens: an open transaction stays sound.
-    state.ended_well();
+    // The caller changes nothing, so an error must not fail an open block.
+    state.mark_succeeded();
     if state.explicit.as_ref().is_some_and(|explicit| explicit.failed) {
         return Err(run::failed_transaction());
     }
@@ -141,7 +102,7 @@ pub(crate) async fn look(session: &Session, cx: &Cx) -> Result<(StateGuard, Scop
 
 /// The catalog of the statement's snapshot. It may be a session's view already, when the
 /// transaction changed the schema.
-pub(crate) async fn catalog(db: &Arc<Inner>, cx: &Cx, scope: &mut Scope) -> Result<Arc<Catalog>> {
+pub(crate) async fn catalog(db: &Arc<DatabaseState>, cx: &Cx, scope: &mut Scope) -> Result<Arc<Catalog>> {
     let read_committed = scope.isolation == Isolation::ReadCommitted;
     if !scope.own.changed {
         scope.own.base_epoch = db.schema.quiet_epoch();
@@ -175,7 +136,7 @@ pub(crate) async fn catalog(db: &Arc<Inner>, cx: &Cx, scope: &mut Scope) -> Resu
     Ok(loaded)
 }
 
-/// Takes the statement's table locks; whether any had to wait.
+/// Takes the statement's table locks. Returns whether it had to wait for one.
 async fn lock_tables(cx: &Cx, txn: &Arc<Txn>, bound: &Bound) -> Result<bool> {
     let mut waited = false;
     if let Bound::Control(Control::LockTable { tables, mode, nowait: true }) = bound {
@@ -286,15 +247,15 @@ fn sequences_of(bound: &Bound) -> Vec<u32> {
     }
 }
 
-/// Whether no schema change was committed, or began to be, since `catalog` was right.
-fn is_newest(db: &Inner, own: &OwnCatalog, catalog: &Arc<Catalog>) -> bool {
+/// Whether no schema change has committed or begun to commit since `catalog` was current.
+fn is_newest(db: &DatabaseState, own: &OwnCatalog, catalog: &Arc<Catalog>) -> bool {
     match own.changed {
         true => own.base_epoch.is_some() && own.base_epoch == db.schema.quiet_epoch(),
         false => db.schema.is_current(catalog),
     }
 }
 
-/// Of a statement's locks, those that keep the definitions as they are on which it relies.
+/// The statement's locks that protect the definitions on which it relies.
 fn locks_on_definitions(bound: &Bound) -> Vec<(TreeId, TableLock)> {
     let ((written, read), sequences) = (tables_of(bound), sequences_of(bound));
     let is_relied_on =
@@ -302,12 +263,12 @@ fn locks_on_definitions(bound: &Bound) -> Vec<(TreeId, TableLock)> {
     table_locks(bound).into_iter().filter(|it| is_relied_on(it.0)).collect()
 }
 
-/// Higher levels read by their snapshot's schema, but may write only under the newest: an index that the snapshot does not
-/// know would miss the entry. Errors: 40001.
-async fn check_definitions(db: &Arc<Inner>, cx: &Cx, scope: &Scope, bound: &Bound) -> Result<()> {
+/// Above READ COMMITTED a transaction reads under its snapshot's schema but may write only under the newest
+/// one: otherwise an index that the snapshot does not know would miss an entry. Errors: 40001.
+async fn check_definitions(db: &Arc<DatabaseState>, cx: &Cx, scope: &Scope, bound: &Bound) -> Result<()> {
     let (written, mut read) = tables_of(bound);
-    // Who changes nothing has a place before whoever changed the definition.
-    if scope.isolation != Isolation::Serializable || scope.read_only || scope.is_past {
+    // A read-only transaction serializes before the one that changed the definition.
+    if scope.isolation != Isolation::Serializable || scope.read_only || scope.is_time_travel {
         read.clear();
     }
     let Some(snapshot) = &scope.own.snapshot else { return Ok(()) };
@@ -330,7 +291,7 @@ async fn check_definitions(db: &Arc<Inner>, cx: &Cx, scope: &Scope, bound: &Boun
     Err(Error::new(SqlState::SERIALIZATION_FAILURE, message))
 }
 
-/// Whether all of it are queries that lock nothing.
+/// Whether every part is a query without row locks.
 fn only_reads(with: &With) -> bool {
     let reads = |it: &Statement| matches!(it, Statement::Query(plan) if !plan.locks_rows());
     let mut parts = with.before.iter().chain(&with.after);

@@ -1,18 +1,18 @@
-//! COPY: from a file of the user's or from bytes that the client hands over; to a file, or as bytes for the client.
+//! COPY FROM a file or the client, and COPY TO a file or the client.
 
-use crate::session::path::shown_error;
-use crate::session::{Session, StateGuard};
-use crate::statement::bind::{self, Ready, Scope};
-use crate::statement::params::Params;
-use crate::statement::plans::Prepared;
+use crate::state::params::Params;
+use crate::state::prepared::{Prepared, Ready};
+use crate::state::session::{SessionHandle, StateGuard};
+use crate::state::transaction::Scope;
+use crate::statement::errors::shown_error;
+use crate::statement::privileges::redacted;
 use crate::statement::result::{Execution, Rows, Tag};
-use crate::statement::rights::redacted;
 use crate::statement::run::{self, Running};
-use orrery_base::AlignedBuf;
+use crate::statement::{bind, tuning_commands};
 use orrery_base::disk::{DiskOp, DiskReply, FileId};
 use orrery_base::kv::{Savepoint, Transaction};
 use orrery_base::task::Task;
-use orrery_base::{Cx, Error, Result, SqlState};
+use orrery_base::{AlignedBuf, Cx, Error, Result, SqlState};
 use orrery_sql::bind::{Bound, Control, CopyFrom, CopyTo};
 use orrery_sql::copy::{self, CopyData};
 use std::sync::Arc;
@@ -40,26 +40,27 @@ pub(crate) async fn from_file(
     let outcome = async {
         let mut offset = 0;
         loop {
-            let piece = cx.read(file, offset, READ_BYTES).await?;
-            if piece.is_empty() {
+            let chunk = cx.read(file, offset, READ_BYTES).await?;
+            if chunk.is_empty() {
                 return into.finish(cx).await;
             }
-            offset += piece.len() as u64;
-            into.write(cx, &piece).await?;
+            offset += chunk.len() as u64;
+            into.write(cx, &chunk).await?;
         }
     }
     .await;
-    // Closes it, whatever came of it; nobody waits for that.
+    // `Remove` closes the stream. Its result does not matter.
     drop(cx.submit(DiskOp::Remove { file }));
     Ok(Execution::Done(Tag::rows("COPY", outcome?)))
 }
 
-/// The statement is no such COPY.
-pub(crate) fn is_none(what: &str) -> Error {
+/// The error for a statement that is not the expected kind of COPY.
+pub(crate) fn not_a(what: &str) -> Error {
     Error::new(SqlState::SYNTAX_ERROR, format!("the statement is not {what}"))
 }
 
-/// COPY … TO. `takes`: the client takes the bytes; the rows they are made of come then (see [`CopyOut`]).
+/// Runs COPY … TO. If `takes` is set, the client reads the data, and the result holds the rows for
+/// [`CopyOut`] to encode.
 pub(crate) async fn to(
     running: &mut Running<'_>,
     copy: &CopyTo,
@@ -77,7 +78,7 @@ pub(crate) async fn to(
             let message = "COPY TO STDOUT needs a client that takes the data";
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint("Use COPY TO 'file'."));
         }
-        // One level deep: it is a query, or a change of rows.
+        // The recursion is one level deep, because the source is a query or DML.
         let Execution::Rows(rows) = Box::pin(running.prepared(&source, none())).await? else {
             return Err(no_rows());
         };
@@ -91,9 +92,9 @@ pub(crate) async fn to(
         return Ok(Execution::Rows(rows.with_copy(out)));
     };
     if takes {
-        return Err(is_none("COPY … TO STDOUT"));
+        return Err(not_a("COPY … TO STDOUT"));
     }
-    // It commits when the file is written.
+    // An autocommit statement commits only after the file is written.
     let mut whole = Running { is_implicit: false, ..running.reborrow() };
     let Execution::Rows(mut rows) = Box::pin(whole.prepared(&source, none())).await? else {
         return Err(no_rows());
@@ -124,7 +125,7 @@ pub(crate) async fn to(
         }
     }
     .await;
-    // As above.
+    // `Remove` closes the stream.
     drop(cx.submit(DiskOp::Remove { file }));
     Ok(Execution::Done(Tag::rows("COPY", outcome?)))
 }
@@ -160,8 +161,8 @@ pub struct CopyOut {
 
 impl CopyOut {
     pub(crate) fn of(execution: Execution) -> Result<CopyOut> {
-        let Execution::Rows(mut rows) = execution else { return Err(is_none("COPY … TO STDOUT")) };
-        let out = rows.take_copy().ok_or_else(|| is_none("COPY … TO STDOUT"))?;
+        let Execution::Rows(mut rows) = execution else { return Err(not_a("COPY … TO STDOUT")) };
+        let out = rows.take_copy().ok_or_else(|| not_a("COPY … TO STDOUT"))?;
         Ok(CopyOut { rows, out, row_count: 0, has_ended: false })
     }
 
@@ -169,8 +170,8 @@ impl CopyOut {
         CopyLayout { is_binary: self.out.is_binary(), column_count: self.rows.fields().len() }
     }
 
-    /// The next bytes, some rows whole; `None` at the end. After an error there is nothing more. The task borrows nothing: it may be
-    /// dropped, which ends the COPY.
+    /// Returns the next whole rows as bytes, or `None` at the end. Nothing follows an error. Dropping the
+    /// task ends the COPY.
     pub fn next(mut self) -> Task<Result<(CopyOut, Option<CopyData>)>> {
         let (hooks, cancel) = self.rows.hooks_and_cancel();
         let deadline = self.rows.deadline();
@@ -196,27 +197,27 @@ impl CopyOut {
 
 /// `COPY table FROM STDIN` under way. Dropping it unfinished undoes it.
 pub struct CopyIn {
-    session: Session,
+    session: SessionHandle,
     state: StateGuard,
     scope: Scope,
     start: Savepoint,
     into: Option<copy::CopyIn>,
     layout: CopyLayout,
-    ready: bind::Ready,
+    ready: Ready,
 }
 
 impl CopyIn {
-    pub(crate) async fn begin(session: &Session, cx: &Cx, prepared: &Arc<Prepared>) -> Result<CopyIn> {
+    pub(crate) async fn begin(session: &SessionHandle, cx: &Cx, prepared: &Arc<Prepared>) -> Result<CopyIn> {
         CopyIn::try_begin(session, cx, prepared).await.map_err(shown_error)
     }
 
-    async fn try_begin(session: &Session, cx: &Cx, prepared: &Arc<Prepared>) -> Result<CopyIn> {
+    async fn try_begin(session: &SessionHandle, cx: &Cx, prepared: &Arc<Prepared>) -> Result<CopyIn> {
         let mut state = session.slot.take()?;
         if state.explicit.as_ref().is_some_and(|explicit| explicit.failed) {
             return Err(run::failed_transaction());
         }
         if let Err(error) = run::refuse_open_rows(&state) {
-            state.ended_well();
+            state.mark_succeeded();
             return Err(error);
         }
         let is_implicit = state.explicit.is_none();
@@ -224,7 +225,7 @@ impl CopyIn {
         let start = scope.txn.savepoint();
         let ready = bind::prepare_to_run(&session.db, cx, &mut scope, prepared, &Params::NONE).await?;
         let Bound::Control(Control::Copy(copy @ CopyFrom { file: None, .. })) = &*ready.bound else {
-            return Err(is_none("COPY … FROM STDIN"));
+            return Err(not_a("COPY … FROM STDIN"));
         };
         let running =
             Running { session, cx, state: &mut state, scope: &mut scope, deadline: None, is_implicit };
@@ -239,9 +240,9 @@ impl CopyIn {
         self.layout
     }
 
-    /// Feeds bytes, cut anywhere. After an error the COPY is over and undone.
+    /// Feeds bytes, which may be split anywhere. An error ends the COPY and undoes it.
     pub fn write(mut self, bytes: Vec<u8>) -> Task<Result<CopyIn>> {
-        let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel_handle());
+        let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel().clone());
         Task::with_cancel(hooks, cancel, move |cx| async move {
             let into = self.into.as_mut().ok_or_else(|| Error::internal("a COPY was used after its end"))?;
             into.write(&cx, &bytes).await.map_err(|error| self.shown(error))?;
@@ -249,9 +250,9 @@ impl CopyIn {
         })
     }
 
-    /// Ends it: commits when it is a transaction of its own.
+    /// Finishes the COPY, and commits it outside a transaction block.
     pub fn finish(mut self) -> Task<Result<Tag>> {
-        let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel_handle());
+        let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel().clone());
         Task::with_cancel(hooks, cancel, move |cx| async move {
             let into = self.into.take().ok_or_else(|| Error::internal("a COPY was used after its end"))?;
             let count = match into.finish(&cx).await {
@@ -267,16 +268,16 @@ impl CopyIn {
                     let (session, state, scope) = (&self.session, &mut self.state, &mut self.scope);
                     let mut running =
                         Running { session, cx: &cx, state, scope, deadline: None, is_implicit: true };
-                    running.commit_alone().await?;
+                    running.autocommit().await?;
                 }
             }
-            self.state.ended_well();
+            self.state.mark_succeeded();
             Ok(Tag::rows("COPY", count))
         })
     }
 
     fn shown(&self, error: Error) -> Error {
-        let error = crate::tuning::hinted(error, &self.ready.catalog, &self.ready.bound);
+        let error = tuning_commands::with_index_hint(&self.session.db, error, &self.ready);
         shown_error(redacted(&self.scope.own, error))
     }
 

@@ -1,11 +1,11 @@
-//! Functions that are run: their statements, one after the other, in the transaction of the call.
+//! Calls of SQL functions and procedures that are not inlined: their statements run in order, in the caller's
+//! transaction.
 
-use crate::statement::bind;
-use crate::statement::params::Params;
-use crate::statement::plans::Prepared;
+use crate::state::params::Params;
+use crate::state::prepared::{Prepared, Ready};
 use crate::statement::result::{Execution, Tag};
-use crate::statement::rights;
 use crate::statement::run::{self, Running};
+use crate::statement::{bind, privileges};
 use orrery_base::{Error, Result, SqlState};
 use orrery_exec as exec;
 use orrery_sql::bind::{Bound, Control, Run};
@@ -15,12 +15,12 @@ use orrery_types::datum::Datum;
 /// How deep such functions may call each other.
 const DEPTH_MAX: usize = 32;
 
-/// Runs a call whose statement has these parameters; `depth`: inside how many others it stands. Errors: those of its statements,
-/// without their places, which are in another text; 54001.
+/// Runs a call. `params` belong to the calling statement, and `depth` counts the enclosing calls. Errors:
+/// those of the body, without positions, since those refer to another text; 54001.
 pub(crate) async fn run(
     running: &mut Running<'_>,
     run: &Run,
-    ready: &bind::Ready,
+    ready: &Ready,
     params: &[Datum],
     depth: usize,
 ) -> Result<Execution> {
@@ -39,7 +39,7 @@ pub(crate) async fn run(
     for (place, statement) in statements.iter().enumerate() {
         let prepared = Prepared::new(statement.clone(), types.clone());
         let is_result = run.gives_rows && place + 1 == statements.len();
-        let inside = rights::view_inside(&running.session.db, &running.scope.view, run);
+        let inside = privileges::view_inside(&running.session.db, &running.scope.view, run);
         let outside = std::mem::replace(&mut running.scope.view, inside);
         let given = one(running, &prepared, &args, is_result, depth).await;
         running.scope.view = outside;
@@ -51,7 +51,7 @@ pub(crate) async fn run(
     Ok(result)
 }
 
-/// The error without its place, which is in another text.
+/// Removes the error's position, which refers to the function's body.
 fn unplaced(error: Error) -> Error {
     error.moved_to(None)
 }

@@ -1,17 +1,27 @@
-//! A statement's way: its text to a plan ([`bind`], [`plans`], [`auto_parameters`]), its parameters, its run, and what it gives. [`point`] answers
-//! statements about one row without any of that.
+//! The second layer: runs one statement on a session's state.
+//!
+//! [`run`] is the general path: it opens the transaction, has [`bind`] plan the statement and lock its
+//! tables, and starts the executor or the module of a utility statement. [`point`] is the fast path for one
+//! row by its key.
 
-pub(crate) mod answer;
-pub(crate) mod auto_parameters;
 pub(crate) mod bind;
+pub(crate) mod control;
 pub(crate) mod copy;
+pub(crate) mod cursors;
+pub(crate) mod describe;
+pub(crate) mod environment;
+pub(crate) mod errors;
+pub(crate) mod execute_many;
+pub(crate) mod explain;
 pub(crate) mod functions;
-pub(crate) mod many;
-pub(crate) mod params;
-pub(crate) mod past;
-pub(crate) mod plans;
+pub(crate) mod on_commit;
 pub(crate) mod point;
+pub(crate) mod privileges;
 pub(crate) mod result;
-pub(crate) mod rights;
 pub(crate) mod run;
-pub(crate) mod spooled;
+pub(crate) mod show;
+pub(crate) mod spool;
+pub(crate) mod system_views;
+pub(crate) mod temporary;
+pub(crate) mod time_travel;
+pub(crate) mod tuning_commands;

@@ -1,9 +1,9 @@
-//! What a statement gives: rows, or a tag.
+//! The result of a statement: rows, or a command tag.
 
-use crate::database::Inner;
-use crate::observe::statements::StatementRun;
-use crate::session::{Session, StateSlot};
-use crate::statement::spooled::Passage;
+use crate::state::database::DatabaseState;
+use crate::state::session::{SessionHandle, StateSlot};
+use crate::state::statement_log::StatementRun;
+use crate::statement::spool::SpoolReader;
 use arrow_array::{ArrayRef, StringArray};
 use orrery_base::sim_hooks::SimHooks;
 use orrery_base::task::{Cancel, Task};
@@ -21,9 +21,9 @@ use std::sync::Arc;
 
 /// The outcome of a statement.
 pub enum Execution {
-    /// It gives rows; they come as they are asked for.
+    /// The statement returns rows, which are computed on demand.
     Rows(Rows),
-    /// It is done.
+    /// The statement has finished and returns no rows.
     Done(Tag),
 }
 
@@ -34,7 +34,7 @@ pub struct Tag {
     pub command: &'static str,
     /// Rows concerned, where the command counts them.
     pub row_count: Option<u64>,
-    /// What the user should know although it is no error (IF EXISTS found nothing).
+    /// A notice for the user, for example that IF EXISTS found nothing.
     pub notice: Option<String>,
 }
 
@@ -58,34 +58,35 @@ impl fmt::Display for Tag {
     }
 }
 
-/// Rows under way. Dropping them ends the statement.
+/// A streaming result. Dropping it ends the statement.
 pub struct Rows {
     fields: Vec<Field>,
-    /// What the command counts as, once the rows are all there (`INSERT … RETURNING`).
+    /// The command tag, for example that of `INSERT … RETURNING`.
     tag: Tag,
     source: Option<Source>,
     row_count: u64,
     link: Link,
-    /// They are on their way into COPY's text.
+    /// The encoder, if the rows are the source of COPY … TO STDOUT.
     copy: Option<Box<CopyOut>>,
 }
 
 enum Source {
     Query(Box<Query>),
     Batches(VecDeque<Batch>),
-    Spooled(Box<Passage>),
+    Spooled(Box<SpoolReader>),
 }
 
 /// What a result keeps of the session it came from.
 pub(crate) struct Link {
-    pub(crate) db: Arc<Inner>,
+    pub(crate) db: Arc<DatabaseState>,
     pub(crate) cancel: Cancel,
     /// The implicit transaction that ends with the rows, or the explicit one that they keep alive.
     pub(crate) txn: Option<Arc<Txn>>,
-    /// Where to note that an explicit transaction failed; dropping it tells the session that no rows are open.
+    /// The slot through which an error fails the transaction block, and a token that tells the block that a
+    /// result is open.
     pub(crate) explicit: Option<(StateSlot, Arc<()>)>,
     pub(crate) deadline: Option<u64>,
-    /// What texts of its values depend on.
+    /// The settings for formatting values as text.
     pub(crate) format: FormatSettings,
     /// Where its rows are counted.
     pub(crate) run: Option<Arc<StatementRun>>,
@@ -93,7 +94,7 @@ pub(crate) struct Link {
 
 impl Link {
     /// For results that read nothing any more.
-    pub(crate) fn detached(session: &Session, format: FormatSettings) -> Link {
+    pub(crate) fn detached(session: &SessionHandle, format: FormatSettings) -> Link {
         let (db, cancel) = (session.db.clone(), session.cancel().clone());
         Link { db, cancel, txn: None, explicit: None, deadline: None, format, run: None }
     }
@@ -117,7 +118,7 @@ impl Rows {
         (self.link.db.hooks.clone(), self.link.cancel.clone())
     }
 
-    /// Until when they may be read.
+    /// The statement's deadline.
     pub(crate) fn deadline(&self) -> Option<u64> {
         self.link.deadline
     }
@@ -131,12 +132,12 @@ impl Rows {
         let tag = Tag::rows("SELECT", 0);
         match spool.batches_in_memory() {
             Some(batches) => Rows::of_batches(batches, fields, tag, link),
-            None => Rows::of_passage(Passage::whole(spool, None), fields, tag, link),
+            None => Rows::of_spool_reader(SpoolReader::whole(spool, None), fields, tag, link),
         }
     }
 
-    pub(crate) fn of_passage(passage: Passage, fields: Vec<Field>, tag: Tag, link: Link) -> Self {
-        Rows { fields, tag, source: Some(Source::Spooled(Box::new(passage))), row_count: 0, link, copy: None }
+    pub(crate) fn of_spool_reader(reader: SpoolReader, fields: Vec<Field>, tag: Tag, link: Link) -> Self {
+        Rows { fields, tag, source: Some(Source::Spooled(Box::new(reader))), row_count: 0, link, copy: None }
     }
 
     /// One text column.
@@ -148,13 +149,13 @@ impl Rows {
         Rows::of_batches(vec![batch], fields, Tag::command(command), link)
     }
 
-    /// Its texts are JSON.
+    /// Marks the text columns as JSON.
     pub(crate) fn into_json(mut self) -> Self {
         self.fields.iter_mut().for_each(|field| field.ty = SqlType::Json);
         self
     }
 
-    /// They are counted as this statement's.
+    /// Counts the rows in this statement's statistics.
     pub(crate) fn count_in(&mut self, run: Arc<StatementRun>) {
         run.set_being_read(matches!(self.source, Some(Source::Query(_))));
         self.link.run = Some(run);
@@ -165,7 +166,7 @@ impl Rows {
         &self.fields
     }
 
-    /// What texts of its values depend on: the session's settings when the statement began.
+    /// The settings for formatting values as text, as they were when the statement began.
     pub fn format(&self) -> FormatSettings {
         self.link.format
     }
@@ -179,20 +180,20 @@ impl Rows {
         tag
     }
 
-    /// Whether they are a SELECT's that has run to its end, and found one row or none.
+    /// Whether this is a finished SELECT with at most one row.
     pub fn is_one_row_at_hand(&self) -> bool {
         let Some(Source::Batches(batches)) = &self.source else { return false };
         self.tag == Tag::rows("SELECT", 0) && batches.len() <= 1 && batches.iter().all(|it| it.row_count == 1)
     }
 
-    /// The client asks for more after a pause: a cancellation that came meanwhile is for nothing, and the timeout begins anew.
+    /// Resumes after a pause: clears a cancellation that arrived meanwhile and sets a new deadline.
     pub fn resume(&mut self, deadline: Option<u64>) {
         self.link.cancel.reset();
         self.link.deadline = deadline;
     }
 
-    /// The next batch; `None` at the end. After an error there is nothing more. The task borrows nothing: it may be dropped,
-    /// which ends the statement.
+    /// The next batch; `None` at the end. After an error there is nothing more. The task borrows nothing: it
+    /// may be dropped, which ends the statement.
     pub fn next_batch(mut self) -> Task<Result<(Rows, Option<Batch>)>> {
         let (hooks, cancel) = (self.link.db.hooks.clone(), self.link.cancel.clone());
         let deadline = self.link.deadline;
@@ -212,11 +213,10 @@ impl Rows {
         matches!(self.source, Some(Source::Query(_)))
     }
 
-    /// Runs their query to its end, so that the transaction is free; the rest of the rows waits in a temporary file if it is large. An
-    /// error of the query comes behind the rows before it. Errors: 53100, the disk's; 55006 while a statement of their session runs.
-    pub fn set_aside(mut self, session: &Session) -> Task<Result<Rows>> {
+    /// Implements [`crate::Session::set_aside`].
+    pub(crate) fn set_aside(mut self, spool: Result<SpoolWriter>) -> Task<Result<Rows>> {
         let ((hooks, cancel), deadline) = (self.hooks_and_cancel(), self.link.deadline);
-        let spool = session.spool();
+
         let task = Task::with_cancel(hooks, cancel, move |cx| async move {
             if self.is_reading() {
                 self.read_into(&cx, spool?).await?;
@@ -239,17 +239,17 @@ impl Rows {
             }
         };
         (self.link.run, self.link.txn, self.link.explicit) = (None, None, None);
-        let passage = Passage::whole(spool.finish(cx).await?, error);
-        (self.source, self.row_count) = (Some(Source::Spooled(Box::new(passage))), given_count);
+        let reader = SpoolReader::whole(spool.finish(cx).await?, error);
+        (self.source, self.row_count) = (Some(Source::Spooled(Box::new(reader))), given_count);
         Ok(())
     }
 
-    /// [`Rows::next_batch`] in the task of whoever asks.
+    /// Like [`Rows::next_batch`], within the caller's task.
     pub(crate) async fn pull(&mut self, cx: &Cx) -> Result<Option<Batch>> {
         let batch = match &mut self.source {
             None => None,
             Some(Source::Batches(batches)) => batches.pop_front(),
-            Some(Source::Spooled(passage)) => passage.next(cx).await?,
+            Some(Source::Spooled(reader)) => reader.next(cx).await?,
             Some(Source::Query(query)) => match query.next(cx).await {
                 Ok(batch) => batch,
                 Err(error) => {

@@ -1,25 +1,18 @@
-//! Running statements: the transaction around them, their parameters, the executor, DDL.
+//! The general path of a statement: its transaction, its parameters, the executor and DDL.
 
-use crate::observe::statements::StatementRun;
-use crate::session::control;
-use crate::session::cursors;
-use crate::session::on_commit;
-use crate::session::path::{shown_error, with_schema};
-use crate::session::sequences::StatementEnvironment;
-use crate::session::show;
-use crate::session::temporary;
-use crate::session::transaction::{self, Explicit};
-use crate::session::{Session, StateGuard};
-use crate::statement::bind::{self, Ready, Scope};
-use crate::statement::copy;
-use crate::statement::functions;
-use crate::statement::many;
-use crate::statement::params::Params;
-use crate::statement::plans::Prepared;
-use crate::statement::point::{self, PointBuffers};
+use crate::state::params::Params;
+use crate::state::point_cache::PointBuffers;
+use crate::state::prepared::{Prepared, Ready, fields_of};
+use crate::state::session::{SessionHandle, StateGuard};
+use crate::state::statement_log::StatementRun;
+use crate::state::transaction::{self, OwnCatalog, Scope, TransactionBlock};
+use crate::statement::environment::StatementEnvironment;
+use crate::statement::errors::{shown_error, with_schema};
 use crate::statement::result::{Execution, Link, Rows, Tag};
-use crate::statement::rights;
-use crate::tuning;
+use crate::statement::{
+    bind, control, copy, cursors, execute_many, explain, functions, on_commit, point, privileges, show,
+    temporary, tuning_commands,
+};
 use orrery_base::kv::{Isolation, Transaction};
 use orrery_base::{Cx, Error, Result, SqlState, probe};
 use orrery_exec as exec;
@@ -37,17 +30,18 @@ use orrery_types::datum::Datum;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// A statement may be restarted on a fresh snapshot so often before it gives up with 40001.
+/// How often a statement may restart on a new snapshot before it fails with 40001.
 pub(crate) const RESTART_COUNT_MAX: usize = 1000;
 
-/// A statement by key, which begins anew with each page that is loaded for it, waits for so many pages before the general path does it.
-/// It needs all of them at once. The general path does not: of a leaf that a checkpoint took over from a transaction, older snapshots
-/// read another form than newer ones, and only one of the two is in memory at a time.
+/// How many page loads a point statement may wait for before the general path takes over. A point statement
+/// restarts after each load and needs all its pages in memory at once. That may never happen: a leaf that a
+/// checkpoint adopted from a transaction has one form for older snapshots and one for newer ones, and only
+/// one is cached at a time.
 pub(crate) const POINT_LOAD_COUNT_MAX: u32 = 64;
 
 /// Runs one statement of a session.
 pub(crate) async fn statement(
-    session: &Session,
+    session: &SessionHandle,
     cx: &Cx,
     prepared: &Arc<Prepared>,
     params: Params,
@@ -55,18 +49,18 @@ pub(crate) async fn statement(
     let mut state = session.slot.take()?;
     if let Err(error) = refuse_open_rows(&state) {
         // The transaction is sound: this is a mistake of the caller's, not a failure of a statement.
-        state.ended_well();
+        state.mark_succeeded();
         return Err(error);
     }
     let deadline = deadline(&state, cx);
     cx.set_deadline(deadline);
-    state.points.hand_over();
+    state.points.flush_counts();
     let run = session.db.statements.begin(prepared, cx.now());
     run.measure(cx);
-    state.facts.begin(prepared, &run, cx.now());
+    state.activity.begin(prepared, &run, cx.now());
     state.run = Some(run.clone());
     if state.explicit.is_none() {
-        // Of a statement that failed or was dropped.
+        // Discard the notifications of an earlier statement that failed or was dropped.
         state.channels.roll_back_to(0);
     }
     let mut outcome = match control::immediate(session, cx, &mut state, prepared).await {
@@ -82,17 +76,17 @@ pub(crate) async fn statement(
     }
     let outcome = outcome.map_err(|error| run.placed(shown_error(error)));
     if outcome.is_ok() || state.explicit.as_ref().is_none_or(|explicit| explicit.failed) {
-        state.ended_well();
+        state.mark_succeeded();
     }
     session.db.empty_temp_trash(cx);
     state.run = None;
     let block = state.explicit.as_ref().map(|explicit| explicit.failed);
-    state.facts.end(block, &state.settings.application_name);
-    count(outcome, run).map(|execution| noted(execution, prepared))
+    state.activity.end(block, &state.settings.application_name);
+    count(outcome, run).map(|execution| with_parser_notices(execution, prepared))
 }
 
-/// What the user should know of how the statement was read.
-fn noted(execution: Execution, prepared: &Prepared) -> Execution {
+/// Adds the parser's notices to the command tag.
+fn with_parser_notices(execution: Execution, prepared: &Prepared) -> Execution {
     match execution {
         Execution::Done(mut tag) if !prepared.parsed.notices.is_empty() => {
             let notices = prepared.parsed.notices.iter().cloned().chain(tag.notice.take());
@@ -103,7 +97,7 @@ fn noted(execution: Execution, prepared: &Prepared) -> Execution {
     }
 }
 
-/// Counts what a statement came to; rows that are still to come count when they do.
+/// Records the outcome in the statement's statistics. Streamed rows are counted as they are read.
 fn count(mut outcome: Result<Execution>, run: Arc<StatementRun>) -> Result<Execution> {
     match &mut outcome {
         Ok(Execution::Rows(rows)) => rows.count_in(run),
@@ -113,7 +107,8 @@ fn count(mut outcome: Result<Execution>, run: Arc<StatementRun>) -> Result<Execu
     outcome
 }
 
-/// Errors: 55006 while a result of the open transaction is being read: a new statement would move its snapshot.
+/// Errors: 55006 while a result of the open transaction is being read: a new statement would move its
+/// snapshot.
 pub(crate) fn refuse_open_rows(state: &StateGuard) -> Result<()> {
     if state.explicit.as_ref().is_some_and(|explicit| explicit.has_open_rows()) {
         let message = "a result of this transaction is still being read: finish or drop it first";
@@ -129,7 +124,7 @@ fn deadline(state: &StateGuard, cx: &Cx) -> Option<u64> {
 
 /// Runs a statement in the open transaction, or in one of its own.
 async fn within_transaction(
-    session: &Session,
+    session: &SessionHandle,
     cx: &Cx,
     state: &mut StateGuard,
     prepared: &Arc<Prepared>,
@@ -139,7 +134,7 @@ async fn within_transaction(
     if state.explicit.as_ref().is_some_and(|explicit| explicit.failed) {
         return Err(failed_transaction());
     }
-    if temporary::makes_one(&prepared.parsed.statement) {
+    if temporary::creates_temporary_object(&prepared.parsed.statement) {
         temporary::claim(session, cx, state).await?;
     }
     let is_implicit = state.explicit.is_none();
@@ -158,7 +153,7 @@ async fn within_transaction(
     let start = scope.txn.savepoint();
     let mut running = Running { session, cx, state, scope: &mut scope, deadline, is_implicit };
     let outcome =
-        running.prepared(prepared, params).await.map_err(|error| rights::redacted(&scope.own, error));
+        running.prepared(prepared, params).await.map_err(|error| privileges::redacted(&scope.own, error));
     if is_implicit && scope.txn.is_open() {
         state.last_snapshot = Some(scope.txn.snapshot_timestamp());
     }
@@ -167,46 +162,45 @@ async fn within_transaction(
             explicit.own = scope.own;
             explicit.only_locked = !keeps_snapshot;
         }
-        // Gathering changes nothing, but a statement that fails half-way through applying must leave nothing (L6).
+        // A statement that fails while it applies its changes must leave none of them (L6).
         (Err(_), Some(_)) => scope.txn.rollback_to(start),
         (Err(_), None) => scope.txn.rollback(),
         (Ok(Execution::Rows(_)), None) => {}
         (Ok(Execution::Done(_)), None) => {
             let mut running = Running { session, cx, state, scope: &mut scope, deadline, is_implicit };
-            running.commit_alone().await?;
+            running.autocommit().await?;
         }
     }
     outcome
 }
 
-pub(crate) fn scope(session: &Session, cx: &Cx, state: &mut StateGuard) -> Result<Scope> {
+pub(crate) fn scope(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) -> Result<Scope> {
     let settings = state.settings.bind_settings();
     let view = state.view(&session.db).clone();
-    let guided =
-        state.run.as_ref().and_then(|run| session.db.tuner.guided(&state.settings, || run.logged.clone()));
+    let guided = state.run.as_ref().and_then(|run| session.db.guided(&state.settings, || run.logged.clone()));
     let advisory = state.advisory.known();
-    let facts = state.facts.clone();
+    let activity = state.activity.clone();
     let lock_timeout = Some(state.settings.lock_timeout_ms.saturating_mul(1000)).filter(|&it| it > 0);
-    let patience = state.settings.deadlock_timeout_ms.saturating_mul(1000);
+    let deadlock_timeout = state.settings.deadlock_timeout_ms.saturating_mul(1000);
     let prepare = |txn: Arc<Txn>| {
         txn.set_lock_timeout(lock_timeout);
-        txn.set_deadlock_timeout(patience);
+        txn.set_deadlock_timeout(deadlock_timeout);
         if let Some(advisory) = &advisory {
             txn.set_session(advisory);
-            facts.advisory.store(advisory.owner().0, Ordering::Relaxed);
+            activity.advisory.store(advisory.owner().0, Ordering::Relaxed);
         }
         txn
     };
-    let note = |txn: &Arc<Txn>, start: u64| {
-        facts.since.store(start, Ordering::Relaxed);
-        facts.txn.store(txn.id().0, Ordering::Relaxed);
+    let publish = |txn: &Arc<Txn>, start: u64| {
+        activity.since.store(start, Ordering::Relaxed);
+        activity.txn.store(txn.id().0, Ordering::Relaxed);
     };
     if let Some(explicit) = &mut state.explicit {
         let txn = prepare(explicit.txn(&session.db)?);
-        note(&txn, explicit.start);
+        publish(&txn, explicit.start);
         if std::mem::take(&mut explicit.only_locked) {
             txn.restart_snapshot()?;
-            explicit.own = bind::OwnCatalog::default();
+            explicit.own = OwnCatalog::default();
         }
         return Ok(Scope {
             read_only: explicit.read_only || txn.is_on_follower(),
@@ -216,15 +210,15 @@ pub(crate) fn scope(session: &Session, cx: &Cx, state: &mut StateGuard) -> Resul
             start: explicit.start,
             own: explicit.own.clone(),
             view,
-            is_past: false,
+            is_time_travel: false,
             is_locking: false,
             guided,
         });
     }
     let (isolation, read_only) = (state.settings.isolation.isolation(), state.settings.read_only);
     let txn = prepare(session.db.store.begin(TxnOptions { isolation, read_only })?);
-    note(&txn, cx.now());
-    let own = bind::OwnCatalog::default();
+    publish(&txn, cx.now());
+    let own = OwnCatalog::default();
     Ok(Scope {
         read_only: read_only || txn.is_on_follower(),
         txn,
@@ -233,7 +227,7 @@ pub(crate) fn scope(session: &Session, cx: &Cx, state: &mut StateGuard) -> Resul
         start: cx.now(),
         own,
         view,
-        is_past: false,
+        is_time_travel: false,
         is_locking: false,
         guided,
     })
@@ -244,9 +238,9 @@ pub(crate) fn failed_transaction() -> Error {
     Error::new(SqlState::IN_FAILED_SQL_TRANSACTION, message)
 }
 
-/// A statement under way.
+/// A running statement.
 pub(crate) struct Running<'a> {
-    pub(crate) session: &'a Session,
+    pub(crate) session: &'a SessionHandle,
     pub(crate) cx: &'a Cx,
     pub(crate) state: &'a mut StateGuard,
     pub(crate) scope: &'a mut Scope,
@@ -255,10 +249,10 @@ pub(crate) struct Running<'a> {
 }
 
 impl Running<'_> {
-    /// Commits what a statement outside a transaction block has done. After an error nothing of it is left.
-    pub(crate) async fn commit_alone(&mut self) -> Result<()> {
+    /// Commits an autocommit statement. An error rolls everything back.
+    pub(crate) async fn autocommit(&mut self) -> Result<()> {
         self.state.last_snapshot = Some(self.scope.txn.snapshot_timestamp());
-        if let Err(error) = on_commit::settle(self).await {
+        if let Err(error) = on_commit::apply(self).await {
             self.scope.txn.rollback();
             return Err(error);
         }
@@ -267,7 +261,7 @@ impl Running<'_> {
         Ok(())
     }
 
-    /// The same, for a part of it.
+    /// Reborrows it for a nested statement.
     pub(crate) fn reborrow(&mut self) -> Running<'_> {
         Running {
             session: self.session,
@@ -281,26 +275,31 @@ impl Running<'_> {
 
     /// Binds, locks and runs.
     pub(crate) async fn prepared(&mut self, prepared: &Arc<Prepared>, params: Params) -> Result<Execution> {
-        if let Some(as_of) = prepared.parsed.as_of.as_ref().filter(|_| !self.scope.is_past) {
-            return self.in_the_past(as_of, prepared, params).await;
+        if let Some(as_of) = prepared.parsed.as_of.as_ref().filter(|_| !self.scope.is_time_travel) {
+            return self.run_as_of(as_of, prepared, params).await;
         }
         params.check_texts()?;
         let positioned = cursors::positioned(self.state, prepared)?;
         let prepared = positioned.as_ref().unwrap_or(prepared);
         let ready = bind::prepare_to_run(&self.session.db, self.cx, self.scope, prepared, &params).await?;
-        self.watch(prepared, &ready);
-        let start = self.scope.txn.savepoint();
-        match self.ready(prepared, &ready, &params).await {
-            Err(error) if tuning::is_in_the_way(&error, &ready.bound) => {
-                self.scope.txn.undo_writes_to(start);
-                let note = Box::pin(tuning::make_way(self, &ready)).await?;
-                Box::pin(self.prepared(prepared, params)).await.inspect(|_| note(&self.session.db.tuner))
-            }
-            outcome => outcome,
+        if let Some(run) = &self.state.run {
+            let db = &self.session.db;
+            db.tuning.before_run(db, run, self.scope, prepared, &ready);
         }
+        let start = self.scope.txn.savepoint();
+        let error = match self.ready(prepared, &ready, &params).await {
+            Ok(execution) => return Ok(execution),
+            Err(error) => error,
+        };
+        let indexes = self.session.db.tuning.blocking_indexes(&error, &ready.bound);
+        if indexes.is_empty() {
+            return Err(error);
+        }
+        self.scope.txn.undo_writes_to(start);
+        Box::pin(tuning_commands::retry_without(self, indexes, prepared, &ready, params)).await
     }
 
-    /// Runs what is bound and has its locks.
+    /// Runs a statement that is bound and holds its table locks.
     async fn ready(&mut self, prepared: &Arc<Prepared>, ready: &Ready, params: &Params) -> Result<Execution> {
         if let (true, Bound::Dml(statement)) = (ready.is_exact, &*ready.bound) {
             let context = self.context(&ready.catalog, &[], &[])?;
@@ -310,8 +309,8 @@ impl Running<'_> {
             return copy::to(self, copy, ready, matches!(params, Params::TakesCopy)).await;
         }
         match (params, &*ready.bound) {
-            (Params::TakesCopy, _) => return Err(copy::is_none("COPY … TO STDOUT")),
-            (Params::Many(types, batch), _) => return many::dml(self, ready, types, batch).await,
+            (Params::TakesCopy, _) => return Err(copy::not_a("COPY … TO STDOUT")),
+            (Params::Many(types, batch), _) => return execute_many::dml(self, ready, types, batch).await,
             (Params::Described(_, described), Bound::Dml(statement)) => {
                 fields_of(statement).map_or(Ok(()), |fields| described.check_fields(fields))?;
             }
@@ -324,7 +323,7 @@ impl Running<'_> {
             }
             Bound::Ddl(ddl) => self.ddl(ddl, ready).await,
             Bound::Control(Control::Explain { options, statement }) => {
-                control::explain(self, *options, statement, prepared, params).await
+                explain::explain(self, *options, statement, prepared, params).await
             }
             Bound::Control(Control::Declare(declare)) => {
                 cursors::declare(self, declare, prepared, params).await
@@ -337,7 +336,7 @@ impl Running<'_> {
         }
     }
 
-    /// What the executor runs in. `params` are cast to the plan's types.
+    /// Builds the executor's context, and casts `params` to the plan's types.
     pub(crate) fn context(
         &self,
         catalog: &Arc<Catalog>,
@@ -356,7 +355,7 @@ impl Running<'_> {
             txn: self.scope.txn.clone(),
             read_only: self.scope.read_only,
             modes: transaction::Modes::of(self.state, &self.session.db),
-            is_past: self.scope.is_past,
+            is_time_travel: self.scope.is_time_travel,
             settings: self.state.settings.clone(),
             run: self.state.run.clone(),
         };
@@ -375,7 +374,7 @@ impl Running<'_> {
             random: self.state.random.clone(),
             running: Some(orrery_expr::functions::Running {
                 clock: Arc::new(self.cx.now().into()),
-                session: self.session.id(),
+                session: self.session.id,
                 txn,
                 numbered_txn: self.state.numbered_txn.clone(),
                 sample_seed: Arc::default(),
@@ -408,7 +407,7 @@ impl Running<'_> {
         self.run_whole(statement, &context).await
     }
 
-    /// Runs a statement that changes something, or whose rows others may read when it is done.
+    /// Runs a statement to its end and buffers the rows that it returns.
     pub(crate) async fn run_whole(
         &mut self,
         statement: &Statement,
@@ -421,14 +420,15 @@ impl Running<'_> {
             return Ok(Execution::Done(Tag::rows(command, row_count)));
         };
         if self.is_implicit {
-            // Rows that a commit could still undo are not shown.
-            self.commit_alone().await?;
+            // Commit first, so that the client never sees rows of a statement whose commit fails.
+            self.autocommit().await?;
         }
         let link = self.link(false);
         Ok(Execution::Rows(Rows::of_batches(batches, fields.clone(), Tag::rows(command, row_count), link)))
     }
 
-    /// A query that locks rows, or calls what changes something, runs to its end at once: whoever executed it has the locks.
+    /// Runs a query that locks rows or has side effects to its end, so that all locks are held when it
+    /// returns.
     async fn locking_query(
         &mut self,
         plan: &Arc<Plan>,
@@ -444,8 +444,9 @@ impl Running<'_> {
         Ok(Execution::Rows(Rows::of_spool(spool, fields, link)))
     }
 
-    /// READ COMMITTED: a statement that met what its snapshot does not see takes a fresh one.
-    pub(crate) fn starts_again(&self, error: &Error) -> bool {
+    /// Whether the statement restarts on a new snapshot: under READ COMMITTED, after it met a concurrent
+    /// change.
+    pub(crate) fn should_restart(&self, error: &Error) -> bool {
         self.scope.isolation == Isolation::ReadCommitted && error.code() == SqlState::SERIALIZATION_FAILURE
     }
 
@@ -493,8 +494,8 @@ impl Running<'_> {
         Ok(None)
     }
 
-    /// Runs INSERT, UPDATE or DELETE, again on a fresh snapshot when the executor asks for it: what it had written is undone,
-    /// and its locks stay, so that it gets through in the end.
+    /// Runs INSERT, UPDATE or DELETE, and restarts it on a new snapshot when the executor asks. A restart
+    /// undoes the writes but keeps the locks, so the statement eventually succeeds.
     pub(crate) async fn change_rows(
         &mut self,
         statement: &Statement,
@@ -503,7 +504,7 @@ impl Running<'_> {
         let start = self.scope.txn.savepoint();
         for _ in 0..RESTART_COUNT_MAX {
             let outcome = match self.run_once(statement, context).await {
-                Err(error) if self.starts_again(&error) => DmlOutcome::Restart,
+                Err(error) if self.should_restart(&error) => DmlOutcome::Restart,
                 outcome => outcome?,
             };
             match outcome {
@@ -553,11 +554,12 @@ impl Running<'_> {
         Ok(true)
     }
 
-    /// What rows keep of this statement. `keeps_transaction`: they still read from it.
+    /// Builds the result's link to the session. `keeps_transaction` is set if the rows are still read from
+    /// the transaction.
     pub(crate) fn link(&mut self, keeps_transaction: bool) -> Link {
         let slot = self.state.slot().clone();
         let mut explicit = None;
-        let keeps_block = keeps_transaction && !self.scope.is_past;
+        let keeps_block = keeps_transaction && !self.scope.is_time_travel;
         if let (Some(open), true) = (&mut self.state.explicit, keeps_block) {
             let token = Arc::new(());
             open.open_rows = Arc::downgrade(&token);
@@ -587,7 +589,8 @@ impl Running<'_> {
         Ok(Execution::Done(Tag { notice: ddl.notice(), ..Tag::command(ddl.tag()) }))
     }
 
-    /// Carries out a schema change that was bound under `catalog`. Errors: 55006 for a table whose checks wait.
+    /// Applies DDL that was bound under `catalog`. Errors: 55006 if a changed table has deferred checks
+    /// pending.
     pub(crate) async fn change_schema(&mut self, ddl: &Ddl, catalog: &Arc<Catalog>) -> Result<()> {
         let context = self.context(catalog, &[], &[])?;
         if let Some(deferred) = context.deferred.as_ref().filter(|it| !it.is_empty()) {
@@ -599,7 +602,7 @@ impl Running<'_> {
             self.scope.txn.redefine(table.tree);
         }
         let catalog = ddl::execute(self.cx, &context, catalog, ddl.clone()).await?;
-        on_commit::note(self, ddl, &catalog);
+        on_commit::register(self, ddl, &catalog);
         self.scope.own.catalog = Some(Arc::new(catalog));
         self.scope.own.changed = true;
         Ok(())
@@ -626,14 +629,6 @@ async fn run_part(cx: &Cx, statement: &Statement, context: &ExecContext) -> Resu
     }
 }
 
-/// The columns of what a statement gives.
-pub(crate) fn fields_of(statement: &Statement) -> Option<&Vec<Field>> {
-    match statement.main() {
-        Statement::Query(plan) => Some(&plan.root.fields),
-        change => change.returning().map(|returning| &returning.fields),
-    }
-}
-
 /// The command tag of DML.
 pub(crate) fn command_of(statement: &Statement) -> &'static str {
     match statement {
@@ -655,5 +650,11 @@ pub(crate) fn param_types(statement: &Statement) -> &[SqlType] {
 pub(crate) fn begin(state: &mut StateGuard, cx: &Cx, level: Option<Level>, read_only: Option<bool>) {
     let level = level.unwrap_or(state.settings.isolation);
     let read_only = read_only.unwrap_or(state.settings.read_only);
-    state.explicit = Some(Explicit::new(level, read_only, cx.now()));
+    state.explicit = Some(TransactionBlock::new(level, read_only, cx.now()));
+}
+
+/// Errors: 25P02 in a failed transaction block, unless the statement ends it.
+pub(crate) fn check_usable_for(session: &SessionHandle, prepared: &Prepared) -> Result<()> {
+    let has_failed = session.slot.with(|state| state.explicit.as_ref().is_some_and(|block| block.failed));
+    if has_failed == Some(true) && !prepared.ends_failed_block() { Err(failed_transaction()) } else { Ok(()) }
 }

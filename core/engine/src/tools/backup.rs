@@ -1,22 +1,24 @@
-//! Copies of a database: what one snapshot sees, tree by tree, in pieces that another database takes in (a backup).
+//! Online backup: the contents of one snapshot, tree by tree, in chunks that another database imports.
 //!
-//! The two databases belong to two drivers, so whoever makes the copy polls a task of each in turn. What is written while it is
-//! made is not in it; nobody waits for it. Keys and values are copied as they are, catalog and indexes among them, so the copy
-//! has the same logical state; replaced versions (the past) stay behind.
+//! The two databases have different drivers, so the caller alternates between a task of each. The backup
+//! blocks no writer and contains no later commit. Keys and values are copied unchanged, including the catalog
+//! and indexes, so the copy has the same logical state. Old row versions (the time-travel history) are not
+//! copied.
 
-use crate::database::{Database, Inner};
+use crate::session::database::Database;
+use crate::state::database::DatabaseState;
 use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Scan, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{Result, TreeId};
 use orrery_store::{Durability, Txn, TxnOptions};
 use std::sync::Arc;
 
-/// Bytes of rows in a piece, about.
-pub(crate) const PIECE_BYTES: usize = 1 << 20;
+/// Bytes of rows in a chunk, about.
+pub(crate) const CHUNK_BYTES: usize = 1 << 20;
 
-/// A copy under way. Holds its snapshot, and with it the pages, until it is dropped.
+/// A backup in progress. It pins its snapshot's pages until it is dropped.
 pub struct BackupSource {
-    db: Arc<Inner>,
+    db: Arc<DatabaseState>,
     txn: Arc<Txn>,
     /// Trees still to be read, the next one last.
     trees: Vec<TreeId>,
@@ -24,20 +26,20 @@ pub struct BackupSource {
 }
 
 /// Rows of one tree, in order.
-pub struct Piece {
+pub struct BackupChunk {
     pub tree: TreeId,
     /// Lengths of each key and value.
     pub lengths: Vec<(u32, u32)>,
     pub bytes: Vec<u8>,
 }
 
-impl Piece {
-    /// Without rows.
+impl BackupChunk {
+    /// An empty chunk.
     pub(crate) fn new(tree: TreeId) -> Self {
-        Piece { tree, lengths: Vec::new(), bytes: Vec::new() }
+        BackupChunk { tree, lengths: Vec::new(), bytes: Vec::new() }
     }
 
-    /// Whose rows.
+    /// The tree that the rows belong to.
     pub(crate) fn tree(&self) -> TreeId {
         self.tree
     }
@@ -59,7 +61,7 @@ impl Piece {
     }
 }
 
-impl RowSink for Piece {
+impl RowSink for BackupChunk {
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         for row in rows {
             let start = self.bytes.len();
@@ -68,7 +70,7 @@ impl RowSink for Piece {
             self.bytes.extend_from_slice(row.value);
             self.lengths.push((key_len as u32, row.value.len() as u32));
         }
-        Ok(if self.bytes.len() >= PIECE_BYTES { Flow::Full } else { Flow::More })
+        Ok(if self.bytes.len() >= CHUNK_BYTES { Flow::Full } else { Flow::More })
     }
 }
 
@@ -86,18 +88,18 @@ impl Database {
         })
     }
 
-    /// Takes a piece of another database's copy in. Errors: those of writing.
-    pub fn take_in(&self, piece: Piece) -> Task<Result<()>> {
+    /// Takes a chunk of another database's copy in. Errors: those of writing.
+    pub fn take_in(&self, chunk: BackupChunk) -> Task<Result<()>> {
         let db = self.0.clone();
         Task::new(self.0.hooks.clone(), move |cx| async move {
             let options = TxnOptions { isolation: Isolation::ReadCommitted, read_only: false };
             let txn = db.store.begin(options)?;
-            // Nobody believes in the copy before its last checkpoint.
+            // No fsync is needed: the copy is not valid before its final checkpoint.
             txn.set_durability(Durability::None);
             let mut at = 0;
-            for (key_len, value_len) in &piece.lengths {
+            for (key_len, value_len) in &chunk.lengths {
                 let (key_end, end) = (at + *key_len as usize, at + (*key_len + *value_len) as usize);
-                txn.put(piece.tree, &piece.bytes[at..key_end], &piece.bytes[key_end..end])?;
+                txn.put(chunk.tree, &chunk.bytes[at..key_end], &chunk.bytes[key_end..end])?;
                 at = end;
             }
             txn.commit(&cx).await.map(drop)
@@ -106,8 +108,8 @@ impl Database {
 }
 
 impl BackupSource {
-    /// The next piece, and the copy to go on with; `None` at its end. Errors: XX001, the disk's.
-    pub fn next(mut self) -> Task<Result<Option<(Piece, BackupSource)>>> {
+    /// The next chunk, and the copy to go on with; `None` at its end. Errors: XX001, the disk's.
+    pub fn next(mut self) -> Task<Result<Option<(BackupChunk, BackupSource)>>> {
         Task::new(self.db.hooks.clone(), move |cx| async move {
             loop {
                 if self.scan.is_none() {
@@ -119,12 +121,12 @@ impl BackupSource {
                     self.scan = Some((tree, scan));
                 }
                 let Some((tree, scan)) = &mut self.scan else { continue };
-                let mut piece = Piece { tree: *tree, lengths: Vec::new(), bytes: Vec::new() };
-                if !scan.next_batch(&cx, &mut piece).await? {
+                let mut chunk = BackupChunk { tree: *tree, lengths: Vec::new(), bytes: Vec::new() };
+                if !scan.next_batch(&cx, &mut chunk).await? {
                     self.scan = None;
                 }
-                if piece.row_count() > 0 {
-                    return Ok(Some((piece, self)));
+                if chunk.row_count() > 0 {
+                    return Ok(Some((chunk, self)));
                 }
             }
         })

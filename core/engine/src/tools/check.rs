@@ -1,16 +1,17 @@
-//! The logical half of `check` (I8): every row decodes and lies under its key, every index holds exactly one right entry a
-//! row.
+//! The logical half of the integrity check (I8): every row decodes and is stored under its key, and every
+//! index has exactly one correct entry per row.
 //!
-//! Of an index: each row's entry is looked up and its value compared; then the entries are counted. As many entries as
-//! rows, and each row's entry there, means that none is too many. It reads one snapshot, and changes nothing. Pages that
-//! cannot be read are the page walk's findings; here they end the look at one table.
+//! For an index, each row's entry is looked up and compared, and then the entries are counted. If every row
+//! has its entry and the counts are equal, there is no extra entry. The check reads one snapshot and changes
+//! nothing. The page walk reports unreadable pages; here they end the check of that table.
 
-use orrery_base::kv;
-use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Transaction};
+use crate::session::database::Database;
+use orrery_base::kv::{self, Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Transaction};
+use orrery_base::task::Task;
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::repeated;
 use orrery_sql::ddl::load_catalog;
-use orrery_store::{CheckFinding, Store, TxnOptions};
+use orrery_store::{CheckFinding, CheckSummary, Store, TxnOptions};
 use orrery_types::catalog::{Catalog, Entries, Index, Table};
 use orrery_types::codec::RowLayout;
 use orrery_types::encode::{self, OldRows};
@@ -21,7 +22,7 @@ const NAMED_MAX: u64 = 5;
 /// Rows looked at between two batches of a scan.
 const BATCH_ROW_COUNT: usize = 1024;
 
-/// Holds every table of the database against its indexes. Errors: the disk's; damage is reported.
+/// Compares every table with its indexes. Errors: the disk's; damage is reported.
 pub(crate) async fn tables(cx: &Cx, store: &Arc<Store>, report: &mut Vec<CheckFinding>) -> Result<()> {
     let options = TxnOptions { isolation: Isolation::RepeatableRead, read_only: true };
     let txn = store.begin(options)?;
@@ -43,7 +44,7 @@ async fn all(
 ) -> Result<()> {
     for table in catalog.tables.values() {
         let due_counts = vec![0; table.indexes.len()];
-        let mut look = Look { cx, txn, table, due_counts, wrong_count: 0, report };
+        let mut look = TableCheck { cx, txn, table, due_counts, wrong_count: 0, report };
         if let Err(error) = look.rows().await {
             damage(error, &format!("table {}", table.name), look.report)?;
             continue;
@@ -110,8 +111,8 @@ impl RowSink for Batch {
     }
 }
 
-/// One table.
-struct Look<'a> {
+/// The check of one table.
+struct TableCheck<'a> {
     cx: &'a Cx,
     txn: &'a dyn Transaction,
     table: &'a Table,
@@ -121,7 +122,7 @@ struct Look<'a> {
     report: &'a mut Vec<CheckFinding>,
 }
 
-impl Look<'_> {
+impl TableCheck<'_> {
     async fn rows(&mut self) -> Result<()> {
         for index in self.table.indexes.iter().filter(|index| index.entries == Entries::Repeated) {
             let error = repeated(self.table, index);
@@ -200,4 +201,19 @@ impl Look<'_> {
 fn hex(key: &[u8]) -> String {
     let shown: String = key.iter().take(24).map(|byte| format!("{byte:02x}")).collect();
     if key.len() > 24 { format!("{shown}…") } else { shown }
+}
+
+impl Database {
+    /// Verifies every page, compares every row with its index entries, and reports each problem with its
+    /// location (I8).
+    pub fn check(&self) -> Task<Result<(CheckSummary, Vec<CheckFinding>)>> {
+        let store = self.0.store.clone();
+        Task::new(self.0.hooks.clone(), move |cx| async move {
+            let mut findings = Vec::new();
+            let mut summary = store.check(&cx, &mut |finding| findings.push(finding)).await?;
+            tables(&cx, &store, &mut findings).await?;
+            summary.finding_count = findings.len() as u64;
+            Ok((summary, findings))
+        })
+    }
 }

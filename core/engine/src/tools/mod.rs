@@ -1,4 +1,4 @@
-//! What is done to a whole database: checks, backups, scripts, salvage, repairs.
+//! Operations on a whole database: integrity check, backup, schema export, salvage and repair.
 
 pub(crate) mod backup;
 pub(crate) mod check;

@@ -1,15 +1,16 @@
-//! What older versions left wrong in a file is put right when it is opened to be written to.
+//! Repairs, when a file is opened for writing, what older versions left wrong in it.
 //!
-//! Some versions wrote entries of unique indexes with NULLS NOT DISTINCT in two ways, so that equal rows came in and readers missed rows
-//! ([`orrery_types::catalog::Entries`]). Such an index is filled anew, once: the mark that it is sound lies in the catalog. Where rows are
-//! equal that should not be, all of them stay; further ones are refused with what is to be done, and REINDEX ends it.
+//! Some versions encoded the entries of unique indexes with NULLS NOT DISTINCT in two ways, which let
+//! duplicates in and made readers miss rows ([`orrery_types::catalog::Entries`]). Such an index is rebuilt
+//! once, and the catalog then marks it as sound. Existing duplicates stay; new ones are refused with a hint
+//! until REINDEX succeeds.
 //!
-//! A full disk does not keep a database closed: its rows are read without such indexes, rows that would enter them are refused, and the
-//! next opening tries again.
+//! A full disk does not prevent opening: reads avoid such indexes, writes that would change them are refused,
+//! and the next open tries again.
 
-use crate::database::Inner;
-use crate::session::Session;
-use crate::session::transaction;
+use crate::state::database::DatabaseState;
+use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
+use crate::state::transaction;
 use crate::statement::bind;
 use crate::statement::run::Running;
 use orrery_base::{Cx, Result, SqlState};
@@ -17,20 +18,17 @@ use orrery_sql::ddl::Ddl;
 use orrery_types::catalog::Entries;
 use std::sync::Arc;
 
-/// The number of the session that repairs. Users' begin at 1.
-const SESSION_ID: u64 = 0;
-
-/// Fills indexes anew whose entries may be wrong, if there is space. Errors: the store's.
-pub(crate) async fn indexes(db: &Arc<Inner>, cx: &Cx) -> Result<()> {
+/// Rebuilds the indexes whose entries may be wrong, unless the disk is full. Errors: the store's.
+pub(crate) async fn indexes(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
     match rebuild(db, cx).await {
         Err(error) if error.code() == SqlState::DISK_FULL => Ok(()),
         outcome => outcome,
     }
 }
 
-async fn rebuild(db: &Arc<Inner>, cx: &Cx) -> Result<()> {
-    let session = Session::new(db.clone(), SESSION_ID);
-    let (mut state, mut scope, catalog) = bind::look(&session, cx).await?;
+async fn rebuild(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
+    let session = SessionHandle::new(db.clone(), INTERNAL_SESSION_ID);
+    let (mut state, mut scope, catalog) = bind::read_catalog(&session, cx).await?;
     let indexes = catalog.indexes_to_rebuild(&|_, index| index.entries == Entries::Unchecked);
     if indexes.is_empty() {
         scope.txn.rollback();

@@ -1,11 +1,10 @@
-//! The receiving side of a salvage: a new database takes in the rows and commits that were read of a damaged one, and then makes its
-//! indexes anew where they do not fit the rows.
+//! The receiving side of a salvage: a new database imports the rows and commits that could be read from a
+//! damaged one, and then rebuilds the indexes that do not match the rows.
 
-use crate::database::Database;
-use crate::tools::backup::Piece;
+use crate::session::database::Database;
+use crate::tools::backup::BackupChunk;
 use crate::tools::check;
-use orrery_base::kv;
-use orrery_base::kv::{Flow, Isolation, KeyRange, Lookup, ReadMode, RowRef, RowSink, Transaction};
+use orrery_base::kv::{self, Flow, Isolation, KeyRange, Lookup, ReadMode, RowRef, RowSink, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{Cx, Result, TreeId};
 use orrery_sql::ddl::load_catalog;
@@ -17,20 +16,20 @@ use orrery_types::encode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Rows that one transaction of mending looks at.
+/// How many rows one transaction of the repair reads.
 const REPAIR_ROW_COUNT: usize = 4096;
 
-/// A damaged database that is being read. Its tasks run on the driver of that.
+/// A damaged database that is being read. Its tasks run on that database's driver.
 pub struct Salvage(FileSalvage);
 
-/// What became of a table.
+/// The outcome of repairing a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RepairedTable {
     pub table: String,
-    /// Its trees: its rows', then its indexes'.
+    /// The table's tree, followed by those of its indexes.
     pub trees: Vec<TreeId>,
     pub row_count: u64,
-    /// Whether its indexes were made anew.
+    /// Whether its indexes were rebuilt.
     pub is_repaired: bool,
     /// Rows left out, because another one has their key in a unique index.
     pub duplicate_count: u64,
@@ -39,31 +38,35 @@ pub struct RepairedTable {
 }
 
 impl Salvage {
-    /// Begins. Errors: as [`FileSalvage::open`].
+    /// Opens the damaged file. Errors: as [`FileSalvage::open`].
     pub fn open(hooks: Arc<orrery_base::SimHooks>) -> Task<Result<Salvage>> {
         Task::new(hooks, |cx| async move { FileSalvage::open(&cx).await.map(Salvage) })
     }
 
     /// The next rows, and the salvage to go on with; `None` at the end. Errors: the disk's.
-    pub fn next(mut self, hooks: Arc<orrery_base::SimHooks>) -> Task<Result<(Option<Vec<Piece>>, Salvage)>> {
+    pub fn next(
+        mut self,
+        hooks: Arc<orrery_base::SimHooks>,
+    ) -> Task<Result<(Option<Vec<BackupChunk>>, Salvage)>> {
         Task::new(hooks, |cx| async move {
-            let mut pieces: Vec<Piece> = Vec::new();
+            let mut chunks: Vec<BackupChunk> = Vec::new();
             let mut is_more = true;
             while is_more
-                && pieces.iter().map(Piece::byte_count).sum::<usize>() < crate::tools::backup::PIECE_BYTES
+                && chunks.iter().map(BackupChunk::byte_count).sum::<usize>()
+                    < crate::tools::backup::CHUNK_BYTES
             {
                 let mut take = |tree: TreeId, key: &[u8], value: &[u8]| {
-                    if pieces.last().is_none_or(|piece| piece.tree() != tree) {
-                        pieces.push(Piece::new(tree));
+                    if chunks.last().is_none_or(|chunk| chunk.tree() != tree) {
+                        chunks.push(BackupChunk::new(tree));
                     }
-                    if let Some(piece) = pieces.last_mut() {
-                        piece.push(key, value);
+                    if let Some(chunk) = chunks.last_mut() {
+                        chunk.push(key, value);
                     }
                 };
                 is_more = self.0.next(&cx, &mut take).await?;
             }
-            let is_end = !is_more && pieces.is_empty();
-            Ok(((!is_end).then_some(pieces), self))
+            let is_end = !is_more && chunks.is_empty();
+            Ok(((!is_end).then_some(chunks), self))
         })
     }
 
@@ -79,14 +82,14 @@ impl Salvage {
 fn begin(store: &Arc<Store>) -> Result<Arc<Txn>> {
     let options = TxnOptions { isolation: Isolation::ReadCommitted, read_only: false };
     let txn = store.begin(options)?;
-    // Nobody believes in the new database before its last checkpoint.
+    // No fsync is needed: the new database is not valid before its final checkpoint.
     txn.set_durability(Durability::None);
     txn.begin_statement()?;
     Ok(txn)
 }
 
 impl Database {
-    /// Takes a commit of a damaged database's log in. Errors: those of writing.
+    /// Applies a commit from a damaged database's WAL. Errors: those of writing.
     pub fn take_in_commit(&self, changes: Vec<SalvagedChange>) -> Task<Result<()>> {
         let db = self.0.clone();
         Task::new(self.0.hooks.clone(), move |cx| async move {
@@ -105,8 +108,8 @@ impl Database {
         })
     }
 
-    /// Holds every table's rows against its indexes, and makes the indexes anew of those where they do not fit. Errors: XX001 when the
-    /// catalogue cannot be understood; those of writing.
+    /// Compares every table's rows with its indexes and rebuilds the indexes that do not match. Errors: XX001
+    /// when the catalogue cannot be understood; those of writing.
     pub fn repair(&self) -> Task<Result<Vec<RepairedTable>>> {
         let db = self.0.clone();
         Task::new(self.0.hooks.clone(), move |cx| async move {
@@ -159,7 +162,7 @@ struct Repair<'a> {
     made: RepairedTable,
 }
 
-/// Rows from a key on.
+/// A batch of keys and values.
 #[derive(Default)]
 struct Rows(Vec<(Vec<u8>, Vec<u8>)>);
 

@@ -1,17 +1,20 @@
 //! A hash of what a database holds: the same for the same logical state, wherever and however it was made.
 
+use crate::session::database::Database;
 use orrery_base::hash::hash64;
 use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Transaction};
+use orrery_base::task::Task;
 use orrery_base::{Cx, Result, TreeId};
 use orrery_sql::ddl::{STATE_TREES, load_catalog};
 use orrery_store::{Store, TxnOptions};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Hashes the keys and values, in order, of the catalog, every table, every index and the trees of `others`, in one snapshot.
-/// Not file bytes, pages or timestamps; statistics are derived, so they do not count, and neither do trees without rows, so that
-/// another kind of object in the catalog changes no hash of a database that has none.
-pub(crate) async fn state_hash(cx: &Cx, store: &Arc<Store>, others: &[TreeId]) -> Result<u64> {
+/// Hashes the keys and values, in order, of the catalog, every table, every index and the trees of `others`,
+/// in one snapshot. Not file bytes, pages or timestamps; statistics are derived, so they do not count, and
+/// neither do trees without rows, so that another kind of object in the catalog changes no hash of a database
+/// that has none.
+async fn state_hash(cx: &Cx, store: &Arc<Store>, others: &[TreeId]) -> Result<u64> {
     let options = TxnOptions { isolation: Isolation::RepeatableRead, read_only: true };
     let txn = store.begin(options)?;
     txn.begin_statement()?;
@@ -34,14 +37,14 @@ pub(crate) async fn state_hash(cx: &Cx, store: &Arc<Store>, others: &[TreeId]) -
 #[derive(Default)]
 struct Hasher {
     state: u64,
-    /// Until its first row.
+    /// The tree's id, until its first row is hashed.
     tree: Option<TreeId>,
     key: Vec<u8>,
 }
 
 impl Hasher {
     fn add(&mut self, bytes: &[u8]) {
-        // The hash of a part depends on all before it, so parts cannot be cut otherwise.
+        // Each part's hash is seeded with the previous one, so different splits give different hashes.
         self.state = hash64(self.state, bytes);
     }
 }
@@ -60,5 +63,14 @@ impl RowSink for Hasher {
             self.key = key;
         }
         Ok(Flow::More)
+    }
+}
+
+impl Database {
+    /// Hashes the logical state: the keys and values, in order, of all tables, all indexes and the trees in
+    /// `others`. Equal states give equal hashes on every machine and driver. It reads the whole database.
+    pub fn state_hash(&self, others: Vec<TreeId>) -> Task<Result<u64>> {
+        let store = self.0.store.clone();
+        Task::new(self.0.hooks.clone(), move |cx| async move { state_hash(&cx, &store, &others).await })
     }
 }

@@ -1,12 +1,14 @@
-//! The index advisor. The statements that took the most time are planned again under catalogs that have a candidate, and each one's time
-//! is scaled as its cost is. The candidate that saves the most, after what it costs to keep and to build, is taken as made; and so on, until
-//! none pays. It runs only when somebody asks, and gives way between plannings.
+//! The index advisor, a greedy what-if analysis. It plans the most expensive statements again under catalogs
+//! with a hypothetical index, and scales each statement's time by the change in cost. It picks the candidate
+//! that saves the most after build and maintenance costs, assumes that it exists, and repeats until no
+//! candidate pays off. It runs only on request and yields between plannings.
 
 use super::Tuner;
-use super::record::{EXAMPLE_COUNT_MAX, Example, Writes, hundredths};
-use crate::observe::days::DAY_MICROS;
-use crate::observe::statements::{Figures, Logged};
-use crate::statement::plans::parse_one;
+use crate::state::plan_cache::parse_one;
+use crate::state::statement_log::days::DAY_MICROS;
+use crate::state::statement_log::plan_history::{EXAMPLE_COUNT_MAX, Example, Writes, hundredths};
+use crate::state::statement_log::{Counters, LoggedStatement};
+use crate::state::tuning_hooks::TuningHooks as _;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Result};
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
@@ -18,19 +20,19 @@ use orrery_sql::candidates::{self, Candidate};
 use orrery_types::catalog::{Catalog, is_temporary};
 use orrery_types::names;
 
-/// Statements that are judged, and indexes that are advised at once, at most.
+/// The most statements that are considered, and the most indexes that are advised at once.
 const STATEMENT_COUNT_MAX: usize = 64;
 const ADVICE_COUNT_MAX: usize = 32;
 /// Alternatives that a question lists, beside doing nothing.
 const ALTERNATIVE_COUNT_MAX: usize = 6;
-/// What has not run for so long counts no more. A week and a day: weekly work does.
+/// Statements that have not run for this long are ignored. Eight days keep weekly jobs in view.
 pub(super) const MEMORY_MICROS: Micros = 8 * DAY_MICROS;
-/// In the planner's units: an entry that is written with its row, one that is written by a build, a row that is written anew.
+/// In the planner's units: maintaining one index entry, building one, and rewriting one row.
 const UPKEEP_COST: f64 = 2.0;
 const BUILD_COST: f64 = 1.2;
 const REWRITE_COST: f64 = 3.0;
 
-/// An index that pays.
+/// An index whose benefit exceeds its cost.
 pub(super) struct Advice {
     pub(super) candidate: Candidate,
     pub(super) question: Question,
@@ -40,7 +42,7 @@ pub(super) struct Advice {
     pub(super) build_micros: u64,
 }
 
-/// What an index does to a statement, by the time of a call.
+/// The effect of an index on the duration of one statement.
 #[derive(Clone)]
 pub(super) struct Effect {
     pub(super) statement: u64,
@@ -57,11 +59,11 @@ impl Effect {
 }
 
 /// A logged statement under the catalog with all that was chosen so far.
-struct Judged {
+struct PricedStatement {
     id: u64,
-    figures: Figures,
+    counters: Counters,
     examples: Vec<(Parsed, Example)>,
-    /// Of a call.
+    /// The duration of one call.
     micros: f64,
     priced: Priced,
     /// Tables, and their [`candidates::entrances`].
@@ -71,12 +73,12 @@ struct Judged {
 /// A statement's plans under some catalog.
 #[derive(Default)]
 struct Priced {
-    /// The mean of the examples'.
+    /// The mean cost of the examples.
     cost: f64,
-    /// Of the latest example.
+    /// The plan outline of the latest example.
     outline: Outline,
     indexes: Vec<String>,
-    /// Of each example.
+    /// What each example asks of its tables.
     demands: Vec<Vec<Demand>>,
 }
 
@@ -90,15 +92,16 @@ struct Advisor<'a> {
     cx: &'a Cx,
     guide: Guide,
     catalog: Catalog,
-    statements: Vec<Judged>,
-    writers: Vec<(Writes, Figures)>,
+    statements: Vec<PricedStatement>,
+    writers: Vec<(Writes, Counters)>,
     /// How long a unit of cost takes on this machine.
     unit_micros: f64,
     budget_bytes: u64,
 }
 
 impl Tuner {
-    /// What to build within so many bytes, the best first. Suspends to give way. Errors: 57014.
+    /// Returns the indexes to build within `budget_bytes`, the best first. It yields between plannings.
+    /// Errors: 57014.
     pub(super) async fn advise(&self, cx: &Cx, catalog: &Catalog, budget_bytes: u64) -> Result<Vec<Advice>> {
         let guide = Guide { network: None, ..self.guide(self.switches(Default::default()).for_advice()) };
         let (statements, writers) = Default::default();
@@ -112,9 +115,9 @@ impl Tuner {
             budget_bytes,
         };
         advisor.read_log(self).await?;
-        let vetoes = self.state().vetoes.clone();
+        let blocked_indexes = self.state().blocked_indexes.clone();
         let mut tried = advisor.candidates();
-        tried.retain(|it| vetoes.get(&it.candidate.name).is_none_or(|until| *until < cx.now()));
+        tried.retain(|it| blocked_indexes.get(&it.candidate.name).is_none_or(|until| *until < cx.now()));
         let mut all: Vec<Advice> = Vec::new();
         while all.len() < ADVICE_COUNT_MAX {
             advisor.try_all(&mut tried).await?;
@@ -122,7 +125,7 @@ impl Tuner {
             advisor.take(&advice.candidate, &mut tried).await?;
             all.push(advice);
         }
-        // A later one may serve all who used an earlier one.
+        // Drop an index whose statements all prefer one that was chosen later.
         all.retain(|it| {
             advisor.statements.iter().any(|statement| statement.priced.indexes.contains(&it.candidate.name))
         });
@@ -133,42 +136,42 @@ impl Tuner {
 impl Advisor<'_> {
     async fn read_log(&mut self, tuner: &Tuner) -> Result<()> {
         let mut all = tuner.statements.list();
-        all.retain(|it| it.record().figures.last_seen.saturating_add(MEMORY_MICROS) >= self.cx.now());
-        let writer = |it: &std::sync::Arc<Logged>| {
+        all.retain(|it| it.record().counters.last_seen.saturating_add(MEMORY_MICROS) >= self.cx.now());
+        let writer = |it: &std::sync::Arc<LoggedStatement>| {
             let record = it.record();
-            record.tuned.writes.clone().map(|writes| (writes, record.figures))
+            record.history.writes.clone().map(|writes| (writes, record.counters))
         };
         self.writers = all.iter().filter_map(writer).collect();
-        all.retain(|it| it.record().tuned.generic.is_some());
+        all.retain(|it| it.record().history.generic.is_some());
         all.sort_by_cached_key(|it| {
             let record = it.record();
-            let micros = record.tuned.plans.last().map_or(0, |plan| plan.times.median());
-            std::cmp::Reverse((micros.saturating_mul(record.figures.calls), record.figures.scanned_rows))
+            let micros = record.history.plans.last().map_or(0, |plan| plan.times.median());
+            std::cmp::Reverse((micros.saturating_mul(record.counters.calls), record.counters.scanned_rows))
         });
         for logged in all.iter().take(STATEMENT_COUNT_MAX) {
-            let judged = self.judged(logged).await?;
-            self.statements.extend(judged);
+            let price_statement = self.price_statement(logged).await?;
+            self.statements.extend(price_statement);
         }
-        let sum = |of: fn(&Judged) -> f64| {
-            self.statements.iter().map(|it| it.figures.calls as f64 * of(it)).sum::<f64>()
+        let sum = |of: fn(&PricedStatement) -> f64| {
+            self.statements.iter().map(|it| it.counters.calls as f64 * of(it)).sum::<f64>()
         };
         let (micros, cost) = (sum(|it| it.micros), sum(|it| it.priced.cost));
         if micros > 0.0 {
             self.unit_micros = micros / cost.max(1.0);
         } else {
-            // The clock stands still.
+            // The clock is fixed, so costs stand in for times.
             self.statements.iter_mut().for_each(|it| it.micros = it.priced.cost);
         }
         Ok(())
     }
 
-    /// `None` if it cannot be planned any more.
-    async fn judged(&self, logged: &Logged) -> Result<Option<Judged>> {
+    /// Prices a logged statement. Returns `None` if it can no longer be planned.
+    async fn price_statement(&self, logged: &LoggedStatement) -> Result<Option<PricedStatement>> {
         let record = logged.record().clone();
-        let mut examples: Vec<Example> = record.tuned.examples.into();
+        let mut examples: Vec<Example> = record.history.examples.into();
         if examples.is_empty() {
             let (param_types, from, settings) = Default::default();
-            examples.extend(record.tuned.generic.map(|text| Example {
+            examples.extend(record.history.generic.map(|text| Example {
                 text: text.into(),
                 param_types,
                 from,
@@ -181,11 +184,11 @@ impl Advisor<'_> {
             examples.into_iter().filter_map(|it| Some((parse_one(&it.text).ok()?, it))).collect();
         let guide = Guide { lists_demands: true, ..self.guide.clone() };
         let (Some(mut priced), Some(latest)) =
-            (self.price(&examples, &self.catalog, &guide).await?, record.tuned.plans.last())
+            (self.price(&examples, &self.catalog, &guide).await?, record.history.plans.last())
         else {
             return Ok(None);
         };
-        keep_steady(&mut priced.demands, is_settled);
+        keep_common_predicates(&mut priced.demands, is_settled);
         // It may have got an index since it last ran.
         let has_other_plan = priced.outline != latest.outline;
         let share = if has_other_plan {
@@ -198,7 +201,14 @@ impl Advisor<'_> {
         };
         let entrances = priced.demands.iter().flatten().flat_map(keys).collect();
         let micros = latest.times.median() as f64 * share;
-        Ok(Some(Judged { id: logged.id, figures: record.figures, examples, micros, priced, entrances }))
+        Ok(Some(PricedStatement {
+            id: logged.id,
+            counters: record.counters,
+            examples,
+            micros,
+            priced,
+            entrances,
+        }))
     }
 
     async fn price(
@@ -237,7 +247,7 @@ impl Advisor<'_> {
         all
     }
 
-    /// Finds the costs that are not known.
+    /// Computes the missing cost of each statement under each candidate.
     async fn try_all(&self, all: &mut [Tried]) -> Result<()> {
         for Tried { candidate, costs } in all {
             let mut catalog = None;
@@ -255,13 +265,13 @@ impl Advisor<'_> {
         Ok(())
     }
 
-    /// Takes the best out, if any pays.
+    /// Removes and returns the best candidate, if one pays off.
     fn choose(&self, all: &mut Vec<Tried>) -> Option<Advice> {
         let every: Vec<usize> = (0..self.statements.len()).collect();
         let scores = self.question(&all.iter().collect::<Vec<_>>(), &every).scores().collect::<Vec<_>>();
         let mut ranks: Vec<usize> = (0..all.len()).collect();
         ranks.sort_by_key(|at| (scores[at + 1], all[*at].candidate.bytes));
-        // The record has the winner and those that would serve the same statements.
+        // The decision lists the winner and the candidates that would serve the same statements.
         let helped = self.changed_by(&all[*ranks.first()?]);
         let competes = |it: &&Tried| self.changed_by(it).iter().any(|at| helped.contains(at));
         let listed: Vec<&Tried> =
@@ -271,11 +281,11 @@ impl Advisor<'_> {
         let question = self.question(&listed, &concerned);
         let chosen = listed.get(question.answer().checked_sub(1)?)?;
         let effect = |at: usize| {
-            let Judged { id, figures, micros, priced, .. } = &self.statements[at];
+            let PricedStatement { id, counters, micros, priced, .. } = &self.statements[at];
             let after = micros * chosen.costs[at].unwrap_or(priced.cost) / priced.cost.max(0.01);
             Effect {
                 statement: *id,
-                calls: figures.calls,
+                calls: counters.calls,
                 before_micros: *micros as u64,
                 after_micros: after as u64,
             }
@@ -293,7 +303,7 @@ impl Advisor<'_> {
         })
     }
 
-    /// Goes on as if it had been built.
+    /// Continues as if the candidate had been built.
     async fn take(&mut self, candidate: &Candidate, others: &mut [Tried]) -> Result<()> {
         self.catalog = candidate.added_to(&self.catalog).unwrap_or_else(|| self.catalog.clone());
         self.budget_bytes = self.budget_bytes.saturating_sub(candidate.bytes);
@@ -312,7 +322,7 @@ impl Advisor<'_> {
         Ok(())
     }
 
-    /// Whether to build one of these, as far as the statements at these places are concerned.
+    /// Builds the question of which of these candidates to create, judged by the statements at `places`.
     fn question(&self, candidates: &[&Tried], places: &[usize]) -> Question {
         let statements = || places.iter().map(|at| &self.statements[*at]);
         let as_now = || statements().map(|it| hundredths(it.priced.cost));
@@ -326,7 +336,8 @@ impl Advisor<'_> {
         };
         let nothing = Alternative::new("no index", Facts::default().list("costs", as_now()));
         let known = Facts::default().list("statements", statements().map(|it| it.id));
-        let known = known.list("micros", statements().map(|it| (it.micros * it.figures.calls as f64) as u64));
+        let known =
+            known.list("micros", statements().map(|it| (it.micros * it.counters.calls as f64) as u64));
         Question {
             rule: Rule::BuildIndex,
             known: known.list("costs", as_now()).one("budget_bytes", self.budget_bytes),
@@ -342,16 +353,17 @@ impl Advisor<'_> {
         (0..self.statements.len()).filter(|at| self.changes(tried, *at)).collect()
     }
 
-    /// What keeping it would have taken since the first of the statements that it serves came: the load before is not to come again.
+    /// Estimates the maintenance time since the first statement that the index serves appeared. Earlier
+    /// writes are taken for a one-time bulk load.
     fn upkeep_micros(&self, tried: &Tried) -> u64 {
         let candidate = &tried.candidate;
         let since = self
             .changed_by(tried)
             .iter()
-            .map(|at| self.statements[*at].figures.first_seen)
+            .map(|at| self.statements[*at].counters.first_seen)
             .min()
             .unwrap_or(0);
-        let entries = |(writes, Figures { rows, first_seen, last_seen, .. }): &(Writes, Figures)| {
+        let entries = |(writes, Counters { rows, first_seen, last_seen, .. }): &(Writes, Counters)| {
             let share = match last_seen.saturating_sub(*first_seen) {
                 _ if writes.table != candidate.table.id.0 || *last_seen < since => 0.0,
                 0 => 1.0,
@@ -377,15 +389,16 @@ impl Advisor<'_> {
     }
 }
 
-impl Judged {
+impl PricedStatement {
     fn could_use(&self, candidate: &Candidate) -> bool {
         let is_entered = |it: &(u32, String)| it.0 == candidate.table.id.0 && it.1 == candidate.entrance;
         self.entrances.iter().any(is_entered)
     }
 }
 
-/// Leaves the rare predicates of the latest example that all have, and none unless there were enough runs to tell.
-fn keep_steady(demands: &mut [Vec<Demand>], is_settled: bool) {
+/// Keeps only those selective predicates of the latest example that all examples share, and none if there are
+/// too few examples.
+fn keep_common_predicates(demands: &mut [Vec<Demand>], is_settled: bool) {
     let Some((latest, earlier)) = demands.split_last_mut() else { return };
     for (place, demand) in latest.iter_mut().enumerate() {
         let has = |other: &Vec<Demand>, predicate: &orrery_expr::Expr| {

@@ -1,16 +1,16 @@
-//! The record of what was decided (L7): the question as it was put, the answer, what was expected and what came, and how to take it back.
+//! The decision log (L7): each decision's inputs, its outcome, its predicted and measured effect, and how to
+//! undo it.
 
-use super::switches::Part;
+use crate::state::settings::tuning::Feature;
 use orrery_base::codec::Stored;
-use orrery_base::stored;
 use orrery_base::time::Micros;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Result, SqlState, stored};
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
 use orrery_plan::Outline;
 use orrery_types::names;
 use std::collections::VecDeque;
 
-/// When there is one more, the oldest about a plan goes, or else the oldest.
+/// When the log is full, the oldest decision about a plan is evicted, or else the oldest of all.
 const DECISION_COUNT_MAX: usize = 400;
 const SUBJECT_BYTES_MAX: usize = 300;
 
@@ -29,14 +29,14 @@ pub(super) struct Decision {
     /// A statement, a table, or a part of self-tuning.
     pub(super) subject: String,
     pub(super) question: Question,
-    /// The answer that it had then.
+    /// The alternative that was chosen.
     pub(super) chosen: usize,
     pub(super) reason: String,
-    /// The time of a call of the statements that it is about.
+    /// The duration of one call of the affected statements.
     pub(super) before_micros: Option<u64>,
     pub(super) predicted_micros: Option<u64>,
     pub(super) measured_micros: Option<u64>,
-    pub(super) state: Standing,
+    pub(super) state: DecisionState,
     pub(super) undo: Undo,
 }
 stored!(Decision {
@@ -54,19 +54,19 @@ stored!(Decision {
 });
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum DecisionState {
     Done,
     /// An index that is still to be measured.
     OnTrial,
-    /// By a later decision.
+    /// A later decision undid it.
     Undone,
-    /// By hand.
+    /// A user reverted it.
     Reverted,
     /// It could not be carried out.
     Failed,
 }
 stored!(
-    enum Standing {
+    enum DecisionState {
         Done,
         OnTrial,
         Undone,
@@ -75,17 +75,17 @@ stored!(
     }
 );
 
-/// What takes a decision back. Statements go by their ids.
+/// How to undo a decision. Statements are identified by their ids.
 #[derive(Clone)]
 pub(super) enum Undo {
-    /// A statement of SQL about the index of this name, which is left alone from then on.
+    /// Run this SQL statement, and leave the index of this name alone from then on.
     Run(String, String),
-    /// This plan is pinned, or none.
+    /// Pin this plan, or unpin.
     Pin(u64, Option<Outline>),
-    /// The guard leaves this plan alone.
+    /// Exempt this plan from the plan guard.
     Accept(u64, Outline),
-    /// A part is in use, or in shadow, whatever its errors are.
-    Trust(Part, bool),
+    /// Put a feature in use or in shadow mode, regardless of its errors.
+    Trust(Feature, bool),
     /// Nothing was changed.
     Nothing,
 }
@@ -96,7 +96,7 @@ impl Stored for Undo {
             Undo::Run(statement, index) => (0_u8, (statement, index)).put(out),
             Undo::Pin(statement, outline) => (1_u8, (statement, outline)).put(out),
             Undo::Accept(statement, outline) => (2_u8, (statement, outline)).put(out),
-            Undo::Trust(part, is_trusted) => (3_u8, (part, is_trusted)).put(out),
+            Undo::Trust(feature, is_trusted) => (3_u8, (feature, is_trusted)).put(out),
             Undo::Nothing => 4_u8.put(out),
         }
     }
@@ -114,7 +114,7 @@ impl Stored for Undo {
 }
 
 impl Decision {
-    /// The answer to a question, with nothing else said of it.
+    /// Creates a decision from a question, without a reason or an undo action.
     pub(super) fn new(at: Micros, subject: &str, question: Question) -> Self {
         let (id, reason, before_micros, predicted_micros, measured_micros) = Default::default();
         Decision {
@@ -127,12 +127,12 @@ impl Decision {
             before_micros,
             predicted_micros,
             measured_micros,
-            state: Standing::Done,
+            state: DecisionState::Done,
             undo: Undo::Nothing,
         }
     }
 
-    /// One without an alternative.
+    /// Creates a decision that had no alternative.
     pub(super) fn forced(at: Micros, subject: &str, action: String, reason: &str, undo: Undo) -> Self {
         let alternatives = vec![Alternative::new(action, Facts::default())];
         let question = Question { rule: Rule::Forced, known: Facts::default(), alternatives };
@@ -157,20 +157,20 @@ impl Decision {
     }
 }
 
-impl Standing {
+impl DecisionState {
     pub(super) fn name(self) -> &'static str {
         match self {
-            Standing::Done => "done",
-            Standing::OnTrial => "on trial",
-            Standing::Undone => "undone",
-            Standing::Reverted => "reverted",
-            Standing::Failed => "failed",
+            DecisionState::Done => "done",
+            DecisionState::OnTrial => "on trial",
+            DecisionState::Undone => "undone",
+            DecisionState::Reverted => "reverted",
+            DecisionState::Failed => "failed",
         }
     }
 }
 
 impl Decisions {
-    /// Gives its number.
+    /// Records a decision and returns its id.
     pub(super) fn add(&mut self, decision: Decision) -> u64 {
         if self.all.len() >= DECISION_COUNT_MAX {
             let place = self.all.iter().position(|it| !matches!(it.undo, Undo::Run(..)));
@@ -195,9 +195,9 @@ impl Decisions {
         }
     }
 
-    /// All that would be taken back by dropping or making this index stand so from now on.
-    pub(super) fn close_those_of(&mut self, index: &str, state: Standing) {
-        let is_open = |it: &&mut Decision| matches!(it.state, Standing::Done | Standing::OnTrial);
+    /// Sets the state of every open decision about this index.
+    pub(super) fn close_those_of(&mut self, index: &str, state: DecisionState) {
+        let is_open = |it: &&mut Decision| matches!(it.state, DecisionState::Done | DecisionState::OnTrial);
         for decision in self.all.iter_mut().filter(is_open) {
             if matches!(&decision.undo, Undo::Run(_, name) if name == index) {
                 decision.state = state;

@@ -1,10 +1,11 @@
-//! What runs teach: counted rows correct estimates, and measured times score the network and are samples to train one on. Each is
-//! judged beside what would be used in its place ([`orrery_learn::trust`]), and is put in and out of use by that.
+//! Execution feedback. Actual row counts correct the cardinality estimates, and measured times score the
+//! learned cost model and become training samples. Each is compared with its fallback
+//! ([`orrery_learn::trust`]) and is switched in or out of use by the result.
 
 use super::decisions::{Decision, Undo};
-use super::record::hundredths;
-use super::switches::Part;
 use super::{State, Tuner};
+use crate::state::settings::tuning::Feature;
+use crate::state::statement_log::plan_history::hundredths;
 use orrery_base::stored;
 use orrery_base::task::lock;
 use orrery_exec::RunMetrics;
@@ -13,20 +14,20 @@ use orrery_learn::trust::Trust;
 use orrery_plan::nodes::{inputs, node_count};
 use orrery_plan::{Basis, Op, Plan, PlanNode, factor, log_of};
 
-/// Below so many rows, estimated and counted, an error changes no plan that matters.
+/// If both the estimate and the count are below this, the error does not affect a plan that matters.
 const ROW_COUNT_MIN: f64 = 200.0;
 /// Samples that are kept, and the operators of one, at most.
 const SAMPLE_COUNT_MAX: usize = 1024;
 const SAMPLE_NODE_COUNT_MAX: usize = 32;
-/// A first run is mostly planning, unless it takes so long.
+/// A first run shorter than this is mostly planning time and is ignored.
 const FIRST_RUN_MICROS_MIN: u64 = 2000;
-/// How fast the machine is follows about so many of the last runs.
+/// The calibration is a moving average over about this many runs.
 const CALIBRATION_RUN_COUNT: i32 = 16;
 
 /// How far the corrections have moved from those that a plan was made with.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Shift {
-    /// The most, as a logarithm.
+    /// The largest change, as a logarithm.
     log: i32,
     /// Some count was far from what had been learned.
     pub(super) is_surprising: bool,
@@ -38,13 +39,14 @@ impl Shift {
         self.log >= ONE
     }
 
-    /// Whether times from before say little.
+    /// Whether earlier timings are no longer meaningful.
     pub(super) fn is_far(self) -> bool {
         self.log >= 3 * ONE
     }
 }
 
-/// By how much this machine's times are above what the network and the costs say, as logarithms.
+/// How far this machine's times exceed the predictions of the learned model and of the cost formula, as
+/// logarithms.
 #[derive(Clone, Copy)]
 pub(super) struct Calibration {
     network: i32,
@@ -84,12 +86,12 @@ impl Tuner {
         }
         drop(corrections);
         let mut state = self.state();
-        errors.into_iter().for_each(|(own, other)| self.score(&mut state, Part::Estimates, own, other));
+        errors.into_iter().for_each(|(own, other)| self.score(&mut state, Feature::Estimates, own, other));
         if state.corrections_trust.is_trusted { shift } else { Shift::default() }
     }
 
-    /// Learns from the time of a plan's n-th run. Few count, ever fewer, so that no statement outweighs the others; and none of those that
-    /// the network was trained on.
+    /// Learns from the duration of a plan's n-th run. Runs are sampled ever more sparsely, so that no
+    /// statement outweighs the others. Statements that the model was trained on do not count for its score.
     pub(super) fn learn_time(&self, statement: u64, plan: &Plan, (run, micros): (u64, u64), is_known: bool) {
         let is_scored = run.is_power_of_two() || run % 256 == 0;
         if micros == 0
@@ -109,7 +111,7 @@ impl Tuner {
             let (own, other) = (above.network - usual.network, above.cost - usual.cost);
             usual.network += own / CALIBRATION_RUN_COUNT;
             usual.cost += other / CALIBRATION_RUN_COUNT;
-            self.score(&mut state, Part::Network, own, other);
+            self.score(&mut state, Feature::Network, own, other);
         }
         if features.len() <= SAMPLE_NODE_COUNT_MAX {
             if state.samples.len() >= SAMPLE_COUNT_MAX {
@@ -120,33 +122,33 @@ impl Tuner {
         }
     }
 
-    fn score(&self, state: &mut State, part: Part, own: i32, other: i32) {
-        let trust = state.trust(part);
+    fn score(&self, state: &mut State, feature: Feature, own: i32, other: i32) {
+        let trust = state.trust(feature);
         let Some(question) = trust.score(own, other) else { return };
         let ((own, other), was_trusted) = (trust.errors(), !trust.is_trusted);
-        let instead = if part == Part::Network { "the costs" } else { "the statistics alone" };
+        let instead = if feature == Feature::Network { "the costs" } else { "the statistics alone" };
         state.decisions.add(Decision {
             reason: format!(
                 "its predictions are off by a factor of {:.2}; {instead}, {:.2}",
                 factor(own),
                 factor(other)
             ),
-            undo: Undo::Trust(part, was_trusted),
-            ..Decision::new(self.statements.clock(), part.name(), question)
+            undo: Undo::Trust(feature, was_trusted),
+            ..Decision::new(self.statements.clock(), feature.name(), question)
         });
         self.replan();
     }
 }
 
 impl State {
-    /// That of the network, or of the corrections.
-    pub(super) fn trust(&mut self, part: Part) -> &mut Trust {
-        if part == Part::Network { &mut self.network_trust } else { &mut self.corrections_trust }
+    /// The trust record of the cost model or of the corrections.
+    pub(super) fn trust(&mut self, feature: Feature) -> &mut Trust {
+        if feature == Feature::Network { &mut self.network_trust } else { &mut self.corrections_trust }
     }
 }
 
-/// The estimates of a tree whose true values were counted: not of what was cut short, ran again and again, or was thinned out by the keys
-/// of a join above it.
+/// Collects the estimates whose true row counts are known. It skips operators that stopped early, ran
+/// repeatedly, or were filtered by a runtime join filter.
 fn add_counted<'p>(
     plan: &Plan,
     node: &'p PlanNode,

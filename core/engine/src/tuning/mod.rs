@@ -1,39 +1,34 @@
-//! Self-tuning (*preview*; `docs/tuning.md`). A statement meets it twice: before it is planned ([`steering`]) and when it has run
-//! ([`watch`]), which feeds the plan [`guard`], and the corrections and the network ([`feedback`]). Indexes are the [`advisor`]'s, and are
-//! built and dropped in [`rounds`]. All that is decided is written down in [`decisions`].
+//! Self-tuning (*preview*; `docs/tuning.md`). The lower layers reach it only through
+//! [`crate::state::tuning_hooks::TuningHooks`], implemented in [`hooks`].
 //!
-//! - U1: it changes plans and indexes, never an answer. Only a round changes what the database holds.
-//! - U2: nothing here waits, or is waited for, on a statement's way; and nothing here causes a write, but a round and what a user asks
-//!   for. What was learned rides along with checkpoints ([`saved`]).
-//! - U3: all of it is a function of the statements, their order and the driver's clock (L2).
-//! - U4: a statement's record is locked before [`State`], never after.
+//! It sees a statement twice: before planning ([`steering`]) and after execution ([`watch`]). The
+//! measurements feed the plan guard, the cardinality corrections and the learned cost model ([`feedback`]).
+//! The index [`advisor`] proposes indexes, which [`rounds`] build and drop. Every decision is recorded in
+//! [`decisions`].
+//!
+//! - TUNING1: it changes plans and indexes, never a result. Only a round changes what the database stores.
+//! - TUNING2: nothing here blocks a running statement. Only a round or a user's command causes a write; what
+//!   was learned is saved with checkpoints that happen anyway ([`saved`]).
+//! - TUNING3: its behaviour depends only on the statements, their order and the driver's clock (L2).
+//! - TUNING4: lock order: a statement's record before [`State`].
 
 mod advisor;
+mod auto_analyze;
 mod commands;
 mod decisions;
 mod feedback;
-mod guard;
+mod hooks;
 mod own_indexes;
-mod record;
 mod rounds;
 mod saved;
+mod settings;
 mod steering;
-mod switches;
 mod views;
 mod watch;
 mod why;
 
-pub(crate) use commands::{replay_fields, run as run_command};
-pub(crate) use own_indexes::{hinted, is_in_the_way, make_way};
-pub(crate) use record::{Tuned, Writes};
-pub(crate) use rounds::keep;
-pub(crate) use steering::{Guided, Profile, Stamp, Steering};
-pub(crate) use switches::{Overrides, SETTINGS};
-pub(crate) use views::{rows, statement_rows};
-pub(crate) use watch::Watch;
-pub(crate) use why::why;
-
-use crate::observe::statements::Statements;
+use crate::state::settings::tuning::Switches;
+use crate::state::statement_log::StatementLog;
 use orrery_base::stored;
 use orrery_base::task::lock;
 use orrery_learn::trust::Trust;
@@ -42,45 +37,46 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU8, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-/// That of one database.
+/// The self-tuning state of one database.
 pub(crate) struct Tuner {
-    statements: Arc<Statements>,
-    /// The database's [`switches::Switches`].
+    statements: Arc<StatementLog>,
+    /// The database's [`Switches`].
     switches: AtomicU8,
-    /// Plans that were made before it last grew are made anew.
+    /// Incrementing it invalidates all cached plans.
     generation: AtomicU32,
     corrections: Arc<Mutex<Corrections>>,
     state: Mutex<State>,
-    /// By the numbers of their trees.
+    /// Index usage, by tree id.
     index_uses: Mutex<BTreeMap<u32, own_indexes::IndexUse>>,
     alarm: rounds::Alarm,
     progress: Mutex<saved::Progress>,
 }
 
-/// What is not of one statement.
+/// The state that belongs to no single statement.
 struct State {
     corrections_trust: Trust,
     network_trust: Trust,
-    /// The file of the network, if it is not the one that is shipped.
+    /// The file of the learned cost model, if a user replaced the built-in one.
     model: Option<Vec<u8>>,
     calibration: Option<feedback::Calibration>,
     samples: VecDeque<feedback::Sample>,
-    budget: switches::Budget,
+    budget: settings::Budget,
     decisions: decisions::Decisions,
-    /// Indexes that were built, and are still to be measured.
+    /// The indexes that were built and whose effect is not yet measured.
     trials: Vec<rounds::Trial>,
     /// Names of indexes that are not to be built, and until when.
-    vetoes: BTreeMap<String, u64>,
-    /// `model`, once it was needed.
+    blocked_indexes: BTreeMap<String, u64>,
+    /// The parsed `model`, loaded on first use.
     network: Option<Arc<Network>>,
 }
 stored!(State {
-    corrections_trust, network_trust, model, calibration, samples, budget, decisions, trials, vetoes; network
+    corrections_trust, network_trust, model, calibration, samples, budget, decisions, trials, blocked_indexes; network
 });
 
 impl Default for State {
     fn default() -> Self {
-        let (model, calibration, samples, budget, decisions, trials, vetoes, network) = Default::default();
+        let (model, calibration, samples, budget, decisions, trials, blocked_indexes, network) =
+            Default::default();
         let (corrections_trust, network_trust) = (Trust::new(true), Trust::new(false));
         State {
             corrections_trust,
@@ -91,7 +87,7 @@ impl Default for State {
             budget,
             decisions,
             trials,
-            vetoes,
+            blocked_indexes,
             network,
         }
     }
@@ -107,9 +103,9 @@ impl State {
 }
 
 impl Tuner {
-    pub(crate) fn new(statements: Arc<Statements>) -> Self {
+    pub(crate) fn new(statements: Arc<StatementLog>) -> Self {
         let (generation, corrections, state, index_uses, alarm, progress) = Default::default();
-        let switches = AtomicU8::new(switches::Switches::DEFAULT.0);
+        let switches = AtomicU8::new(Switches::DEFAULT.0);
         Tuner { statements, switches, generation, corrections, state, index_uses, alarm, progress }
     }
 
@@ -117,7 +113,7 @@ impl Tuner {
         lock(&self.state)
     }
 
-    /// All plans are made anew before they next run.
+    /// Invalidates all cached plans.
     fn replan(&self) {
         self.generation.fetch_add(1, Ordering::Relaxed);
     }

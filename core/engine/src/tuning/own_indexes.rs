@@ -1,38 +1,36 @@
-//! Which indexes are used, and what becomes of those that self-tuning made when they stand in a user's way: a key has a limit that a value
-//! has not, and no statement may fail for an index that nobody asked for.
+//! Index usage statistics, and the indexes that self-tuning created. Keys have a size limit that values do
+//! not have, so such an index is dropped when it would make a user's write fail.
 
 use super::Tuner;
 use super::advisor::MEMORY_MICROS;
-use super::decisions::{Decision, Standing, Undo};
-use super::steering::Profile;
-use crate::statement::bind::{Ready, written_tables};
-use crate::statement::run::Running;
+use super::decisions::{Decision, DecisionState, Undo};
+use crate::state::tuning_hooks::{Profile, TableIndex};
+use crate::statement::bind::written_tables;
 use crate::tools::export::create_index;
 use orrery_base::stored;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
-use orrery_base::{Error, Result};
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
 use orrery_sql::bind::Bound;
 use orrery_sql::candidates::is_own;
-use orrery_sql::ddl::Ddl;
 use orrery_types::catalog::{Catalog, Index, Table, full_name};
 use orrery_types::names;
 use std::sync::Arc;
 
-/// Beyond so many, those that were not heard of for longest are forgotten: their trees are gone, most likely.
+/// Above this count the entries unused for longest are evicted, since their indexes were probably dropped.
 const USE_COUNT_MAX: usize = 20_000;
 
 #[derive(Clone, Copy)]
 pub(super) struct IndexUse {
     scans: u64,
-    /// Statements that read its table without it since `since`: its last use, or when it was first seen.
+    /// How many statements read its table without using it since `since`, which is its last use or when it
+    /// was first seen.
     passed: u64,
     since: Micros,
 }
 stored!(IndexUse { scans, passed, since });
 
-/// An index that is to go.
+/// An unused index, with the decision to drop it.
 pub(super) struct Unused {
     pub(super) table: Arc<Table>,
     pub(super) index: Index,
@@ -41,8 +39,8 @@ pub(super) struct Unused {
 }
 
 impl Tuner {
-    /// A plan is about to run, whoever's it is.
-    pub(crate) fn record_uses(&self, profile: &Profile, now: Micros) {
+    /// Records which indexes a plan that is about to run reads, and which it passes over.
+    pub(super) fn count_index_uses(&self, profile: &Profile, now: Micros) {
         if profile.indexes.is_empty() {
             return;
         }
@@ -60,13 +58,13 @@ impl Tuner {
         }
     }
 
-    /// Statements that read an index.
-    pub(crate) fn scan_count(&self, index: &Index) -> u64 {
+    /// How many statements have read an index.
+    pub(super) fn index_scan_count(&self, index: &Index) -> u64 {
         lock(&self.index_uses).get(&index.tree.0).map_or(0, |it| it.scans)
     }
 
-    /// The indexes that no statement has read for so long. Those that hold a constraint, or that the check of a foreign key may
-    /// read, are in use.
+    /// Returns the indexes that no statement has read for `idle_micros_min`. An index that enforces a
+    /// constraint or may serve a foreign-key check counts as used.
     pub(super) fn unused(&self, catalog: &Catalog, now: Micros, idle_micros_min: Micros) -> Vec<Unused> {
         let uses = lock(&self.index_uses).clone();
         let unused = |table: &Arc<Table>, index: &Index| {
@@ -99,7 +97,15 @@ impl Tuner {
         indexes.filter_map(|(table, index)| unused(table, index)).collect()
     }
 
-    /// An index of its own has been dropped by this decision, and is not built again for a while.
+    /// Records that an automatic index was dropped because it made a write fail.
+    pub(super) fn record_forced_drop(&self, catalog: &Catalog, (table, index): TableIndex<'_>, now: Micros) {
+        let (subject, action) = (catalog.shown_name(&table.name), drop_statement(catalog, index));
+        let decision =
+            Decision::forced(now, &subject, action, "a value was too long for a key", Undo::Nothing);
+        self.record_drop(catalog, (table, index), decision);
+    }
+
+    /// Records that an automatic index was dropped, and blocks rebuilding it for a while.
     pub(super) fn record_drop(
         &self,
         catalog: &Catalog,
@@ -108,9 +114,9 @@ impl Tuner {
     ) -> u64 {
         let (name, mut state) = (names::last(&index.name), self.state());
         state.trials.retain(|it| it.index != name);
-        state.vetoes.retain(|_, until| *until >= decision.at);
-        state.vetoes.insert(name.to_owned(), decision.at.saturating_add(MEMORY_MICROS));
-        state.decisions.close_those_of(name, Standing::Undone);
+        state.blocked_indexes.retain(|_, until| *until >= decision.at);
+        state.blocked_indexes.insert(name.to_owned(), decision.at.saturating_add(MEMORY_MICROS));
+        state.decisions.close_those_of(name, DecisionState::Undone);
         state.decisions.add(Decision {
             undo: Undo::Run(create_index(catalog, table, index), name.to_owned()),
             ..decision
@@ -128,8 +134,8 @@ fn span(seconds: u64) -> String {
     format!("{} {unit}", seconds / size)
 }
 
-/// Self-tuning's own indexes on the tables that a statement writes, as far as their keys have no fixed length.
-fn suspects(bound: &Bound) -> Vec<(&Arc<Table>, &Index)> {
+/// The automatic indexes with variable-length keys on the tables that a statement writes.
+pub(super) fn suspects(bound: &Bound) -> Vec<TableIndex<'_>> {
     let is_variable = |table: &Table, index: &Index| {
         index
             .columns
@@ -141,39 +147,4 @@ fn suspects(bound: &Bound) -> Vec<(&Arc<Table>, &Index)> {
     tables.dedup_by_key(|it| it.id);
     let all = tables.into_iter().flat_map(|table| table.indexes.iter().map(move |index| (table, index)));
     all.filter(|(table, index)| is_own(index) && is_variable(table, index)).collect()
-}
-
-/// Whether a statement may have failed for an index of self-tuning's.
-pub(crate) fn is_in_the_way(error: &Error, bound: &Bound) -> bool {
-    error.message() == orrery_store::KEY_TOO_LONG && !suspects(bound).is_empty()
-}
-
-/// Drops those in the statement's own transaction. Gives what to call when it has then succeeded. Errors: those of locks.
-pub(crate) async fn make_way<'r>(
-    running: &mut Running<'_>,
-    ready: &'r Ready,
-) -> Result<impl FnOnce(&Tuner) + use<'r>> {
-    let suspects = suspects(&ready.bound);
-    let ddl = Ddl::DropIndex(
-        suspects.iter().map(|(table, index)| ((*table).clone(), index.name.clone())).collect(),
-    );
-    running.ddl(&ddl, ready).await?;
-    let (now, catalog) = (running.cx.now(), &ready.catalog);
-    Ok(move |tuner: &Tuner| {
-        for (table, index) in suspects {
-            let (subject, action) = (catalog.shown_name(&table.name), drop_statement(catalog, index));
-            let decision =
-                Decision::forced(now, &subject, action, "a value was too long for a key", Undo::Nothing);
-            tuner.record_drop(catalog, (table, index), decision);
-        }
-    })
-}
-
-/// For a COPY whose rows have gone by, and cannot be had again.
-pub(crate) fn hinted(error: Error, catalog: &Catalog, bound: &Bound) -> Error {
-    if !is_in_the_way(&error, bound) {
-        return error;
-    }
-    let drops: Vec<String> = suspects(bound).iter().map(|it| drop_statement(catalog, it.1)).collect();
-    error.with_hint(format!("An index that self-tuning made may be the cause: {}", drops.join("; ")))
 }

@@ -1,23 +1,29 @@
-//! Rounds: indexes on trial are kept or dropped by what was measured, unused ones of its own go, and what the advisor says is built. TUNE is
-//! one; housekeeping makes one after statements in `auto` have run for a while.
+//! Tuning rounds. A round keeps or drops the indexes on trial according to measurements, drops unused
+//! automatic indexes, and builds what the advisor proposes. TUNE runs one, and the background task runs one
+//! after statements in `auto` mode have run for a while.
 //!
-//! - R1: it is done by statements of a session of its own, each a transaction: a crash leaves an index whole or not at all.
-//! - R2: nobody waits for it long. It gives up where a lock is not to be had soon, is the victim of every deadlock, and a build ends at its
-//!   timeout.
-//! - R3: statements have run many times as long as the advisor took before it is asked again.
+//! - ROUND1: each change is a transaction in an internal session, so a crash leaves an index complete or
+//!   absent.
+//! - ROUND2: a round never blocks users for long. It gives up on a lock after a short timeout, is the victim
+//!   of every deadlock, and a build has a timeout.
+//! - ROUND3: between two rounds, statements run for many times as long as the advisor took.
 
 use super::Tuner;
 use super::advisor::{Advice, Effect, MEMORY_MICROS};
-use super::decisions::{Decision, Standing, Undo};
+use super::auto_analyze;
+use super::decisions::{Decision, DecisionState, Undo};
 use super::own_indexes::drop_statement;
-use crate::database::Inner;
-use crate::observe::auto_analyze;
-use crate::session::{Session, schema};
-use crate::statement::plans::{Prepared, parse_one};
-use orrery_base::stored;
+use crate::session::Session;
+use crate::state::catalog_cache;
+use crate::state::cluster::with_leader;
+use crate::state::database::DatabaseState;
+use crate::state::plan_cache::parse_one;
+use crate::state::prepared::Prepared;
+use crate::state::session::INTERNAL_SESSION_ID;
+use crate::state::statement_log::plan_history::PlanRecord;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
-use orrery_base::{Cx, Error, Result, SqlState};
+use orrery_base::{Cx, Error, Result, SqlState, stored};
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
 use orrery_sql::candidates::is_own;
 use orrery_store::AsyncMutex;
@@ -27,29 +33,30 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 
-/// Statements take at least so long between two rounds, and so many times as long as the advisor (R3).
+/// Between two rounds statements must run at least this long, and this many times as long as the advisor
+/// (ROUND3).
 const WORK_MICROS_MIN: u64 = 20_000;
 const WORK_FACTOR: u64 = 20;
-/// A round waits for what else comes with the statements that called it.
+/// A round is delayed so that it also sees the rest of the burst that triggered it.
 const DELAY_MICROS: Micros = 1_000_000;
 const LOCK_TIMEOUT_MS: u64 = 50;
 /// Runs of a statement with an index before it counts as measured.
 const MEASURED_RUN_COUNT: u64 = 3;
-/// What its indexes may take however small the tables are.
+/// The minimum space budget for automatic indexes, however small the tables are.
 const SPACE_BYTES_MIN: u64 = 64 << 20;
 
-/// What calls the next round.
+/// Triggers the next round.
 #[derive(Default)]
 pub(super) struct Alarm {
     work_micros: AtomicU64,
     advisor_micros: AtomicU64,
     waker: Mutex<Option<Waker>>,
     /// One round at a time.
-    gate: AsyncMutex,
+    mutex: AsyncMutex,
 }
 
 impl Alarm {
-    /// A statement in `auto` has run for so long.
+    /// Adds the duration of a statement in `auto` mode.
     pub(super) fn add(&self, micros: u64) {
         self.work_micros.fetch_add(micros, Ordering::Relaxed);
         if self.is_due()
@@ -76,9 +83,9 @@ pub(super) struct Trial {
 }
 stored!(Trial { index, decision, built, effects, upkeep_micros });
 
-/// Waits for the alarm, and makes a round each time. A part of housekeeping; never ends.
-pub(crate) async fn keep(db: &Arc<Inner>, cx: &Cx) {
-    let alarm = &db.tuner.alarm;
+/// Runs a round each time the alarm is due. It is part of the background task and never returns.
+pub(super) async fn run_in_background(tuner: &Tuner, db: &Arc<DatabaseState>, cx: &Cx) {
+    let alarm = &tuner.alarm;
     loop {
         let mut due = None;
         std::future::poll_fn(|context| {
@@ -93,48 +100,48 @@ pub(crate) async fn keep(db: &Arc<Inner>, cx: &Cx) {
             if cx.now() >= at { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
-        // What fails is left for the next one.
-        drop(Box::pin(round(db, cx)).await);
+        // The next round retries whatever fails.
+        drop(Box::pin(round(tuner, db, cx)).await);
     }
 }
 
-/// Gives the numbers of its decisions. Errors: 25006, 57014, the disk's.
-pub(super) async fn round(db: &Arc<Inner>, cx: &Cx) -> Result<Vec<u64>> {
-    let tuner = &*db.tuner;
-    let _guard = tuner.alarm.gate.enter().await;
+/// Runs one round and returns the ids of its decisions. Errors: 25006, 57014, the disk's.
+pub(super) async fn round(tuner: &Tuner, db: &Arc<DatabaseState>, cx: &Cx) -> Result<Vec<u64>> {
+    let _guard = tuner.alarm.mutex.enter().await;
     tuner.alarm.work_micros.store(0, Ordering::Relaxed);
     db.store.refuse_if_read_only()?;
     if db.store.is_following() {
         let error =
             Error::new(SqlState::READ_ONLY_SQL_TRANSACTION, "only a cluster's leader tunes its indexes");
-        return Err(crate::observe::cluster::with_leader(db, error));
+        return Err(with_leader(db, error));
     }
-    let mut round = Round { db, cx, decided: Vec::new() };
+    let mut round = Round { tuner, db, cx, decided: Vec::new() };
     auto_analyze::refresh(db, cx).await;
     round.judge_trials().await?;
     round.drop_unused().await?;
-    let (catalog, begun) = (schema::newest(db, cx).await?, cx.now());
+    let (catalog, begun) = (catalog_cache::newest(db, cx).await?, cx.now());
     let advice = tuner.advise(cx, &catalog, tuner.free_bytes(db, &catalog)).await?;
     tuner.alarm.advisor_micros.store(cx.now().saturating_sub(begun), Ordering::Relaxed);
     for advice in advice {
         round.build(advice).await?;
     }
     if !round.decided.is_empty() {
-        // The record is then as durable as the indexes.
-        Tuner::save(db, cx).await?;
+        // Make the decision log as durable as the indexes.
+        tuner.save(db, cx).await?;
     }
     Ok(round.decided)
 }
 
 struct Round<'a> {
-    db: &'a Arc<Inner>,
+    tuner: &'a Tuner,
+    db: &'a Arc<DatabaseState>,
     cx: &'a Cx,
     decided: Vec<u64>,
 }
 
 impl Round<'_> {
     async fn build(&mut self, advice: Advice) -> Result<()> {
-        let (tuner, candidate) = (&self.db.tuner, &advice.candidate);
+        let (tuner, candidate) = (self.tuner, &advice.candidate);
         let build_ms = tuner.state().budget.build_ms;
         if tuner.obstacle(&advice).is_some() {
             return Ok(());
@@ -144,7 +151,7 @@ impl Round<'_> {
         if built.as_ref().is_err_and(|error| is_busy(error.code())) {
             return Ok(());
         }
-        let (catalog, now) = (schema::newest(self.db, self.cx).await?, self.cx.now());
+        let (catalog, now) = (catalog_cache::newest(self.db, self.cx).await?, self.cx.now());
         let subject = catalog.shown_name(&candidate.table.name);
         let mut decision = Decision {
             reason: tuner.reason(&advice),
@@ -156,7 +163,7 @@ impl Round<'_> {
         match (built, find(&catalog, &name)) {
             (Ok(()), Some((_, index))) => {
                 (decision.state, decision.undo) =
-                    (Standing::OnTrial, Undo::Run(drop_statement(&catalog, index), name.clone()));
+                    (DecisionState::OnTrial, Undo::Run(drop_statement(&catalog, index), name.clone()));
                 let decision = state.decisions.add(decision);
                 state.trials.push(Trial {
                     index: name,
@@ -169,11 +176,11 @@ impl Round<'_> {
             }
             (Ok(()), None) => {}
             (Err(error), _) => {
-                state.vetoes.insert(name, now.saturating_add(MEMORY_MICROS));
+                state.blocked_indexes.insert(name, now.saturating_add(MEMORY_MICROS));
                 let reason = format!("{}; it failed: {}", decision.reason, error.message());
                 self.decided.push(state.decisions.add(Decision {
                     reason,
-                    state: Standing::Failed,
+                    state: DecisionState::Failed,
                     ..decision
                 }));
             }
@@ -182,15 +189,15 @@ impl Round<'_> {
     }
 
     async fn judge_trials(&mut self) -> Result<()> {
-        let (tuner, catalog) = (&self.db.tuner, schema::newest(self.db, self.cx).await?);
+        let (tuner, catalog) = (self.tuner, catalog_cache::newest(self.db, self.cx).await?);
         let trials = tuner.state().trials.clone();
         for trial in trials {
             let Some((table, index)) = find(&catalog, &trial.index) else {
-                // Somebody has dropped it, or made it theirs.
+                // A user has dropped or renamed the index.
                 let mut state = tuner.state();
                 state.trials.retain(|it| it.index != trial.index);
-                state.decisions.close_those_of(&trial.index, Standing::Reverted);
-                state.vetoes.insert(trial.index, self.cx.now().saturating_add(MEMORY_MICROS));
+                state.decisions.close_those_of(&trial.index, DecisionState::Reverted);
+                state.blocked_indexes.insert(trial.index, self.cx.now().saturating_add(MEMORY_MICROS));
                 continue;
             };
             let Some(measured) = tuner.measured(&trial) else { continue };
@@ -216,17 +223,17 @@ impl Round<'_> {
             }
             let mut state = tuner.state();
             state.trials.retain(|it| it.index != trial.index);
-            state.decisions.close_those_of(&trial.index, Standing::Done);
+            state.decisions.close_those_of(&trial.index, DecisionState::Done);
             self.decided.push(state.decisions.add(decision));
         }
         Ok(())
     }
 
     async fn drop_unused(&mut self) -> Result<()> {
-        let (catalog, now) = (schema::newest(self.db, self.cx).await?, self.cx.now());
-        for unused in self.db.tuner.unused(&catalog, now, MEMORY_MICROS) {
+        let (catalog, now) = (catalog_cache::newest(self.db, self.cx).await?, self.cx.now());
+        for unused in self.tuner.unused(&catalog, now, MEMORY_MICROS) {
             let is_kept =
-                self.db.tuner.state().vetoes.get(names::last(&unused.index.name)) == Some(&Micros::MAX);
+                self.tuner.state().blocked_indexes.get(names::last(&unused.index.name)) == Some(&Micros::MAX);
             if is_own(&unused.index) && !is_kept {
                 let subject = catalog.shown_name(&unused.table.name);
                 let decision =
@@ -244,7 +251,7 @@ impl Round<'_> {
         decision: Decision,
     ) -> Result<()> {
         match run(self.db, self.cx, &drop_statement(catalog, of.1), Some(0)).await {
-            Ok(()) => self.decided.push(self.db.tuner.record_drop(catalog, of, decision)),
+            Ok(()) => self.decided.push(self.tuner.record_drop(catalog, of, decision)),
             Err(error) if is_busy(error.code()) => {}
             Err(error) => return Err(error),
         }
@@ -253,8 +260,8 @@ impl Round<'_> {
 }
 
 impl Tuner {
-    /// What more its indexes may take.
-    pub(super) fn free_bytes(&self, db: &Inner, catalog: &Catalog) -> u64 {
+    /// The unused part of the space budget for automatic indexes.
+    pub(super) fn free_bytes(&self, db: &DatabaseState, catalog: &Catalog) -> u64 {
         let bytes = |tree| db.store.tree_stats(tree).page_bytes;
         let own = catalog.tables.values().flat_map(|table| &table.indexes).filter(|it| is_own(it));
         let budget = match self.state().budget.bytes {
@@ -264,7 +271,7 @@ impl Tuner {
         budget.saturating_sub(own.map(|index| bytes(index.tree)).sum())
     }
 
-    /// Why an index is advised, and yet not built by itself.
+    /// The reason why an advised index is not built automatically, if there is one.
     pub(super) fn obstacle(&self, advice: &Advice) -> Option<&'static str> {
         let build_ms = self.state().budget.build_ms;
         match advice.candidate.is_total {
@@ -287,28 +294,28 @@ impl Tuner {
         format!("{before:.2} ms would be {after:.2} ms, {} times{others}: {text}", first.calls)
     }
 
-    /// A trial's effects as they are now; `None` until those that were to bring half of the gain have run often enough. A statement
-    /// that does not read the index owes it nothing.
+    /// Returns a trial's measured effects, or `None` until statements that account for half of the expected
+    /// gain have run often enough. A statement that does not read the index gains nothing from it.
     fn measured(&self, trial: &Trial) -> Option<Vec<Effect>> {
         let all = self.statements.list();
         let (mut effects, mut expected) = (Vec::new(), 0.0);
         for effect in &trial.effects {
             let Some(logged) = all.iter().find(|it| it.id == effect.statement) else { continue };
             let record = logged.record();
-            let run_count = record.figures.calls.saturating_sub(effect.calls);
-            if run_count < MEASURED_RUN_COUNT.min(effect.calls) || record.figures.last_seen < trial.built {
+            let run_count = record.counters.calls.saturating_sub(effect.calls);
+            if run_count < MEASURED_RUN_COUNT.min(effect.calls) || record.counters.last_seen < trial.built {
                 continue;
             }
-            if !record.tuned.guard.is_calm() {
+            if !record.history.guard.is_stable() {
                 return None;
             }
-            let reads_it = |it: &&super::record::PlanRecord| {
-                it.indexes.contains(&trial.index) && record.tuned.guard.in_place_of(&it.outline).is_none()
+            let reads_it = |it: &&PlanRecord| {
+                it.indexes.contains(&trial.index) && record.history.guard.in_place_of(&it.outline).is_none()
             };
-            // Where the clock stands still, what was expected is all that there is.
-            let with = record.tuned.plans.iter().rfind(reads_it).map(|it| it.times.median());
+            // With a fixed clock there are no measurements, so the prediction is used.
+            let with = record.history.plans.iter().rfind(reads_it).map(|it| it.times.median());
             let with =
-                with.map(|micros| if record.figures.micros == 0 { effect.after_micros } else { micros });
+                with.map(|micros| if record.counters.micros == 0 { effect.after_micros } else { micros });
             effects.push(Effect { after_micros: with.unwrap_or(effect.before_micros), ..effect.clone() });
             expected += effect.gain_micros();
         }
@@ -330,7 +337,7 @@ fn keep_or_drop(effects: &[Effect], upkeep_micros: u64, drop: String, name: &str
     }
 }
 
-/// Over all calls.
+/// The mean, weighted by calls.
 fn mean(effects: &[Effect], of: fn(&Effect) -> u64) -> u64 {
     let calls: u64 = effects.iter().map(|it| it.calls).sum();
     effects.iter().map(|it| it.calls.saturating_mul(of(it))).fold(0, u64::saturating_add) / calls.max(1)
@@ -343,7 +350,7 @@ fn find<'c>(catalog: &'c Catalog, name: &str) -> Option<(&'c Table, &'c Index)> 
     catalog.tables.values().find_map(of)
 }
 
-/// Whether it may well succeed another time.
+/// Whether the error is transient.
 fn is_busy(code: SqlState) -> bool {
     matches!(
         code,
@@ -351,11 +358,11 @@ fn is_busy(code: SqlState) -> bool {
     )
 }
 
-/// Runs a statement in a session of the database's own (R1). With a timeout, be it 0 for none, it is a round's (R2). Whoever cancels the
-/// task cancels the statement.
-pub(super) async fn run(db: &Arc<Inner>, cx: &Cx, text: &str, timeout_ms: Option<u64>) -> Result<()> {
-    let session = Session::new(db.clone(), auto_analyze::SESSION_ID);
-    session.slot.with(|state| {
+/// Runs a statement in an internal session (ROUND1). With a timeout (0 means none) it also gets a round's
+/// lock timeouts (ROUND2). Cancelling the task cancels the statement.
+pub(super) async fn run(db: &Arc<DatabaseState>, cx: &Cx, text: &str, timeout_ms: Option<u64>) -> Result<()> {
+    let session = Session::new(db.clone(), INTERNAL_SESSION_ID);
+    session.handle.slot.with(|state| {
         let settings = Arc::make_mut(&mut state.settings);
         if let Some(timeout_ms) = timeout_ms {
             (settings.lock_timeout_ms, settings.deadlock_timeout_ms) = (LOCK_TIMEOUT_MS, 1);
@@ -367,7 +374,7 @@ pub(super) async fn run(db: &Arc<Inner>, cx: &Cx, text: &str, timeout_ms: Option
     let outcome = std::future::poll_fn(|context| {
         cx.wake_on_cancel(context.waker());
         if cx.check_cancel().is_err() {
-            session.cancel().cancel();
+            session.handle.cancel().cancel();
         }
         running.as_mut().poll(context)
     });

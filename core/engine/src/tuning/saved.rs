@@ -1,18 +1,19 @@
-//! What was learned, in the file: the annex of checkpoints ([`orrery_store::CheckpointMetadata`]), in the tree [`TUNING`].
+//! Persists what self-tuning has learned, as checkpoint metadata ([`orrery_store::CheckpointMetadata`]) in
+//! the tree [`TUNING`].
 //!
 //! | bytes | field |
 //! |---|---|
 //! | 0 | version: 1 |
 //! | 1–8 | XXH3 of all that follows, little-endian |
-//! | 9… | the switches; [`State`]; the corrections; the uses of indexes; a list of statements, each its text and its [`Record`], the least recently seen first |
+//! | 9… | the switches; [`State`]; the corrections; the index usage; a list of statements, each its text and its [`Record`], the least recently seen first |
 //!
-//! The fields are those of each type's `stored!` ([`orrery_base::codec`]). All of it can be learned again: bytes of another version, or
-//! damaged ones, are passed over.
+//! The fields are those of each type's `stored!` ([`orrery_base::codec`]). Bytes that are damaged or of
+//! another version are ignored, and tuning starts again.
 
-use super::switches::{Part, Switches};
 use super::{State, Tuner};
-use crate::database::Inner;
-use crate::observe::statements::Record;
+use crate::state::database::DatabaseState;
+use crate::state::settings::tuning::{Feature, Switches};
+use crate::state::statement_log::Record;
 use orrery_base::codec::Stored;
 use orrery_base::hash::hash64;
 use orrery_base::task::lock;
@@ -24,47 +25,54 @@ use std::sync::atomic::Ordering;
 
 const VERSION: u8 = 1;
 
-/// How far what is in memory, and what is in the file, have come.
+/// Tracks whether the file is up to date with the state in memory.
 #[derive(Default)]
 pub(super) struct Progress {
-    /// Changes that must be written, whatever the switches say.
+    /// Counts the changes that must be saved even if the plan log is off.
     demand_count: u64,
-    /// That and [`crate::observe::statements::Statements::use_count`]: when a checkpoint last asked for the bytes, and when those that
-    /// are durable were asked for.
-    asked_at: (u64, u64),
-    saved_at: (u64, u64),
+    /// The state that a checkpoint last requested, and the state that is durable.
+    asked_at: Version,
+    saved_at: Version,
+}
+
+/// Identifies a state of self-tuning.
+#[derive(Clone, Copy, Default)]
+struct Version {
+    demand_count: u64,
+    /// [`crate::state::statement_log::StatementLog::use_count`]
+    use_count: u64,
 }
 
 impl Tuner {
-    /// Takes in what the file has, and has checkpoints write it from now on.
+    /// Loads the saved state and registers for future checkpoints.
     pub(crate) async fn open(self: &Arc<Self>, store: &Arc<Store>, cx: &Cx) {
         if let Ok(bytes) = store.read_checkpoint_metadata(cx, TUNING).await {
             self.restore(&bytes);
         }
         self.statements.set_clock(cx.now());
-        lock(&self.progress).saved_at.1 = self.statements.use_count();
+        lock(&self.progress).saved_at.use_count = self.statements.use_count();
         store.set_checkpoint_metadata(self.clone());
     }
 
-    /// A checkpoint, which takes along what was set. Of a database that is only read it lasts until that is closed. Errors: the disk's;
-    /// what was set holds all the same, and the next checkpoint tries again.
-    pub(crate) async fn save(db: &Inner, cx: &Cx) -> Result<()> {
+    /// Runs a checkpoint to make the state durable. In a read-only database changes last until it closes.
+    /// Errors: the disk's; the changes stay in effect, and the next checkpoint tries again.
+    pub(super) async fn save(&self, db: &DatabaseState, cx: &Cx) -> Result<()> {
         let demand = {
-            let mut progress = lock(&db.tuner.progress);
+            let mut progress = lock(&self.progress);
             progress.demand_count += 1;
             progress.demand_count
         };
         if db.store.refuse_if_read_only().is_err() {
             return Ok(());
         }
-        // One that is short of room leaves the annex out, and may make room for the next.
+        // A checkpoint that is short of disk space omits the metadata, but may free space for the next one.
         for _ in 0..2 {
             db.store.checkpoint(cx).await?;
-            if lock(&db.tuner.progress).saved_at.0 >= demand {
+            if lock(&self.progress).saved_at.demand_count >= demand {
                 return Ok(());
             }
         }
-        Err(Error::new(SqlState::DISK_FULL, "there is no room on the disk for what self-tuning has decided"))
+        Err(Error::new(SqlState::DISK_FULL, "there is no free disk space for self-tuning's state"))
     }
 
     fn to_bytes(&self) -> Vec<u8> {
@@ -74,7 +82,7 @@ impl Tuner {
         lock(&self.corrections).put(&mut body);
         lock(&self.index_uses).put(&mut body);
         let mut all = self.statements.list();
-        all.sort_by_cached_key(|it| it.record().figures.last_seen);
+        all.sort_by_cached_key(|it| it.record().counters.last_seen);
         all.len().put(&mut body);
         for logged in all {
             logged.text.to_string().put(&mut body);
@@ -107,12 +115,14 @@ impl CheckpointMetadata for Tuner {
     }
 
     fn changed_bytes(&self) -> Option<Vec<u8>> {
-        let is_kept = Switches(self.switches.load(Ordering::Relaxed)).has(Part::Log);
+        let is_kept = Switches(self.switches.load(Ordering::Relaxed)).has(Feature::Log);
         let (use_count, mut progress) = (self.statements.use_count(), lock(&self.progress));
-        progress.asked_at = (progress.demand_count, use_count);
+        progress.asked_at = Version { demand_count: progress.demand_count, use_count };
         let Progress { asked_at, saved_at, .. } = *progress;
         drop(progress);
-        (asked_at.0 != saved_at.0 || is_kept && asked_at.1 != saved_at.1).then(|| self.to_bytes())
+        (asked_at.demand_count != saved_at.demand_count
+            || is_kept && asked_at.use_count != saved_at.use_count)
+            .then(|| self.to_bytes())
     }
 
     fn written(&self) {

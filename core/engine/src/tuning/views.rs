@@ -1,44 +1,51 @@
-//! The rows of `orrery.statements` and of self-tuning's relations. Who may not read the statements of all roles gets no texts of the former,
-//! and no rows of the others.
+//! The rows of self-tuning's system views. The statement layer has already checked that the user may read
+//! them.
 
 use super::decisions::Decision;
 use super::own_indexes::drop_statement;
-use super::switches::Part;
 use super::{Tuner, advisor};
-use crate::observe::days::DAY_MICROS;
-use crate::observe::statements::{Logged, Record};
-use crate::observe::system_views::{HIDDEN, Rows, int, milliseconds, moment, sees_all_sessions, text};
-use crate::session::schema;
-use crate::session::sequences::StatementEnvironment;
+use crate::state::catalog_cache;
+use crate::state::database::DatabaseState;
+use crate::state::settings::tuning::{Feature, Overrides, Switches};
+use crate::state::statement_log::days::DAY_MICROS;
+use crate::state::statement_log::plan_history::PlanRecord;
+use crate::state::statement_log::{LoggedStatement, Record};
+use crate::state::tuning_hooks::TuningHooks as _;
+use crate::statement::system_views::{ViewRows, array, int, milliseconds, text, timestamp};
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Result};
 use orrery_learn::decision::{Facts, REFUSED};
 use orrery_plan::{TuningView, factor};
 use orrery_types::SqlType;
-use orrery_types::array::ArrayValue;
 use orrery_types::datum::Datum;
 use orrery_types::json::{self, Node, Value};
 use std::sync::Arc;
 
 /// A statement is slow from this 95th percentile on.
 const SLOW_MICROS: u64 = 100_000;
-/// It is wasteful if a call scans so many rows, and so many for each that it gives.
+/// A statement is wasteful if each call scans at least this many rows, and this many per row returned.
 const WASTED_ROW_COUNT: u64 = 1000;
 const WASTE_FACTOR: u64 = 100;
-/// It is unusual with so many times its usual calls, or its usual time, once it has so many calls.
+/// A statement is unusual if its calls or its duration exceed the average by these factors, once it has
+/// enough calls.
 const UNUSUAL_CALLS_FACTOR: u64 = 3;
 const UNUSUAL_TIME_FACTOR: u64 = 2;
 const UNUSUAL_CALL_COUNT_MIN: u64 = 10;
 
-type Entry = (Arc<Logged>, Record);
+type Entry = (Arc<LoggedStatement>, Record);
 
 /// Suspends for the advisor. Errors: 57014.
-pub(crate) async fn rows(environment: &StatementEnvironment, cx: &Cx, view: TuningView) -> Result<Rows> {
-    let tuner = &*environment.db.tuner;
+pub(super) async fn rows(
+    tuner: &Tuner,
+    db: &DatabaseState,
+    cx: &Cx,
+    view: TuningView,
+    overrides: Overrides,
+) -> Result<ViewRows> {
     Ok(match view {
-        TuningView::Tuning => parts(environment),
-        _ if !sees_all_sessions(environment) => Vec::new(),
-        TuningView::Advice => Box::pin(advice(environment, cx)).await?,
+        TuningView::Tuning => features(tuner, tuner.switches(overrides)),
+        TuningView::Advice if !tuner.switches(overrides).has(Feature::Indexes) => Vec::new(),
+        TuningView::Advice => Box::pin(advice(tuner, db, cx)).await?,
         TuningView::Decisions => tuner.state().decisions.all.iter().map(decision).collect(),
         TuningView::HotStatements => hot(log(tuner)),
         TuningView::PlanSamples => samples(tuner),
@@ -49,56 +56,17 @@ pub(crate) async fn rows(environment: &StatementEnvironment, cx: &Cx, view: Tuni
     })
 }
 
-pub(crate) fn statement_rows(environment: &StatementEnvironment) -> Rows {
-    let sees_all = sees_all_sessions(environment);
-    let row = |(logged, Record { figures: it, times, tuned, .. }): Entry| {
-        let timed = |micros| if it.timed_calls > 0 { milliseconds(micros) } else { Datum::Null };
-        let mut indexes: Vec<&String> = tuned.plans.iter().flat_map(|plan| &plan.indexes).collect();
-        indexes.sort();
-        indexes.dedup();
-        let shown = |value| if sees_all { value } else { Datum::Null };
-        vec![
-            text(if sees_all { &logged.text } else { HIDDEN }),
-            int(it.calls),
-            int(it.errors),
-            int(it.rows),
-            int(it.timed_calls),
-            timed(it.micros),
-            timed(it.micros_min),
-            timed(it.micros_max),
-            int(it.spilled_bytes),
-            shown(int(logged.id)),
-            if it.timed_calls > 0 {
-                Datum::Float8(it.micros as f64 / 1e3 / it.timed_calls as f64)
-            } else {
-                Datum::Null
-            },
-            timed(times.percentile(95).unwrap_or(0).clamp(it.micros_min, it.micros_max)),
-            int(it.scanned_rows),
-            int(it.memory_bytes_max),
-            shown(array(SqlType::Int8, tuned.plans.iter().map(|plan| int(plan.outline.id(logged.id))))),
-            shown(array(SqlType::Text, indexes.into_iter().map(text))),
-            moment(it.first_seen),
-            moment(it.last_seen),
-        ]
-    };
-    log(&environment.db.tuner).into_iter().map(row).collect()
-}
-
 fn log(tuner: &Tuner) -> Vec<Entry> {
-    let entry = |logged: Arc<Logged>| {
+    let entry = |logged: Arc<LoggedStatement>| {
         let record = logged.record().clone();
         (logged, record)
     };
     tuner.statements.list().into_iter().map(entry).collect()
 }
 
-fn array(ty: SqlType, items: impl Iterator<Item = Datum>) -> Datum {
-    Datum::Array(ArrayValue::of(ty, items.collect()).into())
-}
-
-/// The statements of which `own` has something to say, by its rank, the highest first; each row begins with their id and text.
-fn ranked(all: Vec<Entry>, own: impl Fn(&Record) -> Option<(u64, Vec<Datum>)>) -> Rows {
+/// Returns a row for each statement that `own` ranks, highest first. Each row begins with the statement's id
+/// and text.
+fn ranked(all: Vec<Entry>, own: impl Fn(&Record) -> Option<(u64, Vec<Datum>)>) -> ViewRows {
     let row = |(logged, record): &Entry| {
         let (rank, own) = own(record)?;
         Some((rank, [vec![int(logged.id), text(&logged.text)], own].concat()))
@@ -108,16 +76,16 @@ fn ranked(all: Vec<Entry>, own: impl Fn(&Record) -> Option<(u64, Vec<Datum>)>) -
     rows.into_iter().map(|it| it.1).collect()
 }
 
-/// The tenth that took the most time, and five at least.
-fn hot(all: Vec<Entry>) -> Rows {
+/// The statements with the most total time: the top tenth, and at least five.
+fn hot(all: Vec<Entry>) -> ViewRows {
     let (count, whole) =
-        (all.len().div_ceil(10).max(5), all.iter().map(|it| it.1.figures.estimated_micros()).sum::<u64>());
-    let mut rows = ranked(all, |Record { figures, .. }| {
-        let micros = figures.estimated_micros();
+        (all.len().div_ceil(10).max(5), all.iter().map(|it| it.1.counters.estimated_micros()).sum::<u64>());
+    let mut rows = ranked(all, |Record { counters, .. }| {
+        let micros = counters.estimated_micros();
         Some((
             micros,
             vec![
-                int(figures.calls),
+                int(counters.calls),
                 milliseconds(micros),
                 Datum::Float8(micros as f64 / whole.max(1) as f64),
             ],
@@ -127,19 +95,19 @@ fn hot(all: Vec<Entry>) -> Rows {
     rows
 }
 
-fn slow(Record { figures, times, .. }: &Record) -> Option<(u64, Vec<Datum>)> {
-    let micros = times.percentile(95)?.clamp(figures.micros_min, figures.micros_max);
+fn slow(Record { counters, times, .. }: &Record) -> Option<(u64, Vec<Datum>)> {
+    let micros = times.percentile(95)?.clamp(counters.micros_min, counters.micros_max);
     (micros > SLOW_MICROS)
-        .then(|| (micros, vec![int(figures.calls), milliseconds(micros), milliseconds(figures.micros_max)]))
+        .then(|| (micros, vec![int(counters.calls), milliseconds(micros), milliseconds(counters.micros_max)]))
 }
 
-fn wasteful(Record { figures: it, .. }: &Record) -> Option<(u64, Vec<Datum>)> {
+fn wasteful(Record { counters: it, .. }: &Record) -> Option<(u64, Vec<Datum>)> {
     let is_so = it.scanned_rows / WASTED_ROW_COUNT >= it.calls && it.scanned_rows / WASTE_FACTOR >= it.rows;
     is_so.then(|| (it.scanned_rows, vec![int(it.calls), int(it.scanned_rows), int(it.rows)]))
 }
 
-fn unusual(all: Vec<Entry>, now: Micros) -> Rows {
-    let has_yesterday = all.iter().any(|it| it.1.figures.first_seen / DAY_MICROS < now / DAY_MICROS);
+fn unusual(all: Vec<Entry>, now: Micros) -> ViewRows {
+    let has_yesterday = all.iter().any(|it| it.1.counters.first_seen / DAY_MICROS < now / DAY_MICROS);
     ranked(all, |record| {
         let days = record.days.at(now);
         let (is_often, mean) = (days.calls >= UNUSUAL_CALL_COUNT_MIN, days.mean_micros());
@@ -164,30 +132,30 @@ fn optional_time(micros: Option<u64>) -> Datum {
     micros.map_or(Datum::Null, milliseconds)
 }
 
-fn plans((logged, Record { tuned, .. }): &Entry) -> Rows {
-    let row = |(age, plan): (usize, &super::record::PlanRecord)| {
+fn plans((logged, Record { history, .. }): &Entry) -> ViewRows {
+    let row = |(age, plan): (usize, &PlanRecord)| {
         vec![
             int(plan.outline.id(logged.id)),
             int(logged.id),
             text(&logged.text),
             text(&plan.sketch),
-            text(tuned.guard.state_of(&plan.outline).unwrap_or(if age == 0 { "latest" } else { "earlier" })),
+            text(history.guard.state_of(&plan.outline).unwrap_or(if age == 0 {
+                "latest"
+            } else {
+                "earlier"
+            })),
             int(plan.calls),
             optional_time((plan.times.times().len() > 0).then(|| plan.times.median())),
             Datum::Float8(plan.cost as f64 / 100.0),
             array(SqlType::Text, plan.indexes.iter().map(text)),
-            moment(plan.last_seen),
+            timestamp(plan.last_seen),
         ]
     };
-    tuned.plans.iter().rev().enumerate().map(row).collect()
+    history.plans.iter().rev().enumerate().map(row).collect()
 }
 
-async fn advice(environment: &StatementEnvironment, cx: &Cx) -> Result<Rows> {
-    let (db, tuner) = (&*environment.db, &*environment.db.tuner);
-    if !tuner.switches(environment.settings.tuning).has(Part::Indexes) {
-        return Ok(Vec::new());
-    }
-    let catalog = schema::newest(db, cx).await?;
+async fn advice(tuner: &Tuner, db: &DatabaseState, cx: &Cx) -> Result<ViewRows> {
+    let catalog = catalog_cache::newest(db, cx).await?;
     let create = |advice: advisor::Advice| {
         let sum = |of: fn(&advisor::Effect) -> u64| {
             advice.effects.iter().map(|it| it.calls as f64 * of(it) as f64).sum::<f64>()
@@ -206,7 +174,7 @@ async fn advice(environment: &StatementEnvironment, cx: &Cx) -> Result<Rows> {
             array(SqlType::Int8, advice.effects.iter().map(|it| int(it.statement))),
         ]
     };
-    let mut rows: Rows =
+    let mut rows: ViewRows =
         tuner.advise(cx, &catalog, tuner.free_bytes(db, &catalog)).await?.into_iter().map(create).collect();
     rows.extend(tuner.unused(&catalog, cx.now(), 0).into_iter().map(|it| {
         let (statement, bytes) =
@@ -244,7 +212,7 @@ fn decision(it: &Decision) -> Vec<Datum> {
     };
     vec![
         int(it.id),
-        moment(it.at),
+        timestamp(it.at),
         text(it.kind()),
         text(&it.subject),
         text(it.action()),
@@ -269,7 +237,7 @@ fn number(value: i64) -> Node {
     Value::Number(value.to_string()).into()
 }
 
-fn samples(tuner: &Tuner) -> Rows {
+fn samples(tuner: &Tuner) -> ViewRows {
     let row = |it: &super::feedback::Sample| {
         let nodes: String = it.nodes.iter().map(|byte| format!("{byte:02x}")).collect();
         vec![int(it.statement), text(nodes), int(it.nanos), Datum::Float8(it.cost as f64 / 100.0)]
@@ -277,13 +245,11 @@ fn samples(tuner: &Tuner) -> Rows {
     tuner.state().samples.iter().map(row).collect()
 }
 
-fn parts(environment: &StatementEnvironment) -> Rows {
-    let tuner = &*environment.db.tuner;
-    let switches = tuner.switches(environment.settings.tuning);
-    let row = |part: Part| {
-        let mut row = vec![text(part.name()), Datum::Bool(switches.has(part))];
-        if matches!(part, Part::Estimates | Part::Network) {
-            let trust = tuner.state().trust(part).clone();
+fn features(tuner: &Tuner, switches: Switches) -> ViewRows {
+    let row = |feature: Feature| {
+        let mut row = vec![text(feature.name()), Datum::Bool(switches.has(feature))];
+        if matches!(feature, Feature::Estimates | Feature::Network) {
+            let trust = tuner.state().trust(feature).clone();
             let state = if trust.is_trusted { "in use" } else { "in shadow" };
             row.extend([
                 text(format!("{state}{}", if trust.is_by_hand { ", by hand" } else { "" })),
@@ -301,5 +267,5 @@ fn parts(environment: &StatementEnvironment) -> Rows {
         row.resize(6, Datum::Null);
         row
     };
-    Part::ALL.map(row).into()
+    Feature::ALL.map(row).into()
 }

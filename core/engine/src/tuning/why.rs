@@ -1,11 +1,11 @@
-//! EXPLAIN (WHY): the plans that lost, and what the winner owes to corrections and indexes. Each line is a planning of its own, with one
-//! thing taken away.
+//! EXPLAIN (WHY): the plans that lost, and what the chosen plan owes to corrections and indexes. Each line
+//! comes from planning again with one thing removed.
 
-use super::switches::{Part, Switches};
-use crate::statement::bind::Ready;
-use crate::statement::plans::Prepared;
-use crate::statement::run::Running;
-use orrery_base::Result;
+use super::Tuner;
+use crate::state::prepared::Prepared;
+use crate::state::settings::tuning::{Feature, Switches};
+use crate::state::transaction::Scope;
+use orrery_base::{Cx, Result};
 use orrery_plan::nodes::inputs;
 use orrery_plan::optimize::Guide;
 use orrery_plan::{Chooser, Plan, PlanNode, Rival};
@@ -14,26 +14,28 @@ use orrery_sql::candidates::without_index;
 use orrery_types::catalog::Catalog;
 use orrery_types::names;
 
-/// The lines for a statement that was planned as `plan`. Suspends to give way. Errors: 57014.
-pub(crate) async fn why(
-    running: &Running<'_>,
+/// Returns the explanation of `plan`. It yields between plannings. Errors: 57014.
+pub(super) async fn explain(
+    tuner: &Tuner,
+    cx: &Cx,
+    scope: &Scope,
     prepared: &Prepared,
-    ready: &Ready,
+    catalog: &Catalog,
     plan: &Plan,
 ) -> Result<Vec<String>> {
-    let (tuner, guided) = (&running.session.db.tuner, running.scope.guided.as_ref());
+    let guided = scope.guided.as_ref();
     let switches = guided.map_or(Switches::default(), |it| it.switches);
     let guide = tuner.guide(switches);
     let types = &plan.param_types[..prepared.param_count().min(plan.param_types.len())];
     let plan_under = async |catalog: &Catalog, guide: Guide| -> Result<Option<Plan>> {
-        running.cx.yield_now().await;
-        running.cx.check_cancel()?;
-        Ok(match bind::bind_with_uses(&prepared.parsed, catalog, types, running.scope.settings, &guide) {
+        cx.yield_now().await;
+        cx.check_cancel()?;
+        Ok(match bind::bind_with_uses(&prepared.parsed, catalog, types, scope.settings, &guide) {
             Ok((Bound::Dml(statement), ..)) => Some(statement.source().clone()),
             _ => None,
         })
     };
-    let state = guided.and_then(|it| it.logged.record().tuned.guard.state_of(&plan.reasons.outline));
+    let state = guided.and_then(|it| it.logged.record().history.guard.state_of(&plan.reasons.outline));
     let by = match (&plan.reasons.chooser, state) {
         (Chooser::Outline, Some("pinned")) => "pinned by hand",
         (Chooser::Outline, _) => "held by the guard",
@@ -51,7 +53,7 @@ pub(crate) async fn why(
     let against = |cost: f64| format!("cost={cost:.2}, {:.2} times", cost / plan.cost().max(0.01));
 
     let compared = Guide { outline: Some(plan.reasons.outline.clone()), lists_rivals: true, ..guide.clone() };
-    let rivals = plan_under(&ready.catalog, compared).await?.map_or(Vec::new(), |it| it.reasons.rivals);
+    let rivals = plan_under(catalog, compared).await?.map_or(Vec::new(), |it| it.reasons.rivals);
     let lost =
         |it: &Rival| format!("  Lost: {}  ({}{})", it.sketch, against(it.cost), time(it.predicted_nanos));
     lines.extend(rivals.iter().map(lost));
@@ -59,8 +61,8 @@ pub(crate) async fn why(
     let count = lines.len();
     plan.trees().for_each(|tree| add_corrections(tree, &mut lines));
     if lines.len() > count
-        && switches.has(Part::Estimates)
-        && let Some(other) = plan_under(&ready.catalog, Guide::default()).await?
+        && switches.has(Feature::Estimates)
+        && let Some(other) = plan_under(catalog, Guide::default()).await?
     {
         let is_same = other.reasons.outline == plan.reasons.outline;
         lines.push(format!(
@@ -73,7 +75,7 @@ pub(crate) async fn why(
     indexes.sort_by_key(|it| (it.0.id, it.1));
     indexes.dedup_by_key(|it| (it.0.id, it.1));
     for (table, place) in indexes {
-        let without = without_index(&ready.catalog, &table, place);
+        let without = without_index(catalog, &table, place);
         if let Some(other) = plan_under(&without, Guide { network: None, ..guide.clone() }).await? {
             let name = names::last(&table.indexes[place].name);
             lines.push(format!("  Without {name}: {}  ({})", other.sketch(), against(other.cost())));
@@ -86,7 +88,7 @@ fn time(predicted_nanos: Option<u64>) -> String {
     predicted_nanos.map_or(String::new(), |nanos| format!(", predicted {:.2} ms", nanos as f64 / 1e6))
 }
 
-/// Those of a quarter and more.
+/// Adds a line for each estimate that was corrected by 25 % or more.
 fn add_corrections(node: &PlanNode, lines: &mut Vec<String>) {
     inputs(node).into_iter().for_each(|input| add_corrections(input, lines));
     if let Some(basis) =

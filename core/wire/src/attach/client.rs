@@ -1,6 +1,6 @@
-//! The side of the process that joins: bytes to send, and the meaning of those that came.
+//! The client side of an attached process: it encodes calls and decodes the server's messages.
 
-use super::codec::malformed;
+use super::codec::{Decoder, encode, malformed};
 use super::{ANSWER, CALL, Call, Codec, OPTION, VERSION, frame};
 use crate::startup::{CANCEL_REQUEST, VERSION_3_2};
 use orrery_base::{Error, Result, SqlState, limits};
@@ -16,21 +16,19 @@ pub fn startup(database: &str, file: &str) -> Vec<u8> {
 /// `is_cancelled`: an interrupt for it has come already. Errors: 54000.
 pub fn request(call: &Call, is_cancelled: bool) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    frame(&mut bytes, CALL, limits::VALUE_BYTES_MAX, |into| {
-        is_cancelled.encode(into);
-        call.encode(into);
-    })?;
+    frame(&mut bytes, CALL, limits::VALUE_BYTES_MAX, |into| encode(into, (is_cancelled, call)))?;
     Ok(bytes)
 }
 
-/// What a call came to.
+/// The response to a call.
 pub struct Answer<T> {
     /// Whether a transaction block is open now, and whether it has failed.
     pub block: Option<bool>,
     pub outcome: Result<T>,
 }
 
-/// What the server has sent. Its methods answer `None` until enough has come; an error of theirs ends the connection.
+/// What the server has sent. Its methods answer `None` until enough has come; an error of theirs ends the
+/// connection.
 #[derive(Default)]
 pub struct Inbox {
     bytes: Vec<u8>,
@@ -42,8 +40,8 @@ impl Inbox {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// Once the client is in: the packet that cancels its statement, on another connection. Errors: the server's refusal; 08P01 from one
-    /// that knows nothing of joining.
+    /// Reads the login response. When it is complete, returns the packet that cancels a statement from
+    /// another connection. Errors: the server's refusal; 08P01 from a server that does not support attaching.
     pub fn welcome(&mut self) -> Result<Option<Vec<u8>>> {
         while let Some(message) = self.message() {
             match (message[0], &message[HEAD_BYTES..]) {
@@ -60,13 +58,14 @@ impl Inbox {
     /// The answer to a call, of the type that the call names.
     pub fn answer<T: Codec>(&mut self) -> Result<Option<Answer<T>>> {
         let Some(message) = self.message() else { return Ok(None) };
-        let mut reader = Reader(&message[HEAD_BYTES..]);
+        let body = &message[HEAD_BYTES..];
         match message[0] {
             ANSWER => {
-                let (block, error): (_, Option<Error>) = Codec::decode(&mut reader)?;
-                Ok(Some(Answer { block, outcome: error.map_or_else(|| T::decode(&mut reader), Err) }))
+                let mut decoder = Decoder::new(body);
+                let (block, error): (Option<bool>, Option<Error>) = Codec::unpack(decoder.next()?)?;
+                Ok(Some(Answer { block, outcome: error.map_or_else(|| T::unpack(decoder.last()?), Err) }))
             }
-            b'E' => Err(fatal(reader)?),
+            b'E' => Err(fatal(Reader(body))?),
             _ => Err(malformed()),
         }
     }

@@ -1,169 +1,141 @@
-//! How calls and answers become bytes: fields in order, a count before a list, a number before a variant.
+//! Encodes the calls and answers of an attached process with `bincode`, under a memory limit that follows the
+//! message's size (WIRE2).
 
 use crate::violation;
+use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
+use bincode::de::read::{Reader as _, SliceReader};
+use bincode::de::{Decoder as _, DecoderImpl};
+use bincode::error::DecodeError;
+use bincode::{Decode, Encode};
 use orrery_base::{Error, Result};
-use orrery_sql::binary::Reader;
 
-/// What travels between a server and a process that has joined it.
+/// A type that a call can return. The engine's types do not depend on `bincode`, so each is converted to a
+/// form that does.
 pub trait Codec: Sized {
-    fn encode(&self, into: &mut Vec<u8>);
+    type Form: Encode + Decode<()>;
+
+    fn pack(self) -> Self::Form;
 
     /// Errors: 08P01.
-    fn decode(reader: &mut Reader<'_>) -> Result<Self>;
+    fn unpack(form: Self::Form) -> Result<Self>;
+}
+
+/// How many bytes decoding may reserve per byte of the message. With fixed-width integers, no form is this
+/// much larger in memory than its shortest encoding.
+const EXPANSION_MAX: usize = 8;
+
+/// `bincode` takes its limit as a constant. [`Decoder::new`] uses up all of it but the message's share.
+const LIMIT: usize = usize::MAX / 2;
+
+type Config = Configuration<LittleEndian, Fixint, Limit<LIMIT>>;
+const CONFIG: Config = bincode::config::standard().with_fixed_int_encoding().with_limit();
+
+/// Appends a value.
+pub(crate) fn encode(into: &mut Vec<u8>, value: impl Encode) {
+    bincode::encode_into_std_write(value, into, CONFIG).expect("writing to a vector cannot fail");
+}
+
+/// Reads the values of one message in order.
+pub(crate) struct Decoder<'a>(DecoderImpl<SliceReader<'a>, Config, ()>);
+
+impl<'a> Decoder<'a> {
+    pub(crate) fn new(message: &'a [u8]) -> Self {
+        let mut decoder = DecoderImpl::new(SliceReader::new(message), CONFIG, ());
+        let unavailable = LIMIT.saturating_sub(message.len().saturating_mul(EXPANSION_MAX));
+        decoder.claim_bytes_read(unavailable).expect("nothing was claimed before");
+        Decoder(decoder)
+    }
+
+    /// Errors: 08P01.
+    pub(crate) fn next<T: Decode<()>>(&mut self) -> Result<T> {
+        self.try_next().map_err(|_| malformed())
+    }
+
+    /// Reads the last value. Errors: 08P01, also if bytes follow it.
+    pub(crate) fn last<T: Decode<()>>(mut self) -> Result<T> {
+        let value = self.next()?;
+        if self.0.reader().peek_read(1).is_some() { Err(malformed()) } else { Ok(value) }
+    }
+
+    pub(super) fn try_next<T: Decode<()>>(&mut self) -> Result<T, DecodeError> {
+        T::decode(&mut self.0)
+    }
 }
 
 pub(super) fn malformed() -> Error {
     violation("invalid message format")
 }
 
-/// Implements [`Codec`] for a struct, all of whose fields are named.
-macro_rules! record {
-    ($name:ident { $($field:ident),* }) => {
-        impl Codec for $name {
-            fn encode(&self, into: &mut Vec<u8>) {
-                $(Codec::encode(&self.$field, into);)*
-            }
-
-            fn decode(reader: &mut orrery_sql::binary::Reader<'_>) -> Result<Self> {
-                Ok($name { $($field: Codec::decode(reader)?),* })
-            }
-        }
-    };
-}
-
-/// Implements [`Codec`] for an enum; in the first form, defines it too.
-macro_rules! variants {
-    ($(#[$doc:meta])* pub enum $name:ident {
-        $($(#[$about:meta])* $number:literal => $variant:ident $({ $($field:ident: $ty:ty),* })?,)*
-    }) => {
-        $(#[$doc])*
-        pub enum $name {
-            $($(#[$about])* $variant $({ $($field: $ty),* })?,)*
-        }
-
-        variants!($name { $($number => $variant $({ $($field),* })?),* });
-    };
-    ($name:ident { $($number:literal => $variant:ident $({ $($field:ident),* })?),* }) => {
-        impl Codec for $name {
-            fn encode(&self, into: &mut Vec<u8>) {
-                match self {
-                    $($name::$variant $({ $($field),* })? => {
-                        into.push($number);
-                        $($(Codec::encode($field, into);)*)?
-                    })*
-                }
-            }
-
-            fn decode(reader: &mut orrery_sql::binary::Reader<'_>) -> Result<Self> {
-                match reader.u8()? {
-                    $($number => Ok($name::$variant $({ $($field: Codec::decode(reader)?),* })?),)*
-                    _ => Err($crate::attach::codec::malformed()),
-                }
-            }
-        }
-    };
-}
-
-pub(super) use {record, variants};
-
-macro_rules! integers {
+/// Implements [`Codec`] for types that `bincode` encodes as they are.
+macro_rules! unchanged {
     ($($ty:ty),*) => {$(
         impl Codec for $ty {
-            fn encode(&self, into: &mut Vec<u8>) {
-                into.extend(self.to_be_bytes());
+            type Form = Self;
+
+            fn pack(self) -> Self {
+                self
             }
 
-            fn decode(reader: &mut Reader<'_>) -> Result<Self> {
-                reader.array().map(Self::from_be_bytes)
+            fn unpack(form: Self) -> Result<Self> {
+                Ok(form)
             }
         }
     )*};
 }
 
-integers!(i8, i32, i64, u32, u64);
+/// Implements [`Codec`] for a struct of another crate, as the tuple of its fields.
+macro_rules! as_tuple {
+    ($($name:ident { $($field:ident: $ty:ty),* $(,)? })*) => {$(
+        impl Codec for $name {
+            type Form = ($(<$ty as Codec>::Form,)*);
 
-impl Codec for usize {
-    fn encode(&self, into: &mut Vec<u8>) {
-        (*self as u64).encode(into);
-    }
+            fn pack(self) -> Self::Form {
+                ($(self.$field.pack(),)*)
+            }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Self> {
-        u64::decode(reader)?.try_into().map_err(|_| malformed())
-    }
+            fn unpack(($($field,)*): Self::Form) -> Result<Self> {
+                Ok($name { $($field: Codec::unpack($field)?),* })
+            }
+        }
+    )*};
 }
 
-impl Codec for bool {
-    fn encode(&self, into: &mut Vec<u8>) {
-        into.push((*self).into());
-    }
+pub(super) use {as_tuple, unchanged};
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Self> {
-        Ok(reader.u8()? != 0)
-    }
-}
-
-impl Codec for () {
-    fn encode(&self, _: &mut Vec<u8>) {}
-
-    fn decode(_: &mut Reader<'_>) -> Result<Self> {
-        Ok(())
-    }
-}
+unchanged!((), bool, i8, i64, u32, u64, usize, String, Vec<u8>);
 
 impl<A: Codec, B: Codec> Codec for (A, B) {
-    fn encode(&self, into: &mut Vec<u8>) {
-        self.0.encode(into);
-        self.1.encode(into);
+    type Form = (A::Form, B::Form);
+
+    fn pack(self) -> Self::Form {
+        (self.0.pack(), self.1.pack())
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Self> {
-        Ok((A::decode(reader)?, B::decode(reader)?))
+    fn unpack(form: Self::Form) -> Result<Self> {
+        Ok((A::unpack(form.0)?, B::unpack(form.1)?))
     }
 }
 
 impl<T: Codec> Codec for Option<T> {
-    fn encode(&self, into: &mut Vec<u8>) {
-        self.is_some().encode(into);
-        if let Some(value) = self {
-            value.encode(into);
-        }
+    type Form = Option<T::Form>;
+
+    fn pack(self) -> Self::Form {
+        self.map(T::pack)
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Self> {
-        bool::decode(reader)?.then(|| T::decode(reader)).transpose()
+    fn unpack(form: Self::Form) -> Result<Self> {
+        form.map(T::unpack).transpose()
     }
 }
 
 impl<T: Codec> Codec for Vec<T> {
-    fn encode(&self, into: &mut Vec<u8>) {
-        self.len().encode(into);
-        self.iter().for_each(|item| item.encode(into));
+    type Form = Vec<T::Form>;
+
+    fn pack(self) -> Self::Form {
+        self.into_iter().map(T::pack).collect()
     }
 
-    fn decode(reader: &mut Reader<'_>) -> Result<Self> {
-        (0..usize::decode(reader)?).map(|_| T::decode(reader)).collect()
-    }
-}
-
-impl Codec for Vec<u8> {
-    fn encode(&self, into: &mut Vec<u8>) {
-        self.len().encode(into);
-        into.extend_from_slice(self);
-    }
-
-    fn decode(reader: &mut Reader<'_>) -> Result<Self> {
-        let count = usize::decode(reader)?;
-        Ok(reader.bytes(count)?.to_vec())
-    }
-}
-
-impl Codec for String {
-    fn encode(&self, into: &mut Vec<u8>) {
-        self.len().encode(into);
-        into.extend_from_slice(self.as_bytes());
-    }
-
-    fn decode(reader: &mut Reader<'_>) -> Result<Self> {
-        String::from_utf8(Codec::decode(reader)?).map_err(|_| malformed())
+    fn unpack(form: Self::Form) -> Result<Self> {
+        form.into_iter().map(T::unpack).collect()
     }
 }

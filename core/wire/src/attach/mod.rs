@@ -1,65 +1,94 @@
-//! Joining: a process that finds its database file in a server's hands calls the methods of a session there. PostgreSQL's messages cannot
-//! give it the answers of an embedded database (parameters typed by their values, results that outlive their transaction, columns of
-//! parameters), so they carry calls of our own.
+//! Attached processes: a process that finds its database file open in a server calls the methods of a session
+//! in that server. PostgreSQL's messages cannot express the behaviour of an embedded database (parameters
+//! typed by their values, results that outlive their transaction, columns of parameters), so they carry calls
+//! of our own.
 //!
-//! The start-up packet has the option [`OPTION`]. After ReadyForQuery each FunctionCall holds a [`Call`], and is answered by one
-//! FunctionCallResponse. Cancelling, and the error that ends a connection, are PostgreSQL's.
+//! The start-up packet has the option [`OPTION`]. After ReadyForQuery, each FunctionCall holds a [`Call`] and
+//! is answered by one FunctionCallResponse. Cancellation and fatal errors use PostgreSQL's messages.
 //!
-//! - J1: both sides are of one version, so the encoding may change with any release.
-//! - J2: values travel in the engine's own form and are not checked as a stranger's would be: only the server's system user may join.
+//! - ATTACH1: both ends have the same [`VERSION`], so the encoding of calls may change in any release. The
+//!   start-up packet and the refusal of another version are PostgreSQL's messages and never change, so every
+//!   release understands that refusal.
+//! - ATTACH2: values travel in the engine's internal form and are not fully validated, so only the server's
+//!   system user may attach.
 
 pub mod client;
 mod codec;
+#[cfg(test)]
+mod tests;
 mod values;
 
 pub use codec::Codec;
-pub use values::Columns;
+pub use values::{Columns, Values};
 
-use codec::{record, variants};
+use bincode::{Decode, Encode};
+use codec::{Decoder, encode};
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Field, Prepared, Tag};
 use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
 
-/// Its value is [`VERSION`], a blank, and the identity of the file that the client means.
+/// The start-up option. Its value is [`VERSION`], a space, and the identity of the file that the client
+/// wants.
 pub const OPTION: &str = "_pq_.orrery_join";
-/// See J1. The number behind the slash counts changes between releases.
-pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "/1");
+
+/// The package's version, and after the slash a number that grows with each change of the encoding (ATTACH1).
+pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "/2");
 
 pub(crate) const CALL: u8 = b'F';
-pub(crate) const ANSWER: u8 = b'V';
+const ANSWER: u8 = b'V';
 
-variants! {
-    /// What a client asks for; each names its answer. What is under way has a handle, until its end, its first error, or `Close`.
-    pub enum Call {
-        /// [`Executed`]
-        0 => Execute { statement: Source, params: Vec<Datum> },
-        /// `Tag`
-        1 => ExecuteMany { statement: Source, params: Columns },
-        /// `StatementDescription`
-        2 => DescribeStatement { statement: Source },
-        /// `Vec<TableDescription>`
-        3 => DescribeTables,
-        /// `SchemaScript`
-        4 => SchemaScript,
-        /// A handle.
-        5 => CopyIn { statement: Source },
-        /// A handle and the `Tag` so far.
-        6 => CopyOut { statement: Source },
-        /// A handle.
-        7 => Backup,
-        /// Of rows `(Option<Columns>, Tag)`, of COPY TO `(Option<Vec<u8>>, Tag)`, of a backup `Option<Piece>`; COPY FROM ends with its `Tag`.
-        8 => Next { handle: u64 },
-        /// Bytes for COPY FROM.
-        9 => Write { handle: u64, bytes: Vec<u8> },
-        10 => Close { handles: Vec<u64> },
-        /// A text did not parse.
-        11 => FailTransaction,
-    }
+/// A client's request. An operation that stays open has a handle until its end, its first error or
+/// [`Call::Close`].
+#[derive(Clone, Debug, PartialEq, Encode, Decode)]
+pub enum Call {
+    /// Returns [`Executed`].
+    Execute {
+        statement: Source,
+        params: Values,
+    },
+    /// Returns a `Tag`.
+    ExecuteMany {
+        statement: Source,
+        params: Columns,
+    },
+    /// Returns a `StatementDescription`.
+    DescribeStatement {
+        statement: Source,
+    },
+    /// Returns a `Vec<TableDescription>`.
+    DescribeTables,
+    /// Returns a `SchemaScript`.
+    SchemaScript,
+    /// Returns a handle.
+    CopyIn {
+        statement: Source,
+    },
+    /// Returns a handle and the `Tag` so far.
+    CopyOut {
+        statement: Source,
+    },
+    /// Returns a handle.
+    Backup,
+    /// Returns `(Option<Columns>, Tag)` for rows, `(Option<Vec<u8>>, Tag)` for COPY TO and
+    /// `Option<BackupChunk>` for a backup. It finishes a COPY FROM and returns its `Tag`.
+    Next {
+        handle: u64,
+    },
+    /// Sends data to a COPY FROM.
+    Write {
+        handle: u64,
+        bytes: Vec<u8>,
+    },
+    Close {
+        handles: Vec<u64>,
+    },
+    /// Fails the open transaction block, because the client could not parse a statement.
+    FailTransaction,
 }
 
 impl Call {
-    /// Whether it begins a statement: that waits for its turn, and forgets an earlier request to cancel.
+    /// Whether it begins a statement, which waits for admission and clears an earlier cancellation.
     pub fn begins_statement(&self) -> bool {
         !matches!(
             self,
@@ -72,44 +101,80 @@ impl Call {
     }
 }
 
-variants! {
-    /// What a statement gave.
-    pub enum Executed {
-        0 => Done { tag: Tag },
-        /// The row of a key, or none: the whole result.
-        1 => Row { fields: Vec<Field>, format: FormatSettings, values: Option<Vec<Datum>> },
-        2 => Rows { fields: Vec<Field>, format: FormatSettings, tag: Tag, handle: u64 },
-    }
+/// The result of [`Call::Execute`].
+#[derive(Clone, Debug, PartialEq)]
+pub enum Executed {
+    Done {
+        tag: Tag,
+    },
+    /// A complete result of at most one row.
+    Row {
+        fields: Vec<Field>,
+        format: FormatSettings,
+        values: Option<Vec<Datum>>,
+    },
+    /// A result to read with [`Call::Next`].
+    Rows {
+        fields: Vec<Field>,
+        format: FormatSettings,
+        tag: Tag,
+        handle: u64,
+    },
 }
 
-/// What the server makes the same statement of.
+/// What the server needs to prepare the same statement as the client.
+#[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub struct Source {
     pub(crate) text: String,
-    /// Characters before it in the text that the client parsed, from whose start the positions of its errors count.
+    /// The statement's offset in the client's script. Error positions count from the script's start.
     pub(crate) offset_chars: u32,
     /// See [`Prepared::as_of`].
-    pub(crate) moment: Option<u64>,
+    pub(crate) as_of_micros: Option<u64>,
 }
-
-record!(Source { text, offset_chars, moment });
 
 impl Source {
     pub fn of(prepared: &Prepared) -> Source {
         Source {
             text: prepared.text().to_owned(),
             offset_chars: prepared.offset_chars(),
-            moment: prepared.moment(),
+            as_of_micros: prepared.as_of_micros(),
         }
     }
 }
 
-/// Appends a message. Errors: 54000; nothing is appended then.
-pub(crate) fn frame(
-    into: &mut Vec<u8>,
-    tag: u8,
-    bytes_max: usize,
-    body: impl FnOnce(&mut Vec<u8>),
-) -> Result<()> {
+/// The body of a FunctionCall.
+#[derive(Debug, PartialEq, Decode)]
+pub(crate) struct Received {
+    /// The client was interrupted before it sent the call.
+    pub(crate) is_cancelled: bool,
+    pub(crate) call: Call,
+}
+
+impl Received {
+    /// Errors: 08P01.
+    pub(crate) fn read(body: &[u8]) -> Result<Received> {
+        Decoder::new(body).last()
+    }
+}
+
+/// Encodes the value that a call returns.
+pub(crate) fn encoded(value: impl Codec) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    encode(&mut bytes, value.pack());
+    bytes
+}
+
+/// Appends the response to a call: the state of the transaction block, and an [`encoded`] value or an error.
+/// Errors: 54000.
+pub(crate) fn write_answer(into: &mut Vec<u8>, block: Option<bool>, outcome: Result<Vec<u8>>) -> Result<()> {
+    frame(into, ANSWER, u32::MAX as usize, |into| {
+        encode(into, (block, outcome.as_ref().err().cloned()).pack());
+        into.extend(outcome.unwrap_or_default());
+    })
+}
+
+/// Appends a message. Errors: 54000, and then nothing is appended.
+fn frame(into: &mut Vec<u8>, tag: u8, bytes_max: usize, body: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
     let start = into.len();
     into.extend([tag, 0, 0, 0, 0]);
     body(into);

@@ -1,13 +1,14 @@
-//! The conversation with a process that has joined: each call is one method of the engine (see [`crate::join`]).
+//! The message loop of an attached process: each call maps to one method of the engine (see
+//! [`crate::attach`]).
 
 use super::{Backend, Host, Phase};
-use crate::attach::{ANSWER, CALL, Call, Codec, Columns, Executed, Source, frame};
+use crate::attach::{CALL, Call, Columns, Executed, Received, Source, encoded, write_answer};
 use crate::channel::Transport;
 use crate::violation;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result};
-use orrery_engine::{BackupSource, CopyIn, CopyOut, Execution, Prepared, Rows, Session, Task};
-use orrery_sql::binary::Reader;
+use orrery_engine::{BackupSource, CopyIn, CopyOut, Execution, Prepared, Request, Rows, Session, Task};
+
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
 use std::collections::BTreeMap;
@@ -20,9 +21,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
         for number in 0..u64::MAX {
             let mut body = Vec::new();
             if self.next_message(&mut body).await? != CALL {
-                return Err(violation("a process that has joined sends nothing but calls"));
+                return Err(violation("an attached process may send only calls"));
             }
-            let (is_cancelled, call): (bool, Call) = Codec::decode(&mut Reader(&body))?;
+            let Received { is_cancelled, call } = Received::read(&body)?;
             drop(body);
             let answer = async {
                 if call.begins_statement() && !is_admitted {
@@ -41,11 +42,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
             if self.session.settings().is_some() {
                 block = self.session.transaction_status();
             }
-            frame(&mut self.channel.output.bytes, ANSWER, u32::MAX as usize, |into| {
-                (block, answer.as_ref().err().cloned()).encode(into);
-                into.extend(answer.unwrap_or_default());
-            })?;
-            // What is under way holds a snapshot, as a block does.
+            write_answer(&mut self.channel.output.bytes, block, answer)?;
+            // An open result holds a snapshot, as a transaction block does.
             self.phase = if block.is_none() && open.is_empty() { Phase::Idle } else { Phase::IdleInBlock };
             if self.phase == Phase::Idle {
                 self.host.release();
@@ -57,16 +55,16 @@ impl<T: Transport, H: Host> Backend<T, H> {
     }
 }
 
-/// What is under way between calls.
-enum Work {
+/// An operation that stays open between calls.
+enum Operation {
     Rows(Box<Rows>),
     CopyIn(Box<CopyIn>),
     CopyOut(Box<CopyOut>),
     Backup(BackupSource),
 }
 
-/// The statement that a piece of work belongs to.
-struct Running {
+/// The statement that an open operation belongs to.
+struct OpenStatement {
     prepared: Arc<Prepared>,
     begun: Micros,
     offset_chars: u32,
@@ -76,12 +74,12 @@ struct Running {
 struct Callee<'a, H> {
     session: &'a Session,
     host: &'a mut H,
-    open: &'a mut BTreeMap<u64, (Work, Option<Running>)>,
-    /// Of what it leaves under way.
+    open: &'a mut BTreeMap<u64, (Operation, Option<OpenStatement>)>,
+    /// The handle of the operation that the call leaves open.
     handle: u64,
     is_cancelled: bool,
     /// The statement that ends with it.
-    statement: Option<Running>,
+    statement: Option<OpenStatement>,
 }
 
 impl<H: Host> Callee<'_, H> {
@@ -95,10 +93,12 @@ impl<H: Host> Callee<'_, H> {
     async fn dispatch(&mut self, call: Call) -> Result<Vec<u8>> {
         let session = self.session;
         match call {
-            Call::Execute { statement, params } => self.execute(&statement, params).await.map(encoded),
+            Call::Execute { statement, params } => {
+                self.execute(&statement, params.datums()?).await.map(encoded)
+            }
             Call::ExecuteMany { statement, params } => {
                 let (prepared, batch) = (self.begin(&statement)?, params.batch()?);
-                match self.run(session.execute_many(&prepared, params.types, batch)).await? {
+                match self.run(session.execute_many(&prepared, params.types()?, batch)).await? {
                     Execution::Done(tag) => Ok(encoded(tag)),
                     Execution::Rows(_) => {
                         Err(Error::internal("a statement over many rows of parameters gave rows"))
@@ -113,25 +113,25 @@ impl<H: Host> Callee<'_, H> {
             Call::CopyIn { statement } => {
                 let prepared = self.begin(&statement)?;
                 let copy = self.run(session.copy_in(&prepared)).await?;
-                Ok(encoded(self.keep(Work::CopyIn(copy.into()))))
+                Ok(encoded(self.keep(Operation::CopyIn(copy.into()))))
             }
             Call::CopyOut { statement } => {
                 let prepared = self.begin(&statement)?;
                 let copy = self.run(session.copy_out(&prepared)).await?;
                 let tag = copy.tag();
-                Ok(encoded((self.keep(Work::CopyOut(copy.into())), tag)))
+                Ok(encoded((self.keep(Operation::CopyOut(copy.into())), tag)))
             }
             Call::Backup => {
                 let source = self.run(session.database().backup_source()).await?;
-                Ok(encoded(self.keep(Work::Backup(source))))
+                Ok(encoded(self.keep(Operation::Backup(source))))
             }
             Call::Next { handle } => self.next(handle).await,
             Call::Write { handle, bytes } => {
-                let Work::CopyIn(copy) = self.resume(handle)? else {
+                let Operation::CopyIn(copy) = self.resume(handle)? else {
                     return Err(violation("no COPY FROM has this handle"));
                 };
                 let copy = self.run(copy.write(bytes)).await?;
-                self.keep(Work::CopyIn(copy.into()));
+                self.keep(Operation::CopyIn(copy.into()));
                 Ok(Vec::new())
             }
             Call::Close { handles } => {
@@ -146,19 +146,20 @@ impl<H: Host> Callee<'_, H> {
     }
 
     async fn execute(&mut self, statement: &Source, params: Vec<Datum>) -> Result<Executed> {
-        let (session, prepared) = (self.session, self.begin(statement)?);
-        if let Some(command) =
-            session.database_command(&prepared).inspect_err(|_| session.fail_transaction())?
-        {
-            return Ok(Executed::Done { tag: self.host.manage(session, command).await? });
-        }
-        let rows = match self.run(session.execute(&prepared, params)).await? {
+        let prepared = self.begin(statement)?;
+        let request = Request { is_cancelled: self.is_cancelled, ..Request::new(&prepared, params) };
+        let rows = match self.session.run(self.host, request).await?.into_execution() {
             Execution::Done(tag) => return Ok(Executed::Done { tag }),
             Execution::Rows(rows) => rows,
         };
         let (fields, format, tag) = (rows.fields().to_vec(), rows.format(), rows.tag());
         if !rows.is_one_row_at_hand() {
-            return Ok(Executed::Rows { fields, format, tag, handle: self.keep(Work::Rows(rows.into())) });
+            return Ok(Executed::Rows {
+                fields,
+                format,
+                tag,
+                handle: self.keep(Operation::Rows(rows.into())),
+            });
         }
         let (_, batch) = self.run(rows.next_batch()).await?;
         let values = batch.map(|batch| {
@@ -174,21 +175,21 @@ impl<H: Host> Callee<'_, H> {
 
     async fn next(&mut self, handle: u64) -> Result<Vec<u8>> {
         let (answer, rest) = match self.resume(handle)? {
-            Work::Rows(rows) => {
+            Operation::Rows(rows) => {
                 let (rows, batch) = self.run(rows.next_batch()).await?;
                 let types = rows.fields().iter().map(|field| field.ty).collect();
                 let columns = batch.as_ref().map(|batch| Columns::of(batch, types)).transpose()?;
-                (encoded((columns, rows.tag())), batch.map(|_| Work::Rows(rows.into())))
+                (encoded((columns, rows.tag())), batch.map(|_| Operation::Rows(rows.into())))
             }
-            Work::CopyIn(copy) => (encoded(self.run(copy.finish()).await?), None),
-            Work::CopyOut(copy) => {
+            Operation::CopyIn(copy) => (encoded(self.run(copy.finish()).await?), None),
+            Operation::CopyOut(copy) => {
                 let (copy, data) = self.run(copy.next()).await?;
-                let (tag, rest) = (copy.tag(), data.is_some().then(|| Work::CopyOut(copy.into())));
+                let (tag, rest) = (copy.tag(), data.is_some().then(|| Operation::CopyOut(copy.into())));
                 (encoded((data.map(|data| data.bytes), tag)), rest)
             }
-            Work::Backup(source) => {
-                let (piece, rest) = self.run(source.next()).await?.unzip();
-                (encoded(piece), rest.map(Work::Backup))
+            Operation::Backup(source) => {
+                let (chunk, rest) = self.run(source.next()).await?.unzip();
+                (encoded(chunk), rest.map(Operation::Backup))
             }
         };
         if let Some(rest) = rest {
@@ -202,7 +203,7 @@ impl<H: Host> Callee<'_, H> {
             drop(self.resume(handle));
             self.observe(None);
         }
-        // A sort or join that was not read to its end leaves files behind.
+        // A sort or join that was not read to its end leaves temporary files.
         if let Some(task) = self.session.database().tidy() {
             self.host.run(task).await;
         }
@@ -211,24 +212,24 @@ impl<H: Host> Callee<'_, H> {
     fn begin(&mut self, statement: &Source) -> Result<Arc<Prepared>> {
         let prepared = prepare(self.session, statement)?;
         let (begun, offset_chars) = (self.host.now(), statement.offset_chars);
-        self.statement = Some(Running { prepared: prepared.clone(), begun, offset_chars });
+        self.statement = Some(OpenStatement { prepared: prepared.clone(), begun, offset_chars });
         Ok(prepared)
     }
 
-    fn keep(&mut self, work: Work) -> u64 {
-        self.open.insert(self.handle, (work, self.statement.take()));
+    fn keep(&mut self, operation: Operation) -> u64 {
+        self.open.insert(self.handle, (operation, self.statement.take()));
         self.handle
     }
 
-    fn resume(&mut self, handle: u64) -> Result<Work> {
-        let (work, statement) =
+    fn resume(&mut self, handle: u64) -> Result<Operation> {
+        let (operation, statement) =
             self.open.remove(&handle).ok_or_else(|| violation("nothing has this handle"))?;
         (self.handle, self.statement) = (handle, statement);
-        Ok(work)
+        Ok(operation)
     }
 
     fn observe(&mut self, error: Option<&Error>) {
-        if let Some(Running { prepared, begun, .. }) = self.statement.take() {
+        if let Some(OpenStatement { prepared, begun, .. }) = self.statement.take() {
             self.host.observe(&prepared, begun, &self.session.settings().unwrap_or_default(), error);
         }
     }
@@ -243,14 +244,8 @@ impl<H: Host> Callee<'_, H> {
 
 fn prepare(session: &Session, source: &Source) -> Result<Arc<Prepared>> {
     let prepared = session.prepare(&source.text)?;
-    match source.moment {
+    match source.as_of_micros {
         Some(micros) => prepared.as_of(micros).map(Arc::new),
         None => Ok(prepared),
     }
-}
-
-fn encoded(answer: impl Codec) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    answer.encode(&mut bytes);
-    bytes
 }

@@ -9,7 +9,8 @@ use orrery_base::{Error, SqlState};
 use orrery_engine::{Prepared, Task};
 use std::sync::Arc;
 
-/// Clients send a message a row: those that have arrived go to the engine together, up to so many bytes.
+/// Clients send one message per row. Those that have already arrived go to the engine together, up to this
+/// size.
 const GATHERED_BYTES: usize = 64 << 10;
 
 impl<T: Transport, H: Host> Backend<T, H> {

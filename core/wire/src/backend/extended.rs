@@ -1,4 +1,5 @@
-//! The extended protocol: Parse makes a statement, Bind a portal of it, Execute runs that. Portals end with their transaction.
+//! The extended protocol: Parse makes a statement, Bind a portal of it, Execute runs that. Portals end with
+//! their transaction.
 
 use super::results::Cursor;
 use super::statement::Call;
@@ -65,9 +66,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
         let params = Some((0..given).map(value).collect::<Result<_>>()?);
         if statement.prepared.as_ref().is_some_and(|prepared| prepared.borrows_fields()) {
             self.set_results_aside().await;
-            let anew =
+            let redeclared =
                 self.session.declare_prepared(statement.prepared.clone(), statement.parameter_oids.clone());
-            statement = Arc::new(self.host.run(anew).await?);
+            statement = Arc::new(self.host.run(redeclared).await?);
         }
         if let Some(fields) = &statement.description.fields {
             bind.result_formats.check(fields.len(), "columns")?;
@@ -99,7 +100,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
             return Ok(Datum::Text(written.into()));
         }
         text::parse_with(&written, ty, format).or_else(|_| {
-            // `now` and its kin mean the start of the transaction, which the engine knows.
+            // `now`, `today` and similar inputs depend on the transaction's start time, so the engine parses
+            // them.
             let at_any_time = text::FormatSettings { now: Some(0), ..format };
             text::parse_with(&written, ty, at_any_time).map(|_| Datum::Text(written.into()))
         })

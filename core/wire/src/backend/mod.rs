@@ -1,7 +1,8 @@
-//! The conversation with a client that is in: message by message, until it leaves or is told to.
+//! The message loop of an authenticated connection.
 //!
-//! Statements that come together (one Query, or all up to a Sync) are one transaction. One that is known to come alone commits by
-//! itself, which is the engine's shortest way; others get an implicit block, which [`Backend::end_round`] ends.
+//! Statements that arrive together (one Query, or everything up to a Sync) form one transaction. A statement
+//! that is known to be alone runs in autocommit, the engine's fastest path. The others get an implicit
+//! transaction block, which [`Backend::end_round`] commits.
 
 mod attached;
 mod copy;
@@ -13,10 +14,9 @@ use crate::channel::{Channel, IDLE_BYTES, Transport};
 use crate::frontend::{self, Message};
 use crate::output::{Authentication, Severity};
 use extended::Portal;
-use orrery_base::task::BoxFuture;
-use orrery_base::time::Micros;
+
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{DatabaseCommand, Described, Mailbox, Prepared, Session, Settings, Tag, Task};
+use orrery_engine::{Described, Host, Mailbox, Session, Settings};
 use orrery_sql::binary::receive_text;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -25,7 +25,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-/// Settings that the client is told at the start, and whenever they change, beside those of [`Session::authorization`].
+/// Settings that the client is told at the start, and whenever they change, beside those of
+/// [`Session::authorization`].
 const REPORTED: [&str; 11] = [
     "application_name",
     "client_encoding",
@@ -41,33 +42,7 @@ const REPORTED: [&str; 11] = [
 ];
 
 /// How long a client may take to hear why its connection ends.
-const FAREWELL_MICROS: u64 = 1_000_000;
-
-/// What a connection needs of its server.
-pub trait Host: Send {
-    /// The wall clock.
-    fn now(&self) -> Micros;
-
-    fn sleep(&self, micros: u64) -> BoxFuture<'static, ()>;
-
-    /// Drives a task of the engine to its answer.
-    fn run<T: Send>(&mut self, task: Task<T>) -> impl Future<Output = T> + Send;
-
-    /// Waits until the session may work. It may until [`Host::release`], which comes when it is idle outside a transaction.
-    fn admit(&mut self) -> impl Future<Output = Result<()>> + Send;
-
-    fn release(&mut self);
-
-    /// Carries out CREATE or DROP DATABASE for a session, if that may do so.
-    fn manage<'a>(
-        &'a mut self,
-        session: &'a Session,
-        command: &'a DatabaseCommand,
-    ) -> BoxFuture<'a, Result<Tag>>;
-
-    /// A statement that began at `begun` is answered.
-    fn observe(&mut self, statement: &Prepared, begun: Micros, settings: &Settings, error: Option<&Error>);
-}
+const FATAL_SEND_MICROS: u64 = 1_000_000;
 
 /// What a client shows, on another connection, to have its statement cancelled.
 #[derive(Clone)]
@@ -84,7 +59,7 @@ impl CancelKey {
     }
 }
 
-/// What an error ends (W3).
+/// Whether an error ends the statement or the connection (WIRE3).
 enum Ends {
     Statement(Error),
     Connection(Error),
@@ -115,7 +90,7 @@ type Step<T = ()> = Result<T, Ends>;
 /// Where the conversation stands.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Phase {
-    /// ReadyForQuery was the last word, outside a transaction block.
+    /// ReadyForQuery was the last message, outside a transaction block.
     Idle,
     /// The same, inside one.
     IdleInBlock,
@@ -124,7 +99,7 @@ enum Phase {
     Skipping,
 }
 
-/// See the module.
+/// The server side of one connection.
 pub struct Backend<T, H> {
     channel: Channel<T>,
     phase: Phase,
@@ -147,8 +122,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
         Backend { channel, phase, unnamed_statement: None, portals, settings, reported: None, session, host }
     }
 
-    /// Lets the client in and answers it until it says goodbye. What it left open is rolled back. Errors: why the connection ended
-    /// otherwise, which the client was told if it could be.
+    /// Completes the login and serves the client until it sends Terminate. An open transaction is rolled
+    /// back. Errors: any other reason why the connection ended; the client was told if possible.
     pub async fn serve(mut self, key: &CancelKey) -> Result<()> {
         self.channel.output.authentication(Authentication::Ok, &[]);
         self.refresh_settings();
@@ -158,7 +133,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         let told_to_end = poll_fn(|context| mailbox.poll_end(context.waker()).map(Err));
         let Err(error) = first(pin!(told_to_end), pin!(self.converse())).await else { return Ok(()) };
         drop((self.portals, self.session));
-        first(pin!(self.channel.say_fatal(&error)), self.host.sleep(FAREWELL_MICROS)).await;
+        first(pin!(self.channel.send_fatal(&error)), self.host.sleep(FATAL_SEND_MICROS)).await;
         Err(error)
     }
 
@@ -176,7 +151,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 Message::Terminate => return Ok(()),
                 Message::Sync => {}
                 Message::Flush => self.channel.flush().await?,
-                // Of a COPY that has failed.
+                // These are left over from a COPY that failed.
                 Message::CopyData(_) | Message::CopyDone | Message::CopyFail(_) => {}
                 _ if self.phase == Phase::Skipping => continue,
                 request => match self.answer(request).await {
@@ -217,7 +192,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
         }
     }
 
-    /// Waits for the client; meanwhile an idle one gets its notifications. Errors: 57P01, 57P05, 25P03, and the channel's.
+    /// Waits for the client; meanwhile an idle one gets its notifications. Errors: 57P01, 57P05, 25P03, and
+    /// the channel's.
     async fn next_message(&mut self, body: &mut Vec<u8>) -> Result<u8> {
         let is_idle = self.phase == Phase::Idle;
         let (timeout_ms, code, what) = match is_idle {
@@ -248,7 +224,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
         }
     }
 
-    /// Reports the error of a message. Errors: why the session is to end, if that is what cancelled the statement.
+    /// Reports the error of a message. Errors: why the session is to end, if that is what cancelled the
+    /// statement.
     fn fail(&mut self, error: &Error) -> Result<()> {
         self.session.mailbox().end().map_or(Ok(()), Err)?;
         self.session.fail_transaction();
@@ -280,7 +257,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
         self.rest().await
     }
 
-    /// Sends all, and keeps little. Errors: 57P01 when the server waits for this moment to stop.
+    /// Flushes the output and shrinks the buffers. Errors: 57P01 if the server is draining and the session is
+    /// idle.
     async fn rest(&mut self) -> Result<()> {
         self.channel.flush().await?;
         self.channel.shrink();
@@ -309,7 +287,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         }
         let known = self.reported.replace(self.settings.clone());
         if known.as_ref().is_none_or(|known| !known.has_roles_of(&self.settings)) {
-            // A session that may not be its role any more hears that from its statements.
+            // If the session lost its role, its next statement reports that.
             for (name, value) in self.host.run(self.session.authorization()).await.iter().flatten() {
                 self.channel.output.parameter_status(name, value);
             }
@@ -317,7 +295,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         for name in REPORTED {
             let before = known.as_ref().and_then(|known| known.show(name).ok());
             if let Some(value) = self.settings.show(name).ok().filter(|now| Some(now) != before.as_ref()) {
-                // By this libpq finds a cluster's leader among its hosts.
+                // libpq uses this to find a cluster's leader among its hosts.
                 let is_standby = name == "in_hot_standby" && self.session.is_on_follower();
                 self.channel.output.parameter_status(name, if is_standby { "on" } else { &value });
             }

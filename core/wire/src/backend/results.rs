@@ -1,7 +1,8 @@
-//! Rows on their way to the client: a batch is made when the one before it was sent (W1).
+//! Rows on their way to the client: a batch is made when the one before it was sent (WIRE1).
 //!
-//! A transaction reads for one statement at a time. So before another runs beside a suspended portal, the rest of that portal's rows is
-//! set aside ([`Rows::set_aside`]); what goes wrong there is the portal's error, raised when the client comes to it.
+//! A transaction reads for one statement at a time. So before another runs beside a suspended portal, the
+//! rest of that portal's rows is set aside ([`orrery_engine::Session::set_aside`]); what goes wrong there is
+//! the portal's error, raised when the client comes to it.
 
 use super::{Backend, Host, Step};
 use crate::channel::Transport;
@@ -21,7 +22,7 @@ pub(super) struct Cursor {
     batch: Option<Batch>,
     /// The next row of the batch.
     row: usize,
-    /// What is behind the batch; `None` at the end, and after an error.
+    /// The rows after the batch; `None` at the end and after an error.
     rest: Option<Rows>,
     error: Option<Error>,
 }
@@ -54,7 +55,7 @@ impl Cursor {
 }
 
 impl<T: Transport, H: Host> Backend<T, H> {
-    /// DataRows, then CommandComplete, or PortalSuspended behind so many.
+    /// Sends DataRows and then CommandComplete, or PortalSuspended after `row_count_max` rows.
     pub(super) async fn send_rows(
         &mut self,
         cursor: &mut Cursor,
@@ -93,7 +94,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
         Ok(())
     }
 
-    /// See the module.
+    /// Spools the remaining rows of every suspended portal, so that the transaction can run another
+    /// statement.
     pub(super) async fn set_results_aside(&mut self) {
         let deadline = self.deadline();
         let cursors = self.portals.values_mut().filter_map(|portal| portal.cursor.as_mut());
@@ -103,7 +105,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             cursor.resume(deadline);
             let outcome = match cursor.rest.take() {
                 Some(rows) if self.session.transaction_status() != Some(true) => {
-                    self.host.run(rows.set_aside(&self.session)).await
+                    self.host.run(self.session.set_aside(rows)).await
                 }
                 _ => {
                     let message = "the portal was suspended when its transaction failed";

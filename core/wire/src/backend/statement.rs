@@ -1,4 +1,5 @@
-//! Running one statement for either protocol, and the simple one: Query.
+//! Runs one statement for the simple or the extended protocol, and handles the simple protocol's Query
+//! message.
 
 use super::results::Cursor;
 use super::{Backend, Ends, Host, Step};
@@ -6,7 +7,7 @@ use crate::channel::Transport;
 use crate::frontend::Formats;
 use crate::output::{RowLayout, Severity, Signal};
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Described, Execution, ForText, PointRow, PointStep, Prepared, Tag};
+use orrery_engine::{Answer, Described, DirectOutput, Execution, ForText, PointRow, Prepared, Request, Tag};
 use orrery_types::datum::Datum;
 use std::sync::Arc;
 
@@ -61,17 +62,22 @@ impl<T: Transport, H: Host> Backend<T, H> {
             self.session.begin_implicit_block(self.host.now());
         }
         self.set_results_aside().await;
-        let task = match bound {
-            _ if prepared.is_copy_in() => return Box::pin(self.copy_in(prepared)).await.map(|()| None),
-            _ if prepared.is_copy_out() => return Box::pin(self.copy_out(prepared)).await.map(|()| None),
-            _ if self.manage(prepared).await? => return Ok(None),
-            Some(bound) if self.point(prepared, &params, bound).await? => return Ok(None),
-            Some((described, _)) => self.session.execute_described(described, params),
-            None => self.session.execute(prepared, params),
+        if prepared.is_copy_in() {
+            return Box::pin(self.copy_in(prepared)).await.map(|()| None);
+        }
+        if prepared.is_copy_out() {
+            return Box::pin(self.copy_out(prepared)).await.map(|()| None);
+        }
+        let answer = match bound {
+            Some(bound) => self.run_described(prepared, params, bound).await,
+            None => self.session.run(&mut self.host, Request::new(prepared, params)).await,
         };
-        let execution = self.host.run(task).await;
+        if let Ok(Answer::Written(tag)) = answer {
+            self.channel.output.command_complete(tag);
+            return Ok(None);
+        }
         self.refresh_settings();
-        match execution? {
+        match answer?.into_execution() {
             Execution::Done(tag) => {
                 self.complete(prepared, &tag);
                 Ok(None)
@@ -85,56 +91,31 @@ impl<T: Transport, H: Host> Backend<T, H> {
         }
     }
 
-    /// Answers a statement about one row by its key, from the page into the buffer; `false`: it must go the general way, which also
-    /// raises its errors.
-    async fn point(
+    /// Runs a statement of the extended protocol. The row of a point statement goes from its page into the
+    /// output buffer.
+    async fn run_described(
         &mut self,
         prepared: &Arc<Prepared>,
-        params: &[Datum],
+        params: Vec<Datum>,
         (described, formats): (&Arc<Described>, &Formats),
-    ) -> Result<bool> {
-        let Some(command) = prepared.command() else { return Ok(false) };
+    ) -> Result<Answer> {
         let fields = described.description.fields.as_deref().unwrap_or_default();
         let layout = RowLayout { fields, formats, settings: self.settings.format };
-        let (output, mut is_written) = (&mut self.channel.output, true);
+        let output = &mut self.channel.output;
         let start = output.bytes.len();
-        let row_count = loop {
-            let mut write = |row: &PointRow<'_>| {
-                is_written = row.column_count() == fields.len()
-                    && output.data_row(layout, |index| row.value(index).map(Datum::from)).is_ok();
-            };
-            let step = self.session.point(prepared, params, &|| self.host.now(), &mut write);
-            match step {
-                PointStep::Done(row_count) => break Some(row_count),
-                PointStep::Commit(row_count, commit) => {
-                    break self.host.run(commit).await.map(|()| Some(row_count))?;
-                }
-                PointStep::Load(page) => {
-                    if self.host.run(page).await.is_err() {
-                        break None;
-                    }
-                }
-                PointStep::General => break None,
-            }
+        let write_row = &mut |row: &PointRow<'_>| {
+            output.data_row(layout, |index| row.value(index).map(Datum::from)).is_ok()
         };
-        let is_as_described = || is_written && self.session.has_point_fields(prepared, fields);
-        if row_count.is_none() || prepared.is_query() && !is_as_described() {
+        let direct = Some(DirectOutput { described, write_row });
+        let answer =
+            self.session.run(&mut self.host, Request { direct, ..Request::new(prepared, params) }).await;
+        if !matches!(answer, Ok(Answer::Written(_))) {
             output.bytes.truncate(start);
-            return Ok(false);
         }
-        output.command_complete(Tag { command, row_count, notice: None });
-        Ok(true)
+        answer
     }
 
-    /// CREATE and DROP DATABASE; `false`: it is another statement. Errors: 25001, and the host's.
-    async fn manage(&mut self, prepared: &Prepared) -> Result<bool> {
-        let Some(command) = self.session.database_command(prepared)? else { return Ok(false) };
-        let tag = self.host.manage(&self.session, command).await?;
-        self.complete(prepared, &tag);
-        Ok(true)
-    }
-
-    /// A statement's notices, and CommandComplete.
+    /// Sends a statement's notices, and CommandComplete.
     fn complete(&mut self, prepared: &Prepared, tag: &Tag) {
         for notice in tag.notice.iter().flat_map(|notices| notices.lines()) {
             let (severity, code) = match tag.command {
@@ -160,7 +141,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
     }
 }
 
-/// The tag of a definition that had nothing to do, for which the engine has none: its verb and the kind of its object.
+/// The tag of a definition that had nothing to do, for which the engine has none: its verb and the kind of
+/// its object.
 fn command_of_text(text: &str) -> String {
     const QUALIFIERS: [&str; 8] =
         ["OR", "REPLACE", "UNIQUE", "TEMP", "TEMPORARY", "UNLOGGED", "LOCAL", "GLOBAL"];

@@ -1,7 +1,8 @@
-//! Owners, privileges and policies. They come last: until then everything belongs to who runs the script, and nothing stands in the way.
+//! Owners, privileges and policies. They come last, so that until then the user who runs the script owns
+//! everything and is refused nothing.
 
 use super::roles::settings;
-use super::words::{list, name, path};
+use super::syntax::{list, name, path};
 use orrery_base::Result;
 use orrery_sql::bind::qualified_condition;
 use orrery_sql::system::type_text;
@@ -85,7 +86,8 @@ fn named(catalog: &Catalog, object: &Object<'_>) -> String {
     }
 }
 
-/// The statements, run as the role that granted. One that cannot name the object any more is let into its schema for that long.
+/// The GRANT statements, each run as its grantor. A grantor who lacks USAGE on the schema gets it
+/// temporarily.
 fn as_grantor(
     catalog: &Catalog,
     object: &Object<'_>,

@@ -1,6 +1,6 @@
 //! COMMENT ON for every comment.
 
-use super::words::{literal, name, own, path};
+use super::syntax::{literal, name, own, path};
 use orrery_types::catalog::{Catalog, Commented, CommentedPart, UserTypeKind, is_temporary};
 
 /// The statements, in an order that does not depend on ids.
@@ -13,7 +13,7 @@ pub(super) fn statements(catalog: &Catalog) -> Vec<String> {
     statements
 }
 
-/// What a comment is on; `None` for what is nobody's but a session's.
+/// The object of a comment; `None` for a temporary object.
 fn target(catalog: &Catalog, on: &Commented) -> Option<String> {
     if let CommentedPart::Function(function) = &on.part {
         return Some(format!("FUNCTION {function}"));

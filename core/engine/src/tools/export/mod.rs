@@ -1,36 +1,40 @@
-//! The schema as a script: the statements that make it anew in an empty database, those before the rows and those after them, and
-//! between them how each table's rows are read and given back.
+//! The schema as a script: the statements that recreate it in an empty database, split into those before and
+//! those after the data, and the queries that export each table's rows.
 //!
 //! 1. The statements run in the order they stand in: whatever one names was made before.
-//! 2. What rows could break while they arrive in any order (unique and foreign keys) comes after them; what belongs to each row alone
-//!    (types, checks, generated columns, primary keys) before. Indexes that keep an expression in the rows come before them, too, so
-//!    that no row is written twice.
-//! 3. What lies in `public` is named without its schema, as stored texts name it; everything else with it.
+//! 2. What rows could break while they arrive in any order (unique and foreign keys) comes after them; what
+//!    belongs to each row alone (types, checks, generated columns, primary keys) before. Indexes that keep an
+//!    expression in the rows come before them, too, so that no row is written twice.
+//! 3. What is in `public` is named without its schema, as stored texts name it; everything else with it.
 //! 4. Names of sequences, indexes and constraints are the old ones, also where CREATE would choose another.
 //!
-//! It deliberately knows nothing of files and formats: who asks reads the rows and writes the script. Temporary tables, statistics and
-//! the history are no part of it.
+//! It knows nothing of files and formats: the caller reads the rows and writes the script. Temporary tables,
+//! statistics and the history are no part of it.
 
 mod access;
+mod children;
 mod comments;
-mod heirs;
 mod relations;
-pub(crate) mod roles;
+mod roles;
 mod routines;
+mod syntax;
 mod views;
-mod words;
 
 use crate::session::Session;
-use crate::session::sequences;
+use crate::session::database::Database;
+use crate::state::session::SessionHandle;
+use crate::state::{catalog_cache, sequences};
 use crate::statement::bind;
+use orrery_base::task::Task;
 use orrery_base::{Cx, Result};
 use orrery_types::catalog::{Catalog, Function, Table, is_temporary};
-pub(crate) use relations::create_index;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use words::{literal, name, path};
+use syntax::{literal, name, path};
 
-/// See the head of the file.
+pub(crate) use relations::create_index;
+
+/// The statements that recreate a schema, and how to export its rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SchemaScript {
     /// What comes before the rows.
@@ -41,13 +45,13 @@ pub struct SchemaScript {
     pub after: Vec<String>,
 }
 
-/// How a table's rows travel.
+/// How a table's rows are exported and imported.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TableRows {
     /// The table's name, as it is.
     pub table: String,
-    /// The table and the columns that are given back (generated ones are not), as COPY and INSERT name them. Without columns: the
-    /// rows have nothing but their number.
+    /// The table and the columns that are given back (generated ones are not), as COPY and INSERT name them.
+    /// Without columns: the rows have nothing but their number.
     pub target: String,
     /// How many columns that are.
     pub column_count: usize,
@@ -56,8 +60,8 @@ pub struct TableRows {
 }
 
 /// The script of the schema as the session sees it now. Errors: 25P02; 42501 but for superusers.
-pub(crate) async fn script(session: &Session, cx: &Cx) -> Result<SchemaScript> {
-    let (state, scope, catalog) = bind::look(session, cx).await?;
+async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
+    let (state, scope, catalog) = bind::read_catalog(session, cx).await?;
     let viewer = scope.view.of(&catalog).viewer.clone();
     let catalog = Catalog { viewer, ..(*catalog).clone() };
     catalog.require_superuser("export a database")?;
@@ -122,7 +126,7 @@ impl Script<'_> {
         for sequence in self.catalog.sequences.values().filter(|it| !of_identities.contains(&it.id)) {
             let Some(shown) = sequence.name.as_ref().filter(|it| !is_temporary(it)) else { continue };
             let ty = sequence.ty.name();
-            let options = words::sequence_options(sequence);
+            let options = syntax::sequence_options(sequence);
             self.out.before.push(format!("CREATE SEQUENCE {} AS {ty} {options}", path(self.catalog, shown)));
             self.made.insert(shown.clone());
         }
@@ -148,5 +152,24 @@ impl Script<'_> {
         let analyze: Vec<String> =
             analyzed.map(|it| format!("ANALYZE {}", path(self.catalog, &it.name))).collect();
         self.out.after.extend(analyze);
+    }
+}
+
+impl Database {
+    /// The statements that make this database's roles, with passwords and memberships, in one that has none.
+    pub fn roles_script(&self) -> Task<Result<String>> {
+        let db = self.0.clone();
+        Task::new(self.hooks().clone(), move |cx| async move {
+            let statements = roles::statements(&catalog_cache::newest(&db, &cx).await?.access);
+            Ok(statements.into_iter().map(|it| it + ";\n").collect())
+        })
+    }
+}
+
+impl Session {
+    /// Returns the statements that recreate the schema as the session sees it, and the queries that export
+    /// each table's rows. Errors: 25P02 in a failed transaction block.
+    pub fn schema_script(&self) -> Task<Result<SchemaScript>> {
+        self.handle.task(move |session, cx| async move { script(&session, &cx).await })
     }
 }

@@ -1,7 +1,7 @@
 //! Tables as statements: columns, constraints, indexes, and how their rows are read.
 
-use super::words::{list, name, own, path, stored, type_name};
-use super::{Script, TableRows, heirs, words};
+use super::syntax::{self, list, name, own, path, stored, type_name};
+use super::{Script, TableRows, children};
 use orrery_sql::bind::free_name;
 use orrery_sql::system::bound_text;
 use orrery_types::catalog::{
@@ -11,9 +11,9 @@ use orrery_types::catalog::{
 impl Script<'_> {
     pub(super) fn tables(&mut self) {
         let mut open: Vec<Table> = self.lasting_tables().into_iter().cloned().collect();
-        // Whoever inherits comes behind its parents.
+        // A child table comes after its parents.
         while !open.is_empty() {
-            let waits = |it: &Table| open.iter().any(|other| heirs::parents(it).contains(&other.id.0));
+            let waits = |it: &Table| open.iter().any(|other| children::parents(it).contains(&other.id.0));
             let (waiting, ready) = open.iter().cloned().partition(waits);
             self.make(ready);
             open = waiting;
@@ -34,25 +34,25 @@ impl Script<'_> {
     }
 
     fn table(&mut self, table: &Table) {
-        let heir = heirs::Heir::new(self.catalog, table);
-        let is_own = |it: &(usize, &Column)| heir.as_ref().is_none_or(|heir| heir.is_own(it.0));
+        let child = children::ChildTable::new(self.catalog, table);
+        let is_own = |it: &(usize, &Column)| child.as_ref().is_none_or(|child| child.is_own(it.0));
         let mut parts: Vec<String> =
             table.visible().filter(is_own).map(|(_, it)| column(self.catalog, it)).collect();
         if !table.primary_key.is_empty() {
             let constraint = constraint(table.primary_key_name.as_deref());
             parts.push(format!("{constraint}PRIMARY KEY ({})", columns(table, &table.primary_key)));
         }
-        let is_early = |it: &&Check| !it.unchecked && (heir.is_none() || !it.inherited);
+        let is_early = |it: &&Check| !it.unchecked && (child.is_none() || !it.inherited);
         parts.extend(table.checks.iter().filter(is_early).map(check));
         let shown = path(self.catalog, &table.name);
         let open = if parts.is_empty() { "(" } else { "(\n    " };
         let close = if parts.is_empty() { ")" } else { "\n)" };
         let partitioning = table.inheritance.partitioning.as_ref();
         let by = partitioning.map(partition_by).unwrap_or_default();
-        let inherits = heir.as_ref().map(|it| it.clause()).unwrap_or_default();
+        let inherits = child.as_ref().map(|it| it.clause()).unwrap_or_default();
         let parts = parts.join(",\n    ");
         self.out.before.push(format!("CREATE TABLE {shown} {open}{parts}{close}{inherits}{by}"));
-        self.out.before.extend(heir.iter().flat_map(|it| it.changes()));
+        self.out.before.extend(child.iter().flat_map(|it| it.changes()));
         self.made.insert(table.name.clone());
         self.identities(table);
         self.made.extend(table.primary_key_name.clone());
@@ -98,7 +98,8 @@ impl Script<'_> {
             }));
         }
         self.unchecked(&tables);
-        // Whoever refers to a partitioned table finds its rows in the partitions; partitions refer with their table then.
+        // A foreign key to a partitioned table finds its rows in the partitions, and partitions get their
+        // foreign keys from their parent.
         let has_parts = |key: &&ForeignKey| {
             self.catalog.table_by_id(key.target).is_some_and(|target| target.is_partitioned())
         };
@@ -128,12 +129,13 @@ impl Script<'_> {
 }
 
 impl Script<'_> {
-    /// Checks that the rows were not held against: those of heirs first, which keep them when their parents give them.
+    /// The NOT VALID checks. Those of child tables come first, so that they stay local when the parent adds
+    /// the same check.
     fn unchecked(&mut self, tables: &[Table]) {
         let mut late: Vec<(usize, String)> = Vec::new();
         for table in tables {
-            let heir = heirs::Heir::new(self.catalog, table);
-            let is_own = |it: &&Check| it.unchecked && (heir.is_none() || !it.inherited);
+            let child = children::ChildTable::new(self.catalog, table);
+            let is_own = |it: &&Check| it.unchecked && (child.is_none() || !it.inherited);
             let depth = self.catalog.descendants(&std::sync::Arc::new(table.clone())).len();
             late.extend(table.checks.iter().filter(is_own).map(|it| {
                 (
@@ -146,11 +148,11 @@ impl Script<'_> {
         self.out.after.extend(late.into_iter().map(|it| it.1));
     }
 
-    /// Ties tables together that were made by themselves: partitions find their keys and indexes there.
+    /// Attaches the tables that were created alone. Partitions then find their keys and indexes in place.
     fn ties(&mut self, tables: &[Table]) {
         for table in tables {
             let parents = table.inheritance.parents.iter().filter_map(|id| self.catalog.table_by_id(*id));
-            for parent in parents.filter(|_| heirs::Heir::new(self.catalog, table).is_none()) {
+            for parent in parents.filter(|_| children::ChildTable::new(self.catalog, table).is_none()) {
                 let (parent, child) = (path(self.catalog, &parent.name), path(self.catalog, &table.name));
                 self.out.after.push(match bound_text(self.catalog, table) {
                     Some(bound) => format!("ALTER TABLE {parent} ATTACH PARTITION {child} {bound}"),
@@ -161,7 +163,7 @@ impl Script<'_> {
     }
 }
 
-/// `pg_get_partkeydef` has more parentheses, and each turn would add some.
+/// `pg_get_partkeydef` has more parentheses, and each round trip would add more.
 fn partition_by(partitioning: &Partitioning) -> String {
     let key = |key: &PartitionKey| if key.is_column { key.text.clone() } else { format!("({})", key.text) };
     format!(" PARTITION BY {} ({})", partitioning.strategy.word(), list(partitioning.keys.iter().map(key)))
@@ -177,7 +179,7 @@ fn column(catalog: &Catalog, column: &Column) -> String {
         let how = if identity.always { "ALWAYS" } else { "BY DEFAULT" };
         text.push_str(&format!(" GENERATED {how} AS IDENTITY"));
         if let Some(sequence) = catalog.sequences.get(&identity.sequence) {
-            text.push_str(&format!(" ({})", words::sequence_options(sequence)));
+            text.push_str(&format!(" ({})", syntax::sequence_options(sequence)));
         }
     } else if let Some(default) = &column.default {
         text.push_str(&format!(" DEFAULT {}", stored(catalog, default)));

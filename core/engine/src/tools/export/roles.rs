@@ -1,13 +1,13 @@
 //! Roles with their passwords' verifiers, memberships and settings.
 
-use super::words::{list, literal, name};
-use crate::session::settings::identifiers;
+use super::syntax::{list, literal, name};
+use crate::state::settings::values::identifiers;
 use orrery_types::SqlType;
 use orrery_types::catalog::access::{Access, Attribute, Role, RoleId, StoredSettings};
 use orrery_types::datum::Datum;
 use orrery_types::text::{self, FormatSettings};
 
-/// What makes them in a database that has none.
+/// The statements that create the roles in a database that has none.
 pub(crate) fn statements(access: &Access) -> Vec<String> {
     let mut all = Vec::new();
     for role in access.roles.values().filter(|it| it.id.is_created() || it.id == RoleId::BUILT_IN) {
@@ -39,10 +39,10 @@ pub(super) fn settings(whose: &str, all: &StoredSettings) -> Vec<String> {
 fn options(role: &Role) -> Vec<String> {
     let mut words =
         Attribute::ALL.map(|(it, word)| format!("{}{word}", if role.has(it) { "" } else { "NO" })).to_vec();
-    let moment =
+    let timestamp =
         |micros| text::format(&Datum::Timestamptz(micros), SqlType::Timestamptz, FormatSettings::default());
     words.extend(role.connection_limit.map(|it| format!("CONNECTION LIMIT {it}")));
     words.extend(role.verifier.as_ref().map(|it| format!("PASSWORD {}", literal(it))));
-    words.extend(role.valid_until.map(|it| format!("VALID UNTIL {}", literal(&moment(it)))));
+    words.extend(role.valid_until.map(|it| format!("VALID UNTIL {}", literal(&timestamp(it)))));
     words
 }

@@ -1,8 +1,8 @@
-//! Types and functions, each behind what it names. A function whose text is a string is made without a look at it, so that it may come
-//! before the tables that it reads, whose columns and checks may call it.
+//! Types and functions, in dependency order. A function whose body is a string is created without checking
+//! it, so it can precede the tables that it reads, whose defaults and checks may call it.
 
 use super::Script;
-use super::words::{self, list, literal, name, path, type_name};
+use super::syntax::{self, list, literal, name, path, type_name};
 use orrery_base::Result;
 use orrery_parse::calls_function;
 use orrery_sql::bind::reads_relations;
@@ -138,7 +138,7 @@ fn type_statement(catalog: &Catalog, ty: &UserType) -> String {
             let base = parent.map_or_else(|| type_name(catalog, domain.base), |it| path(catalog, &it.name));
             let mut text = format!("CREATE DOMAIN {shown} AS {base}");
             if let Some(default) = &domain.default {
-                text.push_str(&format!(" DEFAULT {}", words::stored(catalog, default)));
+                text.push_str(&format!(" DEFAULT {}", syntax::stored(catalog, default)));
             }
             text.push_str(if domain.not_null { " NOT NULL" } else { "" });
             for (check, condition) in &domain.checks {

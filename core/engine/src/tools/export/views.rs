@@ -1,8 +1,7 @@
-//! Views, and the functions that read relations and are checked when they are made, each behind what it names.
+//! Views, and functions that read relations and are checked at creation, in dependency order.
 
-use super::Script;
-use super::words::{self, path};
-use super::{relations, routines};
+use super::syntax::{self, path};
+use super::{Script, relations, routines};
 use orrery_base::Result;
 use orrery_parse::has_name;
 use orrery_types::catalog::{Function, View, is_temporary};
@@ -62,7 +61,7 @@ impl Script<'_> {
             self.view(order, &read)?;
         }
         let catalog = self.catalog;
-        self.out.after.push(words::view(catalog, view)?);
+        self.out.after.push(syntax::view(catalog, view)?);
         if let Some(table) = catalog.table_by_id(view.id) {
             let indexes = table.indexes.iter().map(|index| relations::create_index(catalog, table, index));
             self.out.after.extend(indexes);

@@ -1,0 +1,45 @@
+//! Opens a database. This is the only place that connects the lower layers to self-tuning and to the repairs
+//! at start-up.
+
+use crate::session::database::Database;
+use crate::state::cluster::Caches;
+use crate::state::database::DatabaseState;
+use crate::state::statement_log::StatementLog;
+use crate::tools::repair;
+use crate::tuning::Tuner;
+use orrery_base::task::Task;
+use orrery_base::{Result, SimHooks};
+use orrery_store::{Store, StoreOptions};
+use std::sync::Arc;
+
+/// How to open a database.
+#[derive(Clone, Debug, Default)]
+pub struct DatabaseOptions {
+    /// The options of the storage engine.
+    pub store: StoreOptions,
+    /// The name that `current_database()` returns and that qualified names use; `None` means `orrery`. It is
+    /// not stored in the file.
+    pub name: Option<String>,
+}
+
+impl Database {
+    /// Opens, creates or recovers a database on the files of the driver that polls the task. Errors: XX001
+    /// for damage, the disk's refusals.
+    pub fn open(hooks: Arc<SimHooks>, options: DatabaseOptions) -> Task<Result<Database>> {
+        Task::new(hooks.clone(), move |cx| async move {
+            let seed = options.store.seed;
+            let store = Store::open(&cx, options.store).await?;
+            let statements = Arc::<StatementLog>::default();
+            let tuner = Arc::new(Tuner::new(statements.clone()));
+            tuner.open(&store, &cx).await;
+            let name = options.name.map(Arc::from);
+            let db = Arc::new(DatabaseState::new(store, name, seed, statements, tuner, hooks));
+            match db.store.member() {
+                Some(member) => member.set_observer(Arc::new(Caches(Arc::downgrade(&db)))),
+                None if db.store.refuse_if_read_only().is_ok() => repair::indexes(&db, &cx).await?,
+                None => {}
+            }
+            Ok(Database(db))
+        })
+    }
+}

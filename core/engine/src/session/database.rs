@@ -1,0 +1,90 @@
+//! The handle of an open database: its sessions, its background task, checkpoints and closing.
+
+use crate::session::Session;
+use crate::state::database::DatabaseState;
+use crate::state::sequences;
+use orrery_base::task::{Task, lock};
+use orrery_base::{Result, SimHooks};
+use orrery_store::{Store, StoreStats};
+use std::sync::Arc;
+
+/// An open database. Cheap to clone; sessions of it may live on different threads.
+#[derive(Clone)]
+pub struct Database(pub(crate) Arc<DatabaseState>);
+
+impl Database {
+    /// A new session.
+    pub fn session(&self) -> Session {
+        Session::new(self.0.clone(), self.0.next_session_id())
+    }
+
+    /// Tells the database which other databases its server has, for `pg_database`.
+    pub fn set_other_databases<'a>(&self, others: impl Iterator<Item = (&'a str, &'a Database)>) {
+        *lock(&self.0.other_databases) =
+            others.map(|(name, it)| (name.to_owned(), it.0.schema.clone())).collect();
+    }
+
+    /// The storage engine, for its key-value interface and its statistics.
+    pub fn store(&self) -> &Arc<Store> {
+        &self.0.store
+    }
+
+    /// The simulator's hooks.
+    pub fn hooks(&self) -> &Arc<SimHooks> {
+        &self.0.hooks
+    }
+
+    /// The database's background task, which a driver polls alongside the sessions. It runs checkpoints,
+    /// interval fsyncs, WAL segment preallocation, automatic ANALYZE and tuning rounds, and ends when the
+    /// store closes.
+    pub fn housekeeping(&self) -> Task<Result<()>> {
+        let db = self.0.clone();
+        Task::new(self.0.hooks.clone(), move |cx| async move {
+            let mut background_tasks = db.store.housekeeping(&cx);
+            let mut tuning = db.tuning.run_in_background(&db, &cx);
+            std::future::poll_fn(|context| {
+                let end = background_tasks.as_mut().poll(context);
+                if end.is_pending() {
+                    let _never_ready = tuning.as_mut().poll(context);
+                }
+                end
+            })
+            .await
+        })
+    }
+
+    /// Runs a checkpoint, which merges the memtable into the B+ trees. The background task refreshes the
+    /// statistics later.
+    pub fn checkpoint(&self) -> Task<Result<()>> {
+        let store = self.0.store.clone();
+        Task::new(self.0.hooks.clone(), move |cx| async move { store.checkpoint(&cx).await.map(drop) })
+    }
+
+    /// Returns a task that removes the temporary files of results that were dropped before their end, or
+    /// `None` if there are none. The next statement of any session would also remove them.
+    pub fn tidy(&self) -> Option<Task<()>> {
+        let db = self.0.clone();
+        self.0
+            .has_temp_trash()
+            .then(|| Task::new(self.0.hooks.clone(), move |cx| async move { db.empty_temp_trash(&cx) }))
+    }
+
+    /// Closes cleanly. Sessions still open get 57P03 afterwards.
+    pub fn close(&self) -> Task<Result<()>> {
+        let db = self.0.clone();
+        Task::new(self.0.hooks.clone(), move |cx| async move {
+            // If unused sequence values cannot be returned they are lost, as after a crash, and the store
+            // closes anyway. A cluster node does not try, because the commit could wait for a quorum.
+            let released = match db.store.is_poisoned() || db.store.member().is_some() {
+                true => Ok(()),
+                false => sequences::release_unused(&db, &cx).await,
+            };
+            db.store.close(&cx).await.and(released)
+        })
+    }
+
+    /// Counters.
+    pub fn stats(&self) -> StoreStats {
+        self.0.store.stats()
+    }
+}

@@ -1,0 +1,110 @@
+//! What each session is doing, in a form that other sessions can read, and the list of a database's sessions.
+
+use crate::state::identity::Login;
+use crate::state::mailbox::Mailbox;
+use crate::state::prepared::Prepared;
+use crate::state::statement_log::StatementRun;
+use orrery_base::task::lock;
+use orrery_base::time::Micros;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, Weak};
+
+/// The part of a session that other sessions may read while it runs.
+#[derive(Default)]
+pub(crate) struct SessionActivity {
+    pub(crate) id: u64,
+    /// Its newest transaction; 0: none so far.
+    pub(crate) txn: AtomicU64,
+    /// The lock owner id of its advisory locks; 0 if it has none.
+    pub(crate) advisory: AtomicU64,
+    /// When that transaction began.
+    pub(crate) since: AtomicU64,
+    pub(crate) latest: Mutex<LatestStatement>,
+    pub(crate) mailbox: Arc<Mailbox>,
+}
+
+/// A session's latest statement, not counting those on the point path.
+#[derive(Default)]
+pub(crate) struct LatestStatement {
+    pub(crate) statement: Option<Arc<Prepared>>,
+    pub(crate) begun: Micros,
+    /// It is alive while the statement runs or its rows are being read.
+    pub(crate) run: Weak<StatementRun>,
+    /// The transaction block that it left open, and whether that has failed.
+    pub(crate) block: Option<bool>,
+    pub(crate) application: String,
+    /// The role that logged in.
+    pub(crate) login: Option<Login>,
+}
+
+impl SessionActivity {
+    /// Records the start of a statement.
+    pub(crate) fn begin(&self, statement: &Arc<Prepared>, run: &Arc<StatementRun>, now: Micros) {
+        let mut latest = lock(&self.latest);
+        latest.statement = Some(statement.clone());
+        latest.begun = now;
+        latest.run = Arc::downgrade(run);
+    }
+
+    /// Records the end of a statement.
+    pub(crate) fn end(&self, block: Option<bool>, application: &str) {
+        let mut latest = lock(&self.latest);
+        latest.block = block;
+        if latest.application != application {
+            application.clone_into(&mut latest.application);
+        }
+    }
+}
+
+/// The open sessions of a database.
+#[derive(Default)]
+pub(crate) struct Sessions(Mutex<SessionList>);
+
+#[derive(Default)]
+struct SessionList {
+    all: Vec<Weak<SessionActivity>>,
+    /// The length after ended sessions were last removed. They are removed again when it has doubled.
+    pruned_len: usize,
+}
+
+/// The session that a lock owner id belongs to.
+pub(crate) struct LockOwner {
+    pub(crate) session: u64,
+    /// When its transaction began; `None` for the owner of session-level advisory locks.
+    pub(crate) since: Option<Micros>,
+}
+
+impl Sessions {
+    pub(crate) fn add(&self, activity: &Arc<SessionActivity>) {
+        let mut state = lock(&self.0);
+        if state.all.len() > 2 * state.pruned_len {
+            state.all.retain(|it| it.strong_count() > 0);
+            state.pruned_len = state.all.len().max(16);
+        }
+        state.all.push(Arc::downgrade(activity));
+    }
+
+    /// All of them.
+    pub(crate) fn list(&self) -> Vec<Arc<SessionActivity>> {
+        lock(&self.0).all.iter().filter_map(Weak::upgrade).collect()
+    }
+
+    /// Maps each lock owner id to its session.
+    pub(crate) fn owners(&self) -> BTreeMap<u64, LockOwner> {
+        let mut owners = BTreeMap::new();
+        for activity in self.list() {
+            let since = activity.since.load(Ordering::Relaxed);
+            owners.insert(
+                activity.advisory.load(Ordering::Relaxed),
+                LockOwner { session: activity.id, since: None },
+            );
+            owners.insert(
+                activity.txn.load(Ordering::Relaxed),
+                LockOwner { session: activity.id, since: Some(since) },
+            );
+        }
+        owners.remove(&0);
+        owners
+    }
+}

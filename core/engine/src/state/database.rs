@@ -1,0 +1,120 @@
+//! What all sessions of an open database share: the store, the caches, the registries and the statistics.
+
+use crate::state::activity::Sessions;
+use crate::state::catalog_cache::SchemaCache;
+use crate::state::catalog_view::CatalogViews;
+use crate::state::changed_rows::ChangedRows;
+use crate::state::notifications::Listeners;
+use crate::state::sequences::Sequences;
+use crate::state::settings::Settings;
+use crate::state::statement_log::{LoggedStatement, StatementLog};
+use crate::state::temporary::TemporaryNumbers;
+use crate::state::tuning_hooks::{Guided, TuningHooks};
+use orrery_base::disk::{DiskOp, FileId};
+use orrery_base::gauge::Gauge;
+use orrery_base::task::lock;
+use orrery_base::{Cx, SimHooks};
+use orrery_plan::optimize::Methods;
+use orrery_store::Store;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+pub(crate) struct DatabaseState {
+    pub(crate) store: Arc<Store>,
+    /// See [`crate::DatabaseOptions::name`].
+    pub(crate) name: Option<Arc<str>>,
+    pub(crate) schema: Arc<SchemaCache>,
+    pub(crate) sequences: Sequences,
+    /// The catalog as each role and `search_path` sees it, each view with its plan cache.
+    pub(crate) views: CatalogViews,
+    pub(crate) sessions: Sessions,
+    pub(crate) listeners: Arc<Listeners>,
+    /// See [`crate::Database::set_other_databases`].
+    pub(crate) other_databases: Mutex<Vec<(String, Arc<SchemaCache>)>>,
+    pub(crate) statements: Arc<StatementLog>,
+    pub(crate) tuning: Arc<dyn TuningHooks>,
+    /// The memory that sorts and hash tables use.
+    pub(crate) work: Arc<Gauge>,
+    pub(crate) hooks: Arc<SimHooks>,
+    /// See `StoreOptions::seed`.
+    pub(crate) seed: u64,
+    next_session: AtomicU64,
+    next_temp_file: AtomicU64,
+    /// Temporary files that are no longer used and wait to be removed.
+    temp_trash: Mutex<Vec<u64>>,
+    /// The sessions that have temporary tables.
+    pub(crate) temporary: TemporaryNumbers,
+    pub(crate) changed_rows: Arc<ChangedRows>,
+}
+
+impl DatabaseState {
+    pub(crate) fn new(
+        store: Arc<Store>,
+        name: Option<Arc<str>>,
+        seed: u64,
+        statements: Arc<StatementLog>,
+        tuning: Arc<dyn TuningHooks>,
+        hooks: Arc<SimHooks>,
+    ) -> Self {
+        DatabaseState {
+            store,
+            name,
+            schema: Arc::default(),
+            sequences: Sequences::default(),
+            views: CatalogViews::default(),
+            sessions: Sessions::default(),
+            listeners: Arc::default(),
+            other_databases: Mutex::default(),
+            statements,
+            tuning,
+            work: Arc::default(),
+            hooks,
+            seed,
+            next_session: AtomicU64::new(1),
+            next_temp_file: AtomicU64::new(1),
+            temp_trash: Mutex::default(),
+            temporary: TemporaryNumbers::default(),
+            changed_rows: Arc::default(),
+        }
+    }
+
+    /// Returns an unused id for a user's session.
+    pub(crate) fn next_session_id(&self) -> u64 {
+        self.next_session.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Decides whether self-tuning steers a statement: not if it is off, or if the session forces planner
+    /// methods.
+    pub(crate) fn guided(
+        &self,
+        settings: &Settings,
+        logged: impl FnOnce() -> Arc<LoggedStatement>,
+    ) -> Option<Guided> {
+        let switches = self.tuning.switches(settings.tuning);
+        let is_steered = !switches.is_off() && settings.methods == Methods::default();
+        is_steered.then(|| Guided { logged: logged(), switches, is_explained: false })
+    }
+
+    /// Returns an unused number for a temporary file.
+    pub(crate) fn next_temp_file(&self) -> u64 {
+        self.next_temp_file.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Queues a temporary file for removal.
+    pub(crate) fn discard_temp(&self, file: u64) {
+        lock(&self.temp_trash).push(file);
+    }
+
+    /// Whether temporary files wait to be removed.
+    pub(crate) fn has_temp_trash(&self) -> bool {
+        !lock(&self.temp_trash).is_empty()
+    }
+
+    /// Submits the removal of the queued temporary files and does not wait for the result: the next open
+    /// removes whatever is left.
+    pub(crate) fn empty_temp_trash(&self, cx: &Cx) {
+        for file in std::mem::take(&mut *lock(&self.temp_trash)) {
+            drop(cx.submit(DiskOp::Remove { file: FileId::Temp(file) }));
+        }
+    }
+}

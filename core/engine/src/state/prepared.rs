@@ -1,0 +1,539 @@
+//! Prepared statements. A text is parsed once, and bound and planned once per catalog version.
+//!
+//! Parameters have the types of their values, as when a PostgreSQL client declares them. Most statements
+//! treat such values like values of the inferred types, so one plan serves all of them ([`Prepared::reads`]).
+//! The others keep one plan per list of types.
+
+use crate::state::params::Params;
+use crate::state::statement_log::LoggedStatement;
+use crate::state::tuning_hooks::{Profile, Stamp, Steering};
+use orrery_base::kv::Transaction;
+use orrery_base::task::lock;
+use orrery_base::{Error, Result, SqlState};
+use orrery_exec::point::PointPlan;
+use orrery_expr::functions;
+use orrery_parse as parse;
+use orrery_parse::ast;
+use orrery_parse::{AsOf, Parsed};
+use orrery_plan::optimize::Guide;
+use orrery_plan::{Field, Plan, Statement};
+use orrery_sql::bind::{self, BindSettings, Bound, ParamUse, Signature};
+use orrery_types::SqlType;
+use orrery_types::catalog::{Catalog, Table};
+use std::sync::{Arc, Mutex, OnceLock};
+
+/// A parsed statement with its latest plan.
+pub struct Prepared {
+    pub(crate) parsed: Arc<Parsed>,
+    declared: Vec<SqlType>,
+    planned: Mutex<Option<Planned>>,
+    /// Plans for values whose types differ from the inferred ones, the newest last.
+    typed: Mutex<Vec<(Vec<SqlType>, Planned)>>,
+    /// The same statement with types that clients declared, the newest last.
+    variants: Mutex<Vec<Arc<Prepared>>>,
+    /// Its entry in the statement log.
+    pub(crate) logged: OnceLock<Arc<LoggedStatement>>,
+    /// The text under which the statement log counts it, if that is not its own.
+    counted_as: Option<Arc<str>>,
+    /// See [`Prepared::as_of`].
+    as_of_micros: Option<u64>,
+    /// See [`Prepared::record_fields`].
+    recorded_fields: Mutex<Option<Arc<[Field]>>>,
+}
+
+/// A statement bound and planned under one catalog and one session's settings.
+#[derive(Clone)]
+pub(crate) struct Planned {
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) settings: BindSettings,
+    pub(crate) bound: Arc<Bound>,
+    /// The fast path, if this is a point statement.
+    pub(crate) point: Option<Arc<PointPlan>>,
+    /// Its tables, each with the row count that the plan assumes.
+    sizes: Arc<[(Arc<Table>, u64)]>,
+    /// How the type of each parameter was inferred.
+    uses: Arc<[ParamUse]>,
+    pub(crate) signature: Arc<Signature>,
+    /// No operator accepts the values' own types, so they are cast like strings, and the cast must be
+    /// lossless.
+    pub(crate) is_exact: bool,
+    /// Set if the planner had a choice of access paths.
+    pub(crate) profile: Option<Arc<Profile>>,
+    stamp: Stamp,
+}
+
+/// Lists of types that a statement keeps plans for.
+const TYPED_COUNT_MAX: usize = 16;
+
+/// A statement is planned again when a table grows or shrinks by this factor.
+const GROWTH: u64 = 4;
+/// Row counts below this are treated as equal.
+const ROW_COUNT_SMALL: u64 = 250;
+
+impl Planned {
+    fn is_of(&self, catalog: &Arc<Catalog>, settings: BindSettings) -> bool {
+        Arc::ptr_eq(&self.catalog, catalog) && self.settings == settings
+    }
+
+    /// Whether self-tuning would still steer the planner in the same way.
+    fn is_steered_as(&self, steering: Option<Steering<'_>>) -> bool {
+        self.profile.is_none() || self.stamp == steering.map(Steering::stamp).unwrap_or_default()
+    }
+
+    /// Whether these types can be cast to the inferred parameter types.
+    fn casts(&self, types: &[SqlType]) -> bool {
+        let Bound::Dml(statement) = &*self.bound else { return false };
+        let mut pairs = types.iter().zip(statement.param_types());
+        pairs.all(|(&from, &to)| functions::cast_context(from, to).is_some())
+    }
+
+    /// Whether a table's size is now far from what the plan assumes. If so, it records the new size.
+    pub(crate) fn has_stale_sizes(&self, txn: &dyn Transaction) -> bool {
+        let mut has_stale_sizes = false;
+        for (table, assumed) in &*self.sizes {
+            let now = txn.estimated_row_count(table.tree);
+            let (few, many) = (now.min(*assumed).max(ROW_COUNT_SMALL), now.max(*assumed));
+            if many > few.saturating_mul(GROWTH) {
+                table.live_rows.set(now);
+                has_stale_sizes = true;
+            }
+        }
+        has_stale_sizes
+    }
+}
+
+impl Prepared {
+    /// Wraps a parsed statement. `declared`: parameter types given beforehand.
+    pub fn new(parsed: Arc<Parsed>, declared: Vec<SqlType>) -> Self {
+        let (planned, typed, logged) = (Mutex::new(None), Mutex::default(), OnceLock::new());
+        let (variants, counted_as, as_of_micros, recorded_fields) = Default::default();
+        Prepared {
+            parsed,
+            declared,
+            planned,
+            typed,
+            variants,
+            logged,
+            counted_as,
+            as_of_micros,
+            recorded_fields,
+        }
+    }
+
+    /// Wraps the inner statement of EXPLAIN or DECLARE, which shares this statement's parameters.
+    pub(crate) fn inner(&self, statement: &Arc<Parsed>) -> Prepared {
+        Prepared::new(statement.clone(), self.declared.clone())
+    }
+
+    /// Returns the variant with these declared parameter types. All clients that declare them share it.
+    pub(crate) fn with_declared(self: Arc<Self>, types: &[SqlType]) -> Arc<Prepared> {
+        let types = &types[..types.len().min(self.param_count())];
+        if self.declared == types || types.iter().all(|ty| *ty == SqlType::Unknown) {
+            return self;
+        }
+        let mut variants = lock(&self.variants);
+        if let Some(known) = variants.iter().find(|it| it.declared == types) {
+            return known.clone();
+        }
+        if variants.len() >= TYPED_COUNT_MAX {
+            variants.remove(0);
+        }
+        let variant = Arc::new(Prepared::new(self.parsed.clone(), types.to_vec()));
+        variants.push(variant.clone());
+        variant
+    }
+
+    /// The types of parameters that were given beforehand.
+    pub(crate) fn declared(&self) -> &[SqlType] {
+        &self.declared
+    }
+
+    /// Makes the statement log count it under this text.
+    pub(crate) fn count_as(&mut self, text: &str) {
+        self.counted_as = Some(text.into());
+    }
+
+    /// Whether it is an automatically parameterized statement.
+    pub(crate) fn is_auto_parameterized(&self) -> bool {
+        self.counted_as.is_some()
+    }
+
+    /// The text under which the statement log counts it.
+    pub(crate) fn counted_text(&self) -> &str {
+        self.counted_as.as_deref().unwrap_or_else(|| self.text())
+    }
+
+    /// Whether it has a plan that satisfies `is_like`.
+    pub(crate) fn has_plan(&self, is_like: impl FnOnce(&Plan) -> bool) -> bool {
+        match lock(&self.planned).as_ref().map(|planned| &*planned.bound) {
+            Some(Bound::Dml(statement)) => is_like(statement.source()),
+            _ => false,
+        }
+    }
+
+    pub fn text(&self) -> &str {
+        &self.parsed.text
+    }
+
+    /// Its text without literals, and so without secrets: for logs.
+    pub fn normal_text(&self) -> String {
+        parse::normal_text(self.counted_text(), CACHED_TEXT_BYTES_MAX)
+    }
+
+    /// Its offset, in characters, in the script that it was parsed from. Execution errors include the offset
+    /// in their position; errors of describing it do not.
+    pub fn offset_chars(&self) -> u32 {
+        self.parsed.offset_chars
+    }
+
+    /// Whether it is `COPY … FROM STDIN`.
+    pub fn is_copy_in(&self) -> bool {
+        matches!(&*self.parsed.statement, ast::Statement::Copy(copy) if copy.file.is_none())
+    }
+
+    /// Whether it is BEGIN.
+    pub fn begins_block(&self) -> bool {
+        matches!(*self.parsed.statement, ast::Statement::Begin(_))
+    }
+
+    /// Whether a failed transaction block accepts it.
+    pub fn ends_failed_block(&self) -> bool {
+        self.ends_block() || matches!(*self.parsed.statement, ast::Statement::RollbackTo(_))
+    }
+
+    /// Whether it is COMMIT or ROLLBACK.
+    pub fn ends_block(&self) -> bool {
+        matches!(*self.parsed.statement, ast::Statement::Commit { .. } | ast::Statement::Rollback { .. })
+    }
+
+    /// Whether it is refused inside a transaction block.
+    pub fn runs_alone(&self) -> bool {
+        use ast::Statement as Ast;
+        matches!(
+            *self.parsed.statement,
+            Ast::Vacuum { .. }
+                | Ast::Database(_)
+                | Ast::AlterSystem { .. }
+                | Ast::Discard(_)
+                | Ast::Tuning(_)
+        )
+    }
+
+    /// Whether its columns come from a cursor or prepared statement that it names and may change: FETCH and
+    /// EXECUTE.
+    pub fn borrows_fields(&self) -> bool {
+        matches!(*self.parsed.statement, ast::Statement::Fetch(_) | ast::Statement::Execute { .. })
+    }
+
+    /// Whether it is a SELECT.
+    pub fn is_query(&self) -> bool {
+        matches!(*self.parsed.statement, ast::Statement::Query(_))
+    }
+
+    /// Whether it is `COPY … TO STDOUT`.
+    pub fn is_copy_out(&self) -> bool {
+        matches!(&*self.parsed.statement, ast::Statement::CopyTo(copy) if copy.file.is_none())
+    }
+
+    /// Whether it is about the transaction or the session (BEGIN, COMMIT, SET, CHECKPOINT, …) and so needs no
+    /// transaction begun for it.
+    pub fn is_control(&self) -> bool {
+        use ast::Statement as Ast;
+        matches!(
+            *self.parsed.statement,
+            Ast::Begin(_)
+                | Ast::Commit { .. }
+                | Ast::Rollback { .. }
+                | Ast::Savepoint(_)
+                | Ast::Release(_)
+                | Ast::RollbackTo(_)
+                | Ast::SetTransaction { .. }
+                | Ast::Set { .. }
+                | Ast::Reset(_)
+                | Ast::Show(_)
+                | Ast::Deallocate(_)
+                | Ast::Fetch(_)
+                | Ast::Close(_)
+                | Ast::Checkpoint
+                | Ast::Tuning(_)
+                | Ast::Discard(_)
+                | Ast::Channel(_)
+                | Ast::AlterSystem { .. }
+        )
+    }
+
+    /// Whether it may need exclusive table locks: it is not a query, DML or a session statement.
+    pub fn wants_tables_alone(&self) -> bool {
+        use ast::Statement as Ast;
+        let is_of_rows = matches!(
+            *self.parsed.statement,
+            Ast::Query(_)
+                | Ast::Insert(_)
+                | Ast::Update(_)
+                | Ast::Delete(_)
+                | Ast::Merge(_)
+                | Ast::Explain { .. }
+                | Ast::Copy(_)
+                | Ast::CopyTo(_)
+                | Ast::Prepare { .. }
+                | Ast::Execute { .. }
+                | Ast::Declare(_)
+        );
+        !is_of_rows && !self.is_control()
+    }
+
+    /// The command tag of a query or DML statement.
+    pub fn command(&self) -> Option<&'static str> {
+        Some(match *self.parsed.statement {
+            ast::Statement::Query(_) => "SELECT",
+            ast::Statement::Insert(_) => "INSERT",
+            ast::Statement::Update(_) => "UPDATE",
+            ast::Statement::Delete(_) => "DELETE",
+            ast::Statement::Merge(_) => "MERGE",
+            _ => return None,
+        })
+    }
+
+    /// Whether it is an INSERT.
+    pub fn is_insert(&self) -> bool {
+        matches!(*self.parsed.statement, ast::Statement::Insert(_))
+    }
+
+    /// Whether it ends the transaction by undoing it.
+    pub fn is_rollback(&self) -> bool {
+        matches!(*self.parsed.statement, ast::Statement::Rollback { .. })
+    }
+
+    /// Returns this SELECT with `AS OF SYSTEM TIME` at `micros` since the Unix epoch. Errors: 42601 if it is
+    /// not a SELECT or already has that clause.
+    pub fn as_of(&self, micros: u64) -> Result<Prepared> {
+        if !self.is_query() || self.parsed.as_of.is_some() {
+            let message = "only a SELECT without AS OF SYSTEM TIME of its own can be read at another time";
+            return Err(Error::new(SqlState::SYNTAX_ERROR, message));
+        }
+        let text = format!("timestamptz 'epoch' + interval '{micros} microseconds'").into();
+        let parsed = Parsed { as_of: Some(AsOf { text, at: 0 }), ..(*self.parsed).clone() };
+        Ok(Prepared { as_of_micros: Some(micros), ..Prepared::new(Arc::new(parsed), self.declared.clone()) })
+    }
+
+    /// What [`Prepared::as_of`] made it with.
+    pub fn as_of_micros(&self) -> Option<u64> {
+        self.as_of_micros
+    }
+
+    /// Records the columns that a server planned for an attached process. [`Prepared::fields`] returns them.
+    pub fn record_fields(&self, fields: &Arc<[Field]>) {
+        *lock(&self.recorded_fields) = self.is_query().then(|| fields.clone());
+    }
+
+    /// The output columns of a SELECT under its latest plan, if it has one.
+    pub fn fields(&self) -> Option<Vec<Field>> {
+        let asked = lock(&self.planned).clone();
+        let Some(planned) = asked.or_else(|| lock(&self.typed).last().map(|it| it.1.clone())) else {
+            return lock(&self.recorded_fields).as_deref().map(<[Field]>::to_vec);
+        };
+        match &*planned.bound {
+            Bound::Dml(Statement::Query(plan)) => Some(plan.root.fields.clone()),
+            _ => None,
+        }
+    }
+
+    /// Whether [`Prepared::fields`] are these; copies nothing.
+    pub fn has_fields(&self, are_equal: impl FnOnce(&[Field]) -> bool) -> bool {
+        match lock(&self.planned).as_ref().map(|planned| &*planned.bound) {
+            Some(bound) => {
+                matches!(bound, Bound::Dml(Statement::Query(plan)) if are_equal(&plan.root.fields))
+            }
+            None => lock(&self.recorded_fields).as_deref().is_some_and(are_equal),
+        }
+    }
+
+    /// The signature of its latest plan that gives these columns.
+    pub fn signature(&self, fields: &[Field]) -> Option<Arc<Signature>> {
+        let of = |planned: &Planned| {
+            let Bound::Dml(statement) = &*planned.bound else { return None };
+            (fields_of(statement)? == fields).then(|| planned.signature.clone())
+        };
+        let asked = lock(&self.planned).as_ref().and_then(of);
+        asked.or_else(|| lock(&self.typed).iter().rev().find_map(|it| of(&it.1)))
+    }
+
+    /// How many parameters it has.
+    pub fn param_count(&self) -> usize {
+        self.parsed.param_count as usize
+    }
+
+    /// Forgets its plans.
+    pub(crate) fn forget_plans(&self) {
+        *lock(&self.planned) = None;
+        lock(&self.typed).clear();
+    }
+
+    /// Binds and plans the statement with inferred parameter types, or returns the cached plan. Errors: those
+    /// of binding, with their position.
+    pub(crate) fn bind(&self, catalog: &Arc<Catalog>, settings: BindSettings) -> Result<Planned> {
+        let known = lock(&self.planned).as_ref().filter(|it| it.is_of(catalog, settings)).cloned();
+        known.map_or_else(|| self.bind_steered(catalog, settings, None), Ok)
+    }
+
+    /// Like [`Prepared::bind`], for execution: self-tuning may steer the planner.
+    pub(crate) fn bind_steered(
+        &self,
+        catalog: &Arc<Catalog>,
+        settings: BindSettings,
+        steering: Option<Steering<'_>>,
+    ) -> Result<Planned> {
+        if let Some(planned) = &*lock(&self.planned)
+            && planned.is_of(catalog, settings)
+            && planned.is_steered_as(steering)
+        {
+            return Ok(planned.clone());
+        }
+        let planned = self.plan(catalog, settings, &self.declared, steering)?;
+        *lock(&self.planned) = Some(planned.clone());
+        Ok(planned)
+    }
+
+    /// As [`Prepared::bind_steered`], for these values.
+    pub(crate) fn bind_for(
+        &self,
+        catalog: &Arc<Catalog>,
+        settings: BindSettings,
+        params: &Params,
+        steering: Option<Steering<'_>>,
+    ) -> Result<Planned> {
+        let asked = self.bind_steered(catalog, settings, steering);
+        if self.param_count() == 0 || params.count() != Some(self.param_count()) {
+            return asked;
+        }
+        match &asked {
+            Ok(planned) if self.reads(planned, params) => return asked,
+            Err(error) if !is_of_types(error) => return asked,
+            _ => {}
+        }
+        let given = |index: usize| match self.declared.get(index) {
+            Some(&declared) if declared != SqlType::Unknown => declared,
+            _ => params.type_of(index),
+        };
+        let types: Vec<SqlType> = (0..self.param_count()).map(given).collect();
+        if types.iter().all(|ty| *ty == SqlType::Unknown) {
+            return asked;
+        }
+        let known = lock(&self.typed).iter().find(|it| it.0 == types).map(|it| it.1.clone());
+        if let Some(planned) = known.filter(|it| it.is_of(catalog, settings) && it.is_steered_as(steering)) {
+            return Ok(planned);
+        }
+        let planned = match (self.plan(catalog, settings, &types, steering), asked) {
+            (Err(error), Ok(asked)) if is_of_types(&error) && asked.casts(&types) => {
+                Planned { is_exact: true, ..asked }
+            }
+            (planned, _) => planned?,
+        };
+        let mut typed = lock(&self.typed);
+        typed.retain(|it| it.0 != types);
+        if typed.len() >= TYPED_COUNT_MAX {
+            typed.remove(0);
+        }
+        typed.push((types, planned.clone()));
+        Ok(planned)
+    }
+
+    /// Whether the plan with inferred parameter types treats these values as a plan for their own types
+    /// would.
+    fn reads(&self, planned: &Planned, params: &Params) -> bool {
+        let Bound::Dml(statement) = &*planned.bound else { return false };
+        let mut types = statement.param_types().iter().zip(&*planned.uses).enumerate();
+        types.all(|(index, (&ty, asked))| {
+            self.declared.get(index).is_some_and(|it| *it != SqlType::Unknown)
+                || match params.type_of(index) {
+                    SqlType::Unknown => true,
+                    from => {
+                        let is_wider = || *asked != ParamUse::Shown && params.holds_integers(index, ty);
+                        asked.takes(from, ty) || is_wider()
+                    }
+                }
+        })
+    }
+
+    /// Binds and plans.
+    fn plan(
+        &self,
+        catalog: &Arc<Catalog>,
+        settings: BindSettings,
+        types: &[SqlType],
+        steering: Option<Steering<'_>>,
+    ) -> Result<Planned> {
+        catalog.start_memo();
+        let stamp = steering.map(Steering::stamp).unwrap_or_default();
+        let bind = |guide: &Guide| bind::bind_with_uses(&self.parsed, catalog, types, settings, guide);
+        let (bound, uses, signature) = match steering {
+            Some(Steering { tuning, guided }) => tuning.plan(guided, &self.parsed.text, &bind)?,
+            None => bind(&Guide::default())?,
+        };
+        let bound = Arc::new(bound);
+        let point = match &*bound {
+            // The point path reads only the current snapshot.
+            Bound::Dml(statement) if self.parsed.as_of.is_none() => PointPlan::new(statement).map(Arc::new),
+            _ => None,
+        };
+        let tables: Vec<&Arc<Table>> = match &*bound {
+            Bound::Dml(statement) if point.is_none() => {
+                statement.parts().iter().flat_map(|part| &part.source().tables).collect()
+            }
+            _ => Vec::new(),
+        };
+        let sizes = tables.into_iter().map(|table| (table.clone(), table.assumed_rows())).collect();
+        let (uses, signature) = (uses.into(), Arc::new(signature));
+        let profile = match &*bound {
+            Bound::Dml(statement) if point.is_none() => Profile::of(statement, catalog, stamp).map(Arc::new),
+            _ => None,
+        };
+        Ok(Planned {
+            catalog: catalog.clone(),
+            settings,
+            bound,
+            point,
+            sizes,
+            uses,
+            signature,
+            is_exact: false,
+            profile,
+            stamp,
+        })
+    }
+}
+
+/// Whether different parameter types could avoid the error.
+fn is_of_types(error: &Error) -> bool {
+    matches!(
+        error.code(),
+        SqlState::UNDEFINED_FUNCTION
+            | SqlState::AMBIGUOUS_FUNCTION
+            | SqlState::DATATYPE_MISMATCH
+            | SqlState::CANNOT_COERCE
+            | SqlState::INDETERMINATE_DATATYPE
+            | SqlState::INVALID_TEXT_REPRESENTATION
+            | SqlState::WRONG_OBJECT_TYPE
+            | SqlState::FEATURE_NOT_SUPPORTED
+    )
+}
+
+/// Texts longer than this are not worth keeping.
+pub(crate) const CACHED_TEXT_BYTES_MAX: usize = 16 << 10;
+/// A statement that is bound and planned and holds its table locks.
+pub(crate) struct Ready {
+    pub(crate) bound: Arc<Bound>,
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) point: Option<Arc<PointPlan>>,
+    /// Values of parameters must lose nothing when they are cast.
+    pub(crate) is_exact: bool,
+    pub(crate) profile: Option<Arc<Profile>>,
+}
+
+/// The result columns of a planned statement.
+pub(crate) fn fields_of(statement: &Statement) -> Option<&Vec<Field>> {
+    match statement.main() {
+        Statement::Query(plan) => Some(&plan.root.fields),
+        change => change.returning().map(|returning| &returning.fields),
+    }
+}

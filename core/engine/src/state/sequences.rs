@@ -1,0 +1,302 @@
+//! Sequence values. A small separate transaction reserves a block of values, and all sessions take values
+//! from it in memory. So a crash or a rollback leaves a gap but never a duplicate, as in PostgreSQL.
+//!
+//! A sequence's position is stored under a value id. The id belongs to one definition of one sequence and is
+//! never reused, even if the creating transaction rolls back. A statement that changes the definition holds
+//! locks that keep others from taking values.
+//!
+//! At most one reservation per sequence is in progress. It is recorded under the row lock of the stored
+//! position, and the next session to get that lock commits it again instead of reserving another. So
+//! reservations stay in order, and a dropped task loses none.
+
+use crate::state::database::DatabaseState;
+use orrery_base::kv::{self, Isolation, ReadMode, RowLock, Transaction, Wait};
+use orrery_base::task::lock;
+use orrery_base::{Cx, Error, Result};
+use orrery_expr::functions::Run;
+use orrery_sql::ddl::SEQUENCE_VALUES;
+use orrery_store::{Txn, TxnOptions};
+use orrery_types::catalog::{Catalog, Sequence, Table};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+/// Reserved blocks by value id.
+#[derive(Default)]
+pub(crate) struct Sequences(Mutex<Blocks>);
+
+#[derive(Default)]
+struct Blocks {
+    blocks: BTreeMap<u32, Block>,
+    /// How often `setval` was called, by value id. A block reserved before a call is discarded.
+    setval_counts: BTreeMap<u32, u64>,
+}
+
+#[derive(Clone, Copy)]
+struct Block {
+    next: i64,
+    left: u32,
+    /// What was handed out last, if anything was.
+    last: Option<i64>,
+    /// The last value of the block, which is also the stored position until another reservation or `setval`.
+    end: i64,
+    /// A range that is being reserved and continues after this block.
+    in_progress: Option<Run>,
+}
+
+struct UnusedBlock {
+    value_id: u32,
+    /// The position that the sequence has reached: a value, and whether it was used.
+    position: (i64, bool),
+    /// The last reserved value.
+    end: i64,
+}
+
+impl Block {
+    /// The sequence's position, if it has reserved values that are unused.
+    fn position(&self) -> Option<(i64, bool)> {
+        let is_ahead = self.left > 0 || self.in_progress.is_some();
+        is_ahead.then(|| self.last.map_or((self.next, false), |last| (last, true)))
+    }
+}
+
+impl Sequences {
+    /// Takes a row id for a table without a primary key, if one is reserved.
+    pub(crate) fn take_row_id(&self, catalog: &Catalog, table: &Table) -> Option<i64> {
+        let sequence = catalog.sequences.get(&table.row_id_sequence?)?;
+        self.take(sequence, 1).map(|run| run.0)
+    }
+
+    /// Takes at most `count` consecutive values of what is reserved.
+    fn take(&self, sequence: &Sequence, count: u32) -> Option<Run> {
+        let mut state = lock(&self.0);
+        let block = state.blocks.get_mut(&sequence.value_id).filter(|block| block.left > 0)?;
+        let run = (block.next, count.min(block.left));
+        let last = block.next + i64::from(run.1 - 1) * sequence.increment;
+        block.left -= run.1;
+        block.last = Some(last);
+        block.next = last.wrapping_add(sequence.increment);
+        Some(run)
+    }
+
+    fn setval_count(&self, value_id: u32) -> u64 {
+        lock(&self.0).setval_counts.get(&value_id).copied().unwrap_or(0)
+    }
+
+    /// Tells the holder of the sequence's row lock whether it must reserve a new block.
+    fn reservation(&self, value_id: u32) -> Reservation {
+        match lock(&self.0).blocks.get(&value_id) {
+            Some(block) if block.left > 0 => Reservation::Available,
+            Some(Block { in_progress: Some(run), .. }) => Reservation::InProgress(*run),
+            _ => Reservation::Needed,
+        }
+    }
+
+    /// Records that a range is being reserved.
+    fn begin(&self, value_id: u32, run: Run, end: i64) {
+        let empty = Block { next: run.0, left: 0, last: None, end, in_progress: None };
+        lock(&self.0).blocks.entry(value_id).or_insert(empty).in_progress = Some(run);
+    }
+
+    /// Makes a committed range available, unless another session already did or `setval` was called since
+    /// `setval_count`.
+    fn reserved(&self, value_id: u32, run: Run, end: i64, setval_count: u64) {
+        let mut state = lock(&self.0);
+        if state.setval_counts.get(&value_id).copied().unwrap_or(0) != setval_count {
+            return;
+        }
+        if let Some(block) = state.blocks.get_mut(&value_id).filter(|block| block.in_progress == Some(run)) {
+            assert_eq!(block.left, 0, "a run is begun when no value is left");
+            (block.next, block.left, block.end, block.in_progress) = (run.0, run.1, end, None);
+        }
+    }
+
+    /// Discards a block, because `setval` changes the position.
+    fn forget(&self, value_id: u32) {
+        let mut state = lock(&self.0);
+        state.blocks.remove(&value_id);
+        *state.setval_counts.entry(value_id).or_default() += 1;
+    }
+
+    /// Discards all blocks, because another cluster node may have moved any sequence.
+    pub(crate) fn forget_all(&self) {
+        let ids: Vec<u32> = lock(&self.0).blocks.keys().copied().collect();
+        ids.into_iter().for_each(|id| self.forget(id));
+    }
+
+    /// The position of a sequence that has unused reserved values.
+    fn position(&self, value_id: u32) -> Option<(i64, bool)> {
+        lock(&self.0).blocks.get(&value_id)?.position()
+    }
+
+    /// Takes the blocks that have unused values, to return those at a clean close.
+    fn take_unused(&self) -> Vec<UnusedBlock> {
+        let blocks = std::mem::take(&mut lock(&self.0).blocks);
+        let unused = |(value_id, block): (u32, Block)| {
+            Some(UnusedBlock { value_id, position: block.position()?, end: block.end })
+        };
+        blocks.into_iter().filter_map(unused).collect()
+    }
+}
+
+/// See [`Sequences::reservation`].
+enum Reservation {
+    /// Another session has reserved values in the meantime.
+    Available,
+    /// Another session began to reserve this range and did not finish.
+    InProgress(Run),
+    Needed,
+}
+
+/// The internal sequence that generates value ids. It has the highest id itself.
+pub(crate) fn value_ids() -> Sequence {
+    Sequence { value_id: u32::MAX, ..Sequence::new(u32::MAX, i64::from(1_u32 << 31), 1, 32) }
+}
+
+fn begin(db: &Arc<DatabaseState>) -> Result<Arc<Txn>> {
+    let options = TxnOptions { isolation: Isolation::ReadCommitted, read_only: false };
+    db.store.begin(options)
+}
+
+/// Takes `count` values. Errors: 2200H if the sequence has fewer left.
+pub(crate) async fn reserve(
+    db: &Arc<DatabaseState>,
+    cx: &Cx,
+    sequence: &Sequence,
+    count: u32,
+) -> Result<Vec<Run>> {
+    let (mut runs, mut missing) = (Vec::new(), count);
+    while missing > 0 {
+        match db.sequences.take(sequence, missing) {
+            Some(run) => {
+                missing -= run.1;
+                runs.push(run);
+            }
+            None => reserve_block(db, cx, sequence, missing).await?,
+        }
+    }
+    Ok(runs)
+}
+
+/// Reserves a block durably, or finds that another session did.
+async fn reserve_block(db: &Arc<DatabaseState>, cx: &Cx, sequence: &Sequence, count: u32) -> Result<()> {
+    let txn = begin(db)?;
+    let key = sequence.value_id.to_be_bytes();
+    txn.lock(cx, SEQUENCE_VALUES, &key, RowLock::Update, Wait::Block).await?;
+    let setval_count = db.sequences.setval_count(sequence.value_id);
+    let end_of = |run: Run| run.0 + i64::from(run.1 - 1) * sequence.increment;
+    let run = match db.sequences.reservation(sequence.value_id) {
+        Reservation::Available => {
+            txn.rollback();
+            return Ok(());
+        }
+        Reservation::InProgress(run) => run,
+        Reservation::Needed => {
+            let position = read_position(&txn, cx, sequence.value_id).await?.unwrap_or(sequence.position);
+            let run = next_run(sequence, position, count)?;
+            db.sequences.begin(sequence.value_id, run, end_of(run));
+            run
+        }
+    };
+    let end = end_of(run);
+    txn.put(SEQUENCE_VALUES, &key, &encode((end, true)))?;
+    txn.commit(cx).await?;
+    db.sequences.reserved(sequence.value_id, run, end, setval_count);
+    Ok(())
+}
+
+/// Returns the range after `position`: `count` values or the sequence's cache size, whichever is larger, and
+/// fewer at its limit. Errors: 2200H.
+fn next_run(sequence: &Sequence, position: (i64, bool), count: u32) -> Result<Run> {
+    let first = sequence.after(position).ok_or_else(|| sequence.exhausted())?;
+    let available = if sequence.increment < 0 {
+        i128::from(first) - i128::from(sequence.min)
+    } else {
+        i128::from(sequence.max) - i128::from(first)
+    };
+    let available = available / i128::from(sequence.increment).abs() + 1;
+    let block = u32::try_from(available).unwrap_or(u32::MAX).min(count.max(sequence.cache).max(1));
+    Ok((first, block))
+}
+
+/// Returns the unused values at a clean close, so that the next open continues without a gap.
+pub(crate) async fn release_unused(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
+    let unused = db.sequences.take_unused();
+    if unused.is_empty() {
+        return Ok(());
+    }
+    let txn = begin(db)?;
+    for UnusedBlock { value_id: id, position, end } in unused {
+        let key = id.to_be_bytes();
+        txn.lock(cx, SEQUENCE_VALUES, &key, RowLock::Update, Wait::Block).await?;
+        // A sequence that was dropped has no stored position. One that was advanced while the database closes
+        // has a different position, and the values up to it may be in use.
+        if read_position(&txn, cx, id).await? == Some((end, true)) {
+            txn.put(SEQUENCE_VALUES, &key, &encode(position))?;
+        }
+    }
+    txn.commit(cx).await.map(drop)
+}
+
+fn encode((value, is_called): (i64, bool)) -> Vec<u8> {
+    let mut bytes = value.to_le_bytes().to_vec();
+    bytes.push(u8::from(is_called));
+    bytes
+}
+
+/// Reads a sequence's position for a read-only transaction. The result is never before a value that was used.
+pub(crate) async fn position_of(
+    db: &DatabaseState,
+    cx: &Cx,
+    txn: &Arc<Txn>,
+    sequence: &Sequence,
+) -> Result<(i64, bool)> {
+    if let Some(position) = db.sequences.position(sequence.value_id) {
+        return Ok(position);
+    }
+    Ok(read_position(txn, cx, sequence.value_id).await?.unwrap_or(sequence.position))
+}
+
+async fn read_position(txn: &Arc<Txn>, cx: &Cx, value_id: u32) -> Result<Option<(i64, bool)>> {
+    let key = value_id.to_be_bytes();
+    let Some(bytes) = kv::value_of(cx, &**txn, SEQUENCE_VALUES, &key, ReadMode::Current).await? else {
+        return Ok(None);
+    };
+    let (value, called) = bytes.split_at(bytes.len().min(8));
+    let value = <[u8; 8]>::try_from(value).ok().map(i64::from_le_bytes);
+    match (value, called) {
+        (Some(value), [] | [0]) => Ok(Some((value, false))),
+        (Some(value), [1]) => Ok(Some((value, true))),
+        _ => Err(Error::corrupt("a sequence's value cannot be read")),
+    }
+}
+
+/// Runs `setval`: stores a position durably and discards the reserved block.
+pub(crate) async fn set_position(
+    db: &Arc<DatabaseState>,
+    cx: &Cx,
+    sequence: &Sequence,
+    position: (i64, bool),
+) -> Result<()> {
+    let txn = begin(db)?;
+    let key = sequence.value_id.to_be_bytes();
+    txn.lock(cx, SEQUENCE_VALUES, &key, RowLock::Update, Wait::Block).await?;
+    txn.put(SEQUENCE_VALUES, &key, &encode(position))?;
+    // This happens under the row lock, so a session that now finds no block waits for the commit.
+    db.sequences.forget(sequence.value_id);
+    txn.commit(cx).await.map(drop)
+}
+
+/// Reads a sequence's latest position in a transaction of its own.
+pub(crate) async fn latest_position(
+    db: &Arc<DatabaseState>,
+    cx: &Cx,
+    sequence: &Sequence,
+) -> Result<(i64, bool)> {
+    if let Some(position) = db.sequences.position(sequence.value_id) {
+        return Ok(position);
+    }
+    let txn = begin(db)?;
+    let position = read_position(&txn, cx, sequence.value_id).await?;
+    txn.rollback();
+    Ok(position.unwrap_or(sequence.position))
+}

@@ -1,0 +1,248 @@
+//! The state of one session. Between statements it rests in a slot, and a statement takes it out, so a
+//! session runs one statement at a time.
+
+use crate::state::activity::SessionActivity;
+use crate::state::advisory_locks::Advisory;
+use crate::state::catalog_view::{CatalogView, Viewpoint};
+use crate::state::cursors::Cursors;
+use crate::state::database::DatabaseState;
+use crate::state::described::Described;
+use crate::state::identity::Login;
+use crate::state::mailbox::Mailbox;
+use crate::state::notifications::Channels;
+use crate::state::point_cache::PointCache;
+use crate::state::settings::Settings;
+use crate::state::statement_log::StatementRun;
+use crate::state::temporary::TemporarySpace;
+use crate::state::transaction::TransactionBlock;
+use orrery_base::task::{Cancel, Task, lock};
+use orrery_base::{Cx, Error, Result, SqlState, Timestamp};
+use orrery_exec::MemoryQuota;
+use orrery_expr::functions::SessionSequences;
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
+
+/// The id of the engine's internal sessions. Users' sessions begin at 1.
+pub(crate) const INTERNAL_SESSION_ID: u64 = 0;
+
+/// A reference to a session and its database. The public `Session` wraps one.
+#[derive(Clone)]
+pub(crate) struct SessionHandle {
+    pub(crate) db: Arc<DatabaseState>,
+    pub(crate) slot: StateSlot,
+    pub(crate) mailbox: Arc<Mailbox>,
+    pub(crate) id: u64,
+}
+
+impl SessionHandle {
+    pub(crate) fn new(db: Arc<DatabaseState>, id: u64) -> Self {
+        // Each session has its own generator, so its random numbers do not depend on other sessions.
+        let seed = orrery_base::hash::hash64(db.seed, &id.to_le_bytes());
+        let mut state = Box::<SessionState>::default();
+        state.random = orrery_expr::functions::Randomness::new(seed);
+        state.activity = Arc::new(SessionActivity { id, ..SessionActivity::default() });
+        db.sessions.add(&state.activity);
+        state.channels = Arc::new(Channels::new(db.listeners.clone(), state.activity.clone()));
+        let mailbox = state.activity.mailbox.clone();
+        let slot = StateSlot(Arc::new(Mutex::new(Some(state))));
+        SessionHandle { db, slot, mailbox, id }
+    }
+
+    /// The session's catalog view; the default view while a statement runs.
+    pub(crate) fn view(&self) -> Arc<CatalogView> {
+        match self.slot.borrow() {
+            Some(mut state) => state.view(&self.db).clone(),
+            None => self.db.views.at(Viewpoint::default()),
+        }
+    }
+
+    pub(crate) fn cancel(&self) -> &Cancel {
+        &self.mailbox.cancel
+    }
+
+    /// Creates the task of the next statement, and clears any earlier cancellation.
+    pub(crate) fn task<F>(&self, body: impl FnOnce(SessionHandle, Cx) -> F) -> Task<F::Output>
+    where
+        F: Future + Send + 'static,
+    {
+        self.cancel().reset();
+        Task::with_cancel(self.db.hooks.clone(), self.cancel().clone(), |cx| body(self.clone(), cx))
+    }
+}
+
+/// What a session remembers between statements.
+#[derive(Default)]
+pub(crate) struct SessionState {
+    pub(crate) settings: Arc<Settings>,
+    /// `None` for an embedded session, which acts as the built-in superuser.
+    pub(crate) login: Option<Login>,
+    /// The part that other sessions read, for `pg_stat_activity` and `pg_locks`.
+    pub(crate) activity: Arc<SessionActivity>,
+    /// The statistics of the running statement.
+    pub(crate) run: Option<Arc<StatementRun>>,
+    pub(crate) explicit: Option<TransactionBlock>,
+    pub(crate) prepared: Arc<BTreeMap<String, Arc<Described>>>,
+    pub(crate) channels: Arc<Channels>,
+    /// The memory quota that all sessions of its user share.
+    pub(crate) quota: Option<Arc<MemoryQuota>>,
+    pub(crate) points: PointCache,
+    pub(crate) cursors: Cursors,
+    /// The namespace of its temporary tables, once it has created one.
+    pub(crate) temporary: Option<Arc<TemporarySpace>>,
+    /// Its temporary tables that a commit empties or drops.
+    pub(crate) on_commit: Vec<(orrery_base::TreeId, orrery_parse::ast::OnCommit)>,
+    /// Its latest catalog view: see [`SessionState::view`].
+    pub(crate) view: Arc<CatalogView>,
+    /// The values of `currval` and `lastval`.
+    pub(crate) sequences: Arc<SessionSequences>,
+    /// The advisory locks it holds.
+    pub(crate) advisory: Advisory,
+    /// The generator of `random()`.
+    pub(crate) random: orrery_expr::functions::Randomness,
+    /// See [`orrery_expr::functions::Running`].
+    pub(crate) numbered_txn: Arc<AtomicU64>,
+    /// The snapshot of the latest statement outside a transaction block.
+    pub(crate) last_snapshot: Option<Timestamp>,
+    /// The timestamp of the latest commit.
+    pub(crate) last_commit: Option<Timestamp>,
+}
+
+impl SessionState {
+    /// `work_mem`, capped by the user's quota.
+    pub(crate) fn work_memory_bytes(&self) -> usize {
+        let wanted = self.settings.work_memory_bytes;
+        self.quota.as_ref().map_or(wanted, |quota| quota.budget_bytes(wanted))
+    }
+
+    /// Returns the session's catalog view, and replaces it first if the role, `search_path` or temporary
+    /// namespace changed.
+    pub(crate) fn view(&mut self, db: &DatabaseState) -> &Arc<CatalogView> {
+        let (path, temporary) = (self.settings.path.as_ref(), self.temporary.as_ref().map(|it| it.prefix()));
+        if let Some(login) = self.login.as_mut().filter(|it| it.id.is_none()) {
+            login.id = db.schema.current_with_epoch().and_then(|it| login.role(&it.1.access));
+            lock(&self.activity.latest).login = Some(login.clone());
+        }
+        let from = &self.view.from;
+        let has_names =
+            from.path.as_ref() == path && from.temporary.as_ref() == temporary && from.database == db.name;
+        if !has_names || from.identity.login != self.login || from.identity.assumed != self.settings.assumed {
+            let (database, path, temporary) = (db.name.clone(), path.cloned(), temporary.cloned());
+            self.view = db.views.at(Viewpoint { database, identity: self.identity(), path, temporary });
+        }
+        &self.view
+    }
+}
+
+impl Drop for SessionState {
+    fn drop(&mut self) {
+        // Dropping the transaction releases its transaction-level advisory locks.
+        self.explicit = None;
+        self.advisory.end();
+        self.channels.end();
+        self.points.flush_counts();
+    }
+}
+
+/// Holds the session's state between statements. It is empty while a statement runs.
+#[derive(Clone)]
+pub(crate) struct StateSlot(Arc<Mutex<Option<Box<SessionState>>>>);
+
+/// The session's state while a statement owns it. Dropping the guard returns the state to its slot, and fails
+/// an open transaction block unless the statement was marked as succeeded. So a dropped task is a cancelled
+/// statement.
+pub(crate) struct StateGuard {
+    state: Option<Box<SessionState>>,
+    slot: StateSlot,
+    has_succeeded: bool,
+}
+
+impl StateSlot {
+    /// Errors: 55006 while another statement of the session runs.
+    pub(crate) fn take(&self) -> Result<StateGuard> {
+        let state = lock(&self.0).take();
+        let state = state.ok_or_else(|| {
+            Error::new(SqlState::OBJECT_IN_USE, "another statement of this session is still running")
+        })?;
+        Ok(StateGuard { state: Some(state), slot: self.clone(), has_succeeded: false })
+    }
+
+    /// Borrows the state for code that does not suspend. Returns `None` while a statement runs.
+    pub(crate) fn borrow(&self) -> Option<BorrowedState<'_>> {
+        let state = lock(&self.0).take();
+        state.map(|state| BorrowedState { state: Some(state), slot: self })
+    }
+
+    /// Calls `look` on the state under the slot's lock. Returns `None` while a statement runs.
+    pub(crate) fn with<T>(&self, look: impl FnOnce(&mut SessionState) -> T) -> Option<T> {
+        lock(&self.0).as_deref_mut().map(look)
+    }
+
+    /// Fails the open transaction block, for an error that arose outside a statement.
+    pub(crate) fn fail_transaction(&self) {
+        if let Some(explicit) = lock(&self.0).as_mut().and_then(|state| state.explicit.as_mut()) {
+            explicit.fail();
+        }
+    }
+}
+
+/// The state, briefly out of its slot. Dropping this returns it.
+pub(crate) struct BorrowedState<'a> {
+    state: Option<Box<SessionState>>,
+    slot: &'a StateSlot,
+}
+
+impl std::ops::Deref for BorrowedState<'_> {
+    type Target = SessionState;
+    fn deref(&self) -> &SessionState {
+        self.state.as_ref().expect("a borrow holds the state until it is dropped")
+    }
+}
+
+impl std::ops::DerefMut for BorrowedState<'_> {
+    fn deref_mut(&mut self) -> &mut SessionState {
+        self.state.as_mut().expect("a borrow holds the state until it is dropped")
+    }
+}
+
+impl Drop for BorrowedState<'_> {
+    fn drop(&mut self) {
+        *lock(&self.slot.0) = self.state.take();
+    }
+}
+
+impl StateGuard {
+    /// Keeps the transaction block usable when the guard is dropped.
+    pub(crate) fn mark_succeeded(&mut self) {
+        self.has_succeeded = true;
+    }
+
+    /// The slot the state came from.
+    pub(crate) fn slot(&self) -> &StateSlot {
+        &self.slot
+    }
+}
+
+impl std::ops::Deref for StateGuard {
+    type Target = SessionState;
+    fn deref(&self) -> &SessionState {
+        self.state.as_ref().expect("a guard holds the state until it is dropped")
+    }
+}
+
+impl std::ops::DerefMut for StateGuard {
+    fn deref_mut(&mut self) -> &mut SessionState {
+        self.state.as_mut().expect("a guard holds the state until it is dropped")
+    }
+}
+
+impl Drop for StateGuard {
+    fn drop(&mut self) {
+        if !self.has_succeeded
+            && let Some(explicit) = &mut self.explicit
+        {
+            explicit.fail();
+        }
+        *lock(&self.slot.0) = self.state.take();
+    }
+}

@@ -1,0 +1,229 @@
+//! A session's settings. [`Settings`] holds the values, and [`table`] has one row per setting, from which
+//! SET, RESET, SHOW, ALTER SYSTEM and `pg_settings` work.
+
+pub(crate) mod setting;
+pub(crate) mod table;
+#[cfg(test)]
+mod tests;
+pub(crate) mod tuning;
+pub(crate) mod values;
+
+use crate::state::database::DatabaseState;
+use crate::state::identity::Assumed;
+use crate::state::settings::tuning::Overrides;
+use orrery_base::{Error, Result, SqlState};
+use orrery_parse::ast::Level;
+use orrery_plan::optimize::Methods;
+use orrery_sql::bind::BindSettings;
+use orrery_types::catalog::SearchPath;
+use orrery_types::encodings::Charset;
+use orrery_types::names::is_alphanumeric;
+use orrery_types::text::FormatSettings;
+use setting::{Assignment, Setting, Value};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The settings of one session.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Settings {
+    /// `default_transaction_isolation`
+    pub isolation: Level,
+    /// `default_transaction_read_only`
+    pub read_only: bool,
+    /// `statement_timeout` in milliseconds; 0 is none.
+    pub statement_timeout_ms: u64,
+    /// `lock_timeout` in milliseconds; 0 is none.
+    pub lock_timeout_ms: u64,
+    /// `deadlock_timeout` in milliseconds: of a cycle of waiting transactions, that with the least is the
+    /// victim.
+    pub deadlock_timeout_ms: u64,
+    /// `work_mem`: bytes of a statement's sorts and hash tables before they spill.
+    pub work_memory_bytes: usize,
+    /// `TimeZone`, `DateStyle`, `IntervalStyle`, `extra_float_digits`, `bytea_output`.
+    pub format: FormatSettings,
+    /// `enable_hashjoin` and the like: what plans may be made of.
+    pub methods: Methods,
+    /// `orrery.tuning` and the switches of its parts, as far as they are not the database's.
+    pub(crate) tuning: Overrides,
+    /// `application_name`
+    pub application_name: String,
+    /// `search_path`, as it is shown.
+    pub search_path: String,
+    /// The names in it; `None`: the default.
+    pub path: Option<SearchPath>,
+    /// `check_function_bodies` is off.
+    pub trusts_bodies: bool,
+    /// The roles that the session has asked for.
+    pub(crate) assumed: Assumed,
+    /// The session belongs to a server's client. Only then do `charset`, the idle timeouts and
+    /// `slow_statement_ms` apply.
+    pub(crate) is_served: bool,
+    /// See [`crate::Session::attach`].
+    pub is_attached: bool,
+    /// `client_encoding`
+    pub charset: Charset,
+    /// `idle_in_transaction_session_timeout` in milliseconds; 0 is none.
+    pub idle_in_transaction_timeout_ms: u64,
+    /// `idle_session_timeout` in milliseconds; 0 is none.
+    pub idle_session_timeout_ms: u64,
+    /// `log_min_duration_statement` in milliseconds.
+    pub slow_statement_ms: Option<u64>,
+    /// See [`Settings::MAX_STALENESS`].
+    pub max_staleness_ms: u64,
+    /// The values that RESET restores, where the connection's differ from the table's.
+    defaults: Arc<[(String, String)]>,
+    /// The values of the settings that have no field, as SHOW prints them, where they differ from the
+    /// default.
+    texts: BTreeMap<&'static str, String>,
+    /// Custom settings, whose names contain a dot.
+    pub custom: BTreeMap<String, String>,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Settings {
+            isolation: Level::ReadCommitted,
+            read_only: false,
+            statement_timeout_ms: 0,
+            lock_timeout_ms: 0,
+            deadlock_timeout_ms: 1000,
+            work_memory_bytes: 64 << 20,
+            format: FormatSettings::default(),
+            methods: Methods::default(),
+            tuning: Default::default(),
+            application_name: String::new(),
+            search_path: table::SEARCH_PATH.to_owned(),
+            path: None,
+            trusts_bodies: false,
+            assumed: Default::default(),
+            is_served: false,
+            is_attached: false,
+            charset: Charset::Utf8,
+            idle_in_transaction_timeout_ms: 0,
+            idle_session_timeout_ms: 0,
+            slow_statement_ms: None,
+            max_staleness_ms: 0,
+            defaults: Arc::default(),
+            texts: BTreeMap::new(),
+            custom: BTreeMap::new(),
+        }
+    }
+}
+
+impl Settings {
+    /// Runs SET; `None` means DEFAULT. Errors: 42704 for an unknown name, 22023 for an invalid value, 55P02
+    /// for a setting that a session cannot change.
+    pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {
+        let (folded, defaults) = (name.to_ascii_lowercase(), self.defaults.clone());
+        let given = value.or_else(|| Some(&defaults.iter().rfind(|it| it.0.eq_ignore_ascii_case(name))?.1));
+        match table::find(&folded) {
+            Some(setting) => (setting.set)(self, Assignment { setting, name, given }),
+            None if self.set_custom(&folded, given)? => Ok(()),
+            None => Err(values::unknown(name)),
+        }
+    }
+
+    /// Runs SHOW for a setting of the session. Errors: 42704.
+    pub fn show(&self, name: &str) -> Result<String> {
+        self.show_in(None, name)
+    }
+
+    /// Runs SHOW; with `db`, also for the database-wide settings. Errors: 42704.
+    pub(crate) fn show_in(&self, db: Option<&DatabaseState>, name: &str) -> Result<String> {
+        let folded = name.to_ascii_lowercase();
+        let value = match table::find(&folded) {
+            Some(setting) => setting.value(self, db).map(Value::shown),
+            None => self.custom.get(&folded).cloned(),
+        };
+        value.ok_or_else(|| values::unknown(name))
+    }
+
+    /// The names that SHOW ALL lists, sorted.
+    pub fn names() -> Vec<&'static str> {
+        table::listed().iter().map(|it| it.name).collect()
+    }
+
+    /// Stores the value of a setting that has no field.
+    fn store_text(&mut self, setting: &Setting, value: String) {
+        if value == setting.default {
+            self.texts.remove(setting.name);
+        } else {
+            self.texts.insert(setting.name, value);
+        }
+    }
+
+    /// Sets a custom setting; `None` makes it empty. Returns `false` if the name has no dot or a reserved
+    /// prefix. Errors: 42602.
+    fn set_custom(&mut self, folded: &str, value: Option<&str>) -> Result<bool> {
+        let Some((prefix, _)) = folded.split_once('.') else { return Ok(false) };
+        if matches!(prefix, "orrery" | "memory") {
+            return Ok(false);
+        }
+        let is_name = |part: &str| {
+            part.starts_with(|it: char| is_alphanumeric(it) && !it.is_ascii_digit() || it == '_')
+                && part.chars().all(|it| is_alphanumeric(it) || matches!(it, '_' | '$'))
+        };
+        if !folded.split('.').all(is_name) {
+            let message = format!("invalid configuration parameter name \"{folded}\"");
+            let detail = "Custom parameter names must be two or more simple identifiers separated by dots.";
+            return Err(Error::new(SqlState::INVALID_NAME, message).with_detail(detail));
+        }
+        self.custom.insert(folded.to_owned(), value.unwrap_or_default().to_owned());
+        Ok(true)
+    }
+
+    /// The initial settings of a server's client.
+    pub(crate) fn of_client() -> Settings {
+        Settings { is_served: true, ..Settings::default() }
+    }
+
+    /// Errors: those that a client's session would meet with these settings.
+    pub fn check_for_clients(settings: &[(String, String)]) -> Result<()> {
+        Settings { defaults: settings.into(), ..Settings::of_client() }.reset_all()
+    }
+
+    /// RESET goes back to these from now on.
+    pub(crate) fn keep_as_defaults(&mut self, settings: &[(String, String)]) {
+        // A transaction's modes are not stored here, so RESET does not restore them.
+        let is_kept = |it: &&(String, String)| self.clone().set(&it.0, Some(&it.1)).is_ok();
+        self.defaults = settings.iter().filter(is_kept).cloned().collect();
+    }
+
+    /// Runs RESET ALL, which keeps the session's roles.
+    pub(crate) fn reset_all(&mut self) -> Result<()> {
+        let Assumed { authorization, role, .. } = self.assumed.clone();
+        self.discard_all()?;
+        (self.assumed.authorization, self.assumed.role) = (authorization, role);
+        Ok(())
+    }
+
+    /// Whether both ask for the same roles.
+    pub fn has_roles_of(&self, other: &Settings) -> bool {
+        self.assumed == other.assumed
+    }
+
+    /// DISCARD ALL
+    pub(crate) fn discard_all(&mut self) -> Result<()> {
+        let defaults = self.defaults.clone();
+        *self = Settings {
+            is_served: self.is_served,
+            is_attached: self.is_attached,
+            defaults: defaults.clone(),
+            ..Settings::default()
+        };
+        defaults.iter().try_for_each(|(name, value)| self.set(name, Some(value)))
+    }
+
+    /// On a cluster node, a transaction sees all that was committed so long before it began (*preview*).
+    pub const MAX_STALENESS: &str = "orrery.max_staleness";
+
+    /// What plans depend on.
+    pub(crate) fn bind_settings(&self) -> BindSettings {
+        BindSettings {
+            methods: self.methods,
+            format: self.format,
+            trusts_bodies: self.trusts_bodies,
+            keeps_types: self.is_served && !self.is_attached,
+        }
+    }
+}

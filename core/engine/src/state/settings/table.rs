@@ -1,0 +1,351 @@
+//! The table of all settings, one row each. `docs/configuration.md` lists the same settings, and a test
+//! compares the two.
+
+use super::Settings;
+use super::setting::Context::{Session, Unlisted};
+use super::setting::Kind::{Bool, Enum, Integer, Kilobytes, Milliseconds, Text};
+use super::setting::{
+    Assignment, CLIENT, PLANNER, PRESET, Setting, Value, set_fixed, set_ignored, stored_text, switch, text,
+};
+use super::tuning::{Feature, MODES, TuningSetting};
+use super::values::{self, boolean, bytes, invalid, milliseconds};
+use orrery_base::Result;
+use orrery_store::Store;
+use orrery_types::civil::Zone;
+use orrery_types::encodings::Charset;
+
+/// Returns the setting with exactly this name.
+pub(crate) fn find(name: &str) -> Option<&'static Setting> {
+    TABLE.iter().find(|it| it.name == name)
+}
+
+/// The settings of `pg_settings` and SHOW ALL, sorted by name.
+pub(crate) fn listed() -> Vec<&'static Setting> {
+    let mut listed: Vec<_> = TABLE.iter().filter(|it| it.context != Unlisted).collect();
+    listed.sort_by_key(|it| it.name);
+    listed
+}
+
+const LOCALE: &str = "Client Connection Defaults / Locale and Formatting";
+const LOCKS: &str = "Lock Management";
+const LOGGING: &str = "Reporting and Logging / What to Log";
+const MEMORY: &str = "Resource Usage / Memory";
+const TUNING: &str = "Query Tuning / Self-Tuning";
+const VERSIONS: &str = "Version and Platform Compatibility / Previous PostgreSQL Versions";
+
+const LEVELS: &[&str] = &["serializable", "repeatable read", "read committed", "read uncommitted"];
+const INTERVAL_STYLES: &[&str] = &["postgres", "postgres_verbose", "sql_standard", "iso_8601"];
+const MESSAGE_LEVELS: &[&str] =
+    &["notice", "debug5", "debug4", "debug3", "debug2", "debug1", "debug", "log", "info", "warning", "error"];
+
+/// The default of `search_path`.
+pub(super) const SEARCH_PATH: &str = "\"$user\", public";
+
+pub(super) static TABLE: &[Setting] = &[
+    // Transactions and limits.
+    Setting::new("default_transaction_isolation", "read committed", Enum(LEVELS))
+        .about(CLIENT, "The isolation level of new transactions.")
+        .set(|s, to| to.parse(values::isolation).map(|level| s.isolation = level))
+        .show(|it| text(it.session.isolation.name())),
+    // Inside a statement, SET and SHOW use the modes of the current transaction instead.
+    Setting::new("transaction_isolation", "read committed", Enum(LEVELS))
+        .context(Unlisted)
+        .show(|it| text(it.session.isolation.name())),
+    Setting::new("default_transaction_read_only", "off", Bool)
+        .about(CLIENT, "Whether new transactions are read-only.")
+        .set(|s, to| to.parse(boolean).map(|on| s.read_only = on))
+        .show(|it| switch(it.session.read_only)),
+    Setting::new("statement_timeout", "0", Milliseconds)
+        .about(CLIENT, "How long a statement may run; 0: no limit.")
+        .set(|s, to| to.parse(milliseconds).map(|ms| s.statement_timeout_ms = ms))
+        .show(|it| Some(Value::Milliseconds(it.session.statement_timeout_ms))),
+    Setting::new("lock_timeout", "0", Milliseconds)
+        .about(CLIENT, "How long a statement waits for a lock; 0: no limit.")
+        .set(|s, to| to.parse(milliseconds).map(|ms| s.lock_timeout_ms = ms))
+        .show(|it| Some(Value::Milliseconds(it.session.lock_timeout_ms))),
+    Setting::new("deadlock_timeout", "1s", Milliseconds)
+        .about(LOCKS, "In a deadlock, the transaction with the lowest value is the victim.")
+        .set(|s, to| to.parse(milliseconds).map(|ms| s.deadlock_timeout_ms = ms))
+        .show(|it| Some(Value::Milliseconds(it.session.deadlock_timeout_ms))),
+    Setting::new(Settings::MAX_STALENESS, "0", Milliseconds)
+        .about(CLIENT, "How far a transaction's snapshot may lag the cluster's leader.")
+        .set(|s, to| to.parse(milliseconds).map(|ms| s.max_staleness_ms = ms))
+        .show(|it| Some(Value::Milliseconds(it.session.max_staleness_ms))),
+    Setting::new("durability", "full", Text)
+        .context(Unlisted)
+        .show(|it| text(it.db?.store.durability().to_string())),
+    // Memory.
+    Setting::new("work_mem", "64MB", Kilobytes)
+        .about(MEMORY, "The memory of a statement's sorts and hash tables before they spill to disk.")
+        .set(|s, to| to.parse(bytes).map(|bytes| s.work_memory_bytes = bytes))
+        .show(|it| Some(Value::Bytes(it.session.work_memory_bytes as u64))),
+    Setting::budget("memory.pool", Store::set_pool_budget).about(MEMORY, "The size of the buffer pool."),
+    Setting::budget("memory.memtables", Store::set_memtable_budget)
+        .about(MEMORY, "The size of the memtables at which a checkpoint starts."),
+    // Names and roles.
+    Setting::new("search_path", SEARCH_PATH, Text)
+        .about(CLIENT, "The schemas that are searched for unqualified names.")
+        .set(set_search_path)
+        .show(|it| text(&it.session.search_path)),
+    Setting::new("role", "none", Text)
+        .context(Unlisted)
+        .set(|s, to| {
+            s.assumed.set_role(to.given);
+            Ok(())
+        })
+        .show(|it| text(it.session.assumed.role.as_deref().unwrap_or("none"))),
+    Setting::new("session_authorization", "", Text)
+        .context(Unlisted)
+        .set(|s, to| {
+            s.assumed.set_authorization(to.given);
+            Ok(())
+        })
+        .show(|it| text(it.session.assumed.authorization.as_deref().unwrap_or_default())),
+    Setting::new("row_security", "on", Bool)
+        .about(CLIENT, "Whether row-level security filters rows (on) or raises an error (off).")
+        .set(|s, to| to.parse(boolean).map(|on| s.assumed.refuses_policies = !on))
+        .show(|it| switch(!it.session.assumed.refuses_policies)),
+    Setting::new("check_function_bodies", "on", Bool)
+        .about(CLIENT, "Whether CREATE FUNCTION checks the function's body.")
+        .set(|s, to| to.parse(boolean).map(|on| s.trusts_bodies = !on))
+        .show(|it| switch(!it.session.trusts_bodies)),
+    // Formats of values.
+    Setting::new("timezone", "UTC", Text)
+        .about(LOCALE, "The session's time zone.")
+        .set(|s, to| {
+            s.format.zone = to.given.map_or(Ok(Zone::default()), |it| values::time_zone(to.name, it))?;
+            Ok(())
+        })
+        .show(|it| text(it.session.format.zone.name())),
+    Setting::new("datestyle", "ISO, MDY", Text)
+        .about(LOCALE, "How dates are written and read.")
+        .set(|s, to| values::date_style(&mut s.format, to.value()))
+        .show(|it| text(values::date_style_name(it.session.format))),
+    Setting::new("intervalstyle", "postgres", Enum(INTERVAL_STYLES))
+        .about(LOCALE, "How intervals are written.")
+        .set(|s, to| to.parse(values::interval_style).map(|style| s.format.interval_style = style))
+        .show(|it| text(values::interval_style_name(it.session.format.interval_style))),
+    Setting::new("extra_float_digits", "1", Integer)
+        .about(LOCALE, "How many digits floats are written with.")
+        .set(|s, to| to.parse(values::float_digits).map(|digits| s.format.extra_float_digits = digits))
+        .show(|it| text(it.session.format.extra_float_digits.to_string())),
+    Setting::new("bytea_output", "hex", Enum(&["escape", "hex"]))
+        .about(CLIENT, "How bytea values are written.")
+        .set(|s, to| to.parse(values::bytea_escapes).map(|escapes| s.format.escapes_bytea = escapes))
+        .show(|it| text(if it.session.format.escapes_bytea { "escape" } else { "hex" })),
+    // The connection. Only a server acts on these.
+    Setting::new("application_name", "", Text)
+        .about(LOGGING, "The client's name in pg_stat_activity.")
+        .set(|s, to| {
+            to.value().clone_into(&mut s.application_name);
+            Ok(())
+        })
+        .show(|it| text(&it.session.application_name)),
+    Setting::new("client_encoding", "UTF8", Text)
+        .about(LOCALE, "The client's encoding.")
+        .set(set_client_encoding),
+    Setting::word("client_min_messages", MESSAGE_LEVELS)
+        .about(CLIENT, "The lowest severity of the notices that a server sends."),
+    Setting::fixed("idle_in_transaction_session_timeout", "0")
+        .about(PRESET, "How long a server's client may idle in a transaction; 0: no limit.")
+        .set(|s, to| set_idle_timeout(s, to, |s| &mut s.idle_in_transaction_timeout_ms)),
+    Setting::fixed("idle_session_timeout", "0")
+        .about(PRESET, "How long a server's client may idle outside a transaction; 0: no limit.")
+        .set(|s, to| set_idle_timeout(s, to, |s| &mut s.idle_session_timeout_ms)),
+    Setting::ignored("log_min_duration_statement", "-1")
+        .about(PLANNER, "A server logs the statements that take at least this long; -1: none.")
+        .set(set_slow_statement_threshold),
+    // The planner.
+    Setting::new("enable_hashagg", "on", Bool)
+        .about(PLANNER, "Whether plans may use hash aggregation.")
+        .set(|s, to| to.parse(boolean).map(|on| s.methods.hash_aggregate = on))
+        .show(|it| switch(it.session.methods.hash_aggregate)),
+    Setting::new("enable_hashjoin", "on", Bool)
+        .about(PLANNER, "Whether plans may use hash joins.")
+        .set(|s, to| to.parse(boolean).map(|on| s.methods.hash_join = on))
+        .show(|it| switch(it.session.methods.hash_join)),
+    Setting::new("enable_indexscan", "on", Bool)
+        .about(PLANNER, "Whether plans may use index scans.")
+        .set(|s, to| to.parse(boolean).map(|on| s.methods.index_scan = on))
+        .show(|it| switch(it.session.methods.index_scan)),
+    Setting::new("enable_mergejoin", "on", Bool)
+        .about(PLANNER, "Whether plans may use merge joins.")
+        .set(|s, to| to.parse(boolean).map(|on| s.methods.merge_join = on))
+        .show(|it| switch(it.session.methods.merge_join)),
+    Setting::new("enable_nestloop", "on", Bool)
+        .about(PLANNER, "Whether plans may use nested-loop joins.")
+        .set(|s, to| to.parse(boolean).map(|on| s.methods.nested_loop = on))
+        .show(|it| switch(it.session.methods.nested_loop)),
+    Setting::new("enable_seqscan", "on", Bool)
+        .about(PLANNER, "Whether plans may use sequential scans.")
+        .set(|s, to| to.parse(boolean).map(|on| s.methods.seq_scan = on))
+        .show(|it| switch(it.session.methods.seq_scan)),
+    Setting::new("enable_sort", "on", Bool)
+        .about(PLANNER, "Whether plans may sort.")
+        .set(|s, to| to.parse(boolean).map(|on| s.methods.sort = on))
+        .show(|it| switch(it.session.methods.sort)),
+    Setting::new("orrery.decorrelate", "on", Bool)
+        .about(PLANNER, "Whether subqueries may become joins.")
+        .set(|s, to| to.parse(boolean).map(|on| s.methods.decorrelate = on))
+        .show(|it| switch(it.session.methods.decorrelate)),
+    Setting::new("orrery.plan_for_many", "off", Bool)
+        .about(PLANNER, "For tests: whether optimizations for large inputs also apply to small ones.")
+        .set(|s, to| to.parse(boolean).map(|on| s.methods.for_many = on))
+        .show(|it| switch(it.session.methods.for_many)),
+    // Self-tuning.
+    Setting::tuning(TuningSetting::Mode, "advise", Enum(MODES))
+        .about(TUNING, "Whether the database tunes itself; auto also builds and drops indexes."),
+    Setting::tuning(TuningSetting::Feature(Feature::Log), "on", Bool)
+        .about(TUNING, "Whether plans are logged, and the log is kept in the file."),
+    Setting::tuning(TuningSetting::Feature(Feature::Guard), "on", Bool)
+        .about(TUNING, "Whether a plan that measures slower than the previous one is reverted."),
+    Setting::tuning(TuningSetting::Feature(Feature::Indexes), "on", Bool)
+        .about(TUNING, "Whether the index advisor considers the statements."),
+    Setting::tuning(TuningSetting::Feature(Feature::Estimates), "on", Bool)
+        .about(TUNING, "Whether actual row counts correct the cardinality estimates."),
+    Setting::tuning(TuningSetting::Feature(Feature::Network), "on", Bool)
+        .about(TUNING, "Whether the learned cost model is scored, and may choose plans."),
+    Setting::tuning(TuningSetting::Space, "0", Text)
+        .about(TUNING, "The space for automatic indexes; 0: as much as the tables use."),
+    Setting::tuning(TuningSetting::BuildTimeout, "10s", Text)
+        .about(TUNING, "How long building an automatic index may block the table's writers."),
+    Setting::tuning(TuningSetting::Model, "shipped", Text)
+        .about(TUNING, "The learned cost model: a trained model's file, in hexadecimal."),
+    // Settings with one possible value.
+    Setting::fixed("in_hot_standby", "off")
+        .about(PRESET, "Whether this is a cluster node other than the leader.")
+        .show(
+            |it| if it.db.is_some_and(|db| db.store.is_following()) { switch(true) } else { stored_text(it) },
+        ),
+    Setting::fixed("integer_datetimes", "on").kind(Bool).about(PRESET, "Timestamps are stored as integers."),
+    Setting::fixed("server_encoding", "UTF8").about(PRESET, "The database's encoding."),
+    Setting::fixed("server_version", "15.0 (Orrery 0.1.0)").about(PRESET, "The version."),
+    Setting::fixed("server_version_num", "150000").kind(Integer).about(PRESET, "The version as a number."),
+    Setting::fixed("standard_conforming_strings", "on")
+        .kind(Bool)
+        .context(Session)
+        .about(VERSIONS, "Backslashes in string literals are ordinary characters."),
+    Setting::fixed("default_transaction_deferrable", "off"),
+    Setting::fixed("is_superuser", "on"),
+    Setting::fixed("lc_collate", "C"),
+    Setting::fixed("lc_ctype", "C"),
+    Setting::fixed("lc_messages", "C"),
+    Setting::fixed("lc_monetary", "C"),
+    Setting::fixed("lc_numeric", "C"),
+    Setting::fixed("lc_time", "C"),
+    Setting::fixed("lo_compat_privileges", "off"),
+    Setting::fixed("max_function_args", "100"),
+    Setting::fixed("max_identifier_length", "63"),
+    Setting::fixed("max_index_keys", "32"),
+    Setting::fixed("max_prepared_transactions", "0"),
+    Setting::fixed("password_encryption", "scram-sha-256"),
+    // Constraints are always enforced.
+    Setting::fixed("session_replication_role", "origin"),
+    Setting::fixed("transform_null_equals", "off"),
+    // Dumps of PostgreSQL 17 set it.
+    Setting::fixed("transaction_timeout", "0"),
+    // Settings without an effect, which clients and dumps send.
+    Setting::word("constraint_exclusion", &["partition", "on", "off"]),
+    Setting::word("default_table_access_method", &["heap"]),
+    Setting::word("default_tablespace", &["", "pg_default"]),
+    Setting::word("default_toast_compression", &["pglz", "lz4"]),
+    Setting::word("log_statement", &["none", "ddl", "mod", "all"]),
+    Setting::word("plan_cache_mode", &["auto", "force_generic_plan", "force_custom_plan"]),
+    // The database's option `durability` decides when a commit returns.
+    Setting::word("synchronous_commit", &["on", "off", "local", "remote_write", "remote_apply"]),
+    Setting::word("xmloption", &["content", "document"]),
+    Setting::ignored("cpu_index_tuple_cost", "0.005"),
+    Setting::ignored("cpu_operator_cost", "0.0025"),
+    Setting::ignored("cpu_tuple_cost", "0.01"),
+    Setting::ignored("cursor_tuple_fraction", "0.1"),
+    Setting::ignored("default_statistics_target", "100"),
+    Setting::ignored("effective_cache_size", "4GB"),
+    Setting::ignored("effective_io_concurrency", "1"),
+    Setting::ignored("enable_bitmapscan", "on"),
+    Setting::ignored("enable_gathermerge", "on"),
+    Setting::ignored("enable_incremental_sort", "on"),
+    Setting::ignored("enable_indexonlyscan", "on"),
+    Setting::ignored("enable_material", "on"),
+    Setting::ignored("enable_memoize", "on"),
+    Setting::ignored("enable_parallel_append", "on"),
+    Setting::ignored("enable_parallel_hash", "on"),
+    Setting::ignored("enable_partition_pruning", "on"),
+    Setting::ignored("enable_partitionwise_aggregate", "off"),
+    Setting::ignored("enable_partitionwise_join", "off"),
+    Setting::ignored("enable_tidscan", "on"),
+    Setting::ignored("escape_string_warning", "on"),
+    Setting::ignored("force_parallel_mode", "off"),
+    Setting::ignored("from_collapse_limit", "8"),
+    Setting::ignored("geqo", "on"),
+    Setting::ignored("geqo_threshold", "12"),
+    Setting::ignored("hash_mem_multiplier", "2"),
+    Setting::ignored("jit", "on"),
+    Setting::ignored("jit_above_cost", "100000"),
+    Setting::ignored("join_collapse_limit", "8"),
+    Setting::ignored("log_duration", "off"),
+    Setting::ignored("log_lock_waits", "off"),
+    Setting::ignored("maintenance_work_mem", "64MB"),
+    Setting::ignored("max_parallel_workers", "8"),
+    Setting::ignored("max_parallel_workers_per_gather", "2"),
+    Setting::ignored("max_stack_depth", "2MB"),
+    Setting::ignored("min_parallel_index_scan_size", "512kB"),
+    Setting::ignored("min_parallel_table_scan_size", "8MB"),
+    Setting::ignored("parallel_leader_participation", "on"),
+    Setting::ignored("parallel_setup_cost", "1000"),
+    Setting::ignored("parallel_tuple_cost", "0.1"),
+    Setting::ignored("random_page_cost", "4"),
+    Setting::ignored("seq_page_cost", "1"),
+    Setting::ignored("synchronize_seqscans", "on"),
+    Setting::ignored("temp_buffers", "8MB"),
+    Setting::ignored("vacuum_cost_delay", "0"),
+];
+
+fn set_search_path(settings: &mut Settings, to: Assignment<'_>) -> Result<()> {
+    let path = to.value();
+    let names = values::identifiers(path).ok_or_else(|| invalid(to.name, path))?;
+    path.clone_into(&mut settings.search_path);
+    settings.path = (path != SEARCH_PATH).then(|| names.into());
+    Ok(())
+}
+
+fn set_client_encoding(settings: &mut Settings, to: Assignment<'_>) -> Result<()> {
+    if !settings.is_served {
+        return set_fixed(settings, to);
+    }
+    let value = to.value();
+    let (charset, shown) = match value.replace('_', "").eq_ignore_ascii_case("sqlascii") {
+        true => (Charset::Utf8, "SQL_ASCII".to_owned()),
+        false => {
+            let found = Charset::named(value).zip(Charset::official_name(value));
+            found.ok_or_else(|| invalid(to.setting.name, value))?
+        }
+    };
+    settings.charset = charset;
+    settings.store_text(to.setting, shown);
+    Ok(())
+}
+
+fn set_idle_timeout(
+    settings: &mut Settings,
+    to: Assignment<'_>,
+    field: fn(&mut Settings) -> &mut u64,
+) -> Result<()> {
+    if !settings.is_served {
+        return set_fixed(settings, to);
+    }
+    let timeout_ms = milliseconds(to.setting.name, to.value())?;
+    *field(settings) = timeout_ms;
+    settings.store_text(to.setting, Value::Milliseconds(timeout_ms).shown());
+    Ok(())
+}
+
+fn set_slow_statement_threshold(settings: &mut Settings, to: Assignment<'_>) -> Result<()> {
+    if !settings.is_served || to.value() == to.setting.default {
+        settings.slow_statement_ms = None;
+        return set_ignored(settings, to);
+    }
+    let threshold_ms = milliseconds(to.setting.name, to.value())?;
+    settings.slow_statement_ms = Some(threshold_ms);
+    settings.store_text(to.setting, Value::Milliseconds(threshold_ms).shown());
+    Ok(())
+}

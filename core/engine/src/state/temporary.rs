@@ -1,0 +1,70 @@
+//! Namespaces for temporary tables, views and sequences. Each session that creates one gets a number, which
+//! prefixes the stored names.
+//!
+//! - No two sessions of an open database share a number, and no session gets a number that the catalog still
+//!   uses: a new number is higher than all earlier ones and all in the catalog.
+//! - The next session that takes a number outside a transaction block drops the objects of sessions that have
+//!   ended.
+
+use crate::state::database::DatabaseState;
+use orrery_base::Error;
+use orrery_base::task::lock;
+use orrery_types::catalog::TEMPORARY;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+
+/// The namespace numbers in use.
+#[derive(Default)]
+pub(crate) struct TemporaryNumbers(Mutex<Numbers>);
+
+#[derive(Default)]
+struct Numbers {
+    last: u64,
+    live: BTreeSet<u64>,
+}
+
+/// A session's namespace for temporary objects. It is released when dropped.
+pub(crate) struct TemporarySpace {
+    db: Arc<DatabaseState>,
+    number: u64,
+    prefix: Arc<str>,
+}
+
+impl Drop for TemporarySpace {
+    fn drop(&mut self) {
+        lock(&self.db.temporary.0).live.remove(&self.number);
+    }
+}
+
+impl TemporaryNumbers {
+    /// Whether an open session has this number.
+    pub(crate) fn is_in_use(&self, number: u64) -> bool {
+        lock(&self.0).live.contains(&number)
+    }
+}
+
+impl TemporarySpace {
+    /// Takes a new number, above all those in `stored`.
+    pub(crate) fn new(db: &Arc<DatabaseState>, stored: &BTreeSet<u64>) -> Self {
+        let mut numbers = lock(&db.temporary.0);
+        let number = stored.last().copied().unwrap_or(0).max(numbers.last) + 1;
+        numbers.last = number;
+        numbers.live.insert(number);
+        TemporarySpace { db: db.clone(), number, prefix: Arc::from(format!("{TEMPORARY}{number}.")) }
+    }
+
+    /// The prefix of the stored names.
+    pub(crate) fn prefix(&self) -> &Arc<str> {
+        &self.prefix
+    }
+
+    /// Removes the prefix from the stored names in a text.
+    pub(crate) fn shown(&self, text: &str) -> String {
+        text.replace(&*self.prefix, "")
+    }
+
+    /// Removes the prefix from the stored names in an error.
+    pub(crate) fn shown_error(&self, error: Error) -> Error {
+        error.reworded(|text| self.shown(text))
+    }
+}

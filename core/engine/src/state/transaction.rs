@@ -1,0 +1,292 @@
+//! The session's transaction: explicit between BEGIN and COMMIT, implicit around a single statement.
+
+use crate::state::catalog_cache::ChangeInFlight;
+use crate::state::catalog_view::CatalogView;
+use crate::state::database::DatabaseState;
+use crate::state::session::SessionState;
+use crate::state::settings::Settings;
+use crate::state::settings::values::on_off;
+use crate::state::tuning_hooks::Guided;
+use orrery_base::kv::{Isolation, Savepoint, Transaction};
+use orrery_base::{Cx, Error, Result, SqlState, Timestamp};
+use orrery_exec::{ConstraintModes, Deferred};
+use orrery_parse::ast::Level;
+use orrery_sql::bind::BindSettings;
+use orrery_store::{Txn, TxnOptions};
+use orrery_types::catalog::Catalog;
+use std::sync::Arc;
+
+/// An open transaction block. The store's transaction begins with the first statement, which therefore takes
+/// the snapshot, as in PostgreSQL.
+pub(crate) struct TransactionBlock {
+    pub(crate) level: Level,
+    pub(crate) read_only: bool,
+    pub(crate) deferrable: bool,
+    /// No BEGIN opened it: see [`crate::Session::begin_implicit_block`].
+    pub(crate) is_implicit: bool,
+    /// DEFERRABLE: it has waited for a safe snapshot.
+    pub(crate) is_safe: bool,
+    /// The start time, which `now()` returns.
+    pub(crate) start: u64,
+    pub(crate) txn: Option<Arc<Txn>>,
+    /// The transaction's private catalog.
+    pub(crate) own: OwnCatalog,
+    /// Above READ COMMITTED: only LOCK TABLE has run so far, so the next statement takes the snapshot.
+    pub(crate) only_locked: bool,
+    /// A statement failed, so only ROLLBACK is accepted (25P02).
+    pub(crate) failed: bool,
+    savepoints: Vec<NamedSavepoint>,
+    /// The settings before the transaction's first SET, which ROLLBACK restores.
+    settings_at_begin: Option<Box<Settings>>,
+    /// The settings without the effects of SET LOCAL, which COMMIT restores.
+    settings_session: Option<Box<Settings>>,
+    /// The deferred foreign-key checks.
+    pub(crate) deferred: Arc<Deferred>,
+    /// Has a strong reference while a result of this transaction is being read.
+    pub(crate) open_rows: std::sync::Weak<()>,
+}
+
+/// Whether the open block, above READ COMMITTED, has run only LOCK TABLE and so takes its snapshot at its
+/// first query.
+pub(crate) fn may_take_snapshot_later(state: &SessionState) -> bool {
+    let explicit = state.explicit.as_ref();
+    explicit.is_some_and(|explicit| {
+        let begun = explicit.txn.is_some() && !explicit.only_locked;
+        explicit.level.isolation() != orrery_base::kv::Isolation::ReadCommitted && !begun
+    })
+}
+
+/// The session's cursor and notification counts at a savepoint.
+#[derive(Clone, Copy)]
+pub(crate) struct Marks {
+    /// How many cursors had been declared.
+    pub(crate) cursors: u64,
+    /// How many LISTEN and NOTIFY waited for the commit.
+    pub(crate) channels: usize,
+}
+
+struct NamedSavepoint {
+    name: String,
+    /// `None` if the savepoint precedes the first statement, when the store has no transaction yet.
+    at: Option<Savepoint>,
+    own: OwnCatalog,
+    /// The settings in force, and [`TransactionBlock::settings_session`].
+    settings: Settings,
+    settings_session: Option<Box<Settings>>,
+    marks: Marks,
+    read_only: bool,
+    /// The modes of SET CONSTRAINTS at the savepoint.
+    modes: ConstraintModes,
+}
+
+impl TransactionBlock {
+    pub(crate) fn new(level: Level, read_only: bool, start: u64) -> Self {
+        TransactionBlock {
+            level,
+            read_only,
+            deferrable: false,
+            is_implicit: false,
+            is_safe: false,
+            start,
+            txn: None,
+            own: OwnCatalog::default(),
+            only_locked: false,
+            failed: false,
+            savepoints: Vec::new(),
+            settings_at_begin: None,
+            settings_session: None,
+            deferred: Arc::default(),
+            open_rows: std::sync::Weak::new(),
+        }
+    }
+
+    /// The store's transaction, begun if it was not yet.
+    pub(crate) fn txn(&mut self, db: &Arc<DatabaseState>) -> Result<Arc<Txn>> {
+        if let Some(txn) = &self.txn {
+            return Ok(txn.clone());
+        }
+        let options = TxnOptions { isolation: self.level.isolation(), read_only: self.read_only };
+        let txn = db.store.begin(options)?;
+        // Savepoints taken before the first statement go back to its beginning.
+        let beginning = txn.savepoint();
+        for savepoint in &mut self.savepoints {
+            savepoint.at.get_or_insert(beginning);
+        }
+        self.txn = Some(txn.clone());
+        Ok(txn)
+    }
+
+    /// SAVEPOINT name
+    pub(crate) fn savepoint(&mut self, name: String, settings: &Settings, marks: Marks) {
+        self.savepoints.push(NamedSavepoint {
+            name,
+            at: self.txn.as_ref().map(|txn| txn.savepoint()),
+            own: self.own.clone(),
+            settings: settings.clone(),
+            settings_session: self.settings_session.clone(),
+            marks,
+            read_only: self.read_only,
+            modes: self.deferred.modes(),
+        });
+    }
+
+    /// Whether ROLLBACK TO could restore an earlier state.
+    pub(crate) fn has_savepoints(&self) -> bool {
+        !self.savepoints.is_empty()
+    }
+
+    fn find(&self, name: &str) -> Result<usize> {
+        self.savepoints.iter().rposition(|savepoint| savepoint.name == name).ok_or_else(|| {
+            let message = format!("savepoint \"{name}\" does not exist");
+            Error::new(SqlState::INVALID_SAVEPOINT_SPECIFICATION, message)
+        })
+    }
+
+    /// Runs RELEASE: forgets this savepoint and later ones, and keeps their changes. Errors: 3B001.
+    pub(crate) fn release(&mut self, name: &str) -> Result<()> {
+        let at = self.find(name)?;
+        self.read_only = self.savepoints[at].read_only;
+        self.savepoints.truncate(at);
+        Ok(())
+    }
+
+    /// Runs ROLLBACK TO: undoes the later changes, keeps the savepoint and makes a failed transaction usable
+    /// again. Returns the settings and marks to restore. Errors: 3B001.
+    pub(crate) fn rollback_to(&mut self, name: &str) -> Result<(Settings, Marks)> {
+        let at = self.find(name)?;
+        self.savepoints.truncate(at + 1);
+        let savepoint = &self.savepoints[at];
+        if let (Some(txn), Some(at)) = (&self.txn, savepoint.at) {
+            txn.rollback_to(at);
+        }
+        self.own = savepoint.own.clone();
+        self.settings_session = savepoint.settings_session.clone();
+        self.read_only = savepoint.read_only;
+        self.deferred.set_modes(savepoint.modes.clone());
+        self.failed = false;
+        Ok((savepoint.settings.clone(), savepoint.marks))
+    }
+
+    /// Saves the settings that COMMIT or ROLLBACK restores. Call it before a setting changes.
+    pub(crate) fn before_set(&mut self, settings: &Settings, local: bool) {
+        self.settings_at_begin.get_or_insert_with(|| Box::new(settings.clone()));
+        if local {
+            self.settings_session.get_or_insert_with(|| Box::new(settings.clone()));
+        }
+    }
+
+    /// After SET LOCAL: the settings that COMMIT restores, which a plain SET must change too.
+    pub(crate) fn session_settings(&mut self) -> Option<&mut Settings> {
+        self.settings_session.as_deref_mut()
+    }
+
+    /// The settings to go back to at the transaction's end, if they are not those in force.
+    pub(crate) fn settings_after(&mut self, committed: bool) -> Option<Box<Settings>> {
+        if committed { self.settings_session.take() } else { self.settings_at_begin.take() }
+    }
+
+    /// Marks the block as failed. It rolls back to the latest savepoint and releases those locks at once, so
+    /// that waiting transactions can continue. The block stays open until COMMIT or ROLLBACK.
+    pub(crate) fn fail(&mut self) {
+        self.failed = true;
+        let Some(txn) = &self.txn else { return };
+        match self.savepoints.last() {
+            Some(NamedSavepoint { at: Some(at), .. }) => txn.rollback_to(*at),
+            // A savepoint from before the first statement gets its place when the transaction begins.
+            Some(NamedSavepoint { at: None, .. }) => {}
+            None => txn.rollback(),
+        }
+    }
+
+    /// Whether a result of this transaction is still being read.
+    pub(crate) fn has_open_rows(&self) -> bool {
+        self.open_rows.strong_count() > 0
+    }
+}
+
+/// Commits and returns the commit timestamp. A schema change is announced to the catalog cache before and
+/// after.
+pub(crate) async fn commit(
+    db: &Arc<DatabaseState>,
+    cx: &Cx,
+    txn: &Arc<Txn>,
+    own: &OwnCatalog,
+) -> Result<Timestamp> {
+    let change: Option<ChangeInFlight> = own.changed.then(|| db.schema.begin_change());
+    let outcome = txn.commit(cx).await;
+    match (change, &outcome, &own.catalog) {
+        (None, ..) => {}
+        (Some(change), Ok(at), Some(changed)) => change.done_with(*at, own.base_epoch, changed),
+        (Some(change), ..) => change.done(),
+    }
+    outcome
+}
+
+/// The modes of the current transaction.
+#[derive(Clone, Copy)]
+pub(crate) struct Modes {
+    level: Level,
+    read_only: bool,
+    deferrable: bool,
+}
+
+impl Modes {
+    /// The modes of the open block, or those that an autocommit statement gets.
+    pub(crate) fn of(state: &SessionState, db: &DatabaseState) -> Modes {
+        let modes = match &state.explicit {
+            Some(it) => Modes { level: it.level, read_only: it.read_only, deferrable: it.deferrable },
+            None => Modes {
+                level: state.settings.isolation,
+                read_only: state.settings.read_only,
+                deferrable: false,
+            },
+        };
+        Modes { read_only: modes.read_only || db.store.is_following(), ..modes }
+    }
+
+    /// As settings: names and values.
+    pub(crate) fn shown(self) -> [(&'static str, String); 3] {
+        [
+            ("transaction_deferrable", on_off(self.deferrable)),
+            ("transaction_isolation", self.level.name().to_owned()),
+            ("transaction_read_only", on_off(self.read_only)),
+        ]
+    }
+}
+
+/// The transaction that a statement runs in, and that transaction's catalog.
+pub(crate) struct Scope {
+    pub(crate) txn: Arc<Txn>,
+    pub(crate) isolation: Isolation,
+    pub(crate) read_only: bool,
+    /// The session settings that plans depend on.
+    pub(crate) settings: BindSettings,
+    /// When the transaction began.
+    pub(crate) start: u64,
+    /// The catalog after the transaction's own DDL, or that of its snapshot.
+    pub(crate) own: OwnCatalog,
+    /// How the session sees the catalog.
+    pub(crate) view: Arc<CatalogView>,
+    /// The statement has AS OF SYSTEM TIME.
+    pub(crate) is_time_travel: bool,
+    /// The statement is a LOCK TABLE, and the next statement takes the snapshot.
+    pub(crate) is_locking: bool,
+    /// Set if self-tuning steers the statement's plan.
+    pub(crate) guided: Option<Guided>,
+}
+
+/// See [`Scope::own`].
+#[derive(Clone, Default)]
+pub(crate) struct OwnCatalog {
+    /// The catalog as the transaction sees it.
+    pub(crate) catalog: Option<Arc<Catalog>>,
+    /// The schema epoch on which this catalog is based. If the epoch is unchanged at commit, this catalog
+    /// becomes the newest.
+    pub(crate) base_epoch: Option<u64>,
+    /// Above READ COMMITTED: the snapshot's catalog, before the transaction's own DDL.
+    pub(crate) snapshot: Option<Arc<Catalog>>,
+    /// The transaction changed the schema.
+    pub(crate) changed: bool,
+    /// The transaction writes tables that its role cannot fully read, so errors must not quote row values.
+    pub(crate) hides_values: bool,
+}

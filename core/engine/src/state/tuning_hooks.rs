@@ -1,0 +1,210 @@
+//! The one hook through which the state, statement and session layers reach self-tuning, and the values that
+//! pass through it. The module `tuning` implements it, and `open` installs it.
+
+use crate::state::database::DatabaseState;
+use crate::state::prepared::{Prepared, Ready};
+use crate::state::settings::tuning::{Overrides, Switches, TuningSetting};
+use crate::state::statement_log::{LoggedStatement, Measured, StatementRun};
+use crate::state::transaction::Scope;
+use orrery_base::hash::hash64;
+use orrery_base::time::Micros;
+use orrery_base::{BoxFuture, Cx, Error, Result, TreeId};
+use orrery_exec::metrics::Metrics;
+use orrery_parse::ast::TuningCommand;
+use orrery_plan::optimize::{Guide, is_large};
+use orrery_plan::{Outline, Plan, Statement, TuningView};
+use orrery_sql::bind::{Bound, ParamUse, Signature};
+use orrery_types::catalog::{Catalog, Index, Table, is_temporary};
+use orrery_types::datum::Datum;
+use std::sync::Arc;
+
+/// What the binder returns: the bound statement, how each parameter got its type, and the statement's
+/// signature.
+pub(crate) type BindOutput = (Bound, Vec<ParamUse>, Signature);
+
+/// An index together with its table.
+pub(crate) type TableIndex<'a> = (&'a Arc<Table>, &'a Index);
+
+/// The calls from the lower layers to self-tuning, in the order of a statement's life. The point path makes
+/// none of them once its plan is cached.
+pub(crate) trait TuningHooks: Send + Sync {
+    /// The database's switches with a session's overrides.
+    fn switches(&self, overrides: Overrides) -> Switches;
+
+    /// The stamp that a cached plan of the statement must have to be reused.
+    fn stamp(&self, guided: &Guided) -> Stamp;
+
+    /// Plans a statement by calling `bind`, possibly twice.
+    fn plan(
+        &self,
+        guided: &Guided,
+        text: &Arc<str>,
+        bind: &dyn Fn(&Guide) -> Result<BindOutput>,
+    ) -> Result<BindOutput>;
+
+    /// Records which indexes a plan that is about to run reads.
+    fn record_index_uses(&self, profile: &Profile, now: Micros);
+
+    /// Called before a plan runs. It may put a [`Watch`] into `run`.
+    fn before_run(
+        &self,
+        db: &DatabaseState,
+        run: &StatementRun,
+        scope: &Scope,
+        prepared: &Prepared,
+        ready: &Ready,
+    );
+
+    /// Called when a watched execution has ended.
+    fn after_run(&self, watch: &Watch, logged: &LoggedStatement, measured: Measured);
+
+    /// The automatic indexes that may have caused a statement's error.
+    fn blocking_indexes<'a>(&self, error: &Error, bound: &'a Bound) -> Vec<TableIndex<'a>>;
+
+    /// Records that a statement dropped its [`TuningHooks::blocking_indexes`] and then succeeded.
+    fn record_dropped_indexes(&self, catalog: &Catalog, indexes: &[TableIndex<'_>], now: Micros);
+
+    /// The lines that EXPLAIN (WHY) adds. Errors: 57014.
+    fn explain_why<'a>(
+        &'a self,
+        cx: &'a Cx,
+        scope: &'a Scope,
+        prepared: &'a Prepared,
+        catalog: &'a Catalog,
+        plan: &'a Plan,
+    ) -> BoxFuture<'a, Result<Vec<String>>>;
+
+    /// Runs TUNE, PIN PLAN, UNPIN PLAN, REVERT DECISION or REPLAY DECISION. Errors: 42704, 55000, 54000,
+    /// 25006.
+    fn run_command<'a>(
+        &'a self,
+        db: &'a Arc<DatabaseState>,
+        cx: &'a Cx,
+        command: TuningCommand,
+    ) -> BoxFuture<'a, Result<CommandOutput>>;
+
+    /// The rows of one of self-tuning's system views, for a session with these overrides. Errors: 57014.
+    fn view_rows<'a>(
+        &'a self,
+        db: &'a DatabaseState,
+        cx: &'a Cx,
+        view: TuningView,
+        overrides: Overrides,
+    ) -> BoxFuture<'a, Result<Vec<Vec<Datum>>>>;
+
+    /// How many statements have read an index.
+    fn scan_count(&self, index: &Index) -> u64;
+
+    /// The value of one of self-tuning's database-wide settings.
+    fn show_setting(&self, setting: TuningSetting) -> String;
+
+    /// Runs ALTER SYSTEM for one of self-tuning's settings, durably. `None` means the default. Errors: 22023,
+    /// the disk's.
+    fn alter_system<'a>(
+        &'a self,
+        db: &'a DatabaseState,
+        cx: &'a Cx,
+        setting: TuningSetting,
+        value: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<()>>;
+
+    /// Analyses the tables whose statistics are stale. The CHECKPOINT statement calls it.
+    fn refresh_statistics<'a>(&'a self, db: &'a Arc<DatabaseState>, cx: &'a Cx) -> BoxFuture<'a, ()>;
+
+    /// Self-tuning's share of the database's background task. It never completes.
+    fn run_in_background<'a>(&'a self, db: &'a Arc<DatabaseState>, cx: &'a Cx) -> BoxFuture<'a, ()>;
+}
+
+/// The result of a tuning command.
+pub(crate) enum CommandOutput {
+    Done {
+        notice: Option<String>,
+    },
+    /// The rows of REPLAY DECISION.
+    Rows(Vec<Vec<Datum>>),
+}
+
+/// A statement whose plan self-tuning steers.
+#[derive(Clone)]
+pub(crate) struct Guided {
+    pub(crate) logged: Arc<LoggedStatement>,
+    pub(crate) switches: Switches,
+    /// The statement is under EXPLAIN, so its plan is not recorded.
+    pub(crate) is_explained: bool,
+}
+
+/// A steered statement together with the hooks that steer it.
+#[derive(Clone, Copy)]
+pub(crate) struct Steering<'a> {
+    pub(crate) tuning: &'a dyn TuningHooks,
+    pub(crate) guided: &'a Guided,
+}
+
+/// Identifies the tuning state under which a plan was made. The default means that it was not steered.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Stamp {
+    pub(crate) switches: Switches,
+    /// Grows when all plans must be made again.
+    pub(crate) tuner_generation: u32,
+    /// Grows when this statement's plans must be made again.
+    pub(crate) statement_generation: u32,
+}
+
+impl Steering<'_> {
+    pub(crate) fn stamp(self) -> Stamp {
+        self.tuning.stamp(self.guided)
+    }
+}
+
+/// The facts about a plan that self-tuning needs at each run.
+pub(crate) struct Profile {
+    /// It reads a table that is large enough for the access path to matter.
+    pub(crate) is_large: bool,
+    /// A hash of the schema, table sizes and tuning state. The plan guard compares only plans of different
+    /// eras.
+    pub(crate) era: u64,
+    /// The indexes of its permanent tables, and whether it reads each.
+    pub(crate) indexes: Vec<(TreeId, bool)>,
+}
+
+impl Profile {
+    /// Returns `None` if the planner had no choice of access paths.
+    pub(crate) fn of(statement: &Statement, catalog: &Catalog, stamp: Stamp) -> Option<Profile> {
+        let plans: Vec<&Plan> = statement.parts().into_iter().map(Statement::source).collect();
+        let tables = || plans.iter().flat_map(|plan| &plan.tables);
+        let reads = |plan: &&Plan| plan.reasons.outline != Outline::default();
+        if !plans.iter().any(reads) {
+            return None;
+        }
+        let read: Vec<TreeId> =
+            plans.iter().flat_map(|it| it.indexes()).map(|it| it.0.indexes[it.1].tree).collect();
+        let lasting = tables().filter(|table| !is_temporary(&table.name)).flat_map(|table| &table.indexes);
+        let changes = [stamp.tuner_generation.into(), stamp.statement_generation.into()]
+            .into_iter()
+            .chain(tables().map(|it| it.assumed_rows()));
+        Some(Profile {
+            is_large: tables().any(|table| is_large(table)),
+            era: changes.fold(catalog.version, |era, it: u64| hash64(era, &it.to_le_bytes())),
+            indexes: lasting.map(|index| (index.tree, read.contains(&index.tree))).collect(),
+        })
+    }
+}
+
+/// Self-tuning's observation of one execution.
+pub(crate) struct Watch {
+    pub(crate) tuning: Arc<dyn TuningHooks>,
+    pub(crate) switches: Switches,
+    /// Its time counts towards the next round.
+    pub(crate) is_auto: bool,
+    pub(crate) bound: Arc<Bound>,
+    pub(crate) text: Arc<str>,
+    pub(crate) profile: Arc<Profile>,
+    pub(crate) metrics: Option<Arc<Metrics>>,
+}
+
+impl Watch {
+    /// The counters for a plan's operators, if this is the watched plan and it should count.
+    pub(crate) fn counters_of(&self, bound: &Arc<Bound>) -> Option<Arc<Metrics>> {
+        self.metrics.clone().filter(|_| Arc::ptr_eq(bound, &self.bound))
+    }
+}

@@ -1,0 +1,205 @@
+//! The executor's environment: what a running statement may ask of the engine. That is sequences, advisory
+//! locks, system views, signals to other sessions, and memory and temporary files.
+
+use crate::state::advisory_locks::Advisory;
+use crate::state::cursors::Declaration;
+use crate::state::database::DatabaseState;
+use crate::state::described::Described;
+use crate::state::mailbox::Mailbox;
+use crate::state::notifications::Channels;
+use crate::state::sequences;
+use crate::state::settings::Settings;
+use crate::state::statement_log::StatementRun;
+use crate::state::transaction::Modes;
+use crate::statement::system_views;
+use orrery_base::gauge::Gauge;
+use orrery_base::task::lock;
+use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
+use orrery_exec::{AdvisoryLocks, SequenceSource, Signals, SystemViews, WorkSpace};
+use orrery_expr::functions::{AdvisoryCall, Run, SessionSequences, Signal};
+use orrery_parse::ast::ChannelCommand;
+use orrery_sql::system::SystemViewKind;
+use orrery_store::Txn;
+use orrery_types::catalog::{Catalog, Sequence, is_temporary};
+use orrery_types::datum::Datum;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The executor's access to the engine during one statement.
+pub(crate) struct StatementEnvironment {
+    pub(crate) db: Arc<DatabaseState>,
+    pub(crate) catalog: Arc<Catalog>,
+    pub(crate) session: Arc<SessionSequences>,
+    pub(crate) advisory: Advisory,
+    pub(crate) channels: Arc<Channels>,
+    pub(crate) prepared: Arc<BTreeMap<String, Arc<Described>>>,
+    pub(crate) cursors: Vec<Arc<Declaration>>,
+    pub(crate) quota: Option<Arc<orrery_exec::MemoryQuota>>,
+    pub(crate) txn: Arc<Txn>,
+    pub(crate) read_only: bool,
+    pub(crate) modes: Modes,
+    /// The statement has AS OF SYSTEM TIME.
+    pub(crate) is_time_travel: bool,
+    pub(crate) settings: Arc<Settings>,
+    /// The statement's statistics.
+    pub(crate) run: Option<Arc<StatementRun>>,
+}
+
+impl StatementEnvironment {
+    fn sequence(&self, id: u32) -> Result<&Sequence> {
+        let sequence = self.catalog.sequences.get(&id);
+        sequence.ok_or_else(|| Error::internal("a statement asked for an unknown sequence"))
+    }
+
+    /// Errors: 25006 in a read-only transaction, unless the sequence is temporary.
+    fn check_writable(&self, sequence: &Sequence, what: &str) -> Result<()> {
+        if self.read_only && !sequence.name.as_deref().is_some_and(is_temporary) {
+            let message = format!("cannot execute {what}() in a read-only transaction");
+            return Err(Error::new(SqlState::READ_ONLY_SQL_TRANSACTION, message));
+        }
+        Ok(())
+    }
+}
+
+impl SequenceSource for StatementEnvironment {
+    fn reserve<'a>(&'a self, cx: &'a Cx, sequence: u32, count: u32) -> BoxFuture<'a, Result<Vec<Run>>> {
+        Box::pin(async move {
+            let sequence = self.sequence(sequence)?;
+            self.check_writable(sequence, "nextval")?;
+            sequences::reserve(&self.db, cx, sequence, count).await
+        })
+    }
+
+    fn position<'a>(&'a self, cx: &'a Cx, sequence: &'a Sequence) -> BoxFuture<'a, Result<(i64, bool)>> {
+        Box::pin(sequences::latest_position(&self.db, cx, sequence))
+    }
+
+    fn set_value<'a>(
+        &'a self,
+        cx: &'a Cx,
+        sequence: u32,
+        values: &'a [(i64, bool)],
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let sequence = self.sequence(sequence)?;
+            self.check_writable(sequence, "setval")?;
+            for (value, _) in values {
+                if !(sequence.min..=sequence.max).contains(value) {
+                    let name = sequence.name.as_deref().unwrap_or("");
+                    let message = format!(
+                        "setval: value {value} is out of bounds for sequence \"{name}\" ({}..{})",
+                        sequence.min, sequence.max
+                    );
+                    return Err(Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, message));
+                }
+            }
+            let Some(position) = values.last() else { return Ok(()) };
+            sequences::set_position(&self.db, cx, sequence, *position).await
+        })
+    }
+
+    fn new_value_id<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<u32>> {
+        Box::pin(async move {
+            let runs = sequences::reserve(&self.db, cx, &sequences::value_ids(), 1).await?;
+            let id = runs.first().and_then(|run| u32::try_from(run.0).ok());
+            id.ok_or_else(|| Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "no sequence value id is left"))
+        })
+    }
+
+    fn session_sequences(&self) -> Arc<SessionSequences> {
+        self.session.clone()
+    }
+
+    fn sequence_step(&self, sequence: u32) -> i64 {
+        self.catalog.sequences.get(&sequence).map_or(1, |sequence| sequence.increment)
+    }
+
+    fn sequence_name(&self, sequence: u32) -> String {
+        self.catalog.sequences.get(&sequence).and_then(|it| it.name.clone()).unwrap_or_default()
+    }
+}
+
+impl AdvisoryLocks for StatementEnvironment {
+    fn advisory<'a>(&'a self, cx: &'a Cx, call: &'a AdvisoryCall) -> BoxFuture<'a, Result<Vec<i64>>> {
+        Box::pin(self.advisory.call(&self.db, &self.txn, cx, call))
+    }
+}
+
+impl SystemViews for StatementEnvironment {
+    fn system_view_rows<'a>(
+        &'a self,
+        cx: &'a Cx,
+        what: SystemViewKind,
+        wanted: &'a [usize],
+        part: u64,
+    ) -> BoxFuture<'a, Result<Option<Vec<Vec<Datum>>>>> {
+        Box::pin(system_views::rows(self, cx, what, wanted, part))
+    }
+}
+
+impl WorkSpace for StatementEnvironment {
+    fn memory_bytes(&self) -> usize {
+        self.db.store.memory_bytes()
+    }
+
+    fn work_gauge(&self) -> Option<Arc<Gauge>> {
+        Some(self.db.work.clone())
+    }
+
+    fn quota(&self) -> Option<Arc<orrery_exec::MemoryQuota>> {
+        self.quota.clone()
+    }
+
+    fn spilled(&self, bytes: u64) {
+        if let Some(run) = &self.run {
+            run.spilled(bytes);
+        }
+    }
+
+    fn scanned(&self, row_count: u64) {
+        if let Some(run) = &self.run {
+            run.scanned(row_count);
+        }
+    }
+
+    fn held(&self, bytes: u64) {
+        if let Some(run) = &self.run {
+            run.held(bytes);
+        }
+    }
+
+    fn temp_file(&self) -> u64 {
+        self.db.next_temp_file()
+    }
+
+    fn discard_temp(&self, file: u64) {
+        self.db.discard_temp(file);
+    }
+}
+
+impl Signals for StatementEnvironment {
+    fn signal(&self, signal: &Signal) -> Result<bool> {
+        let (id, send): (i32, fn(&Mailbox)) = match signal.clone() {
+            Signal::Notify { channel, payload } => {
+                return self.channels.push(ChannelCommand::Notify { channel, payload }).map(|()| true);
+            }
+            Signal::Cancel(id) => (id, Mailbox::cancel),
+            Signal::Terminate(_) if !self.settings.is_served => {
+                return Err(Error::unsupported("pg_terminate_backend without a server"));
+            }
+            Signal::Terminate(id) => (id, Mailbox::terminate),
+        };
+        let sessions = self.db.sessions.list();
+        let Some(session) = sessions.iter().find(|it| id > 0 && it.id == id as u64) else { return Ok(false) };
+        let (access, own) = (&self.catalog.access, self.catalog.viewer.current);
+        let theirs = lock(&session.latest).login.as_ref().and_then(|login| login.role(access));
+        let is_peer = theirs.is_some_and(|role| !access.is_superuser(role) && access.is_member(own, role));
+        if !is_peer && !access.is_superuser(own) {
+            return Err(Error::denied(
+                "must be a superuser, or a member of the role whose session is signalled",
+            ));
+        }
+        send(&session.mailbox);
+        Ok(true)
+    }
+}

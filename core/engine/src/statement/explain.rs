@@ -1,0 +1,97 @@
+//! EXPLAIN, with its options ANALYZE and WHY.
+
+use crate::state::params::Params;
+use crate::state::prepared::{Prepared, Ready};
+use crate::statement::result::{Execution, Rows};
+use crate::statement::run::{self, Running};
+use crate::statement::{bind, control};
+use orrery_base::{Error, Result};
+use orrery_exec::Query;
+use orrery_parse::{ast, shift};
+use orrery_plan::Statement;
+use orrery_sql::bind::{Bound, Control};
+use orrery_sql::explain;
+use orrery_types::datum::Datum;
+use std::sync::Arc;
+
+pub(crate) async fn explain(
+    running: &mut Running<'_>,
+    options: ast::ExplainOptions,
+    statement: &Arc<orrery_parse::Parsed>,
+    outer: &Prepared,
+    given: &Params,
+) -> Result<Execution> {
+    if let Some(as_of) = statement.as_of.as_ref().filter(|_| !running.scope.is_time_travel) {
+        let mut scope =
+            running.scope_as_of(as_of).await.map_err(|error| shift(error, statement.offset_chars))?;
+        let mut then = Running { scope: &mut scope, ..running.reborrow() };
+        return Box::pin(explain(&mut then, options, statement, outer, given)).await;
+    }
+    let mut prepared = Arc::new(outer.inner(statement));
+    // EXPLAIN must show the plan that self-tuning would give the inner statement.
+    if let Some(guided) = &mut running.scope.guided {
+        (guided.logged, guided.is_explained) = (running.session.db.statements.of(&prepared), true);
+    }
+    let mut ready = bind::prepare_to_run(&running.session.db, running.cx, running.scope, &prepared, given)
+        .await
+        .map_err(|error| shift(error, statement.offset_chars))?;
+    let mut params = given.values().to_vec();
+    if let Bound::Control(Control::Execute { name, args }) = &*ready.bound {
+        (prepared, params) = control::prepared_with_arguments(running, name, args, &ready)?;
+        ready =
+            bind::prepare_to_run(&running.session.db, running.cx, running.scope, &prepared, &Params::NONE)
+                .await?;
+    }
+    let Bound::Dml(planned) = &*ready.bound else {
+        return Err(Error::unsupported("EXPLAIN of this kind of statement"));
+    };
+    if options.analyze && matches!(planned, Statement::With(_)) {
+        return Err(Error::unsupported("EXPLAIN ANALYZE of a change in WITH"));
+    }
+    let why = match options.why {
+        true => {
+            let (tuning, plan) = (&running.session.db.tuning, planned.source());
+            tuning.explain_why(running.cx, running.scope, &prepared, &ready.catalog, plan).await?
+        }
+        false => Vec::new(),
+    };
+    let mut run = None;
+    if options.analyze {
+        // The clock advances only between polls.
+        running.cx.yield_now().await;
+        let (store, started) = (running.session.db.store.clone(), running.cx.now());
+        let loaded = store.stats().pool.load_count;
+        let metrics = run_for_metrics(running, planned, &ready, &params).await?;
+        let page_reads = store.stats().pool.load_count - loaded;
+        running.cx.yield_now().await;
+        let millis = running.cx.now().saturating_sub(started) as f64 / 1000.0;
+        run = Some(explain::Run { metrics, page_reads, millis });
+    }
+    let mut lines = explain::text(planned, options, run.as_ref(), why);
+    if let Some(temporary) = &running.state.temporary {
+        lines.iter_mut().for_each(|line| *line = temporary.shown(line));
+    }
+    lines.iter_mut().for_each(|line| *line = orrery_types::names::shown(line).into_owned());
+    let link = running.link(false);
+    if running.is_implicit && options.analyze {
+        running.autocommit().await?;
+    }
+    let rows = Rows::of_lines("QUERY PLAN", lines, "EXPLAIN", link);
+    Ok(Execution::Rows(if options.json { rows.into_json() } else { rows }))
+}
+
+async fn run_for_metrics(
+    running: &mut Running<'_>,
+    statement: &Statement,
+    ready: &Ready,
+    params: &[Datum],
+) -> Result<orrery_exec::RunMetrics> {
+    let context = running.context(&ready.catalog, run::param_types(statement), params)?.with_metrics();
+    if let Statement::Query(plan) = statement {
+        let mut query = Query::open(plan.clone(), context.clone());
+        while query.next(running.cx).await?.is_some() {}
+    } else {
+        running.change_rows(statement, &context).await?;
+    }
+    Ok(context.metrics())
+}

@@ -1,0 +1,135 @@
+//! Access control beyond the session's catalog view: current privileges for statements that read an older
+//! snapshot, the role inside a SECURITY DEFINER function, superuser-only statements, and errors that must not
+//! reveal unreadable values.
+
+use crate::state::catalog_cache;
+use crate::state::catalog_view::CatalogView;
+use crate::state::database::DatabaseState;
+use crate::state::identity::{DERIVED, Identity};
+use crate::state::session::{SessionHandle, SessionState};
+use crate::state::settings::Settings;
+use crate::state::transaction::{OwnCatalog, Scope};
+use crate::statement::bind::written_tables;
+use orrery_base::kv::Isolation;
+use orrery_base::{Cx, Error, Result};
+use orrery_parse::ast::{AccessStatement, SetValue, StoredSetting};
+use orrery_sql::bind::{Bound, Control, Run};
+use orrery_sql::ddl::Ddl;
+use orrery_types::catalog::{Catalog, Table};
+use std::sync::Arc;
+
+/// The catalog of a statement's snapshot as the session sees it, with the newest roles, privileges and
+/// policies.
+pub(crate) async fn current(
+    db: &DatabaseState,
+    cx: &Cx,
+    scope: &Scope,
+    then: &Arc<Catalog>,
+) -> Result<Arc<Catalog>> {
+    // A transaction that changed the schema holds the lock that keeps others from changing it.
+    let is_newest = scope.isolation == Isolation::ReadCommitted || scope.own.changed;
+    if is_newest || scope.view.from.identity == Identity::default() {
+        return Ok(scope.view.of(then));
+    }
+    let now = catalog_cache::newest(db, cx).await?;
+    if now.version == then.version && !scope.is_time_travel {
+        return Ok(scope.view.of(then));
+    }
+    let mut catalog = scope.view.from.see(Catalog { access: now.access.clone(), ..(**then).clone() });
+    if !catalog.access.is_superuser(catalog.viewer.current) {
+        catalog.viewer.is_past = scope.is_time_travel;
+        // Views and functions also grant access to data, so their current definitions apply.
+        (catalog.views, catalog.functions) = (now.views.clone(), now.functions.clone());
+        // Current policies and views are stored as text. Deny access to a table in which their names meant
+        // something else at the snapshot.
+        for table in then.tables.values().filter(|it| has_traded_names(it, &now)) {
+            catalog.access.objects.remove(&table.id.0);
+            let ids = [table.id.0, now.table(&table.name).map_or(table.id.0, |it| it.id.0)];
+            catalog.views.retain(|_, view| !view.depends.iter().any(|id| ids.contains(id)));
+        }
+    }
+    Ok(Arc::new(catalog))
+}
+
+/// Whether the table's name, or one of its column names, now refers to a different object.
+fn has_traded_names(then: &Table, now: &Catalog) -> bool {
+    let is_shuffled = |today: &Arc<Table>| {
+        then.visible().any(|(ordinal, it)| today.column(&it.name).is_some_and(|it| it != ordinal))
+    };
+    now.table(&then.name)
+        .or_else(|| now.table_by_id(then.id.0))
+        .is_some_and(|today| today.id != then.id || is_shuffled(today))
+}
+
+/// Validates a setting that the statement would store, and records whether errors must hide row values.
+/// Errors: those of SET.
+pub(crate) fn check_bound(scope: &mut Scope, catalog: &Catalog, bound: &Bound) -> Result<()> {
+    if let Bound::Ddl(Ddl::Access { statement, .. }) = bound
+        && let AccessStatement::Set(StoredSetting { name: Some(name), value, .. }) = &**statement
+    {
+        Settings::of_client().set(name, value.as_deref())?;
+    }
+    let (access, user) = (&catalog.access, catalog.viewer.current);
+    let is_open = |table: &&Arc<Table>| table.visible().all(|it| access.reveals(user, table.id.0, it.0));
+    scope.own.hides_values |= scope.view.from.identity.definer.is_some()
+        || !(access.is_superuser(user) || written_tables(bound).iter().all(is_open));
+    Ok(())
+}
+
+/// Removes the row or key from a constraint violation if the transaction writes data that it may not read.
+pub(crate) fn redacted(own: &OwnCatalog, error: Error) -> Error {
+    let shows_values = ["23", "44"].iter().any(|class| error.code().as_str().starts_with(class));
+    if own.hides_values && shows_values { error.without_detail() } else { error }
+}
+
+/// How the statements of a function see the catalog.
+pub(crate) fn view_inside(db: &DatabaseState, outside: &Arc<CatalogView>, run: &Run) -> Arc<CatalogView> {
+    let mut from = outside.from.clone();
+    from.identity.definer = run.definer.or(from.identity.definer);
+    from.path.clone_from(&run.path);
+    if from == outside.from { outside.clone() } else { db.views.at(from) }
+}
+
+/// The catalog as a function's statements see it, for describing them.
+pub(crate) fn catalog_inside(outside: &Catalog, run: &Run) -> Arc<Catalog> {
+    let mut catalog = Catalog { path: run.path.clone(), ..outside.clone() };
+    catalog.viewer.current = run.definer.unwrap_or(outside.viewer.current);
+    Arc::new(catalog)
+}
+
+/// Checks the privileges of statements that are bound without a catalog. Errors: 42501, 22023.
+pub(crate) async fn authorize(
+    session: &SessionHandle,
+    cx: &Cx,
+    state: &mut SessionState,
+    control: &Control,
+) -> Result<()> {
+    let action = match control {
+        Control::Set { name, value: SetValue::Values(values), .. } if DERIVED.contains(&name.as_str()) => {
+            let catalog = newest_catalog(session, cx, state).await?;
+            return state.check_setting(&catalog, name, Some(&values.join(", ")));
+        }
+        Control::Checkpoint => "do CHECKPOINT",
+        Control::AlterSystem { .. } => "execute ALTER SYSTEM",
+        Control::Tuning(_) => "direct self-tuning",
+        _ => return Ok(()),
+    };
+    if state.identity() == Identity::default() {
+        return Ok(());
+    }
+    newest_catalog(session, cx, state).await?.require_superuser(action)
+}
+
+/// The newest catalog as the session sees it, without taking its transaction's snapshot.
+pub(crate) async fn newest_catalog(
+    session: &SessionHandle,
+    cx: &Cx,
+    state: &mut SessionState,
+) -> Result<Arc<Catalog>> {
+    let own = state.explicit.as_ref().filter(|it| it.own.changed).and_then(|it| it.own.catalog.clone());
+    let catalog = match own {
+        Some(own) => own,
+        None => catalog_cache::newest(&session.db, cx).await?,
+    };
+    Ok(state.view(&session.db).of(&catalog))
+}

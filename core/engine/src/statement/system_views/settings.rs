@@ -1,0 +1,62 @@
+//! The rows of `pg_settings`, and the values of `current_setting()`.
+
+use crate::state::identity;
+use crate::state::settings::setting::{Kind, Setting, Value};
+use crate::state::settings::{Settings, table};
+use crate::statement::environment::StatementEnvironment;
+use crate::statement::system_views::{ViewRows, array, opt, text};
+use orrery_base::Result;
+use orrery_types::SqlType;
+use orrery_types::datum::Datum;
+
+pub(crate) fn shown_settings(environment: &StatementEnvironment) -> Result<ViewRows> {
+    let row =
+        |name: &str| Ok(vec![text(name), text(environment.settings.show_in(Some(&environment.db), name)?)]);
+    let custom = environment.settings.custom.iter().map(|(name, value)| Ok(vec![text(name), text(value)]));
+    let derived = identity::DERIVED.map(|name| {
+        Ok(vec![text(name), text(identity::shown(&environment.catalog, &environment.settings, name))])
+    });
+    Settings::names()
+        .into_iter()
+        .filter(|name| !identity::DERIVED.contains(name))
+        .map(row)
+        .chain(derived)
+        .chain(environment.modes.shown().map(|(name, value)| Ok(vec![text(name), text(value)])))
+        .chain(custom)
+        .collect()
+}
+
+pub(crate) fn setting_rows(environment: &StatementEnvironment) -> ViewRows {
+    let defaults = Settings::default();
+    let row = |setting: &Setting| {
+        let value = |settings| {
+            setting.value(settings, Some(&environment.db)).map(Value::in_base_unit).unwrap_or_default()
+        };
+        let (now, default) = (value(&environment.settings), value(&defaults));
+        let source = if now == default { "default" } else { "session" };
+        let choices = match setting.kind {
+            Kind::Enum(words) => array(SqlType::Text, words.iter().map(text)),
+            _ => Datum::Null,
+        };
+        vec![
+            text(setting.name),
+            text(now),
+            opt(setting.kind.unit()),
+            text(setting.category),
+            text(setting.description),
+            Datum::Null,
+            text(setting.context.name()),
+            text(setting.kind.type_name()),
+            text(source),
+            Datum::Null,
+            Datum::Null,
+            choices,
+            text(&default),
+            text(&default),
+            Datum::Null,
+            Datum::Null,
+            Datum::Bool(false),
+        ]
+    };
+    table::listed().into_iter().map(row).collect()
+}

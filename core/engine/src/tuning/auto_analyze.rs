@@ -1,0 +1,84 @@
+//! Automatic ANALYZE. Shortly after a checkpoint, and at the end of the CHECKPOINT statement, tables are
+//! analysed again if a large share of their rows has changed.
+//!
+//! - ANALYZE1: it never blocks users for long: it gives up on a lock that is not free, and is the victim of
+//!   every deadlock.
+//! - ANALYZE2: a failure is retried the next time. Until then plans use the old statistics.
+
+use crate::session::Session;
+use crate::state::database::DatabaseState;
+use crate::state::plan_cache::parse_one;
+use crate::state::prepared::Prepared;
+use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
+use crate::statement::bind;
+use orrery_base::kv::Transaction;
+use orrery_base::time::Micros;
+use orrery_base::{Cx, Result, TreeId};
+use orrery_types::catalog::{Catalog, Table, is_temporary};
+use orrery_types::names;
+use std::sync::Arc;
+use std::task::Poll;
+
+/// Tables with fewer rows are planned for well enough by their size.
+const ROW_COUNT_MIN: u64 = 1000;
+/// At least one row in this many must have changed.
+const CHANGED_SHARE: u64 = 5;
+/// The delay after a checkpoint, so that a bulk load with several checkpoints is analysed once.
+const DELAY_MICROS: Micros = 10_000_000;
+/// Refreshes the statistics after each checkpoint. It is part of the background task and never returns.
+pub(crate) async fn run_in_background(db: &Arc<DatabaseState>, cx: &Cx) {
+    let mut seen = db.store.checkpoint_count();
+    loop {
+        let mut due = None;
+        seen = std::future::poll_fn(|_| {
+            let count = db.store.checkpoint_count();
+            if count == seen {
+                return Poll::Pending;
+            }
+            let at = *due.get_or_insert(cx.now().saturating_add(DELAY_MICROS));
+            if cx.now() >= at {
+                return Poll::Ready(count);
+            }
+            cx.wake_no_later_than(at);
+            Poll::Pending
+        })
+        .await;
+        refresh(db, cx).await;
+    }
+}
+
+/// Analyses the tables that have changed much.
+pub(crate) async fn refresh(db: &Arc<DatabaseState>, cx: &Cx) {
+    let session = Session::new(db.clone(), INTERNAL_SESSION_ID);
+    let Ok(stale) = stale(&session.handle, cx).await else { return };
+    for (table, text) in stale {
+        let counted = db.changed_rows.get(table);
+        let Ok(parsed) = parse_one(&text) else { continue };
+        let analyze = Arc::new(Prepared::new(Arc::new(parsed), Vec::new()));
+        if cx.run(session.execute(&analyze, Vec::new())).await.is_ok() {
+            db.changed_rows.subtract(table, counted);
+        }
+    }
+}
+
+/// Returns the tables with stale statistics, each with its ANALYZE statement.
+async fn stale(session: &SessionHandle, cx: &Cx) -> Result<Vec<(TreeId, String)>> {
+    let (mut state, scope, catalog) = bind::read_catalog(session, cx).await?;
+    let settings = Arc::make_mut(&mut state.settings);
+    (settings.lock_timeout_ms, settings.deadlock_timeout_ms) = (1, 1);
+    let is_stale = |table: &&Arc<Table>| {
+        let now = scope.txn.estimated_row_count(table.tree);
+        let then = table.statistics.as_ref().map_or(0, |statistics| statistics.row_count);
+        let changed = now.abs_diff(then).max(session.db.changed_rows.get(table.id));
+        now.max(then) >= ROW_COUNT_MIN && changed.saturating_mul(CHANGED_SHARE) >= now.max(then)
+    };
+    let lasting = catalog.tables.values().filter(|table| !is_temporary(&table.name));
+    let stale = lasting.filter(is_stale).map(|table| (table.id, statement(&catalog, table))).collect();
+    scope.txn.rollback();
+    Ok(stale)
+}
+
+fn statement(catalog: &Catalog, table: &Table) -> String {
+    let quoted = |name: &str| format!("\"{}\"", name.replace('"', "\"\""));
+    format!("ANALYZE {}.{}", quoted(catalog.schema_name(&table.name)), quoted(names::last(&table.name)))
+}

@@ -1,0 +1,140 @@
+//! Self-tuning's implementation of [`TuningHooks`]. Each method forwards to the module that does the work.
+
+use super::{Tuner, auto_analyze, commands, own_indexes, rounds, views};
+use crate::state::database::DatabaseState;
+use crate::state::prepared::{Prepared, Ready};
+use crate::state::settings::tuning::{Overrides, Switches, TuningSetting};
+use crate::state::statement_log::{LoggedStatement, Measured, StatementRun};
+use crate::state::transaction::Scope;
+use crate::state::tuning_hooks::{
+    BindOutput, CommandOutput, Guided, Profile, Stamp, TableIndex, TuningHooks, Watch,
+};
+use orrery_base::time::Micros;
+use orrery_base::{BoxFuture, Cx, Error, Result};
+use orrery_parse::ast::TuningCommand;
+use orrery_plan::optimize::Guide;
+use orrery_plan::{Plan, TuningView};
+use orrery_sql::bind::Bound;
+use orrery_types::catalog::{Catalog, Index};
+use orrery_types::datum::Datum;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+
+impl TuningHooks for Tuner {
+    fn switches(&self, overrides: Overrides) -> Switches {
+        overrides.over(Switches(self.switches.load(Ordering::Relaxed)))
+    }
+
+    fn stamp(&self, guided: &Guided) -> Stamp {
+        Stamp {
+            switches: guided.switches,
+            tuner_generation: self.generation.load(Ordering::Relaxed),
+            statement_generation: guided.logged.generation.load(Ordering::Relaxed),
+        }
+    }
+
+    fn plan(
+        &self,
+        guided: &Guided,
+        text: &Arc<str>,
+        bind: &dyn Fn(&Guide) -> Result<BindOutput>,
+    ) -> Result<BindOutput> {
+        self.steer(guided, text, bind)
+    }
+
+    fn record_index_uses(&self, profile: &Profile, now: Micros) {
+        self.count_index_uses(profile, now);
+    }
+
+    fn before_run(
+        &self,
+        db: &DatabaseState,
+        run: &StatementRun,
+        scope: &Scope,
+        prepared: &Prepared,
+        ready: &Ready,
+    ) {
+        self.start_watch(db, run, scope, prepared, ready);
+    }
+
+    fn after_run(&self, watch: &Watch, logged: &LoggedStatement, measured: Measured) {
+        self.finish_watch(watch, logged, measured);
+    }
+
+    fn blocking_indexes<'a>(&self, error: &Error, bound: &'a Bound) -> Vec<TableIndex<'a>> {
+        if error.message() == orrery_store::KEY_TOO_LONG { own_indexes::suspects(bound) } else { Vec::new() }
+    }
+
+    fn record_dropped_indexes(&self, catalog: &Catalog, indexes: &[TableIndex<'_>], now: Micros) {
+        indexes.iter().for_each(|&index| self.record_forced_drop(catalog, index, now));
+    }
+
+    fn explain_why<'a>(
+        &'a self,
+        cx: &'a Cx,
+        scope: &'a Scope,
+        prepared: &'a Prepared,
+        catalog: &'a Catalog,
+        plan: &'a Plan,
+    ) -> BoxFuture<'a, Result<Vec<String>>> {
+        Box::pin(super::why::explain(self, cx, scope, prepared, catalog, plan))
+    }
+
+    fn run_command<'a>(
+        &'a self,
+        db: &'a Arc<DatabaseState>,
+        cx: &'a Cx,
+        command: TuningCommand,
+    ) -> BoxFuture<'a, Result<CommandOutput>> {
+        Box::pin(commands::run(self, db, cx, command))
+    }
+
+    fn view_rows<'a>(
+        &'a self,
+        db: &'a DatabaseState,
+        cx: &'a Cx,
+        view: TuningView,
+        overrides: Overrides,
+    ) -> BoxFuture<'a, Result<Vec<Vec<Datum>>>> {
+        Box::pin(views::rows(self, db, cx, view, overrides))
+    }
+
+    fn scan_count(&self, index: &Index) -> u64 {
+        self.index_scan_count(index)
+    }
+
+    fn show_setting(&self, setting: TuningSetting) -> String {
+        self.show(setting)
+    }
+
+    fn alter_system<'a>(
+        &'a self,
+        db: &'a DatabaseState,
+        cx: &'a Cx,
+        setting: TuningSetting,
+        value: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            self.set(setting, value)?;
+            self.save(db, cx).await
+        })
+    }
+
+    fn refresh_statistics<'a>(&'a self, db: &'a Arc<DatabaseState>, cx: &'a Cx) -> BoxFuture<'a, ()> {
+        Box::pin(auto_analyze::refresh(db, cx))
+    }
+
+    fn run_in_background<'a>(&'a self, db: &'a Arc<DatabaseState>, cx: &'a Cx) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            let mut statistics = pin!(auto_analyze::run_in_background(db, cx));
+            let mut rounds = pin!(rounds::run_in_background(self, db, cx));
+            std::future::poll_fn(|context| {
+                let _never_ready = (statistics.as_mut().poll(context), rounds.as_mut().poll(context));
+                Poll::Pending
+            })
+            .await
+        })
+    }
+}

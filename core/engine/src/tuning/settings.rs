@@ -1,0 +1,93 @@
+//! ALTER SYSTEM and SHOW for self-tuning's database-wide settings.
+
+use super::Tuner;
+use crate::state::settings::setting::Value;
+use crate::state::settings::tuning::{Feature, Overrides, Switches, TuningSetting};
+use crate::state::settings::values::{bytes, milliseconds};
+use crate::state::tuning_hooks::TuningHooks as _;
+use orrery_base::{Error, Result, SqlState, stored};
+use orrery_learn::Network;
+use orrery_learn::trust::Trust;
+use std::sync::atomic::Ordering;
+
+/// The limits for automatic indexes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Budget {
+    /// The space limit; 0 means as much as the tables use.
+    pub(super) bytes: u64,
+    /// The build timeout; 0 means none.
+    pub(super) build_ms: u64,
+}
+stored!(Budget { bytes, build_ms });
+
+impl Default for Budget {
+    fn default() -> Self {
+        Budget { bytes: 0, build_ms: 10_000 }
+    }
+}
+
+impl Tuner {
+    /// The database's value of a setting, as SHOW prints it.
+    pub(super) fn show(&self, setting: TuningSetting) -> String {
+        match setting {
+            TuningSetting::Space => Value::Bytes(self.state().budget.bytes).shown(),
+            TuningSetting::BuildTimeout => Value::Milliseconds(self.state().budget.build_ms).shown(),
+            TuningSetting::Model => if self.state().model.is_some() { "own" } else { "shipped" }.to_owned(),
+            TuningSetting::Mode | TuningSetting::Feature(_) => {
+                self.switches(Overrides::default()).show(setting)
+            }
+        }
+    }
+
+    /// Changes the database's value in memory. `None` means the default. Errors: 22023.
+    pub(super) fn set(&self, setting: TuningSetting, value: Option<&str>) -> Result<()> {
+        let name = setting.name();
+        match (setting, value) {
+            (TuningSetting::Space, None | Some("0")) => self.state().budget.bytes = 0,
+            (TuningSetting::Space, Some(value)) => self.state().budget.bytes = bytes(name, value)? as u64,
+            (TuningSetting::BuildTimeout, None) => self.state().budget.build_ms = Budget::default().build_ms,
+            (TuningSetting::BuildTimeout, Some(value)) => {
+                self.state().budget.build_ms = milliseconds(name, value)?
+            }
+            (TuningSetting::Model, _) => self.set_model(value.map(from_hexadecimal).transpose()?)?,
+            (TuningSetting::Mode | TuningSetting::Feature(_), _) => {
+                let mut change = Overrides::to_default(setting);
+                if value.is_some() {
+                    change.set(setting, value)?;
+                }
+                // Setting the switch ends a manual override of the feature's trust.
+                if let TuningSetting::Feature(feature @ (Feature::Estimates | Feature::Network)) = setting {
+                    self.state().trust(feature).is_by_hand = false;
+                }
+                self.switches.update(Ordering::Relaxed, Ordering::Relaxed, |it| change.over(Switches(it)).0);
+            }
+        }
+        Ok(())
+    }
+
+    /// Installs a cost model, which starts in shadow mode. It may have been trained on the statements logged
+    /// so far.
+    fn set_model(&self, model: Option<Vec<u8>>) -> Result<()> {
+        model.as_deref().map(Network::from_bytes).transpose()?;
+        for logged in self.statements.list() {
+            logged.record().history.is_known_to_model =
+                model.is_some() && !orrery_learn::is_held_out(logged.id);
+        }
+        let mut state = self.state();
+        (state.model, state.network, state.calibration) = (model, None, None);
+        state.network_trust = Trust::new(false);
+        self.replan();
+        Ok(())
+    }
+}
+
+fn from_hexadecimal(text: &str) -> Result<Vec<u8>> {
+    let digits: Option<Vec<u32>> =
+        text.chars().filter(|it| !it.is_whitespace()).map(|it| it.to_digit(16)).collect();
+    let digits = digits.filter(|it| it.len() % 2 == 0).ok_or_else(|| {
+        let name = TuningSetting::Model.name();
+        let message = format!("parameter \"{name}\" takes the bytes of a model's file, in hexadecimal");
+        Error::new(SqlState::INVALID_PARAMETER_VALUE, message)
+    })?;
+    Ok(digits.chunks(2).map(|pair| (pair[0] * 16 + pair[1]) as u8).collect())
+}
