@@ -6,6 +6,7 @@
 
 mod blank;
 mod documents;
+mod engine_layers;
 mod layers;
 mod marks;
 mod one_build;
@@ -24,6 +25,7 @@ pub fn run() -> Result<Outcome, Failure> {
     let tree = Tree::load()?;
     let metadata = Metadata::load()?;
     let mut findings = layers::findings(&metadata);
+    findings.extend(engine_layers::findings(&tree));
     findings.extend(sizes::findings(&tree)?);
     sizes::remarks(&tree).iter().for_each(|remark| println!("remark: {remark}"));
     findings.extend(marks::findings(&tree)?);
