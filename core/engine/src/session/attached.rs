@@ -27,13 +27,6 @@ impl Parser {
     }
 }
 
-impl Prepared {
-    /// Whether, judging by its text, it may write outside a transaction block. It parses the text again.
-    pub fn may_write(&self) -> bool {
-        !self.is_control() && orrery_sql::bind::may_write(&self.parsed)
-    }
-}
-
 impl Session {
     /// Marks the client, after [`Session::serve`], as an attached process that expects the behaviour of an
     /// embedded session.

@@ -294,6 +294,11 @@ impl Prepared {
         })
     }
 
+    /// Whether, judging by its text, it may write outside a transaction block. It parses the text again.
+    pub fn may_write(&self) -> bool {
+        !self.is_control() && bind::may_write(&self.parsed)
+    }
+
     /// Whether it is an INSERT.
     pub fn is_insert(&self) -> bool {
         matches!(*self.parsed.statement, ast::Statement::Insert(_))
