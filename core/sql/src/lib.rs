@@ -5,7 +5,7 @@
 //!
 //! 1. [`orrery_parse::statements`] makes a syntax tree of the text.
 //! 2. [`bind::bind`] resolves names and types under one catalog, with a position for every error: `Binder::query` takes WITH, set operations
-//!    and LIMIT, `Binder::select` the clauses, `Binder::expr` the expressions. That gives a [`orrery_plan::logical::Query`].
+//!    and LIMIT, `Binder::select` the clauses, `ExprBinder::expr` the expressions. That gives a [`orrery_plan::logical::Query`].
 //! 3. [`orrery_plan::optimize::plan`] turns subqueries into joins (`unnest::statement`), moves conditions down (`rules::push_down`), prices
 //!    candidates (`Planner::paths`) and writes the cheapest as a [`orrery_plan::Plan`] (`Planner::emit_output`), which the engine keeps.
 //! 4. `orrery_exec::Query::open` begins a run, and each `Query::next` pulls a batch through the operators, which compute with

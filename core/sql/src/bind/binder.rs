@@ -1,97 +1,206 @@
-//! The binder's state: what one statement has gathered so far.
+//! The binder of queries and expressions, and how binders nest.
+//!
+//! A [`BindContext`] owns the state of one statement and gives the root [`Binder`]. Whatever is bound under other rules than the
+//! text around it (a view, a function body, a policy, a nested SELECT) gets a child binder:
+//!
+//! ```text
+//! let mut child = Binder { level: &mut Level::default(), ctes: &mut Vec::new(), ..self.child() };
+//! ```
+//!
+//! The child shares every field that the expression does not name. The parent's fields are never changed, so an error cannot
+//! leave it in a wrong state.
 
-use crate::bind::access::Rights;
-use crate::bind::expressions::composite::RowColumns;
+use crate::bind::access::{AccessChecker, Actor};
+use crate::bind::expressions::bodies::Frame;
+use crate::bind::expressions::composite::WholeRow;
+use crate::bind::names::NameResolver;
 use crate::bind::queries::scope::Scope;
-use crate::bind::state::{
-    Captures, Found, Inside, Level, Literals, Outer, Parameters, Reading, RowKeys, With,
-};
+use crate::bind::state::{Captures, Cte, Level, Outer, Parameters, Reading, Shared};
 use orrery_base::{Error, Result, SqlState};
-use orrery_expr::Expr;
-use orrery_expr::eval;
 use orrery_expr::functions::{EvalContext, Volatility};
+use orrery_expr::{Expr, eval};
 use orrery_parse::ast::Name;
 use orrery_plan::RELATION_COUNT_MAX;
-use orrery_plan::logical::{ColumnId, ColumnInfo, Query, Statement};
-use orrery_plan::optimize::Methods;
+use orrery_plan::logical::{ColumnId, ColumnInfo, Query};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
 use orrery_types::text::{self, FormatSettings};
+use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// What binds a statement. What it knows lies in parts, each about one matter ([`state`](super::state)).
+/// Owns what the root binder of a statement borrows. The fields mean the same as those of [`Binder`].
+pub(super) struct BindContext<'a> {
+    catalog: &'a Catalog,
+    pub(super) shared: Shared,
+    pub(super) actor: Actor,
+    pub(super) reading: Reading,
+    pub(super) views: Vec<u32>,
+    pub(super) ctes: Vec<Rc<Cte>>,
+    outer: Vec<Outer>,
+    level: Level,
+    targets: Vec<(String, SqlType)>,
+    whole_rows: Vec<WholeRow>,
+}
+
+impl<'a> BindContext<'a> {
+    /// `given` has the types of the parameters, as far as they are known.
+    pub(super) fn new(catalog: &'a Catalog, given: &[SqlType], param_count: usize) -> Self {
+        BindContext {
+            catalog,
+            shared: Shared { parameters: Parameters::new(given, param_count), ..Shared::default() },
+            actor: Actor::of_session(catalog),
+            reading: Reading::default(),
+            views: Vec::new(),
+            ctes: Vec::new(),
+            outer: Vec::new(),
+            level: Level::default(),
+            targets: Vec::new(),
+            whole_rows: Vec::new(),
+        }
+    }
+
+    /// For a text that is analysed but never run, and so needs no privileges.
+    pub(super) fn unchecked(catalog: &'a Catalog) -> Self {
+        let mut context = BindContext::new(catalog, &[], 0);
+        context.actor.is_checked = false;
+        context
+    }
+
+    /// The root binder.
+    pub(super) fn binder(&mut self) -> Binder<'_> {
+        Binder {
+            catalog: self.catalog,
+            shared: &mut self.shared,
+            actor: &self.actor,
+            reading: self.reading,
+            views: &self.views,
+            calls: &[],
+            ctes: &mut self.ctes,
+            outer: &mut self.outer,
+            hidden: &[],
+            level: &mut self.level,
+            targets: &mut self.targets,
+            whole_rows: &mut self.whole_rows,
+            inlines_rows: false,
+            nullable_count: 0,
+        }
+    }
+}
+
+/// Binds queries and expressions. All fields but `catalog` and `shared` describe the place in the statement that is being bound.
 pub(super) struct Binder<'a> {
     pub(super) catalog: &'a Catalog,
-    /// What the plan may be made of.
-    pub(super) methods: Methods,
-    /// What self-tuning says to the planner.
-    pub(super) guide: orrery_plan::optimize::Guide,
-    /// What the planner gets.
-    pub(super) statement: Statement,
+    /// What all binders of the statement collect together.
+    pub(super) shared: &'a mut Shared,
+    /// The role and search path under which names are resolved.
+    pub(super) actor: &'a Actor,
     pub(super) reading: Reading,
-    pub(super) parameters: Parameters,
-    pub(super) with: With,
-    pub(super) inside: Inside,
-    pub(super) found: Found,
-    pub(super) literals: Literals,
-    pub(super) rows: RowColumns,
-    pub(super) keys: RowKeys,
-    pub(super) rights: Rights,
-    /// The scopes outside the query being bound, innermost last.
-    pub(super) outer: Vec<Outer>,
-    /// Items of FROM to the left of the one being bound, at the level of the query being bound.
-    pub(super) lateral: Vec<Rc<Scope>>,
-    /// Columns of rows outside that some subquery sees: number n is the parameter behind the statement's own n-th.
-    slots: Vec<ColumnId>,
-    /// The SELECT being bound.
-    pub(super) level: Level,
-    /// TABLESAMPLE of the table that is bound next.
-    pub(super) sampled_by: Option<crate::bind::queries::sampled::SampledBy>,
-    pub(super) relation_count: usize,
-    /// The columns of each subquery in FROM, those that it does not show, too.
-    pub(super) subqueries: Vec<Vec<ColumnId>>,
-    /// Sides of outer joins being bound whose rows may be made up.
+    /// The views and policies that are being expanded, outermost first.
+    pub(super) views: &'a [u32],
+    /// The SQL functions that are being inlined, outermost first.
+    pub(super) calls: &'a [Frame],
+    /// The visible common table expressions, innermost last.
+    pub(super) ctes: &'a mut Vec<Rc<Cte>>,
+    /// The scopes of the enclosing queries, innermost last.
+    pub(super) outer: &'a mut Vec<Outer>,
+    /// The parts of `outer` that are not visible, because the text being bound was defined outside of them.
+    pub(super) hidden: &'a [Range<usize>],
+    /// The aggregates, windows and set-returning calls of the current SELECT.
+    pub(super) level: &'a mut Level,
+    /// The columns that the next SELECT is inserted into: its untyped literals take their types.
+    pub(super) targets: &'a mut Vec<(String, SqlType)>,
+    /// Whole-row references that are not yet computed anywhere in the plan.
+    pub(super) whole_rows: &'a mut Vec<WholeRow>,
+    /// A whole-row reference is computed where it is named, because no outer join can null-extend the row.
+    pub(super) inlines_rows: bool,
+    /// How many nullable sides of outer joins enclose this place.
     pub(super) nullable_count: usize,
 }
 
 impl<'a> Binder<'a> {
-    pub(super) fn new(catalog: &'a Catalog, given: &[SqlType], param_count: usize) -> Self {
+    /// A binder for the same place. The caller overrides the fields that differ: see the module.
+    pub(super) fn child(&mut self) -> Binder<'_> {
         Binder {
-            catalog,
-            methods: Methods::default(),
-            guide: Default::default(),
-            statement: Statement::default(),
-            reading: Reading::default(),
-            parameters: Parameters::new(given, param_count),
-            with: With::default(),
-            inside: Inside::default(),
-            found: Found::default(),
-            literals: Literals::default(),
-            rows: RowColumns::default(),
-            keys: RowKeys::default(),
-            rights: Rights::new(catalog),
-            outer: Vec::new(),
-            lateral: Vec::new(),
-            slots: Vec::new(),
-            level: Level::default(),
-            sampled_by: None,
-            relation_count: 0,
-            subqueries: Vec::new(),
-            nullable_count: 0,
+            catalog: self.catalog,
+            shared: self.shared,
+            actor: self.actor,
+            reading: self.reading,
+            views: self.views,
+            calls: self.calls,
+            ctes: self.ctes,
+            outer: self.outer,
+            hidden: self.hidden,
+            level: self.level,
+            targets: self.targets,
+            whole_rows: self.whole_rows,
+            inlines_rows: self.inlines_rows,
+            nullable_count: self.nullable_count,
         }
     }
 
-    /// Whether it is a parameter that some use has made the text of a value of this type.
-    pub(super) fn is_read_as(&self, expr: &Expr, ty: SqlType) -> bool {
-        matches!(expr, Expr::Param { index, .. } if self.parameters.read.contains(&(*index, ty)))
+    /// A child that resolves names and checks privileges as `actor`.
+    pub(super) fn acting_as<'c>(&'c mut self, actor: &'c Actor) -> Binder<'c> {
+        Binder { actor, ..self.child() }
+    }
+
+    /// A child that collects aggregates and windows in `level`.
+    pub(super) fn at_level<'c>(&'c mut self, level: &'c mut Level) -> Binder<'c> {
+        Binder { level, ..self.child() }
+    }
+
+    /// A child for a text from the catalog, which is read under the default settings and search path.
+    pub(super) fn for_stored_text(&mut self) -> Binder<'_> {
+        Binder { reading: Reading { is_stored: true, ..self.reading }, ..self.child() }
+    }
+
+    /// Binds a clause of the current SELECT that allows no aggregates. Errors call it `clause`.
+    pub(super) fn in_clause<T>(
+        &mut self,
+        clause: &'static str,
+        bind: impl FnOnce(&mut Binder<'_>) -> T,
+    ) -> T {
+        let enclosing = self.level.forbidden.replace(clause);
+        let bound = bind(self);
+        self.level.forbidden = enclosing;
+        bound
+    }
+
+    /// Checks privileges as seen from this place.
+    pub(super) fn access(&self) -> AccessChecker<'a> {
+        // What views and stored definitions name was checked when they were created.
+        let was_checked = !self.views.is_empty() || self.is_in_definition();
+        let checks_usage = !was_checked && (self.actor.is_checked || self.calls.is_empty());
+        AccessChecker { catalog: self.catalog, actor: self.actor, checks_usage }
+    }
+
+    /// Resolves names of catalog objects as seen from this place.
+    pub(super) fn names(&self) -> NameResolver<'a> {
+        NameResolver {
+            catalog: self.catalog,
+            access: self.access(),
+            views: self.views,
+            reading: self.reading,
+        }
+    }
+
+    /// Whether names may refer to the enclosing scope at `depth`.
+    pub(super) fn sees_scope(&self, depth: usize) -> bool {
+        !self.hidden.iter().any(|range| range.contains(&depth))
+    }
+
+    /// The depth of the innermost visible enclosing scope that has a table of this name.
+    pub(super) fn scope_with_table(&self, name: &str) -> Option<usize> {
+        (0..self.outer.len())
+            .rev()
+            .find(|&depth| self.sees_scope(depth) && self.outer[depth].scope.has_table(name))
     }
 
     /// A new column.
     pub(super) fn column(&mut self, ty: SqlType) -> ColumnId {
-        self.statement.columns.push(ColumnInfo { ty, origin: None });
-        self.statement.columns.len() - 1
+        self.shared.statement.columns.push(ColumnInfo { ty, origin: None });
+        self.shared.statement.columns.len() - 1
     }
 
     /// A new column for the values of an expression.
@@ -102,25 +211,25 @@ impl<'a> Binder<'a> {
     }
 
     pub(super) fn column_expr(&self, id: ColumnId) -> Expr {
-        Expr::Column { id, ty: self.statement.columns[id].ty }
+        Expr::Column { id, ty: self.shared.statement.columns[id].ty }
     }
 
     /// A new occurrence of a table: ids for all its columns, in order.
     pub(super) fn table_columns(&mut self, table: &Arc<Table>) -> Vec<ColumnId> {
-        let occurrence = self.statement.tables.len();
-        self.statement.tables.push(table.clone());
-        let first = self.statement.columns.len();
+        let occurrence = self.shared.statement.tables.len();
+        self.shared.statement.tables.push(table.clone());
+        let first = self.shared.statement.columns.len();
         for (ordinal, column) in table.columns.iter().enumerate() {
             let origin = Some((occurrence, ordinal));
-            self.statement.columns.push(ColumnInfo { ty: column.ty, origin });
+            self.shared.statement.columns.push(ColumnInfo { ty: column.ty, origin });
         }
-        (first..self.statement.columns.len()).collect()
+        (first..self.shared.statement.columns.len()).collect()
     }
 
     /// Errors: 54001 when WITH names multiply beyond all measure.
     pub(super) fn count_relation(&mut self, at: u32) -> Result<()> {
-        self.relation_count += 1;
-        if self.relation_count > RELATION_COUNT_MAX {
+        self.shared.relation_count += 1;
+        if self.shared.relation_count > RELATION_COUNT_MAX {
             let message = format!("statement uses more than {RELATION_COUNT_MAX} relations");
             return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message).at(at));
         }
@@ -134,9 +243,9 @@ impl<'a> Binder<'a> {
         &mut self,
         scope: Rc<Scope>,
         level: Level,
-        bind: impl FnOnce(&mut Self) -> Result<T>,
+        bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
     ) -> (Level, Result<(T, Captures)>) {
-        self.outer.push(Outer { scope, is_call: false, is_hidden: false, captures: Vec::new(), level });
+        self.outer.push(Outer { scope, is_call: false, captures: Vec::new(), level });
         let result = bind(self);
         match self.outer.pop() {
             Some(Outer { captures, level, .. }) => (level, result.map(|bound| (bound, captures))),
@@ -167,21 +276,9 @@ impl<'a> Binder<'a> {
         nearest
     }
 
-    /// The number of the parameter that stands for a column of a row outside.
-    pub(super) fn parameter_for(&mut self, id: ColumnId) -> usize {
-        let slot = match self.slots.iter().position(|known| *known == id) {
-            Some(slot) => slot,
-            None => {
-                self.slots.push(id);
-                self.slots.len() - 1
-            }
-        };
-        self.parameters.types.len() + slot
-    }
-
     /// A column of a row outside, found in the scope number `depth`: a parameter, handed on through all that lie between.
     pub(super) fn capture(&mut self, depth: usize, id: ColumnId, ty: SqlType, name: &Name) -> Expr {
-        let index = self.parameter_for(id);
+        let index = self.shared.parameters.parameter_for(id);
         for (place, outer) in self.outer.iter_mut().enumerate().skip(depth) {
             if outer.captures.iter().all(|known| known.0 != index) {
                 let value = if place == depth { Expr::Column { id, ty } } else { Expr::Param { index, ty } };
@@ -191,15 +288,10 @@ impl<'a> Binder<'a> {
         Expr::Param { index, ty }
     }
 
-    /// Whether it has a column of a row outside in it.
-    pub(super) fn sees_outside(&self, expr: &Expr) -> bool {
-        expr.any(&mut |it| matches!(it, Expr::Param { index, .. } if *index >= self.parameters.types.len()))
-    }
-
     /// Keeps a subquery and gives its index.
     pub(super) fn subquery(&mut self, query: Query) -> usize {
-        self.statement.subqueries.push(query);
-        self.statement.subqueries.len() - 1
+        self.shared.statement.subqueries.push(query);
+        self.shared.statement.subqueries.len() - 1
     }
 
     /// Computes what is constant. An error stays for the execution, which may never come to it.
@@ -219,7 +311,7 @@ impl<'a> Binder<'a> {
         }
         let ty = expr.ty();
         let literal_cast = matches!(&expr, Expr::Cast { input, .. } if input.ty() == SqlType::Unknown);
-        match eval::constant(&expr, &EvalContext::constant(0, 0, self.reading())) {
+        match eval::constant(&expr, &EvalContext::constant(0, 0, self.literal_format())) {
             Ok(value) => Ok(Expr::Literal { value, ty }),
             // A written literal that does not fit its type is an error wherever it stands, as in PostgreSQL.
             Err(error) if literal_cast => Err(error),
@@ -228,26 +320,18 @@ impl<'a> Binder<'a> {
     }
 
     /// The settings that literals are read under.
-    pub(super) fn reading(&self) -> FormatSettings {
-        if self.reading.is_stored || !self.inside.views.is_empty() {
+    pub(super) fn literal_format(&self) -> FormatSettings {
+        if self.reading.is_stored || !self.views.is_empty() {
             FormatSettings::default()
         } else {
             self.reading.format
         }
     }
 
-    /// Binds what was stored: under the default settings, whatever the session's are.
-    pub(super) fn as_stored<T>(&mut self, bind: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
-        let before = std::mem::replace(&mut self.reading.is_stored, true);
-        let bound = bind(self);
-        self.reading.is_stored = before;
-        bound
-    }
-
     /// A literal's value. Errors: 22P02 and its kin; 0A000 in a definition for one that reads otherwise under the default
     /// settings, which is how definitions are read when they are used.
     pub(super) fn literal(&self, literal: &str, ty: SqlType) -> Result<Datum> {
-        let reading = self.reading();
+        let reading = self.literal_format();
         let value = text::parse_with(literal, ty, reading)?;
         if self.reading.defines
             && reading != FormatSettings::default()
@@ -258,17 +342,6 @@ impl<'a> Binder<'a> {
                 .with_hint("Write dates as year-month-day, and moments with their zone's offset."));
         }
         Ok(value)
-    }
-
-    /// Refuses parameters whose type nothing decided.
-    pub(super) fn check_params(&self) -> Result<()> {
-        match self.parameters.types.iter().position(|ty| *ty == SqlType::Unknown) {
-            None => Ok(()),
-            Some(index) => {
-                let message = format!("could not determine data type of parameter ${}", index + 1);
-                Err(Error::new(SqlState::INDETERMINATE_DATATYPE, message))
-            }
-        }
     }
 }
 

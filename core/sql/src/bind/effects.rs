@@ -1,7 +1,7 @@
 //! What can be told of a query's effects without a catalog.
 
-use super::expressions::window::is_window_function;
-use super::system;
+use crate::bind::expressions::window::is_window_function;
+use crate::bind::system;
 use orrery_expr::functions;
 use orrery_parse::Parsed;
 use orrery_parse::ast::{Query, SetExpr, Statement};

@@ -4,10 +4,10 @@
 //! Its statements run one after the other, with the arguments as their parameters, which they may call by name. What the last one gives
 //! is a WITH query ([`RESULT`]) of the statement that makes the function's result of it.
 
-use super::{BindSettings, Bound, Control};
-use crate::bind::binder::Binder;
-use crate::bind::expressions::bodies::Call;
+use crate::bind::binder::{BindContext, Binder};
+use crate::bind::expressions::bodies::{Call, result_fields};
 use crate::bind::state::Level;
+use crate::bind::{BindSettings, Bound, Control};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext};
@@ -129,11 +129,11 @@ fn only_calls(statement: &Statement) -> bool {
         && (from.is_empty() || items.iter().all(is_plain))
 }
 
-/// The call that a statement is, if it is one that is run. `new` gives a binder for it.
+/// The call that a statement is, if it is one that is run. `new` gives a context to bind it in.
 pub(super) fn run_of<'c>(
     catalog: &Catalog,
     statement: &Statement,
-    new: impl Fn() -> Binder<'c>,
+    new: impl Fn() -> BindContext<'c>,
 ) -> Result<Option<Run>> {
     let call = match statement {
         Statement::Call(call) => Some(&**call),
@@ -141,15 +141,16 @@ pub(super) fn run_of<'c>(
         _ => None,
     };
     let Some(call) = call else { return Ok(None) };
-    let mut binder = new();
+    let mut context = new();
+    let binder = &mut context.binder();
     let is_call = matches!(statement, Statement::Call(_));
-    let all = binder.users_functions(&call.name.text);
+    let all = binder.names().users_functions(&call.name.text);
     if !is_call && !all.iter().any(|it| is_run(it)) {
         return Ok(None);
     }
     let at = call.name.at;
-    binder.level = Level { forbidden: Some("CALL arguments"), ..Level::default() };
-    let bound = binder.located(&Rc::default(), &call.args)?;
+    *binder.level = Level::forbidding("CALL arguments");
+    let bound = binder.in_scope(&Rc::default()).located(&call.args)?;
     let has_subquery = bound.iter().any(|it| it.0.any(&mut |it| matches!(it, Expr::Subquery { .. })));
     let types: Vec<SqlType> = bound.iter().map(|it| it.0.ty().base()).collect();
     let is_built_in = !is_call && !functions::scalars(&call.name.text).is_empty();
@@ -214,10 +215,10 @@ fn with(text: &str, columns: Vec<Name>, query: ast::Query, change: Option<Arc<St
 impl Binder<'_> {
     fn run(&mut self, call: Call, statement: &Statement) -> Result<Run> {
         let function = call.function.clone();
-        let actor = self.actor_in_function(&function);
-        let definer = (actor.user != self.rights.actor.user).then_some(actor.user);
+        let actor = self.access().actor_in_function(&function);
+        let definer = (actor.user != self.actor.user).then_some(actor.user);
         // What stands around the call becomes a part of the last statement, and would get its rights and its path.
-        if (definer.is_some() || actor.path != self.rights.actor.path) && !only_calls(statement) {
+        if (definer.is_some() || actor.path != self.actor.path) && !only_calls(statement) {
             return Err(Error::unsupported(
                 "more than columns around a function that is run with its own role or path",
             )
@@ -231,7 +232,7 @@ impl Binder<'_> {
             let model = statements(&function, "SELECT")?.remove(0);
             let last = if is_void { None } else { parsed.pop().map(|it| it.statement) };
             let made = |last| -> Result<Parsed> {
-                let query = self.result(&call, last, statement)?;
+                let query = result(&call, last, statement)?;
                 Ok(Parsed { statement: Arc::new(Statement::Query(query)), ..model.clone() })
             };
             if function.strict {
@@ -245,118 +246,26 @@ impl Binder<'_> {
             }
             parsed.push(made(last)?);
         }
-        self.check_params()?;
+        self.shared.parameters.check_params()?;
         Ok(Run {
             statements: parsed.into_iter().map(Arc::new).collect(),
             if_null,
             args: call.args,
-            param_types: self.parameters.types.clone(),
+            param_types: self.shared.parameters.types.clone(),
             gives_rows,
             definer,
             path: actor.path,
         })
     }
 
-    /// The query that makes a call's result of what the last statement gives (`None`: nothing, as the function). Errors: 0A000.
-    fn result(&self, call: &Call, last: Option<Arc<Statement>>, statement: &Statement) -> Result<ast::Query> {
-        let function = &call.function;
-        let refuse = |what: &str| Err(Error::unsupported(what).at(call.at));
-        if matches!(function.value_type(), ValueType::Domain(..)) {
-            return refuse("a function that is run and gives a value of a domain");
-        }
-        let own = orrery_types::names::last(&function.name).to_owned();
-        let is_row = matches!(call.result, SqlType::Record(_));
-        let label = function.outputs().first().and_then(|it| it.name.clone()).filter(|_| !is_row);
-        let wanted = match &call.fields {
-            Some(fields) if is_row => fields.clone(),
-            _ if is_row => return refuse("a function that is run and gives rows of no type"),
-            _ => vec![(label.clone().unwrap_or_else(|| own.clone()), call.result)],
-        };
-        // Each column cast; the one value of a function that gives one is NULL where there is no row.
-        let is_value = !function.is_set && !is_row;
-        let mut items = Vec::with_capacity(wanted.len());
-        for (place, (column, ty)) in wanted.iter().enumerate() {
-            let given = ExprKind::Column { table: None, name: name(format!("c{place}")) };
-            let mut given = expr(given);
-            if is_value {
-                let one = SelectItem::Expr { expr: given, alias: None };
-                let first = ast::Query {
-                    limit: Some(expr(ExprKind::Number("1".into()))),
-                    ..select(vec![one], RESULT[0])
-                };
-                given = expr(ExprKind::Subquery(Box::new(first)));
-            }
-            let cast = expr(ExprKind::Cast { input: Box::new(given), ty: *ty });
-            items.push(SelectItem::Expr { expr: cast, alias: Some(name(column.clone())) });
-        }
-        let columns = (0..wanted.len()).map(|place| name(format!("c{place}"))).collect();
-        let mut result = match last {
-            None => {
-                let null = Box::new(expr(ExprKind::Null));
-                let nothing = expr(ExprKind::Cast { input: null, ty: SqlType::Text });
-                let items = vec![SelectItem::Expr { expr: nothing, alias: Some(name(own.clone())) }];
-                let body = SetExpr::Select(Box::new(Select { items, ..Select::empty(0) }));
-                ast::Query { body, ..ast::Query::empty(0) }
-            }
-            Some(last) => {
-                let given = match &*last {
-                    Statement::Query(query) => with(RESULT[0], columns, query.clone(), None),
-                    _ => with(RESULT[0], columns, ast::Query::empty(0), Some(last)),
-                };
-                let mut query = select(items, RESULT[0]);
-                if let SetExpr::Select(select) = &mut query.body
-                    && is_value
-                {
-                    select.from.clear();
-                }
-                let is_one = is_row && !function.is_set;
-                query.limit = is_one.then(|| expr(ExprKind::Number("1".into())));
-                query.with.push(given);
-                query
-            }
-        };
-        let Statement::Query(around) = statement else { return Ok(result) };
-        let SetExpr::Select(outer) = &around.body else { return Err(Error::internal("a call in no SELECT")) };
-        let (items, from) = (outer.items.as_slice(), outer.from.as_slice());
-        if let ([SelectItem::Expr { alias, .. }], []) = (items, from) {
-            if is_row {
-                return refuse("a function that is run and gives rows, outside of FROM");
-            }
-            if let SetExpr::Select(select) = &mut result.body
-                && let Some(SelectItem::Expr { alias: shown, .. }) = select.items.first_mut()
-            {
-                *shown = Some(alias.clone().unwrap_or_else(|| name(own)));
-            }
-            return Ok(result);
-        }
-        let [TableExpr::Function { alias, .. }] = from else {
-            return Err(Error::internal("a call in another place"));
-        };
-        let alias = alias.clone().unwrap_or_else(|| Alias { name: name(own), columns: Vec::new() });
-        // The one column is called as the alias, unless the function names it.
-        if let (SetExpr::Select(select), None, false) = (&mut result.body, &label, is_row)
-            && let Some(SelectItem::Expr { alias: shown, .. }) = select.items.first_mut()
-        {
-            *shown = Some(alias.name.clone());
-        }
-        let mut query = around.clone();
-        if let SetExpr::Select(select) = &mut query.body {
-            select.from = vec![TableExpr::Table { name: name(RESULT[1]), alias: Some(alias), only: false }];
-        }
-        // Changes stand in the WITH of the whole statement.
-        let mut first = std::mem::take(&mut result.with);
-        first.push(with(RESULT[1], Vec::new(), result, None));
-        first.append(&mut query.with);
-        query.with = first;
-        Ok(query)
-    }
-
     /// A parameter of the function whose statement this is. `None`: there is none of this name.
     pub(super) fn named_parameter(&mut self, table: Option<&Name>, name: &Name) -> Result<Option<Expr>> {
-        let Some(called) = self.inside.called.clone() else { return Ok(None) };
+        let Some(called) = self.shared.called.clone() else { return Ok(None) };
         let place = |name: &Name| called.parameters.iter().position(|it| it.as_ref() == Some(&name.text));
-        let parameter =
-            |binder: &Self, index: usize| Expr::Param { index, ty: binder.parameters.types[index] };
+        let parameter = |binder: &Binder<'_>, index: usize| Expr::Param {
+            index,
+            ty: binder.shared.parameters.types[index],
+        };
         let row = match table {
             None => return Ok(place(name).map(|index| parameter(self, index))),
             Some(table) if table.text == called.function && place(name).is_some() => {
@@ -388,7 +297,7 @@ impl Binder<'_> {
             let message = format!("return type mismatch in function declared to return {declared}");
             Error::new(SqlState::INVALID_FUNCTION_DEFINITION, message).with_detail(detail)
         };
-        let (catalog, mut given) = (self.catalog_for_validation(), None);
+        let (catalog, mut given) = (self.access().catalog_for_validation(), None);
         for statement in &parsed {
             let settings = BindSettings::default();
             let bound = super::bind(statement, &catalog, &types, settings);
@@ -411,7 +320,7 @@ impl Binder<'_> {
             let detail = "Function's final statement must be SELECT or INSERT/UPDATE/DELETE RETURNING.";
             return Err(mismatch(detail.to_owned()));
         };
-        let wanted = match (self.result_fields(function), function.value_type().plain()) {
+        let wanted = match (result_fields(self.catalog, function), function.value_type().plain()) {
             (Some(fields), _) => fields.into_iter().map(|it| it.1).collect(),
             (None, Some(ty)) => vec![ty],
             (None, None) => return Ok(()),
@@ -440,4 +349,98 @@ impl Binder<'_> {
         }
         Ok(())
     }
+}
+
+/// The query that makes a call's result of what the last statement gives (`None`: nothing, as the function). Errors: 0A000.
+fn result(call: &Call, last: Option<Arc<Statement>>, statement: &Statement) -> Result<ast::Query> {
+    let function = &call.function;
+    let refuse = |what: &str| Err(Error::unsupported(what).at(call.at));
+    if matches!(function.value_type(), ValueType::Domain(..)) {
+        return refuse("a function that is run and gives a value of a domain");
+    }
+    let own = orrery_types::names::last(&function.name).to_owned();
+    let is_row = matches!(call.result, SqlType::Record(_));
+    let label = function.outputs().first().and_then(|it| it.name.clone()).filter(|_| !is_row);
+    let wanted = match &call.fields {
+        Some(fields) if is_row => fields.clone(),
+        _ if is_row => return refuse("a function that is run and gives rows of no type"),
+        _ => vec![(label.clone().unwrap_or_else(|| own.clone()), call.result)],
+    };
+    // Each column cast; the one value of a function that gives one is NULL where there is no row.
+    let is_value = !function.is_set && !is_row;
+    let mut items = Vec::with_capacity(wanted.len());
+    for (place, (column, ty)) in wanted.iter().enumerate() {
+        let given = ExprKind::Column { table: None, name: name(format!("c{place}")) };
+        let mut given = expr(given);
+        if is_value {
+            let one = SelectItem::Expr { expr: given, alias: None };
+            let first = ast::Query {
+                limit: Some(expr(ExprKind::Number("1".into()))),
+                ..select(vec![one], RESULT[0])
+            };
+            given = expr(ExprKind::Subquery(Box::new(first)));
+        }
+        let cast = expr(ExprKind::Cast { input: Box::new(given), ty: *ty });
+        items.push(SelectItem::Expr { expr: cast, alias: Some(name(column.clone())) });
+    }
+    let columns = (0..wanted.len()).map(|place| name(format!("c{place}"))).collect();
+    let mut result = match last {
+        None => {
+            let null = Box::new(expr(ExprKind::Null));
+            let nothing = expr(ExprKind::Cast { input: null, ty: SqlType::Text });
+            let items = vec![SelectItem::Expr { expr: nothing, alias: Some(name(own.clone())) }];
+            let body = SetExpr::Select(Box::new(Select { items, ..Select::empty(0) }));
+            ast::Query { body, ..ast::Query::empty(0) }
+        }
+        Some(last) => {
+            let given = match &*last {
+                Statement::Query(query) => with(RESULT[0], columns, query.clone(), None),
+                _ => with(RESULT[0], columns, ast::Query::empty(0), Some(last)),
+            };
+            let mut query = select(items, RESULT[0]);
+            if let SetExpr::Select(select) = &mut query.body
+                && is_value
+            {
+                select.from.clear();
+            }
+            let is_one = is_row && !function.is_set;
+            query.limit = is_one.then(|| expr(ExprKind::Number("1".into())));
+            query.with.push(given);
+            query
+        }
+    };
+    let Statement::Query(around) = statement else { return Ok(result) };
+    let SetExpr::Select(outer) = &around.body else { return Err(Error::internal("a call in no SELECT")) };
+    let (items, from) = (outer.items.as_slice(), outer.from.as_slice());
+    if let ([SelectItem::Expr { alias, .. }], []) = (items, from) {
+        if is_row {
+            return refuse("a function that is run and gives rows, outside of FROM");
+        }
+        if let SetExpr::Select(select) = &mut result.body
+            && let Some(SelectItem::Expr { alias: shown, .. }) = select.items.first_mut()
+        {
+            *shown = Some(alias.clone().unwrap_or_else(|| name(own)));
+        }
+        return Ok(result);
+    }
+    let [TableExpr::Function { alias, .. }] = from else {
+        return Err(Error::internal("a call in another place"));
+    };
+    let alias = alias.clone().unwrap_or_else(|| Alias { name: name(own), columns: Vec::new() });
+    // The one column is called as the alias, unless the function names it.
+    if let (SetExpr::Select(select), None, false) = (&mut result.body, &label, is_row)
+        && let Some(SelectItem::Expr { alias: shown, .. }) = select.items.first_mut()
+    {
+        *shown = Some(alias.name.clone());
+    }
+    let mut query = around.clone();
+    if let SetExpr::Select(select) = &mut query.body {
+        select.from = vec![TableExpr::Table { name: name(RESULT[1]), alias: Some(alias), only: false }];
+    }
+    // Changes stand in the WITH of the whole statement.
+    let mut first = std::mem::take(&mut result.with);
+    first.push(with(RESULT[1], Vec::new(), result, None));
+    first.append(&mut query.with);
+    query.with = first;
+    Ok(query)
 }

@@ -9,8 +9,7 @@ use orrery_base::Result;
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind, Select, SelectItem, SetExpr};
 use orrery_plan::Field;
-use orrery_types::CastContext;
-use orrery_types::SqlType;
+use orrery_types::{CastContext, SqlType};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -52,7 +51,7 @@ impl Binder<'_> {
         for item in &select.items {
             let SelectItem::Expr { expr, alias } = item else { return Ok(None) };
             let name = alias.as_ref().map_or_else(|| output_name(expr), |alias| alias.text.clone());
-            self.level = Level { forbidden: Some("a SELECT of set_config"), ..Level::default() };
+            *self.level = Level::forbidding("a SELECT of set_config");
             let Some(args) = arguments_of(item) else {
                 let value = self.expr(&Rc::default(), expr)?;
                 let value = self.known(value, expr.at)?;
@@ -69,17 +68,17 @@ impl Binder<'_> {
             }
             let calls =
                 with_items(args.iter().zip(ARGUMENT_TYPES).map(|(arg, ty)| cast_item(arg, ty)).collect());
-            self.level = Level::default();
+            *self.level = Level::default();
             self.query(&calls)?;
             items.push(SetConfigItem::Calls(statement(calls)));
         }
-        self.check_params()?;
-        Ok(Some(SetConfig { items, fields, param_types: self.parameters.types.clone() }))
+        self.shared.parameters.check_params()?;
+        Ok(Some(SetConfig { items, fields, param_types: self.shared.parameters.types.clone() }))
     }
 
     /// `None`: it takes a query to compute them.
     fn constant_arguments(&mut self, args: &[ast::Expr]) -> Result<Option<Vec<Expr>>> {
-        let args = self.located(&Rc::default(), args)?.into_iter().zip(ARGUMENT_TYPES);
+        let args = self.in_scope(&Rc::default()).located(args)?.into_iter().zip(ARGUMENT_TYPES);
         let args = args.map(|((arg, at), ty)| self.coerce(arg, ty, CastContext::Implicit, at));
         let args = args.collect::<Result<Vec<_>>>()?;
         let needs_query =

@@ -5,6 +5,7 @@
 use crate::bind::binder::Binder;
 use crate::bind::queries::declared::{Definition, definition};
 use crate::bind::queries::scope::Scope;
+use crate::bind::writes::DmlBinder;
 use crate::system::{oids, type_modifier};
 use orrery_expr::Expr;
 use orrery_plan::logical::{Logical, Query};
@@ -58,7 +59,7 @@ pub fn is_passed_as_text(ty: SqlType) -> bool {
 impl Binder<'_> {
     /// Whether what is being bound has PostgreSQL's `"char"` and `oid[]`. A view keeps the types that it was defined with.
     pub(super) fn has_catalog_types(&self) -> bool {
-        self.reading.signature.is_some() && self.inside.views.is_empty()
+        self.shared.signature.is_some() && self.views.is_empty()
     }
 
     /// A relation of the system with those types.
@@ -84,7 +85,7 @@ impl Binder<'_> {
 
     /// The place of a parameter without a type asks for this one.
     pub(super) fn record_asked(&self, index: usize, ty: SqlType) {
-        let Some(signature) = &self.reading.signature else { return };
+        let Some(signature) = &self.shared.signature else { return };
         let is_told = match ty.element().unwrap_or(ty) {
             // The row of a table goes as its text.
             SqlType::Record(id) => self.catalog.types.get(&id).is_some(),
@@ -102,7 +103,7 @@ impl Binder<'_> {
 
     /// The statement's result is this query's.
     pub(super) fn record_result(&self, query: &Query) {
-        let Some(signature) = &self.reading.signature else { return };
+        let Some(signature) = &self.shared.signature else { return };
         let source = |(place, &id)| match definition(&query.root, id) {
             Some(Definition::Expr(_, expr)) => self.source(expr, self.declared_type(query, place)),
             _ => self.source(&self.column_expr(id), self.declared_type(query, place)),
@@ -110,19 +111,11 @@ impl Binder<'_> {
         signature.borrow_mut().columns = query.output.iter().enumerate().map(source).collect();
     }
 
-    /// The statement's result is RETURNING of these.
-    pub(super) fn record_returning(&self, exprs: &[Expr]) {
-        let Some(signature) = &self.reading.signature else { return };
-        let no_input = Logical::Values { columns: Vec::new(), rows: Vec::new() };
-        signature.borrow_mut().columns =
-            exprs.iter().map(|it| self.source(it, self.declared(&no_input, it))).collect();
-    }
-
     fn source(&self, expr: &Expr, mut declared: SqlType) -> ColumnSource {
         let mut attribute = None;
         if let Expr::Column { id, .. } = expr
-            && let Some((occurrence, ordinal)) = self.statement.columns[*id].origin
-            && let table = &self.statement.tables[occurrence]
+            && let Some((occurrence, ordinal)) = self.shared.statement.columns[*id].origin
+            && let table = &self.shared.statement.tables[occurrence]
             && let Some(column) = table.columns.get(ordinal)
         {
             attribute = Some((oids::of(table.id.0) as u32, ordinal as u16 + 1));
@@ -134,5 +127,15 @@ impl Binder<'_> {
             _ => None,
         };
         ColumnSource { attribute, modifier: type_modifier(declared) as i32, text_of }
+    }
+}
+
+impl DmlBinder<'_, '_> {
+    /// The statement's result is RETURNING of these.
+    pub(super) fn record_returning(&self, exprs: &[Expr]) {
+        let Some(signature) = &self.binder.shared.signature else { return };
+        let no_input = Logical::Values { columns: Vec::new(), rows: Vec::new() };
+        signature.borrow_mut().columns =
+            exprs.iter().map(|it| self.binder.source(it, self.binder.declared(&no_input, it))).collect();
     }
 }

@@ -1,4 +1,4 @@
-//! What the binder knows, in parts that each are about one matter.
+//! The state of binding one statement.
 
 use crate::bind::queries::scope::Scope;
 use orrery_expr::{AggregateCall, Expr};
@@ -10,8 +10,31 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-/// How literals are read.
+/// What all binders of a statement collect together.
 #[derive(Default)]
+pub(super) struct Shared {
+    /// The columns, tables and subqueries of the logical plan.
+    pub(super) statement: orrery_plan::logical::Statement,
+    pub(super) parameters: Parameters,
+    pub(super) with: With,
+    pub(super) resolved: ResolvedNames,
+    pub(super) literals: Literals,
+    pub(super) rows: crate::bind::expressions::composite::RowColumns,
+    pub(super) keys: KeyRequests,
+    pub(super) rights: crate::bind::access::ColumnRights,
+    /// What a served session tells its client. The parts of WITH add to it, too.
+    pub(super) signature: Option<Rc<RefCell<super::Signature>>>,
+    /// The function whose parameters the statement may name.
+    pub(super) called: Option<Arc<orrery_parse::Called>>,
+    /// The parsed texts of expanded views and functions. They stay alive because queries are identified by their address.
+    pub(super) texts: Vec<orrery_parse::Parsed>,
+    pub(super) relation_count: usize,
+    /// All columns of each subquery in FROM, including those that it does not output.
+    pub(super) subqueries: Vec<Vec<ColumnId>>,
+}
+
+/// How literals are read.
+#[derive(Clone, Copy, Default)]
 pub(super) struct Reading {
     /// The session's settings.
     pub(super) format: FormatSettings,
@@ -19,8 +42,7 @@ pub(super) struct Reading {
     pub(super) trusts_bodies: bool,
     /// See [`super::BindSettings::keeps_types`].
     pub(super) keeps_types: bool,
-    /// Shared with the binders of the statement's parts.
-    pub(super) signature: Option<Rc<RefCell<super::Signature>>>,
+
     /// The statement defines something that is bound again later: a literal may not depend on the settings.
     pub(super) defines: bool,
     /// What is being bound was stored: its literals are read under the default settings.
@@ -36,6 +58,8 @@ pub(super) struct Parameters {
     pub(super) read: Vec<(usize, SqlType)>,
     /// What is known of their uses.
     pub(super) uses: Rc<crate::bind::expressions::params::ParamUses>,
+    /// The outer columns that subqueries refer to. Their parameter numbers follow those of the statement.
+    pub(super) slots: Vec<ColumnId>,
 }
 
 impl Parameters {
@@ -54,11 +78,9 @@ impl Parameters {
     }
 }
 
-/// WITH: its names, recursions and changes of rows.
+/// WITH: its recursive queries and data-modifying statements.
 #[derive(Default)]
 pub(super) struct With {
-    /// Names in scope, innermost last.
-    pub(super) names: Vec<Cte>,
     /// What is known of the uses of its queries, shared with the binders of changes.
     pub(super) uses: Rc<CteUses>,
     /// Queries of the statement's own WITH.
@@ -73,26 +95,14 @@ pub(super) struct With {
     /// Such a change is being bound: not all parameters need have a type.
     pub(super) is_part: bool,
     /// The changes.
-    pub(super) changes: Vec<orrery_plan::Change>,
+    pub(super) changes: Vec<crate::bind::logical::LogicalChange>,
     /// What they are called and give.
     pub(super) change_names: Vec<crate::bind::writes::changes::ChangeName>,
 }
 
-/// Views and functions inside of which something is being bound.
-#[derive(Default)]
-pub(super) struct Inside {
-    /// Views, outermost first, with their parsed texts.
-    pub(super) views: Vec<u32>,
-    pub(super) view_texts: Vec<orrery_parse::Parsed>,
-    /// Users' functions, outermost first.
-    pub(super) calls: Vec<crate::bind::expressions::bodies::Frame>,
-    /// The function whose parameters the statement may name.
-    pub(super) called: Option<Arc<orrery_parse::Called>>,
-}
-
 /// What names in the text were found to mean, for those who store or rewrite it. `None`: nobody wants to know.
 #[derive(Default)]
-pub(super) struct Found {
+pub(super) struct ResolvedNames {
     /// Tables and views that the statement itself names: id and name.
     pub(super) relations: Vec<(u32, String)>,
     /// Columns.
@@ -108,8 +118,6 @@ pub(super) struct Found {
 /// Output columns whose type is not settled by their expression.
 #[derive(Default)]
 pub(super) struct Literals {
-    /// Columns that the SELECT about to be bound is inserted into: its bare literals take their types.
-    pub(super) targets: Vec<(String, SqlType)>,
     /// Literals without a type of their own: in a set operation they take the other side's.
     pub(super) bare: Vec<(ColumnId, Expr, u32)>,
     /// The types of casts, as written: with a length or a precision.
@@ -118,7 +126,7 @@ pub(super) struct Literals {
 
 /// Keys of rows: `ctid`, and what finds a row again.
 #[derive(Default)]
-pub(super) struct RowKeys {
+pub(super) struct KeyRequests {
     /// Whose rows' keys are wanted.
     pub(super) marks: crate::bind::queries::row_marks::RowMarks,
     /// The statement's text says `ctid`: tables give their rows' keys.
@@ -135,8 +143,7 @@ pub(super) struct Outer {
     pub(super) scope: Rc<Scope>,
     /// The parameters of a function whose body is being bound: no query, so no aggregate is its own.
     pub(super) is_call: bool,
-    /// Not to be looked at: the query being bound was defined further outside.
-    pub(super) is_hidden: bool,
+
     /// The parameter that stands for a column, the column or the parameter outside, and how the column was named there.
     pub(super) captures: Captures,
     /// What the query out there has gathered: an aggregate of its columns is its own, wherever it stands.
@@ -225,8 +232,8 @@ pub(super) struct Recursion {
 /// What the SELECT being bound has gathered.
 #[derive(Default)]
 pub(super) struct Level {
-    /// Aggregates; `None` where the clause allows none, with the clause's name.
     pub(super) aggregates: Vec<(ColumnId, AggregateCall)>,
+    /// The name of the current clause, if it allows no aggregates.
     pub(super) forbidden: Option<&'static str>,
     pub(super) in_aggregate: bool,
     /// Arguments of ordered-set aggregates that depend on the group, and whether one is being bound.
@@ -250,4 +257,11 @@ pub(super) struct Level {
     pub(super) groupings: Vec<(ColumnId, Vec<Expr>, u32)>,
     /// Where columns were named first, outside of aggregates.
     pub(super) references: Vec<(ColumnId, Name)>,
+}
+
+impl Level {
+    /// The level of a clause that allows no aggregates and no window functions. Errors call it `clause`.
+    pub(super) fn forbidding(clause: &'static str) -> Level {
+        Level { forbidden: Some(clause), ..Level::default() }
+    }
 }

@@ -2,12 +2,12 @@
 //! what they say is the catalog's, so the binder writes it into the plan.
 
 use crate::bind::binder::Binder;
-use crate::bind::expressions::expr::Located;
+use crate::bind::expressions::expr::{ExprBinder, Located};
 use crate::bind::expressions::resolve::no_function;
+use crate::bind::names::NameResolver;
 use crate::bind::queries::from::named;
 use crate::bind::queries::scope::{Scope, no_table};
-use crate::system::lookups as functions;
-use crate::system::{self, CatalogView, Lookup, SystemView, dictionary, oids};
+use crate::system::{self, CatalogView, Lookup, SystemView, dictionary, lookups as functions, oids};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::{CastContext, Scalar};
 use orrery_expr::{Expr, SubqueryUse};
@@ -16,11 +16,10 @@ use orrery_plan::Field;
 use orrery_plan::catalog_rows::CatalogRows;
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::virtual_table::VirtualTable;
+use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
-use orrery_types::names;
-use orrery_types::{Reg, SqlType};
+use orrery_types::{Reg, SqlType, names};
 use std::collections::BTreeMap;
-use std::rc::Rc;
 use std::sync::Arc;
 
 /// The functions of [`Binder::catalog_call`].
@@ -85,35 +84,31 @@ fn null(ty: SqlType) -> Expr {
     Expr::Literal { value: Datum::Null, ty }
 }
 
-impl Binder<'_> {
+impl ExprBinder<'_, '_> {
     /// Functions that ask sequences, the session or the catalog. `None`: it is another one.
-    pub(super) fn system_call(
-        &mut self,
-        scope: &Rc<Scope>,
-        name: &Name,
-        args: &[ast::Expr],
-        at: u32,
-    ) -> Result<Option<Expr>> {
+    pub(super) fn system_call(&mut self, name: &Name, args: &[ast::Expr], at: u32) -> Result<Option<Expr>> {
         if name.text == "pg_partition_ancestors" {
-            return self.series_call(scope, "unnest", &ancestors(args, at)?, at).map(Some);
+            return self.series_call("unnest", &ancestors(args, at)?, at).map(Some);
         }
-        if let Some(size) = self.size_call(scope, name, args, at)? {
+        if let Some(size) = self.size_call(name, args, at)? {
             return Ok(Some(size));
         }
         if crate::bind::definitions::schemas::is_session_function(&name.text) {
-            return self.session_call(scope, name, args, at).map(Some);
+            return self.session_call(name, args, at).map(Some);
         }
         if name.text == "pg_has_role" || name.text.starts_with("has_") && name.text.ends_with("_privilege") {
-            let bound = self.located(scope, args)?;
-            return self.privilege_call(name, bound, at).map(Some);
+            let bound = self.located(args)?;
+            return self.binder.privilege_call(name, bound, at).map(Some);
         }
         if FUNCTIONS.contains(&name.text.as_str()) {
-            let bound = self.located(scope, args)?;
-            return self.catalog_call(name, bound, at).map(Some);
+            let bound = self.located(args)?;
+            return self.binder.catalog_call(name, bound, at).map(Some);
         }
-        self.sequence_call(scope, name, args, at)
+        self.sequence_call(name, args, at)
     }
+}
 
+impl NameResolver<'_> {
     /// The relation of a system schema that a name means. Errors: 42P01.
     pub(super) fn catalog_view(&self, name: &Name) -> Result<Option<&'static CatalogView>> {
         match names::split_written(&name.text) {
@@ -134,46 +129,6 @@ impl Binder<'_> {
             },
             _ => Ok(None),
         }
-    }
-
-    /// The relation of the running database that a name means.
-    pub(super) fn system_view(&self, name: &Name) -> Option<&'static SystemView> {
-        match names::split_written(&name.text) {
-            Some((schema, own)) => system::system_view(schema, own),
-            None => system::system_view("pg_catalog", &name.text),
-        }
-    }
-
-    pub(super) fn bind_system_view(
-        &mut self,
-        view: &'static SystemView,
-        shown: &Name,
-        renamed: &[Name],
-    ) -> Result<(Logical, Scope)> {
-        let ids: Vec<ColumnId> = view.columns.iter().map(|it| self.column(it.1)).collect();
-        let columns = view.columns.iter().zip(&ids).map(|((name, ty), id)| (*name, *id, *ty));
-        let scope = named(shown, columns, renamed)?;
-        Ok((Logical::VirtualScan { source: VirtualTable::View(view), columns: ids }, scope))
-    }
-
-    pub(super) fn bind_catalog_view(
-        &mut self,
-        view: &'static CatalogView,
-        shown: &Name,
-        renamed: &[Name],
-    ) -> Result<(Logical, Scope)> {
-        let ids: Vec<ColumnId> = view.columns.iter().map(|it| self.column(it.1)).collect();
-        let actor = &self.rights.actor;
-        if view.name == system::AUTHID && actor.is_checked && !self.catalog.access.is_superuser(actor.reader)
-        {
-            return Err(Error::denied(format!("permission denied for table {}", view.name)));
-        }
-        let rows = self.catalog.memoized((view.schema, view.name), || {
-            CatalogRows::new(view.name, view.columns, &(view.rows)(self.catalog)).map(Arc::new)
-        })?;
-        let columns = view.columns.iter().zip(&ids).map(|((name, ty), id)| (*name, *id, *ty));
-        let scope = named(shown, columns, renamed)?;
-        Ok((Logical::VirtualScan { source: VirtualTable::Catalog(rows), columns: ids }, scope))
     }
 
     /// A text as the number of an object. Errors: 42P01, 42704, 3F000, 42602.
@@ -253,16 +208,66 @@ impl Binder<'_> {
         }
     }
 
+    fn serial_sequence_name(&self, table: &str, column: &str, at: u32) -> Result<Expr> {
+        let name = Name { text: orrery_parse::relation_name(table, self.catalog.database_name())?, at };
+        let table = self.catalog.table(&self.stored(&name.text)).ok_or_else(|| no_table(&name))?;
+        let ordinal = table.column(column).ok_or_else(|| {
+            let message =
+                format!("column \"{column}\" of relation \"{}\" does not exist", names::last(&table.name));
+            Error::new(SqlState::UNDEFINED_COLUMN, message)
+        })?;
+        let sequences = self.catalog.sequences.values();
+        let found =
+            sequences.filter(|it| it.owner == Some((table.id.0, ordinal))).find_map(|it| it.name.as_deref());
+        Ok(found.map_or_else(|| null(SqlType::Text), |name| text(&system::full_name(self.catalog, name))))
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn bind_system_view(
+        &mut self,
+        view: &'static SystemView,
+        shown: &Name,
+        renamed: &[Name],
+    ) -> Result<(Logical, Scope)> {
+        let ids: Vec<ColumnId> = view.columns.iter().map(|it| self.column(it.1)).collect();
+        let columns = view.columns.iter().zip(&ids).map(|((name, ty), id)| (*name, *id, *ty));
+        let scope = named(shown, columns, renamed)?;
+        Ok((Logical::VirtualScan { source: VirtualTable::View(view), columns: ids }, scope))
+    }
+
+    pub(super) fn bind_catalog_view(
+        &mut self,
+        view: &'static CatalogView,
+        shown: &Name,
+        renamed: &[Name],
+    ) -> Result<(Logical, Scope)> {
+        let ids: Vec<ColumnId> = view.columns.iter().map(|it| self.column(it.1)).collect();
+        let actor = &self.actor;
+        if view.name == system::AUTHID && actor.is_checked && !self.catalog.access.is_superuser(actor.reader)
+        {
+            return Err(Error::denied(format!("permission denied for table {}", view.name)));
+        }
+        let rows = self.catalog.memoized((view.schema, view.name), || {
+            CatalogRows::new(view.name, view.columns, &(view.rows)(self.catalog)).map(Arc::new)
+        })?;
+        let columns = view.columns.iter().zip(&ids).map(|((name, ty), id)| (*name, *id, *ty));
+        let scope = named(shown, columns, renamed)?;
+        Ok((Logical::VirtualScan { source: VirtualTable::Catalog(rows), columns: ids }, scope))
+    }
+
     /// A value as the number of an object. Errors: 42846; 0A000 for texts that are not known when the statement is bound.
     pub(super) fn coerce_reg(&mut self, expr: Expr, kind: Reg, at: u32) -> Result<Expr> {
         let ty = SqlType::Reg(kind);
         match expr {
             Expr::Literal { value: Datum::Null, .. } => Ok(null(ty)),
-            Expr::Literal { value: Datum::Text(text), .. } => self.reg_literal(&text, kind, at),
+            Expr::Literal { value: Datum::Text(text), .. } => self.names().reg_literal(&text, kind, at),
             expr => {
                 let from = expr.ty();
                 // A parameter of no type may be a name as well as digits.
-                if from.base() == SqlType::Text || kind != Reg::Oid && self.untyped(&expr).is_some() {
+                if from.base() == SqlType::Text
+                    || kind != Reg::Oid && self.shared.parameters.untyped(&expr).is_some()
+                {
                     return self.number_of_text(expr, kind, false, at);
                 }
                 if let SqlType::Reg(_) = from {
@@ -304,20 +309,12 @@ impl Binder<'_> {
     }
 
     fn looked_up(&mut self, function: &'static Scalar, number: Expr, what: Lookup) -> Result<Expr> {
-        let known = self.known_objects(what)?;
+        let known = known_objects(self.catalog, what)?;
         let number = match number.ty() {
             SqlType::Int8 => number,
             _ => self.coerce(number, SqlType::Int8, CastContext::Implicit, 0)?,
         };
         Ok(call(function, vec![number, known], SqlType::Text, 0))
-    }
-
-    /// The answers by number, as a [`dictionary`].
-    fn known_objects(&self, what: Lookup) -> Result<Expr> {
-        self.catalog.memoized(what, || {
-            let answers = system::lookup(self.catalog, what).into_iter();
-            dictionary::literal(answers.map(|(number, text)| (number.to_be_bytes(), text)))
-        })
     }
 
     /// A function that asks the catalog. Errors: 42883, and those of names in literals.
@@ -373,7 +370,7 @@ impl Binder<'_> {
                 let number = self.coerce(first, SqlType::Int8, CastContext::Implicit, at_first)?;
                 let (modifier, at_second) = rest.into_iter().next().ok_or_else(wrong)?;
                 let modifier = self.coerce(modifier, SqlType::Int4, CastContext::Implicit, at_second)?;
-                let known = self.known_objects(Lookup::Type)?;
+                let known = known_objects(self.catalog, Lookup::Type)?;
                 let args = vec![number, modifier, known];
                 return Ok(call(&functions::FORMAT_TYPE, args, SqlType::Text, at));
             }
@@ -395,7 +392,7 @@ impl Binder<'_> {
                     (
                         Expr::Literal { value: Datum::Text(table), .. },
                         Expr::Literal { value: Datum::Text(column), .. },
-                    ) => self.serial_sequence_name(table, column, at),
+                    ) => self.names().serial_sequence_name(table, column, at),
                     _ => self.sequence_of_column(first, column, at),
                 };
             }
@@ -473,20 +470,22 @@ impl Binder<'_> {
         let key = self.operator("+", vec![(product, at), (column, at)], at)?;
         self.looked_up(&functions::LOOKUP, key, Lookup::ColumnComment)
     }
+}
 
-    fn serial_sequence_name(&self, table: &str, column: &str, at: u32) -> Result<Expr> {
-        let name = Name { text: orrery_parse::relation_name(table, self.catalog.database_name())?, at };
-        let table = self.catalog.table(&self.stored(&name.text)).ok_or_else(|| no_table(&name))?;
-        let ordinal = table.column(column).ok_or_else(|| {
-            let message =
-                format!("column \"{column}\" of relation \"{}\" does not exist", names::last(&table.name));
-            Error::new(SqlState::UNDEFINED_COLUMN, message)
-        })?;
-        let sequences = self.catalog.sequences.values();
-        let found =
-            sequences.filter(|it| it.owner == Some((table.id.0, ordinal))).find_map(|it| it.name.as_deref());
-        Ok(found.map_or_else(|| null(SqlType::Text), |name| text(&system::full_name(self.catalog, name))))
+/// The relation of the running database that a name means.
+pub(super) fn system_view(name: &Name) -> Option<&'static SystemView> {
+    match names::split_written(&name.text) {
+        Some((schema, own)) => system::system_view(schema, own),
+        None => system::system_view("pg_catalog", &name.text),
     }
+}
+
+/// The answers by number, as a [`dictionary`].
+fn known_objects(catalog: &Catalog, what: Lookup) -> Result<Expr> {
+    catalog.memoized(what, || {
+        let answers = system::lookup(catalog, what).into_iter();
+        dictionary::literal(answers.map(|(number, text)| (number.to_be_bytes(), text)))
+    })
 }
 
 /// The number of a catalog's relation that a literal names; `None`: nothing of it has comments. Errors: 0A000.

@@ -1,15 +1,14 @@
 //! System columns: `tableoid`, the number of the table that a row lies in, and `ctid`, which tells its rows apart: their keys here.
 
-use crate::bind::binder::Binder;
-use crate::bind::queries::scope::{Scope, StoredTable};
+use crate::bind::expressions::expr::ExprBinder;
+use crate::bind::queries::scope::StoredTable;
+use crate::bind::state::KeyRequests;
 use crate::system::oids;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::Name;
 use orrery_types::datum::Datum;
-use orrery_types::encode;
-use orrery_types::{Reg, SqlType};
-use std::rc::Rc;
+use orrery_types::{Reg, SqlType, encode};
 
 /// Those that PostgreSQL has.
 const NAMES: [&str; 6] = ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"];
@@ -38,7 +37,7 @@ pub(super) fn number_of(id: u32) -> Expr {
     Expr::Literal { value: Datum::Int8(oids::of(id)), ty: SqlType::Reg(Reg::Oid) }
 }
 
-impl Binder<'_> {
+impl KeyRequests {
     /// A literal beside `ctid`: a row's key as it is shown, or `(block,place)`, which stands for the row that came as number so and so into
     /// a table without a primary key. Errors: 22P02; 0A000 for such a place in another table.
     pub(super) fn beside_ctid(&self, ctid: &Expr, (literal, at): (Expr, u32)) -> Result<Expr> {
@@ -47,7 +46,7 @@ impl Binder<'_> {
         else {
             return Ok(literal);
         };
-        let Some((_, is_counted)) = self.keys.ctids.iter().find(|it| it.0 == *id) else { return Ok(literal) };
+        let Some((_, is_counted)) = self.ctids.iter().find(|it| it.0 == *id) else { return Ok(literal) };
         if text.starts_with("\\x") {
             return Ok(literal);
         }
@@ -67,14 +66,12 @@ impl Binder<'_> {
         encode::row_id_key(i64::from(block) << 16 | i64::from(place), &mut key);
         Ok(Expr::Literal { value: Datum::Bytea(key.into()), ty: SqlType::Bytea })
     }
+}
 
+impl ExprBinder<'_, '_> {
     /// `tableoid`; `None`: the name is another, or no table in scope has one. Errors: 42702; 0A000 for other system columns.
-    pub(super) fn system_column(
-        &mut self,
-        scope: &Rc<Scope>,
-        table: Option<&Name>,
-        name: &Name,
-    ) -> Result<Option<Expr>> {
+    pub(super) fn system_column(&mut self, table: Option<&Name>, name: &Name) -> Result<Option<Expr>> {
+        let scope = self.scope;
         if !is_one(&name.text) || scope.stored.is_empty() {
             return Ok(None);
         }
@@ -97,23 +94,25 @@ impl Binder<'_> {
         }
         if let Some(key) = key {
             // It is the primary key in another form.
-            self.require_read(found.id)?;
-            self.read_column(key)?;
-            let table = self.catalog.table_by_id(found.id);
-            self.keys.ctids.push((key, table.is_none_or(|table| table.primary_key.is_empty())));
+            self.binder.access().require_read(found.id)?;
+            self.binder.read_column(key)?;
+            let table = self.binder.catalog.table_by_id(found.id);
+            self.binder.shared.keys.ctids.push((key, table.is_none_or(|table| table.primary_key.is_empty())));
         }
         let value = number_of(found.id);
         let value = match (found.row_table, &found.nullable) {
             _ if let Some(id) = key => Expr::Column { id, ty: SqlType::Bytea },
             (Some(id), _) => Expr::Column { id, ty: SqlType::Reg(Reg::Oid) },
-            (None, Some(columns)) if !columns.is_empty() => self.beside_columns(columns.clone(), value),
+            (None, Some(columns)) if !columns.is_empty() => {
+                self.binder.beside_columns(columns.clone(), value)
+            }
             (None, _) => return Ok(Some(value)),
         };
         if let Expr::Column { id, .. } = value
-            && !self.level.in_aggregate
-            && !self.level.references.iter().any(|it| it.0 == id)
+            && !self.binder.level.in_aggregate
+            && !self.binder.level.references.iter().any(|it| it.0 == id)
         {
-            self.level.references.push((id, name.clone()));
+            self.binder.level.references.push((id, name.clone()));
         }
         Ok(Some(value))
     }

@@ -1,10 +1,10 @@
 //! Names, types and errors, table by table: `check(sql, what)` is the one door.
 
 use super::*;
-use orrery_base::TreeId;
+use orrery_base::{Result, TreeId};
 use orrery_parse as parse;
 use orrery_plan::Statement;
-use orrery_types::catalog::{Check, Column, Identity, Index, IndexColumn, LiveRows, Sequence};
+use orrery_types::catalog::{Catalog, Check, Column, Identity, Index, IndexColumn, LiveRows, Sequence};
 
 fn column(name: &str, ty: SqlType) -> Column {
     Column::new(name, ty)

@@ -3,20 +3,19 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::Located;
+use crate::bind::names::NameResolver;
 use crate::bind::queries::from::named;
 use crate::bind::queries::scope::{Scope, StoredTable};
 use crate::bind::system::text;
-use crate::system::lookups as functions;
-use crate::system::{self, Written, dictionary};
+use crate::system::{self, Written, dictionary, lookups as functions};
 use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, Volatility};
 use orrery_parse::ast::{self, Name};
 use orrery_plan::logical::{ColumnId, Logical};
-use orrery_types::catalog::{Function, FunctionParameter, Pseudo, ValueType};
+use orrery_types::catalog::{Catalog, Function, FunctionParameter, Pseudo, ValueType};
 use orrery_types::datum::Datum;
-use orrery_types::names;
-use orrery_types::{Reg, SqlType};
+use orrery_types::{Reg, SqlType, names};
 use std::sync::Arc;
 
 impl Binder<'_> {
@@ -33,7 +32,7 @@ impl Binder<'_> {
             None => return Ok(None),
         };
         let Some(found) = system::written_relation(schema, own) else { return Ok(None) };
-        if self.inside.views.contains(&found.id) {
+        if self.views.contains(&found.id) {
             return Ok(None);
         }
         let Some(query) = found.query() else {
@@ -75,6 +74,37 @@ impl Binder<'_> {
         (Logical::Extend { input: Box::new(root), exprs: vec![(id, value)] }, scope)
     }
 
+    /// A call of one of them, whatever it is called as.
+    pub(super) fn written_call(&mut self, name: &str, args: Vec<Located>, at: u32) -> Result<Expr> {
+        let name = Name { text: name.to_owned(), at };
+        let all = self.names().written_functions(&name.text);
+        let call = self.chosen(&name, &all, args, &[], (false, false), at)?;
+        self.scalar_body(&call.ok_or_else(|| Error::internal("no such function of the system"))?)
+    }
+
+    /// A text that is known when the statement runs as the number of an object; `is_lax`: NULL for what there is not.
+    pub(super) fn number_of_text(&mut self, expr: Expr, kind: Reg, is_lax: bool, at: u32) -> Result<Expr> {
+        let expr = self.coerce(expr, SqlType::Text, CastContext::Implicit, at)?;
+        let numbers = self.catalog.memoized(kind, || {
+            let known = system::known_names(self.catalog, kind).into_iter();
+            dictionary::literal(known.map(|(name, number)| (name, number.to_be_bytes())))
+        })?;
+        let ty = Expr::Literal { value: Datum::Text(functions::kind(kind).0.into()), ty: SqlType::Text };
+        let args = vec![expr, ty, Expr::bool(is_lax), numbers, text(self.catalog.database_name())];
+        Ok(Expr::Call { function: &functions::NUMBER, args, ty: SqlType::Reg(kind), position: at })
+    }
+
+    /// `pg_get_serial_sequence` of names that are known when the statement runs. NULL where there is no such column.
+    pub(super) fn sequence_of_column(&mut self, table: Expr, column: Expr, at: u32) -> Result<Expr> {
+        let table = self.coerce(table, SqlType::Text, CastContext::Implicit, at)?;
+        let column = self.coerce(column, SqlType::Text, CastContext::Implicit, at)?;
+        let sequences = self.catalog.memoized("sequences by column", || sequences_by_column(self.catalog))?;
+        let args = vec![table, column, sequences, text(self.catalog.database_name())];
+        Ok(Expr::Call { function: &functions::SERIAL, args, ty: SqlType::Text, position: at })
+    }
+}
+
+impl NameResolver<'_> {
     /// The functions of this name that are written in SQL.
     pub(super) fn written_functions(&self, name: &str) -> Vec<Arc<Function>> {
         let (schema, own) = names::split_written(name).unwrap_or(("pg_catalog", name));
@@ -106,49 +136,20 @@ impl Binder<'_> {
             strict: create.options.strict == Some(true),
         })
     }
+}
 
-    /// A call of one of them, whatever it is called as.
-    pub(super) fn written_call(&mut self, name: &str, args: Vec<Located>, at: u32) -> Result<Expr> {
-        let name = Name { text: name.to_owned(), at };
-        let all = self.written_functions(&name.text);
-        let call = self.chosen(&name, &all, args, &[], (false, false), at)?;
-        self.scalar_body(&call.ok_or_else(|| Error::internal("no such function of the system"))?)
-    }
-
-    /// A text that is known when the statement runs as the number of an object; `is_lax`: NULL for what there is not.
-    pub(super) fn number_of_text(&mut self, expr: Expr, kind: Reg, is_lax: bool, at: u32) -> Result<Expr> {
-        let expr = self.coerce(expr, SqlType::Text, CastContext::Implicit, at)?;
-        let numbers = self.catalog.memoized(kind, || {
-            let known = system::known_names(self.catalog, kind).into_iter();
-            dictionary::literal(known.map(|(name, number)| (name, number.to_be_bytes())))
-        })?;
-        let ty = Expr::Literal { value: Datum::Text(functions::kind(kind).0.into()), ty: SqlType::Text };
-        let args = vec![expr, ty, Expr::bool(is_lax), numbers, text(self.catalog.database_name())];
-        Ok(Expr::Call { function: &functions::NUMBER, args, ty: SqlType::Reg(kind), position: at })
-    }
-
-    /// `pg_get_serial_sequence` of names that are known when the statement runs. NULL where there is no such column.
-    pub(super) fn sequence_of_column(&mut self, table: Expr, column: Expr, at: u32) -> Result<Expr> {
-        let table = self.coerce(table, SqlType::Text, CastContext::Implicit, at)?;
-        let column = self.coerce(column, SqlType::Text, CastContext::Implicit, at)?;
-        let sequences = self.catalog.memoized("sequences by column", || self.sequences_by_column())?;
-        let args = vec![table, column, sequences, text(self.catalog.database_name())];
-        Ok(Expr::Call { function: &functions::SERIAL, args, ty: SqlType::Text, position: at })
-    }
-
-    fn sequences_by_column(&self) -> Result<Expr> {
-        let mut all: Vec<(String, String)> = Vec::new();
-        for sequence in self.catalog.sequences.values() {
-            let (Some(name), Some((table, ordinal))) = (&sequence.name, sequence.owner) else { continue };
-            let Some(table) = self.catalog.table_by_id(table) else { continue };
-            let (column, shown) = (&table.columns[ordinal].name, system::full_name(self.catalog, name));
-            let own = names::last(&table.name);
-            let written = names::written(self.catalog.schema_name(&table.name), own);
-            let is_visible = system::is_visible(self.catalog, &table.name);
-            for table in [Some(written), is_visible.then(|| own.to_owned())].into_iter().flatten() {
-                all.push((names::written(&table, column), shown.clone()));
-            }
+fn sequences_by_column(catalog: &Catalog) -> Result<Expr> {
+    let mut all: Vec<(String, String)> = Vec::new();
+    for sequence in catalog.sequences.values() {
+        let (Some(name), Some((table, ordinal))) = (&sequence.name, sequence.owner) else { continue };
+        let Some(table) = catalog.table_by_id(table) else { continue };
+        let (column, shown) = (&table.columns[ordinal].name, system::full_name(catalog, name));
+        let own = names::last(&table.name);
+        let written = names::written(catalog.schema_name(&table.name), own);
+        let is_visible = system::is_visible(catalog, &table.name);
+        for table in [Some(written), is_visible.then(|| own.to_owned())].into_iter().flatten() {
+            all.push((names::written(&table, column), shown.clone()));
         }
-        dictionary::literal(all)
     }
+    dictionary::literal(all)
 }

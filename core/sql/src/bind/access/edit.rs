@@ -1,8 +1,9 @@
 //! A statement about access as a function from one [`Access`] to the next. It runs twice: when it is bound, for its errors and notices,
 //! and under the catalog's lock, where the newest rights decide.
 
-use crate::bind::binder::Binder;
-use crate::bind::definitions::schemas::no_schema;
+use crate::bind::binder::BindContext;
+use crate::bind::definitions::DdlBinder;
+use crate::bind::definitions::schemas::{is_schema, no_schema, schema_to_change};
 use crate::bind::queries::scope::no_table;
 use crate::ddl::Ddl;
 use orrery_base::{Error, Result, SqlState};
@@ -31,10 +32,10 @@ pub(crate) struct Edit<'c> {
     pub(super) notices: Vec<String>,
 }
 
-impl Binder<'_> {
+impl DdlBinder<'_, '_> {
     pub(crate) fn access_statement(&self, statement: &Arc<AccessStatement>) -> Result<Ddl> {
         use AccessStatement::{DefaultPrivileges, Membership, Owner, ReassignOwned, Unsupported};
-        let mut edit = Edit::new(self.catalog, self.reading.format);
+        let mut edit = Edit::new(self.catalog, self.binder.reading.format);
         let is_of_dumps = matches!(
             **statement,
             AccessStatement::Privileges(..)
@@ -147,15 +148,15 @@ impl<'c> Edit<'c> {
     pub(super) fn schema(&self, name: &Name) -> Result<u32> {
         match name.text.as_str() {
             "public" => Ok(PUBLIC_SCHEMA),
-            own if self.binder().is_schema(own) => self.binder().schema_to_change(name),
+            own if is_schema(self.catalog, own) => schema_to_change(self.catalog, name),
             own => Err(no_schema(own, 0)),
         }
     }
 
-    pub(super) fn binder(&self) -> Binder<'c> {
-        let mut binder = Binder::new(self.catalog, &[], 0);
-        binder.reading.format = self.format;
-        binder
+    pub(super) fn context(&self) -> BindContext<'c> {
+        let mut context = BindContext::new(self.catalog, &[], 0);
+        context.reading.format = self.format;
+        context
     }
 
     /// Errors: those of names; 42501 without USAGE on a schema.
@@ -165,9 +166,10 @@ impl<'c> Edit<'c> {
             Objects::Named(kind, names) => {
                 names.iter().map(|it| self.object_id(*kind, it)).collect::<Result<_>>()?
             }
-            Objects::Functions(names) => {
-                names.iter().map(|it| Ok(self.binder().function_to_change(it)?.id)).collect::<Result<_>>()?
-            }
+            Objects::Functions(names) => names
+                .iter()
+                .map(|it| Ok(self.context().binder().names().function_to_change(it)?.id))
+                .collect::<Result<_>>()?,
             Objects::InSchemas { kind, procedure, schemas } => {
                 let schemas =
                     schemas.iter().map(|it| self.schema(it).map(Some)).collect::<Result<Vec<_>>>()?;
@@ -190,7 +192,7 @@ impl<'c> Edit<'c> {
     }
 
     fn object_id(&self, kind: ObjectKind, name: &Name) -> Result<u32> {
-        let (catalog, stored) = (self.catalog, self.binder().stored(&name.text));
+        let (catalog, stored) = (self.catalog, self.context().binder().names().stored(&name.text));
         let sequence = catalog.sequence(&stored).map(|it| it.id);
         let found = match kind {
             ObjectKind::Database => return catalog.require_database(&name.text).map(|()| DATABASE),

@@ -1,6 +1,6 @@
 //! GRANT and REVOKE of privileges, and ALTER DEFAULT PRIVILEGES.
 
-use super::Edit;
+use crate::bind::access::Edit;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{DefaultPrivileges, Granting, Name, Objects, PrivilegeName};
 use orrery_types::catalog::access::{

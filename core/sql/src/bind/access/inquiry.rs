@@ -114,7 +114,7 @@ impl Binder<'_> {
         let object = args.pop().filter(|_| args.len() < 2).ok_or_else(wrong)?;
         let role = match args.pop() {
             Some(role) => self.numbered(Subject::Role, role)?,
-            None => literal(oids::role(self.rights.actor.user)),
+            None => literal(oids::role(self.actor.user)),
         };
         let object = self.numbered(subject, object)?;
         let column = column.map_or(Ok(literal(0)), |it| self.column_number(&object, it))?;

@@ -1,8 +1,8 @@
 //! OWNER TO, REASSIGN OWNED, DROP OWNED, and what keeps a role from being dropped.
 
-use super::Edit;
-use super::edit::passed;
-use crate::bind::binder::Binder;
+use crate::bind::access::Edit;
+use crate::bind::access::edit::passed;
+use crate::bind::definitions::DdlBinder;
 use crate::ddl::Ddl;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{AccessStatement, AlterAction, Name, Objects, RoleName, TableAccess};
@@ -12,7 +12,7 @@ use orrery_types::catalog::access::{
 use orrery_types::catalog::is_temporary;
 use std::sync::Arc;
 
-impl Binder<'_> {
+impl DdlBinder<'_, '_> {
     /// ALTER TABLE … OWNER TO of a view or a sequence.
     pub(crate) fn relation_owner(&self, name: &Name, to: &RoleName) -> Result<Ddl> {
         let (tag, object) = ("ALTER TABLE", Objects::Named(ObjectKind::Table, vec![name.clone()]));
@@ -26,7 +26,7 @@ impl Binder<'_> {
 
     /// What the user should know of the actions of ALTER TABLE that are about access. Errors: theirs.
     pub(crate) fn access_notices(&self, table: u32, actions: &[AlterAction]) -> Result<Vec<String>> {
-        let mut edit = Edit::new(self.catalog, self.reading.format);
+        let mut edit = Edit::new(self.catalog, self.binder.reading.format);
         edit.alter_table(table, actions).map(|()| edit.notices)
     }
 }

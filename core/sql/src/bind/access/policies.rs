@@ -1,7 +1,8 @@
 //! CREATE, ALTER and DROP POLICY, and what the names in a policy's text mean.
 
-use super::Edit;
-use crate::bind::binder::Binder;
+use crate::bind::access::Edit;
+use crate::bind::binder::BindContext;
+use crate::bind::state::Shared;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{Name, Objects, PolicyChange, PolicyClauses};
 use orrery_types::catalog::access::{ObjectKind, Policy, Privileges, RoleId};
@@ -35,11 +36,11 @@ impl Meaning {
 
     /// Errors: those of binding.
     pub(crate) fn of(catalog: &Catalog, table: &Arc<Table>, policy: u32, text: &str) -> Result<Meaning> {
-        let Binder { statement, found, rights, .. } = read(catalog, table, policy, text)?;
+        let Shared { statement, resolved, rights, .. } = read(catalog, table, policy, text)?;
         let columns = rights.named.iter().map(|it| &statement.columns[it.0]);
         Ok(Meaning {
             places: rights.named.iter().map(|it| it.1).collect(),
-            objects: found.in_from.iter().flatten().map(|it| it.id).collect(),
+            objects: resolved.in_from.iter().flatten().map(|it| it.id).collect(),
             columns: columns
                 .map(|it| (it.origin.map(|(table, at)| (statement.tables[table].id.0, at)), it.ty))
                 .collect(),
@@ -49,20 +50,20 @@ impl Meaning {
 
 /// A policy's condition with their schemas at the names of all that does not lie in `public`. Errors: those of binding.
 pub fn qualified_condition(catalog: &Catalog, table: &Arc<Table>, policy: u32, text: &str) -> Result<String> {
-    let found = read(catalog, table, policy, text)?.found.in_from.unwrap_or_default();
+    let found = read(catalog, table, policy, text)?.resolved.in_from.unwrap_or_default();
     orrery_parse::replace_names(text, |at| {
         let object = catalog.object(found.iter().find(|it| it.at == at && !it.is_qualified)?.id)?;
         names::schema_of(object.name).map(|_| full_name(catalog, object.name))
     })
 }
 
-fn read<'c>(catalog: &'c Catalog, table: &Arc<Table>, policy: u32, text: &str) -> Result<Binder<'c>> {
-    let mut binder = Binder::unchecked(catalog);
-    (binder.found.columns, binder.found.in_from) = (Some(Vec::new()), Some(Vec::new()));
-    binder.reading.defines = true;
-    binder.inside.views.push(policy);
-    binder.policy_condition(table, &orrery_parse::expression(text)?)?;
-    Ok(binder)
+fn read(catalog: &Catalog, table: &Arc<Table>, policy: u32, text: &str) -> Result<Shared> {
+    let mut context = BindContext::unchecked(catalog);
+    (context.shared.resolved.columns, context.shared.resolved.in_from) = (Some(Vec::new()), Some(Vec::new()));
+    context.reading.defines = true;
+    context.views.push(policy);
+    context.binder().policy_condition(table, &orrery_parse::expression(text)?)?;
+    Ok(context.shared)
 }
 
 impl Edit<'_> {
@@ -139,8 +140,9 @@ impl Edit<'_> {
             let roles = self.grantees(roles)?;
             policy.roles = if roles.contains(&RoleId::PUBLIC) { vec![RoleId::PUBLIC] } else { roles };
         }
-        let mut binder = self.binder();
-        (binder.rights.actor.is_checked, binder.reading.defines) = (false, true);
+        let mut context = self.context();
+        (context.actor.is_checked, context.reading.defines) = (false, true);
+        let binder = &mut context.binder();
         let mut depends = Vec::new();
         for (kept, given) in [(&mut policy.using, &clauses.using), (&mut policy.check, &clauses.check)] {
             if let Some((text, tree)) = given {
@@ -150,7 +152,7 @@ impl Edit<'_> {
                 depends.extend(Meaning::of(self.catalog, table, policy.id, text)?.objects);
             }
         }
-        depends.extend(binder.found.relations.iter().map(|it| it.0));
+        depends.extend(binder.shared.resolved.relations.iter().map(|it| it.0));
         depends.sort();
         depends.dedup();
         let relations: Vec<&str> = depends.iter().filter_map(|id| self.catalog.relation_name(*id)).collect();

@@ -4,6 +4,7 @@
 //! function's with the current user's, who is its owner under SECURITY DEFINER.
 
 use crate::bind::binder::Binder;
+use crate::bind::writes::DmlBinder;
 use orrery_base::Result;
 use orrery_plan::logical::ColumnId;
 use orrery_types::catalog::access::{ObjectKind, Privileges, RoleId};
@@ -22,9 +23,9 @@ pub(crate) struct Actor {
     pub(crate) is_checked: bool,
 }
 
-/// The binder's part.
-pub(crate) struct Rights {
-    pub(crate) actor: Actor,
+/// Column privileges: what a statement must not read, and what it has read.
+#[derive(Default)]
+pub(crate) struct ColumnRights {
     /// Columns in scope that may not be read, and their relations.
     forbidden: BTreeMap<ColumnId, u32>,
     /// The columns that were read, in order.
@@ -43,12 +44,21 @@ struct Passed {
     ordinals: Vec<Option<usize>>,
 }
 
-impl Rights {
-    pub(crate) fn new(catalog: &Catalog) -> Rights {
+impl Actor {
+    /// The current user of the session that sees this catalog.
+    pub(crate) fn of_session(catalog: &Catalog) -> Actor {
         let user = catalog.viewer.current;
-        let actor = Actor { user, reader: user, path: catalog.path.clone(), is_checked: true };
-        Rights { actor, forbidden: BTreeMap::new(), read: Vec::new(), named: Vec::new() }
+        Actor { user, reader: user, path: catalog.path.clone(), is_checked: true }
     }
+}
+
+/// Checks one actor's privileges on catalog objects.
+#[derive(Clone, Copy)]
+pub(crate) struct AccessChecker<'a> {
+    pub(crate) catalog: &'a Catalog,
+    pub(crate) actor: &'a Actor,
+    /// Whether naming an object needs USAGE on its schema.
+    pub(crate) checks_usage: bool,
 }
 
 impl Target {
@@ -58,33 +68,18 @@ impl Target {
     }
 }
 
-impl<'c> Binder<'c> {
-    /// One for texts that are only looked at.
-    pub(crate) fn unchecked(catalog: &'c Catalog) -> Self {
-        let mut binder = Binder::new(catalog, &[], 0);
-        binder.rights.actor.is_checked = false;
-        binder
-    }
-
-    /// Binds something as another.
-    pub(crate) fn acting<T>(&mut self, actor: Actor, bind: impl FnOnce(&mut Self) -> T) -> T {
-        let before = std::mem::replace(&mut self.rights.actor, actor);
-        let bound = bind(self);
-        self.rights.actor = before;
-        bound
-    }
-
+impl AccessChecker<'_> {
     pub(crate) fn onlooker(&self) -> Actor {
-        Actor { is_checked: false, ..self.rights.actor.clone() }
+        Actor { is_checked: false, ..self.actor.clone() }
     }
 
     pub(crate) fn owner_as_actor(&self, object: u32) -> Actor {
         let owner = self.catalog.access.of(object).owner;
-        Actor { user: owner, reader: owner, ..self.rights.actor.clone() }
+        Actor { user: owner, reader: owner, ..self.actor.clone() }
     }
 
     pub(crate) fn actor_in_view(&self, view: &View) -> Actor {
-        let (security, actor) = (self.catalog.access.of(view.id), &self.rights.actor);
+        let (security, actor) = (self.catalog.access.of(view.id), self.actor);
         match view.materialized {
             Some(_) => self.owner_as_actor(view.id),
             None => Actor {
@@ -95,7 +90,7 @@ impl<'c> Binder<'c> {
     }
 
     pub(crate) fn actor_in_function(&self, function: &Function) -> Actor {
-        let (security, actor) = (self.catalog.access.of(function.id), &self.rights.actor);
+        let (security, actor) = (self.catalog.access.of(function.id), self.actor);
         let user = if security.is_definer { security.owner } else { actor.user };
         // PostgreSQL binds such a body once, when it is made: its callers have no say in what its names mean.
         let is_fixed = function.is_standard && !self.catalog.access.is_superuser(self.catalog.viewer.current);
@@ -107,7 +102,7 @@ impl<'c> Binder<'c> {
 
     /// The catalog in which a function's statements are looked at when it is made: with this path, and all rights.
     pub(crate) fn catalog_for_validation(&self) -> Catalog {
-        let (mut catalog, actor) = (self.catalog.clone(), &self.rights.actor);
+        let (mut catalog, actor) = (self.catalog.clone(), self.actor);
         let own = |name: &str| {
             if name == "$user" { self.catalog.access.name_of(actor.user) } else { name }.to_owned()
         };
@@ -120,22 +115,18 @@ impl<'c> Binder<'c> {
         catalog
     }
 
-    /// A text names something in a schema. What views and definitions name was checked when they were made. Errors: 42501.
+    /// A text names something in a schema.  Errors: 42501.
     pub(crate) fn require_usage(&self, stored: &str) -> Result<()> {
-        let actor = &self.rights.actor;
-        if !self.inside.views.is_empty()
-            || self.is_in_definition()
-            || !(actor.is_checked || self.inside.calls.is_empty())
-        {
+        if !self.checks_usage {
             return Ok(());
         }
-        self.catalog.require_schema(actor.user, stored, Privileges::USAGE)
+        self.catalog.require_schema(self.actor.user, stored, Privileges::USAGE)
     }
 
     /// Errors: 42501 unless the current user has one of the privileges.
     pub(crate) fn require(&self, object: u32, kind: ObjectKind, wanted: Privileges) -> Result<()> {
-        if self.rights.actor.is_checked {
-            self.catalog.require(self.rights.actor.user, object, kind, wanted)
+        if self.actor.is_checked {
+            self.catalog.require(self.actor.user, object, kind, wanted)
         } else {
             Ok(())
         }
@@ -143,19 +134,19 @@ impl<'c> Binder<'c> {
 
     /// Whether all columns of a relation may be read.
     pub(crate) fn may_read(&self, relation: u32) -> bool {
-        let actor = &self.rights.actor;
+        let actor = self.actor;
         !actor.is_checked
             || self.catalog.access.allows(actor.reader, relation, ObjectKind::Table, Privileges::SELECT)
     }
 
-    /// Errors: 42501 unless [`Binder::may_read`].
+    /// Errors: 42501 unless `may_read`.
     pub(crate) fn require_read(&self, relation: u32) -> Result<()> {
         if self.may_read(relation) { Ok(()) } else { Err(self.catalog.denied(relation)) }
     }
 
     /// A relation in FROM, whose rows may be locked. Errors: 42501 without the privileges on any of its columns.
     pub(crate) fn open_relation(&self, relation: u32, is_locked: bool) -> Result<()> {
-        let actor = &self.rights.actor;
+        let actor = self.actor;
         let has = |wanted| {
             !actor.is_checked || self.catalog.access.allows_column(actor.reader, relation, None, wanted)
         };
@@ -164,64 +155,6 @@ impl<'c> Binder<'c> {
         } else {
             Err(self.catalog.denied(relation))
         }
-    }
-
-    /// A relation's columns come into scope, in the order of their ordinals.
-    pub(crate) fn guard_columns(&mut self, relation: u32, ids: impl IntoIterator<Item = ColumnId>) {
-        if self.may_read(relation) {
-            return;
-        }
-        for (ordinal, id) in ids.into_iter().enumerate() {
-            if !self.catalog.access.allows_column(
-                self.rights.actor.reader,
-                relation,
-                Some(ordinal),
-                Privileges::SELECT,
-            ) {
-                self.rights.forbidden.insert(id, relation);
-            }
-        }
-    }
-
-    /// The statement reads a column. Errors: 42501.
-    pub(crate) fn read_column(&mut self, id: ColumnId) -> Result<()> {
-        if self.is_in_definition() {
-            return Ok(());
-        }
-        self.rights.read.push(id);
-        self.rights.forbidden.get(&id).map_or(Ok(()), |relation| Err(self.catalog.denied(*relation)))
-    }
-
-    /// The same, by its name.
-    pub(crate) fn read_named(&mut self, id: ColumnId, at: u32) -> Result<()> {
-        if self.found.columns.is_some()
-            && !self.is_in_definition()
-            && self.inside.calls.is_empty()
-            && self.inside.views.len() < 2
-        {
-            self.rights.named.push((id, at));
-        }
-        self.read_column(id)
-    }
-
-    /// A table whose rows change, with the ids of its columns.
-    pub(crate) fn target(&mut self, table: u32, ids: &[ColumnId]) -> Target {
-        let mut target = Target(Vec::new());
-        self.pass_through(&mut target, table, ids, (0..ids.len()).map(Some).collect());
-        target
-    }
-
-    /// The change goes through one more relation. What a view's own text reads, the statement does not.
-    pub(crate) fn pass_through(
-        &mut self,
-        target: &mut Target,
-        relation: u32,
-        ids: &[ColumnId],
-        ordinals: Vec<Option<usize>>,
-    ) {
-        self.guard_columns(relation, ids.iter().copied());
-        self.rights.read.clear();
-        target.0.push(Passed { relation, role: self.rights.actor.reader, ordinals });
     }
 
     /// Errors: 42501 without the privilege on each of these columns of the table; if there are none, on any.
@@ -247,18 +180,75 @@ impl<'c> Binder<'c> {
     pub(crate) fn require_references(&self, table: &Table, columns: &[usize]) -> Result<()> {
         self.require_usage(&table.name)?;
         let has = |it: &usize| {
-            self.catalog.access.allows_column(
-                self.rights.actor.user,
-                table.id.0,
-                Some(*it),
-                Privileges::REFERENCES,
-            )
+            self.catalog.access.allows_column(self.actor.user, table.id.0, Some(*it), Privileges::REFERENCES)
         };
         if columns.iter().all(has) { Ok(()) } else { Err(self.catalog.denied(table.id.0)) }
     }
+}
+
+impl Binder<'_> {
+    /// A relation's columns come into scope, in the order of their ordinals.
+    pub(crate) fn guard_columns(&mut self, relation: u32, ids: impl IntoIterator<Item = ColumnId>) {
+        if self.access().may_read(relation) {
+            return;
+        }
+        for (ordinal, id) in ids.into_iter().enumerate() {
+            if !self.catalog.access.allows_column(
+                self.actor.reader,
+                relation,
+                Some(ordinal),
+                Privileges::SELECT,
+            ) {
+                self.shared.rights.forbidden.insert(id, relation);
+            }
+        }
+    }
+
+    /// The statement reads a column. Errors: 42501.
+    pub(crate) fn read_column(&mut self, id: ColumnId) -> Result<()> {
+        if self.is_in_definition() {
+            return Ok(());
+        }
+        self.shared.rights.read.push(id);
+        self.shared.rights.forbidden.get(&id).map_or(Ok(()), |relation| Err(self.catalog.denied(*relation)))
+    }
+
+    /// The same, by its name.
+    pub(crate) fn read_named(&mut self, id: ColumnId, at: u32) -> Result<()> {
+        if self.shared.resolved.columns.is_some()
+            && !self.is_in_definition()
+            && self.calls.is_empty()
+            && self.views.len() < 2
+        {
+            self.shared.rights.named.push((id, at));
+        }
+        self.read_column(id)
+    }
 
     /// Whether the text at hand is a table's own CHECK, default or generated column.
-    fn is_in_definition(&self) -> bool {
+    pub(crate) fn is_in_definition(&self) -> bool {
         self.reading.is_stored && self.outer.is_empty()
+    }
+}
+
+impl DmlBinder<'_, '_> {
+    /// A table whose rows change, with the ids of its columns.
+    pub(crate) fn target(&mut self, table: u32, ids: &[ColumnId]) -> Target {
+        let mut target = Target(Vec::new());
+        self.pass_through(&mut target, table, ids, (0..ids.len()).map(Some).collect());
+        target
+    }
+
+    /// The change goes through one more relation. What a view's own text reads, the statement does not.
+    pub(crate) fn pass_through(
+        &mut self,
+        target: &mut Target,
+        relation: u32,
+        ids: &[ColumnId],
+        ordinals: Vec<Option<usize>>,
+    ) {
+        self.binder.guard_columns(relation, ids.iter().copied());
+        self.binder.shared.rights.read.clear();
+        target.0.push(Passed { relation, role: self.binder.actor.reader, ordinals });
     }
 }

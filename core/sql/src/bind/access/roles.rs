@@ -1,6 +1,6 @@
 //! CREATE, ALTER and DROP ROLE, memberships, and the settings of roles and of the database.
 
-use super::Edit;
+use crate::bind::access::Edit;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::scram;
 use orrery_parse::ast::{Granting, Name, RoleName, RoleOption, StoredSetting};

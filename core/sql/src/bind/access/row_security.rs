@@ -3,11 +3,13 @@
 //! A row passes for a command if one permissive policy and all restrictive ones let it; without a permissive one, none does. A change that
 //! reads the table's columns is held to the policies of SELECT, too.
 
-use super::rights::{Actor, Target};
+use crate::bind::access::AccessChecker;
+use crate::bind::access::rights::{Actor, Target};
 use crate::bind::binder::Binder;
 use crate::bind::definitions::views;
-use crate::bind::state::Level;
+use crate::bind::state::{Level, Reading};
 use crate::bind::system::text;
+use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::{TableScope, without_positions};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
@@ -20,7 +22,6 @@ use orrery_types::catalog::Table;
 use orrery_types::catalog::access::{Policy, Privileges, RoleId};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, names};
-use std::mem::{replace, take};
 use std::sync::Arc;
 
 /// True where its first argument is; elsewhere 42501, with the second as the message.
@@ -56,13 +57,26 @@ impl Secured {
     }
 }
 
-impl Binder<'_> {
+/// Binds the policies of one use of a table.
+pub(crate) struct PolicyBinder<'b, 'a> {
+    binder: &'b mut Binder<'a>,
+    secured: &'b Secured,
+}
+
+impl<'a> Binder<'a> {
+    pub(crate) fn for_policies<'b>(&'b mut self, secured: &'b Secured) -> PolicyBinder<'b, 'a> {
+        PolicyBinder { binder: self, secured }
+    }
+}
+
+impl AccessChecker<'_> {
     /// Whether policies apply to a table in FROM.
     pub(crate) fn has_row_security(&self, table: &Table) -> bool {
-        self.rights.actor.is_checked
-            && self.catalog.access.has_row_security(self.rights.actor.reader, table.id.0)
+        self.actor.is_checked && self.catalog.access.has_row_security(self.actor.reader, table.id.0)
     }
+}
 
+impl Binder<'_> {
     /// A table in FROM, whose columns are `ids`: what of `rows` may be seen, or locked. Errors: 42501, and those of policies.
     pub(crate) fn readable(
         &mut self,
@@ -71,20 +85,40 @@ impl Binder<'_> {
         rows: Logical,
         is_locked: bool,
     ) -> Result<Logical> {
-        self.open_relation(table.id.0, is_locked)?;
+        self.access().open_relation(table.id.0, is_locked)?;
         self.guard_columns(table.id.0, ids.iter().copied());
-        if !self.has_row_security(table) {
+        if !self.access().has_row_security(table) {
             return Ok(rows);
         }
-        let secured = Secured {
-            table: table.clone(),
-            ids: ids.to_vec(),
-            role: self.rights.actor.reader,
-            is_read: true,
-        };
-        self.visible_rows(&secured, if is_locked { Privileges::UPDATE } else { Privileges::SELECT }, rows)
+        let secured =
+            Secured { table: table.clone(), ids: ids.to_vec(), role: self.actor.reader, is_read: true };
+        self.for_policies(&secured)
+            .visible_rows(if is_locked { Privileges::UPDATE } else { Privileges::SELECT }, rows)
     }
 
+    /// A policy's condition over the table's columns, with their ids. It sees nothing of the statement around it.
+    pub(super) fn policy_condition(
+        &mut self,
+        table: &Arc<Table>,
+        tree: &ast::Expr,
+    ) -> Result<(Expr, Vec<ColumnId>)> {
+        let scope = TableScope::new(self, table, names::last(&table.name));
+        let mut child = Binder {
+            reading: Reading { is_stored: false, ..self.reading },
+            ctes: &mut Vec::new(),
+            outer: &mut Vec::new(),
+            hidden: &[],
+            level: &mut Level::forbidding("policy expressions"),
+            targets: &mut Vec::new(),
+            inlines_rows: true,
+            nullable_count: 0,
+            ..self.child()
+        };
+        Ok((child.condition(&scope.scope, tree, "POLICY")?, scope.ids))
+    }
+}
+
+impl DmlBinder<'_, '_> {
     /// The table of a change, once all clauses that may read it or its `key` are bound. `None`: policies do not apply.
     pub(crate) fn secured(
         &self,
@@ -97,21 +131,19 @@ impl Binder<'_> {
             let is_own = |id: &ColumnId| {
                 scope.ids.contains(id) || scope.computed.iter().any(|it| it.0 == *id) || key == Some(*id)
             };
-            let is_read = self.rights.read.iter().any(is_own);
+            let is_read = self.binder.shared.rights.read.iter().any(is_own);
             Secured { table: table.clone(), ids: scope.ids.clone(), role: target.role(), is_read }
         })
     }
+}
 
+impl PolicyBinder<'_, '_> {
     /// The rows that are there for a command.
-    pub(crate) fn visible_rows(
-        &mut self,
-        secured: &Secured,
-        command: Privileges,
-        rows: Logical,
-    ) -> Result<Logical> {
+    pub(crate) fn visible_rows(&mut self, command: Privileges, rows: Logical) -> Result<Logical> {
+        let secured = self.secured;
         let mut predicates: Vec<Expr> = Vec::new();
         for command in secured.commands(command) {
-            for (_, condition) in self.conditions(secured, command, false)? {
+            for (_, condition) in self.binder.for_policies(secured).conditions(command, false)? {
                 if !predicates.iter().any(|it| it.same(&condition)) {
                     condition.into_conjuncts(&mut predicates);
                 }
@@ -123,29 +155,26 @@ impl Binder<'_> {
     /// What the rows that a command writes must fulfil, over ordinals.
     pub(crate) fn policy_check(
         &mut self,
-        secured: &Secured,
+
         scope: &TableScope,
         command: Privileges,
         written: Written,
     ) -> Result<(Rule, Expr)> {
-        let check = self.enforced(secured, command, true, "new")?;
-        Ok((Rule::Policy(written), scope.by_ordinal(check, &secured.table)))
+        let check = self.enforced(command, true, "new")?;
+        Ok((Rule::Policy(written), scope.by_ordinal(check, &self.secured.table)))
     }
 
     /// True for a row that passes, 42501 for another: of a new row, or of one that is there. Messages call it `which` row.
-    pub(crate) fn enforced(
-        &mut self,
-        secured: &Secured,
-        command: Privileges,
-        is_new: bool,
-        which: &str,
-    ) -> Result<Expr> {
+    pub(crate) fn enforced(&mut self, command: Privileges, is_new: bool, which: &str) -> Result<Expr> {
+        let secured = self.secured;
         let (table, clause) =
             (names::last(&secured.table.name), if is_new { "" } else { " (USING expression)" });
         let mut all = Vec::new();
         for command in secured.commands(command) {
-            for (name, condition) in
-                self.conditions(secured, command, is_new && command != Privileges::SELECT)?
+            for (name, condition) in self
+                .binder
+                .for_policies(secured)
+                .conditions(command, is_new && command != Privileges::SELECT)?
             {
                 let name = name.map(|it| format!(" \"{it}\"")).unwrap_or_default();
                 let message = format!(
@@ -162,36 +191,10 @@ impl Binder<'_> {
         Expr::conjunction(all).ok_or_else(|| Error::internal("row security without a condition"))
     }
 
-    /// A policy's condition over the table's columns, with their ids. It sees nothing of the statement around it.
-    pub(super) fn policy_condition(
-        &mut self,
-        table: &Arc<Table>,
-        tree: &ast::Expr,
-    ) -> Result<(Expr, Vec<ColumnId>)> {
-        let scope = TableScope::new(self, table, names::last(&table.name));
-        let level = Level { forbidden: Some("policy expressions"), ..Level::default() };
-        let names = (take(&mut self.with.names), take(&mut self.outer), replace(&mut self.level, level));
-        let modes = (
-            replace(&mut self.rows.are_inline, true),
-            take(&mut self.reading.is_stored),
-            take(&mut self.with.allows_changes),
-        );
-        let (targets, nullable_count) = (take(&mut self.literals.targets), take(&mut self.nullable_count));
-        let bound = self.condition(&scope.scope, tree, "POLICY");
-        (self.with.names, self.outer, self.level) = names;
-        (self.rows.are_inline, self.reading.is_stored, self.with.allows_changes) = modes;
-        (self.literals.targets, self.nullable_count) = (targets, nullable_count);
-        Ok((bound?, scope.ids))
-    }
-
     /// All that must hold for one command: first that a permissive policy lets the row pass, then each restrictive one, with its name.
-    fn conditions(
-        &mut self,
-        secured: &Secured,
-        command: Privileges,
-        is_check: bool,
-    ) -> Result<Vec<(Option<String>, Expr)>> {
-        let (catalog, table) = (self.catalog, &secured.table);
+    fn conditions(&mut self, command: Privileges, is_check: bool) -> Result<Vec<(Option<String>, Expr)>> {
+        let secured = self.secured;
+        let (catalog, table) = (self.binder.catalog, &secured.table);
         if catalog.viewer.refuses_policies {
             return Err(Error::denied(format!(
                 "query would be affected by row-level security policy for table \"{}\"",
@@ -207,8 +210,7 @@ impl Binder<'_> {
             let Some(text) = policy.check.as_ref().filter(|_| is_check).or(policy.using.as_ref()) else {
                 continue;
             };
-            let condition =
-                self.stored_condition(secured, policy.id, text).map_err(|error| error.moved_to(None))?;
+            let condition = self.stored_condition(policy.id, text).map_err(|error| error.moved_to(None))?;
             match policy.is_permissive {
                 true => permissive.push(condition),
                 false => all.push((Some(policy.name.clone()), condition)),
@@ -224,28 +226,28 @@ impl Binder<'_> {
     }
 
     /// Errors: 42P17 for a policy that needs itself; 0A000 in the past for one that reads tables.
-    fn stored_condition(&mut self, secured: &Secured, policy: u32, text: &str) -> Result<Expr> {
-        let Secured { table, ids, role, .. } = secured;
-        if self.inside.views.contains(&policy) {
+    fn stored_condition(&mut self, policy: u32, text: &str) -> Result<Expr> {
+        let Secured { table, ids, role, .. } = self.secured;
+        if self.binder.views.contains(&policy) {
             let message = format!("infinite recursion detected in policy for relation \"{}\"", table.name);
             return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message));
         }
         let tree = orrery_parse::expression(text)?;
-        let (first_subquery, table_count) = (self.statement.subqueries.len(), self.statement.tables.len());
-        self.inside.views.push(policy);
-        let bound = self.acting(Actor { reader: *role, ..self.rights.actor.clone() }, |it| {
-            it.policy_condition(table, &tree)
-        });
-        self.inside.views.pop();
-        let (condition, own) = bound?;
+        let (first_subquery, table_count) =
+            (self.binder.shared.statement.subqueries.len(), self.binder.shared.statement.tables.len());
+        let (actor, views) =
+            (Actor { reader: *role, ..self.binder.actor.clone() }, [self.binder.views, &[policy]].concat());
+        let (condition, own) =
+            Binder { actor: &actor, views: &views, ..self.binder.child() }.policy_condition(table, &tree)?;
         // Their rows of then would give rights that have been taken away since.
-        if self.catalog.viewer.is_past && self.statement.tables.len() > table_count + 1 {
+        if self.binder.catalog.viewer.is_past && self.binder.shared.statement.tables.len() > table_count + 1 {
             return Err(Error::unsupported("AS OF SYSTEM TIME under a policy that reads tables"));
         }
-        self.statement.subqueries[first_subquery..]
+        self.binder.shared.statement.subqueries[first_subquery..]
             .iter_mut()
             .for_each(|it| views::without_positions(&mut it.root));
-        let moved = |id| own.iter().position(|it| *it == id).map(|ordinal| self.column_expr(ids[ordinal]));
+        let moved =
+            |id| own.iter().position(|it| *it == id).map(|ordinal| self.binder.column_expr(ids[ordinal]));
         Ok(without_positions(condition).replace_columns(&moved))
     }
 }

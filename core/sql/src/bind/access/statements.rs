@@ -1,6 +1,8 @@
 //! Who may run which statement. The matches name every kind, so a new one does not compile until somebody has decided that.
 
-use crate::bind::binder::Binder;
+use crate::bind::access::Actor;
+use crate::bind::definitions::temporary::descendants;
+use crate::bind::names::NameResolver;
 use crate::bind::{Bound, Control, CopyFrom, CopyTo};
 use crate::ddl::{Ddl, FunctionChange, SchemaChange};
 use orrery_base::kv::TableLock;
@@ -32,17 +34,24 @@ pub(crate) fn authorize(catalog: &Catalog, statement: &Statement, mut bound: Bou
     if catalog.access.is_superuser(catalog.viewer.current) {
         return Ok(bound);
     }
-    let binder = Binder::new(catalog, &[], 0);
+    let actor = Actor::of_session(catalog);
+    let authorizer = Authorizer { catalog, names: NameResolver::new(catalog, &actor) };
     match &mut bound {
         // Name by name, while it was bound.
         Bound::Dml(_) => {}
-        Bound::Ddl(ddl) => binder.authorize_ddl(ddl)?,
-        Bound::Control(control) => binder.authorize_control(statement, control)?,
+        Bound::Ddl(ddl) => authorizer.authorize_ddl(ddl)?,
+        Bound::Control(control) => authorizer.authorize_control(statement, control)?,
     }
     Ok(bound)
 }
 
-impl Binder<'_> {
+/// Decides whether the session's user may run a bound DDL or utility statement.
+pub(super) struct Authorizer<'a> {
+    pub(super) catalog: &'a Catalog,
+    pub(super) names: NameResolver<'a>,
+}
+
+impl Authorizer<'_> {
     fn authorize_control(&self, statement: &Statement, control: &mut Control) -> Result<()> {
         let (catalog, user) = (self.catalog, self.catalog.viewer.current);
         match control {
@@ -61,8 +70,8 @@ impl Binder<'_> {
                 };
                 let mut allowed = Vec::new();
                 for (name, _) in &lock.names {
-                    let stored = self.stored(&name.text);
-                    self.require_usage(&stored)?;
+                    let stored = self.names.stored(&name.text);
+                    self.names.access.require_usage(&stored)?;
                     self.authorize_lock(&stored, user, *mode, &mut allowed)?;
                 }
                 tables.retain(|it| allowed.contains(&it.id.0));
@@ -178,7 +187,7 @@ impl Binder<'_> {
 
     fn require_own(&self, id: u32) -> Result<()> {
         if let Some(object) = self.catalog.object(id).filter(|it| it.schema().is_some()) {
-            self.require_usage(object.name)?;
+            self.names.access.require_usage(object.name)?;
         }
         self.catalog.require_owner(id)
     }
@@ -210,18 +219,18 @@ impl Binder<'_> {
         };
         if let Some(table) = self.catalog.table(stored) {
             self.catalog.require(role, table.id.0, ObjectKind::Table, wanted)?;
-            allowed.extend(self.descendants(table).iter().chain([table]).map(|it| it.id.0));
+            allowed.extend(descendants(self.catalog, table).iter().chain([table]).map(|it| it.id.0));
         } else if let Some(view) = self.catalog.view(stored) {
             self.catalog.require(role, view.id, ObjectKind::Table, wanted)?;
             for name in view.depends.iter().filter_map(|id| self.catalog.relation_name(*id)) {
-                self.authorize_lock(name, self.actor_in_view(view).reader, mode, allowed)?;
+                self.authorize_lock(name, self.names.access.actor_in_view(view).reader, mode, allowed)?;
             }
         }
         Ok(())
     }
 
     fn authorize_reindex(&self, kind: Reindexed, name: &Name) -> Result<()> {
-        let stored = self.stored(&name.text);
+        let stored = self.names.stored(&name.text);
         let has_it = |it: &&Arc<Table>| {
             it.index_names().chain(&it.primary_key_name).chain([&it.name]).any(|it| *it == stored)
         };

@@ -1,6 +1,6 @@
 //! USAGE on types. As in PostgreSQL it is asked of who defines something with a type, never of who handles its values.
 
-use crate::bind::binder::Binder;
+use crate::bind::access::statements::Authorizer;
 use crate::ddl::{Ddl, FunctionChange};
 use orrery_base::Result;
 use orrery_parse::ast::AlterAction;
@@ -11,7 +11,7 @@ use orrery_types::catalog::{UserType, UserTypeKind, ValueType};
 /// A type as a definition has it, and the domain that it stands for.
 type Used = (SqlType, Option<u32>);
 
-impl Binder<'_> {
+impl Authorizer<'_> {
     /// Errors: 42501 without USAGE on one of the types that a definition brings in.
     pub(super) fn authorize_types(&self, ddl: &Ddl) -> Result<()> {
         for (ty, domain) in self.types_brought_in(ddl) {
@@ -21,7 +21,7 @@ impl Binder<'_> {
             };
             // The row types of tables have no privileges.
             if self.catalog.types.values().any(|it| it.id == id) {
-                self.require(id, ObjectKind::Type, Privileges::USAGE)?;
+                self.names.access.require(id, ObjectKind::Type, Privileges::USAGE)?;
             }
         }
         Ok(())
@@ -59,7 +59,7 @@ impl Binder<'_> {
                     _ => None,
                 });
                 // A name that means nothing is an error when its action is carried out.
-                let meant = names.filter_map(|name| self.meant(name).ok());
+                let meant = names.filter_map(|name| self.names.meant(name).ok());
                 meant.map(|it| (it.ty, it.domain.map(|domain| domain.id))).collect()
             }
             _ => Vec::new(),

@@ -1,7 +1,9 @@
 //! What ALTER TABLE needs of names and types, action by action: each sees the table as the one before left it.
 
-use crate::bind::binder::Binder;
+use crate::bind::binder::BindContext;
+use crate::bind::definitions::DdlBinder;
 use crate::bind::expressions::expr::location;
+use crate::bind::names::NameResolver;
 use crate::bind::state::Level;
 use crate::bind::writes::dml::TableScope;
 use crate::ddl::{NewColumnSequence, NewIndex, NewTable};
@@ -9,11 +11,10 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name, SequenceOptions};
 use orrery_plan::Rule;
-use orrery_types::CastContext;
-use orrery_types::SqlType;
 use orrery_types::catalog::{Bound, Catalog, Column, Index, IndexColumn, Table};
 use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
+use orrery_types::{CastContext, SqlType};
 use std::sync::Arc;
 
 /// A binder over one table.
@@ -33,10 +34,10 @@ impl<'a> Alter<'a> {
         Alter { format, ..self }
     }
 
-    fn binder(&self) -> Binder<'a> {
-        let mut binder = Binder::new(self.catalog, &[], 0);
-        (binder.reading.format, binder.reading.defines) = (self.format, true);
-        binder
+    fn context(&self) -> BindContext<'a> {
+        let mut context = BindContext::new(self.catalog, &[], 0);
+        (context.reading.format, context.reading.defines) = (self.format, true);
+        context
     }
 
     /// The ordinal of a column. Errors: 42703.
@@ -91,7 +92,7 @@ impl<'a> Alter<'a> {
                 continue;
             };
             let tree = orrery_parse::expression(generated)?;
-            let ty = self.binder().index_expr(self.table, &tree, None)?.ty();
+            let ty = self.context().binder().for_table(self.table).index_expr(&tree, None)?.ty();
             let mut hidden = Column::new(&known.name, ty);
             (hidden.hidden, hidden.generated) = (true, Some(generated.clone()));
             let ordinal = self.table.columns.len() + new.hidden.len();
@@ -104,7 +105,7 @@ impl<'a> Alter<'a> {
     /// The table with one constraint more.
     pub(crate) fn with_constraint(&self, constraint: &ast::Constraint) -> Result<NewTable> {
         let mut new = self.as_new();
-        self.binder().constraint(&mut new, constraint)?;
+        DdlBinder::new(&mut self.context().binder()).constraint(&mut new, constraint)?;
         if let Some(partitioning) = &new.inheritance.partitioning {
             crate::bind::check_keys(&new, partitioning)?;
             if constraint.no_inherit {
@@ -122,7 +123,8 @@ impl<'a> Alter<'a> {
         definition: &ast::ColumnDef,
     ) -> Result<(Column, Option<NewColumnSequence>)> {
         let mut new = self.as_new();
-        let mut binder = self.binder();
+        let mut context = self.context();
+        let binder = &mut context.binder();
         if new.columns.iter().any(|column| !column.hidden && column.name == definition.name.text) {
             let message = format!(
                 "column \"{}\" of relation \"{}\" already exists",
@@ -130,9 +132,9 @@ impl<'a> Alter<'a> {
             );
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, message));
         }
-        binder.new_column(&mut new, definition)?;
+        DdlBinder::new(binder).new_column(&mut new, definition)?;
         if let Some(generated) = &definition.generated {
-            binder.validate_generated(&new.columns, new.columns.len() - 1, generated)?;
+            DdlBinder::new(binder).validate_generated(&new.columns, new.columns.len() - 1, generated)?;
         }
         let mut sequence = new.sequences.pop();
         let column = new.columns.pop().ok_or_else(|| Error::internal("a column was to be added"))?;
@@ -149,7 +151,8 @@ impl<'a> Alter<'a> {
     /// The sequence of a column that becomes an identity.
     pub(crate) fn identity(&self, ordinal: usize, identity: &ast::IdentityDef) -> Result<NewColumnSequence> {
         let column = &self.table.columns[ordinal];
-        let mut sequence = self.binder().column_sequence(column.ty, &identity.options, 0)?;
+        let mut sequence =
+            DdlBinder::new(&mut self.context().binder()).column_sequence(column.ty, &identity.options, 0)?;
         sequence.name.get_or_insert_with(|| self.sequence_name(&column.name));
         Ok(NewColumnSequence { column: ordinal, identity: Some(identity.always), sequence })
     }
@@ -164,25 +167,27 @@ impl<'a> Alter<'a> {
 
     /// A DEFAULT as it is kept, checked.
     pub(crate) fn default(&self, ordinal: usize, (text, tree): &(String, ast::Expr)) -> Result<String> {
-        let mut binder = self.binder();
-        binder.validate_default(&self.table.columns[ordinal], tree)?;
-        binder.stored_default(text)
+        let mut context = self.context();
+        let binder = &mut context.binder();
+        DdlBinder::new(binder).validate_default(&self.table.columns[ordinal], tree)?;
+        DdlBinder::new(binder).stored_default(text)
     }
 
     /// FOR VALUES of a partition of the table.
     pub(crate) fn bound(&self, bound: &ast::PartitionBound, name: &str) -> Result<Bound> {
-        self.binder().partition_bound(self.table, bound, name)
+        DdlBinder::new(&mut self.context().binder()).partition_bound(self.table, bound, name)
     }
 
     /// What the column gets when nothing is given.
     pub(crate) fn default_value(&self, column: &Column) -> Result<Expr> {
-        self.binder().default_alone(column)
+        self.context().binder().default_alone(column)
     }
 
     /// The new values of a column whose type changes, over the table's columns by ordinal. Errors: 42804.
     pub(crate) fn retyped(&self, ordinal: usize, ty: SqlType, using: Option<&ast::Expr>) -> Result<Expr> {
-        let mut binder = self.binder();
-        let scope = TableScope::new(&mut binder, self.table, &self.table.name);
+        let mut context = self.context();
+        let binder = &mut context.binder();
+        let scope = TableScope::new(binder, self.table, &self.table.name);
         let column = &self.table.columns[ordinal];
         let failed = |what: &str, hint: String| {
             let message = format!("{what} cannot be cast automatically to type {}", ty.base_name());
@@ -201,7 +206,7 @@ impl<'a> Alter<'a> {
                 })?
             }
             Some(tree) => {
-                binder.level = Level { forbidden: Some("transform expressions"), ..Level::default() };
+                *binder.level = Level::forbidding("transform expressions");
                 let value = binder.expr(&scope.scope, tree)?;
                 if value.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
                     let message = "cannot use subquery in transform expression";
@@ -223,7 +228,8 @@ impl<'a> Alter<'a> {
 
     /// Whether the column's default may be cast to another type. Errors: 42804.
     pub(crate) fn check_default(&self, column: &Column, ty: SqlType) -> Result<()> {
-        let mut binder = self.binder();
+        let mut context = self.context();
+        let binder = &mut context.binder();
         let value = binder.default_value(column)?;
         binder.coerce(value, ty, CastContext::Assignment, 0).map(drop).map_err(|error| match error.code() {
             SqlState::CANNOT_COERCE | SqlState::DATATYPE_MISMATCH => {
@@ -240,41 +246,46 @@ impl<'a> Alter<'a> {
 
     /// The generated columns over the table's columns by ordinal.
     pub(crate) fn generated(&self) -> Result<Vec<(usize, Expr)>> {
-        let mut binder = self.binder();
-        let scope = TableScope::new(&mut binder, self.table, &self.table.name);
-        binder.generated(self.table, &scope)
+        let mut context = self.context();
+        let binder = &mut context.binder();
+        let scope = TableScope::new(binder, self.table, &self.table.name);
+        binder.for_table(self.table).generated(&scope)
     }
 
     /// What the domain of a column asks of it, over the table's columns by ordinal.
     pub(crate) fn domain_checks(&self, ordinal: usize) -> Result<Vec<(Rule, Expr)>> {
-        let mut binder = self.binder();
-        let scope = TableScope::new(&mut binder, self.table, &self.table.name);
-        binder.domain_checks(self.table, &scope, ordinal)
+        let mut context = self.context();
+        let binder = &mut context.binder();
+        let scope = TableScope::new(binder, self.table, &self.table.name);
+        binder.for_table(self.table).domain_checks(&scope, ordinal)
     }
 
     /// The type that a column gets, and the domain over it. Errors: 42704.
     pub(crate) fn column_type(&self, ty: &ast::TypeName) -> Result<(SqlType, Option<u32>)> {
-        let binder = self.binder();
-        let meant = binder.meant(ty)?;
-        binder.refuse_row_type(meant.ty, 0)?;
+        let mut context = self.context();
+        let binder = &mut context.binder();
+        let meant = binder.names().meant(ty)?;
+        DdlBinder::new(binder).refuse_row_type(meant.ty, 0)?;
         Ok((meant.ty, meant.domain.map(|it| it.id)))
     }
 
     /// The CHECK constraints over the table's columns by ordinal.
     pub(crate) fn checks(&self) -> Result<Vec<(Rule, Expr)>> {
-        let mut binder = self.binder();
-        let scope = TableScope::new(&mut binder, self.table, &self.table.name);
-        binder.checks(self.table, &scope)
+        let mut context = self.context();
+        let binder = &mut context.binder();
+        let scope = TableScope::new(binder, self.table, &self.table.name);
+        binder.for_table(self.table).checks(&scope)
     }
 
     /// An expression's text with a column named otherwise.
     pub(crate) fn renamed(&self, text: &str, from: &str, to: &str) -> Result<String> {
         let tree = orrery_parse::expression(text)?;
-        let mut binder = self.binder();
-        let scope = TableScope::new(&mut binder, self.table, &self.table.name);
-        binder.found.columns = Some(Vec::new());
+        let mut context = self.context();
+        let binder = &mut context.binder();
+        let scope = TableScope::new(binder, self.table, &self.table.name);
+        binder.shared.resolved.columns = Some(Vec::new());
         binder.expr(&scope.scope, &tree)?;
-        let found = binder.found.columns.take().unwrap_or_default();
+        let found = binder.shared.resolved.columns.take().unwrap_or_default();
         let quoted = format!("\"{}\"", to.replace('"', "\"\""));
         orrery_parse::replace_names(text, |at| {
             found.iter().any(|it| it.at == at && it.text == from).then(|| quoted.clone())
@@ -289,13 +300,21 @@ pub(crate) fn null(ty: SqlType) -> Expr {
 
 /// The tables of ANALYZE: whole ones, as their rows are read anyway. Errors: 42P01, 42703.
 pub(crate) fn analyzed_tables(
-    binder: &Binder<'_>,
+    resolver: NameResolver<'_>,
     names: &[(ast::Name, Vec<ast::Name>)],
 ) -> Result<Vec<Arc<Table>>> {
     for (name, columns) in names.iter().filter(|it| !it.1.is_empty()) {
-        let table = binder.table(name)?;
-        columns.iter().try_for_each(|column| Alter::new(binder.catalog, &table).column(column).map(drop))?;
+        let table = resolver.table(name)?;
+        columns
+            .iter()
+            .try_for_each(|column| Alter::new(resolver.catalog, &table).column(column).map(drop))?;
     }
     let names: Vec<ast::Name> = names.iter().map(|it| it.0.clone()).collect();
-    crate::bind::tables(binder, &names)
+    with_all_descendants(resolver, &names)
+}
+
+/// The named tables and all that inherit from them. Errors: 42P01.
+pub(crate) fn with_all_descendants(resolver: NameResolver<'_>, names: &[Name]) -> Result<Vec<Arc<Table>>> {
+    let names: Vec<(Name, bool)> = names.iter().map(|name| (name.clone(), false)).collect();
+    resolver.with_descendants(&names)
 }

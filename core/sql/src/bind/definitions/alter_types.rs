@@ -1,22 +1,23 @@
 //! ALTER TYPE, ALTER DOMAIN and ALTER VIEW: what the thing is then.
 
-use crate::bind::binder::Binder;
+use crate::bind::definitions::DdlBinder;
+use crate::bind::definitions::ddl::is_taken;
+use crate::bind::definitions::temporary::refuse_temporary;
 use crate::bind::definitions::user_types::{check_label, undefined};
 use crate::ddl::Ddl;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{self, AttributeChange, DomainChange, Name, TypeChange, ViewChange};
-use orrery_types::SqlType;
 use orrery_types::catalog::{Domain, UserType, UserTypeKind};
-use orrery_types::names;
+use orrery_types::{SqlType, names};
 
 /// The fields of a composite type: names, types, and ids of domains.
 type Fields = Vec<(String, SqlType, Option<u32>)>;
 
-impl Binder<'_> {
+impl DdlBinder<'_, '_> {
     /// Errors: 42704, 42710, 42809, 42703.
     pub(crate) fn alter_type(&mut self, alter: &ast::AlterType) -> Result<Ddl> {
         let ast::AlterType { name, domain, change } = alter;
-        let Some(found) = self.catalog.user_type(&self.stored(&name.text)).cloned() else {
+        let Some(found) = self.catalog.user_type(&self.names.stored(&name.text)).cloned() else {
             return Err(undefined(name));
         };
         let wrong = |what: &str| {
@@ -40,7 +41,7 @@ impl Binder<'_> {
         match (change, &mut changed.kind) {
             (TypeChange::RenameTo(to), _) => {
                 let stored = format!("{}{}", names::prefix_of(&found.name), to.text);
-                if self.is_taken(&stored) {
+                if is_taken(self.catalog, &stored) {
                     let message = format!("type \"{}\" already exists", to.text);
                     return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
                 }
@@ -135,7 +136,7 @@ impl Binder<'_> {
         match change {
             AttributeChange::Add(name, ty) => {
                 refuse_twin(fields, name, of)?;
-                let meant = self.meant(ty)?;
+                let meant = self.names.meant(ty)?;
                 self.refuse_row_type(meant.ty, name.at)?;
                 fields.push((name.text.clone(), meant.ty, meant.domain.map(|it| it.id)));
             }
@@ -147,7 +148,7 @@ impl Binder<'_> {
             }
             AttributeChange::SetType(name, ty) => {
                 let at = attribute(fields, name, of)?;
-                let meant = self.meant(ty)?;
+                let meant = self.names.meant(ty)?;
                 self.refuse_row_type(meant.ty, name.at)?;
                 (fields[at].1, fields[at].2) = (meant.ty, meant.domain.map(|it| it.id));
             }
@@ -158,10 +159,10 @@ impl Binder<'_> {
     /// Errors: 42P01, 42809, 42703, 42701.
     pub(crate) fn alter_view(&mut self, alter: &ast::AlterView) -> Result<Ddl> {
         let ast::AlterView { name, if_exists, change } = alter;
-        let stored = self.stored(&name.text).into_owned();
+        let stored = self.names.stored(&name.text).into_owned();
         let Some(view) = self.catalog.view(&stored).cloned() else {
             let own = name.own().text;
-            if self.is_taken(&stored) {
+            if is_taken(self.catalog, &stored) {
                 let message = format!("\"{own}\" is not a view");
                 return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message));
             }
@@ -173,12 +174,12 @@ impl Binder<'_> {
         let mut changed = (*view).clone();
         match change {
             ViewChange::RenameTo(to) => {
-                self.refuse_temporary(&view.name, "this renaming of a temporary view", name.at)?;
+                refuse_temporary(&view.name, "this renaming of a temporary view", name.at)?;
                 changed.name = format!("{}{}", names::prefix_of(&view.name), to.text);
             }
             ViewChange::SetSchema(schema) => {
-                self.refuse_temporary(&view.name, "moving a temporary view", name.at)?;
-                changed.name = self.name_in(schema, &view.name)?;
+                refuse_temporary(&view.name, "moving a temporary view", name.at)?;
+                changed.name = self.names.name_in(schema, &view.name)?;
             }
             ViewChange::RenameColumn { from, to } => {
                 let own = names::last(&view.name);

@@ -1,7 +1,9 @@
 //! COMMENT ON: what is meant.
 
-use crate::bind::binder::Binder;
+use crate::bind::definitions::DdlBinder;
+use crate::bind::definitions::schemas::schema_to_change;
 use crate::bind::queries::scope::no_table;
+use crate::bind::system::system_view;
 use crate::ddl::Ddl;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions;
@@ -9,7 +11,7 @@ use orrery_parse::ast::{self, Name};
 use orrery_types::catalog::{Commented, CommentedPart, UserTypeKind};
 use orrery_types::names;
 
-impl Binder<'_> {
+impl DdlBinder<'_, '_> {
     /// Errors: 42P01, 42703, 42704, 3F000; 42809 for what is of another kind; 0A000 for the system's own.
     pub(crate) fn comment(&mut self, comment: &ast::Comment) -> Result<Ddl> {
         let ast::Comment { on, text } = comment;
@@ -18,15 +20,15 @@ impl Binder<'_> {
             ast::Commented::Table(name) => {
                 let found = self.catalog.table(&self.commented(name)?).map(|it| it.id.0);
                 let found = found.filter(|id| !self.catalog.materialized.contains_key(id));
-                whole(found.ok_or_else(|| self.wrong_kind(name, "a table"))?)
+                whole(found.ok_or_else(|| wrong_kind(name, "a table"))?)
             }
             ast::Commented::View(name) => {
                 let found = self.catalog.view(&self.commented(name)?).map(|it| it.id);
-                whole(found.ok_or_else(|| self.wrong_kind(name, "a view"))?)
+                whole(found.ok_or_else(|| wrong_kind(name, "a view"))?)
             }
             ast::Commented::Sequence(name) => {
                 let found = self.catalog.sequence(&self.commented(name)?).map(|it| it.id);
-                whole(found.ok_or_else(|| self.wrong_kind(name, "a sequence"))?)
+                whole(found.ok_or_else(|| wrong_kind(name, "a sequence"))?)
             }
             ast::Commented::Index(name) => {
                 let stored = self.commented(name)?;
@@ -35,13 +37,13 @@ impl Binder<'_> {
                     table.primary_key_name.as_ref() == Some(&stored)
                         || table.index_names().any(|it| *it == stored)
                 });
-                let owner = owner.ok_or_else(|| self.wrong_kind(name, "an index"))?;
+                let owner = owner.ok_or_else(|| wrong_kind(name, "an index"))?;
                 Commented { object: owner.id.0, part: CommentedPart::Index(stored) }
             }
             ast::Commented::Type(name) => whole(self.commented_type(name, false)?),
             ast::Commented::Domain(name) => whole(self.commented_type(name, true)?),
             ast::Commented::Schema(name) if name.text == "public" => whole(0),
-            ast::Commented::Schema(name) => whole(self.schema_to_change(name)?),
+            ast::Commented::Schema(name) => whole(schema_to_change(self.catalog, name)?),
             ast::Commented::Column { of, column } => self.commented_column(of, column)?,
             ast::Commented::Constraint { name, table, of_domain: false } => {
                 self.commented_constraint(name, table)?
@@ -64,7 +66,7 @@ impl Binder<'_> {
             ast::Commented::MaterializedView(name) => {
                 let found = self.catalog.table(&self.commented(name)?).map(|it| it.id.0);
                 let found = found.filter(|id| self.catalog.materialized.contains_key(id));
-                whole(found.ok_or_else(|| self.wrong_kind(name, "a materialized view"))?)
+                whole(found.ok_or_else(|| wrong_kind(name, "a materialized view"))?)
             }
         };
         Ok(Ddl::Comment(on, text.clone()))
@@ -72,30 +74,25 @@ impl Binder<'_> {
 
     /// The stored name of a relation. Errors: 42P01; 0A000 for one of the system's.
     fn commented(&self, name: &Name) -> Result<String> {
-        if self.system_view(name).is_some() || self.catalog_view(name)?.is_some() {
+        if system_view(name).is_some() || self.names.catalog_view(name)?.is_some() {
             return Err(Error::unsupported("COMMENT ON a relation of the system").at(name.at));
         }
-        let stored = self.stored(&name.text);
+        let stored = self.names.stored(&name.text);
         if self.catalog.is_taken(&stored) && self.catalog.user_type(&stored).is_none() {
             return Ok(stored.into_owned());
         }
         Err(no_table(&Name { text: name.text.clone(), at: 0 }))
     }
 
-    fn wrong_kind(&self, name: &Name, kind: &str) -> Error {
-        let message = format!("\"{}\" is not {kind}", names::last(&name.text));
-        Error::new(SqlState::WRONG_OBJECT_TYPE, message)
-    }
-
     fn commented_type(&self, name: &Name, domain: bool) -> Result<u32> {
-        match self.catalog.user_type(&self.stored(&name.text)) {
+        match self.catalog.user_type(&self.names.stored(&name.text)) {
             Some(found) if domain && !matches!(found.kind, UserTypeKind::Domain(_)) => {
-                Err(self.wrong_kind(name, "a domain"))
+                Err(wrong_kind(name, "a domain"))
             }
             Some(found) => Ok(found.id),
             None if orrery_parse::expression(&format!("NULL::{}", names::last(&name.text)))
                 .is_ok_and(|it| matches!(it.kind, ast::ExprKind::Cast { .. }))
-                || self.catalog.is_taken(&self.stored(&name.text)) =>
+                || self.catalog.is_taken(&self.names.stored(&name.text)) =>
             {
                 Err(Error::unsupported("COMMENT ON TYPE of a type that no CREATE TYPE made").at(name.at))
             }
@@ -116,7 +113,7 @@ impl Binder<'_> {
             let ordinal = ordinal.ok_or_else(|| missing(&of.text))?;
             Ok(Commented { object, part: CommentedPart::Column(ordinal) })
         };
-        if let Some(ty) = self.catalog.user_type(&self.stored(&of.text))
+        if let Some(ty) = self.catalog.user_type(&self.names.stored(&of.text))
             && let UserTypeKind::Composite(fields) = &ty.kind
         {
             return on(ty.id, fields.iter().position(|it| it.0 == column.text));
@@ -140,7 +137,7 @@ impl Binder<'_> {
 
     /// A user's function, or one that is built in. Errors: 42883, 42725.
     fn commented_function(&mut self, function: &ast::FunctionName) -> Result<Commented> {
-        let unknown = match self.function_to_change(function) {
+        let unknown = match self.names.function_to_change(function) {
             Ok(found) => return Ok(Commented { object: found.id, part: CommentedPart::Whole }),
             Err(error) => error,
         };
@@ -153,7 +150,7 @@ impl Binder<'_> {
         }
         let mut types = Vec::new();
         for arg in function.args.iter().flatten() {
-            types.push(self.catalog.shown_type(self.value_type(&arg.ty)?));
+            types.push(self.catalog.shown_type(self.names.value_type(&arg.ty)?));
         }
         let part = CommentedPart::Function(format!("{name}({})", types.join(",")));
         Ok(Commented { object: 0, part })
@@ -170,4 +167,9 @@ impl Binder<'_> {
         let stored = table.constraint_named(&name.text).ok_or_else(missing)?.to_owned();
         Ok(Commented { object: table.id.0, part: CommentedPart::Constraint(stored) })
     }
+}
+
+fn wrong_kind(name: &Name, kind: &str) -> Error {
+    let message = format!("\"{}\" is not {kind}", names::last(&name.text));
+    Error::new(SqlState::WRONG_OBJECT_TYPE, message)
 }

@@ -1,18 +1,17 @@
 //! CREATE TABLE AS and SELECT INTO: the table is made of the query's columns, and its rows are inserted by a statement of
 //! their own.
 
-use crate::bind::binder::Binder;
+use crate::bind::definitions::DdlBinder;
 use crate::bind::{Control, TableAs};
 use crate::ddl::{Ddl, NewTable};
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_parse::Parsed;
 use orrery_parse::ast::{self, CreateTableAs, InsertSource, Name};
-use orrery_types::SqlType;
 use orrery_types::catalog::{Column, full_name};
-use orrery_types::names;
+use orrery_types::{SqlType, names};
 use std::sync::Arc;
 
-impl Binder<'_> {
+impl DdlBinder<'_, '_> {
     /// Errors: those of the query; 42P07, 42701, 42601 for more names than columns.
     pub(crate) fn table_as(&mut self, create: &CreateTableAs, parsed: &Parsed) -> Result<Control> {
         let CreateTableAs {
@@ -25,15 +24,15 @@ impl Binder<'_> {
             materialized,
             on_commit,
         } = create;
-        let name = &self.temporary_name_if(*temporary, name)?;
+        let name = &self.names.temporary_name_if(*temporary, name)?;
         if parsed.param_count > 0 {
             return Err(Error::unsupported("parameters in CREATE TABLE AS").at(name.at));
         }
         if let Some(notice) = self.check_new_name(name, *if_not_exists)? {
             return Ok(Control::TableAs(TableAs { table: notice, insert: None }));
         }
-        self.found.in_from = Some(Vec::new());
-        let bound = self.query(query)?;
+        self.binder.shared.resolved.in_from = Some(Vec::new());
+        let bound = self.binder.query(query)?;
         let query = self.meant_before(parsed, query, name)?;
         let fields = &bound.fields;
         if columns.len() > fields.len() {
@@ -53,7 +52,7 @@ impl Binder<'_> {
                 let at = given.map_or(name.at, |name| name.at);
                 return Err(Error::new(SqlState::DUPLICATE_COLUMN, message).at(at));
             }
-            let ty = match self.declared_type(&bound, ordinal) {
+            let ty = match self.binder.declared_type(&bound, ordinal) {
                 // A bare literal has no type yet: it is text in a table.
                 SqlType::Unknown => SqlType::Text,
                 ty if ty.is_vector() => ty.base(),
@@ -92,7 +91,7 @@ impl Binder<'_> {
 
     /// The query as it is to be read once the table is there: a name that would mean the new table gets its schema.
     fn meant_before(&mut self, parsed: &Parsed, query: &ast::Query, new: &Name) -> Result<Box<ast::Query>> {
-        let named = self.found.in_from.take().unwrap_or_default();
+        let named = self.binder.shared.resolved.in_from.take().unwrap_or_default();
         let shadowed = |at: u32| {
             let found = named.iter().find(|it| it.at == at && !it.is_qualified && !it.is_of_view)?;
             let stored = self.catalog.relation_name(found.id)?;

@@ -1,15 +1,17 @@
 //! CREATE and DROP: checked against the catalog, names chosen as PostgreSQL does.
 
-use crate::bind::binder::Binder;
+use crate::bind::definitions::DdlBinder;
+use crate::bind::definitions::inheritance::is_merged_check;
+use crate::bind::definitions::schemas::is_schema;
+use crate::bind::definitions::temporary::refuse_temporary;
 use crate::ddl::{Ddl, NewColumnSequence, NewIndex, NewTable};
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_parse::ast::{self, ConstraintKind, Name, Reindexed};
-use orrery_types::SqlType;
-use orrery_types::catalog::{Check, Column, Index, IndexColumn, Table};
+use orrery_types::catalog::{Catalog, Check, Column, Index, IndexColumn, Table};
 use orrery_types::names;
 use std::sync::Arc;
 
-impl Binder<'_> {
+impl DdlBinder<'_, '_> {
     pub(crate) fn create_table(&mut self, create: &ast::CreateTable) -> Result<Ddl> {
         let ast::CreateTable {
             name,
@@ -53,7 +55,7 @@ impl Binder<'_> {
             }
             let column = &table.columns[table.sequences[index].column].name;
             let taken = |name: &str| {
-                self.is_taken(name)
+                is_taken(self.catalog, name)
                     || table.name == name
                     || table.sequences.iter().any(|it| it.sequence.name.as_deref() == Some(name))
             };
@@ -61,7 +63,7 @@ impl Binder<'_> {
             table.sequences[index].sequence.name = Some(name);
         }
         for constraint in constraints {
-            if !self.is_merged_check(&mut table, constraint)? {
+            if !is_merged_check(&mut table, constraint)? {
                 self.constraint(&mut table, constraint)?;
             }
         }
@@ -81,7 +83,7 @@ impl Binder<'_> {
 
     /// Errors 42P07 unless IF NOT EXISTS was said; then the notice.
     pub(crate) fn check_new_name(&self, name: &Name, if_not_exists: bool) -> Result<Option<Ddl>> {
-        if !self.is_taken(&name.text) {
+        if !is_taken(self.catalog, &name.text) {
             return Ok(None);
         }
         let message = format!("relation \"{}\" already exists", name.text);
@@ -91,10 +93,6 @@ impl Binder<'_> {
         Err(Error::new(SqlState::DUPLICATE_TABLE, message).at(name.at))
     }
 
-    pub(crate) fn is_taken(&self, name: &str) -> bool {
-        self.catalog.is_taken(name)
-    }
-
     pub(crate) fn new_column(&mut self, table: &mut NewTable, definition: &ast::ColumnDef) -> Result<()> {
         let ast::ColumnDef { name, ty, not_null, serial, null: _, default, identity, generated } = definition;
         if table.columns.iter().any(|column| column.name == name.text) {
@@ -102,7 +100,7 @@ impl Binder<'_> {
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, message).at(name.at));
         }
         crate::bind::system_columns::refuse_name(name)?;
-        let crate::bind::definitions::user_types::Meant { ty, domain } = self.meant(ty)?;
+        let crate::bind::definitions::user_types::Meant { ty, domain } = self.names.meant(ty)?;
         self.refuse_row_type(ty, name.at)?;
         let ty = &ty;
         if *serial {
@@ -123,39 +121,6 @@ impl Binder<'_> {
         column.generated = generated.as_ref().map(|(text, _)| text.clone());
         table.columns.push(column);
         Ok(())
-    }
-
-    /// Binds a DEFAULT to find its errors, with their places in this statement.
-    pub(crate) fn validate_default(&mut self, column: &Column, tree: &ast::Expr) -> Result<()> {
-        let scope = std::rc::Rc::new(crate::bind::queries::scope::Scope::default());
-        self.level.forbidden = Some("DEFAULT expressions");
-        let forbidden_column = |error: Error| {
-            if error.code() != SqlState::UNDEFINED_COLUMN {
-                return error;
-            }
-            let message = "cannot use column reference in DEFAULT expression";
-            let at = error.position().unwrap_or(0);
-            Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).at(at)
-        };
-        let bound = self.expr(&scope, tree).map_err(forbidden_column)?;
-        self.level.forbidden = None;
-        if bound.any(&mut |it| matches!(it, orrery_expr::Expr::Param { .. })) {
-            return Err(Error::unsupported("parameter in DEFAULT").at(tree.at));
-        }
-        // One that does not fit the column is refused when it is used, as in PostgreSQL; a text that is no number of the type is none at all.
-        let is_integer = matches!(column.ty, SqlType::Int2 | SqlType::Int4 | SqlType::Int8);
-        let is_text = bound.ty() == SqlType::Unknown && is_integer;
-        let is_too_long = |error: &Error| {
-            error.code() == SqlState::STRING_DATA_RIGHT_TRUNCATION
-                || error.code() == SqlState::NUMERIC_VALUE_OUT_OF_RANGE && !is_text
-        };
-        let assigned = self.coerce_assignment(
-            bound,
-            &column.name,
-            column.assigned(),
-            crate::bind::expressions::expr::location(tree),
-        );
-        assigned.map(drop).or_else(|error| if is_too_long(&error) { Ok(()) } else { Err(error) })
     }
 
     pub(crate) fn constraint(&mut self, table: &mut NewTable, constraint: &ast::Constraint) -> Result<()> {
@@ -221,7 +186,7 @@ impl Binder<'_> {
         at: u32,
     ) -> Result<String> {
         let taken = |name: &str| {
-            self.is_taken(name)
+            is_taken(self.catalog, name)
                 || table.name == name
                 || table.primary_key_name.as_deref() == Some(name)
                 || table.sequences.iter().any(|it| it.sequence.name.as_deref() == Some(name))
@@ -239,7 +204,7 @@ impl Binder<'_> {
 
     pub(crate) fn alter_table(&mut self, alter: &ast::AlterTable) -> Result<Ddl> {
         let ast::AlterTable { name, only: _, if_exists, actions } = alter;
-        let stored = self.stored(&name.text).into_owned();
+        let stored = self.names.stored(&name.text).into_owned();
         let renames = |it: &ast::AlterAction| {
             use ast::AlterAction::{Access, RenameColumn, RenameTo, SetSchema, Storage};
             matches!(it, RenameTo(_) | RenameColumn { .. } | SetSchema(_) | Storage(None))
@@ -274,7 +239,7 @@ impl Binder<'_> {
             if let Some(change) = change {
                 return self.alter_view(&ast::AlterView { name: name.clone(), if_exists: false, change });
             }
-            if self.is_taken(&stored) {
+            if is_taken(self.catalog, &stored) {
                 // Dumps say so of sequences and views.
                 if let [ast::AlterAction::Access(ast::TableAccess::Owner(to))] = actions.as_slice() {
                     return self.relation_owner(name, to);
@@ -293,7 +258,7 @@ impl Binder<'_> {
             use ast::AlterAction::{RenameConstraint, RenameTo, SetSchema};
             matches!(action, RenameTo(_) | SetSchema(_) | RenameConstraint { .. })
         }) {
-            self.refuse_temporary(&table.name, "this renaming in a temporary table", name.at)?;
+            refuse_temporary(&table.name, "this renaming in a temporary table", name.at)?;
         }
         // Those that a new foreign key refers to.
         let mut others: Vec<Arc<Table>> = Vec::new();
@@ -307,7 +272,7 @@ impl Binder<'_> {
         }
         for constraint in constraints {
             if let ConstraintKind::ForeignKey(references) = &constraint.kind
-                && let Some(target) = self.catalog.table(&self.stored(&references.table.text))
+                && let Some(target) = self.catalog.table(&self.names.stored(&references.table.text))
                 && target.id != table.id
             {
                 others.push(target.clone());
@@ -316,7 +281,7 @@ impl Binder<'_> {
         }
         let mut alter = alter.clone();
         if let [ast::AlterAction::SetSchema(schema)] = alter.actions.as_mut_slice() {
-            schema.text = self.name_in(schema, &stored)?;
+            schema.text = self.names.name_in(schema, &stored)?;
         }
         let prefix = names::prefix_of(&stored);
         alter.actions.iter_mut().flat_map(names_given).for_each(|name| name.text.insert_str(0, prefix));
@@ -327,10 +292,10 @@ impl Binder<'_> {
 
     /// REINDEX: what it names must be there. Errors: 42P01, 42809, 3F000, 0A000 for another database.
     pub(crate) fn check_reindex(&self, kind: Reindexed, name: &Name) -> Result<()> {
-        let stored = self.stored(&name.text);
+        let stored = self.names.stored(&name.text);
         let error = match kind {
-            Reindexed::Table => return self.table(name).map(drop),
-            Reindexed::Schema if self.is_schema(&name.text) => return Ok(()),
+            Reindexed::Table => return self.names.table(name).map(drop),
+            Reindexed::Schema if is_schema(self.catalog, &name.text) => return Ok(()),
             Reindexed::Schema => {
                 return Err(crate::bind::definitions::schemas::no_schema(&name.text, name.at));
             }
@@ -340,7 +305,7 @@ impl Binder<'_> {
                 Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
             }
             Reindexed::Index if self.catalog.has_index_named(&stored) => return Ok(()),
-            Reindexed::Index if !self.is_taken(&stored) => {
+            Reindexed::Index if !is_taken(self.catalog, &stored) => {
                 return Err(crate::bind::queries::scope::no_table(name));
             }
             Reindexed::Index => {
@@ -353,7 +318,7 @@ impl Binder<'_> {
 
     /// The indexes that REINDEX names and that need it: all others are as they should be.
     pub(crate) fn reindexed(&self, kind: Reindexed, name: &Name) -> Vec<(Arc<Table>, String)> {
-        let stored = self.stored(&name.text);
+        let stored = self.names.stored(&name.text);
         let is_named = |table: &Table, index: &Index| match kind {
             Reindexed::Index => index.name == *stored,
             Reindexed::Table => table.name == *stored,
@@ -365,12 +330,12 @@ impl Binder<'_> {
 
     pub(crate) fn rename_index(&mut self, name: &Name, if_exists: bool, to: &Name) -> Result<Ddl> {
         let tables = self.catalog.tables.values();
-        let stored = self.stored(&name.text);
-        self.refuse_temporary(&stored, "renaming an index of a temporary table", name.at)?;
+        let stored = self.names.stored(&name.text);
+        refuse_temporary(&stored, "renaming an index of a temporary table", name.at)?;
         let is_primary = |table: &&Arc<Table>| table.primary_key_name.as_deref() == Some(&*stored);
         let owner = self.catalog.index_owner.get(&*stored).and_then(|owner| self.catalog.table(owner));
         let Some(table) = owner.or_else(|| tables.clone().find(is_primary)).cloned() else {
-            if self.is_taken(&stored) {
+            if is_taken(self.catalog, &stored) {
                 let message = format!("\"{}\" is not an index", name.text);
                 return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(name.at));
             }
@@ -399,10 +364,10 @@ impl Binder<'_> {
         let mut tables: Vec<Arc<Table>> = Vec::with_capacity(names.len());
         let mut notice = None;
         for name in names {
-            match self.catalog.table(&self.stored(&name.text)) {
+            match self.catalog.table(&self.names.stored(&name.text)) {
                 Some(table) if tables.iter().any(|known| known.id == table.id) => {}
                 Some(table) if is_of_kind(table) => tables.push(table.clone()),
-                _ if self.is_taken(&self.stored(&name.text)) => {
+                _ if is_taken(self.catalog, &self.names.stored(&name.text)) => {
                     let message = format!("\"{}\" is not a {kind}", name.text);
                     return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(name.at));
                 }
@@ -426,11 +391,11 @@ impl Binder<'_> {
         let mut indexes: Vec<(Arc<Table>, String)> = Vec::with_capacity(names.len());
         let mut notice = None;
         for name in names {
-            let stored = self.stored(&name.text).into_owned();
+            let stored = self.names.stored(&name.text).into_owned();
             let owner = self.catalog.index_owner.get(&stored).and_then(|owner| self.catalog.table(owner));
             match owner {
                 Some(table) => {
-                    self.refuse_constraint(table, &stored, name)?;
+                    refuse_constraint(table, &stored, name)?;
                     for (table, stored) in self.index_family(table, &stored, name)? {
                         if !indexes.iter().any(|known| known.1 == stored) {
                             indexes.push((table, stored));
@@ -456,11 +421,15 @@ impl Binder<'_> {
             _ => Ddl::DropIndex(indexes),
         })
     }
+}
 
-    fn refuse_constraint(&self, table: &Table, stored: &str, name: &Name) -> Result<()> {
-        let is_constraint = table.indexes.iter().any(|index| index.name == stored && index.is_constraint);
-        if is_constraint { Err(required(name)) } else { Ok(()) }
-    }
+pub(crate) fn is_taken(catalog: &Catalog, name: &str) -> bool {
+    catalog.is_taken(name)
+}
+
+fn refuse_constraint(table: &Table, stored: &str, name: &Name) -> Result<()> {
+    let is_constraint = table.indexes.iter().any(|index| index.name == stored && index.is_constraint);
+    if is_constraint { Err(required(name)) } else { Ok(()) }
 }
 
 /// The names of relations and constraints that an action gives or takes: as the table's own.

@@ -1,26 +1,23 @@
 //! FOREIGN KEY.
 
-use crate::bind::binder::Binder;
+use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::free_name;
+use crate::bind::definitions::materialized::is_materialized;
 use crate::bind::queries::scope::no_table;
-use crate::bind::writes::dml::TableScope;
 use crate::ddl::NewTable;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{Name, References};
-use orrery_plan::{PartitionedChange, Referrer, Related, Relations};
-use orrery_types::SqlType;
 use orrery_types::catalog::{Action, Catalog, Column, ForeignKey, Index, Table, is_temporary};
-use orrery_types::names;
-use std::collections::BTreeMap;
+use orrery_types::{SqlType, names};
 use std::sync::Arc;
 
 /// The id of a table that is being made: what a foreign key to itself refers to until it has one.
 pub(crate) const ITSELF: u32 = 0;
 
-impl Binder<'_> {
+impl DdlBinder<'_, '_> {
     /// Errors: 42809 for a materialized view; 42P16 where a temporary table and one that is none are to be tied.
     fn check_referable(&self, table: &str, target: &Table, name: &Name) -> Result<()> {
-        if self.is_materialized(&target.name) {
+        if is_materialized(self.catalog, &target.name) {
             let message = format!("referenced relation \"{}\" is not a table", name.own().text);
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message));
         }
@@ -30,91 +27,6 @@ impl Binder<'_> {
             return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message));
         }
         Ok(())
-    }
-
-    /// The foreign keys around a table. `leaves`: referenced rows may go or get other keys.
-    pub(crate) fn relations(&mut self, table: &Arc<Table>, leaves: bool) -> Result<Option<Arc<Relations>>> {
-        let catalog = self.catalog;
-        let line = catalog.partition_line(table);
-        let refers = |other: &Arc<Table>| {
-            other.foreign_keys.iter().any(|key| line.iter().any(|it| it.id.0 == key.target))
-        };
-        let is_tied = !table.foreign_keys.is_empty() || table.indexes.iter().any(|index| index.timing.0);
-        let is_referred = || leaves && catalog.tables.values().any(refers);
-        if !is_tied && !is_referred() {
-            return Ok(None);
-        }
-        let mut relations = Relations::default();
-        let mut roots: BTreeMap<u32, Arc<PartitionedChange>> = BTreeMap::new();
-        let (own, mut open) = (table.id, vec![(table.clone(), leaves)]);
-        while let Some((table, leaves)) = open.pop() {
-            let mut referrers = Vec::new();
-            let line = catalog.partition_line(&table);
-            for other in catalog.tables.values().filter(|_| leaves) {
-                for key in &other.foreign_keys {
-                    let Some(target) = line.iter().find(|it| it.id.0 == key.target) else { continue };
-                    let target_columns = match target.id == table.id {
-                        true => key.target_columns.clone(),
-                        false => table
-                            .columns_like(target, &key.target_columns)
-                            .ok_or_else(|| Error::corrupt("a partition lacks a column of its table"))?,
-                    };
-                    referrers.push(Referrer {
-                        table: other.id.0,
-                        key: ForeignKey { target_columns, ..key.clone() },
-                    });
-                    let acts = |action: Action| !matches!(action, Action::NoAction | Action::Restrict);
-                    let is_known = relations.tables.get(&other.id.0).is_some_and(|it| it.is_changed);
-                    if (acts(key.on_delete) || acts(key.on_update)) && !is_known && other.id != table.id {
-                        open.push((other.clone(), true));
-                    } else {
-                        relations.tables.entry(other.id.0).or_insert_with(|| bystander(catalog, other));
-                    }
-                }
-            }
-            for key in &table.foreign_keys {
-                let target = catalog.table_by_id(key.target);
-                let target = target.ok_or_else(|| Error::corrupt("a foreign key refers to no table"))?;
-                relations.tables.entry(key.target).or_insert_with(|| bystander(catalog, target));
-                for part in catalog.leaves(target) {
-                    relations.tables.entry(part.id.0).or_insert_with(|| bystander(catalog, &part));
-                }
-            }
-            let scope = TableScope::new(self, &table, &table.name);
-            // What a foreign key does to a table is done as the table's owner.
-            let owner = self.owner_as_actor(table.id.0);
-            let generated = self.acting(owner.clone(), |it| it.generated(&table, &scope))?;
-            let checks = self.acting(owner.clone(), |it| it.checks(&table, &scope))?;
-            let defaults = self.acting(owner.clone(), |it| it.defaults_of_keys(&table))?;
-            let id = table.id.0;
-            let parts = catalog.leaves(&table);
-            let root = line.last().filter(|root| root.id != table.id && table.id != own);
-            let root = match root {
-                Some(root) if !roots.contains_key(&root.id.0) => {
-                    let members = self.acting(owner, |it| it.members(root, &Default::default()))?;
-                    roots.insert(root.id.0, members.clone());
-                    Some(members)
-                }
-                root => root.and_then(|root| roots.get(&root.id.0).cloned()),
-            };
-            let is_changed = true;
-            let related = Related { table, parts, referrers, is_changed, generated, checks, defaults, root };
-            relations.tables.insert(id, related);
-        }
-        Ok(Some(Arc::new(relations)))
-    }
-
-    /// For each column what SET DEFAULT gives it; NULL for those that are in no foreign key.
-    fn defaults_of_keys(&mut self, table: &Table) -> Result<Vec<orrery_expr::Expr>> {
-        let is_in_key = |ordinal| table.foreign_keys.iter().any(|key| key.columns.contains(&ordinal));
-        let columns = table.columns.iter().enumerate();
-        columns
-            .map(
-                |(ordinal, it)| {
-                    if is_in_key(ordinal) { self.default_value(it) } else { Ok(crate::bind::null(it.ty)) }
-                },
-            )
-            .collect()
     }
 
     /// Errors: 42830 where not all partitions of a referenced table have the key; 0A000 for a table that refers to what it is a part of.
@@ -184,8 +96,9 @@ impl Binder<'_> {
             Some(name) => name,
             None => free_name(&table.name, &names, "fkey", |name| table.has_constraint(name)),
         };
-        let is_itself = *self.stored(&target_name.text) == *table.name
+        let is_itself = *self.names.stored(&target_name.text) == *table.name
             || self
+                .names
                 .temporary_name_if(is_temporary(&table.name), target_name)
                 .is_ok_and(|name| name.text == table.name);
         if is_itself && table.inheritance.partitioning.is_some() {
@@ -201,11 +114,11 @@ impl Binder<'_> {
             let found = key(&table.name, &table.columns, &table.primary_key, &keys, target_columns)?;
             (table.id, found)
         } else {
-            let stored = self.stored(&target_name.text);
+            let stored = self.names.stored(&target_name.text);
             let target = self.catalog.table(&stored).ok_or_else(|| no_table(target_name))?;
             self.check_referable(&table.name, target, target_name)?;
             let found = key_of(target, target_columns)?;
-            self.require_references(target, &found)?;
+            self.names.access.require_references(target, &found)?;
             self.check_parts(table, target, &found, target_name)?;
             table.referred.extend(self.catalog.leaves(target));
             (target.id.0, found)
@@ -242,15 +155,13 @@ impl Binder<'_> {
         });
         Ok(())
     }
-}
 
-impl Binder<'_> {
     /// The tables that have a constraint of this name, in the schema that is written or the first one of the path that has any.
     fn tables_with_constraint(&self, name: &Name, own: &str) -> Vec<&Arc<Table>> {
         let in_schema = |id: Option<u32>| id.map_or_else(String::new, |id| names::stored_in(id, ""));
         let mut prefixes: Vec<String> = match names::split_written(&name.text) {
-            Some(_) => vec![names::prefix_of(&self.stored(&name.text)).to_owned()],
-            None => self.path().unwrap_or_else(|| vec![None]).into_iter().map(in_schema).collect(),
+            Some(_) => vec![names::prefix_of(&self.names.stored(&name.text)).to_owned()],
+            None => self.names.path().unwrap_or_else(|| vec![None]).into_iter().map(in_schema).collect(),
         };
         if names::split_written(&name.text).is_none() {
             prefixes.splice(0..0, self.catalog.temporary.iter().map(|it| it.to_string()));
@@ -299,22 +210,6 @@ impl Binder<'_> {
             return Err(Error::new(state, format!("constraint \"{own}\" {what}")));
         }
         Ok(found)
-    }
-}
-
-/// A table that is looked at only.
-fn bystander(catalog: &Catalog, table: &Arc<Table>) -> Related {
-    let (referrers, generated, checks, defaults) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-    let parts = catalog.leaves(table);
-    Related {
-        table: table.clone(),
-        parts,
-        referrers,
-        is_changed: false,
-        generated,
-        checks,
-        defaults,
-        root: None,
     }
 }
 

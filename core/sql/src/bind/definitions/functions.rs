@@ -1,87 +1,20 @@
 //! CREATE, ALTER and DROP FUNCTION, and which functions a name may mean.
 
-use crate::bind::binder::Binder;
-use crate::bind::definitions::user_types::Meant;
+use crate::bind::definitions::DdlBinder;
 use crate::ddl::{Ddl, FunctionChange};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{self, Name};
-use orrery_types::SqlType;
-use orrery_types::catalog::Volatility;
-use orrery_types::catalog::{Function, FunctionParameter, PSEUDO_TYPES, ParameterMode, Pseudo, ValueType};
-use orrery_types::names;
+use orrery_types::catalog::{
+    Catalog, Function, FunctionParameter, ParameterMode, Pseudo, ValueType, Volatility,
+};
+use orrery_types::{SqlType, names};
 use std::sync::Arc;
 
 fn invalid(message: impl Into<String>) -> Error {
     Error::new(SqlState::INVALID_FUNCTION_DEFINITION, message)
 }
 
-impl Binder<'_> {
-    /// The users' functions that a name may mean: where two take the same, that of the schema that comes first.
-    pub(crate) fn users_functions(&self, name: &str) -> Vec<Arc<Function>> {
-        let written = self.written_functions(name);
-        if self.catalog.functions.is_empty() || !written.is_empty() {
-            return written;
-        }
-        let in_schema = |schema: &Option<u32>| match schema {
-            Some(id) => names::stored_in(*id, name),
-            None => name.to_owned(),
-        };
-        let stored: Vec<String> = match names::split_written(name) {
-            Some(("public", own)) => vec![own.to_owned()],
-            Some((schema, own)) => {
-                self.catalog.schema(schema).map(|id| names::stored_in(id, own)).into_iter().collect()
-            }
-            None => match self.inside.views.last() {
-                Some(view) => self.called_by_view(*view, name),
-                None if self.reading.is_stored => vec![name.to_owned()],
-                None => self.path().unwrap_or_else(|| vec![None]).iter().map(in_schema).collect(),
-            },
-        };
-        let mut found: Vec<Arc<Function>> = Vec::new();
-        for function in stored.iter().flat_map(|stored| self.catalog.functions_named(stored)) {
-            let args: Vec<ValueType> = function.inputs().iter().map(|it| it.ty).collect();
-            if !found.iter().any(|known| known.takes_the_same(&args)) {
-                found.push(function.clone());
-            }
-        }
-        found
-    }
-
-    /// The stored names that the functions have which a view calls by this name.
-    fn called_by_view(&self, view: u32, name: &str) -> Vec<String> {
-        let functions = self.catalog.depends_of(view).iter().filter_map(|id| self.catalog.functions.get(id));
-        functions.map(|it| it.name.clone()).filter(|stored| names::last(stored) == name).collect()
-    }
-
-    /// Errors: 3F000 for a call of a function in a schema that is not there.
-    pub(crate) fn check_function_schema(&self, name: &Name) -> Result<()> {
-        match names::split_written(&name.text) {
-            Some(("information_schema", own)) => {
-                Err(Error::unsupported(format!("function information_schema.{own}")).at(name.at))
-            }
-            Some((schema, _)) if schema != "public" && self.catalog.schema(schema).is_none() => {
-                let message = format!("schema \"{schema}\" does not exist");
-                Err(Error::new(SqlState::UNDEFINED_SCHEMA, message).at(name.at))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// A type of a signature. Errors: 42704.
-    pub(crate) fn value_type(&self, ty: &ast::TypeName) -> Result<ValueType> {
-        if let Some(named) = ty.named.as_deref()
-            && let Some((pseudo, _)) = PSEUDO_TYPES.iter().find(|it| it.1 == named.name.text)
-            && !named.is_array
-        {
-            return Ok(ValueType::Pseudo(*pseudo));
-        }
-        let Meant { ty, domain } = self.meant(ty)?;
-        Ok(match domain {
-            Some(domain) => ValueType::Domain(ty.base_of_value(), domain.id),
-            None => ValueType::Plain(ty.base_of_value()),
-        })
-    }
-
+impl DdlBinder<'_, '_> {
     fn function_parameters(&mut self, parameters: &[ast::Parameter]) -> Result<Vec<FunctionParameter>> {
         let mut all: Vec<FunctionParameter> = Vec::with_capacity(parameters.len());
         for ast::Parameter { mode, name, ty, default } in parameters {
@@ -92,7 +25,7 @@ impl Binder<'_> {
             {
                 return Err(invalid(format!("parameter name \"{}\" used more than once", name.text)));
             }
-            let value = self.value_type(ty)?;
+            let value = self.names.value_type(ty)?;
             if mode.is_input() && value == ValueType::Pseudo(Pseudo::Void) {
                 return Err(invalid("SQL functions cannot have arguments of type void"));
             }
@@ -157,14 +90,14 @@ impl Binder<'_> {
         }
         let Some(body) = body else { return Err(invalid("no function body specified")) };
         let parameters = self.function_parameters(parameters)?;
-        let stored = self.new_name(name)?;
+        let stored = self.names.new_name(name)?;
         if *is_procedure && parameters.iter().any(|it| it.mode == ParameterMode::Out) {
             return Err(Error::unsupported("an OUT parameter of a procedure").at(name.at));
         }
         let outputs = parameters.iter().filter(|it| it.mode.is_output()).count();
         let result = match returns {
             Some(ty) => {
-                let given = self.value_type(ty)?;
+                let given = self.names.value_type(ty)?;
                 let implied = match outputs {
                     0 => given,
                     1 => parameters.iter().find(|it| it.mode.is_output()).map_or(given, |it| it.ty),
@@ -202,10 +135,10 @@ impl Binder<'_> {
             volatility: options.volatility.unwrap_or(Volatility::Volatile),
             strict: options.strict == Some(true),
         };
-        if body.is_standard || !self.reading.trusts_bodies {
-            let mut actor = self.onlooker();
+        if body.is_standard || !self.binder.reading.trusts_bodies {
+            let mut actor = self.names.access.onlooker();
             actor.path = options.security.path.clone().flatten().or(actor.path);
-            self.acting(actor, |it| it.validate_body(&function, body))?;
+            self.binder.acting_as(&actor).validate_body(&function, body)?;
         }
         Ok(Ddl::Function(FunctionChange::Create {
             function,
@@ -214,42 +147,9 @@ impl Binder<'_> {
         }))
     }
 
-    /// The function that ALTER or DROP names. Errors: 42883, 42725.
-    pub(crate) fn function_to_change(&mut self, function: &ast::FunctionName) -> Result<Arc<Function>> {
-        let ast::FunctionName { name, args, procedure } = function;
-        let mut all = self.users_functions(&name.text);
-        all.retain(|it| procedure.is_none_or(|procedure| it.is_procedure == procedure));
-        let kind = match procedure {
-            Some(true) => "procedure",
-            Some(false) => "function",
-            None => "routine",
-        };
-        let shown = names::shown(&name.text).into_owned();
-        let undefined = |message: String| Error::new(SqlState::UNDEFINED_FUNCTION, message);
-        let Some(args) = args else {
-            return match all.as_slice() {
-                [one] => Ok(one.clone()),
-                [] => Err(undefined(format!("could not find a {kind} named \"{shown}\""))),
-                _ => {
-                    let message = format!("{kind} name \"{shown}\" is not unique");
-                    Err(Error::new(SqlState::AMBIGUOUS_FUNCTION, message)
-                        .with_hint("Specify the argument list to select the function unambiguously."))
-                }
-            };
-        };
-        let mut types = Vec::with_capacity(args.len());
-        for arg in args.iter().filter(|it| it.mode.is_input()) {
-            types.push(self.value_type(&arg.ty)?);
-        }
-        all.into_iter().find(|it| it.takes_the_same(&types)).ok_or_else(|| {
-            let types: Vec<String> = types.iter().map(|ty| self.catalog.shown_type(*ty)).collect();
-            undefined(format!("{kind} {shown}({}) does not exist", types.join(", ")))
-        })
-    }
-
     /// Errors: 42883, 42725, 3F000, 42723.
     pub(crate) fn alter_function(&mut self, alter: &ast::AlterFunction) -> Result<Ddl> {
-        let found = self.function_to_change(&alter.function)?;
+        let found = self.names.function_to_change(&alter.function)?;
         let mut function = (*found).clone();
         let mut security = ast::FunctionSecurity::default();
         match &alter.change {
@@ -259,7 +159,7 @@ impl Binder<'_> {
             ast::FunctionChange::SetSchema(schema) => {
                 let own = names::last(&function.name).to_owned();
                 let written = Name { text: names::written(&schema.text, &own), at: schema.at };
-                function.name = self.new_name(&written)?.text;
+                function.name = self.names.new_name(&written)?.text;
             }
             ast::FunctionChange::Options(ast::FunctionOptions { volatility, strict, security: said }) => {
                 security = said.clone();
@@ -279,7 +179,7 @@ impl Binder<'_> {
     ) -> Result<Ddl> {
         let (mut functions, mut notice): (Vec<Arc<Function>>, _) = (Vec::new(), None);
         for name in names {
-            match self.function_to_change(name) {
+            match self.names.function_to_change(name) {
                 Ok(found) if functions.iter().any(|it| it.id == found.id) => {}
                 Ok(found) => functions.push(found),
                 Err(error) if if_exists && error.code() != SqlState::AMBIGUOUS_FUNCTION => {
@@ -294,5 +194,19 @@ impl Binder<'_> {
             Some(notice) if functions.is_empty() => Ddl::Nothing(notice),
             _ => Ddl::Function(FunctionChange::Drop { functions, cascade }),
         })
+    }
+}
+
+/// Errors: 3F000 for a call of a function in a schema that is not there.
+pub(crate) fn check_function_schema(catalog: &Catalog, name: &Name) -> Result<()> {
+    match names::split_written(&name.text) {
+        Some(("information_schema", own)) => {
+            Err(Error::unsupported(format!("function information_schema.{own}")).at(name.at))
+        }
+        Some((schema, _)) if schema != "public" && catalog.schema(schema).is_none() => {
+            let message = format!("schema \"{schema}\" does not exist");
+            Err(Error::new(SqlState::UNDEFINED_SCHEMA, message).at(name.at))
+        }
+        _ => Ok(()),
     }
 }

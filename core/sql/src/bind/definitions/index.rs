@@ -2,25 +2,20 @@
 //! predicate is true where the row passes and NULL elsewhere, and stands last in the key: NULLs are distinct, so a unique index
 //! asks nothing of the rows that do not pass.
 
-use crate::bind::binder::Binder;
-use crate::bind::expressions::expr::location;
+use crate::bind::definitions::DdlBinder;
+use crate::bind::definitions::ddl::is_taken;
 use crate::bind::expressions::names;
-use crate::bind::state::Level;
-use crate::bind::writes::dml::{TableScope, without_positions};
 use crate::ddl::{Ddl, NewIndex};
 use orrery_base::{Error, Result, SqlState};
-use orrery_expr::Expr;
 use orrery_parse::ast::{self, IndexKey};
-use orrery_plan::logical::ColumnId;
 use orrery_types::SqlType;
-use orrery_types::catalog::Volatility;
 use orrery_types::catalog::{Column, Index, IndexColumn, Table};
 use std::sync::Arc;
 
-impl Binder<'_> {
+impl DdlBinder<'_, '_> {
     pub(crate) fn create_index(&mut self, create: &ast::CreateIndex) -> Result<Ddl> {
         let ast::CreateIndex { name, if_not_exists, table: table_name, only, .. } = create;
-        let table = self.table(table_name)?;
+        let table = self.names.table(table_name)?;
         // An index is stored in its table's schema.
         let stored = |name: &ast::Name| ast::Name {
             text: format!("{}{}", orrery_types::names::prefix_of(&table.name), name.text),
@@ -72,7 +67,7 @@ impl Binder<'_> {
         let name = match name {
             Some(name) => name.text.clone(),
             None => crate::bind::definitions::ddl::free_name(&table.name, &columns, "idx", |name| {
-                self.is_taken(name)
+                is_taken(self.catalog, name)
             }),
         };
         let index =
@@ -112,8 +107,8 @@ impl Binder<'_> {
                     let taken = |name: &str| names.iter().any(|known| known == name);
                     let shown = names::index_column(tree);
                     names.push(crate::bind::definitions::ddl::first_free(&shown, taken));
-                    let ty = self.index_expr(table, tree, None)?.ty();
-                    self.hidden(table, &mut index, text.clone(), text.clone(), ty)
+                    let ty = self.binder.for_table(table).index_expr(tree, None)?.ty();
+                    hidden(table, &mut index, text.clone(), text.clone(), ty)
                 }
             };
             if index.columns.iter().any(|known| known.ordinal == ordinal) {
@@ -131,9 +126,9 @@ impl Binder<'_> {
             names.push(column.text.clone());
         }
         if let Some((text, tree)) = predicate {
-            self.index_expr(table, tree, Some("WHERE"))?;
+            self.binder.for_table(table).index_expr(tree, Some("WHERE"))?;
             let generated = format!("CASE WHEN ({text}) THEN true END");
-            let ordinal = self.hidden(table, &mut index, text.clone(), generated, SqlType::Bool);
+            let ordinal = hidden(table, &mut index, text.clone(), generated, SqlType::Bool);
             index.columns.push(IndexColumn::new(ordinal));
             index.predicate = Some(text.clone());
         }
@@ -142,87 +137,20 @@ impl Binder<'_> {
             None => {
                 let names: Vec<&str> = names.iter().map(String::as_str).collect();
                 crate::bind::definitions::ddl::free_name(&table.name, &names, "idx", |name| {
-                    self.is_taken(name)
+                    is_taken(self.catalog, name)
                 })
             }
         };
         Ok(index)
     }
+}
 
-    /// A hidden column more; its ordinal.
-    fn hidden(
-        &self,
-        table: &Table,
-        index: &mut NewIndex,
-        name: String,
-        generated: String,
-        ty: SqlType,
-    ) -> usize {
-        let mut column = Column::new(&name, ty);
-        (column.hidden, column.generated) = (true, Some(generated));
-        index.hidden.push(column);
-        table.columns.len() + index.hidden.len() - 1
-    }
-
-    /// An expression of an index over the table's columns by ordinal; `clause`: a condition. Errors: 42P17 unless it is immutable,
-    /// 0A000 for subqueries and generated columns.
-    pub(crate) fn index_expr(
-        &mut self,
-        table: &Arc<Table>,
-        tree: &ast::Expr,
-        clause: Option<&str>,
-    ) -> Result<Expr> {
-        let scope = TableScope::new(self, table, &table.name);
-        let level = std::mem::replace(
-            &mut self.level,
-            Level { forbidden: Some("index expressions"), ..Level::default() },
-        );
-        let bound = match clause {
-            Some(clause) => self.condition(&scope.scope, tree, clause),
-            None => self.expr(&scope.scope, tree).and_then(|expr| self.known(expr, location(tree))),
-        };
-        self.level = level;
-        let bound = without_positions(bound?);
-        if bound.any(&mut |it| matches!(it, Expr::Subquery { .. } | Expr::Param { .. })) {
-            return Err(Error::unsupported("subquery or parameter in an index").at(tree.at));
-        }
-        let is_immutable = |it: &Expr| match it {
-            Expr::Call { function, .. } => function.volatility == Volatility::Immutable,
-            Expr::Cast { input, ty, .. } => crate::bind::binder::is_stable_cast(input.ty(), *ty),
-            _ => true,
-        };
-        if bound.any(&mut |it| !is_immutable(it)) {
-            let what = if clause.is_some() { "predicate" } else { "expression" };
-            let message = format!("functions in index {what} must be marked IMMUTABLE");
-            return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message).at(location(tree)));
-        }
-        let bound = scope.by_ordinal(bound, table);
-        if !bound.columns_all(|ordinal| table.columns[ordinal].generated.is_none()) {
-            return Err(Error::unsupported("index expression over a generated column").at(tree.at));
-        }
-        Ok(bound)
-    }
-
-    /// Tells the planner what the hidden columns of a table that is scanned are of. `ids`: of all its columns.
-    pub(crate) fn record_hidden(&mut self, table: &Arc<Table>, ids: &[ColumnId]) -> Result<()> {
-        for (ordinal, expr) in self.hidden_exprs(table)? {
-            let over_ids = |at: usize| Some(Expr::Column { id: ids[at], ty: table.columns[at].ty });
-            self.statement.hidden.push((ids[ordinal], expr.replace_columns(&over_ids)));
-        }
-        Ok(())
-    }
-
-    /// The hidden columns of a table: ordinals, and what they are of, over the table's columns by ordinal.
-    pub(crate) fn hidden_exprs(&mut self, table: &Arc<Table>) -> Result<Vec<(usize, Expr)>> {
-        if !table.columns.iter().any(|column| column.hidden && column.generated.is_some()) {
-            return Ok(Vec::new());
-        }
-        let scope = TableScope::new(self, table, &table.name);
-        let level = std::mem::take(&mut self.level);
-        let generated = self.acting(self.onlooker(), |it| it.generated(table, &scope));
-        self.level = level;
-        Ok(generated?.into_iter().filter(|it| table.columns[it.0].hidden).collect())
-    }
+/// A hidden column more; its ordinal.
+fn hidden(table: &Table, index: &mut NewIndex, name: String, generated: String, ty: SqlType) -> usize {
+    let mut column = Column::new(&name, ty);
+    (column.hidden, column.generated) = (true, Some(generated));
+    index.hidden.push(column);
+    table.columns.len() + index.hidden.len() - 1
 }
 
 /// The table as it will be with the index, and the index.

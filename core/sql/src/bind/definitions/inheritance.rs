@@ -1,7 +1,7 @@
 //! CREATE TABLE … INHERITS and PARTITION OF: what a table has of the tables that it inherits from. Columns and constraints are copied, as
 //! PostgreSQL does; ALTER TABLE keeps them alike.
 
-use crate::bind::binder::Binder;
+use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::{first_free, free_name};
 use crate::bind::expressions::names as shown_names;
 use crate::ddl::{Ddl, NewIndex, NewTable};
@@ -15,7 +15,7 @@ fn refuse<T>(state: SqlState, message: String) -> Result<T> {
     Err(Error::new(state, message))
 }
 
-impl Binder<'_> {
+impl DdlBinder<'_, '_> {
     /// The columns and checks that a table that is being made has of its parents. Errors: 42P01, 42809, 42804, 42710, 42P07.
     pub(crate) fn inherit(&mut self, table: &mut NewTable, create: &ast::CreateTable) -> Result<()> {
         let ast::InheritanceClauses { parents, partition_of, partition_by } = &create.inheritance;
@@ -33,7 +33,7 @@ impl Binder<'_> {
                 table.touched.push(default);
             }
             table.inheritance.bound = Some(self.partition_bound(&parent, bound, &table.name)?);
-            return self.take_over(table, &parent, &create.columns);
+            return take_over(table, &parent, &create.columns);
         }
         for name in parents {
             let parent = self.parent(table, name, false)?;
@@ -42,14 +42,14 @@ impl Binder<'_> {
                     format!("relation \"{}\" would be inherited from more than once", name.own().text);
                 return refuse(SqlState::DUPLICATE_TABLE, message);
             }
-            self.take_over(table, &parent, &create.columns)?;
+            take_over(table, &parent, &create.columns)?;
         }
         Ok(())
     }
 
     /// A table that another one may inherit from.
     fn parent(&self, table: &NewTable, name: &Name, as_partition: bool) -> Result<Arc<Table>> {
-        let parent = self.table(name)?;
+        let parent = self.names.table(name)?;
         let shown = name.own().text;
         if as_partition && !parent.is_partitioned() {
             return refuse(
@@ -75,52 +75,6 @@ impl Binder<'_> {
         }
         check_persistence(&table.name, &parent, as_partition)?;
         Ok(parent)
-    }
-
-    /// The columns of one parent, and its checks. `own`: the columns that the statement defines.
-    fn take_over(&mut self, table: &mut NewTable, parent: &Arc<Table>, own: &[ast::ColumnDef]) -> Result<()> {
-        table.inheritance.parents.push(parent.id.0);
-        for (_, column) in parent.visible() {
-            let Some(known) = table.columns.iter_mut().find(|known| known.name == column.name) else {
-                let missing = orrery_types::datum::Datum::Null;
-                table.columns.push(Column { identity: None, missing, ..column.clone() });
-                continue;
-            };
-            same_type(known, column, "inherited column")?;
-            known.not_null |= column.not_null;
-            if known.generated != column.generated {
-                let message = format!("inherited column \"{}\" has a generation conflict", column.name);
-                return refuse(SqlState::INVALID_COLUMN_DEFINITION, message);
-            }
-            match (&known.default, &column.default) {
-                (None, Some(_)) => known.default.clone_from(&column.default),
-                (Some(one), Some(other)) if one != other && !has_default(own, &column.name) => {
-                    let message = format!("column \"{}\" inherits conflicting default values", column.name);
-                    return Err(Error::new(SqlState::INVALID_COLUMN_DEFINITION, message)
-                        .with_hint("To resolve the conflict, specify a default explicitly."));
-                }
-                _ => {}
-            }
-        }
-        table.touched.push(parent.clone());
-        for check in parent.checks.iter().filter(|check| !check.no_inherit) {
-            let name = format!("{}{}", names::prefix_of(&table.name), names::last(&check.name));
-            match table.checks.iter().find(|known| known.name == name) {
-                None => {
-                    let (unchecked, inherited) = (false, true);
-                    table.checks.push(Check { name, unchecked, inherited, ..check.clone() });
-                }
-                Some(known) if is_alike(&known.expression, &check.expression) => {}
-                Some(_) => {
-                    let message = format!(
-                        "check constraint name \"{}\" appears multiple times but with different expressions",
-                        names::last(&name)
-                    );
-                    return refuse(SqlState::DUPLICATE_OBJECT, message);
-                }
-            }
-        }
-        Ok(())
     }
 
     /// A column that the statement defines and a parent has, too. False: no parent has it. Errors: 42701, 42804, 42703 for a
@@ -152,7 +106,7 @@ impl Binder<'_> {
             );
         }
         if !is_partition {
-            let meant = self.meant(ty)?;
+            let meant = self.names.meant(ty)?;
             let own = Column { domain: meant.domain.map(|it| it.id), ..Column::new(&name.text, meant.ty) };
             same_type(&table.columns[place], &own, "column")?;
         }
@@ -167,25 +121,6 @@ impl Binder<'_> {
             table.columns[place].default = Some(self.stored_default(text)?);
         }
         Ok(true)
-    }
-
-    /// Whether a constraint of the statement's is one that the table has of a parent. Errors: 42710 for another one of that name.
-    pub(crate) fn is_merged_check(&self, table: &mut NewTable, constraint: &ast::Constraint) -> Result<bool> {
-        let (Some(name), ConstraintKind::Check(text, _)) = (&constraint.name, &constraint.kind) else {
-            return Ok(false);
-        };
-        if table.inheritance.parents.is_empty() {
-            return Ok(false);
-        }
-        // A partition's constraints are its table's.
-        let keeps_own = table.inheritance.bound.is_none();
-        match table.checks.iter_mut().find(|check| check.name == name.text) {
-            Some(check) if is_alike(&check.expression, text) && !constraint.no_inherit => {
-                check.inherited &= !keeps_own;
-                Ok(true)
-            }
-            _ => Ok(false),
-        }
     }
 
     /// The keys, indexes and foreign keys of the table that a partition belongs to. Errors: 42P16 for a second primary key; 0A000.
@@ -250,97 +185,6 @@ impl Binder<'_> {
             table.foreign_keys.push(ForeignKey { name, columns, delete_columns, ..key.clone() });
         }
         Ok(())
-    }
-}
-
-fn has_default(columns: &[ast::ColumnDef], name: &str) -> bool {
-    columns.iter().any(|column| column.name.text == name && column.default.is_some())
-}
-
-/// What an index's derived name says of its columns.
-pub(crate) fn index_words(table: &Table, index: &orrery_types::catalog::Index) -> Result<Vec<String>> {
-    let mut words: Vec<String> = Vec::new();
-    let key_count = index.columns.len() - usize::from(index.predicate.is_some());
-    for it in &index.columns[..key_count] {
-        let column = &table.columns[it.ordinal];
-        let word = match column.generated.as_ref().filter(|_| column.hidden) {
-            Some(text) => shown_names::index_column(&orrery_parse::expression(text)?),
-            None => column.name.clone(),
-        };
-        words.push(first_free(&word, |word| words.iter().any(|known| known == word)));
-    }
-    words.extend(index.include.iter().map(|&at| table.columns[at].name.clone()));
-    Ok(words)
-}
-
-/// The name that an index gets that belongs to one of a parent.
-pub(crate) fn index_name(
-    catalog: &orrery_types::catalog::Catalog,
-    table: &Table,
-    words: &[String],
-    is_constraint: bool,
-) -> String {
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let suffix = if is_constraint { "key" } else { "idx" };
-    free_name(&table.name, &words, suffix, |name| catalog.is_taken(name))
-}
-
-/// Errors: 42804 for columns of one name and two types.
-pub(crate) fn same_type(known: &Column, other: &Column, what: &str) -> Result<()> {
-    if known.assigned() == other.assigned() && known.domain == other.domain {
-        return Ok(());
-    }
-    let message = format!("{what} \"{}\" has a type conflict", other.name);
-    let detail = format!("{} versus {}", known.assigned().name(), other.assigned().name());
-    Err(Error::new(SqlState::DATATYPE_MISMATCH, message).with_detail(detail))
-}
-
-/// Errors: 42809 where one of the two is temporary.
-pub(crate) fn check_persistence(child: &str, parent: &Table, as_partition: bool) -> Result<()> {
-    let (child, shown) = (is_temporary(child), names::last(&parent.name));
-    if child == is_temporary(&parent.name) || child && !as_partition {
-        return Ok(());
-    }
-    let message = match (as_partition, child) {
-        (true, true) => {
-            format!("cannot create a temporary relation as partition of permanent relation \"{shown}\"")
-        }
-        (true, false) => {
-            format!("cannot create a permanent relation as partition of temporary relation \"{shown}\"")
-        }
-        _ => format!("cannot inherit from temporary relation \"{shown}\""),
-    };
-    refuse(SqlState::WRONG_OBJECT_TYPE, message)
-}
-
-/// Whether two expressions' texts say the same.
-pub(crate) fn is_alike(one: &str, other: &str) -> bool {
-    one == other || orrery_parse::same_tokens(one, other)
-}
-
-impl Binder<'_> {
-    /// The tables that are named, and those that inherit from them unless ONLY says otherwise; each once. Errors: 42P01, 42809.
-    pub(crate) fn with_descendants(&self, names: &[(Name, bool)]) -> Result<Vec<Arc<Table>>> {
-        let mut tables: Vec<Arc<Table>> = Vec::with_capacity(names.len());
-        for (name, only) in names {
-            let table = self.table(name)?;
-            if *only && table.is_partitioned() {
-                return Err(Error::new(
-                    SqlState::WRONG_OBJECT_TYPE,
-                    "cannot truncate only a partitioned table",
-                )
-                .with_hint(
-                    "Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions directly.",
-                ));
-            }
-            let below = if *only { Vec::new() } else { self.descendants(&table) };
-            for table in std::iter::once(table).chain(below) {
-                if !tables.iter().any(|known| known.id == table.id) {
-                    tables.push(table);
-                }
-            }
-        }
-        Ok(tables)
     }
 
     /// What goes with tables that are dropped: partitions always. Errors: 2BP01 for others without CASCADE.
@@ -433,8 +277,9 @@ impl Binder<'_> {
         if self.catalog.partition_parent(&partition).is_none_or(|it| it.id != table.id) {
             return refuse(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
         }
-        let is_note =
-            |table: &Table, name: &Name| table.notes.iter().any(|it| it.name == self.stored(&name.text));
+        let is_note = |table: &Table, name: &Name| {
+            table.notes.iter().any(|it| it.name == self.names.stored(&name.text))
+        };
         let is_like = match place.map(|at| &table.indexes[at]) {
             _ if is_note(&table, name) || is_note(&partition, part) => {
                 is_note(&table, name) && is_note(&partition, part)
@@ -452,7 +297,7 @@ impl Binder<'_> {
 
     /// The table of an index, and which it is; `None`: the primary key. Errors: 42P01.
     fn index_named(&self, name: &Name) -> Result<(Arc<Table>, Option<usize>)> {
-        let stored = self.stored(&name.text);
+        let stored = self.names.stored(&name.text);
         let is_primary = |table: &&Arc<Table>| table.primary_key_name.as_deref() == Some(&*stored);
         let owner = self.catalog.index_owner.get(&*stored).and_then(|owner| self.catalog.table(owner));
         let table = owner.or_else(|| self.catalog.tables.values().find(is_primary));
@@ -474,7 +319,7 @@ impl Binder<'_> {
                 ast::AlterAction::Attach(name, _) | ast::AlterAction::Detach(name) => (name, true),
                 _ => continue,
             };
-            let other = self.table(name)?;
+            let other = self.names.table(name)?;
             name.text.clone_from(&other.name);
             if is_partition {
                 parts.extend(self.catalog.descendants(&other));
@@ -536,4 +381,134 @@ impl Binder<'_> {
         }
         Ok(parts)
     }
+}
+
+/// The columns of one parent, and its checks. `own`: the columns that the statement defines.
+fn take_over(table: &mut NewTable, parent: &Arc<Table>, own: &[ast::ColumnDef]) -> Result<()> {
+    table.inheritance.parents.push(parent.id.0);
+    for (_, column) in parent.visible() {
+        let Some(known) = table.columns.iter_mut().find(|known| known.name == column.name) else {
+            let missing = orrery_types::datum::Datum::Null;
+            table.columns.push(Column { identity: None, missing, ..column.clone() });
+            continue;
+        };
+        same_type(known, column, "inherited column")?;
+        known.not_null |= column.not_null;
+        if known.generated != column.generated {
+            let message = format!("inherited column \"{}\" has a generation conflict", column.name);
+            return refuse(SqlState::INVALID_COLUMN_DEFINITION, message);
+        }
+        match (&known.default, &column.default) {
+            (None, Some(_)) => known.default.clone_from(&column.default),
+            (Some(one), Some(other)) if one != other && !has_default(own, &column.name) => {
+                let message = format!("column \"{}\" inherits conflicting default values", column.name);
+                return Err(Error::new(SqlState::INVALID_COLUMN_DEFINITION, message)
+                    .with_hint("To resolve the conflict, specify a default explicitly."));
+            }
+            _ => {}
+        }
+    }
+    table.touched.push(parent.clone());
+    for check in parent.checks.iter().filter(|check| !check.no_inherit) {
+        let name = format!("{}{}", names::prefix_of(&table.name), names::last(&check.name));
+        match table.checks.iter().find(|known| known.name == name) {
+            None => {
+                let (unchecked, inherited) = (false, true);
+                table.checks.push(Check { name, unchecked, inherited, ..check.clone() });
+            }
+            Some(known) if is_alike(&known.expression, &check.expression) => {}
+            Some(_) => {
+                let message = format!(
+                    "check constraint name \"{}\" appears multiple times but with different expressions",
+                    names::last(&name)
+                );
+                return refuse(SqlState::DUPLICATE_OBJECT, message);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Whether a constraint of the statement's is one that the table has of a parent. Errors: 42710 for another one of that name.
+pub(crate) fn is_merged_check(table: &mut NewTable, constraint: &ast::Constraint) -> Result<bool> {
+    let (Some(name), ConstraintKind::Check(text, _)) = (&constraint.name, &constraint.kind) else {
+        return Ok(false);
+    };
+    if table.inheritance.parents.is_empty() {
+        return Ok(false);
+    }
+    // A partition's constraints are its table's.
+    let keeps_own = table.inheritance.bound.is_none();
+    match table.checks.iter_mut().find(|check| check.name == name.text) {
+        Some(check) if is_alike(&check.expression, text) && !constraint.no_inherit => {
+            check.inherited &= !keeps_own;
+            Ok(true)
+        }
+        _ => Ok(false),
+    }
+}
+
+fn has_default(columns: &[ast::ColumnDef], name: &str) -> bool {
+    columns.iter().any(|column| column.name.text == name && column.default.is_some())
+}
+
+/// What an index's derived name says of its columns.
+pub(crate) fn index_words(table: &Table, index: &orrery_types::catalog::Index) -> Result<Vec<String>> {
+    let mut words: Vec<String> = Vec::new();
+    let key_count = index.columns.len() - usize::from(index.predicate.is_some());
+    for it in &index.columns[..key_count] {
+        let column = &table.columns[it.ordinal];
+        let word = match column.generated.as_ref().filter(|_| column.hidden) {
+            Some(text) => shown_names::index_column(&orrery_parse::expression(text)?),
+            None => column.name.clone(),
+        };
+        words.push(first_free(&word, |word| words.iter().any(|known| known == word)));
+    }
+    words.extend(index.include.iter().map(|&at| table.columns[at].name.clone()));
+    Ok(words)
+}
+
+/// The name that an index gets that belongs to one of a parent.
+pub(crate) fn index_name(
+    catalog: &orrery_types::catalog::Catalog,
+    table: &Table,
+    words: &[String],
+    is_constraint: bool,
+) -> String {
+    let words: Vec<&str> = words.iter().map(String::as_str).collect();
+    let suffix = if is_constraint { "key" } else { "idx" };
+    free_name(&table.name, &words, suffix, |name| catalog.is_taken(name))
+}
+
+/// Errors: 42804 for columns of one name and two types.
+pub(crate) fn same_type(known: &Column, other: &Column, what: &str) -> Result<()> {
+    if known.assigned() == other.assigned() && known.domain == other.domain {
+        return Ok(());
+    }
+    let message = format!("{what} \"{}\" has a type conflict", other.name);
+    let detail = format!("{} versus {}", known.assigned().name(), other.assigned().name());
+    Err(Error::new(SqlState::DATATYPE_MISMATCH, message).with_detail(detail))
+}
+
+/// Errors: 42809 where one of the two is temporary.
+pub(crate) fn check_persistence(child: &str, parent: &Table, as_partition: bool) -> Result<()> {
+    let (child, shown) = (is_temporary(child), names::last(&parent.name));
+    if child == is_temporary(&parent.name) || child && !as_partition {
+        return Ok(());
+    }
+    let message = match (as_partition, child) {
+        (true, true) => {
+            format!("cannot create a temporary relation as partition of permanent relation \"{shown}\"")
+        }
+        (true, false) => {
+            format!("cannot create a permanent relation as partition of temporary relation \"{shown}\"")
+        }
+        _ => format!("cannot inherit from temporary relation \"{shown}\""),
+    };
+    refuse(SqlState::WRONG_OBJECT_TYPE, message)
+}
+
+/// Whether two expressions' texts say the same.
+pub(crate) fn is_alike(one: &str, other: &str) -> bool {
+    one == other || orrery_parse::same_tokens(one, other)
 }

@@ -1,6 +1,6 @@
 //! `LIKE table` in CREATE TABLE: the columns, and what INCLUDING names, of a table that is there.
 
-use crate::bind::binder::Binder;
+use crate::bind::definitions::DdlBinder;
 use orrery_base::{Error, Result};
 use orrery_parse::ast::{
     ColumnDef, Constraint, ConstraintKind, CreateTable, Like, Name, NamedType, UniqueKey,
@@ -8,15 +8,15 @@ use orrery_parse::ast::{
 use orrery_types::catalog::Table;
 use orrery_types::names;
 
-impl Binder<'_> {
+impl DdlBinder<'_, '_> {
     /// The statement with its LIKE clauses written out. Errors: 42P01; 0A000 for what cannot be copied.
     pub(crate) fn without_likes(&self, create: &CreateTable) -> Result<CreateTable> {
         let mut create = create.clone();
         let mut added = 0;
         for like in std::mem::take(&mut create.likes) {
             let Like { place, table: name, including } = like;
-            let table = self.table(&name)?;
-            self.require_read(table.id.0)?;
+            let table = self.names.table(&name)?;
+            self.names.access.require_read(table.id.0)?;
             let has = |what: &str| including.iter().any(|it| it == what);
             self.check_copied(&table, &name, &has)?;
             let mut columns = columns(&table, &name, &has)?;

@@ -1,6 +1,7 @@
 //! LOCK TABLE: the tables meant. A view stands for the tables of its query.
 
 use crate::bind::binder::Binder;
+use crate::bind::definitions::temporary::descendants;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::Name;
 use orrery_types::catalog::Table;
@@ -15,20 +16,20 @@ pub(crate) fn tables(binder: &mut Binder<'_>, names: &[(Name, bool)]) -> Result<
         }
     };
     for (name, only) in names {
-        let stored = binder.stored(&name.text);
+        let stored = binder.names().stored(&name.text);
         if let Some(view) = binder.catalog.view(&stored).cloned() {
-            binder.acting(binder.onlooker(), |it| it.view_query(&view, name))?;
-            binder.statement.tables.iter().for_each(&mut add);
+            binder.acting_as(&binder.access().onlooker()).view_query(&view, name)?;
+            binder.shared.statement.tables.iter().for_each(&mut add);
             continue;
         }
         let what = match () {
             () if binder.catalog.has_index_named(&stored) => "indexes",
             () if binder.catalog.sequence(&stored).is_some() => "sequences",
             () => {
-                let table = binder.table(name)?;
+                let table = binder.names().table(name)?;
                 add(&table);
                 if !only {
-                    binder.descendants(&table).iter().for_each(&mut add);
+                    descendants(binder.catalog, &table).iter().for_each(&mut add);
                 }
                 continue;
             }

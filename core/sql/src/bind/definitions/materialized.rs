@@ -1,18 +1,17 @@
 //! Materialized views: a table, and the query that its rows are made by.
 
-use crate::bind::binder::Binder;
+use crate::bind::definitions::DdlBinder;
 use crate::bind::{Control, TableAs};
 use crate::ddl::{Ddl, NewTable, NewView};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::Parsed;
 use orrery_parse::ast::{self, InsertSource, Name};
 use orrery_plan::Field;
-use orrery_plan::logical::Query;
-use orrery_types::catalog::{Table, ViewColumn, is_temporary};
+use orrery_types::catalog::{Catalog, Table, ViewColumn, is_temporary};
 use orrery_types::names;
 use std::sync::Arc;
 
-impl Binder<'_> {
+impl DdlBinder<'_, '_> {
     /// What is kept of the query of a materialized view that is made. Errors: 0A000 when it reads temporary relations.
     pub(crate) fn materialized(
         &mut self,
@@ -21,14 +20,14 @@ impl Binder<'_> {
         name: &Name,
         text: &str,
     ) -> Result<NewView> {
-        self.check_params()?;
-        for (_, named) in &self.found.relations {
+        self.binder.shared.parameters.check_params()?;
+        for (_, named) in &self.binder.shared.resolved.relations {
             if is_temporary(named) {
                 let message = "materialized views must not use temporary tables or views";
                 return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
             }
             let is_twin = |other: &str| other != named && names::last(other) == names::last(named);
-            if self.found.relations.iter().any(|(_, other)| is_twin(other)) {
+            if self.binder.shared.resolved.relations.iter().any(|(_, other)| is_twin(other)) {
                 // The text alone would not tell which is meant.
                 return Err(Error::unsupported("view of two relations of one name").at(name.at));
             }
@@ -42,7 +41,7 @@ impl Binder<'_> {
             name: table.name.clone(),
             columns: table.columns.iter().zip(fields).map(column).collect(),
             text: text.to_owned(),
-            depends: std::mem::take(&mut self.found.relations),
+            depends: std::mem::take(&mut self.binder.shared.resolved.relations),
             replace: false,
             check_option: None,
             security: ast::ViewSecurity::default(),
@@ -57,7 +56,7 @@ impl Binder<'_> {
         with_data: bool,
         parsed: &Parsed,
     ) -> Result<Control> {
-        let table = self.table(name)?;
+        let table = self.names.table(name)?;
         let Some(view) = self.catalog.materialized.get(&table.id.0) else {
             let message = format!("\"{}\" is not a materialized view", name.own().text);
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
@@ -88,37 +87,6 @@ impl Binder<'_> {
         Ok(Control::TableAs(TableAs { table, insert }))
     }
 
-    /// The rows that a materialized view is to have.
-    pub(crate) fn materialized_query(&mut self, table: &Table, name: &Name) -> Result<Query> {
-        let view = self.catalog.materialized.get(&table.id.0).cloned();
-        let view = view.ok_or_else(|| Error::internal("a table is no materialized view"))?;
-        self.view_query(&view, name)
-    }
-
-    pub(crate) fn is_materialized(&self, stored: &str) -> bool {
-        self.catalog.table(stored).is_some_and(|table| self.catalog.materialized.contains_key(&table.id.0))
-    }
-
-    /// Errors: 55000 for a materialized view without its rows, where rows are wanted.
-    pub(crate) fn check_populated(&self, table: &Table, name: &Name) -> Result<()> {
-        let Some(view) = self.catalog.materialized.get(&table.id.0) else { return Ok(()) };
-        if view.materialized == Some(true) || self.reading.defines {
-            return Ok(());
-        }
-        let message = format!("materialized view \"{}\" has not been populated", name.own().text);
-        Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
-            .with_hint("Use the REFRESH MATERIALIZED VIEW command."))
-    }
-
-    /// Errors: 42809 for a change of a materialized view.
-    pub(crate) fn refuse_change(&self, table: &Table, name: &Name) -> Result<()> {
-        if !self.catalog.materialized.contains_key(&table.id.0) {
-            return Ok(());
-        }
-        let message = format!("cannot change materialized view \"{}\"", name.own().text);
-        Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message))
-    }
-
     /// TRUNCATE. Errors: 42P01, 0A000; 42809 for a materialized view.
     pub(crate) fn truncate(
         &self,
@@ -126,7 +94,7 @@ impl Binder<'_> {
         restart_identity: bool,
         cascade: bool,
     ) -> Result<Ddl> {
-        let named = self.with_descendants(names)?;
+        let named = self.names.with_descendants(names)?;
         let tables = crate::bind::definitions::foreign_key::truncated(self.catalog, named, cascade)?;
         let is_one = |table: &&Arc<Table>| self.catalog.materialized.contains_key(&table.id.0);
         if let Some(table) = tables.iter().find(is_one) {
@@ -136,6 +104,19 @@ impl Binder<'_> {
         }
         Ok(Ddl::Truncate { tables, restart_identity, refreshes: None })
     }
+}
+
+pub(crate) fn is_materialized(catalog: &Catalog, stored: &str) -> bool {
+    catalog.table(stored).is_some_and(|table| catalog.materialized.contains_key(&table.id.0))
+}
+
+/// Errors: 42809 for a change of a materialized view.
+pub(crate) fn refuse_change(catalog: &Catalog, table: &Table, name: &Name) -> Result<()> {
+    if !catalog.materialized.contains_key(&table.id.0) {
+        return Ok(());
+    }
+    let message = format!("cannot change materialized view \"{}\"", name.own().text);
+    Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message))
 }
 
 /// What PostgreSQL asks for; here it is refreshed as without the word.

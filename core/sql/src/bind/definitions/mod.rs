@@ -17,5 +17,24 @@ pub(crate) mod schemas;
 pub(crate) mod sequence;
 pub(crate) mod temporary;
 pub(crate) mod user_types;
+pub(crate) mod validate;
 pub(crate) mod view_names;
 pub(crate) mod views;
+
+use crate::bind::binder::Binder;
+use crate::bind::names::NameResolver;
+use orrery_types::catalog::Catalog;
+
+/// Binds DDL. The binder of queries never calls it.
+pub(crate) struct DdlBinder<'b, 'a> {
+    pub(super) catalog: &'a Catalog,
+    pub(super) names: NameResolver<'a>,
+    /// Binds the queries and expressions inside a definition.
+    pub(super) binder: &'b mut Binder<'a>,
+}
+
+impl<'b, 'a> DdlBinder<'b, 'a> {
+    pub(crate) fn new(binder: &'b mut Binder<'a>) -> Self {
+        DdlBinder { catalog: binder.catalog, names: binder.names(), binder }
+    }
+}

@@ -1,20 +1,17 @@
 //! PARTITION BY, the bounds of partitions, and what they ask of rows.
 
-use crate::bind::binder::Binder;
+use crate::bind::definitions::DdlBinder;
 use crate::bind::expressions::expr::location;
 use crate::bind::queries::scope::{Scope, ScopeColumn};
 use crate::bind::state::Level;
-use crate::bind::writes::dml::{TableScope, without_positions};
 use crate::ddl::NewTable;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, partitions};
 use orrery_parse::ast::{self, BoundValues, ExprKind, IndexKey, Name};
-use orrery_plan::Rule;
-use orrery_types::SqlType;
 use orrery_types::catalog::{Bound, Catalog, Column, Edge, PartitionKey, Partitioning, Strategy, Table};
 use orrery_types::datum::Datum;
-use orrery_types::names;
+use orrery_types::{SqlType, names};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -22,7 +19,7 @@ fn wrong(state: SqlState, message: impl Into<String>) -> Error {
     Error::new(state, message.into())
 }
 
-impl Binder<'_> {
+impl DdlBinder<'_, '_> {
     /// PARTITION BY of a table that is being made. Errors: 42P17, 42703, 42P16, 0A000.
     pub(crate) fn partitioning(&mut self, table: &NewTable, by: &ast::PartitionBy) -> Result<Partitioning> {
         let ast::PartitionBy { strategy, keys, at } = by;
@@ -71,13 +68,13 @@ impl Binder<'_> {
         let columns = columns.iter().filter(|column| !column.hidden).map(|column| ScopeColumn {
             table: Some(shown.clone()),
             name: Rc::from(column.name.as_str()),
-            id: self.column(column.ty),
+            id: self.binder.column(column.ty),
             ty: column.ty,
             merged: false,
         });
         let scope = Rc::new(Scope { columns: columns.collect(), ..Scope::default() });
-        self.level = Level { forbidden: Some("partition key expressions"), ..Level::default() };
-        let bound = self.expr(&scope, tree)?;
+        *self.binder.level = Level::forbidding("partition key expressions");
+        let bound = self.binder.expr(&scope, tree)?;
         let refuse = |message: &str| Err(wrong(SqlState::INVALID_OBJECT_DEFINITION, message));
         if bound.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
             let message = "cannot use subquery in partition key expression";
@@ -186,10 +183,10 @@ impl Binder<'_> {
     }
 
     fn bound_value(&mut self, key: &PartitionKey, tree: &ast::Expr) -> Result<Datum> {
-        self.level = Level { forbidden: Some("partition bound"), ..Level::default() };
+        *self.binder.level = Level::forbidding("partition bound");
         let is_unknown =
             |error: &Error| [SqlState::UNDEFINED_COLUMN, SqlState::UNDEFINED_TABLE].contains(&error.code());
-        let value = self.expr(&Rc::default(), tree).map_err(|error| match is_unknown(&error) {
+        let value = self.binder.expr(&Rc::default(), tree).map_err(|error| match is_unknown(&error) {
             true => {
                 let message = "cannot use column reference in partition bound expression";
                 wrong(SqlState::FEATURE_NOT_SUPPORTED, message).at(error.position().unwrap_or(tree.at))
@@ -200,67 +197,22 @@ impl Binder<'_> {
             let message = "cannot use subquery in partition bound";
             return Err(wrong(SqlState::FEATURE_NOT_SUPPORTED, message).at(location(tree)));
         }
-        let value = self.coerce(value, key.ty, CastContext::Assignment, location(tree)).map_err(|error| {
-            if ![SqlState::CANNOT_COERCE, SqlState::DATATYPE_MISMATCH].contains(&error.code()) {
-                return error;
-            }
-            let message = format!(
-                "specified value cannot be cast to type {} for column \"{}\"",
-                key.ty.name(),
-                key.shown()
-            );
-            wrong(SqlState::DATATYPE_MISMATCH, message).at(location(tree))
-        })?;
+        let value =
+            self.binder.coerce(value, key.ty, CastContext::Assignment, location(tree)).map_err(|error| {
+                if ![SqlState::CANNOT_COERCE, SqlState::DATATYPE_MISMATCH].contains(&error.code()) {
+                    return error;
+                }
+                let message = format!(
+                    "specified value cannot be cast to type {} for column \"{}\"",
+                    key.ty.name(),
+                    key.shown()
+                );
+                wrong(SqlState::DATATYPE_MISMATCH, message).at(location(tree))
+            })?;
         match value {
             Expr::Literal { value, .. } => Ok(value),
             _ => Err(Error::unsupported("a partition bound that is no constant").at(location(tree))),
         }
-    }
-
-    /// The partition key of a table, over the columns of one that has them by the same names.
-    pub(crate) fn partition_key(
-        &mut self,
-        partitioning: &Partitioning,
-        scope: &TableScope,
-    ) -> Result<Vec<Expr>> {
-        let level = std::mem::take(&mut self.level);
-        let mut key = Vec::with_capacity(partitioning.keys.len());
-        for PartitionKey { text, .. } in &partitioning.keys {
-            let tree = orrery_parse::expression(text)?;
-            key.push(without_positions(self.as_stored(|it| it.expr(&scope.own, &tree))?));
-        }
-        self.level = level;
-        Ok(key)
-    }
-
-    /// The call that tells the partitions of a table apart, by their tables' ids, over the columns of `scope`.
-    pub(crate) fn partition_call(&mut self, parent: &Table, scope: &TableScope) -> Result<Expr> {
-        let Some(partitioning) = &parent.inheritance.partitioning else {
-            return Err(Error::internal("partitions of a table without any"));
-        };
-        let children = self.catalog.children(parent);
-        let bound = |child: &&Arc<Table>| Some((child.id.0, child.inheritance.bound.clone()?));
-        let bounds: Vec<(u32, Bound)> = children.iter().filter_map(bound).collect();
-        let bounds: Vec<(u32, &Bound)> = bounds.iter().map(|it| (it.0, &it.1)).collect();
-        let key = self.partition_key(partitioning, scope)?;
-        partitions::call(partitioning, &bounds, key)
-    }
-
-    /// What a partition asks of its rows, for each table above it, over the table's columns by ordinal.
-    pub(crate) fn partition_checks(
-        &mut self,
-        table: &Arc<Table>,
-        scope: &TableScope,
-    ) -> Result<Vec<(Rule, Expr)>> {
-        let mut checks = Vec::new();
-        let mut partition = table.clone();
-        while let Some(parent) = self.catalog.partition_parent(&partition).cloned() {
-            let call = self.partition_call(&parent, scope)?;
-            let check = is_partition(call, partition.id.0);
-            checks.push((Rule::Partition, scope.by_ordinal(check, table)));
-            partition = parent;
-        }
-        Ok(checks)
     }
 }
 

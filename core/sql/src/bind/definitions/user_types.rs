@@ -3,20 +3,16 @@
 //! The values of an enum are its labels' texts, which are equal as texts are. Their order is the catalog's, so the binder writes it
 //! into the plan: what is compared or sorted is a label's place.
 
-use crate::bind::binder::Binder;
-use crate::bind::expressions::expr::location;
+use crate::bind::definitions::DdlBinder;
+use crate::bind::definitions::ddl::is_taken;
 use crate::bind::queries::scope::{Scope, ScopeColumn};
-use crate::bind::writes::dml::TableScope;
 use crate::ddl::Ddl;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
-use orrery_expr::functions::{CastContext, enums};
-use orrery_parse::ast::{self, Name, NamedType, NewType, TypeName};
-use orrery_plan::Rule;
+use orrery_parse::ast::{self, Name, NewType, TypeName};
 use orrery_types::catalog::{Column, Domain, Table, UserType, UserTypeKind};
 use orrery_types::datum::Datum;
-use orrery_types::names;
-use orrery_types::{Reg, SqlType};
+use orrery_types::{Reg, SqlType, names};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -32,165 +28,12 @@ pub(crate) fn undefined(name: &Name) -> Error {
     Error::new(SqlState::UNDEFINED_OBJECT, message).at(name.at)
 }
 
-/// What PostgreSQL's `information_schema` has its columns of: domains there, their types here.
-fn domain_of_system(name: &str) -> Option<SqlType> {
-    Some(match name {
-        "sql_identifier" => SqlType::Name,
-        "character_data" | "yes_or_no" => SqlType::Varchar(None),
-        "cardinal_number" => SqlType::Int4,
-        "time_stamp" => SqlType::Timestamptz,
-        _ => return None,
-    })
-}
-
-impl Binder<'_> {
-    /// Errors: 42704.
-    pub(crate) fn meant(&self, name: &TypeName) -> Result<Meant> {
-        match &name.named {
-            None => Ok(Meant { ty: name.ty, domain: None }),
-            Some(named) => self.named_type(named),
-        }
-    }
-
-    /// Errors: 42704; 0A000 for arrays of domains.
-    pub(crate) fn named_type(&self, named: &NamedType) -> Result<Meant> {
-        let NamedType { name, is_array } = named;
-        if let Some(("information_schema", own)) = orrery_types::names::split_written(&name.text)
-            && let Some(ty) = domain_of_system(own).filter(|_| !is_array)
-        {
-            return Ok(Meant { ty, domain: None });
-        }
-        let stored = self.stored(&name.text);
-        self.refuse_unqualified(name, &stored)?;
-        let (ty, domain) = match self.catalog.user_type(&stored) {
-            Some(found) => match &found.kind {
-                UserTypeKind::Enum(_) => (SqlType::Enum(found.id), None),
-                UserTypeKind::Composite(_) => (SqlType::Record(found.id), None),
-                UserTypeKind::Domain(domain) => (domain.base, Some(found.clone())),
-            },
-            None if name.text == "record" => (SqlType::Record(0), None),
-            None => match self.catalog.table(&self.stored(&name.text)) {
-                Some(table) => (SqlType::Record(table.id.0), None),
-                None => return Err(undefined(name)),
-            },
-        };
-        if !is_array {
-            return Ok(Meant { ty, domain });
-        }
-        let array = if domain.is_some() { None } else { ty.array() };
-        let ty = array.ok_or_else(|| Error::unsupported(format!("array of {}", name.text)).at(name.at))?;
-        Ok(Meant { ty, domain: None })
-    }
-
-    /// `input::name`
-    pub(crate) fn named_cast(
-        &mut self,
-        scope: &Rc<Scope>,
-        input: &ast::Expr,
-        named: &NamedType,
-        at: u32,
-    ) -> Result<Expr> {
-        let Meant { ty, domain } = self.named_type(named)?;
-        let at_input = location(input);
-        let inner = match (&input.kind, ty) {
-            (ast::ExprKind::Array(items), SqlType::Array(_)) => {
-                self.array_constructor(scope, items, ty.element(), at_input)?
-            }
-            _ => self.expr(scope, input)?,
-        };
-        let at = if inner.ty() == SqlType::Unknown { at_input } else { at };
-        if ty == SqlType::Record(0) && !matches!(inner.ty(), SqlType::Record(_)) {
-            if let Expr::Literal { value: Datum::Null, .. } = inner {
-                return Ok(Expr::Literal { value: Datum::Null, ty });
-            }
-            return Err(Error::unsupported("input of anonymous composite types").at(at));
-        }
-        let cast = self.coerce(inner, ty, CastContext::Explicit, at)?;
-        match domain {
-            Some(domain) => self.checked(cast, &domain, at),
-            None => Ok(cast),
-        }
-    }
-
-    /// A value with a domain's constraints looked at. Errors: 0A000 for volatile values.
-    pub(crate) fn checked(&mut self, value: Expr, ty: &UserType, at: u32) -> Result<Expr> {
-        let domains = self.catalog.domains(ty.id);
-        if domains.iter().all(|domain| domain.checks.is_empty() && !domain.not_null) {
-            return Ok(value);
-        }
-        if value.is_volatile() {
-            return Err(Error::unsupported("cast of a volatile expression to a domain").at(at));
-        }
-        let text = |text: &str| Expr::Literal { value: Datum::Text(text.into()), ty: SqlType::Text };
-        let mut result = value.clone();
-        let mut tests = Vec::new();
-        if domains.iter().any(|domain| domain.not_null) {
-            let is_null = Expr::IsNull(Box::new(value.clone()));
-            let null = Expr::Literal { value: Datum::Null, ty: SqlType::Text };
-            tests.push((Expr::Not(Box::new(is_null)), null));
-        }
-        for domain in domains {
-            for (name, check) in &domain.checks {
-                let tree = orrery_parse::expression(check)?;
-                let bound = self.as_stored(|it| it.domain_check(domain, &tree, &value))?;
-                tests.push((crate::bind::without_positions(bound), text(name)));
-            }
-        }
-        for (test, name) in tests {
-            let out = result.ty();
-            let args = vec![result, test, text(names::last(&ty.name)), name];
-            result = Expr::Call { function: &enums::CHECKED, args, ty: out, position: at };
-        }
-        Ok(result)
-    }
-
-    /// What a column's domain asks of it, over the table's columns by ordinal.
-    pub(crate) fn domain_checks(
-        &mut self,
-        table: &Arc<Table>,
-        scope: &TableScope,
-        ordinal: usize,
-    ) -> Result<Vec<(Rule, Expr)>> {
-        let column = &table.columns[ordinal];
-        let Some(domain) = column.domain else { return Ok(Vec::new()) };
-        let shown = self.catalog.types.get(&domain).map_or("", |it| names::last(&it.name)).to_owned();
-        let value = self.column_expr(scope.ids[ordinal]);
-        let domains = self.catalog.domains(domain);
-        let mut checks = Vec::new();
-        if domains.iter().any(|it| it.not_null) {
-            let is_there = Expr::Not(Box::new(Expr::IsNull(Box::new(value.clone()))));
-            let rule = Rule::Domain { domain: shown.clone(), constraint: None };
-            checks.push((rule, scope.by_ordinal(is_there, table)));
-        }
-        for domain in domains {
-            for (name, check) in &domain.checks {
-                let tree = orrery_parse::expression(check)?;
-                let bound = self.as_stored(|it| it.domain_check(domain, &tree, &value))?;
-                let bound = scope.by_ordinal(crate::bind::without_positions(bound), table);
-                let rule = Rule::Domain { domain: shown.clone(), constraint: Some(name.clone()) };
-                checks.push((rule, bound));
-            }
-        }
-        Ok(checks)
-    }
-
-    /// A domain's CHECK over a value.
-    fn domain_check(&mut self, domain: &Domain, tree: &ast::Expr, value: &Expr) -> Result<Expr> {
-        let ty = domain.base.layout();
-        let id = self.column(ty);
-        let scope = value_scope(id, ty);
-        let bound = self.condition(&scope, tree, "CHECK")?;
-        if bound.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
-            return Err(Error::unsupported("subquery in a check constraint").at(tree.at));
-        }
-        Ok(bound.replace_columns(&|it| (it == id).then(|| value.clone())))
-    }
-
+impl DdlBinder<'_, '_> {
     /// Errors: 42710, 42704, 42701, and those of a domain's expressions.
     pub(crate) fn create_type(&mut self, create: &ast::CreateType) -> Result<Ddl> {
         let ast::CreateType { name, kind } = create;
-        let name = &self.new_name(name)?;
-        if self.is_taken(&name.text) {
+        let name = &self.names.new_name(name)?;
+        if is_taken(self.catalog, &name.text) {
             let message = format!("type \"{}\" already exists", name.text);
             return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
         }
@@ -209,7 +52,7 @@ impl Binder<'_> {
             }
             NewType::Composite(fields) => UserTypeKind::Composite(self.new_fields(fields)?),
             NewType::Domain { base, default, not_null, checks } => {
-                let Meant { ty, domain } = self.meant(base)?;
+                let Meant { ty, domain } = self.names.meant(base)?;
                 let mut new = Domain {
                     base: ty,
                     parent: domain.map(|it| it.id),
@@ -239,7 +82,7 @@ impl Binder<'_> {
                 let message = format!("column \"{}\" specified more than once", name.text);
                 return Err(Error::new(SqlState::DUPLICATE_COLUMN, message));
             }
-            let Meant { ty, domain } = self.meant(ty)?;
+            let Meant { ty, domain } = self.names.meant(ty)?;
             self.refuse_row_type(ty, name.at)?;
             new.push((name.text.clone(), ty, domain.map(|it| it.id)));
         }
@@ -278,7 +121,7 @@ impl Binder<'_> {
         check: &ast::DomainCheck,
     ) -> Result<String> {
         let value = Expr::Literal { value: Datum::Null, ty: domain.base.layout() };
-        self.domain_check(domain, &check.expr, &value)?;
+        self.binder.domain_check(domain, &check.expr, &value)?;
         let taken = |it: &str| domain.checks.iter().any(|known| known.0 == it);
         let (own, message) = (names::last(name), "already exists");
         let given = match &check.name {
@@ -319,7 +162,7 @@ impl Binder<'_> {
         let mut types: Vec<Arc<UserType>> = Vec::new();
         let mut notice = None;
         for name in names {
-            match self.catalog.user_type(&self.stored(&name.text)) {
+            match self.catalog.user_type(&self.names.stored(&name.text)) {
                 Some(found) if domain && !matches!(found.kind, UserTypeKind::Domain(_)) => {
                     let message = format!("\"{}\" is not a domain", name.text);
                     return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message));

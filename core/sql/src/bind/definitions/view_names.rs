@@ -1,7 +1,8 @@
 //! What ALTER TABLE means to the views over a table. A view is kept as a text with names, so a change of names is one of the text; what
 //! else a view reads is asked of its query, bound anew.
 
-use crate::bind::binder::Binder;
+use crate::bind::binder::BindContext;
+use crate::bind::state::Shared;
 use crate::bind::writes::updatable::plain;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::Parsed;
@@ -22,42 +23,27 @@ pub(crate) struct NamedRelation {
     pub(crate) is_of_view: bool,
 }
 
-impl Binder<'_> {
-    /// A query names a relation: noted where a view's own text is read.
-    pub(crate) fn record_name(&mut self, name: &Name, id: u32, has_alias: bool) {
-        if let Some(names) = self
-            .found
-            .in_from
-            .as_mut()
-            .filter(|_| self.inside.views.len() < 2 && self.inside.calls.is_empty())
-        {
-            let is_qualified = orrery_types::names::split_written(&name.text).is_some();
-            let is_of_view = !self.inside.views.is_empty();
-            names.push(NamedRelation { at: name.at, id, has_alias, is_qualified, is_of_view });
-        }
-    }
-}
-
 /// A view's query, and what was noted of it.
-struct Read<'c> {
-    binder: Binder<'c>,
+struct Read {
+    shared: Shared,
     parsed: Parsed,
     query: Query,
 }
 
-fn read<'c>(catalog: &'c Catalog, view: &View) -> Result<Read<'c>> {
-    let mut binder = Binder::unchecked(catalog);
-    (binder.found.columns, binder.found.in_from) = (Some(Vec::new()), Some(Vec::new()));
-    binder.found.stars = Some(Vec::new());
-    binder.reading.defines = true;
-    binder.inside.views.push(view.id);
+fn read(catalog: &Catalog, view: &View) -> Result<Read> {
+    let mut context = BindContext::unchecked(catalog);
+    let resolved = &mut context.shared.resolved;
+    (resolved.columns, resolved.in_from, resolved.stars) =
+        (Some(Vec::new()), Some(Vec::new()), Some(Vec::new()));
+    context.reading.defines = true;
+    context.views.push(view.id);
     let mut all = orrery_parse::statements(&view.text)?;
     let parsed = all.pop().ok_or_else(|| Error::corrupt("a view without a query"))?;
     let ast::Statement::Query(query) = &*parsed.statement else {
         return Err(Error::corrupt("a view that is no query"));
     };
-    let query = binder.query(query)?;
-    Ok(Read { binder, parsed, query })
+    let query = context.binder().query(query)?;
+    Ok(Read { shared: context.shared, parsed, query })
 }
 
 fn quoted(name: &str) -> String {
@@ -81,7 +67,7 @@ pub(crate) fn text_with_schemas(
         function.or_else(|| catalog.relation_name(*id))
     };
     let mut read = read(catalog, view)?;
-    let names = read.binder.found.in_from.take().unwrap_or_default();
+    let names = read.shared.resolved.in_from.take().unwrap_or_default();
     let stars = read.stars_of_then(view);
     orrery_parse::replace_tokens(&view.text, |at| {
         if let Some(star) = stars.iter().find(|it| it.0 == at) {
@@ -96,11 +82,11 @@ pub(crate) fn text_with_schemas(
 /// Where a `*` stands, and its columns: tables and names.
 pub(crate) type Star = (u32, Vec<(Option<Rc<str>>, Rc<str>)>);
 
-impl Read<'_> {
+impl Read {
     /// Where tables have more columns by now than when the view was made, its `*` mean those of then: their places, how many tokens
     /// they are, and the columns' names.
     fn stars_of_then(&mut self, view: &View) -> Vec<(u32, usize, String)> {
-        let stars = self.binder.found.stars.take().unwrap_or_default();
+        let stars = self.shared.resolved.stars.take().unwrap_or_default();
         let ast::Statement::Query(query) = &*self.parsed.statement else { return Vec::new() };
         let ast::SetExpr::Select(select) = &query.body else { return Vec::new() };
         if self.query.fields.len() == view.columns.len() {
@@ -129,11 +115,11 @@ impl Read<'_> {
 
 /// Whether a function reads relations of the catalog. Errors: what binding its text gives.
 pub fn reads_relations(catalog: &Catalog, function: &Function) -> Result<bool> {
-    let mut binder = Binder::unchecked(catalog);
+    let mut context = BindContext::unchecked(catalog);
     let body = ast::FunctionBody { text: function.body.clone(), offset: None, is_standard: true };
-    binder.rights.actor = binder.actor_in_function(function);
-    binder.validate_body(function, &body)?;
-    Ok(crate::bind::procedures::is_run(function) || !binder.statement.tables.is_empty())
+    context.actor = context.binder().access().actor_in_function(function);
+    context.binder().validate_body(function, &body)?;
+    Ok(crate::bind::procedures::is_run(function) || !context.shared.statement.tables.is_empty())
 }
 
 /// Errors: what binding the view's text gives.
@@ -143,15 +129,15 @@ pub(crate) fn still_reads(catalog: &Catalog, view: &View) -> Result<()> {
 
 /// The ordinals of a table's columns that a view reads.
 pub(crate) fn columns_read(catalog: &Catalog, view: &View, table: &Table) -> Result<BTreeSet<usize>> {
-    let Read { binder, query, .. } = read(catalog, view)?;
+    let Read { shared, query, .. } = read(catalog, view)?;
     let mut ids: BTreeSet<ColumnId> = BTreeSet::new();
-    for query in binder.statement.subqueries.iter().chain([&query]) {
+    for query in shared.statement.subqueries.iter().chain([&query]) {
         ids.extend(&query.output);
         collect(&query.root, &mut ids);
     }
     let of_table = |id: ColumnId| {
-        let (occurrence, ordinal) = binder.statement.columns[id].origin?;
-        (binder.statement.tables[occurrence].id == table.id).then_some(ordinal)
+        let (occurrence, ordinal) = shared.statement.columns[id].origin?;
+        (shared.statement.tables[occurrence].id == table.id).then_some(ordinal)
     };
     Ok(BTreeSet::from_iter(ids.into_iter().filter_map(of_table)))
 }
@@ -183,7 +169,7 @@ pub(crate) fn with_renamed_relation(
     (id, name): (u32, &str),
     to: &str,
 ) -> Result<View> {
-    let names = read(catalog, view)?.binder.found.in_from.take().unwrap_or_default();
+    let names = read(catalog, view)?.shared.resolved.in_from.take().unwrap_or_default();
     let own: Vec<NamedRelation> = names.into_iter().filter(|it| it.id == id).collect();
     let schema = (orrery_types::names::prefix_of(to) != orrery_types::names::prefix_of(name)).then(|| {
         let known = orrery_types::names::schema_of(to).and_then(|id| catalog.schemas.get(&id));
@@ -217,11 +203,12 @@ pub(crate) fn with_renamed_relation(
 /// The view once a column that it reads has another name: its own columns keep theirs. Errors: 0A000 for all but a plain SELECT from the
 /// table.
 pub(crate) fn with_renamed_column(catalog: &Catalog, view: &View, from: &str, to: &str) -> Result<View> {
-    let Read { mut binder, parsed, .. } = read(catalog, view)?;
+    let Read { mut shared, parsed, .. } = read(catalog, view)?;
     let refuse = || Err(Error::unsupported("RENAME COLUMN of a column that a view of this kind uses"));
     let ast::Statement::Query(query) = &*parsed.statement else { return refuse() };
     let Ok((select, _)) = plain(query) else { return refuse() };
-    if !binder.statement.subqueries.is_empty() || binder.found.in_from.as_ref().is_none_or(|it| it.len() != 1)
+    if !shared.statement.subqueries.is_empty()
+        || shared.resolved.in_from.as_ref().is_none_or(|it| it.len() != 1)
     {
         return refuse();
     }
@@ -238,7 +225,7 @@ pub(crate) fn with_renamed_column(catalog: &Catalog, view: &View, from: &str, to
     if has_star && select.items.len() > 1 {
         return refuse();
     }
-    let found: Vec<Name> = binder.found.columns.take().unwrap_or_default();
+    let found: Vec<Name> = shared.resolved.columns.take().unwrap_or_default();
     let (before, now) = (quoted(from), quoted(to));
     let text = orrery_parse::replace_names(&view.text, |at| {
         let is_it = found.iter().any(|name| name.at == at && name.text == from);

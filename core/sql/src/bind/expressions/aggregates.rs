@@ -1,23 +1,15 @@
 //! Calls of aggregates: their arguments, the query they belong to, the order they want.
 
 use crate::bind::binder::Binder;
-use crate::bind::expressions::expr::{Located, location};
+use crate::bind::expressions::expr::{ExprBinder, Located, location};
 use crate::bind::expressions::resolve::no_function;
-use crate::bind::queries::scope::Scope;
 use orrery_base::{Error, Result, SqlState};
-use orrery_expr::functions;
-use orrery_expr::{ArgumentOrder, Expr};
+use orrery_expr::{ArgumentOrder, Expr, functions};
 use orrery_parse::ast::{self, FunctionCall, Name};
 use orrery_types::SqlType;
-use std::rc::Rc;
 
-impl Binder<'_> {
-    pub(crate) fn aggregate_call(
-        &mut self,
-        scope: &Rc<Scope>,
-        function: &FunctionCall,
-        at: u32,
-    ) -> Result<Expr> {
+impl ExprBinder<'_, '_> {
+    pub(crate) fn aggregate_call(&mut self, function: &FunctionCall, at: u32) -> Result<Expr> {
         let FunctionCall {
             name,
             args,
@@ -31,7 +23,7 @@ impl Binder<'_> {
             over: _,
             label: _,
         } = function;
-        if self.level.in_aggregate {
+        if self.binder.level.in_aggregate {
             let message = "aggregate function calls cannot be nested";
             return Err(Error::new(SqlState::GROUPING_ERROR, message).at(at));
         }
@@ -50,11 +42,11 @@ impl Binder<'_> {
             let message = format!("{}(*) must be used to call a parameterless aggregate function", name.text);
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
-        let captured: Vec<usize> = self.outer.iter().map(|outer| outer.captures.len()).collect();
-        self.level.in_aggregate = true;
-        let parts = self.aggregate_parts(scope, args, filter.as_ref(), is_ordered_set);
-        let keys = self.aggregate_keys(scope, if is_ordered_set { within } else { order_by });
-        self.level.in_aggregate = false;
+        let captured: Vec<usize> = self.binder.outer.iter().map(|outer| outer.captures.len()).collect();
+        self.binder.level.in_aggregate = true;
+        let parts = self.aggregate_parts(args, filter.as_ref(), is_ordered_set);
+        let keys = self.aggregate_keys(if is_ordered_set { within } else { order_by });
+        self.binder.level.in_aggregate = false;
         let ((mut bound, filter), mut keys) = (parts?, keys?);
         let mut within_order = None;
         if is_ordered_set {
@@ -63,20 +55,21 @@ impl Binder<'_> {
             bound.push((value, at_value));
         }
         let exprs = bound.iter().map(|it| &it.0).chain(&filter).chain(keys.iter().map(|it| &it.0));
-        let depth = self.aggregate_depth(exprs);
-        let clause = depth.map_or(self.level.forbidden, |depth| self.outer[depth].level.forbidden);
+        let depth = self.binder.aggregate_depth(exprs);
+        let clause =
+            depth.map_or(self.binder.level.forbidden, |depth| self.binder.outer[depth].level.forbidden);
         if let Some(clause) = clause {
             let message = format!("aggregate functions are not allowed in {clause}");
             return Err(Error::new(SqlState::GROUPING_ERROR, message).at(at));
         }
-        let back = if is_ordered_set { None } else { self.as_ordered(&name.text, &mut bound)? };
-        let (aggregate, mut args, ty) = self.aggregate(&name.text, bound, at)?;
+        let back = if is_ordered_set { None } else { self.binder.as_ordered(&name.text, &mut bound)? };
+        let (aggregate, mut args, ty) = self.binder.aggregate(&name.text, bound, at)?;
         let mut order_by = match within_order {
             Some(order) => vec![order],
             None => argument_order(&name.text, &mut args, keys, *distinct)?,
         };
         for key in &mut order_by {
-            let ranked = self.ranked(args[key.arg].clone())?;
+            let ranked = self.binder.ranked(args[key.arg].clone())?;
             if !ranked.same(&args[key.arg]) {
                 args.push(ranked);
                 key.arg = args.len() - 1;
@@ -93,35 +86,88 @@ impl Binder<'_> {
             stage: orrery_expr::Stage::Whole,
         };
         if let Some(depth) = depth {
-            let value = self.outer_aggregate(depth, call, &captured)?;
-            return self.ordered_back(value, back, at);
+            let value = self.binder.outer_aggregate(depth, call, &captured)?;
+            return self.binder.ordered_back(value, back, at);
         }
-        if let Some((id, _)) = self.level.aggregates.iter().find(|(_, known)| known.same(&call)) {
-            return self.ordered_back(Expr::Column { id: *id, ty }, back, at);
+        if let Some((id, _)) = self.binder.level.aggregates.iter().find(|(_, known)| known.same(&call)) {
+            return self.binder.ordered_back(Expr::Column { id: *id, ty }, back, at);
         }
-        let id = self.column(ty);
-        self.level.aggregates.push((id, call));
-        self.ordered_back(Expr::Column { id, ty }, back, at)
+        let id = self.binder.column(ty);
+        self.binder.level.aggregates.push((id, call));
+        self.binder.ordered_back(Expr::Column { id, ty }, back, at)
     }
 
     /// An argument that has one value for the whole group: a column, filled when the groups are known.
-    pub(crate) fn direct_argument(&mut self, scope: &Rc<Scope>, arg: &ast::Expr) -> Result<Expr> {
-        let outside = std::mem::replace(&mut self.level.in_direct, true);
-        let bound = self.expr(scope, arg);
-        self.level.in_direct = outside;
+    pub(crate) fn direct_argument(&mut self, arg: &ast::Expr) -> Result<Expr> {
+        let outside = std::mem::replace(&mut self.binder.level.in_direct, true);
+        let bound = self.expr(arg);
+        self.binder.level.in_direct = outside;
         let bound = bound?;
         if !bound.has_columns() {
             return Ok(bound);
         }
         let ty = bound.ty();
-        if let Some((id, _)) = self.level.directs.iter().find(|it| it.1.same(&bound)) {
+        if let Some((id, _)) = self.binder.level.directs.iter().find(|it| it.1.same(&bound)) {
             return Ok(Expr::Column { id: *id, ty });
         }
-        let id = self.column(ty);
-        self.level.directs.push((id, bound));
+        let id = self.binder.column(ty);
+        self.binder.level.directs.push((id, bound));
         Ok(Expr::Column { id, ty })
     }
 
+    /// `GROUPING(…)`: a column whose value is found when the groups are known.
+    pub(crate) fn grouping_call(&mut self, args: &[ast::Expr], at: u32) -> Result<Expr> {
+        if let Some(clause) = self.binder.level.forbidden {
+            let message = format!("grouping operations are not allowed in {clause}");
+            return Err(Error::new(SqlState::GROUPING_ERROR, message).at(at));
+        }
+        if self.binder.level.in_aggregate {
+            let message = "aggregate function calls cannot be nested";
+            return Err(Error::new(SqlState::GROUPING_ERROR, message).at(at));
+        }
+        if args.is_empty() || args.len() > 31 {
+            let message = "GROUPING must have fewer than 32 arguments";
+            return Err(Error::new(SqlState::TOO_MANY_ARGUMENTS, message).at(at));
+        }
+        let bound = args.iter().map(|arg| self.expr(arg)).collect::<Result<Vec<_>>>()?;
+        let id = self.binder.column(SqlType::Int4);
+        self.binder.level.groupings.push((id, bound, at));
+        Ok(Expr::Column { id, ty: SqlType::Int4 })
+    }
+
+    /// The keys of ORDER BY inside an aggregate's parentheses, and where each stands. Numbers are no columns here.
+    fn aggregate_keys(&mut self, order_by: &[ast::OrderItem]) -> Result<Vec<(Expr, u32, bool, bool)>> {
+        let mut keys = Vec::with_capacity(order_by.len());
+        for ast::OrderItem { expr, descending, nulls_first } in order_by {
+            let at = location(expr);
+            let bound = self.expr(expr)?;
+            let bound = self.binder.known(bound, at)?;
+            keys.push((bound, at, *descending, nulls_first.unwrap_or(*descending)));
+        }
+        Ok(keys)
+    }
+
+    fn aggregate_parts(
+        &mut self,
+
+        args: &[ast::Expr],
+        filter: Option<&ast::Expr>,
+        are_direct: bool,
+    ) -> Result<(Vec<Located>, Option<Expr>)> {
+        let mut bound = Vec::with_capacity(args.len());
+        for arg in args {
+            let value = if are_direct { self.direct_argument(arg)? } else { self.expr(arg)? };
+            bound.push((value, location(arg)));
+        }
+        let filter = match filter {
+            Some(filter) => Some(self.condition(filter, "FILTER")?),
+            None => None,
+        };
+        Ok((bound, filter))
+    }
+}
+
+impl Binder<'_> {
     /// An aggregate of nothing but columns outside is computed by the query outside. `captured`: how many columns each scope
     /// out there had given before.
     fn outer_aggregate(
@@ -140,7 +186,7 @@ impl Binder<'_> {
         for (outer, count) in self.outer.iter_mut().zip(captured) {
             outer.captures.truncate(*count);
         }
-        if call.exprs().any(|expr| self.sees_outside(expr)) {
+        if call.exprs().any(|expr| self.shared.parameters.sees_outside(expr)) {
             return Err(Error::unsupported("aggregate of columns of two outer queries").at(at));
         }
         let level = &mut self.outer[depth].level;
@@ -158,61 +204,6 @@ impl Binder<'_> {
             }
         };
         Ok(self.capture(depth, id, ty, &Name { text: String::from("?"), at }))
-    }
-
-    /// `GROUPING(…)`: a column whose value is found when the groups are known.
-    pub(crate) fn grouping_call(&mut self, scope: &Rc<Scope>, args: &[ast::Expr], at: u32) -> Result<Expr> {
-        if let Some(clause) = self.level.forbidden {
-            let message = format!("grouping operations are not allowed in {clause}");
-            return Err(Error::new(SqlState::GROUPING_ERROR, message).at(at));
-        }
-        if self.level.in_aggregate {
-            let message = "aggregate function calls cannot be nested";
-            return Err(Error::new(SqlState::GROUPING_ERROR, message).at(at));
-        }
-        if args.is_empty() || args.len() > 31 {
-            let message = "GROUPING must have fewer than 32 arguments";
-            return Err(Error::new(SqlState::TOO_MANY_ARGUMENTS, message).at(at));
-        }
-        let bound = args.iter().map(|arg| self.expr(scope, arg)).collect::<Result<Vec<_>>>()?;
-        let id = self.column(SqlType::Int4);
-        self.level.groupings.push((id, bound, at));
-        Ok(Expr::Column { id, ty: SqlType::Int4 })
-    }
-
-    /// The keys of ORDER BY inside an aggregate's parentheses, and where each stands. Numbers are no columns here.
-    fn aggregate_keys(
-        &mut self,
-        scope: &Rc<Scope>,
-        order_by: &[ast::OrderItem],
-    ) -> Result<Vec<(Expr, u32, bool, bool)>> {
-        let mut keys = Vec::with_capacity(order_by.len());
-        for ast::OrderItem { expr, descending, nulls_first } in order_by {
-            let at = location(expr);
-            let bound = self.expr(scope, expr)?;
-            let bound = self.known(bound, at)?;
-            keys.push((bound, at, *descending, nulls_first.unwrap_or(*descending)));
-        }
-        Ok(keys)
-    }
-
-    fn aggregate_parts(
-        &mut self,
-        scope: &Rc<Scope>,
-        args: &[ast::Expr],
-        filter: Option<&ast::Expr>,
-        are_direct: bool,
-    ) -> Result<(Vec<Located>, Option<Expr>)> {
-        let mut bound = Vec::with_capacity(args.len());
-        for arg in args {
-            let value = if are_direct { self.direct_argument(scope, arg)? } else { self.expr(scope, arg)? };
-            bound.push((value, location(arg)));
-        }
-        let filter = match filter {
-            Some(filter) => Some(self.condition(scope, filter, "FILTER")?),
-            None => None,
-        };
-        Ok((bound, filter))
     }
 }
 

@@ -5,25 +5,24 @@
 //! `anycompatiblearray` does.
 
 use crate::bind::binder::Binder;
-use crate::bind::expressions::coerce::is_implicit;
-use crate::bind::expressions::expr::{Located, location};
+use crate::bind::expressions::coerce::{common_type, common_type_of, is_implicit};
+use crate::bind::expressions::expr::{ExprBinder, Located, location};
 use crate::bind::expressions::subquery::compared_type;
-use crate::bind::queries::scope::Scope;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::{self, CastContext, Scalar, arrays, quantified};
 use orrery_expr::{AggregateCall, ArgumentOrder, Expr, Stage, SubqueryUse};
 use orrery_parse::ast::{self, ExprKind, Name, Subscript};
 use orrery_plan::logical::Logical;
 use orrery_types::array::ArrayValue;
+use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use orrery_types::{Element, Reg, SqlType};
-use std::rc::Rc;
 
-impl Binder<'_> {
+impl ExprBinder<'_, '_> {
     /// `ARRAY[…]`, its elements of type `target` if a cast says so.
     pub(crate) fn array_constructor(
         &mut self,
-        scope: &Rc<Scope>,
+
         items: &[ast::Expr],
         target: Option<SqlType>,
         at: u32,
@@ -32,8 +31,8 @@ impl Binder<'_> {
         for item in items {
             let at_item = location(item);
             let expr = match &item.kind {
-                ExprKind::Array(inner) => self.array_constructor(scope, inner, target, at_item)?,
-                _ => self.expr(scope, item)?,
+                ExprKind::Array(inner) => self.array_constructor(inner, target, at_item)?,
+                _ => self.expr(item)?,
             };
             bound.push((expr, at_item));
         }
@@ -47,25 +46,26 @@ impl Binder<'_> {
         let (ty, context) = match target {
             Some(element) if nested => (element.array().unwrap_or(element), CastContext::Explicit),
             Some(element) => (element, CastContext::Explicit),
-            None => (self.common_type_of("ARRAY", &bound)?, CastContext::Implicit),
+            None => (common_type_of(self.binder.catalog, "ARRAY", &bound)?, CastContext::Implicit),
         };
         let mut args = Vec::with_capacity(bound.len());
         for (expr, at) in bound {
-            args.push(self.coerce(expr, ty, context, at)?);
+            args.push(self.binder.coerce(expr, ty, context, at)?);
         }
-        let is_of_oids = ty == SqlType::Reg(Reg::Oid) && self.has_catalog_types();
+        let is_of_oids = ty == SqlType::Reg(Reg::Oid) && self.binder.has_catalog_types();
         let ty = ty.array().unwrap_or(ty);
-        let array = self.fold(Expr::Call { function: &arrays::CONSTRUCTOR, args, ty, position: at })?;
+        let array =
+            self.binder.fold(Expr::Call { function: &arrays::CONSTRUCTOR, args, ty, position: at })?;
         if is_of_oids {
-            self.coerce(array, SqlType::Array(Element::OID), CastContext::Explicit, at)
+            self.binder.coerce(array, SqlType::Array(Element::OID), CastContext::Explicit, at)
         } else {
             Ok(array)
         }
     }
 
     /// `ARRAY(SELECT …)`: the rows in the query's order.
-    pub(crate) fn array_query(&mut self, scope: &Rc<Scope>, query: &ast::Query, at: u32) -> Result<Expr> {
-        let (mut query, args) = self.inner_query(scope, query)?;
+    pub(crate) fn array_query(&mut self, query: &ast::Query, at: u32) -> Result<Expr> {
+        let (mut query, args) = self.inner_query(query)?;
         let ([output], [field]) = (query.output.as_slice(), query.fields.as_mut_slice()) else {
             let message = "subquery must return only one column";
             return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(at));
@@ -89,7 +89,7 @@ impl Binder<'_> {
                     descending: key.descending,
                     nulls_first: key.nulls_first,
                 });
-                call_args.push(self.column_expr(key.column));
+                call_args.push(self.binder.column_expr(key.column));
             }
         }
         let call = AggregateCall {
@@ -102,7 +102,7 @@ impl Binder<'_> {
             position: at,
             stage: Stage::Whole,
         };
-        let id = self.column(ty);
+        let id = self.binder.column(ty);
         let input = Box::new(std::mem::replace(
             &mut query.root,
             Logical::Values { columns: Vec::new(), rows: Vec::new() },
@@ -110,7 +110,7 @@ impl Binder<'_> {
         query.root = Logical::Aggregate { input, groups: Vec::new(), aggregates: vec![(id, call)] };
         query.output = vec![id];
         field.ty = ty;
-        let index = self.subquery(query);
+        let index = self.binder.subquery(query);
         let rows = Expr::Subquery { index, kind: SubqueryUse::Scalar, args, ty, position: at };
         let none = ArrayValue::of(ty.element().unwrap_or(SqlType::Text), Vec::new());
         let none = Expr::Literal { value: Datum::Array(none.into()), ty };
@@ -118,15 +118,9 @@ impl Binder<'_> {
     }
 
     /// `a[1]`, `a[1:2]`; of a jsonb, its members.
-    pub(crate) fn subscript(
-        &mut self,
-        scope: &Rc<Scope>,
-        input: &ast::Expr,
-        subscripts: &[Subscript],
-        at: u32,
-    ) -> Result<Expr> {
+    pub(crate) fn subscript(&mut self, input: &ast::Expr, subscripts: &[Subscript], at: u32) -> Result<Expr> {
         let at_input = location(input);
-        let mut bound = self.expr(scope, input)?;
+        let mut bound = self.expr(input)?;
         if bound.ty() == SqlType::Jsonb {
             for Subscript { lower, slice, .. } in subscripts {
                 let Some(index) = lower.as_ref().filter(|_| !slice) else {
@@ -134,18 +128,18 @@ impl Binder<'_> {
                     return Err(Error::new(SqlState::DATATYPE_MISMATCH, message).at(at));
                 };
                 let at_index = location(index);
-                let index = self.expr(scope, index)?;
-                let index = self.coerce(index, SqlType::Text, CastContext::Explicit, at_index)?;
+                let index = self.expr(index)?;
+                let index = self.binder.coerce(index, SqlType::Text, CastContext::Explicit, at_index)?;
                 let path = Name { text: "jsonb_extract_path".to_owned(), at };
-                bound = self.plain_call(&path, vec![(bound, at_input), (index, at_index)], at)?;
+                bound = self.binder.plain_call(&path, vec![(bound, at_input), (index, at_index)], at)?;
             }
             return Ok(bound);
         }
         if let (SqlType::Name, [Subscript { lower: Some(index), slice: false, .. }]) =
             (bound.ty(), subscripts)
         {
-            let index = (self.expr(scope, index)?, location(index));
-            return self.written_call("pg_name_character", vec![(bound, at_input), index], at);
+            let index = (self.expr(index)?, location(index));
+            return self.binder.written_call("pg_name_character", vec![(bound, at_input), index], at);
         }
         let Some(element) = bound.ty().element() else {
             let message = format!(
@@ -154,7 +148,7 @@ impl Binder<'_> {
             );
             return Err(Error::new(SqlState::DATATYPE_MISMATCH, message).at(at_input));
         };
-        let (bounds, given) = self.subscript_bounds(scope, subscripts, at)?;
+        let (bounds, given) = self.subscript_bounds(subscripts, at)?;
         let mut args = vec![bound];
         let (function, ty) = match given {
             Some(given) => {
@@ -164,13 +158,13 @@ impl Binder<'_> {
             None => (&arrays::ELEMENT, element),
         };
         args.extend(bounds);
-        self.fold(Expr::Call { function, args, ty, position: at })
+        self.binder.fold(Expr::Call { function, args, ty, position: at })
     }
 
     /// The bounds that are written, and of a slice which of all they are (bits). Errors: 54000, 42804.
     pub(crate) fn subscript_bounds(
         &mut self,
-        scope: &Rc<Scope>,
+
         subscripts: &[Subscript],
         at: u32,
     ) -> Result<(Vec<Expr>, Option<i32>)> {
@@ -189,7 +183,7 @@ impl Binder<'_> {
                 match bound {
                     Some(bound) => {
                         given |= 1 << (2 * place + side);
-                        args.push(self.subscript_bound(scope, bound)?);
+                        args.push(self.subscript_bound(bound)?);
                     }
                     None if is_slice && side == 0 && !slice => {
                         given |= 1 << (2 * place);
@@ -202,10 +196,10 @@ impl Binder<'_> {
         Ok((args, is_slice.then_some(given)))
     }
 
-    fn subscript_bound(&mut self, scope: &Rc<Scope>, bound: &ast::Expr) -> Result<Expr> {
+    fn subscript_bound(&mut self, bound: &ast::Expr) -> Result<Expr> {
         let at = location(bound);
-        let expr = self.expr(scope, bound)?;
-        self.coerce(expr, SqlType::Int4, CastContext::Assignment, at).map_err(|error| {
+        let expr = self.expr(bound)?;
+        self.binder.coerce(expr, SqlType::Int4, CastContext::Assignment, at).map_err(|error| {
             if error.code() == SqlState::CANNOT_COERCE {
                 Error::new(SqlState::DATATYPE_MISMATCH, "array subscript must have type integer").at(at)
             } else {
@@ -217,19 +211,19 @@ impl Binder<'_> {
     /// `input op ANY (array)`, `input op ALL (array)`.
     pub(crate) fn quantified_array(
         &mut self,
-        scope: &Rc<Scope>,
+
         input: &ast::Expr,
         (op, all): (&str, bool),
         array: &ast::Expr,
         at: u32,
     ) -> Result<Expr> {
         let (at_input, at_array) = (location(input), location(array));
-        let input = self.expr(scope, input)?;
-        let array = self.expr(scope, array)?;
+        let input = self.expr(input)?;
+        let array = self.expr(array)?;
         let array = if array.ty() == SqlType::Unknown {
             let element = if input.ty() == SqlType::Unknown { SqlType::Text } else { input.ty().base() };
             let ty = element.array().ok_or_else(|| Error::unsupported("ANY of an array of arrays").at(at))?;
-            self.coerce(array, ty, CastContext::Implicit, at_array)?
+            self.binder.coerce(array, ty, CastContext::Implicit, at_array)?
         } else {
             array
         };
@@ -246,22 +240,22 @@ impl Binder<'_> {
             let item = |item: &Datum| (Expr::Literal { value: item.clone(), ty: element.base() }, at_array);
             let items: Vec<Located> = known.items.iter().map(item).collect();
             if !items.is_empty()
-                && let Some(test) = self.literal_list(&input, at_input, &items)?
+                && let Some(test) = self.binder.literal_list(&input, at_input, &items)?
             {
                 return Ok(test);
             }
         }
         let (input, array, element) = match element {
             SqlType::Enum(_) if !matches!(op, "=" | "<>") => {
-                let input = self.coerce(input, element, CastContext::Implicit, at_input)?;
-                (self.ranked(input)?, self.ranked(array)?, SqlType::Int4)
+                let input = self.binder.coerce(input, element, CastContext::Implicit, at_input)?;
+                (self.binder.ranked(input)?, self.binder.ranked(array)?, SqlType::Int4)
             }
             _ => (input, array, element),
         };
         // The operator is found for an element; what casts it needs, the array gets.
-        let stand_in = self.column(element);
+        let stand_in = self.binder.column(element);
         let sides = vec![(input, at_input), (Expr::Column { id: stand_in, ty: element }, at_array)];
-        let test = self.operator(op, sides, at)?;
+        let test = self.binder.operator(op, sides, at)?;
         if test.ty() != SqlType::Bool {
             let message = "op ANY/ALL (array) requires operator to yield boolean";
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
@@ -274,17 +268,19 @@ impl Binder<'_> {
             Expr::Column { .. } => array,
             other => {
                 let ty = other.ty().base().array().ok_or_else(refused)?;
-                self.coerce(array, ty, CastContext::Explicit, at_array)?
+                self.binder.coerce(array, ty, CastContext::Explicit, at_array)?
             }
         };
-        self.fold(Expr::Call {
+        self.binder.fold(Expr::Call {
             function: quantified,
             args: vec![input, array],
             ty: SqlType::Bool,
             position: at,
         })
     }
+}
 
+impl Binder<'_> {
     /// Which of the functions of arrays of any type a call means, its arguments cast; `None` when it means none of them.
     pub(crate) fn polymorphic(
         &mut self,
@@ -306,7 +302,7 @@ impl Binder<'_> {
             if !takes {
                 continue;
             }
-            let Some(element) = self.element_of(function, args) else { continue };
+            let Some(element) = element_of(self.catalog, function, args) else { continue };
             let vector = args.iter().map(|it| it.0.ty()).find(SqlType::is_vector);
             let mut cast = Vec::with_capacity(args.len());
             for ((arg, at), place) in args.iter().cloned().zip(function.args) {
@@ -328,31 +324,31 @@ impl Binder<'_> {
         }
         Ok(None)
     }
+}
 
-    /// The element type that a function's arguments agree on, if they fit its signature.
-    fn element_of(&self, function: &Scalar, args: &[Located]) -> Option<SqlType> {
-        let strict = matches!(function.name, "=" | "<>" | "<" | "<=" | ">" | ">=" | "@>" | "<@" | "&&");
-        let mut elements = Vec::new();
-        for ((arg, at), place) in args.iter().zip(function.args) {
-            match (*place, arg.ty()) {
-                (SqlType::ANY_ARRAY, SqlType::Array(element)) => elements.push((element.ty().base(), *at)),
-                (SqlType::ANY_ARRAY | SqlType::Unknown, SqlType::Unknown) => {}
-                (SqlType::ANY_ARRAY, _) | (SqlType::Unknown, SqlType::Array(_)) => return None,
-                (SqlType::Unknown, ty) => elements.push((ty.base(), *at)),
-                (place, ty) if is_implicit(ty, place) => {}
-                _ => return None,
-            }
+/// The element type that a function's arguments agree on, if they fit its signature.
+fn element_of(catalog: &Catalog, function: &Scalar, args: &[Located]) -> Option<SqlType> {
+    let strict = matches!(function.name, "=" | "<>" | "<" | "<=" | ">" | ">=" | "@>" | "<@" | "&&");
+    let mut elements = Vec::new();
+    for ((arg, at), place) in args.iter().zip(function.args) {
+        match (*place, arg.ty()) {
+            (SqlType::ANY_ARRAY, SqlType::Array(element)) => elements.push((element.ty().base(), *at)),
+            (SqlType::ANY_ARRAY | SqlType::Unknown, SqlType::Unknown) => {}
+            (SqlType::ANY_ARRAY, _) | (SqlType::Unknown, SqlType::Array(_)) => return None,
+            (SqlType::Unknown, ty) => elements.push((ty.base(), *at)),
+            (place, ty) if is_implicit(ty, place) => {}
+            _ => return None,
         }
-        // `array_append(NULL, 'a')`: literals alone are texts.
-        let first = elements.first().map_or(SqlType::Text, |it| it.0);
-        if elements.is_empty() {
-            return Some(first);
-        }
-        if strict && elements.iter().any(|it| it.0 != first) {
-            return None;
-        }
-        self.common_type("ARRAY", &elements).ok().map(|ty| ty.base())
     }
+    // `array_append(NULL, 'a')`: literals alone are texts.
+    let first = elements.first().map_or(SqlType::Text, |it| it.0);
+    if elements.is_empty() {
+        return Some(first);
+    }
+    if strict && elements.iter().any(|it| it.0 != first) {
+        return None;
+    }
+    common_type(catalog, "ARRAY", &elements).ok().map(|ty| ty.base())
 }
 
 /// Which bounds a slice has (bits), and how many subscripts.

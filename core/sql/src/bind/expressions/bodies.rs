@@ -6,23 +6,24 @@
 //! 2. An argument that is volatile is evaluated once, as PostgreSQL does it, or the call is refused.
 
 use crate::bind::binder::Binder;
+use crate::bind::expressions::composite::shape_by_id;
 use crate::bind::queries::from::is_volatile;
 use crate::bind::queries::from_functions::Columns;
 use crate::bind::queries::scope::{Scope, ScopeColumn};
-use crate::bind::state::{Level, Outer};
+use crate::bind::state::{Level, Outer, Reading};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::{Expr, SubqueryUse};
 use orrery_parse::ast::{self, Name};
 use orrery_plan::Field;
 use orrery_plan::logical::{ColumnId, Logical, Query};
-use orrery_types::CastContext;
-use orrery_types::SqlType;
-use orrery_types::catalog::{Function, ValueType};
+use orrery_types::catalog::{Catalog, Function, ValueType};
 use orrery_types::datum::Datum;
+use orrery_types::{CastContext, SqlType};
 use std::rc::Rc;
 use std::sync::Arc;
 
 /// A function whose body is being bound.
+#[derive(Clone)]
 pub(crate) struct Frame {
     function: u32,
     parameters: Vec<(ColumnId, SqlType)>,
@@ -57,7 +58,7 @@ fn mismatch(ty: &str, detail: String) -> Error {
 impl Binder<'_> {
     /// `$n` in a body. `None`: no body is being bound.
     pub(crate) fn body_parameter(&mut self, number: usize) -> Option<Expr> {
-        let frame = self.inside.calls.last()?;
+        let frame = self.calls.last()?;
         let (id, ty) = *frame.parameters.get(number.checked_sub(1)?)?;
         let name = Name { text: format!("${number}"), at: 0 };
         Some(self.capture(0, id, ty, &name))
@@ -66,7 +67,7 @@ impl Binder<'_> {
     /// The query of a function's body in which `args` stand for the parameters.
     pub(crate) fn body(&mut self, call: &Call) -> Result<Body> {
         let function = &call.function;
-        if self.inside.calls.iter().any(|frame| frame.function == function.id) {
+        if self.calls.iter().any(|frame| frame.function == function.id) {
             let what = format!("recursive function {}", orrery_types::names::last(&function.name));
             return Err(Error::unsupported(what).at(call.at));
         }
@@ -89,37 +90,32 @@ impl Binder<'_> {
         let ast::Statement::Query(query) = &*last.statement else {
             return Err(Error::internal("a body that is no query"));
         };
-        let first_subquery = self.statement.subqueries.len();
-        let table_count = self.statement.tables.len();
-        let bound = self
-            .acting(self.actor_in_function(function), |it| it.in_body(call, |binder| binder.query(query)));
-        // Kept while the statement is bound: queries are told apart by where they lie.
-        self.inside.view_texts.push(last);
+        let first_subquery = self.shared.statement.subqueries.len();
+        let table_count = self.shared.statement.tables.len();
+        let bound = self.acting_as(&self.access().actor_in_function(function)).in_body(call, query);
+
+        self.shared.texts.push(last);
         let (mut query, slots) = bound.map_err(moved)?;
         crate::bind::definitions::views::without_positions(&mut query.root);
-        for subquery in &mut self.statement.subqueries[first_subquery..] {
+        for subquery in &mut self.shared.statement.subqueries[first_subquery..] {
             crate::bind::definitions::views::without_positions(&mut subquery.root);
         }
         let (root, columns) = self.returned(call, query)?;
-        let hides_rows =
-            self.catalog.access.of(function.id).is_definer && self.statement.tables.len() > table_count;
+        let hides_rows = self.catalog.access.of(function.id).is_definer
+            && self.shared.statement.tables.len() > table_count;
         Ok(Body { root: if hides_rows { root.barrier() } else { root }, columns, slots })
     }
 
-    /// Binds something that sees the parameters of a function and nothing else of the statement. Gives with it the parameters of
-    /// the plan that stand for arguments.
-    fn in_body<T>(
-        &mut self,
-        call: &Call,
-        bind: impl FnOnce(&mut Self) -> Result<T>,
-    ) -> Result<(T, Vec<(usize, usize)>)> {
+    /// Binds a query that sees the parameters of a function and nothing else of the statement. Also returns which parameter of
+    /// the plan stands for which argument.
+    fn in_body(&mut self, call: &Call, query: &ast::Query) -> Result<(Query, Vec<(usize, usize)>)> {
         let shown: Rc<str> = Rc::from(orrery_types::names::last(&call.function.name));
         let mut frame = Frame { function: call.function.id, parameters: Vec::with_capacity(call.args.len()) };
         let mut scope = Scope { tables: vec![shown.clone()], ..Scope::default() };
         for (arg, parameter) in call.args.iter().zip(call.function.inputs()) {
             let (id, ty) = (self.column_of(arg), arg.ty());
             if let Some(shape) = self.shape_of(arg) {
-                self.rows.shapes.push((id, shape));
+                self.shared.rows.shapes.push((id, shape));
             }
             frame.parameters.push((id, ty));
             if let Some(name) = &parameter.name {
@@ -128,32 +124,30 @@ impl Binder<'_> {
             }
         }
         let ids: Vec<ColumnId> = frame.parameters.iter().map(|it| it.0).collect();
-        let inside = Outer {
+        let calls = [self.calls, &[frame]].concat();
+        let mut outer = vec![Outer {
             scope: Rc::new(scope),
             is_call: true,
-            is_hidden: false,
             captures: Vec::new(),
             level: Level::default(),
+        }];
+        let mut child = Binder {
+            reading: Reading { is_stored: false, defines: false, ..self.reading },
+            views: &[],
+            calls: &calls,
+            ctes: &mut Vec::new(),
+            outer: &mut outer,
+            hidden: &[],
+            level: &mut Level::default(),
+            targets: &mut Vec::new(),
+            whole_rows: &mut Vec::new(),
+            ..self.child()
         };
-        let outer = std::mem::replace(&mut self.outer, vec![inside]);
-        let (ctes, level) = (std::mem::take(&mut self.with.names), std::mem::take(&mut self.level));
-        let (lateral, views) = (std::mem::take(&mut self.lateral), std::mem::take(&mut self.inside.views));
-        let targets = std::mem::take(&mut self.literals.targets);
-        let (is_stored, defines) =
-            (std::mem::take(&mut self.reading.is_stored), std::mem::take(&mut self.reading.defines));
-        let rows = std::mem::take(&mut self.rows.asked);
-        self.inside.calls.push(frame);
-        let bound = bind(self);
-        self.inside.calls.pop();
-        let inside = std::mem::replace(&mut self.outer, outer);
-        (self.with.names, self.level, self.lateral, self.inside.views) = (ctes, level, lateral, views);
-        (self.literals.targets, self.reading.is_stored, self.reading.defines) = (targets, is_stored, defines);
-        let left = std::mem::replace(&mut self.rows.asked, rows);
-        let bound = bound?;
-        if !left.is_empty() {
+        let bound = child.query(query)?;
+        if !child.whole_rows.is_empty() {
             return Err(Error::unsupported("a table's row as a value in this function").at(call.at));
         }
-        let captures = inside.into_iter().flat_map(|it| it.captures);
+        let captures = outer.into_iter().flat_map(|it| it.captures);
         let slot = |(index, value, _)| match value {
             Expr::Column { id, .. } => Some((index, ids.iter().position(|it| *it == id)?)),
             _ => None,
@@ -246,7 +240,7 @@ impl Binder<'_> {
         {
             let expr = replaced(expr, &by_slot);
             let expr = self.refolded(expr)?;
-            return Ok(self.strict(call, expr));
+            return Ok(strict(call, expr));
         }
         let runs_anew = is_volatile(&root) || call.args.iter().any(Expr::is_volatile);
         let output = self.column(ty);
@@ -263,29 +257,7 @@ impl Binder<'_> {
             args.push(self.each_row_anew()?);
         }
         let value = Expr::Subquery { index, kind: SubqueryUse::Scalar, args, ty, position: call.at };
-        Ok(self.strict(call, value))
-    }
-
-    /// NULL where an argument of a strict function is.
-    fn strict(&self, call: &Call, value: Expr) -> Expr {
-        if !call.function.strict {
-            return value;
-        }
-        let ty = value.ty();
-        let null = Expr::Literal { value: Datum::Null, ty };
-        let mut tests = Vec::new();
-        for arg in &call.args {
-            match arg {
-                Expr::Literal { value: Datum::Null, .. } => return null,
-                Expr::Literal { .. } => {}
-                arg => tests.push(Expr::IsNull(Box::new(arg.clone()))),
-            }
-        }
-        match tests.len() {
-            0 => value,
-            1 => Expr::Case { branches: vec![(tests.remove(0), null)], otherwise: Box::new(value), ty },
-            _ => Expr::Case { branches: vec![(Expr::Or(tests), null)], otherwise: Box::new(value), ty },
-        }
+        Ok(strict(call, value))
     }
 
     /// The rows of a call whose arguments have no columns in them, or are replaced by `given`.
@@ -333,24 +305,15 @@ impl Binder<'_> {
         let call = Call {
             args: function.inputs().iter().map(|it| null(it.ty)).collect(),
             result: function.value_type().plain().unwrap_or(SqlType::Record(0)),
-            fields: self.result_fields(function),
+            fields: result_fields(self.catalog, function),
             function: Arc::new(function.clone()),
             at: 0,
         };
-        let subquery_count = self.statement.subqueries.len();
-        let (bound, _) = self.in_body(&call, |binder| binder.query(query)).map_err(moved)?;
+        let subquery_count = self.shared.statement.subqueries.len();
+        let (bound, _) = self.in_body(&call, query).map_err(moved)?;
         self.returned(&call, bound)?;
-        self.statement.subqueries.truncate(subquery_count);
+        self.shared.statement.subqueries.truncate(subquery_count);
         Ok(())
-    }
-
-    /// The fields of the rows that a function gives, where it says them.
-    pub(crate) fn result_fields(&self, function: &Function) -> Option<Vec<(String, SqlType)>> {
-        match function.value_type() {
-            ValueType::Plain(SqlType::Record(id)) if id == function.id => function.fields(),
-            ValueType::Plain(SqlType::Record(id)) => self.shape_by_id(id),
-            _ => None,
-        }
     }
 
     /// Computes anew what became constant.
@@ -368,6 +331,37 @@ impl Binder<'_> {
             // An error is the execution's, which may never come to it.
             None => Ok(self.fold(expr.clone()).unwrap_or(expr)),
         }
+    }
+}
+
+/// NULL where an argument of a strict function is.
+fn strict(call: &Call, value: Expr) -> Expr {
+    if !call.function.strict {
+        return value;
+    }
+    let ty = value.ty();
+    let null = Expr::Literal { value: Datum::Null, ty };
+    let mut tests = Vec::new();
+    for arg in &call.args {
+        match arg {
+            Expr::Literal { value: Datum::Null, .. } => return null,
+            Expr::Literal { .. } => {}
+            arg => tests.push(Expr::IsNull(Box::new(arg.clone()))),
+        }
+    }
+    match tests.len() {
+        0 => value,
+        1 => Expr::Case { branches: vec![(tests.remove(0), null)], otherwise: Box::new(value), ty },
+        _ => Expr::Case { branches: vec![(Expr::Or(tests), null)], otherwise: Box::new(value), ty },
+    }
+}
+
+/// The fields of the rows that a function gives, where it says them.
+pub(crate) fn result_fields(catalog: &Catalog, function: &Function) -> Option<Vec<(String, SqlType)>> {
+    match function.value_type() {
+        ValueType::Plain(SqlType::Record(id)) if id == function.id => function.fields(),
+        ValueType::Plain(SqlType::Record(id)) => shape_by_id(catalog, id),
+        _ => None,
     }
 }
 

@@ -2,8 +2,9 @@
 //! the parameters, and what the polymorphic types stand for.
 
 use crate::bind::binder::Binder;
-use crate::bind::expressions::bodies::{Body, Call};
-use crate::bind::expressions::expr::Located;
+use crate::bind::expressions::bodies::{Body, Call, result_fields};
+use crate::bind::expressions::coerce::common_type;
+use crate::bind::expressions::expr::{ExprBinder, Located};
 use crate::bind::expressions::resolve::{Choice, Signature, ambiguous, choose, no_function};
 use crate::bind::queries::from::named;
 use crate::bind::queries::from_functions::Columns;
@@ -16,7 +17,7 @@ use orrery_plan::Field;
 use orrery_plan::logical::{Logical, Query};
 use orrery_types::SqlType;
 use orrery_types::catalog::access::{ObjectKind, Privileges};
-use orrery_types::catalog::{Function, ParameterMode, Pseudo, ValueType};
+use orrery_types::catalog::{Catalog, Function, ParameterMode, Pseudo, ValueType};
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::{Span, TextBacked};
 use std::rc::Rc;
@@ -144,15 +145,10 @@ fn element_of(ty: ValueType) -> Option<ValueType> {
     })
 }
 
-impl Binder<'_> {
+impl ExprBinder<'_, '_> {
     /// A call of a user's function in an expression. `None`: it is none. Errors: 42883, 42725.
-    pub(crate) fn users_call(
-        &mut self,
-        scope: &Rc<Scope>,
-        call: &FunctionCall,
-        at: u32,
-    ) -> Result<Option<Expr>> {
-        let all = self.users_functions(&call.name.text);
+    pub(crate) fn users_call(&mut self, call: &FunctionCall, at: u32) -> Result<Option<Expr>> {
+        let all = self.binder.names().users_functions(&call.name.text);
         if all.is_empty() {
             return Ok(None);
         }
@@ -188,18 +184,20 @@ impl Binder<'_> {
             };
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
-        let bound = self.located(scope, args)?;
-        let Some(call) = self.chosen(name, &all, bound, names, (*variadic, is_built_in), at)? else {
+        let bound = self.located(args)?;
+        let Some(call) = self.binder.chosen(name, &all, bound, names, (*variadic, is_built_in), at)? else {
             return Ok(None);
         };
-        crate::bind::procedures::check_kind(self.catalog, &call.function, false, at)?;
+        crate::bind::procedures::check_kind(self.binder.catalog, &call.function, false, at)?;
         if call.function.is_set {
-            return self.users_series(call).map(Some);
+            return self.binder.users_series(call).map(Some);
         }
-        let value = self.scalar_body(&call)?;
-        self.domain_result(&call, value).map(Some)
+        let value = self.binder.scalar_body(&call)?;
+        self.binder.domain_result(&call, value).map(Some)
     }
+}
 
+impl Binder<'_> {
     /// The function that a call means, and its arguments. `None`: a built-in one of the same name fits as well.
     pub(crate) fn chosen(
         &mut self,
@@ -236,55 +234,15 @@ impl Binder<'_> {
             Choice::None => return Err(no_function(&shown, &types, at)),
             Choice::Ambiguous => return Err(ambiguous(&shown, &types, at)),
         };
-        let standing = self.standing(found, &args, at)?;
+        let standing = standing(self.catalog, found, &args, at)?;
         let (function, places) = (found.function.clone(), found.places.clone());
         if !crate::system::is_written(function.id) {
-            self.require_usage(&function.name)?;
-            self.require(function.id, ObjectKind::Function, Privileges::EXECUTE)?;
+            self.access().require_usage(&function.name)?;
+            self.access().require(function.id, ObjectKind::Function, Privileges::EXECUTE)?;
             self.name_relation(function.id, &function.name);
             self.record_name(name, function.id, true);
         }
         self.call_of(function, &places, args, standing, spreads, at).map(Some)
-    }
-
-    /// What the polymorphic types stand for. Errors: 42804.
-    fn standing(&self, found: &Candidate, args: &[Located], at: u32) -> Result<Standing> {
-        let inputs = found.function.inputs();
-        let (mut same, mut alike, mut is_any) = (Vec::new(), Vec::new(), false);
-        for ((arg, at_arg), place) in args.iter().zip(&found.places) {
-            let ValueType::Pseudo(pseudo) = inputs[*place].ty else { continue };
-            if !pseudo.is_polymorphic() {
-                continue;
-            }
-            is_any = true;
-            let is_element =
-                inputs[*place].mode == ParameterMode::Variadic && !matches!(arg.ty(), SqlType::Array(_));
-            let ty = match arg.ty() {
-                SqlType::Unknown => continue,
-                ty if pseudo.is_array() && !is_element => ty.element().unwrap_or(ty),
-                ty if pseudo.range().is_some() => range_element(ty).map_or(ty, |it| it.1),
-                ty => ty,
-            };
-            let family = if pseudo.is_compatible() { &mut alike } else { &mut same };
-            family.push((ty.base_of_value(), *at_arg));
-        }
-        let mismatch = |message: &str| Error::new(SqlState::DATATYPE_MISMATCH, message.to_owned()).at(at);
-        if same.iter().any(|it| it.0 != same[0].0) {
-            let types: Vec<SqlType> = args.iter().map(|it| it.0.ty().base()).collect();
-            return Err(no_function(
-                &orrery_types::names::shown(orrery_types::names::last(&found.function.name)),
-                &types,
-                at,
-            ));
-        }
-        if is_any && same.is_empty() && alike.is_empty() {
-            return Err(mismatch("could not determine polymorphic type because input has type unknown"));
-        }
-        let compatible = match alike.is_empty() {
-            true => None,
-            false => Some(self.common_type("anycompatible", &alike)?.base_of_value()),
-        };
-        Ok(Standing { element: same.first().map(|it| it.0), compatible })
     }
 
     /// The arguments cast, in the places of the parameters; defaults where none was given.
@@ -311,10 +269,9 @@ impl Binder<'_> {
                     return Err(Error::internal("no argument, no default"));
                 };
                 let tree = orrery_parse::expression(text)?;
-                self.as_stored(|it| {
-                    let value = it.expr(&Rc::new(Scope::default()), &tree)?;
-                    it.coerce(crate::bind::without_positions(value), ty, CastContext::Assignment, 0)
-                })?
+                let child = &mut self.for_stored_text();
+                let value = child.expr(&Rc::new(Scope::default()), &tree)?;
+                child.coerce(crate::bind::without_positions(value), ty, CastContext::Assignment, 0)?
             } else if parameter.mode == ParameterMode::Variadic && !spreads {
                 let element = ty.element().ok_or_else(open)?;
                 let mut items = Vec::with_capacity(own.len());
@@ -348,7 +305,7 @@ impl Binder<'_> {
             ty => standing.of(ty).ok_or_else(open)?,
         };
         let fields = match own_row {
-            false => self.result_fields(&function),
+            false => result_fields(self.catalog, &function),
             true => {
                 let mut fields = Vec::with_capacity(outputs.len());
                 for (place, it) in outputs.iter().enumerate() {
@@ -381,7 +338,7 @@ impl Binder<'_> {
         definitions: &[(Name, ast::TypeName)],
     ) -> Result<Option<(Logical, Scope)>> {
         let FunctionCall { name, args, names, variadic, .. } = call;
-        let all = self.users_functions(&name.text);
+        let all = self.names().users_functions(&name.text);
         if all.is_empty() {
             return Ok(None);
         }
@@ -460,7 +417,7 @@ impl Binder<'_> {
         let mut query = Query { root, output, fields };
         let mut types = Vec::with_capacity(definitions.len());
         for (place, (_, ty)) in definitions.iter().enumerate() {
-            let (wanted, given) = (self.meant(ty)?.ty.layout(), query.fields[place].ty);
+            let (wanted, given) = (self.names().meant(ty)?.ty.layout(), query.fields[place].ty);
             if wanted.base() != given.base() {
                 let (wanted, given) = (wanted.base_name(), given.base_name());
                 let place = place + 1;
@@ -475,4 +432,44 @@ impl Binder<'_> {
         let columns = names.zip(&query.output).zip(types).map(|((name, id), ty)| (name, *id, ty)).collect();
         Ok((query.root, columns))
     }
+}
+
+/// What the polymorphic types stand for. Errors: 42804.
+fn standing(catalog: &Catalog, found: &Candidate, args: &[Located], at: u32) -> Result<Standing> {
+    let inputs = found.function.inputs();
+    let (mut same, mut alike, mut is_any) = (Vec::new(), Vec::new(), false);
+    for ((arg, at_arg), place) in args.iter().zip(&found.places) {
+        let ValueType::Pseudo(pseudo) = inputs[*place].ty else { continue };
+        if !pseudo.is_polymorphic() {
+            continue;
+        }
+        is_any = true;
+        let is_element =
+            inputs[*place].mode == ParameterMode::Variadic && !matches!(arg.ty(), SqlType::Array(_));
+        let ty = match arg.ty() {
+            SqlType::Unknown => continue,
+            ty if pseudo.is_array() && !is_element => ty.element().unwrap_or(ty),
+            ty if pseudo.range().is_some() => range_element(ty).map_or(ty, |it| it.1),
+            ty => ty,
+        };
+        let family = if pseudo.is_compatible() { &mut alike } else { &mut same };
+        family.push((ty.base_of_value(), *at_arg));
+    }
+    let mismatch = |message: &str| Error::new(SqlState::DATATYPE_MISMATCH, message.to_owned()).at(at);
+    if same.iter().any(|it| it.0 != same[0].0) {
+        let types: Vec<SqlType> = args.iter().map(|it| it.0.ty().base()).collect();
+        return Err(no_function(
+            &orrery_types::names::shown(orrery_types::names::last(&found.function.name)),
+            &types,
+            at,
+        ));
+    }
+    if is_any && same.is_empty() && alike.is_empty() {
+        return Err(mismatch("could not determine polymorphic type because input has type unknown"));
+    }
+    let compatible = match alike.is_empty() {
+        true => None,
+        false => Some(common_type(catalog, "anycompatible", &alike)?.base_of_value()),
+    };
+    Ok(Standing { element: same.first().map(|it| it.0), compatible })
 }

@@ -5,11 +5,10 @@ use crate::bind::expressions::expr::Located;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext};
-use orrery_types::SqlType;
-use orrery_types::catalog::ValueType;
+use orrery_types::catalog::{Catalog, ValueType};
 use orrery_types::datum::Datum;
-use orrery_types::text;
 use orrery_types::text_backed::TextBacked;
+use orrery_types::{SqlType, text};
 
 /// PostgreSQL's type categories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,19 +73,6 @@ fn bounded_decimal(from: SqlType) -> Option<SqlType> {
 }
 
 impl Binder<'_> {
-    /// What errors call a type: PostgreSQL's name without the modifier, a user's type by its own.
-    pub(crate) fn type_name(&self, ty: SqlType) -> String {
-        match ty.element().unwrap_or(ty) {
-            SqlType::Enum(_) | SqlType::Record(1..) => self.catalog.shown_type(ValueType::Plain(ty)),
-            _ => ty.base_name().to_owned(),
-        }
-    }
-
-    fn cannot(&self, from: SqlType, to: SqlType, at: u32) -> Error {
-        let message = format!("cannot cast type {} to {}", self.type_name(from), self.type_name(to));
-        Error::new(SqlState::CANNOT_COERCE, message).at(at)
-    }
-
     /// An argument of a function: the base type counts, a modifier may stay.
     pub(crate) fn coerce_argument(&mut self, expr: Expr, target: SqlType, at: u32) -> Result<Expr> {
         let from = expr.ty();
@@ -117,7 +103,7 @@ impl Binder<'_> {
         context: CastContext,
         at: u32,
     ) -> Result<Expr> {
-        let parameter = self.untyped(&expr);
+        let parameter = self.shared.parameters.untyped(&expr);
         let coerced = self.convert(expr, target, context, at)?;
         if let Some(index) = parameter {
             self.record_asked(index, target);
@@ -183,16 +169,16 @@ impl Binder<'_> {
                 self.coerce(Expr::Literal { value, ty: base }, target, context, at)
             }
             Expr::Param { index, ty: SqlType::Unknown } => {
-                let known = self.parameters.types[index];
+                let known = self.shared.parameters.types[index];
                 let ty = if known == SqlType::Unknown { target.base() } else { known };
-                self.parameters.types[index] = ty;
+                self.shared.parameters.types[index] = ty;
                 self.coerce(Expr::Param { index, ty }, target, context, at)
             }
             expr => {
-                let needed =
-                    functions::cast_context(from, target).ok_or_else(|| self.cannot(from, target, at))?;
+                let needed = functions::cast_context(from, target)
+                    .ok_or_else(|| cannot(self.catalog, from, target, at))?;
                 if needed > context {
-                    return Err(self.cannot(from, target, at));
+                    return Err(cannot(self.catalog, from, target, at));
                 }
                 let explicit = context == CastContext::Explicit;
                 self.fold(Expr::Cast { input: Box::new(expr), ty: target, explicit, position: at })
@@ -211,20 +197,20 @@ impl Binder<'_> {
         let from = expr.ty();
         let allowed = from == SqlType::Unknown
             || from.base() == target.base()
-            || self.is_read_as(&expr, target)
+            || self.shared.parameters.is_read_as(&expr, target)
             || functions::cast_context(from.base(), target.base())
                 .is_some_and(|it| it <= CastContext::Assignment);
         if !allowed {
             let message = format!(
                 "column \"{column}\" is of type {} but expression is of type {}",
-                self.type_name(target),
-                self.type_name(from)
+                type_name(self.catalog, target),
+                type_name(self.catalog, from)
             );
             return Err(Error::new(SqlState::DATATYPE_MISMATCH, message)
                 .with_hint("You will need to rewrite or cast the expression.")
                 .at(at));
         }
-        self.record_assigned(&expr);
+        self.shared.parameters.record_assigned(&expr);
         self.coerce(expr, target, CastContext::Assignment, at)
     }
 
@@ -232,8 +218,10 @@ impl Binder<'_> {
     pub(crate) fn coerce_bool(&mut self, expr: Expr, clause: &str, at: u32) -> Result<Expr> {
         let from = expr.ty();
         if !matches!(from, SqlType::Bool | SqlType::Unknown) {
-            let message =
-                format!("argument of {clause} must be type boolean, not type {}", self.type_name(from));
+            let message = format!(
+                "argument of {clause} must be type boolean, not type {}",
+                type_name(self.catalog, from)
+            );
             return Err(Error::new(SqlState::DATATYPE_MISMATCH, message).at(at));
         }
         self.coerce(expr, SqlType::Bool, CastContext::Implicit, at)
@@ -247,57 +235,70 @@ impl Binder<'_> {
             Ok(expr)
         }
     }
+}
 
-    /// [`Binder::common_type`] of these values.
-    pub(crate) fn common_type_of(&self, what: &str, values: &[Located]) -> Result<SqlType> {
-        // A NULL fits any precision: numbers of 128 bits stay so beside it.
-        let is_exact = values.iter().any(|it| matches!(it.0.ty(), SqlType::Decimal { .. }));
-        let is_null = |expr: &Expr| matches!(expr, Expr::Literal { value: Datum::Null, .. });
-        let own = values.iter().filter(|it| !(is_exact && is_null(&it.0)));
-        let types: Vec<(SqlType, u32)> = own.map(|(value, at)| (value.ty(), *at)).collect();
-        self.common_type(what, &types)
+/// What errors call a type: PostgreSQL's name without the modifier, a user's type by its own.
+pub(crate) fn type_name(catalog: &Catalog, ty: SqlType) -> String {
+    match ty.element().unwrap_or(ty) {
+        SqlType::Enum(_) | SqlType::Record(1..) => catalog.shown_type(ValueType::Plain(ty)),
+        _ => ty.base_name().to_owned(),
     }
+}
 
-    /// The type that branches of CASE, UNION and their kin agree on (documentation, 10.5). A literal takes the type of what stands
-    /// beside it, not its length. Errors: 42804, 42846.
-    pub(crate) fn common_type(&self, what: &str, types: &[(SqlType, u32)]) -> Result<SqlType> {
-        let mut known = types.iter().filter(|(ty, _)| *ty != SqlType::Unknown);
-        let Some(&(first, _)) = known.next() else { return Ok(SqlType::Text) };
-        let has_literals = types.iter().any(|it| it.0 == SqlType::Unknown);
-        let mut common = if has_literals { first.base_of_value() } else { first };
-        for &(ty, at) in known {
-            if ty == common {
-                continue;
-            }
-            if ty.base_of_value() == common.base_of_value() {
-                common = common.base_of_value();
-                continue;
-            }
-            if ty.base() == common.base() || [ty, common].iter().all(|it| category(*it) == Category::String) {
-                // Of texts the first one's type stays, but a `name` beside a `varchar` and whatever stands beside a "char".
-                common = match (common.base_of_value(), ty.base_of_value()) {
-                    (SqlType::Varchar(_) | SqlType::Char(_), SqlType::Name) => SqlType::Name,
-                    (SqlType::QuotedChar, other) => other,
-                    (own, _) if category(common) == Category::String => own,
-                    _ => common.base(),
-                };
-                continue;
-            }
-            if category(ty) != category(common) {
-                let (common, ty) = (self.type_name(common), self.type_name(ty));
-                let message = format!("{what} types {common} and {ty} cannot be matched");
-                return Err(Error::new(SqlState::DATATYPE_MISMATCH, message).at(at));
-            }
-            common = if !is_preferred(common.base()) && is_implicit(common, ty) && !is_implicit(ty, common) {
-                ty.base()
-            } else if is_implicit(ty, common) {
-                common.base()
-            } else {
-                let (common, ty) = (self.type_name(common), self.type_name(ty));
-                let message = format!("{what} could not convert type {ty} to {common}");
-                return Err(Error::new(SqlState::CANNOT_COERCE, message).at(at));
-            };
+fn cannot(catalog: &Catalog, from: SqlType, to: SqlType, at: u32) -> Error {
+    let message = format!("cannot cast type {} to {}", type_name(catalog, from), type_name(catalog, to));
+    Error::new(SqlState::CANNOT_COERCE, message).at(at)
+}
+
+/// `common_type` of these values.
+pub(crate) fn common_type_of(catalog: &Catalog, what: &str, values: &[Located]) -> Result<SqlType> {
+    // A NULL fits any precision: numbers of 128 bits stay so beside it.
+    let is_exact = values.iter().any(|it| matches!(it.0.ty(), SqlType::Decimal { .. }));
+    let is_null = |expr: &Expr| matches!(expr, Expr::Literal { value: Datum::Null, .. });
+    let own = values.iter().filter(|it| !(is_exact && is_null(&it.0)));
+    let types: Vec<(SqlType, u32)> = own.map(|(value, at)| (value.ty(), *at)).collect();
+    common_type(catalog, what, &types)
+}
+
+/// The type that branches of CASE, UNION and their kin agree on (documentation, 10.5). A literal takes the type of what stands
+/// beside it, not its length. Errors: 42804, 42846.
+pub(crate) fn common_type(catalog: &Catalog, what: &str, types: &[(SqlType, u32)]) -> Result<SqlType> {
+    let mut known = types.iter().filter(|(ty, _)| *ty != SqlType::Unknown);
+    let Some(&(first, _)) = known.next() else { return Ok(SqlType::Text) };
+    let has_literals = types.iter().any(|it| it.0 == SqlType::Unknown);
+    let mut common = if has_literals { first.base_of_value() } else { first };
+    for &(ty, at) in known {
+        if ty == common {
+            continue;
         }
-        Ok(common)
+        if ty.base_of_value() == common.base_of_value() {
+            common = common.base_of_value();
+            continue;
+        }
+        if ty.base() == common.base() || [ty, common].iter().all(|it| category(*it) == Category::String) {
+            // Of texts the first one's type stays, but a `name` beside a `varchar` and whatever stands beside a "char".
+            common = match (common.base_of_value(), ty.base_of_value()) {
+                (SqlType::Varchar(_) | SqlType::Char(_), SqlType::Name) => SqlType::Name,
+                (SqlType::QuotedChar, other) => other,
+                (own, _) if category(common) == Category::String => own,
+                _ => common.base(),
+            };
+            continue;
+        }
+        if category(ty) != category(common) {
+            let (common, ty) = (type_name(catalog, common), type_name(catalog, ty));
+            let message = format!("{what} types {common} and {ty} cannot be matched");
+            return Err(Error::new(SqlState::DATATYPE_MISMATCH, message).at(at));
+        }
+        common = if !is_preferred(common.base()) && is_implicit(common, ty) && !is_implicit(ty, common) {
+            ty.base()
+        } else if is_implicit(ty, common) {
+            common.base()
+        } else {
+            let (common, ty) = (type_name(catalog, common), type_name(catalog, ty));
+            let message = format!("{what} could not convert type {ty} to {common}");
+            return Err(Error::new(SqlState::CANNOT_COERCE, message).at(at));
+        };
     }
+    Ok(common)
 }

@@ -56,12 +56,12 @@ fn check(columns: &[ColumnInfo], root: &Logical) -> Result<()> {
 impl Binder<'_> {
     /// Looks at the keys of a query and of all subqueries, and sorts enums by their labels' places. Errors: 42883.
     pub(crate) fn check_orders(&mut self, query: &mut Query) -> Result<()> {
-        let mut subqueries = std::mem::take(&mut self.statement.subqueries);
+        let mut subqueries = std::mem::take(&mut self.shared.statement.subqueries);
         for query in subqueries.iter_mut().chain([query]) {
-            check(&self.statement.columns, &query.root)?;
+            check(&self.shared.statement.columns, &query.root)?;
             self.order_enums(&mut query.root)?;
         }
-        self.statement.subqueries = subqueries;
+        self.shared.statement.subqueries = subqueries;
         Ok(())
     }
 

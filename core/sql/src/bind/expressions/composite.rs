@@ -3,7 +3,8 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::comparable::is_enum;
-use crate::bind::expressions::expr::location;
+use crate::bind::expressions::enums::labels;
+use crate::bind::expressions::expr::{ExprBinder, location};
 use crate::bind::queries::scope::Scope;
 use crate::bind::queries::select::Output;
 use orrery_base::{Error, Result, SqlState};
@@ -12,7 +13,7 @@ use orrery_expr::functions::{self, CastContext, records};
 use orrery_parse::ast::{self, ExprKind, Name};
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_types::array::ArrayValue;
-use orrery_types::catalog::{UserType, UserTypeKind};
+use orrery_types::catalog::{Catalog, UserType, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::record::{Field, RecordValue};
 use orrery_types::text::FormatSettings;
@@ -32,10 +33,6 @@ pub(crate) struct RowColumns {
     pub(crate) orders: Vec<(ColumnId, Datum)>,
     /// Of a table's row, the columns that it is made of.
     pub(crate) parts: Vec<(ColumnId, Vec<ColumnId>)>,
-    /// Rows of tables that were asked for and not put into a plan yet.
-    pub(crate) asked: Vec<WholeRow>,
-    /// A table's row is put together where it is named: no outer join makes rows up there.
-    pub(crate) are_inline: bool,
 }
 
 /// A table's name used as a value: the column of its rows, to be put where the table's columns come from (behind an outer join a
@@ -51,22 +48,128 @@ pub(crate) struct WholeRow {
     value: Option<Expr>,
 }
 
-impl Binder<'_> {
+impl ExprBinder<'_, '_> {
     /// `ROW(…)`. `t.*` in it stands for all of its fields.
-    pub(crate) fn row_value(&mut self, scope: &Rc<Scope>, parts: &[ast::Expr], at: u32) -> Result<Expr> {
+    pub(crate) fn row_value(&mut self, parts: &[ast::Expr], at: u32) -> Result<Expr> {
         let mut values = Vec::with_capacity(parts.len());
         for part in parts {
             if let ExprKind::AllFields(input) = &part.kind {
-                values.extend(self.all_fields(scope, input)?.into_iter().map(|it| it.1));
+                values.extend(self.all_fields(input)?.into_iter().map(|it| it.1));
                 continue;
             }
-            let value = self.expr(scope, part)?;
-            values.push(self.known(value, location(part))?);
+            let value = self.expr(part)?;
+            values.push(self.binder.known(value, location(part))?);
         }
         let names = (1..=values.len()).map(|place| format!("f{place}")).collect();
-        self.make_row(names, values, 0, at)
+        self.binder.make_row(names, values, 0, at)
     }
 
+    /// A table's name as a value. `None`: there is no such table in this scope or outside.
+    pub(crate) fn whole_row(&mut self, name: &Name) -> Result<Option<Expr>> {
+        let scope = self.scope;
+        if scope.has_table(&name.text) {
+            return self.binder.own_row(scope, name).map(Some);
+        }
+        let Some(depth) = self.binder.scope_with_table(&name.text) else { return Ok(None) };
+        let outer = self.binder.outer[depth].scope.clone();
+        Ok(Some(match self.binder.own_row(&outer, name)? {
+            Expr::Column { id, ty } => self.binder.capture(depth, id, ty, name),
+            _ => return Err(Error::unsupported("row of a table outside").at(name.at)),
+        }))
+    }
+
+    /// `(input).name`
+    pub(crate) fn field(&mut self, input: &ast::Expr, name: &Name) -> Result<Expr> {
+        let scope = self.scope;
+        // `(t).a` is `t.a`.
+        if let ExprKind::Column { table: None, name: table } = &input.kind
+            && scope.find(None, table)?.is_none()
+            && scope.has_table(&table.text)
+        {
+            let column = ExprKind::Column { table: Some(table.clone()), name: name.clone() };
+            return self.expr(&ast::Expr { kind: column, at: input.at });
+        }
+        let row = self.expr(input)?;
+        let at = location(input);
+        let ty = row.ty();
+        if !matches!(ty, SqlType::Record(_)) {
+            let message = format!(
+                "column notation .{} applied to type {}, which is not a composite type",
+                name.text,
+                ty.base_name()
+            );
+            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
+        }
+        let unknown = || {
+            let message = format!("could not identify column \"{}\" in record data type", name.text);
+            Error::new(SqlState::UNDEFINED_COLUMN, message).at(at)
+        };
+        let shape = self.binder.shape_of(&row).ok_or_else(unknown)?;
+        let place = shape.iter().position(|field| field.0 == name.text).ok_or_else(unknown)?;
+        self.binder.field_at(row, &shape, place, name.at)
+    }
+
+    /// `name(row)` is `(row).name` where no function is meant: a cast of a row to a text is none. `None`: it is another call.
+    pub(crate) fn field_called(&mut self, name: &Name, row: &ast::Expr) -> Result<Option<Expr>> {
+        let may_be_row =
+            matches!(row.kind, ExprKind::Column { .. } | ExprKind::Field { .. } | ExprKind::Cast { .. })
+                || matches!(row.kind, ExprKind::NamedCast { .. } | ExprKind::Subscript { .. });
+        let makes_text = crate::bind::expressions::plain_calls::cast_function(&name.text)
+            .is_some_and(|ty| ty.base() == SqlType::Text);
+        let is_function = !functions::scalars(&name.text).is_empty()
+            || crate::bind::queries::set_returning::is_series(&name.text);
+        if !may_be_row || is_function && !makes_text {
+            return Ok(None);
+        }
+        let value = self.expr(row)?;
+        let shape =
+            if matches!(value.ty(), SqlType::Record(_)) { self.binder.shape_of(&value) } else { None };
+        match shape.is_some_and(|shape| shape.iter().any(|field| field.0 == name.text)) {
+            true => self.field(row, name).map(Some),
+            false => Ok(None),
+        }
+    }
+
+    /// All fields of what stands before `.*`, with their names.
+    pub(crate) fn all_fields(&mut self, input: &ast::Expr) -> Result<Vec<(String, Expr)>> {
+        let scope = self.scope;
+        if let ExprKind::Column { table: None, name } = &input.kind
+            && scope.has_table(&name.text)
+        {
+            let own = scope.columns.iter().filter(|it| it.table.as_deref() == Some(name.text.as_str()));
+            own.clone().try_for_each(|it| self.binder.read_column(it.id))?;
+            return Ok(own.map(|it| (it.name.to_string(), Expr::Column { id: it.id, ty: it.ty })).collect());
+        }
+        let at = location(input);
+        let row = self.expr(input)?;
+        if !matches!(row.ty(), SqlType::Record(_)) {
+            let message = format!("type {} is not composite", row.ty().base_name());
+            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
+        }
+        let Some(shape) = self.binder.shape_of(&row) else {
+            let message = "record type has not been registered";
+            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
+        };
+        if row.is_volatile() {
+            return Err(Error::unsupported("fields of a volatile row").at(at));
+        }
+        let mut fields = Vec::with_capacity(shape.len());
+        for place in 0..shape.len() {
+            fields.push((shape[place].0.clone(), self.binder.field_at(row.clone(), &shape, place, at)?));
+        }
+        Ok(fields)
+    }
+
+    /// `(row).*` in the SELECT list.
+    pub(crate) fn expand_fields(&mut self, input: &ast::Expr, outputs: &mut Vec<Output>) -> Result<()> {
+        for (name, expr) in self.all_fields(input)? {
+            outputs.push(Output { expr, name, at: location(input), cast: None });
+        }
+        Ok(())
+    }
+}
+
+impl Binder<'_> {
     /// A row of these values; `id`: of which type.
     pub(crate) fn make_row(
         &mut self,
@@ -90,21 +193,6 @@ impl Binder<'_> {
         if is_plain { self.fold(row) } else { Ok(row) }
     }
 
-    /// A table's name as a value. `None`: there is no such table in this scope or outside.
-    pub(crate) fn whole_row(&mut self, scope: &Rc<Scope>, name: &Name) -> Result<Option<Expr>> {
-        if scope.has_table(&name.text) {
-            return self.own_row(scope, name).map(Some);
-        }
-        let has_it =
-            |outer: &crate::bind::state::Outer| !outer.is_hidden && outer.scope.has_table(&name.text);
-        let Some(depth) = self.outer.iter().rposition(has_it) else { return Ok(None) };
-        let outer = self.outer[depth].scope.clone();
-        Ok(Some(match self.own_row(&outer, name)? {
-            Expr::Column { id, ty } => self.capture(depth, id, ty, name),
-            _ => return Err(Error::unsupported("row of a table outside").at(name.at)),
-        }))
-    }
-
     fn own_row(&mut self, scope: &Scope, name: &Name) -> Result<Expr> {
         let is_own = |table: &Option<Rc<str>>| table.as_deref() == Some(name.text.as_str());
         if scope.values.iter().any(|table| **table == *name.text)
@@ -125,56 +213,56 @@ impl Binder<'_> {
         if let Some((_, names)) = scope.row_names.iter().find(|it| *it.0 == *name.text) {
             shape.iter_mut().zip(names).for_each(|(field, name)| field.0.clone_from(name));
         }
-        let origin = |id: &ColumnId| self.statement.columns[*id].origin.map(|it| it.0);
+        let origin = |id: &ColumnId| self.shared.statement.columns[*id].origin.map(|it| it.0);
         let id = match parts.first().and_then(origin) {
             Some(occurrence) if parts.iter().all(|part| origin(part) == Some(occurrence)) => {
-                let table = &self.statement.tables[occurrence];
+                let table = &self.shared.statement.tables[occurrence];
                 let is_whole = table.visible().map(|it| &it.1.name).eq(shape.iter().map(|it| &it.0));
                 if is_whole { table.id.0 } else { 0 }
             }
             _ => 0,
         };
-        let inline = self.rows.are_inline && self.outer.is_empty()
+        let inline = self.inlines_rows && self.outer.is_empty()
             || matches!(self.level.forbidden, Some("RETURNING" | "ON CONFLICT"));
         if parts.is_empty() || inline {
             let values = parts.iter().map(|id| self.column_expr(*id)).collect();
             return self.make_row(shape.into_iter().map(|it| it.0).collect(), values, id, name.at);
         }
         let ty = SqlType::Record(id);
-        if let Some(known) = self.rows.asked.iter().find(|it| it.parts == parts && it.value.is_none()) {
+        if let Some(known) = self.whole_rows.iter().find(|it| it.parts == parts && it.value.is_none()) {
             return Ok(Expr::Column { id: known.column, ty });
         }
         let column = self.column(ty);
         if !self.level.in_aggregate {
             self.level.references.push((column, name.clone()));
         }
-        self.rows.shapes.push((column, shape.clone()));
-        self.rows.parts.push((column, parts.clone()));
-        let subquery = self.subqueries.iter().rfind(|it| parts.iter().all(|part| it.contains(part)));
+        self.shared.rows.shapes.push((column, shape.clone()));
+        self.shared.rows.parts.push((column, parts.clone()));
+        let subquery = self.shared.subqueries.iter().rfind(|it| parts.iter().all(|part| it.contains(part)));
         let beside = subquery.unwrap_or(&parts).clone();
-        self.rows.asked.push(WholeRow { column, parts, beside, shape, value: None });
+        self.whole_rows.push(WholeRow { column, parts, beside, shape, value: None });
         Ok(Expr::Column { id: column, ty })
     }
 
     /// A value that stands beside these columns of a table, and is NULL where an outer join makes them up.
     pub(crate) fn beside_columns(&mut self, parts: Vec<ColumnId>, value: Expr) -> Expr {
         let ty = value.ty();
-        let known = self.rows.asked.iter().find(|it| it.parts == parts && it.value.is_some());
+        let known = self.whole_rows.iter().find(|it| it.parts == parts && it.value.is_some());
         if let Some(known) = known {
             return Expr::Column { id: known.column, ty };
         }
         let column = self.column(ty);
         let beside = parts.clone();
-        self.rows.asked.push(WholeRow { column, parts, beside, shape: Shape::new(), value: Some(value) });
+        self.whole_rows.push(WholeRow { column, parts, beside, shape: Shape::new(), value: Some(value) });
         Expr::Column { id: column, ty }
     }
 
     /// Puts the rows that were asked for where their tables are. What is not found belongs to a query outside.
     pub(crate) fn place_whole_rows(&mut self, mut root: Logical) -> Result<Logical> {
-        for row in std::mem::take(&mut self.rows.asked) {
+        for row in std::mem::take(self.whole_rows) {
             let columns = root.columns();
             if !row.beside.iter().all(|part| columns.contains(part)) {
-                self.rows.asked.push(row);
+                self.whole_rows.push(row);
                 continue;
             }
             if let Some(value) = row.value {
@@ -182,7 +270,7 @@ impl Binder<'_> {
                 continue;
             }
             let values = row.parts.iter().map(|id| self.column_expr(*id)).collect();
-            let SqlType::Record(id) = self.statement.columns[row.column].ty else { continue };
+            let SqlType::Record(id) = self.shared.statement.columns[row.column].ty else { continue };
             let value = self.make_row(row.shape.into_iter().map(|it| it.0).collect(), values, id, 0)?;
             insert(&mut root, &row.beside, (row.column, value));
         }
@@ -206,100 +294,15 @@ impl Binder<'_> {
                 return Some(names.items.iter().map(name).zip(args[1..].iter().map(Expr::ty)).collect());
             }
             Expr::Column { id, .. } => {
-                if let Some(known) = self.rows.shapes.iter().find(|it| it.0 == *id) {
+                if let Some(known) = self.shared.rows.shapes.iter().find(|it| it.0 == *id) {
                     return Some(known.1.clone());
                 }
             }
             _ => {}
         }
         match expr.ty() {
-            SqlType::Record(id) => self.shape_by_id(id),
+            SqlType::Record(id) => shape_by_id(self.catalog, id),
             _ => None,
-        }
-    }
-
-    /// The fields of a composite type or a table, by its id.
-    pub(crate) fn shape_by_id(&self, id: u32) -> Option<Shape> {
-        if id == 0 {
-            return None;
-        }
-        if let Some(table) = self.catalog.table_by_id(id) {
-            return Some(table.visible().map(|(_, it)| (it.name.clone(), it.ty)).collect());
-        }
-        if let Some(function) = self.catalog.functions.get(&id) {
-            return function.fields();
-        }
-        match &self.catalog.types.get(&id)?.kind {
-            UserTypeKind::Composite(fields) => Some(fields.iter().map(|it| (it.0.clone(), it.1)).collect()),
-            _ => None,
-        }
-    }
-
-    /// The domains of the fields of a composite type or a table.
-    pub(crate) fn field_domains(&self, id: u32) -> Vec<Option<Arc<UserType>>> {
-        if let Some(table) = self.catalog.table_by_id(id) {
-            return table.visible().map(|(_, it)| self.catalog.types.get(&it.domain?).cloned()).collect();
-        }
-        match self.catalog.types.get(&id).map(|it| &it.kind) {
-            Some(UserTypeKind::Composite(fields)) => {
-                fields.iter().map(|it| self.catalog.types.get(&it.2?).cloned()).collect()
-            }
-            _ => Vec::new(),
-        }
-    }
-
-    /// `(input).name`
-    pub(crate) fn field(&mut self, scope: &Rc<Scope>, input: &ast::Expr, name: &Name) -> Result<Expr> {
-        // `(t).a` is `t.a`.
-        if let ExprKind::Column { table: None, name: table } = &input.kind
-            && scope.find(None, table)?.is_none()
-            && scope.has_table(&table.text)
-        {
-            let column = ExprKind::Column { table: Some(table.clone()), name: name.clone() };
-            return self.expr(scope, &ast::Expr { kind: column, at: input.at });
-        }
-        let row = self.expr(scope, input)?;
-        let at = location(input);
-        let ty = row.ty();
-        if !matches!(ty, SqlType::Record(_)) {
-            let message = format!(
-                "column notation .{} applied to type {}, which is not a composite type",
-                name.text,
-                ty.base_name()
-            );
-            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
-        }
-        let unknown = || {
-            let message = format!("could not identify column \"{}\" in record data type", name.text);
-            Error::new(SqlState::UNDEFINED_COLUMN, message).at(at)
-        };
-        let shape = self.shape_of(&row).ok_or_else(unknown)?;
-        let place = shape.iter().position(|field| field.0 == name.text).ok_or_else(unknown)?;
-        self.field_at(row, &shape, place, name.at)
-    }
-
-    /// `name(row)` is `(row).name` where no function is meant: a cast of a row to a text is none. `None`: it is another call.
-    pub(crate) fn field_called(
-        &mut self,
-        scope: &Rc<Scope>,
-        name: &Name,
-        row: &ast::Expr,
-    ) -> Result<Option<Expr>> {
-        let may_be_row =
-            matches!(row.kind, ExprKind::Column { .. } | ExprKind::Field { .. } | ExprKind::Cast { .. })
-                || matches!(row.kind, ExprKind::NamedCast { .. } | ExprKind::Subscript { .. });
-        let makes_text = crate::bind::expressions::plain_calls::cast_function(&name.text)
-            .is_some_and(|ty| ty.base() == SqlType::Text);
-        let is_function = !functions::scalars(&name.text).is_empty()
-            || crate::bind::queries::set_returning::is_series(&name.text);
-        if !may_be_row || is_function && !makes_text {
-            return Ok(None);
-        }
-        let value = self.expr(scope, row)?;
-        let shape = if matches!(value.ty(), SqlType::Record(_)) { self.shape_of(&value) } else { None };
-        match shape.is_some_and(|shape| shape.iter().any(|field| field.0 == name.text)) {
-            true => self.field(scope, row, name).map(Some),
-            false => Ok(None),
         }
     }
 
@@ -316,54 +319,6 @@ impl Binder<'_> {
         self.fold(Expr::Call { function: &records::FIELD, args: vec![row, number], ty, position: at })
     }
 
-    /// All fields of what stands before `.*`, with their names.
-    pub(crate) fn all_fields(&mut self, scope: &Rc<Scope>, input: &ast::Expr) -> Result<Vec<(String, Expr)>> {
-        if let ExprKind::Column { table: None, name } = &input.kind
-            && scope.has_table(&name.text)
-        {
-            let own = scope.columns.iter().filter(|it| it.table.as_deref() == Some(name.text.as_str()));
-            own.clone().try_for_each(|it| self.read_column(it.id))?;
-            return Ok(own.map(|it| (it.name.to_string(), Expr::Column { id: it.id, ty: it.ty })).collect());
-        }
-        let at = location(input);
-        let row = self.expr(scope, input)?;
-        if !matches!(row.ty(), SqlType::Record(_)) {
-            let message = format!("type {} is not composite", row.ty().base_name());
-            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
-        }
-        let Some(shape) = self.shape_of(&row) else {
-            let message = "record type has not been registered";
-            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
-        };
-        if row.is_volatile() {
-            return Err(Error::unsupported("fields of a volatile row").at(at));
-        }
-        let mut fields = Vec::with_capacity(shape.len());
-        for place in 0..shape.len() {
-            fields.push((shape[place].0.clone(), self.field_at(row.clone(), &shape, place, at)?));
-        }
-        Ok(fields)
-    }
-
-    /// `(row).*` in the SELECT list.
-    pub(crate) fn expand_fields(
-        &mut self,
-        scope: &Rc<Scope>,
-        input: &ast::Expr,
-        outputs: &mut Vec<Output>,
-    ) -> Result<()> {
-        for (name, expr) in self.all_fields(scope, input)? {
-            outputs.push(Output { expr, name, at: location(input), cast: None });
-        }
-        Ok(())
-    }
-
-    /// Whether all fields of a row value are NULL, or none is.
-    pub(crate) fn all_null(&mut self, row: Expr, all: bool) -> Result<Expr> {
-        let function = if all { &records::ALL_NULL } else { &records::NONE_NULL };
-        Ok(Expr::Call { function, args: vec![row], ty: SqlType::Bool, position: 0 })
-    }
-
     /// A value as a row of the type `id`: field by field. Errors: 42846, 22P02.
     pub(crate) fn coerce_row(&mut self, expr: Expr, id: u32, context: CastContext, at: u32) -> Result<Expr> {
         let target = SqlType::Record(id);
@@ -371,7 +326,7 @@ impl Binder<'_> {
             let message = format!("cannot cast type {} to a composite type", expr.ty().base_name());
             Error::new(SqlState::CANNOT_COERCE, message).with_detail(detail.to_owned()).at(at)
         };
-        let Some(shape) = self.shape_by_id(id) else {
+        let Some(shape) = shape_by_id(self.catalog, id) else {
             return Err(Error::internal("a composite type without fields"));
         };
         let given: Vec<Expr> = match &expr {
@@ -413,20 +368,20 @@ impl Binder<'_> {
                 }
                 fields
             }
-            Expr::Param { index, ty: SqlType::Unknown } if self.reading.signature.is_some() => {
-                self.parameters.read.push((*index, target));
+            Expr::Param { index, ty: SqlType::Unknown } if self.shared.signature.is_some() => {
+                self.shared.parameters.read.push((*index, target));
                 let text = self.coerce(expr, SqlType::Text, context, at)?;
-                return self.read_text(text, target, at);
+                return read_text(self.catalog, text, target, at);
             }
             other if other.ty().base() == SqlType::Text && context == CastContext::Explicit => {
-                return self.read_text(expr, target, at);
+                return read_text(self.catalog, expr, target, at);
             }
             _ => return Err(cannot("")),
         };
         let is_made = matches!(&expr, Expr::Call { function, .. } if std::ptr::eq(*function, &records::ROW));
         let is_literal = matches!(&expr, Expr::Literal { .. });
         let (mut names, mut values) = (Vec::new(), Vec::new());
-        let domains = self.field_domains(id);
+        let domains = field_domains(self.catalog, id);
         for (place, (value, (name, ty))) in given.into_iter().zip(shape).enumerate() {
             let mut value = self.coerce(value, ty, context, at)?;
             if let Some(domain) = domains.get(place).cloned().flatten() {
@@ -471,47 +426,7 @@ impl Binder<'_> {
             }
             text => text,
         };
-        self.read_text(text, ty, at)
-    }
-
-    /// A text that is known when the statement runs as a value of a type that is, or has in it, a user's.
-    pub(crate) fn read_text(&self, text: Expr, ty: SqlType, at: u32) -> Result<Expr> {
-        let value = self.made_of(ty).map_err(|error| error.at(at))?;
-        let of = Expr::Literal { ty: value.natural_type(), value };
-        Ok(Expr::Call { function: &records::READ, args: vec![text, of], ty, position: at })
-    }
-
-    /// See [`records::READ`].
-    fn made_of(&self, ty: SqlType) -> Result<Datum> {
-        let row = |parts: Vec<(String, Datum)>| {
-            let field =
-                |(name, value): (String, Datum)| Field { name: name.into(), ty: value.natural_type(), value };
-            Datum::Record(RecordValue { fields: parts.into_iter().map(field).collect() }.into())
-        };
-        Ok(match ty {
-            SqlType::Array(element) => row(vec![(String::new(), self.made_of(element.ty())?)]),
-            SqlType::Record(id) => {
-                let Some(shape) = self.shape_by_id(id) else {
-                    return Err(Error::unsupported("a text as a row of no type"));
-                };
-                if self.field_domains(id).iter().any(Option::is_some) {
-                    return Err(Error::unsupported("cast of a text to a type with domains"));
-                }
-                row(shape
-                    .into_iter()
-                    .map(|(name, ty)| Ok((name, self.made_of(ty)?)))
-                    .collect::<Result<_>>()?)
-            }
-            SqlType::Enum(id) => {
-                let (labels, name) = self.labels(id)?;
-                let mut items = vec![Datum::Text(name.into())];
-                if let Expr::Literal { value: Datum::Array(labels), .. } = labels {
-                    items.extend(labels.items.iter().cloned());
-                }
-                Datum::Array(ArrayValue::of(SqlType::Text, items).into())
-            }
-            plain => Datum::Int8(plain.code()),
-        })
+        read_text(self.catalog, text, ty, at)
     }
 
     /// What users get of row values: their texts.
@@ -559,6 +474,82 @@ impl Binder<'_> {
             _ => None,
         }
     }
+}
+
+/// The fields of a composite type or a table, by its id.
+pub(crate) fn shape_by_id(catalog: &Catalog, id: u32) -> Option<Shape> {
+    if id == 0 {
+        return None;
+    }
+    if let Some(table) = catalog.table_by_id(id) {
+        return Some(table.visible().map(|(_, it)| (it.name.clone(), it.ty)).collect());
+    }
+    if let Some(function) = catalog.functions.get(&id) {
+        return function.fields();
+    }
+    match &catalog.types.get(&id)?.kind {
+        UserTypeKind::Composite(fields) => Some(fields.iter().map(|it| (it.0.clone(), it.1)).collect()),
+        _ => None,
+    }
+}
+
+/// The domains of the fields of a composite type or a table.
+pub(crate) fn field_domains(catalog: &Catalog, id: u32) -> Vec<Option<Arc<UserType>>> {
+    if let Some(table) = catalog.table_by_id(id) {
+        return table.visible().map(|(_, it)| catalog.types.get(&it.domain?).cloned()).collect();
+    }
+    match catalog.types.get(&id).map(|it| &it.kind) {
+        Some(UserTypeKind::Composite(fields)) => {
+            fields.iter().map(|it| catalog.types.get(&it.2?).cloned()).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// A text that is known when the statement runs as a value of a type that is, or has in it, a user's.
+pub(crate) fn read_text(catalog: &Catalog, text: Expr, ty: SqlType, at: u32) -> Result<Expr> {
+    let value = made_of(catalog, ty).map_err(|error| error.at(at))?;
+    let of = Expr::Literal { ty: value.natural_type(), value };
+    Ok(Expr::Call { function: &records::READ, args: vec![text, of], ty, position: at })
+}
+
+/// See [`records::READ`].
+fn made_of(catalog: &Catalog, ty: SqlType) -> Result<Datum> {
+    let row = |parts: Vec<(String, Datum)>| {
+        let field =
+            |(name, value): (String, Datum)| Field { name: name.into(), ty: value.natural_type(), value };
+        Datum::Record(RecordValue { fields: parts.into_iter().map(field).collect() }.into())
+    };
+    Ok(match ty {
+        SqlType::Array(element) => row(vec![(String::new(), made_of(catalog, element.ty())?)]),
+        SqlType::Record(id) => {
+            let Some(shape) = shape_by_id(catalog, id) else {
+                return Err(Error::unsupported("a text as a row of no type"));
+            };
+            if field_domains(catalog, id).iter().any(Option::is_some) {
+                return Err(Error::unsupported("cast of a text to a type with domains"));
+            }
+            row(shape
+                .into_iter()
+                .map(|(name, ty)| Ok((name, made_of(catalog, ty)?)))
+                .collect::<Result<_>>()?)
+        }
+        SqlType::Enum(id) => {
+            let (labels, name) = labels(catalog, id)?;
+            let mut items = vec![Datum::Text(name.into())];
+            if let Expr::Literal { value: Datum::Array(labels), .. } = labels {
+                items.extend(labels.items.iter().cloned());
+            }
+            Datum::Array(ArrayValue::of(SqlType::Text, items).into())
+        }
+        plain => Datum::Int8(plain.code()),
+    })
+}
+
+/// Whether all fields of a row value are NULL, or none is.
+pub(crate) fn all_null(row: Expr, all: bool) -> Result<Expr> {
+    let function = if all { &records::ALL_NULL } else { &records::NONE_NULL };
+    Ok(Expr::Call { function, args: vec![row], ty: SqlType::Bool, position: 0 })
 }
 
 /// Computes a column right where the columns it is made of are all there.

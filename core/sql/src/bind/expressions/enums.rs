@@ -5,14 +5,14 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::comparable::is_enum;
-use crate::bind::expressions::composite::Shape;
+use crate::bind::expressions::composite::{Shape, read_text, shape_by_id};
 use crate::bind::expressions::expr::Located;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext, enums, records};
 use orrery_plan::logical::ColumnId;
 use orrery_types::array::ArrayValue;
-use orrery_types::catalog::{UserType, UserTypeKind};
+use orrery_types::catalog::{Catalog, UserType, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::record::{Field, RecordValue};
 use orrery_types::{Element, Reg, SqlType};
@@ -27,34 +27,20 @@ fn order_of_row(fields: Vec<Datum>) -> Datum {
 }
 
 impl Binder<'_> {
-    /// The labels of an enum, and its name.
-    pub(crate) fn labels(&self, id: u32) -> Result<(Expr, &str)> {
-        match self.catalog.types.get(&id).map(|it| &**it) {
-            Some(UserType { name, kind: UserTypeKind::Enum(labels), .. }) => {
-                let ty = SqlType::Text.array().ok_or_else(|| Error::internal("text has no arrays"))?;
-                let items = labels.iter().map(|label| Datum::Text(label.as_str().into())).collect();
-                let value = Datum::Array(ArrayValue::of(SqlType::Text, items).into());
-                Ok((Expr::Literal { value, ty }, name))
-            }
-            // The fields of a row value do not say which enum they are of.
-            _ => Err(Error::unsupported("the order of enums inside of rows")),
-        }
-    }
-
     /// A text as a value of an enum. Errors: 22P02.
     pub(crate) fn coerce_enum(&mut self, expr: Expr, id: u32, context: CastContext, at: u32) -> Result<Expr> {
         let ty = SqlType::Enum(id);
-        let (labels, name) = self.labels(id)?;
+        let (labels, name) = labels(self.catalog, id)?;
         let name = name.to_owned();
         let is_literal = matches!(&expr, Expr::Literal { ty: SqlType::Unknown, .. });
         let text = match expr.ty() {
             SqlType::Unknown => {
                 if let Expr::Param { index, .. } = &expr {
-                    self.parameters.read.push((*index, ty));
+                    self.shared.parameters.read.push((*index, ty));
                 }
                 self.coerce(expr, SqlType::Text, context, at)?
             }
-            _ if self.is_read_as(&expr, ty) => expr,
+            _ if self.shared.parameters.is_read_as(&expr, ty) => expr,
             from if from.base() == SqlType::Text && context == CastContext::Explicit => expr,
             SqlType::Char(_) if context == CastContext::Explicit => {
                 self.coerce(expr, SqlType::Text, context, at)?
@@ -77,7 +63,7 @@ impl Binder<'_> {
                 _ => Err(Error::internal("a label that is no text")),
             };
         }
-        self.read_text(text, ty, at)
+        read_text(self.catalog, text, ty, at)
     }
 
     /// What sorts and comparisons look at: of enums the labels' places, in arrays and rows, too. Anything else as it is.
@@ -102,49 +88,25 @@ impl Binder<'_> {
                 Ok(order_of_row(fields))
             }
             (Expr::Column { id, .. }, SqlType::Record(_)) => {
-                match self.rows.orders.iter().find(|it| it.0 == *id) {
+                match self.shared.rows.orders.iter().find(|it| it.0 == *id) {
                     Some((_, order)) => Ok(order.clone()),
                     None => match self.shape_of(expr) {
-                        Some(shape) => self.order_of_fields(&shape),
-                        None => self.order_of_type(expr.ty()),
+                        Some(shape) => order_of_fields(self.catalog, &shape),
+                        None => order_of_type(self.catalog, expr.ty()),
                     },
                 }
             }
-            (_, ty) => self.order_of_type(ty),
+            (_, ty) => order_of_type(self.catalog, ty),
         }
-    }
-
-    fn order_of_type(&self, ty: SqlType) -> Result<Datum> {
-        Ok(match ty.element().unwrap_or(ty) {
-            SqlType::Enum(id) => match self.labels(id)?.0 {
-                Expr::Literal { value, .. } => value,
-                _ => return Err(Error::internal("labels that are no literal")),
-            },
-            SqlType::Record(id) => match self.shape_by_id(id) {
-                Some(shape) => self.order_of_fields(&shape)?,
-                None if self.has_enums() => enums::UNKNOWN_ROW,
-                None => Datum::Null,
-            },
-            _ => Datum::Null,
-        })
-    }
-
-    fn order_of_fields(&self, shape: &Shape) -> Result<Datum> {
-        let fields = shape.iter().map(|field| self.order_of_type(field.1)).collect::<Result<_>>()?;
-        Ok(order_of_row(fields))
-    }
-
-    fn has_enums(&self) -> bool {
-        self.catalog.types.values().any(|it| matches!(it.kind, UserTypeKind::Enum(_)))
     }
 
     /// Keeps the order of a row value that becomes a column, where its type does not tell it.
     pub(crate) fn record_row_order(&mut self, column: ColumnId, value: &Expr) {
         if value.ty() == SqlType::Record(0)
-            && self.has_enums()
+            && has_enums(self.catalog)
             && let Ok(order) = self.order_of(value)
         {
-            self.rows.orders.push((column, order));
+            self.shared.rows.orders.push((column, order));
         }
     }
 
@@ -172,7 +134,7 @@ impl Binder<'_> {
             None => Ok(value),
             Some(ty) if is_enum(ty) => {
                 let SqlType::Enum(id) = ty.element().unwrap_or(ty) else { return Ok(value) };
-                let args = vec![value, self.labels(id)?.0];
+                let args = vec![value, labels(self.catalog, id)?.0];
                 Ok(Expr::Call { function: &enums::LABEL, args, ty, position: at })
             }
             Some(ty) => self.coerce(value, ty, CastContext::Explicit, at),
@@ -194,8 +156,8 @@ impl Binder<'_> {
             (ty @ SqlType::Enum(_), other) if ty == other => ty,
             // Arrays are equal as those of texts are.
             (ty, other) if ty == other && is_enum(ty) && matches!(op, "<" | "<=" | ">" | ">=") => ty,
-            (ty @ SqlType::Enum(_), _) if self.is_read_as(b, ty) => ty,
-            (_, ty @ SqlType::Enum(_)) if self.is_read_as(a, ty) => ty,
+            (ty @ SqlType::Enum(_), _) if self.shared.parameters.is_read_as(b, ty) => ty,
+            (_, ty @ SqlType::Enum(_)) if self.shared.parameters.is_read_as(a, ty) => ty,
             _ => return Ok(None),
         };
         if !matches!(op, "=" | "<>" | "<" | "<=" | ">" | ">=") {
@@ -229,7 +191,7 @@ impl Binder<'_> {
         let SqlType::Enum(id) = arg.ty() else {
             return Err(Error::unsupported(format!("{name} of what is no enum")).at(at));
         };
-        let Expr::Literal { value: Datum::Array(labels), .. } = self.labels(id)?.0 else {
+        let Expr::Literal { value: Datum::Array(labels), .. } = labels(self.catalog, id)?.0 else {
             return Err(Error::internal("labels that are no array"));
         };
         let ty = SqlType::Enum(id);
@@ -248,7 +210,7 @@ impl Binder<'_> {
     /// `enum_range(a, b)`, of literals: the labels between them; NULL: to the end. Errors: 0A000.
     fn enum_between(&mut self, ty: SqlType, sides: [&Located; 2], at: u32) -> Result<Expr> {
         let SqlType::Enum(id) = ty else { return Err(Error::internal("an enum that is none")) };
-        let Expr::Literal { value: Datum::Array(labels), .. } = self.labels(id)?.0 else {
+        let Expr::Literal { value: Datum::Array(labels), .. } = labels(self.catalog, id)?.0 else {
             return Err(Error::internal("labels that are no array"));
         };
         let mut places = [0, labels.items.len()];
@@ -266,4 +228,42 @@ impl Binder<'_> {
         let value = Datum::Array(ArrayValue::of(ty, items).into());
         Ok(Expr::Literal { value, ty: ty.array().ok_or_else(|| Error::internal("enums have arrays"))? })
     }
+}
+
+/// The labels of an enum, and its name.
+pub(crate) fn labels(catalog: &Catalog, id: u32) -> Result<(Expr, &str)> {
+    match catalog.types.get(&id).map(|it| &**it) {
+        Some(UserType { name, kind: UserTypeKind::Enum(labels), .. }) => {
+            let ty = SqlType::Text.array().ok_or_else(|| Error::internal("text has no arrays"))?;
+            let items = labels.iter().map(|label| Datum::Text(label.as_str().into())).collect();
+            let value = Datum::Array(ArrayValue::of(SqlType::Text, items).into());
+            Ok((Expr::Literal { value, ty }, name))
+        }
+        // The fields of a row value do not say which enum they are of.
+        _ => Err(Error::unsupported("the order of enums inside of rows")),
+    }
+}
+
+fn order_of_type(catalog: &Catalog, ty: SqlType) -> Result<Datum> {
+    Ok(match ty.element().unwrap_or(ty) {
+        SqlType::Enum(id) => match labels(catalog, id)?.0 {
+            Expr::Literal { value, .. } => value,
+            _ => return Err(Error::internal("labels that are no literal")),
+        },
+        SqlType::Record(id) => match shape_by_id(catalog, id) {
+            Some(shape) => order_of_fields(catalog, &shape)?,
+            None if has_enums(catalog) => enums::UNKNOWN_ROW,
+            None => Datum::Null,
+        },
+        _ => Datum::Null,
+    })
+}
+
+fn order_of_fields(catalog: &Catalog, shape: &Shape) -> Result<Datum> {
+    let fields = shape.iter().map(|field| order_of_type(catalog, field.1)).collect::<Result<_>>()?;
+    Ok(order_of_row(fields))
+}
+
+fn has_enums(catalog: &Catalog) -> bool {
+    catalog.types.values().any(|it| matches!(it.kind, UserTypeKind::Enum(_)))
 }

@@ -1,8 +1,11 @@
 //! Expressions: names to columns, calls to functions, types to types.
 
 use crate::bind::binder::{Binder, number};
-use crate::bind::expressions::coerce::category;
+use crate::bind::definitions::functions::check_function_schema;
+use crate::bind::expressions::coerce::{category, common_type, common_type_of, type_name};
+use crate::bind::expressions::composite::all_null;
 use crate::bind::expressions::resolve::no_function;
+use crate::bind::expressions::rewritten::rewritten_aggregate;
 use crate::bind::expressions::row::parts;
 use crate::bind::expressions::subquery::compared_type;
 use crate::bind::queries::scope::{Scope, no_column, no_from_entry};
@@ -42,9 +45,32 @@ pub(crate) fn location(expr: &ast::Expr) -> u32 {
     inner.min(expr.at)
 }
 
-impl Binder<'_> {
-    /// Binds an expression over the columns of `scope`.
+/// Binds expressions whose column names refer to one scope.
+pub(crate) struct ExprBinder<'b, 'a> {
+    pub(crate) binder: &'b mut Binder<'a>,
+    pub(crate) scope: &'b Rc<Scope>,
+}
+
+impl<'a> Binder<'a> {
+    pub(crate) fn in_scope<'b>(&'b mut self, scope: &'b Rc<Scope>) -> ExprBinder<'b, 'a> {
+        ExprBinder { binder: self, scope }
+    }
+
+    /// See [`ExprBinder::expr`].
     pub(crate) fn expr(&mut self, scope: &Rc<Scope>, expr: &ast::Expr) -> Result<Expr> {
+        self.in_scope(scope).expr(expr)
+    }
+
+    /// See [`ExprBinder::condition`].
+    pub(crate) fn condition(&mut self, scope: &Rc<Scope>, expr: &ast::Expr, clause: &str) -> Result<Expr> {
+        self.in_scope(scope).condition(expr, clause)
+    }
+}
+
+impl ExprBinder<'_, '_> {
+    /// Binds an expression over the columns of `scope`.
+    pub(crate) fn expr(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        let scope = self.scope;
         let at = expr.at;
         match &expr.kind {
             ExprKind::Null => Ok(Expr::Literal { value: Datum::Null, ty: SqlType::Unknown }),
@@ -58,168 +84,164 @@ impl Binder<'_> {
                 let value = orrery_types::text::parse(text, ty).map_err(|error| error.at(at))?;
                 Ok(Expr::Literal { value, ty })
             }
-            ExprKind::Param(number) => self.param(*number, at),
+            ExprKind::Param(number) => self.binder.param(*number, at),
             ExprKind::Default => {
                 Err(Error::new(SqlState::SYNTAX_ERROR, "DEFAULT is not allowed in this context").at(at))
             }
-            ExprKind::Column { table, name } => self.column_ref(scope, table.as_ref(), name),
+            ExprKind::Column { table, name } => self.column_ref(table.as_ref(), name),
             ExprKind::Unary { op, input } => {
-                let arg = (self.expr(scope, input)?, location(input));
-                self.operator(op, vec![arg], at)
+                let arg = (self.expr(input)?, location(input));
+                self.binder.operator(op, vec![arg], at)
             }
-            ExprKind::Binary { .. } => self.operator_chain(scope, expr),
-            ExprKind::And(parts) => self.logic(scope, parts, "AND", true),
-            ExprKind::Or(parts) => self.logic(scope, parts, "OR", false),
+            ExprKind::Binary { .. } => self.operator_chain(expr),
+            ExprKind::And(parts) => self.logic(parts, "AND", true),
+            ExprKind::Or(parts) => self.logic(parts, "OR", false),
             ExprKind::Not(input) => {
-                let inner = self.expr(scope, input)?;
-                let inner = self.coerce_bool(inner, "NOT", location(input))?;
+                let inner = self.expr(input)?;
+                let inner = self.binder.coerce_bool(inner, "NOT", location(input))?;
                 Ok(negate(inner))
             }
             ExprKind::IsNull { input, negated } => match parts(input) {
-                Some(parts) => self.row_null(scope, parts, *negated),
-                None if *negated => self.not_null_test(scope, input),
-                None => self.null_test(scope, input),
+                Some(parts) => self.row_null(parts, *negated),
+                None if *negated => self.not_null_test(input),
+                None => self.null_test(input),
             },
-            ExprKind::IsTruth { input, value, negated } => self.truth_test(scope, input, *value, *negated),
+            ExprKind::IsTruth { input, value, negated } => self.truth_test(input, *value, *negated),
             ExprKind::IsDistinct { left, right, negated } => {
                 if let (Some(left), Some(right)) = (parts(left), parts(right)) {
-                    return self.row_distinct(scope, (left, right), *negated, at);
+                    return self.row_distinct((left, right), *negated, at);
                 }
-                let (left, right) = self.alike(scope, "IS DISTINCT FROM", left, right, at)?;
+                let (left, right) = self.alike("IS DISTINCT FROM", left, right, at)?;
                 Ok(negate_if(Expr::IsNotDistinct(Box::new(left), Box::new(right)), !*negated))
             }
             ExprKind::Between { input, low, high, negated, symmetric } => {
-                self.between(scope, input, (low, high), *negated, *symmetric, at)
+                self.between(input, (low, high), *negated, *symmetric, at)
             }
             ExprKind::InList { input, list, negated } => match parts(input) {
-                Some(parts) => self.row_in_list(scope, parts, list, *negated, at),
-                None => self.in_list(scope, input, list, *negated, at),
+                Some(parts) => self.row_in_list(parts, list, *negated, at),
+                None => self.in_list(input, list, *negated, at),
             },
-            ExprKind::InSubquery { input, query, negated } => {
-                self.in_subquery(scope, input, query, *negated, at)
-            }
-            ExprKind::Quantified { input, op, all, query } => {
-                self.quantified(scope, input, (op, *all), query, at)
-            }
+            ExprKind::InSubquery { input, query, negated } => self.in_subquery(input, query, *negated, at),
+            ExprKind::Quantified { input, op, all, query } => self.quantified(input, (op, *all), query, at),
             ExprKind::QuantifiedArray { input, op, all, array } => {
-                self.quantified_array(scope, input, (op, *all), array, at)
+                self.quantified_array(input, (op, *all), array, at)
             }
-            ExprKind::Array(items) => self.array_constructor(scope, items, None, at),
-            ExprKind::ArrayQuery(query) => self.array_query(scope, query, at),
-            ExprKind::Subscript { input, subscripts } => self.subscript(scope, input, subscripts, at),
-            ExprKind::Row(parts) => self.row_value(scope, parts, at),
-            ExprKind::Field { input, name } => self.field(scope, input, name),
-            ExprKind::AllFields(input) => self.expr(scope, input),
-            ExprKind::Direct(input) => self.direct_argument(scope, input),
+            ExprKind::Array(items) => self.array_constructor(items, None, at),
+            ExprKind::ArrayQuery(query) => self.array_query(query, at),
+            ExprKind::Subscript { input, subscripts } => self.subscript(input, subscripts, at),
+            ExprKind::Row(parts) => self.row_value(parts, at),
+            ExprKind::Field { input, name } => self.field(input, name),
+            ExprKind::AllFields(input) => self.expr(input),
+            ExprKind::Direct(input) => self.direct_argument(input),
             ExprKind::Like { input, pattern, escape, negated, fold_case } => {
-                self.like(scope, (input, pattern, escape.as_deref()), *negated, *fold_case, at)
+                self.like((input, pattern, escape.as_deref()), *negated, *fold_case, at)
             }
-            ExprKind::Case { operand, branches, otherwise } => self.without_series("CASE", at, |binder| {
-                binder.case(scope, operand.as_deref(), branches, otherwise.as_deref())
-            }),
-            ExprKind::Cast { input, ty } => self.cast(scope, input, *ty, at),
-            ExprKind::NamedCast { input, named } => self.named_cast(scope, input, named, at),
-            ExprKind::Regclass(text) => self.reg_literal(text, Reg::Class, at),
-            ExprKind::Function(function) => self.function_call(scope, function, at),
+            ExprKind::Case { operand, branches, otherwise } => {
+                self.binder.without_series("CASE", at, |binder| {
+                    binder.in_scope(scope).case(operand.as_deref(), branches, otherwise.as_deref())
+                })
+            }
+            ExprKind::Cast { input, ty } => self.cast(input, *ty, at),
+            ExprKind::NamedCast { input, named } => self.named_cast(input, named, at),
+            ExprKind::Regclass(text) => self.binder.names().reg_literal(text, Reg::Class, at),
+            ExprKind::Function(function) => self.function_call(function, at),
             ExprKind::Coalesce(args) => {
-                let bind = |binder: &mut Self| binder.one_type(scope, "COALESCE", args);
-                let (mut args, ty) = self.without_series("COALESCE", at, bind)?;
+                let bind = |binder: &mut Binder<'_>| binder.in_scope(scope).one_type("COALESCE", args);
+                let (mut args, ty) = self.binder.without_series("COALESCE", at, bind)?;
                 Ok(if args.len() == 1 { args.remove(0) } else { Expr::Coalesce { args, ty } })
             }
-            ExprKind::NullIf(a, b) => self.null_if(scope, a, b, at),
-            ExprKind::Extreme { greatest, args } => self.extreme(scope, *greatest, args, at),
-            ExprKind::Exists(query) => self.exists(scope, query, at),
-            ExprKind::Subquery(query) => self.scalar_subquery(scope, query, None, at),
+            ExprKind::NullIf(a, b) => self.null_if(a, b, at),
+            ExprKind::Extreme { greatest, args } => self.extreme(*greatest, args, at),
+            ExprKind::Exists(query) => self.exists(query, at),
+            ExprKind::Subquery(query) => self.scalar_subquery(query, None, at),
             ExprKind::SubqueryPart { query, part, width } => {
-                self.scalar_subquery(scope, query, Some((*part, *width)), at)
+                self.scalar_subquery(query, Some((*part, *width)), at)
             }
             ExprKind::CurrentOf { .. } => Err(Error::unsupported("WHERE CURRENT OF in this place").at(at)),
         }
     }
 
-    fn cast(&mut self, scope: &Rc<Scope>, input: &ast::Expr, ty: SqlType, at: u32) -> Result<Expr> {
+    fn cast(&mut self, input: &ast::Expr, ty: SqlType, at: u32) -> Result<Expr> {
         let at_input = location(input);
-        let ty = if ty == SqlType::Array(Element::OID) && !self.has_catalog_types() { ty.base() } else { ty };
+        let ty = if ty == SqlType::Array(Element::OID) && !self.binder.has_catalog_types() {
+            ty.base()
+        } else {
+            ty
+        };
         let mut inner = match (&input.kind, ty) {
             // The elements are cast, not the array.
             (ExprKind::Array(items), SqlType::Array(_)) => {
-                self.array_constructor(scope, items, ty.element(), at_input)?
+                self.array_constructor(items, ty.element(), at_input)?
             }
-            _ => self.expr(scope, input)?,
+            _ => self.expr(input)?,
         };
         let at = if inner.ty() == SqlType::Unknown { at_input } else { at };
         if matches!(ty, SqlType::Reg(Reg::Oid) | SqlType::Int4 | SqlType::Int8) {
-            inner = self.type_as_number(input, inner)?;
+            inner = self.binder.type_as_number(input, inner)?;
         }
-        if let (Some(index), SqlType::Varchar(_)) = (self.untyped(&inner), ty) {
-            self.parameters.types[index] = SqlType::Varchar(None);
+        if let (Some(index), SqlType::Varchar(_)) = (self.binder.shared.parameters.untyped(&inner), ty) {
+            self.binder.shared.parameters.types[index] = SqlType::Varchar(None);
         }
-        self.coerce(inner, ty, CastContext::Explicit, at)
+        self.binder.coerce(inner, ty, CastContext::Explicit, at)
     }
 
     /// `a + b + c`: a tree that leans to the left, bound in a loop, since it may be higher than the stack allows calls.
-    fn operator_chain(&mut self, scope: &Rc<Scope>, mut first: &ast::Expr) -> Result<Expr> {
+    fn operator_chain(&mut self, mut first: &ast::Expr) -> Result<Expr> {
         let mut links = Vec::new();
         let mut value = loop {
-            let ExprKind::Binary { op, left, right } = &first.kind else { break self.expr(scope, first)? };
+            let ExprKind::Binary { op, left, right } = &first.kind else { break self.expr(first)? };
             if let (Some(left), Some(right)) = (parts(left), parts(right)) {
-                break self.row_comparison(scope, op, left, right, first.at)?;
+                break self.row_comparison(op, left, right, first.at)?;
             }
             links.push((op, right, first.at));
             first = left;
         };
         let begin = location(first);
         for (place, (op, right, at)) in links.into_iter().rev().enumerate() {
-            let mut other = self.expr(scope, right)?;
+            let mut other = self.expr(right)?;
             if place == 0 && matches!(other.ty(), SqlType::Reg(Reg::Type | Reg::Oid)) {
-                value = self.type_as_number(first, value)?;
+                value = self.binder.type_as_number(first, value)?;
             } else if matches!(value.ty(), SqlType::Reg(Reg::Type | Reg::Oid)) {
-                other = self.type_as_number(right, other)?;
+                other = self.binder.type_as_number(right, other)?;
             }
-            value = self.operator(op, vec![(value, begin), (other, location(right))], at)?;
+            value = self.binder.operator(op, vec![(value, begin), (other, location(right))], at)?;
         }
         Ok(value)
     }
 
-    fn null_test(&mut self, scope: &Rc<Scope>, input: &ast::Expr) -> Result<Expr> {
-        let inner = match self.expr(scope, input)? {
+    fn null_test(&mut self, input: &ast::Expr) -> Result<Expr> {
+        let inner = match self.expr(input)? {
             // It says nothing about the type of a parameter.
             inner @ Expr::Param { .. } => inner,
-            inner => self.known(inner, location(input))?,
+            inner => self.binder.known(inner, location(input))?,
         };
         Ok(match inner {
             Expr::Literal { value, .. } => Expr::bool(value.is_null()),
-            inner if matches!(inner.ty(), SqlType::Record(_)) => self.all_null(inner, true)?,
+            inner if matches!(inner.ty(), SqlType::Record(_)) => all_null(inner, true)?,
             inner => Expr::IsNull(Box::new(inner)),
         })
     }
 
     /// IS NOT NULL: of a row value, that no field is.
-    fn not_null_test(&mut self, scope: &Rc<Scope>, input: &ast::Expr) -> Result<Expr> {
-        let test = self.null_test(scope, input)?;
+    fn not_null_test(&mut self, input: &ast::Expr) -> Result<Expr> {
+        let test = self.null_test(input)?;
         match test {
             Expr::Call { ref args, .. } if matches!(args[0].ty(), SqlType::Record(_)) => {
-                self.all_null(args[0].clone(), false)
+                all_null(args[0].clone(), false)
             }
             test => Ok(negate(test)),
         }
     }
 
     /// `IS [NOT] TRUE`, `FALSE` or (`None`) `UNKNOWN`.
-    fn truth_test(
-        &mut self,
-        scope: &Rc<Scope>,
-        input: &ast::Expr,
-        value: Option<bool>,
-        negated: bool,
-    ) -> Result<Expr> {
+    fn truth_test(&mut self, input: &ast::Expr, value: Option<bool>, negated: bool) -> Result<Expr> {
         let clause = match value {
             Some(true) => "IS TRUE",
             Some(false) => "IS FALSE",
             None => "IS UNKNOWN",
         };
-        let inner = self.expr(scope, input)?;
-        let inner = Box::new(self.coerce_bool(inner, clause, location(input))?);
+        let inner = self.expr(input)?;
+        let inner = Box::new(self.binder.coerce_bool(inner, clause, location(input))?);
         let test = match value {
             Some(value) => Expr::IsNotDistinct(inner, Box::new(Expr::bool(value))),
             None => Expr::IsNull(inner),
@@ -229,17 +251,17 @@ impl Binder<'_> {
 
     fn like(
         &mut self,
-        scope: &Rc<Scope>,
+
         (input, pattern, escape): (&ast::Expr, &ast::Expr, Option<&ast::Expr>),
         negated: bool,
         fold_case: bool,
         at: u32,
     ) -> Result<Expr> {
-        let input = (self.expr(scope, input)?, location(input));
-        let mut pattern = (self.expr(scope, pattern)?, location(pattern));
+        let input = (self.expr(input)?, location(input));
+        let mut pattern = (self.expr(pattern)?, location(pattern));
         if let Some(escape) = escape {
-            let escape = (self.expr(scope, escape)?, location(escape));
-            let escaped = self.function("like_escape", vec![pattern, escape], at)?;
+            let escape = (self.expr(escape)?, location(escape));
+            let escaped = self.binder.function("like_escape", vec![pattern, escape], at)?;
             pattern = (escaped.ok_or_else(|| Error::unsupported("ESCAPE").at(at))?, at);
         }
         let op = match (negated, fold_case) {
@@ -248,61 +270,62 @@ impl Binder<'_> {
             (false, true) => "~~*",
             (true, true) => "!~~*",
         };
-        self.operator(op, vec![input, pattern], at)
+        self.binder.operator(op, vec![input, pattern], at)
     }
 
     /// A condition of a clause.
-    pub(crate) fn condition(&mut self, scope: &Rc<Scope>, expr: &ast::Expr, clause: &str) -> Result<Expr> {
-        let bound = self.expr(scope, expr)?;
-        self.coerce_bool(bound, clause, location(expr))
+    pub(crate) fn condition(&mut self, expr: &ast::Expr, clause: &str) -> Result<Expr> {
+        let bound = self.expr(expr)?;
+        self.binder.coerce_bool(bound, clause, location(expr))
     }
 
-    fn column_ref(&mut self, scope: &Rc<Scope>, table: Option<&Name>, name: &Name) -> Result<Expr> {
+    fn column_ref(&mut self, table: Option<&Name>, name: &Name) -> Result<Expr> {
+        let scope = self.scope;
         if let Some(column) = scope.find(table, name)? {
-            self.read_named(column.id, name.at)?;
-            if let Some(names) = &mut self.found.columns {
+            self.binder.read_named(column.id, name.at)?;
+            if let Some(names) = &mut self.binder.shared.resolved.columns {
                 names.push(name.clone());
             }
             let (id, ty) = (column.id, column.ty);
-            let is_grouped = !self.level.in_aggregate || self.level.in_direct;
-            if is_grouped && !self.level.references.iter().any(|it| it.0 == id) {
+            let is_grouped = !self.binder.level.in_aggregate || self.binder.level.in_direct;
+            if is_grouped && !self.binder.level.references.iter().any(|it| it.0 == id) {
                 let text = match &column.table {
                     Some(table) => format!("{table}.{}", column.name),
                     None => column.name.to_string(),
                 };
                 let at = table.map_or(name.at, |table| table.at);
-                self.level.references.push((id, Name { text, at }));
+                self.binder.level.references.push((id, Name { text, at }));
             }
             return Ok(Expr::Column { id, ty });
         }
-        if let Some(value) = self.system_column(scope, table, name)? {
+        if let Some(value) = self.system_column(table, name)? {
             return Ok(value);
         }
         if let Some(table) = table
             && scope.has_table(&table.text)
         {
-            return match self.row_function(scope, table, name)? {
+            return match self.row_function(table, name)? {
                 Some(value) => Ok(value),
                 None => Err(no_column(Some(table), name)),
             };
         }
-        for depth in (0..self.outer.len()).rev() {
-            if self.outer[depth].is_hidden {
+        for depth in (0..self.binder.outer.len()).rev() {
+            if !self.binder.sees_scope(depth) {
                 continue;
             }
-            let outer = self.outer[depth].scope.clone();
+            let outer = self.binder.outer[depth].scope.clone();
             if let Some(column) = outer.find(table, name)? {
-                self.read_named(column.id, name.at)?;
+                self.binder.read_named(column.id, name.at)?;
                 let text = match &column.table {
                     Some(table) => format!("{table}.{}", column.name),
                     None => column.name.to_string(),
                 };
                 let at = table.map_or(name.at, |table| table.at);
-                return Ok(self.capture(depth, column.id, column.ty, &Name { text, at }));
+                return Ok(self.binder.capture(depth, column.id, column.ty, &Name { text, at }));
             }
-            if let Some(value) = self.system_column(&outer, table, name)? {
+            if let Some(value) = self.binder.in_scope(&outer).system_column(table, name)? {
                 return match value {
-                    Expr::Column { id, ty } => Ok(self.capture(depth, id, ty, name)),
+                    Expr::Column { id, ty } => Ok(self.binder.capture(depth, id, ty, name)),
                     value => Ok(value),
                 };
             }
@@ -311,14 +334,14 @@ impl Binder<'_> {
                 return Err(no_column(table, name));
             }
         }
-        if let Some(parameter) = self.named_parameter(table, name)? {
+        if let Some(parameter) = self.binder.named_parameter(table, name)? {
             return Ok(parameter);
         }
         if let Some(table) = table {
             return Err(no_from_entry(table));
         }
         if table.is_none()
-            && let Some(row) = self.whole_row(scope, name)?
+            && let Some(row) = self.whole_row(name)?
         {
             return Ok(row);
         }
@@ -326,28 +349,28 @@ impl Binder<'_> {
     }
 
     /// `t.f` as `f(t)`, where a user's function takes the table's row.
-    fn row_function(&mut self, scope: &Rc<Scope>, table: &Name, name: &Name) -> Result<Option<Expr>> {
-        if self.users_functions(&name.text).iter().all(|it| it.inputs().len() != 1) {
+    fn row_function(&mut self, table: &Name, name: &Name) -> Result<Option<Expr>> {
+        if self.binder.names().users_functions(&name.text).iter().all(|it| it.inputs().len() != 1) {
             return Ok(None);
         }
         let row = ExprKind::Column { table: None, name: table.clone() };
         let args = vec![ast::Expr { kind: row, at: table.at }];
         match orrery_parse::call(name.clone(), args) {
-            ExprKind::Function(call) => self.users_call(scope, &call, name.at),
+            ExprKind::Function(call) => self.users_call(&call, name.at),
             _ => Ok(None),
         }
     }
 
     /// Expressions with the places where they stand.
-    pub(crate) fn located(&mut self, scope: &Rc<Scope>, exprs: &[ast::Expr]) -> Result<Vec<Located>> {
-        exprs.iter().map(|expr| Ok((self.expr(scope, expr)?, location(expr)))).collect()
+    pub(crate) fn located(&mut self, exprs: &[ast::Expr]) -> Result<Vec<Located>> {
+        exprs.iter().map(|expr| Ok((self.expr(expr)?, location(expr)))).collect()
     }
 
-    fn logic(&mut self, scope: &Rc<Scope>, parts: &[ast::Expr], word: &str, is_and: bool) -> Result<Expr> {
+    fn logic(&mut self, parts: &[ast::Expr], word: &str, is_and: bool) -> Result<Expr> {
         let mut bound = Vec::with_capacity(parts.len());
         for part in parts {
-            let inner = self.expr(scope, part)?;
-            match self.coerce_bool(inner, word, location(part))? {
+            let inner = self.expr(part)?;
+            match self.binder.coerce_bool(inner, word, location(part))? {
                 // TRUE decides OR, FALSE decides AND; the other changes nothing.
                 Expr::Literal { value: Datum::Bool(value), .. } if value == is_and => {}
                 Expr::And(inner) if is_and => bound.extend(inner),
@@ -370,35 +393,29 @@ impl Binder<'_> {
     }
 
     /// Two expressions as one type that can be compared.
-    fn alike(
-        &mut self,
-        scope: &Rc<Scope>,
-        what: &str,
-        left: &ast::Expr,
-        right: &ast::Expr,
-        at: u32,
-    ) -> Result<(Expr, Expr)> {
+    fn alike(&mut self, what: &str, left: &ast::Expr, right: &ast::Expr, at: u32) -> Result<(Expr, Expr)> {
         let (at_left, at_right) = (location(left), location(right));
-        let left = self.expr(scope, left)?;
-        let right = self.expr(scope, right)?;
+        let left = self.expr(left)?;
+        let right = self.expr(right)?;
         if category(left.ty()) != category(right.ty())
             && left.ty() != SqlType::Unknown
             && right.ty() != SqlType::Unknown
         {
-            let (left, right) = (self.type_name(left.ty()), self.type_name(right.ty()));
+            let (left, right) =
+                (type_name(self.binder.catalog, left.ty()), type_name(self.binder.catalog, right.ty()));
             let message = format!("operator does not exist: {left} = {right}");
             return Err(Error::new(SqlState::UNDEFINED_FUNCTION, message).at(at));
         }
-        let ty = self.common_type(what, &[(left.ty(), at_left), (right.ty(), at_right)])?;
+        let ty = common_type(self.binder.catalog, what, &[(left.ty(), at_left), (right.ty(), at_right)])?;
         let ty = compared_type(left.ty(), right.ty()).unwrap_or(ty);
-        let left = self.coerce(left, ty, CastContext::Implicit, at_left)?;
-        let right = self.coerce(right, ty, CastContext::Implicit, at_right)?;
+        let left = self.binder.coerce(left, ty, CastContext::Implicit, at_left)?;
+        let right = self.binder.coerce(right, ty, CastContext::Implicit, at_right)?;
         Ok((left, right))
     }
 
     fn between(
         &mut self,
-        scope: &Rc<Scope>,
+
         input: &ast::Expr,
         (low, high): (&ast::Expr, &ast::Expr),
         negated: bool,
@@ -407,38 +424,38 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let at_input = location(input);
         // Evaluated for each comparison, as PostgreSQL does it, volatile or not.
-        let bound = self.expr(scope, input)?;
-        let low = (self.expr(scope, low)?, location(low));
-        let high = (self.expr(scope, high)?, location(high));
-        let within = |binder: &mut Self, low: (Expr, u32), high: (Expr, u32)| -> Result<Expr> {
+        let bound = self.expr(input)?;
+        let low = (self.expr(low)?, location(low));
+        let high = (self.expr(high)?, location(high));
+        let within = |binder: &mut Binder<'_>, low: (Expr, u32), high: (Expr, u32)| -> Result<Expr> {
             let above = binder.operator(">=", vec![(bound.clone(), at_input), low], at)?;
             let below = binder.operator("<=", vec![(bound.clone(), at_input), high], at)?;
             Ok(Expr::And(vec![above, below]))
         };
         let test = if symmetric {
-            let one = within(self, low.clone(), high.clone())?;
-            let other = within(self, high, low)?;
+            let one = within(self.binder, low.clone(), high.clone())?;
+            let other = within(self.binder, high, low)?;
             Expr::Or(vec![one, other])
         } else {
-            within(self, low, high)?
+            within(self.binder, low, high)?
         };
         Ok(negate_if(test, negated))
     }
 
     fn case(
         &mut self,
-        scope: &Rc<Scope>,
+
         operand: Option<&ast::Expr>,
         branches: &[(ast::Expr, ast::Expr)],
         otherwise: Option<&ast::Expr>,
     ) -> Result<Expr> {
         let operand = match operand {
             Some(operand) => {
-                let bound = self.expr(scope, operand)?;
+                let bound = self.expr(operand)?;
                 if bound.is_volatile() {
                     return Err(Error::unsupported("CASE of a volatile expression").at(operand.at));
                 }
-                Some((self.known(bound, location(operand))?, location(operand)))
+                Some((self.binder.known(bound, location(operand))?, location(operand)))
             }
             None => None,
         };
@@ -446,40 +463,35 @@ impl Binder<'_> {
         let mut values = Vec::with_capacity(branches.len() + 1);
         for (condition, value) in branches {
             conditions.push(match &operand {
-                None => self.condition(scope, condition, "CASE/WHEN")?,
+                None => self.condition(condition, "CASE/WHEN")?,
                 Some(operand) => {
-                    let bound = (self.expr(scope, condition)?, location(condition));
-                    self.operator("=", vec![operand.clone(), bound], condition.at)?
+                    let bound = (self.expr(condition)?, location(condition));
+                    self.binder.operator("=", vec![operand.clone(), bound], condition.at)?
                 }
             });
-            values.push((self.expr(scope, value)?, location(value)));
+            values.push((self.expr(value)?, location(value)));
         }
         values.push(match otherwise {
-            Some(value) => (self.expr(scope, value)?, location(value)),
+            Some(value) => (self.expr(value)?, location(value)),
             None => (Expr::Literal { value: Datum::Null, ty: SqlType::Unknown }, 0),
         });
         // PostgreSQL looks at ELSE first.
         values.rotate_right(1);
-        let ty = self.common_type_of("CASE", &values)?;
+        let ty = common_type_of(self.binder.catalog, "CASE", &values)?;
         values.rotate_left(1);
         let mut cast = Vec::with_capacity(values.len());
         for (value, at) in values {
-            cast.push(self.coerce(value, ty, CastContext::Implicit, at)?);
+            cast.push(self.binder.coerce(value, ty, CastContext::Implicit, at)?);
         }
         let otherwise = Box::new(cast.pop().expect("ELSE was pushed last"));
         Ok(Expr::Case { branches: conditions.into_iter().zip(cast).collect(), otherwise, ty })
     }
 
     /// Expressions as one type.
-    fn one_type(
-        &mut self,
-        scope: &Rc<Scope>,
-        what: &str,
-        args: &[ast::Expr],
-    ) -> Result<(Vec<Expr>, SqlType)> {
+    fn one_type(&mut self, what: &str, args: &[ast::Expr]) -> Result<(Vec<Expr>, SqlType)> {
         let mut bound = Vec::with_capacity(args.len());
         for arg in args {
-            let value = match (self.expr(scope, arg)?, &arg.kind) {
+            let value = match (self.expr(arg)?, &arg.kind) {
                 // A precision that was written stays to be seen, for CREATE TABLE AS: any constant has one of its own.
                 (value @ Expr::Literal { .. }, &ExprKind::Cast { ty: ty @ SqlType::Decimal { .. }, .. }) => {
                     Expr::Cast { input: Box::new(value), ty, explicit: true, position: arg.at }
@@ -488,37 +500,150 @@ impl Binder<'_> {
             };
             bound.push((value, location(arg)));
         }
-        let ty = self.common_type_of(what, &bound)?;
+        let ty = common_type_of(self.binder.catalog, what, &bound)?;
         let mut cast = Vec::with_capacity(bound.len());
         for (arg, at) in bound {
-            cast.push(self.coerce(arg, ty, CastContext::Implicit, at)?);
+            cast.push(self.binder.coerce(arg, ty, CastContext::Implicit, at)?);
         }
         Ok((cast, ty))
     }
 
-    fn null_if(&mut self, scope: &Rc<Scope>, a: &ast::Expr, b: &ast::Expr, at: u32) -> Result<Expr> {
+    fn null_if(&mut self, a: &ast::Expr, b: &ast::Expr, at: u32) -> Result<Expr> {
         let (at_a, at_b) = (location(a), location(b));
-        let first = self.expr(scope, a)?;
-        let second = self.expr(scope, b)?;
-        let shown = self.untyped(&first);
+        let first = self.expr(a)?;
+        let second = self.expr(b)?;
+        let shown = self.binder.shared.parameters.untyped(&first);
         // Beside a known type it is taken for the same.
         let first = match (first.ty(), second.ty().base()) {
             (SqlType::Unknown, known) if known != SqlType::Unknown => {
-                self.coerce(first, known, CastContext::Implicit, at_a)?
+                self.binder.coerce(first, known, CastContext::Implicit, at_a)?
             }
-            _ => self.known(first, at_a)?,
+            _ => self.binder.known(first, at_a)?,
         };
         if first.is_volatile() {
             return Err(Error::unsupported("NULLIF of a volatile expression").at(at));
         }
-        let equal = self.operator("=", vec![(first.clone(), at_a), (second.clone(), at_b)], at)?;
-        self.record_shown(shown);
-        let first = self.compared_as(first, second.ty(), at_a)?;
+        let equal = self.binder.operator("=", vec![(first.clone(), at_a), (second.clone(), at_b)], at)?;
+        self.binder.shared.parameters.record_shown(shown);
+        let first = self.binder.compared_as(first, second.ty(), at_a)?;
         let ty = first.ty();
         let null = Expr::Literal { value: Datum::Null, ty };
         Ok(Expr::Case { branches: vec![(equal, null)], otherwise: Box::new(first), ty })
     }
 
+    /// GREATEST and LEAST ignore NULLs.
+    fn extreme(&mut self, greatest: bool, args: &[ast::Expr], at: u32) -> Result<Expr> {
+        let what = if greatest { "GREATEST" } else { "LEAST" };
+        let (mut args, ty) = self.one_type(what, args)?;
+        let [first, second, ..] = args.as_slice() else { return Ok(args.remove(0)) };
+        // The type must have an order.
+        self.binder.operator("<", vec![(first.clone(), at), (second.clone(), at)], at)?;
+        let keys = args.iter().map(|arg| self.binder.ranked(arg.clone())).collect::<Result<Vec<_>>>()?;
+        let is_rank = |key: &Expr| matches!(key, Expr::Call { function, .. } if std::ptr::eq(*function, &functions::enums::RANK));
+        let function = if keys.iter().any(is_rank) {
+            // A key computes its value once more.
+            if args.iter().any(Expr::is_volatile) {
+                return Err(Error::unsupported(format!("{what} of volatile expressions with enums")).at(at));
+            }
+            args.extend(keys);
+            if greatest { &extremes::GREATEST_BY } else { &extremes::LEAST_BY }
+        } else if greatest {
+            &extremes::GREATEST
+        } else {
+            &extremes::LEAST
+        };
+        Ok(Expr::Call { function, args, ty, position: at })
+    }
+
+    pub(crate) fn function_call(&mut self, function: &FunctionCall, at: u32) -> Result<Expr> {
+        if let Some(call) = self.users_call(function, at)? {
+            return Ok(call);
+        }
+        let FunctionCall {
+            name,
+            args,
+            names,
+            variadic,
+            star,
+            distinct,
+            order_by,
+            filter,
+            within,
+            over,
+            label: _,
+        } = function;
+        if let Some(name) = names.iter().flatten().next() {
+            return Err(Error::unsupported("named argument").at(name.at));
+        }
+        check_function_schema(self.binder.catalog, name)?;
+        // Dumps name the schema that an extension was made in.
+        if let Some((_, own)) = orrery_types::names::split_written(&name.text)
+            && functions::is_of_extension(own)
+        {
+            let name = Name { text: own.to_owned(), at: name.at };
+            return self.function_call(&FunctionCall { name, ..function.clone() }, at);
+        }
+        if let Some(call) = self.ranges_call(function, at)? {
+            return Ok(call);
+        }
+        if *variadic {
+            let spread = functions::spread_name(&name.text);
+            if functions::scalars(&spread).is_empty() || over.is_some() {
+                return Err(Error::unsupported(format!("VARIADIC in a call of {}", name.text)).at(at));
+            }
+            return self.spread_call(&spread, args, at);
+        }
+        if let Some(over) = over {
+            return self.window_call(function, over, at);
+        }
+        if !functions::aggregates(&name.text).is_empty() {
+            if let Some(other) = rewritten_aggregate(self.scope, function, at) {
+                return self.expr(&other);
+            }
+            return self.aggregate_call(function, at);
+        }
+        if !within.is_empty() && crate::bind::expressions::window::is_window_function(&name.text) {
+            return self.hypothetical(function, at);
+        }
+        if crate::bind::expressions::window::is_window_function(&name.text) {
+            let message = format!("window function {} requires an OVER clause", name.text);
+            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
+        }
+        if name.text == "grouping" {
+            return self.grouping_call(args, at);
+        }
+        let is_plain = !*star && !*distinct && order_by.is_empty() && filter.is_none();
+        if is_plain && let Some(call) = self.system_call(name, args, at)? {
+            return Ok(call);
+        }
+        if let ([arg], true) = (args.as_slice(), is_plain)
+            && let Some(field) = self.field_called(name, arg)?
+        {
+            return Ok(field);
+        }
+        let is_set = crate::bind::queries::set_returning::is_series(&name.text);
+        if !is_set && functions::scalars(&name.text).is_empty() && functions::unbuilt::is_known(&name.text) {
+            return Err(Error::unsupported(format!("function {}", name.text)).at(at));
+        }
+        if !is_plain {
+            return Err(no_aggregate(function, is_set, at));
+        }
+        if is_set {
+            return self.series_call(&name.text, args, at);
+        }
+        let mut bound = Vec::with_capacity(args.len());
+        for arg in args {
+            bound.push((self.expr(arg)?, location(arg)));
+        }
+        let call = self.binder.plain_call(name, bound, at)?;
+        match args.first().filter(|_| name.text.ends_with("_populate_record")) {
+            Some(base) => self.binder.of_domain(call, base, at),
+            None => Ok(call),
+        }
+    }
+}
+
+impl Binder<'_> {
     /// The first operand of a comparison in the type that PostgreSQL compares it in: its own, where there is an operator for
     /// both types, otherwise the common one.
     fn compared_as(&mut self, first: Expr, second: SqlType, at: u32) -> Result<Expr> {
@@ -541,122 +666,6 @@ impl Binder<'_> {
         }
         let common = if own == 2 || other == 2 { SqlType::Float8 } else { SqlType::Numeric };
         self.coerce_argument(first, common, at)
-    }
-
-    /// GREATEST and LEAST ignore NULLs.
-    fn extreme(&mut self, scope: &Rc<Scope>, greatest: bool, args: &[ast::Expr], at: u32) -> Result<Expr> {
-        let what = if greatest { "GREATEST" } else { "LEAST" };
-        let (mut args, ty) = self.one_type(scope, what, args)?;
-        let [first, second, ..] = args.as_slice() else { return Ok(args.remove(0)) };
-        // The type must have an order.
-        self.operator("<", vec![(first.clone(), at), (second.clone(), at)], at)?;
-        let keys = args.iter().map(|arg| self.ranked(arg.clone())).collect::<Result<Vec<_>>>()?;
-        let is_rank = |key: &Expr| matches!(key, Expr::Call { function, .. } if std::ptr::eq(*function, &functions::enums::RANK));
-        let function = if keys.iter().any(is_rank) {
-            // A key computes its value once more.
-            if args.iter().any(Expr::is_volatile) {
-                return Err(Error::unsupported(format!("{what} of volatile expressions with enums")).at(at));
-            }
-            args.extend(keys);
-            if greatest { &extremes::GREATEST_BY } else { &extremes::LEAST_BY }
-        } else if greatest {
-            &extremes::GREATEST
-        } else {
-            &extremes::LEAST
-        };
-        Ok(Expr::Call { function, args, ty, position: at })
-    }
-
-    pub(crate) fn function_call(
-        &mut self,
-        scope: &Rc<Scope>,
-        function: &FunctionCall,
-        at: u32,
-    ) -> Result<Expr> {
-        if let Some(call) = self.users_call(scope, function, at)? {
-            return Ok(call);
-        }
-        let FunctionCall {
-            name,
-            args,
-            names,
-            variadic,
-            star,
-            distinct,
-            order_by,
-            filter,
-            within,
-            over,
-            label: _,
-        } = function;
-        if let Some(name) = names.iter().flatten().next() {
-            return Err(Error::unsupported("named argument").at(name.at));
-        }
-        self.check_function_schema(name)?;
-        // Dumps name the schema that an extension was made in.
-        if let Some((_, own)) = orrery_types::names::split_written(&name.text)
-            && functions::is_of_extension(own)
-        {
-            let name = Name { text: own.to_owned(), at: name.at };
-            return self.function_call(scope, &FunctionCall { name, ..function.clone() }, at);
-        }
-        if let Some(call) = self.ranges_call(scope, function, at)? {
-            return Ok(call);
-        }
-        if *variadic {
-            let spread = functions::spread_name(&name.text);
-            if functions::scalars(&spread).is_empty() || over.is_some() {
-                return Err(Error::unsupported(format!("VARIADIC in a call of {}", name.text)).at(at));
-            }
-            return self.spread_call(scope, &spread, args, at);
-        }
-        if let Some(over) = over {
-            return self.window_call(scope, function, over, at);
-        }
-        if !functions::aggregates(&name.text).is_empty() {
-            if let Some(other) = self.rewritten_aggregate(scope, function, at) {
-                return self.expr(scope, &other);
-            }
-            return self.aggregate_call(scope, function, at);
-        }
-        if !within.is_empty() && crate::bind::expressions::window::is_window_function(&name.text) {
-            return self.hypothetical(scope, function, at);
-        }
-        if crate::bind::expressions::window::is_window_function(&name.text) {
-            let message = format!("window function {} requires an OVER clause", name.text);
-            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
-        }
-        if name.text == "grouping" {
-            return self.grouping_call(scope, args, at);
-        }
-        let is_plain = !*star && !*distinct && order_by.is_empty() && filter.is_none();
-        if is_plain && let Some(call) = self.system_call(scope, name, args, at)? {
-            return Ok(call);
-        }
-        if let ([arg], true) = (args.as_slice(), is_plain)
-            && let Some(field) = self.field_called(scope, name, arg)?
-        {
-            return Ok(field);
-        }
-        let is_set = crate::bind::queries::set_returning::is_series(&name.text);
-        if !is_set && functions::scalars(&name.text).is_empty() && functions::unbuilt::is_known(&name.text) {
-            return Err(Error::unsupported(format!("function {}", name.text)).at(at));
-        }
-        if !is_plain {
-            return Err(no_aggregate(function, is_set, at));
-        }
-        if is_set {
-            return self.series_call(scope, &name.text, args, at);
-        }
-        let mut bound = Vec::with_capacity(args.len());
-        for arg in args {
-            bound.push((self.expr(scope, arg)?, location(arg)));
-        }
-        let call = self.plain_call(name, bound, at)?;
-        match args.first().filter(|_| name.text.ends_with("_populate_record")) {
-            Some(base) => self.of_domain(call, base, at),
-            None => Ok(call),
-        }
     }
 }
 

@@ -1,49 +1,49 @@
 //! `IN` over a list of expressions.
 
 use crate::bind::binder::Binder;
-use crate::bind::expressions::expr::{Located, location, negate_if};
+use crate::bind::expressions::coerce::common_type;
+use crate::bind::expressions::expr::{ExprBinder, Located, location, negate_if};
 use crate::bind::expressions::subquery::compared_type;
-use crate::bind::queries::scope::Scope;
 use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_parse::ast;
-use orrery_types::CastContext;
-use orrery_types::SqlType;
 use orrery_types::datum::Datum;
-use std::rc::Rc;
+use orrery_types::{CastContext, SqlType};
 
-impl Binder<'_> {
+impl ExprBinder<'_, '_> {
     /// `input IN (list)`
     pub(crate) fn in_list(
         &mut self,
-        scope: &Rc<Scope>,
+
         input: &ast::Expr,
         list: &[ast::Expr],
         negated: bool,
         at: u32,
     ) -> Result<Expr> {
         let at_input = location(input);
-        let bound = self.expr(scope, input)?;
+        let bound = self.expr(input)?;
         let mut items = Vec::with_capacity(list.len());
         for item in list {
-            items.push((self.expr(scope, item)?, location(item)));
+            items.push((self.expr(item)?, location(item)));
         }
         let literals = items.len() > 1 && items.iter().all(|(item, _)| matches!(item, Expr::Literal { .. }));
-        if literals && let Some(test) = self.literal_list(&bound, at_input, &items)? {
+        if literals && let Some(test) = self.binder.literal_list(&bound, at_input, &items)? {
             return Ok(negate_if(test, negated));
         }
         if bound.is_volatile() && items.len() > 1 {
             return Err(Error::unsupported("IN of a volatile expression").at(at));
         }
-        self.share_type((bound.ty(), at_input), &mut items)?;
+        self.binder.share_type((bound.ty(), at_input), &mut items)?;
         let mut tests = Vec::with_capacity(items.len());
         for item in items {
-            tests.push(self.operator("=", vec![(bound.clone(), at_input), item], at)?);
+            tests.push(self.binder.operator("=", vec![(bound.clone(), at_input), item], at)?);
         }
         let test = if tests.len() == 1 { tests.pop().expect("there is one") } else { Expr::Or(tests) };
         Ok(negate_if(test, negated))
     }
+}
 
+impl Binder<'_> {
     /// Several items that no row can change have one type, to which the input adds its own.
     fn share_type(&mut self, input: (SqlType, u32), items: &mut [Located]) -> Result<()> {
         // A parameter takes the type of a known input by itself.
@@ -54,7 +54,7 @@ impl Binder<'_> {
         if types.len() < 3 {
             return Ok(());
         }
-        let Ok(common) = self.common_type("IN", &types) else { return Ok(()) };
+        let Ok(common) = common_type(self.catalog, "IN", &types) else { return Ok(()) };
         for (item, at) in items.iter_mut().filter(|it| is_fixed(&it.0)) {
             *item = self.coerce(item.clone(), common.base(), CastContext::Implicit, *at)?;
         }
@@ -70,7 +70,7 @@ impl Binder<'_> {
     ) -> Result<Option<Expr>> {
         let mut types = vec![(input.ty(), at_input)];
         types.extend(items.iter().map(|(item, at)| (item.ty(), *at)));
-        let Ok(common) = self.common_type("IN", &types) else { return Ok(None) };
+        let Ok(common) = common_type(self.catalog, "IN", &types) else { return Ok(None) };
         if compared_type(input.ty(), common).is_some_and(|ty| ty != common.base()) {
             return Ok(None);
         }
@@ -80,7 +80,7 @@ impl Binder<'_> {
         for (item, at) in items {
             // Without the modifier: `'abcd'` is not cut to varchar(3), nor 1.25 rounded to numeric(5,1). Names are cut, as identifiers.
             let plain = if target == SqlType::Name { target } else { target.base() };
-            let item = self.beside_ctid(&input, (item.clone(), *at))?;
+            let item = self.shared.keys.beside_ctid(&input, (item.clone(), *at))?;
             let item = self.coerce(item, plain, CastContext::Implicit, *at)?;
             let Expr::Literal { value, .. } = item else { return Ok(None) };
             match (&value, target) {

@@ -4,10 +4,13 @@
 //! most types; who runs it asks [`ParamUse::takes`], and binds it anew with the values' types where the answer could be another one.
 
 use crate::bind::binder::Binder;
+use crate::bind::expressions::composite::read_text;
 use crate::bind::expressions::resolve::{Choice, choose, widen_real};
+use crate::bind::state::Parameters;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext, Scalar};
+use orrery_plan::logical::ColumnId;
 use orrery_types::SqlType;
 use std::cell::{Cell, RefCell};
 
@@ -125,74 +128,68 @@ pub(crate) struct SavedParameters {
     uses: Vec<(u32, ParamUse)>,
 }
 
-impl Binder<'_> {
+impl Parameters {
+    /// Whether it is a parameter that some use has made the text of a value of this type.
+    pub(crate) fn is_read_as(&self, expr: &Expr, ty: SqlType) -> bool {
+        matches!(expr, Expr::Param { index, .. } if self.read.contains(&(*index, ty)))
+    }
+
+    /// The number of the parameter that stands for a column of a row outside.
+    pub(crate) fn parameter_for(&mut self, id: ColumnId) -> usize {
+        let slot = match self.slots.iter().position(|known| *known == id) {
+            Some(slot) => slot,
+            None => {
+                self.slots.push(id);
+                self.slots.len() - 1
+            }
+        };
+        self.types.len() + slot
+    }
+
+    /// Whether it has a column of a row outside in it.
+    pub(crate) fn sees_outside(&self, expr: &Expr) -> bool {
+        expr.any(&mut |it| matches!(it, Expr::Param { index, .. } if *index >= self.types.len()))
+    }
+
+    /// Refuses parameters whose type nothing decided.
+    pub(crate) fn check_params(&self) -> Result<()> {
+        match self.types.iter().position(|ty| *ty == SqlType::Unknown) {
+            None => Ok(()),
+            Some(index) => {
+                let message = format!("could not determine data type of parameter ${}", index + 1);
+                Err(Error::new(SqlState::INDETERMINATE_DATATYPE, message))
+            }
+        }
+    }
+
     pub(crate) fn saved_parameters(&self) -> SavedParameters {
-        let uses = self.parameters.uses.uses.borrow().clone();
-        SavedParameters { types: self.parameters.types.clone(), read: self.parameters.read.clone(), uses }
+        let uses = self.uses.uses.borrow().clone();
+        SavedParameters { types: self.types.clone(), read: self.read.clone(), uses }
     }
 
     pub(crate) fn restore_parameters(&mut self, saved: SavedParameters) {
-        (self.parameters.types, self.parameters.read) = (saved.types, saved.read);
-        self.parameters.uses.uses.replace(saved.uses);
-    }
-
-    /// `$1`. Errors: 42P02.
-    pub(crate) fn param(&mut self, number: u32, at: u32) -> Result<Expr> {
-        let index = number as usize - 1;
-        let found = match self.inside.calls.is_empty() {
-            true => {
-                self.parameters.uses.named(index);
-                self.parameters.types.get(index).map(|ty| Expr::Param { index, ty: *ty })
-            }
-            false => self.body_parameter(number as usize),
-        };
-        let found = found.ok_or_else(|| {
-            let message = format!("there is no parameter ${number}");
-            Error::new(SqlState::UNDEFINED_PARAMETER, message).at(at)
-        })?;
-        self.read_param(found, at)
-    }
-
-    /// A parameter that another use has made the text of another type's value, as that value.
-    fn read_param(&mut self, param: Expr, at: u32) -> Result<Expr> {
-        let Expr::Param { index, .. } = &param else { return Ok(param) };
-        match self.parameters.read.iter().find(|it| it.0 == *index) {
-            Some(&(_, SqlType::Reg(kind))) => self.number_of_text(param, kind, false, at),
-            Some(&(_, ty)) => self.read_text(param, ty, at),
-            None => Ok(param),
-        }
-    }
-
-    /// A parameter with the type that another use has given it since it was bound. One that was only compared with another of no type is a text
-    /// that may still be read as something else.
-    pub(crate) fn settled(&mut self, expr: Expr, at: u32) -> Result<Expr> {
-        let Expr::Param { index, ty: SqlType::Unknown } = expr else { return Ok(expr) };
-        if self.parameters.types[index] == SqlType::Text
-            && !self.parameters.read.iter().any(|it| it.0 == index)
-        {
-            return Ok(expr);
-        }
-        self.read_param(Expr::Param { index, ty: self.parameters.types[index] }, at)
+        (self.types, self.read) = (saved.types, saved.read);
+        self.uses.uses.replace(saved.uses);
     }
 
     /// A window is about to be defined.
     pub(crate) fn record_window(&self) {
-        if self.parameters.types.contains(&SqlType::Unknown) {
-            self.parameters.uses.has_windows.set(true);
+        if self.types.contains(&SqlType::Unknown) {
+            self.uses.has_windows.set(true);
         }
     }
 
     /// A value that is about to be assigned.
     pub(crate) fn record_assigned(&self, expr: &Expr) {
         if let Some(index) = self.untyped(expr) {
-            self.parameters.uses.used(index, ParamUse::Assigned);
+            self.uses.used(index, ParamUse::Assigned);
         }
     }
 
     /// A parameter whose type a result shows: it is what the program gave, whatever it was compared with.
     pub(crate) fn record_shown(&self, parameter: Option<usize>) {
         if let Some(index) = parameter {
-            self.parameters.uses.with(index, |it| it.1 = ParamUse::Shown);
+            self.uses.with(index, |it| it.1 = ParamUse::Shown);
         }
     }
 
@@ -206,7 +203,7 @@ impl Binder<'_> {
         };
         if left == right && known.ty().base() == *left {
             let is_left = matches!(a, Expr::Param { index: left, .. } if *left == index);
-            self.parameters.uses.used(index, ParamUse::Beside(function.name, is_left));
+            self.uses.used(index, ParamUse::Beside(function.name, is_left));
         }
     }
 
@@ -214,11 +211,52 @@ impl Binder<'_> {
     pub(crate) fn untyped(&self, expr: &Expr) -> Option<usize> {
         match expr {
             Expr::Param { index, ty: SqlType::Unknown }
-                if self.parameters.types.get(*index) == Some(&SqlType::Unknown) =>
+                if self.types.get(*index) == Some(&SqlType::Unknown) =>
             {
                 Some(*index)
             }
             _ => None,
         }
+    }
+}
+
+impl Binder<'_> {
+    /// `$1`. Errors: 42P02.
+    pub(crate) fn param(&mut self, number: u32, at: u32) -> Result<Expr> {
+        let index = number as usize - 1;
+        let found = match self.calls.is_empty() {
+            true => {
+                self.shared.parameters.uses.named(index);
+                self.shared.parameters.types.get(index).map(|ty| Expr::Param { index, ty: *ty })
+            }
+            false => self.body_parameter(number as usize),
+        };
+        let found = found.ok_or_else(|| {
+            let message = format!("there is no parameter ${number}");
+            Error::new(SqlState::UNDEFINED_PARAMETER, message).at(at)
+        })?;
+        self.read_param(found, at)
+    }
+
+    /// A parameter that another use has made the text of another type's value, as that value.
+    fn read_param(&mut self, param: Expr, at: u32) -> Result<Expr> {
+        let Expr::Param { index, .. } = &param else { return Ok(param) };
+        match self.shared.parameters.read.iter().find(|it| it.0 == *index) {
+            Some(&(_, SqlType::Reg(kind))) => self.number_of_text(param, kind, false, at),
+            Some(&(_, ty)) => read_text(self.catalog, param, ty, at),
+            None => Ok(param),
+        }
+    }
+
+    /// A parameter with the type that another use has given it since it was bound. One that was only compared with another of no type is a text
+    /// that may still be read as something else.
+    pub(crate) fn settled(&mut self, expr: Expr, at: u32) -> Result<Expr> {
+        let Expr::Param { index, ty: SqlType::Unknown } = expr else { return Ok(expr) };
+        if self.shared.parameters.types[index] == SqlType::Text
+            && !self.shared.parameters.read.iter().any(|it| it.0 == index)
+        {
+            return Ok(expr);
+        }
+        self.read_param(Expr::Param { index, ty: self.shared.parameters.types[index] }, at)
     }
 }

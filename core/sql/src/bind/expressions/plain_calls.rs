@@ -1,29 +1,22 @@
 //! Calls of functions that give one value for each row, by their bound arguments.
 
 use crate::bind::binder::Binder;
-use crate::bind::expressions::expr::{Located, location};
+use crate::bind::expressions::coerce::type_name;
+use crate::bind::expressions::expr::{ExprBinder, Located, location};
 use crate::bind::expressions::resolve::no_function;
-use crate::bind::queries::scope::Scope;
 use orrery_base::Result;
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext};
 use orrery_parse::ast::{self, Name};
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
-use std::rc::Rc;
 
-impl Binder<'_> {
+impl ExprBinder<'_, '_> {
     /// A call with VARIADIC before its last argument. Errors: 42804 when that is no array.
-    pub(crate) fn spread_call(
-        &mut self,
-        scope: &Rc<Scope>,
-        name: &str,
-        args: &[ast::Expr],
-        at: u32,
-    ) -> Result<Expr> {
+    pub(crate) fn spread_call(&mut self, name: &str, args: &[ast::Expr], at: u32) -> Result<Expr> {
         let mut bound = Vec::with_capacity(args.len());
         for arg in args {
-            bound.push((self.expr(scope, arg)?, location(arg)));
+            bound.push((self.expr(arg)?, location(arg)));
         }
         // A string may be an array where the function says of what.
         let has_fixed = |it: &&functions::Scalar| it.args.last().is_some_and(|ty| *ty != SqlType::ANY_ARRAY);
@@ -37,9 +30,11 @@ impl Binder<'_> {
             return Err(functions::not_an_array().at(*at));
         }
         let types: Vec<SqlType> = bound.iter().map(|(arg, _)| arg.ty().base()).collect();
-        self.function(name, bound, at)?.ok_or_else(|| no_function(name, &types, at))
+        self.binder.function(name, bound, at)?.ok_or_else(|| no_function(name, &types, at))
     }
+}
 
+impl Binder<'_> {
     /// `pg_typeof` gives a text, and a `regtype` where a number is wanted. Other values stay as they are.
     pub(super) fn type_as_number(&mut self, written: &ast::Expr, value: Expr) -> Result<Expr> {
         match &written.kind {
@@ -62,7 +57,7 @@ impl Binder<'_> {
             return self.coerce(arg, ty, CastContext::Explicit, at_arg);
         }
         if let ("pg_typeof", [(arg, _)]) = (name.text.as_str(), bound.as_slice()) {
-            self.record_shown(self.untyped(arg));
+            self.shared.parameters.record_shown(self.shared.parameters.untyped(arg));
         }
         if let ("pg_typeof", [(Expr::Literal { ty: SqlType::Unknown, .. }, _)]) =
             (name.text.as_str(), bound.as_slice())
@@ -78,7 +73,7 @@ impl Binder<'_> {
             && let ty = arg.ty()
             && matches!(ty.element().unwrap_or(ty), SqlType::Enum(_) | SqlType::Record(1..))
         {
-            let value = Datum::Text(self.type_name(ty).into());
+            let value = Datum::Text(type_name(self.catalog, ty).into());
             return Ok(Expr::Literal { value, ty: SqlType::Text });
         }
         if matches!(name.text.as_str(), "json_populate_record" | "jsonb_populate_record") && bound.len() == 2

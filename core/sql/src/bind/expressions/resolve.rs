@@ -1,7 +1,7 @@
 //! Which function or operator a call means (PostgreSQL documentation, 10.2 and 10.3).
 
 use crate::bind::binder::Binder;
-use crate::bind::expressions::coerce::{Category, category, is_implicit, is_preferred};
+use crate::bind::expressions::coerce::{Category, category, is_implicit, is_preferred, type_name};
 use crate::bind::expressions::plain_calls::cast_function;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
@@ -231,7 +231,7 @@ impl Binder<'_> {
         as_char(&args, &mut types);
         match choose(functions::scalars(op), &types, true) {
             Choice::One(function) => {
-                self.record_beside(function, &args);
+                self.shared.parameters.record_beside(function, &args);
                 self.call(function, args, at)
             }
             Choice::None | Choice::Ambiguous if types == [SqlType::Unknown; 2] && is_comparison(op) => {
@@ -247,8 +247,8 @@ impl Binder<'_> {
                     return Err(Error::unsupported(format!("operator {op}")).at(at));
                 }
                 let what = match types.as_slice() {
-                    [one] => format!("{op} {}", self.type_name(*one)),
-                    [a, b] => format!("{} {op} {}", self.type_name(*a), self.type_name(*b)),
+                    [one] => format!("{op} {}", type_name(self.catalog, *one)),
+                    [a, b] => format!("{} {op} {}", type_name(self.catalog, *a), type_name(self.catalog, *b)),
                     _ => op.to_owned(),
                 };
                 Err(match choice {
@@ -265,9 +265,9 @@ impl Binder<'_> {
 
     /// A literal beside a `name` is one, too: cut to 63 bytes; one beside `ctid` is a row's place.
     fn beside_names(&mut self, mut args: Vec<(Expr, u32)>) -> Result<Vec<(Expr, u32)>> {
-        if let ([left, right], false) = (args.as_mut_slice(), self.keys.ctids.is_empty()) {
-            right.0 = self.beside_ctid(&left.0, right.clone())?;
-            left.0 = self.beside_ctid(&right.0, left.clone())?;
+        if let ([left, right], false) = (args.as_mut_slice(), self.shared.keys.ctids.is_empty()) {
+            right.0 = self.shared.keys.beside_ctid(&left.0, right.clone())?;
+            left.0 = self.shared.keys.beside_ctid(&right.0, left.clone())?;
         }
         let is_literal = |arg: &Expr| matches!(arg, Expr::Literal { value: Datum::Text(text), ty: SqlType::Unknown } if text.len() > 63);
         if args.len() == 2 && args.iter().any(|it| it.0.ty() == SqlType::Name) {
@@ -422,6 +422,19 @@ impl Binder<'_> {
         let ty = result_type(function.result, &cast);
         Ok((function, cast, ty))
     }
+
+    /// A call of [`NAMED_OPERATORS`]; `None`: it is none.
+    fn named_operator(&mut self, name: &str, args: &[(Expr, u32)], at: u32) -> Result<Option<Expr>> {
+        let found = NAMED_OPERATORS.iter().find(|it| it.0 == name);
+        let (Some((_, op, types)), [_, _]) = (found, args) else { return Ok(None) };
+        let mut sides = Vec::with_capacity(2);
+        for ((arg, at), ty) in args.iter().cloned().zip(types) {
+            let arg =
+                if *ty == SqlType::Unknown { arg } else { self.coerce(arg, *ty, CastContext::Implicit, at)? };
+            sides.push((arg, at));
+        }
+        self.operator(op, sides, at).map(Some)
+    }
 }
 
 /// PostgreSQL has operators of `real` beside `double precision`, but none of `real` beside other numbers: those resolve to
@@ -513,21 +526,6 @@ const TEXTS: SqlType = match orrery_types::Element::new(SqlType::Text) {
     Some(element) => SqlType::Array(element),
     None => SqlType::Unknown,
 };
-
-impl Binder<'_> {
-    /// A call of [`NAMED_OPERATORS`]; `None`: it is none.
-    fn named_operator(&mut self, name: &str, args: &[(Expr, u32)], at: u32) -> Result<Option<Expr>> {
-        let found = NAMED_OPERATORS.iter().find(|it| it.0 == name);
-        let (Some((_, op, types)), [_, _]) = (found, args) else { return Ok(None) };
-        let mut sides = Vec::with_capacity(2);
-        for ((arg, at), ty) in args.iter().cloned().zip(types) {
-            let arg =
-                if *ty == SqlType::Unknown { arg } else { self.coerce(arg, *ty, CastContext::Implicit, at)? };
-            sides.push((arg, at));
-        }
-        self.operator(op, sides, at).map(Some)
-    }
-}
 
 /// The comparisons of texts by their bytes: in the locale C all are.
 fn pattern_operator(op: &str) -> Option<&'static str> {

@@ -1,21 +1,16 @@
 //! Aggregates that are said by means of others: hypothetical-set aggregates, percentiles of several fractions, `string_agg` of bytes.
 
-use crate::bind::binder::Binder;
+use crate::bind::expressions::expr::ExprBinder;
 use crate::bind::queries::scope::Scope;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{Expr, ExprKind, FunctionCall, Name, OrderItem};
 use orrery_types::SqlType;
 use std::rc::Rc;
 
-impl Binder<'_> {
+impl ExprBinder<'_, '_> {
     /// `rank(x) WITHIN GROUP (ORDER BY y)` and its kin: what the row x would get among the rows of the group. They are counts of the
     /// rows before it.
-    pub(crate) fn hypothetical(
-        &mut self,
-        scope: &Rc<Scope>,
-        call: &FunctionCall,
-        at: u32,
-    ) -> Result<orrery_expr::Expr> {
+    pub(crate) fn hypothetical(&mut self, call: &FunctionCall, at: u32) -> Result<orrery_expr::Expr> {
         let FunctionCall { name, args, within, filter, .. } = call;
         if args.len() != within.len() {
             let message = format!("function {} does not exist", name.text);
@@ -68,35 +63,30 @@ impl Binder<'_> {
             }
             other => return Err(Error::unsupported(format!("hypothetical-set aggregate {other}")).at(at)),
         };
-        self.expr(scope, &rewritten)
+        self.expr(&rewritten)
     }
+}
 
-    /// An aggregate call in other words. `None`: as it is.
-    pub(crate) fn rewritten_aggregate(
-        &self,
-        scope: &Rc<Scope>,
-        call: &FunctionCall,
-        at: u32,
-    ) -> Option<Expr> {
-        let build = Build { at };
-        match (call.name.text.as_str(), call.args.as_slice()) {
-            ("percentile_cont" | "percentile_disc", [Expr { kind: ExprKind::Array(items), .. }])
-                if !call.within.is_empty() && !items.is_empty() =>
-            {
-                Some(each_fraction(call, items, at))
-            }
-            ("string_agg", [value, delimiter]) if !call.distinct && is_bytes(scope, value) => {
-                let hex = |value: Expr| {
-                    let bytes = build.cast(value, SqlType::Bytea);
-                    build.call("encode", vec![bytes, build.expr(ExprKind::String("hex".to_owned()))])
-                };
-                let args = vec![hex(value.clone()), hex(delimiter.clone())];
-                let inner = FunctionCall { args, ..call.clone() };
-                let inner = build.expr(ExprKind::Function(Box::new(inner)));
-                Some(build.call("decode", vec![inner, build.expr(ExprKind::String("hex".to_owned()))]))
-            }
-            _ => None,
+/// An aggregate call in other words. `None`: as it is.
+pub(crate) fn rewritten_aggregate(scope: &Rc<Scope>, call: &FunctionCall, at: u32) -> Option<Expr> {
+    let build = Build { at };
+    match (call.name.text.as_str(), call.args.as_slice()) {
+        ("percentile_cont" | "percentile_disc", [Expr { kind: ExprKind::Array(items), .. }])
+            if !call.within.is_empty() && !items.is_empty() =>
+        {
+            Some(each_fraction(call, items, at))
         }
+        ("string_agg", [value, delimiter]) if !call.distinct && is_bytes(scope, value) => {
+            let hex = |value: Expr| {
+                let bytes = build.cast(value, SqlType::Bytea);
+                build.call("encode", vec![bytes, build.expr(ExprKind::String("hex".to_owned()))])
+            };
+            let args = vec![hex(value.clone()), hex(delimiter.clone())];
+            let inner = FunctionCall { args, ..call.clone() };
+            let inner = build.expr(ExprKind::Function(Box::new(inner)));
+            Some(build.call("decode", vec![inner, build.expr(ExprKind::String("hex".to_owned()))]))
+        }
+        _ => None,
     }
 }
 

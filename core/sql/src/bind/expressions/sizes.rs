@@ -1,14 +1,11 @@
 //! `pg_relation_size` and its kin: a subquery on `orrery.relation_sizes`, so that they may be asked for each row of a catalogue.
 
-use crate::bind::binder::Binder;
-use crate::bind::queries::scope::Scope;
+use crate::bind::expressions::expr::ExprBinder;
 use crate::system::{SYSTEM_VIEW_SCHEMA, system_view};
 use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Alias, ExprKind, Name, Select, SelectItem, SetExpr, TableExpr};
-use orrery_types::names;
-use orrery_types::{Reg, SqlType};
-use std::rc::Rc;
+use orrery_types::{Reg, SqlType, names};
 
 /// The functions, with the column each means.
 const SIZES: [(&str, &str); 5] = [
@@ -21,15 +18,9 @@ const SIZES: [(&str, &str); 5] = [
 
 const VIEW: &str = "relation_sizes";
 
-impl Binder<'_> {
+impl ExprBinder<'_, '_> {
     /// A size, as the last checkpoint left it; NULL for what does not exist. `None`: another function.
-    pub(crate) fn size_call(
-        &mut self,
-        scope: &Rc<Scope>,
-        name: &Name,
-        args: &[ast::Expr],
-        at: u32,
-    ) -> Result<Option<Expr>> {
+    pub(crate) fn size_call(&mut self, name: &Name, args: &[ast::Expr], at: u32) -> Result<Option<Expr>> {
         let Some((_, column)) = SIZES.iter().find(|it| it.0 == name.text) else { return Ok(None) };
         let argument = match args {
             [argument] => argument.clone(),
@@ -70,6 +61,6 @@ impl Binder<'_> {
             ..Select::empty(at)
         };
         let query = ast::Query { body: SetExpr::Select(Box::new(select)), ..ast::Query::empty(at) };
-        self.expr(scope, &expr(ExprKind::Subquery(Box::new(query)))).map(Some)
+        self.expr(&expr(ExprKind::Subquery(Box::new(query)))).map(Some)
     }
 }

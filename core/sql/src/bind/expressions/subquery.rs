@@ -2,75 +2,63 @@
 //! comes to them as parameters (see [`Binder::inside`]).
 
 use crate::bind::binder::Binder;
-use crate::bind::expressions::expr::{location, negate, negate_if};
+use crate::bind::expressions::coerce::{common_type, type_name};
+use crate::bind::expressions::expr::{ExprBinder, location, negate, negate_if};
 use crate::bind::queries::from::is_volatile;
-use crate::bind::queries::scope::Scope;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::{self, CastContext};
 use orrery_expr::{Expr, SubqueryUse};
 use orrery_parse::ast::{self, ExprKind};
 use orrery_plan::logical::Query;
 use orrery_types::SqlType;
-use std::rc::Rc;
 use std::sync::Arc;
 
-impl Binder<'_> {
+impl ExprBinder<'_, '_> {
     /// A subquery of an expression, and what it sees of the rows outside.
-    pub(crate) fn inner_query(
-        &mut self,
-        scope: &Rc<Scope>,
-        query: &ast::Query,
-    ) -> Result<(Query, Vec<(usize, Expr)>)> {
+    pub(crate) fn inner_query(&mut self, query: &ast::Query) -> Result<(Query, Vec<(usize, Expr)>)> {
         // The body of a function may be a query; it has a level of its own.
-        if self.level.forbidden == Some("DEFAULT expressions") {
+        if self.binder.level.forbidden == Some("DEFAULT expressions") {
             let message = "cannot use subquery in DEFAULT expression";
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         }
-        let level = std::mem::take(&mut self.level);
-        let (level, result) = self.inside(scope.clone(), level, |binder| binder.query(query));
-        self.level = level;
+        let level = std::mem::take(self.binder.level);
+        let (level, result) = self.binder.inside(self.scope.clone(), level, |binder| binder.query(query));
+        *self.binder.level = level;
         let (bound, captures) = result?;
         let mut args = Vec::with_capacity(captures.len());
         if !captures.is_empty() && is_volatile(&bound.root) {
-            args.push(self.each_row_anew()?);
+            args.push(self.binder.each_row_anew()?);
         }
         for (index, value, name) in captures {
             if let Expr::Column { id, .. } = value
-                && !self.level.in_aggregate
-                && !self.level.references.iter().any(|it| it.0 == id)
+                && !self.binder.level.in_aggregate
+                && !self.binder.level.references.iter().any(|it| it.0 == id)
             {
-                self.level.references.push((id, name));
+                self.binder.level.references.push((id, name));
             }
             args.push((index, value));
         }
         Ok((bound, args))
     }
 
-    /// A parameter more of a subquery, which no two rows have alike: it runs for each row, not for each distinct tuple.
-    pub(crate) fn each_row_anew(&mut self) -> Result<(usize, Expr)> {
-        let (function, ty) = (&functions::EACH_ROW, SqlType::Int8);
-        let id = self.column(ty);
-        Ok((self.parameter_for(id), Expr::Call { function, args: Vec::new(), ty, position: 0 }))
-    }
-
-    pub(crate) fn exists(&mut self, scope: &Rc<Scope>, query: &ast::Query, at: u32) -> Result<Expr> {
-        let (mut query, args) = self.inner_query(scope, query)?;
+    pub(crate) fn exists(&mut self, query: &ast::Query, at: u32) -> Result<Expr> {
+        let (mut query, args) = self.inner_query(query)?;
         // Nobody asks for the values, so none is computed, and none can fail.
         query.output.clear();
         query.fields.clear();
-        let index = self.subquery(query);
+        let index = self.binder.subquery(query);
         Ok(Expr::Subquery { index, kind: SubqueryUse::Exists, args, ty: SqlType::Bool, position: at })
     }
 
     /// The value of a subquery; with `part`, of one of so many columns.
     pub(crate) fn scalar_subquery(
         &mut self,
-        scope: &Rc<Scope>,
+
         query: &ast::Query,
         part: Option<(usize, usize)>,
         at: u32,
     ) -> Result<Expr> {
-        let (mut query, args) = self.inner_query(scope, query)?;
+        let (mut query, args) = self.inner_query(query)?;
         if let Some((part, width)) = part {
             if query.fields.len() != width {
                 let message = "number of columns does not match number of values";
@@ -87,26 +75,26 @@ impl Binder<'_> {
             return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(at));
         };
         let ty = field.ty;
-        let index = self.subquery(query);
+        let index = self.binder.subquery(query);
         Ok(Expr::Subquery { index, kind: SubqueryUse::Scalar, args, ty, position: at })
     }
 
     pub(crate) fn in_subquery(
         &mut self,
-        scope: &Rc<Scope>,
+
         input: &ast::Expr,
         query: &ast::Query,
         negated: bool,
         at: u32,
     ) -> Result<Expr> {
         if matches!(input.kind, ExprKind::Row(_)) {
-            let any = self.quantified(scope, input, ("=", false), query, at)?;
+            let any = self.quantified(input, ("=", false), query, at)?;
             return Ok(negate_if(any, negated));
         }
         let at_input = location(input);
-        let bound = self.expr(scope, input)?;
+        let bound = self.expr(input)?;
         let at_query = query.at;
-        let (mut query, args) = self.inner_query(scope, query)?;
+        let (mut query, args) = self.inner_query(query)?;
         let [field] = query.fields.as_slice() else {
             let message = "subquery has too many columns";
             return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(at));
@@ -114,15 +102,16 @@ impl Binder<'_> {
         // A literal is not cut to the column's length.
         let of = if bound.ty() == SqlType::Unknown { field.ty.base_of_value() } else { field.ty };
         let types = [(bound.ty(), at_input), (of, at_query)];
-        let ty = self.common_type("IN", &types).map_err(|_| {
-            let (left, right) = (self.type_name(bound.ty()), self.type_name(field.ty));
+        let ty = common_type(self.binder.catalog, "IN", &types).map_err(|_| {
+            let (left, right) =
+                (type_name(self.binder.catalog, bound.ty()), type_name(self.binder.catalog, field.ty));
             let message = format!("operator does not exist: {left} = {right}");
             Error::new(SqlState::UNDEFINED_FUNCTION, message).at(at)
         })?;
         let ty = compared_type(bound.ty(), field.ty).unwrap_or(ty);
-        let bound = self.coerce(bound, ty, CastContext::Implicit, at_input)?;
-        self.cast_output(&mut query, &[ty], CastContext::Implicit, at_query)?;
-        let index = self.subquery(query);
+        let bound = self.binder.coerce(bound, ty, CastContext::Implicit, at_input)?;
+        self.binder.cast_output(&mut query, &[ty], CastContext::Implicit, at_query)?;
+        let index = self.binder.subquery(query);
         let kind = SubqueryUse::In(Box::new(bound));
         Ok(negate_if(Expr::Subquery { index, kind, args, ty: SqlType::Bool, position: at }, negated))
     }
@@ -130,7 +119,7 @@ impl Binder<'_> {
     /// `input op ANY (query)`; `input op ALL (query)` is that no row fails the comparison.
     pub(crate) fn quantified(
         &mut self,
-        scope: &Rc<Scope>,
+
         input: &ast::Expr,
         (op, all): (&str, bool),
         query: &ast::Query,
@@ -146,10 +135,10 @@ impl Binder<'_> {
         let mut inputs = Vec::with_capacity(parts.len());
         for part in parts {
             let at_part = location(part);
-            inputs.push((self.expr(scope, part)?, at_part));
+            inputs.push((self.expr(part)?, at_part));
         }
         let at_query = query.at;
-        let (query, args) = self.inner_query(scope, query)?;
+        let (query, args) = self.inner_query(query)?;
         if query.fields.len() != inputs.len() {
             let few = query.fields.len() < inputs.len();
             let message = if few { "subquery has too few columns" } else { "subquery has too many columns" };
@@ -159,7 +148,7 @@ impl Binder<'_> {
             // Beside a column a literal is of its type, but not cut to its length.
             if bound.ty() == SqlType::Unknown {
                 let ty = field.ty.base_of_value();
-                *bound = self.coerce(bound.clone(), ty, CastContext::Implicit, *at_part)?;
+                *bound = self.binder.coerce(bound.clone(), ty, CastContext::Implicit, *at_part)?;
             }
         }
         let width = inputs.len();
@@ -167,7 +156,7 @@ impl Binder<'_> {
         for (place, ((bound, at_part), field)) in inputs.iter().zip(&query.fields).enumerate() {
             let left = (Expr::Column { id: place, ty: bound.ty() }, *at_part);
             let right = (Expr::Column { id: width + place, ty: field.ty }, at_query);
-            tests.push(self.operator(op, vec![left, right], at)?);
+            tests.push(self.binder.operator(op, vec![left, right], at)?);
         }
         // `(a, b) <> (c, d)` is that one of the parts differs.
         let test = match (tests.len(), op) {
@@ -175,12 +164,24 @@ impl Binder<'_> {
             (_, "<>") => Expr::Or(tests),
             _ => Expr::And(tests),
         };
-        let test = self.coerce_bool(test, op, at)?;
+        let test = self.binder.coerce_bool(test, op, at)?;
         let test = Arc::new(negate_if(test, all));
-        let index = self.subquery(query);
+        let index = self.binder.subquery(query);
         let kind = SubqueryUse::Any { inputs: inputs.into_iter().map(|it| it.0).collect(), test };
         let any = Expr::Subquery { index, kind, args, ty: SqlType::Bool, position: at };
         Ok(if all { negate(any) } else { any })
+    }
+}
+
+impl Binder<'_> {
+    /// A parameter more of a subquery, which no two rows have alike: it runs for each row, not for each distinct tuple.
+    pub(crate) fn each_row_anew(&mut self) -> Result<(usize, Expr)> {
+        let (function, ty) = (&functions::EACH_ROW, SqlType::Int8);
+        let id = self.column(ty);
+        Ok((
+            self.shared.parameters.parameter_for(id),
+            Expr::Call { function, args: Vec::new(), ty, position: 0 },
+        ))
     }
 }
 

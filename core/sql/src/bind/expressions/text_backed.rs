@@ -2,9 +2,8 @@
 //! and so are no entries of the catalogue by type.
 
 use crate::bind::binder::Binder;
-use crate::bind::expressions::expr::Located;
+use crate::bind::expressions::expr::{ExprBinder, Located};
 use crate::bind::expressions::resolve::no_function;
-use crate::bind::queries::scope::Scope;
 use orrery_base::Result;
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, Scalar, extras};
@@ -12,7 +11,6 @@ use orrery_parse::ast::{FunctionCall, Name};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::{Span, TextBacked};
-use std::rc::Rc;
 
 fn own(ty: SqlType) -> Option<TextBacked> {
     match ty {
@@ -79,41 +77,6 @@ impl Binder<'_> {
         self.own_result(function, cast, ty, at).map(Some)
     }
 
-    /// Calls about ranges that are no plain ones: the aggregates of them, and a multirange of an array. `None`: it is another call.
-    pub(crate) fn ranges_call(
-        &mut self,
-        scope: &Rc<Scope>,
-        call: &FunctionCall,
-        at: u32,
-    ) -> Result<Option<Expr>> {
-        let name = call.name.text.as_str();
-        let is_aggregate = matches!(name, "range_agg" | "range_intersect_agg");
-        if call.over.is_some() || !is_aggregate && !call.variadic {
-            return Ok(None);
-        }
-        let (function, value) = match (name, TextBacked::named(name), call.args.as_slice()) {
-            ("range_agg" | "range_intersect_agg", ..) => {
-                let text = "array_agg".to_owned();
-                let gathered = FunctionCall { name: Name { text, at: call.name.at }, ..call.clone() };
-                let is_common = name == "range_intersect_agg";
-                let function = if is_common { &extras::ranges::COMMON_OF } else { &extras::ranges::ALL_OF };
-                (function, self.aggregate_call(scope, &gathered, at)?)
-            }
-            (_, Some(TextBacked::Multirange(_)), [array]) => {
-                (&extras::ranges::OF_ARRAY, self.expr(scope, array)?)
-            }
-            _ => return Ok(None),
-        };
-        let element = value.ty().element().unwrap_or(value.ty());
-        let Some(span) = span(element) else { return Err(no_function(name, &[element.base()], at)) };
-        let ty = if name == "range_intersect_agg" {
-            element
-        } else {
-            SqlType::TextBacked(TextBacked::Multirange(span))
-        };
-        self.own_result(function, vec![value], ty, at).map(Some)
-    }
-
     /// `int4range(…)`, `int4multirange(…)` and their kin.
     fn range_of(&mut self, name: &str, args: &[Located], at: u32) -> Result<Option<Expr>> {
         let (function, element, ty) = match TextBacked::named(name) {
@@ -149,5 +112,35 @@ impl Binder<'_> {
         at: u32,
     ) -> Result<Expr> {
         self.fold(Expr::Call { function, args, ty, position: at })
+    }
+}
+
+impl ExprBinder<'_, '_> {
+    /// Calls about ranges that are no plain ones: the aggregates of them, and a multirange of an array. `None`: it is another call.
+    pub(crate) fn ranges_call(&mut self, call: &FunctionCall, at: u32) -> Result<Option<Expr>> {
+        let name = call.name.text.as_str();
+        let is_aggregate = matches!(name, "range_agg" | "range_intersect_agg");
+        if call.over.is_some() || !is_aggregate && !call.variadic {
+            return Ok(None);
+        }
+        let (function, value) = match (name, TextBacked::named(name), call.args.as_slice()) {
+            ("range_agg" | "range_intersect_agg", ..) => {
+                let text = "array_agg".to_owned();
+                let gathered = FunctionCall { name: Name { text, at: call.name.at }, ..call.clone() };
+                let is_common = name == "range_intersect_agg";
+                let function = if is_common { &extras::ranges::COMMON_OF } else { &extras::ranges::ALL_OF };
+                (function, self.aggregate_call(&gathered, at)?)
+            }
+            (_, Some(TextBacked::Multirange(_)), [array]) => (&extras::ranges::OF_ARRAY, self.expr(array)?),
+            _ => return Ok(None),
+        };
+        let element = value.ty().element().unwrap_or(value.ty());
+        let Some(span) = span(element) else { return Err(no_function(name, &[element.base()], at)) };
+        let ty = if name == "range_intersect_agg" {
+            element
+        } else {
+            SqlType::TextBacked(TextBacked::Multirange(span))
+        };
+        self.binder.own_result(function, vec![value], ty, at).map(Some)
     }
 }

@@ -1,11 +1,11 @@
 //! Window functions: OVER, the WINDOW clause, frames.
 
 use crate::bind::binder::Binder;
-use crate::bind::expressions::coerce::{Category, category};
-use crate::bind::expressions::expr::location;
+use crate::bind::expressions::coerce::{Category, category, common_type_of};
+use crate::bind::expressions::expr::{ExprBinder, location};
 use crate::bind::expressions::resolve::no_function;
 use crate::bind::queries::group::Grouping;
-use crate::bind::queries::scope::Scope;
+use crate::bind::state::Level;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::{self, CastContext};
 use orrery_expr::{Expr, Frame, FrameBound, FrameExclude, FrameMode, WindowCall, WindowFunction};
@@ -13,7 +13,6 @@ use orrery_parse::ast::{self, FrameClause, FrameEdge, FunctionCall, Name, OrderI
 use orrery_plan::logical::{ColumnId, Logical, LogicalKey};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
-use std::rc::Rc;
 
 /// A window and what is computed over it.
 pub(crate) struct Bound {
@@ -96,15 +95,9 @@ fn refuse(message: impl Into<String>, at: u32) -> Error {
     Error::new(SqlState::WINDOWING_ERROR, message.into()).at(at)
 }
 
-impl Binder<'_> {
+impl ExprBinder<'_, '_> {
     /// A call with OVER.
-    pub(crate) fn window_call(
-        &mut self,
-        scope: &Rc<Scope>,
-        function: &FunctionCall,
-        over: &Over,
-        at: u32,
-    ) -> Result<Expr> {
+    pub(crate) fn window_call(&mut self, function: &FunctionCall, over: &Over, at: u32) -> Result<Expr> {
         let is_aggregate = !functions::aggregates(&function.name.text).is_empty();
         let own = window_function(&function.name.text);
         if !is_aggregate && own.is_none() {
@@ -119,11 +112,11 @@ impl Binder<'_> {
                 format!("OVER specified, but {name} is not a window function nor an aggregate function");
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
-        self.window_allowed(at)?;
-        let spec = self.resolve_window(over)?;
-        self.level.in_window = true;
-        let bound = self.window_parts(scope, function, own, spec, at);
-        self.level.in_window = false;
+        self.binder.level.window_allowed(at)?;
+        let spec = self.binder.level.resolve_window(over)?;
+        self.binder.level.in_window = true;
+        let bound = self.window_parts(function, own, spec, at);
+        self.binder.level.in_window = false;
         let (partition, order, (call, back)) = bound?;
         let ty = call.ty;
         let same = |window: &&Bound| {
@@ -132,142 +125,70 @@ impl Binder<'_> {
                 && window.partition.iter().zip(&partition).all(|(a, b)| a.same(b))
                 && window.order.iter().zip(&order).all(|(a, b)| a.0.same(&b.0) && a.1 == b.1 && a.2 == b.2)
         };
-        let place = self.level.windows.iter().position(|window| same(&window));
+        let place = self.binder.level.windows.iter().position(|window| same(&window));
         // A call that is written twice is computed once: ORDER BY and DISTINCT ON find it in the SELECT list.
         let known =
-            place.and_then(|place| self.level.windows[place].calls.iter().find(|it| it.1.same(&call)));
+            place.and_then(|place| self.binder.level.windows[place].calls.iter().find(|it| it.1.same(&call)));
         if let Some((id, _)) = known {
             let known = Expr::Column { id: *id, ty };
-            return self.ordered_back(known, back, at);
+            return self.binder.ordered_back(known, back, at);
         }
-        let id = self.column(ty);
+        let id = self.binder.column(ty);
         match place {
-            Some(place) => self.level.windows[place].calls.push((id, call)),
-            None => self.level.windows.push(Bound { partition, order, calls: vec![(id, call)] }),
+            Some(place) => self.binder.level.windows[place].calls.push((id, call)),
+            None => self.binder.level.windows.push(Bound { partition, order, calls: vec![(id, call)] }),
         }
-        self.ordered_back(Expr::Column { id, ty }, back, at)
-    }
-
-    fn window_allowed(&self, at: u32) -> Result<()> {
-        if self.level.in_aggregate {
-            let message = "aggregate function calls cannot contain window function calls";
-            return Err(Error::new(SqlState::GROUPING_ERROR, message).at(at));
-        }
-        if self.level.in_window {
-            return Err(refuse("window function calls cannot be nested", at));
-        }
-        match self.level.forbidden.or(self.level.no_windows) {
-            Some(clause) => Err(refuse(format!("window functions are not allowed in {clause}"), at)),
-            None => Ok(()),
-        }
-    }
-
-    fn resolve_window(&self, over: &Over) -> Result<Resolved> {
-        let (spec, position) = match over {
-            Over::Name(name) => {
-                let position = self.definition(name, self.level.definitions.len())?;
-                return self.resolve_spec(&self.level.definitions[position].1, position);
-            }
-            Over::Spec(spec) => (spec, self.level.definitions.len()),
-        };
-        self.resolve_spec(spec, position)
-    }
-
-    /// The place of a window in the WINDOW clause, before `end`.
-    fn definition(&self, name: &Name, end: usize) -> Result<usize> {
-        let found = self.level.definitions[..end].iter().position(|known| known.0.text == name.text);
-        found.ok_or_else(|| {
-            let message = format!("window \"{}\" does not exist", name.text);
-            Error::new(SqlState::UNDEFINED_OBJECT, message).at(name.at)
-        })
-    }
-
-    fn resolve_spec(&self, spec: &WindowSpec, position: usize) -> Result<Resolved> {
-        let WindowSpec { base, partition_by, order_by, frame, at: _ } = spec;
-        let mut resolved = Resolved::default();
-        if let Some(name) = base {
-            let base = self.definition(name, position)?;
-            resolved = self.resolve_spec(&self.level.definitions[base].1, base)?;
-            if !partition_by.is_empty() {
-                let message = format!("cannot override PARTITION BY clause of window \"{}\"", name.text);
-                return Err(refuse(message, name.at));
-            }
-            if !order_by.is_empty() && !resolved.order_by.is_empty() {
-                let message = format!("cannot override ORDER BY clause of window \"{}\"", name.text);
-                return Err(refuse(message, name.at));
-            }
-            if resolved.frame.is_some() {
-                let message = format!("cannot copy window \"{}\" because it has a frame clause", name.text);
-                return Err(refuse(message, name.at));
-            }
-        }
-        if !partition_by.is_empty() {
-            resolved.partition_by.clone_from(partition_by);
-        }
-        if !order_by.is_empty() {
-            resolved.order_by.clone_from(order_by);
-        }
-        resolved.frame.clone_from(frame);
-        Ok(resolved)
-    }
-
-    /// Keeps the WINDOW clause. Errors: 42P20 for a name given twice.
-    pub(crate) fn define_windows(&mut self, windows: &[(Name, WindowSpec)]) -> Result<()> {
-        for (index, (name, _)) in windows.iter().enumerate() {
-            if windows[..index].iter().any(|known| known.0.text == name.text) {
-                return Err(refuse(format!("window \"{}\" is already defined", name.text), name.at));
-            }
-        }
-        self.level.definitions = windows.to_vec();
-        Ok(())
+        self.binder.ordered_back(Expr::Column { id, ty }, back, at)
     }
 
     /// The keys and the call; with it, see [`Binder::as_ordered`].
     #[expect(clippy::type_complexity, reason = "taken apart at once")]
     fn window_parts(
         &mut self,
-        scope: &Rc<Scope>,
+
         function: &FunctionCall,
         own: Option<WindowFunction>,
         spec: Resolved,
         at: u32,
     ) -> Result<(Vec<Expr>, Vec<(Expr, bool, bool)>, (WindowCall, Option<SqlType>))> {
-        self.record_window();
+        self.binder.shared.parameters.record_window();
         // Arguments first, as PostgreSQL: they may give parameters their types.
-        let frame = self.frame(scope, None, &[], at)?;
+        let frame = self.frame(None, &[], at)?;
         let (mut call, back) = match own {
-            Some(own) => (self.own_call(scope, function, own, frame, at)?, None),
-            None => self.aggregate_over(scope, function, frame, at)?,
+            Some(own) => (self.own_call(function, own, frame, at)?, None),
+            None => self.aggregate_over(function, frame, at)?,
         };
         let mut partition: Vec<Expr> = Vec::with_capacity(spec.partition_by.len());
         for expr in &spec.partition_by {
-            let bound = self.window_key(scope, expr)?;
+            let bound = self.window_key(expr)?;
             if !partition.iter().any(|known| known.same(&bound)) {
                 partition.push(bound);
             }
         }
         let mut order = Vec::with_capacity(spec.order_by.len());
         for OrderItem { expr, descending, nulls_first } in &spec.order_by {
-            let bound = self.window_key(scope, expr)?;
+            let bound = self.window_key(expr)?;
             order.push((bound, *descending, nulls_first.unwrap_or(*descending)));
         }
-        call.frame = self.frame(scope, spec.frame.as_ref(), &order, at)?;
+        call.frame = self.frame(spec.frame.as_ref(), &order, at)?;
         Ok((partition, order, (call, back)))
     }
 
     /// An expression of PARTITION BY or ORDER BY.
-    fn window_key(&mut self, scope: &Rc<Scope>, expr: &ast::Expr) -> Result<Expr> {
-        let bound = self.expr(scope, expr)?;
+    fn window_key(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        let bound = self.expr(expr)?;
         // On the last try a parameter alone is left for a later use to type: any constant divides and orders rows alike.
-        if self.parameters.uses.skips_window_keys && self.untyped(&bound).is_some() {
+        if self.binder.shared.parameters.uses.skips_window_keys
+            && self.binder.shared.parameters.untyped(&bound).is_some()
+        {
             return Ok(Expr::bool(true));
         }
-        self.known(bound, location(expr))
+        self.binder.known(bound, location(expr))
     }
 
     fn aggregate_over(
         &mut self,
-        scope: &Rc<Scope>,
+
         function: &FunctionCall,
         frame: Frame,
         at: u32,
@@ -303,19 +224,14 @@ impl Binder<'_> {
         }
         let mut bound = Vec::with_capacity(args.len());
         for arg in args {
-            bound.push((self.expr(scope, arg)?, location(arg)));
+            bound.push((self.expr(arg)?, location(arg)));
         }
-        let filter = match filter {
-            Some(filter) => {
-                let forbidden = self.level.forbidden.replace("FILTER");
-                let condition = self.condition(scope, filter, "FILTER");
-                self.level.forbidden = forbidden;
-                Some(condition?)
-            }
-            None => None,
-        };
-        let back = self.as_ordered(&name.text, &mut bound)?;
-        let (aggregate, args, ty) = self.aggregate(&name.text, bound, at)?;
+        let filter = filter
+            .as_ref()
+            .map(|it| self.binder.in_clause("FILTER", |binder| binder.condition(self.scope, it, "FILTER")));
+        let filter = filter.transpose()?;
+        let back = self.binder.as_ordered(&name.text, &mut bound)?;
+        let (aggregate, args, ty) = self.binder.aggregate(&name.text, bound, at)?;
         let function = WindowFunction::Aggregate(aggregate);
         Ok((WindowCall { function, args, filter, frame, ty, position: at }, back))
     }
@@ -323,7 +239,7 @@ impl Binder<'_> {
     /// A function of windows only: its arguments and type.
     fn own_call(
         &mut self,
-        scope: &Rc<Scope>,
+
         function: &FunctionCall,
         own: WindowFunction,
         frame: Frame,
@@ -363,7 +279,7 @@ impl Binder<'_> {
         let mut bound = Vec::with_capacity(args.len());
         for arg in args {
             let at_arg = location(arg);
-            bound.push((self.expr(scope, arg)?, at_arg));
+            bound.push((self.expr(arg)?, at_arg));
         }
         let types: Vec<SqlType> = bound.iter().map(|(arg, _)| arg.ty().base()).collect();
         let counts = match own {
@@ -390,12 +306,13 @@ impl Binder<'_> {
         let value_type = if values.is_empty() {
             SqlType::Int4
         } else {
-            self.common_type_of(&name.text, &values).map_err(|_| no_function(&name.text, &types, at))?
+            common_type_of(self.binder.catalog, &name.text, &values)
+                .map_err(|_| no_function(&name.text, &types, at))?
         };
         let mut cast = Vec::with_capacity(bound.len());
         for (place, (arg, at_arg)) in bound.into_iter().enumerate() {
             let ty = if is_count(place) { SqlType::Int4 } else { value_type };
-            let arg = self.coerce(arg, ty, CastContext::Implicit, at_arg);
+            let arg = self.binder.coerce(arg, ty, CastContext::Implicit, at_arg);
             cast.push(arg.map_err(|_| no_function(&name.text, &types, at))?);
         }
         let ty = match own {
@@ -409,7 +326,7 @@ impl Binder<'_> {
 
     fn frame(
         &mut self,
-        scope: &Rc<Scope>,
+
         clause: Option<&FrameClause>,
         order: &[(Expr, bool, bool)],
         at: u32,
@@ -430,14 +347,14 @@ impl Binder<'_> {
         if *mode == FrameMode::Groups && order.is_empty() {
             return Err(refuse("GROUPS mode requires an ORDER BY clause", at));
         }
-        let start = self.edge(scope, start, *mode, order)?;
-        let end = self.edge(scope, end, *mode, order)?;
+        let start = self.edge(start, *mode, order)?;
+        let end = self.edge(end, *mode, order)?;
         Ok(Frame { mode: *mode, start, end, exclude: *exclude })
     }
 
     fn edge(
         &mut self,
-        scope: &Rc<Scope>,
+
         edge: &FrameEdge,
         mode: FrameMode,
         order: &[(Expr, bool, bool)],
@@ -456,25 +373,105 @@ impl Binder<'_> {
             FrameMode::Groups => "GROUPS",
         };
         let at = location(expr);
-        let before = self.level.references.len();
-        let bound = self.expr(scope, expr)?;
+        let before = self.binder.level.references.len();
+        let bound = self.expr(expr)?;
         if bound.has_columns() {
-            let at = self.level.references.get(before).map_or(at, |it| it.1.at);
+            let at = self.binder.level.references.get(before).map_or(at, |it| it.1.at);
             let message = format!("argument of {word} must not contain variables");
             return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(at));
         }
         if mode != FrameMode::Range {
             let ty = bound.ty();
-            let count = self.coerce(bound, SqlType::Int8, CastContext::Assignment, at).map_err(|_| {
-                let message = format!("argument of {word} must be type bigint, not type {}", ty.base_name());
-                Error::new(SqlState::DATATYPE_MISMATCH, message).at(at)
-            })?;
+            let count =
+                self.binder.coerce(bound, SqlType::Int8, CastContext::Assignment, at).map_err(|_| {
+                    let message =
+                        format!("argument of {word} must be type bigint, not type {}", ty.base_name());
+                    Error::new(SqlState::DATATYPE_MISMATCH, message).at(at)
+                })?;
             return Ok(FrameBound::Count { back, count: Box::new(count) });
         }
         let (value, descending, _) = order[0].clone();
-        self.distance(value, bound, back != descending, at)
+        self.binder.distance(value, bound, back != descending, at)
+    }
+}
+
+impl Level {
+    fn window_allowed(&self, at: u32) -> Result<()> {
+        if self.in_aggregate {
+            let message = "aggregate function calls cannot contain window function calls";
+            return Err(Error::new(SqlState::GROUPING_ERROR, message).at(at));
+        }
+        if self.in_window {
+            return Err(refuse("window function calls cannot be nested", at));
+        }
+        match self.forbidden.or(self.no_windows) {
+            Some(clause) => Err(refuse(format!("window functions are not allowed in {clause}"), at)),
+            None => Ok(()),
+        }
     }
 
+    fn resolve_window(&self, over: &Over) -> Result<Resolved> {
+        let (spec, position) = match over {
+            Over::Name(name) => {
+                let position = self.definition(name, self.definitions.len())?;
+                return self.resolve_spec(&self.definitions[position].1, position);
+            }
+            Over::Spec(spec) => (spec, self.definitions.len()),
+        };
+        self.resolve_spec(spec, position)
+    }
+
+    /// The place of a window in the WINDOW clause, before `end`.
+    fn definition(&self, name: &Name, end: usize) -> Result<usize> {
+        let found = self.definitions[..end].iter().position(|known| known.0.text == name.text);
+        found.ok_or_else(|| {
+            let message = format!("window \"{}\" does not exist", name.text);
+            Error::new(SqlState::UNDEFINED_OBJECT, message).at(name.at)
+        })
+    }
+
+    fn resolve_spec(&self, spec: &WindowSpec, position: usize) -> Result<Resolved> {
+        let WindowSpec { base, partition_by, order_by, frame, at: _ } = spec;
+        let mut resolved = Resolved::default();
+        if let Some(name) = base {
+            let base = self.definition(name, position)?;
+            resolved = self.resolve_spec(&self.definitions[base].1, base)?;
+            if !partition_by.is_empty() {
+                let message = format!("cannot override PARTITION BY clause of window \"{}\"", name.text);
+                return Err(refuse(message, name.at));
+            }
+            if !order_by.is_empty() && !resolved.order_by.is_empty() {
+                let message = format!("cannot override ORDER BY clause of window \"{}\"", name.text);
+                return Err(refuse(message, name.at));
+            }
+            if resolved.frame.is_some() {
+                let message = format!("cannot copy window \"{}\" because it has a frame clause", name.text);
+                return Err(refuse(message, name.at));
+            }
+        }
+        if !partition_by.is_empty() {
+            resolved.partition_by.clone_from(partition_by);
+        }
+        if !order_by.is_empty() {
+            resolved.order_by.clone_from(order_by);
+        }
+        resolved.frame.clone_from(frame);
+        Ok(resolved)
+    }
+
+    /// Keeps the WINDOW clause. Errors: 42P20 for a name given twice.
+    pub(crate) fn define_windows(&mut self, windows: &[(Name, WindowSpec)]) -> Result<()> {
+        for (index, (name, _)) in windows.iter().enumerate() {
+            if windows[..index].iter().any(|known| known.0.text == name.text) {
+                return Err(refuse(format!("window \"{}\" is already defined", name.text), name.at));
+            }
+        }
+        self.definitions = windows.to_vec();
+        Ok(())
+    }
+}
+
+impl Binder<'_> {
     /// RANGE: the order's value, and what it is compared with.
     fn distance(&mut self, value: Expr, distance: Expr, subtract: bool, at: u32) -> Result<FrameBound> {
         let own = value.ty();
@@ -556,7 +553,7 @@ impl Binder<'_> {
     pub(crate) fn stack_windows(&mut self, mut root: Logical, windows: Vec<Bound>) -> Logical {
         for Bound { partition, order, calls } in windows {
             let mut exprs: Vec<(ColumnId, Expr)> = Vec::new();
-            let mut place = |binder: &mut Self, expr: Expr| match expr {
+            let mut place = |binder: &mut Binder<'_>, expr: Expr| match expr {
                 Expr::Column { id, .. } => id,
                 expr => {
                     let id = binder.column_of(&expr);

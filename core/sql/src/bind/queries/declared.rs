@@ -14,10 +14,10 @@ impl Binder<'_> {
     }
 
     fn declared_column(&self, root: &Logical, id: ColumnId) -> SqlType {
-        if let Some((_, ty)) = self.literals.casts.iter().find(|it| it.0 == id) {
+        if let Some((_, ty)) = self.shared.literals.casts.iter().find(|it| it.0 == id) {
             return *ty;
         }
-        let column = &self.statement.columns[id];
+        let column = &self.shared.statement.columns[id];
         match definition(root, id) {
             _ if column.origin.is_some() || column.ty == column.ty.base_of_value() => column.ty,
             Some(Definition::Expr(input, expr)) => self.declared(input, expr),
@@ -58,7 +58,7 @@ impl Binder<'_> {
                 common(ty, args.iter().map(|it| self.declared(input, it)))
             }
             Expr::Subquery { index, .. } if ty != SqlType::Bool => {
-                self.statement.subqueries.get(*index).map_or(ty, |query| self.declared_type(query, 0))
+                self.shared.statement.subqueries.get(*index).map_or(ty, |query| self.declared_type(query, 0))
             }
             _ => ty.base_of_value(),
         }

@@ -1,17 +1,17 @@
 //! FROM: tables, names of WITH, subqueries, functions, joins.
 
 use crate::bind::binder::Binder;
-use crate::bind::queries::sampled::sample;
-use crate::bind::queries::scope::{Scope, ScopeColumn, StoredTable, no_table};
+use crate::bind::expressions::coerce::common_type;
+use crate::bind::queries::sampled::{SampledBy, sample};
+use crate::bind::queries::scope::{Scope, ScopeColumn, StoredTable};
 use crate::bind::state::{Cte, Level};
+use crate::bind::system::system_view;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Alias, JoinCondition, Name, TableExpr};
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::{JoinKind, ROW_KEY};
-use orrery_types::CastContext;
-use orrery_types::catalog::Table;
-use orrery_types::{Reg, SqlType};
+use orrery_types::{CastContext, Reg, SqlType};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -29,20 +29,87 @@ impl From<(Logical, Scope)> for Item {
     }
 }
 
+/// Binds the items of one FROM clause.
+pub(crate) struct FromBinder<'b, 'a> {
+    pub(crate) binder: &'b mut Binder<'a>,
+    /// The items to the left of the one being bound, which a LATERAL item sees.
+    lateral: &'b [Rc<Scope>],
+}
+
 impl Binder<'_> {
     /// The comma list of FROM.
     pub(crate) fn bind_from_list(&mut self, from: &[TableExpr]) -> Result<(Logical, Rc<Scope>)> {
-        // What is LATERAL sees its own FROM, and through it the queries outside.
-        let outside = std::mem::take(&mut self.lateral);
-        let result = self.bind_from_items(from);
-        self.lateral = outside;
-        let Item { root, scope, free } = result?;
+        let Item { root, scope, free } = FromBinder { binder: self, lateral: &[] }.bind_from_items(from)?;
         if !free.is_empty() {
             return Err(Error::internal("a LATERAL item without what it refers to"));
         }
         Ok((root, Rc::new(scope)))
     }
 
+    /// A query under a name. A column that it gives twice becomes two: grouping sets tell them apart.
+    pub(crate) fn derived(
+        &mut self,
+        query: Query,
+        name: &Name,
+        renamed: &[Name],
+    ) -> Result<(Logical, Scope)> {
+        let Query { mut root, mut output, fields } = query;
+        // Out of FROM a literal is a text, and NULL where an outer join misses it.
+        self.shared.literals.bare.retain(|it| !output.contains(&it.0));
+        let mut exprs: Vec<(ColumnId, Expr)> = Vec::new();
+        for place in 1..output.len() {
+            let id = output[place];
+            if output[..place].contains(&id) {
+                let copy = self.column(fields[place].ty);
+                exprs.push((copy, self.column_expr(id)));
+                output[place] = copy;
+            }
+        }
+        if !exprs.is_empty() {
+            root = Logical::Extend { input: Box::new(root), exprs };
+        }
+        let columns = fields.iter().zip(&output).map(|(field, id)| (field.name.as_str(), *id, field.ty));
+        let scope = named(name, columns, renamed)?;
+        self.shared.subqueries.push(root.columns());
+        Ok((root, scope))
+    }
+
+    /// A WITH query put in place of its name, which stands at `at`: bound anew for each use.
+    pub(crate) fn cte_query(&mut self, position: usize, at: u32) -> Result<Query> {
+        let cte = self.ctes[position].clone();
+        let Cte { definition, visible, outer_count } = &*cte;
+        if let Some(query) = self.rows_of_part(definition)? {
+            return Ok(query);
+        }
+        if let Some(query) = self.working_table(position, &Name { at, text: definition.name.text.clone() })? {
+            return Ok(query);
+        }
+        // A recursive query sees its own name, the others only those before.
+        let visible = if definition.recursive { position + 1 } else { *visible };
+        // Nor does it see the queries between its definition and this use.
+        let between = *outer_count..self.outer.len();
+        let mut child = Binder {
+            ctes: &mut self.ctes[..visible].to_vec(),
+            hidden: &[self.hidden, &[between]].concat(),
+            level: &mut Level::default(),
+            ..self.child()
+        };
+        let mut query = match definition.recursive {
+            true => child.recursive_query(position, definition)?,
+            false => child.query(&definition.query)?,
+        };
+        if self.shared.with.uses.add(&definition.query) > 1 && is_volatile(&query.root) {
+            if self.shared.with.own.iter().any(|own| Arc::ptr_eq(own, &definition.query)) {
+                self.shared.with.uses.repeat(&definition.query);
+            }
+            return Err(Error::unsupported("a volatile WITH query used twice").at(definition.name.at));
+        }
+        rename_fields(&mut query, &definition.name, &definition.columns)?;
+        Ok(query)
+    }
+}
+
+impl FromBinder<'_, '_> {
     fn bind_from_items(&mut self, from: &[TableExpr]) -> Result<Item> {
         let mut all: Option<Item> = None;
         for item in from {
@@ -51,7 +118,7 @@ impl Binder<'_> {
                 continue;
             };
             let right = self.bind_beside(&left.scope, item)?;
-            let left_root = self.place_whole_rows(left.root)?;
+            let left_root = self.binder.place_whole_rows(left.root)?;
             let (root, free) = join(left_root, right.root, JoinKind::Inner, Vec::new(), right.free);
             all = Some(Item { root, scope: left.scope.join(right.scope, table_at(item))?, free });
         }
@@ -60,23 +127,24 @@ impl Binder<'_> {
 
     /// An item right of others, whose names it sees if it is LATERAL.
     fn bind_beside(&mut self, before: &Scope, item: &TableExpr) -> Result<Item> {
-        self.lateral.push(Rc::new(before.clone()));
-        let bound = self.bind_from_item(item);
-        self.lateral.pop();
-        bound
+        let lateral = [self.lateral, &[Rc::new(before.clone())]].concat();
+        FromBinder { binder: self.binder, lateral: &lateral }.bind_from_item(item)
     }
 
     /// Binds what sees the items to the left.
-    fn bind_lateral(&mut self, bind: impl FnOnce(&mut Self) -> Result<(Logical, Scope)>) -> Result<Item> {
+    fn bind_lateral(
+        &mut self,
+        bind: impl FnOnce(&mut Binder<'_>) -> Result<(Logical, Scope)>,
+    ) -> Result<Item> {
         let mut seen = Scope::default();
-        for scope in &self.lateral {
+        for scope in self.lateral {
             seen.columns.extend(scope.columns.iter().cloned());
             seen.tables.extend(scope.tables.iter().cloned());
             seen.values.extend(scope.values.iter().cloned());
             seen.row_names.extend(scope.row_names.iter().cloned());
         }
-        let level = Level { forbidden: Some("FROM clause of their own query level"), ..Level::default() };
-        let (_, result) = self.inside(Rc::new(seen), level, bind);
+        let level = Level::forbidding("FROM clause of their own query level");
+        let (_, result) = self.binder.inside(Rc::new(seen), level, bind);
         let ((root, scope), captures) = result?;
         if !captures.is_empty() && is_volatile(&root) {
             let at = captures[0].2.at;
@@ -90,23 +158,25 @@ impl Binder<'_> {
     fn bind_from_item(&mut self, item: &TableExpr) -> Result<Item> {
         match item {
             TableExpr::Table { name, alias, only } => {
-                Ok(self.bind_from_table(name, alias.as_ref(), *only)?.into())
+                Ok(self.bind_from_table(name, alias.as_ref(), *only, None)?.into())
             }
             TableExpr::Versions { name, time, alias } => {
                 Ok(self.bind_versions(name, time, alias.as_ref())?.into())
             }
             TableExpr::Subquery { query, lateral, alias, at } => {
                 let Some(alias) = alias else { return Err(orrery_parse::unnamed_subquery(*at)) };
-                self.count_relation(*at)?;
-                let level = std::mem::take(&mut self.level);
-                let bind = |binder: &mut Self| {
-                    binder.mark_inside(&alias.name);
+                self.binder.count_relation(*at)?;
+                let mut level = Level::default();
+                let child = &mut self.binder.at_level(&mut level);
+                let bind = |binder: &mut Binder<'_>| {
+                    binder.shared.keys.mark_inside(&alias.name);
                     let query = binder.query(query)?;
                     binder.derived(query, &alias.name, &alias.columns)
                 };
-                let item = if *lateral { self.bind_lateral(bind) } else { bind(self).map(Item::from) };
-                self.level = level;
-                item
+                match lateral {
+                    true => FromBinder { binder: child, lateral: self.lateral }.bind_lateral(bind),
+                    false => bind(child).map(Item::from),
+                }
             }
             TableExpr::Function { call, ordinality, alias, definitions } => self.bind_lateral(|binder| {
                 binder.bind_from_function(call, *ordinality, alias.as_ref(), definitions)
@@ -135,155 +205,93 @@ impl Binder<'_> {
         name: &Name,
         alias: Option<&Alias>,
         only: bool,
+        sampled: Option<SampledBy>,
     ) -> Result<(Logical, Scope)> {
-        self.count_relation(name.at)?;
+        self.binder.count_relation(name.at)?;
         let shown = &alias.map_or_else(|| name.own(), |alias| alias.name.clone());
         let renamed: &[Name] = alias.map_or(&[], |alias| &alias.columns);
-        if let Some(position) = self.with.names.iter().rposition(|cte| cte.definition.name.text == name.text)
+        if let Some(position) = self.binder.ctes.iter().rposition(|cte| cte.definition.name.text == name.text)
         {
-            let query = self.cte_query(position, name.at)?;
-            return self.derived(query, shown, renamed);
+            let query = self.binder.cte_query(position, name.at)?;
+            return self.binder.derived(query, shown, renamed);
         }
-        let bound = self.with.recursions.last().and_then(|recursion| self.with.names.get(recursion.cte));
+        let bound = self
+            .binder
+            .shared
+            .with
+            .recursions
+            .last()
+            .and_then(|recursion| self.binder.ctes.get(recursion.cte));
         if bound.is_some_and(|cte| cte.definition.later.contains(&name.text)) {
             return Err(Error::unsupported("mutual recursion between WITH items").at(name.at));
         }
-        if let Some(found) = self.bind_written(name, shown, renamed)? {
-            return Ok(self.with_number(name, found));
+        if let Some(found) = self.binder.bind_written(name, shown, renamed)? {
+            return Ok(self.binder.with_number(name, found));
         }
-        if let Some(view) = self.system_view(name) {
-            return self.bind_system_view(view, shown, renamed);
+        if let Some(view) = system_view(name) {
+            return self.binder.bind_system_view(view, shown, renamed);
         }
-        if let Some(view) = self.catalog_view(name)? {
-            let found = self.bind_catalog_view(view, shown, renamed)?;
-            return Ok(self.with_number(name, found));
+        if let Some(view) = self.binder.names().catalog_view(name)? {
+            let found = self.binder.bind_catalog_view(view, shown, renamed)?;
+            return Ok(self.binder.with_number(name, found));
         }
-        if let Some(view) = self.catalog.view(&self.stored(&name.text)).cloned() {
-            let is_locked = self.lock_of(shown).is_some();
-            self.require_usage(&view.name)?;
-            self.open_relation(view.id, is_locked)?;
-            self.record_name(name, view.id, alias.is_some());
-            self.mark_inside(shown);
-            let query = self.view_query(&view, name)?;
+        if let Some(view) = self.binder.catalog.view(&self.binder.names().stored(&name.text)).cloned() {
+            let is_locked = self.binder.shared.keys.lock_of(shown).is_some();
+            self.binder.access().require_usage(&view.name)?;
+            self.binder.access().open_relation(view.id, is_locked)?;
+            self.binder.record_name(name, view.id, alias.is_some());
+            self.binder.shared.keys.mark_inside(shown);
+            let query = self.binder.view_query(&view, name)?;
             let names = view.columns.iter().map(|column| column.name.clone()).collect();
-            let (root, mut scope) = self.derived(query, shown, renamed)?;
+            let (root, mut scope) = self.binder.derived(query, shown, renamed)?;
             scope.keep_names(names, renamed);
-            self.guard_columns(view.id, scope.columns.iter().map(|it| it.id));
+            self.binder.guard_columns(view.id, scope.columns.iter().map(|it| it.id));
             return Ok((root, scope));
         }
-        if let Some(sequence) = self.catalog.sequence(&self.stored(&name.text)).map(|it| it.id) {
-            self.require_usage(&self.stored(&name.text))?;
-            self.require_read(sequence)?;
-            return self.sequence_in_from(sequence, shown, renamed);
+        if let Some(sequence) =
+            self.binder.catalog.sequence(&self.binder.names().stored(&name.text)).map(|it| it.id)
+        {
+            self.binder.access().require_usage(&self.binder.names().stored(&name.text))?;
+            self.binder.access().require_read(sequence)?;
+            return self.binder.sequence_in_from(sequence, shown, renamed);
         }
-        let table = self.table(name)?;
-        self.record_name(name, table.id.0, alias.is_some());
-        self.name_relation(table.id.0, &table.name);
-        self.check_populated(&table, name)?;
-        let ids = self.table_columns(&table);
+        let table = self.binder.names().table(name)?;
+        self.binder.record_name(name, table.id.0, alias.is_some());
+        self.binder.name_relation(table.id.0, &table.name);
+        self.binder.check_populated(&table, name)?;
+        let ids = self.binder.table_columns(&table);
         let columns =
             table.visible().map(|(ordinal, column)| (column.name.as_str(), ids[ordinal], column.ty));
         let mut scope = named(shown, columns, renamed)?;
         scope.keep_names(table.visible().map(|it| it.1.name.clone()).collect(), renamed);
-        let nullable = (self.nullable_count > 0).then(|| ids.clone());
+        let nullable = (self.binder.nullable_count > 0).then(|| ids.clone());
         let name = scope.tables[0].clone();
         let (id, row_table, is_joined) = (table.id.0, None, false);
-        let sampled = self.sampled_by.take();
-        let key = (self.keys.are_wanted || sampled.is_some()).then(|| self.column(SqlType::Bytea));
+
+        let key = (self.binder.shared.keys.are_wanted || sampled.is_some())
+            .then(|| self.binder.column(SqlType::Bytea));
         scope.stored.push(StoredTable { name, id, row_table, nullable, key, changed_by: None, is_joined });
-        if !only && self.catalog.has_children(&table) {
-            self.refuse_marks(shown)?;
-            let row_table = self.column(SqlType::Reg(Reg::Oid));
+        if !only && self.binder.catalog.has_children(&table) {
+            self.binder.shared.keys.refuse_marks(shown)?;
+            let row_table = self.binder.column(SqlType::Reg(Reg::Oid));
             scope.stored[0].row_table = Some(row_table);
-            let root = self.whole_table(&table, &ids, row_table, key)?;
+            let root = self.binder.whole_table(&table, &ids, row_table, key)?;
             let number = Expr::Column { id: row_table, ty: SqlType::Reg(Reg::Oid) };
-            return Ok((self.readable(&table, &ids, sample(root, sampled, key, number), false)?, scope));
+            return Ok((
+                self.binder.readable(&table, &ids, sample(root, sampled, key, number), false)?,
+                scope,
+            ));
         }
-        self.record_hidden(&table, &ids)?;
+        self.binder.for_table(&table).record_hidden(&ids)?;
         let mut columns: Vec<(usize, ColumnId)> = ids.iter().copied().enumerate().collect();
-        let marked = self.marked(&table, shown)?;
+        let marked = self.binder.marked(&table, shown)?;
         columns.extend(marked.into_iter().chain(key).map(|key| (ROW_KEY, key)));
         let number = crate::bind::system_columns::number_of(table.id.0);
         let rows = sample(Logical::Scan { table: table.clone(), columns }, sampled, key, number);
-        Ok((self.readable(&table, &ids, rows, self.lock_of(shown).is_some())?, scope))
-    }
-
-    /// A query under a name. A column that it gives twice becomes two: grouping sets tell them apart.
-    pub(crate) fn derived(
-        &mut self,
-        query: Query,
-        name: &Name,
-        renamed: &[Name],
-    ) -> Result<(Logical, Scope)> {
-        let Query { mut root, mut output, fields } = query;
-        // Out of FROM a literal is a text, and NULL where an outer join misses it.
-        self.literals.bare.retain(|it| !output.contains(&it.0));
-        let mut exprs: Vec<(ColumnId, Expr)> = Vec::new();
-        for place in 1..output.len() {
-            let id = output[place];
-            if output[..place].contains(&id) {
-                let copy = self.column(fields[place].ty);
-                exprs.push((copy, self.column_expr(id)));
-                output[place] = copy;
-            }
-        }
-        if !exprs.is_empty() {
-            root = Logical::Extend { input: Box::new(root), exprs };
-        }
-        let columns = fields.iter().zip(&output).map(|(field, id)| (field.name.as_str(), *id, field.ty));
-        let scope = named(name, columns, renamed)?;
-        self.subqueries.push(root.columns());
-        Ok((root, scope))
-    }
-
-    /// A table of the catalog. Errors: 42P01; 0A000 for a view.
-    pub(crate) fn table(&self, name: &Name) -> Result<Arc<Table>> {
-        match self.catalog.table(&self.stored(&name.text)) {
-            Some(table) => self.require_usage(&table.name).map(|()| table.clone()),
-            None if self.catalog.has_index_named(&self.stored(&name.text)) => {
-                let message = format!("cannot open relation \"{}\": it is an index", name.text);
-                Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(name.at))
-            }
-            None if self.catalog.view(&self.stored(&name.text)).is_some() => {
-                Err(Error::unsupported(format!("change of view \"{}\"", name.text)).at(name.at))
-            }
-            None => Err(no_table(name)),
-        }
-    }
-
-    /// A WITH query put in place of its name, which stands at `at`: bound anew for each use.
-    pub(crate) fn cte_query(&mut self, position: usize, at: u32) -> Result<Query> {
-        let Cte { definition, visible, outer_count } = self.with.names[position].clone();
-        if let Some(query) = self.rows_of_part(&definition)? {
-            return Ok(query);
-        }
-        if let Some(query) = self.working_table(position, &Name { at, text: definition.name.text.clone() })? {
-            return Ok(query);
-        }
-        // A recursive query sees its own name, the others only those before.
-        let visible = if definition.recursive { position + 1 } else { visible };
-        let hidden = self.with.names.split_off(visible);
-        let level = std::mem::take(&mut self.level);
-        let seen: Vec<bool> = self.outer.iter().map(|outer| outer.is_hidden).collect();
-        self.outer.iter_mut().skip(outer_count).for_each(|outer| outer.is_hidden = true);
-        let query = if definition.recursive {
-            self.recursive_query(position, &definition)
-        } else {
-            self.query(&definition.query)
-        };
-        self.outer.iter_mut().zip(seen).for_each(|(outer, was)| outer.is_hidden = was);
-        self.level = level;
-        self.with.names.truncate(visible);
-        self.with.names.extend(hidden);
-        let mut query = query?;
-        if self.with.uses.add(&definition.query) > 1 && is_volatile(&query.root) {
-            if self.with.own.iter().any(|own| Arc::ptr_eq(own, &definition.query)) {
-                self.with.uses.repeat(&definition.query);
-            }
-            return Err(Error::unsupported("a volatile WITH query used twice").at(definition.name.at));
-        }
-        rename_fields(&mut query, &definition.name, &definition.columns)?;
-        Ok(query)
+        Ok((
+            self.binder.readable(&table, &ids, rows, self.binder.shared.keys.lock_of(shown).is_some())?,
+            scope,
+        ))
     }
 
     fn bind_from_join(
@@ -300,9 +308,9 @@ impl Binder<'_> {
             JoinCondition::None => (left_scope.join(right_scope, at)?, Vec::new(), Vec::new()),
             JoinCondition::On(expr) => {
                 let scope = Rc::new(left_scope.join(right_scope, at)?);
-                let forbidden = self.level.forbidden.replace("JOIN conditions");
-                let condition = self.condition(&scope, expr, "JOIN/ON");
-                self.level.forbidden = forbidden;
+                let condition = self
+                    .binder
+                    .in_clause("JOIN conditions", |binder| binder.condition(&scope, expr, "JOIN/ON"));
                 let mut on = Vec::new();
                 condition?.into_conjuncts(&mut on);
                 (Rc::unwrap_or_clone(scope), on, Vec::new())
@@ -334,7 +342,7 @@ impl Binder<'_> {
             }
         };
         scope.stored.iter_mut().for_each(|table| table.is_joined = true);
-        let left_root = self.place_whole_rows(left.root)?;
+        let left_root = self.binder.place_whole_rows(left.root)?;
         let left_columns = left_root.columns();
         let sees_left =
             |it: &(usize, Expr)| it.1.has_columns() && it.1.columns_all(|id| left_columns.contains(&id));
@@ -370,21 +378,18 @@ impl Binder<'_> {
         right: &TableExpr,
         kind: ast::JoinKind,
     ) -> Result<(Item, Item)> {
-        let (made_up_left, made_up_right) = match kind {
+        let (nullable_left, nullable_right) = match kind {
             ast::JoinKind::Inner | ast::JoinKind::Cross => (0, 0),
             ast::JoinKind::Left => (0, 1),
             ast::JoinKind::Right => (1, 0),
             ast::JoinKind::Full => (1, 1),
         };
-        let nullable_count = self.nullable_count;
-        self.nullable_count = nullable_count + made_up_left;
-        let left = self.bind_from_item(left);
-        self.nullable_count = nullable_count;
-        let left = left?;
-        self.nullable_count = nullable_count + made_up_right;
-        let right = self.bind_beside(&left.scope, right);
-        self.nullable_count = nullable_count;
-        Ok((left, right?))
+        let (lateral, enclosing) = (self.lateral, self.binder.nullable_count);
+        let binder = &mut Binder { nullable_count: enclosing + nullable_left, ..self.binder.child() };
+        let left = FromBinder { binder, lateral }.bind_from_item(left)?;
+        let binder = &mut Binder { nullable_count: enclosing + nullable_right, ..self.binder.child() };
+        let right = FromBinder { binder, lateral }.bind_beside(&left.scope, right)?;
+        Ok((left, right))
     }
 
     /// The scope, the conditions, and the merged columns that have another type than either side's.
@@ -411,25 +416,33 @@ impl Binder<'_> {
                 }
             };
             let (a, b) = (find(&left, "left")?, find(&right, "right")?);
-            self.read_named(a.id, name.at)?;
-            self.read_named(b.id, name.at)?;
-            let sides = vec![(self.column_expr(a.id), name.at), (self.column_expr(b.id), name.at)];
-            on.push(self.operator("=", sides, name.at)?);
+            self.binder.read_named(a.id, name.at)?;
+            self.binder.read_named(b.id, name.at)?;
+            let sides =
+                vec![(self.binder.column_expr(a.id), name.at), (self.binder.column_expr(b.id), name.at)];
+            on.push(self.binder.operator("=", sides, name.at)?);
             // The side that has no made-up NULLs gives the value; of an inner join, the one that has the common type.
-            let ty = self.common_type("JOIN/USING", &[(a.ty, name.at), (b.ty, name.at)])?;
+            let ty = common_type(self.binder.catalog, "JOIN/USING", &[(a.ty, name.at), (b.ty, name.at)])?;
             let inner = matches!(kind, ast::JoinKind::Inner | ast::JoinKind::Cross);
             let full = kind == ast::JoinKind::Full;
             let takes_right = kind == ast::JoinKind::Right || inner && a.ty != ty && b.ty == ty;
             let kept = if takes_right { &b } else { &a };
             let mut column = ScopeColumn { table: None, merged: false, ..kept.clone() };
             if full {
-                let a = self.coerce(self.column_expr(a.id), ty, CastContext::Implicit, name.at)?;
-                let b = self.coerce(self.column_expr(b.id), ty, CastContext::Implicit, name.at)?;
-                (column.id, column.ty) = (self.column(ty), ty);
+                let a =
+                    self.binder.coerce(self.binder.column_expr(a.id), ty, CastContext::Implicit, name.at)?;
+                let b =
+                    self.binder.coerce(self.binder.column_expr(b.id), ty, CastContext::Implicit, name.at)?;
+                (column.id, column.ty) = (self.binder.column(ty), ty);
                 casts.push((column.id, Expr::Coalesce { args: vec![a, b], ty }));
             } else if column.ty != ty {
-                let cast = self.coerce(self.column_expr(column.id), ty, CastContext::Implicit, name.at)?;
-                (column.id, column.ty) = (self.column(ty), ty);
+                let cast = self.binder.coerce(
+                    self.binder.column_expr(column.id),
+                    ty,
+                    CastContext::Implicit,
+                    name.at,
+                )?;
+                (column.id, column.ty) = (self.binder.column(ty), ty);
                 casts.push((column.id, cast));
             }
             merged.push(column);
@@ -450,7 +463,7 @@ impl Binder<'_> {
     }
 }
 
-/// See [`Binder::join_using`].
+/// See `join_using`.
 type UsingJoin = (Scope, Vec<Expr>, Vec<(ColumnId, Expr)>);
 
 /// A join; where the right side has columns of the left as parameters (`free`), a dependent one. Gives with it the

@@ -1,7 +1,8 @@
 //! Functions in FROM: their rows, several side by side (ROWS FROM), and numbered (WITH ORDINALITY).
 
 use crate::bind::binder::Binder;
-use crate::bind::expressions::composite::Shape;
+use crate::bind::expressions::coerce::common_type;
+use crate::bind::expressions::composite::{Shape, shape_by_id};
 use crate::bind::expressions::expr::Located;
 use crate::bind::queries::from::named;
 use crate::bind::queries::scope::Scope;
@@ -10,8 +11,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::{Expr, WindowFunction};
 use orrery_parse::ast::{self, Alias, FunctionCall, Name, TableExpr};
 use orrery_plan::logical::{ColumnId, Logical};
-use orrery_types::CastContext;
-use orrery_types::SqlType;
+use orrery_types::{CastContext, SqlType};
 use std::rc::Rc;
 
 /// Columns of a function's rows: names, ids and types.
@@ -81,7 +81,7 @@ impl Binder<'_> {
         let is_composite = columns.iter().any(|it| matches!(it.2, SqlType::Record(_)));
         let (mut root, mut all) = (self.in_lockstep(series)?, Columns::new());
         for (label, id, ty) in columns {
-            let shape = if let SqlType::Record(of) = ty { self.shape_by_id(of) } else { None };
+            let shape = if let SqlType::Record(of) = ty { shape_by_id(self.catalog, of) } else { None };
             let fields;
             (root, fields) = self.fields_as_columns(root, (label, id, ty), shape)?;
             all.extend(fields);
@@ -96,10 +96,7 @@ impl Binder<'_> {
 
     /// The arguments of a function in FROM.
     pub(crate) fn located_arguments(&mut self, args: &[ast::Expr]) -> Result<Vec<Located>> {
-        let forbidden = self.level.forbidden.replace("functions in FROM");
-        let bound = self.located(&Rc::default(), args);
-        self.level.forbidden = forbidden;
-        bound
+        self.in_clause("functions in FROM", |binder| binder.in_scope(&Rc::default()).located(args))
     }
 
     /// integer, bigint, numeric, or timestamps with an interval step.
@@ -120,7 +117,7 @@ impl Binder<'_> {
             if zoned { SqlType::Timestamptz } else { SqlType::Timestamp }
         } else {
             let all: Vec<(SqlType, u32)> = args.iter().map(|(arg, at)| (arg.ty(), *at)).collect();
-            match self.common_type("generate_series", &all)?.base() {
+            match common_type(self.catalog, "generate_series", &all)?.base() {
                 SqlType::Int2 | SqlType::Int4 => SqlType::Int4,
                 SqlType::Int8 => SqlType::Int8,
                 SqlType::Numeric => SqlType::Numeric,
@@ -198,9 +195,7 @@ impl Binder<'_> {
     ) -> Result<(Logical, Scope)> {
         let at = value.at;
         self.count_relation(at)?;
-        let forbidden = self.level.forbidden.replace("functions in FROM");
-        let bound = self.expr(&Rc::new(Scope::default()), value);
-        self.level.forbidden = forbidden;
+        let bound = self.in_clause("functions in FROM", |binder| binder.expr(&Rc::default(), value));
         let own = Name { text: crate::bind::expressions::names::output_name(value), at };
         let value = self.known(bound?, at)?;
         if value.is_volatile() && !self.outer.is_empty() {

@@ -169,7 +169,7 @@ impl Grouping {
             let otherwise = Box::new(Expr::Literal { value: Datum::Null, ty });
             let value = Expr::Case { branches: vec![(in_set, group)], otherwise, ty };
             let shown = binder.column(ty);
-            binder.literals.casts.push((shown, declared[place]));
+            binder.shared.literals.casts.push((shown, declared[place]));
             exprs.push((shown, value));
             keys.push((id, binder.column_expr(shown)));
         }
@@ -214,16 +214,16 @@ impl Grouping {
 
     /// Whether the column is of a table whose whole primary key is grouped, or holds rows of nothing but such columns.
     fn depends_on_key(&self, binder: &Binder<'_>, id: ColumnId) -> bool {
-        match binder.rows.parts.iter().find(|it| it.0 == id) {
+        match binder.shared.rows.parts.iter().find(|it| it.0 == id) {
             Some((_, parts)) => parts.iter().all(|part| self.is_keyed(binder, *part)),
             None => self.is_keyed(binder, id),
         }
     }
 
     fn is_keyed(&self, binder: &Binder<'_>, id: ColumnId) -> bool {
-        let columns = &binder.statement.columns;
+        let columns = &binder.shared.statement.columns;
         let Some((occurrence, _)) = columns[id].origin else { return false };
-        let table = &binder.statement.tables[occurrence];
+        let table = &binder.shared.statement.tables[occurrence];
         !table.primary_key.is_empty()
             && table.primary_key.iter().all(|ordinal| {
                 self.groups.iter().any(|(_, group)| {

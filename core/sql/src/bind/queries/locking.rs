@@ -3,6 +3,7 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::queries::scope::Scope;
+use crate::bind::state::Level;
 use crate::bind::writes::dml::TableScope;
 use orrery_base::kv::Wait;
 use orrery_base::{Error, Result, SqlState};
@@ -31,7 +32,7 @@ impl Binder<'_> {
     ) -> Result<(Query, Rc<Scope>)> {
         let [lock, ..] = locks else { return Err(Error::internal("no row locking clause")) };
         let SetExpr::Select(select) = body else { return refuse(lock, "anything but a SELECT") };
-        if is_cursor || self.keys.marks.wants_more() || !self.is_one_table(&select.from) {
+        if is_cursor || self.shared.keys.marks.wants_more() || !self.is_one_table(&select.from) {
             return self.locked_many(select, order_by, locks, is_cursor);
         }
         let Select {
@@ -58,27 +59,28 @@ impl Binder<'_> {
         let shown = &alias.as_ref().map_or_else(|| name.own(), |alias| alias.name.clone());
         let lock = strongest(locks, shown)?;
         self.count_relation(name.at)?;
-        let table = self.table(name)?;
-        self.open_relation(table.id.0, true)?;
+        let table = self.names().table(name)?;
+        self.access().open_relation(table.id.0, true)?;
         self.name_relation(table.id.0, &table.name);
-        let level = std::mem::take(&mut self.level);
-        let scope = TableScope::new(self, &table, &shown.text);
-        let key = self.column(SqlType::Bytea);
-        self.record_hidden(&table, &scope.ids)?;
+        let mut level = Level::default();
+        let child = &mut self.at_level(&mut level);
+        let scope = TableScope::new(child, &table, &shown.text);
+        let key = child.column(SqlType::Bytea);
+        child.for_table(&table).record_hidden(&scope.ids)?;
         let mut columns: Vec<_> = scope.ids.iter().copied().enumerate().collect();
         columns.push((ROW_KEY, key));
         let mut root = Logical::Scan { table: table.clone(), columns };
         let mut predicate = None;
         if let Some(filter) = filter {
-            self.level.forbidden = Some("WHERE");
-            let bound = self.condition(&scope.scope, filter, "WHERE")?;
+            child.level.forbidden = Some("WHERE");
+            let bound = child.condition(&scope.scope, filter, "WHERE")?;
             let mut predicates = Vec::new();
             bound.clone().into_conjuncts(&mut predicates);
             root = Logical::Filter { input: Box::new(root), predicates };
             predicate = Some(bound);
         }
-        root = self.sorted_before_lock(root, &scope, items, order_by)?;
-        let locked = TableScope::new(self, &table, &shown.text);
+        root = child.sorted_before_lock(root, &scope, items, order_by)?;
+        let locked = TableScope::new(child, &table, &shown.text);
         let (first, first_locked) = (scope.ids.first().copied(), locked.ids.first().copied());
         let moved = |expr: Expr| {
             expr.replace_columns(&|id| {
@@ -107,28 +109,31 @@ impl Binder<'_> {
             },
             recheck: Expr::conjunction(conditions).filter(|_| can_recheck).map(moved),
         };
-        let (exprs, fields) = self.unshown_items(&locked.scope, items).map_err(|error| {
+        let (exprs, fields) = child.unshown_items(&locked.scope, items).map_err(|error| {
             let is_misplaced = [SqlState::GROUPING_ERROR, SqlState::WINDOWING_ERROR].contains(&error.code());
             let refused = Error::unsupported("row locking clause with aggregate or window functions");
             if is_misplaced { refused.at(lock.at) } else { error }
         })?;
-        let exprs: Vec<_> = exprs.into_iter().map(|expr| (self.column_of(&expr), expr)).collect();
+        let exprs: Vec<_> = exprs.into_iter().map(|expr| (child.column_of(&expr), expr)).collect();
         let output = exprs.iter().map(|it| it.0).collect();
         root = Logical::Extend { input: Box::new(root), exprs };
-        self.level = level;
+
         Ok((Query { root, output, fields }, Rc::default()))
     }
 
     /// Whether rows can be locked and judged again by themselves.
     fn is_one_table(&self, from: &[TableExpr]) -> bool {
         let [TableExpr::Table { name, alias, only }] = from else { return false };
-        let is_with = self.with.names.iter().any(|cte| cte.definition.name.text == name.text);
+        let is_with = self.ctes.iter().any(|cte| cte.definition.name.text == name.text);
         let renames = alias.as_ref().is_some_and(|alias| !alias.columns.is_empty());
         let is_alone = |table: &Arc<Table>| *only || !self.catalog.has_children(table);
-        let is_open = |table: &Arc<Table>| self.may_read(table.id.0) && !self.has_row_security(table);
-        let is_table =
-            self.catalog.table(&self.stored(&name.text)).is_some_and(|it| is_alone(it) && is_open(it));
-        is_table && !is_with && !renames && !self.keys.are_wanted
+        let is_open =
+            |table: &Arc<Table>| self.access().may_read(table.id.0) && !self.access().has_row_security(table);
+        let is_table = self
+            .catalog
+            .table(&self.names().stored(&name.text))
+            .is_some_and(|it| is_alone(it) && is_open(it));
+        is_table && !is_with && !renames && !self.shared.keys.are_wanted
     }
 
     /// ORDER BY, over the rows before they are locked.

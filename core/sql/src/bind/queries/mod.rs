@@ -14,3 +14,4 @@ pub(crate) mod scope;
 pub(crate) mod select;
 pub(crate) mod set_returning;
 pub(crate) mod versions;
+pub(crate) mod views;

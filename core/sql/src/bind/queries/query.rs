@@ -1,6 +1,7 @@
 //! Queries: SELECT, VALUES, set operations, ORDER BY, LIMIT.
 
-use crate::bind::binder::Binder;
+use crate::bind::binder::{BindContext, Binder};
+use crate::bind::expressions::coerce::common_type_of;
 use crate::bind::expressions::expr::{Located, location};
 use crate::bind::queries::scope::Scope;
 use crate::bind::queries::select::{Output, output_by_name, ranking};
@@ -26,10 +27,10 @@ impl Binder<'_> {
     pub(crate) fn with<T>(
         &mut self,
         with: &[ast::CommonTable],
-        body: impl FnOnce(&mut Self) -> Result<T>,
+        body: impl FnOnce(&mut Binder<'_>) -> Result<T>,
     ) -> Result<T> {
-        let before = self.with.names.len();
-        let is_top = std::mem::take(&mut self.with.allows_changes);
+        let before = self.ctes.len();
+        let is_top = std::mem::take(&mut self.shared.with.allows_changes);
         for (index, definition) in with.iter().enumerate() {
             if with[..index].iter().any(|other| other.name.text == definition.name.text) {
                 let message =
@@ -39,18 +40,18 @@ impl Binder<'_> {
             if let Some(change) = &definition.change {
                 self.bind_change(definition, change, is_top)?;
             }
-            let visible = self.with.names.len();
+            let visible = self.ctes.len();
             let outer_count = self.outer.len();
-            self.with.names.push(Cte { definition: definition.clone(), visible, outer_count });
+            self.ctes.push(Rc::new(Cte { definition: definition.clone(), visible, outer_count }));
             self.parameters_of(definition);
             if is_top {
-                self.with.own.push(definition.query.clone());
+                self.shared.with.own.push(definition.query.clone());
                 self.bind_repeated(definition)?;
             }
         }
         let result = body(self);
         let result = result.and_then(|bound| self.check_unused(with, before).map(|()| bound));
-        self.with.names.truncate(before);
+        self.ctes.truncate(before);
         result
     }
 
@@ -58,53 +59,45 @@ impl Binder<'_> {
     fn parameters_of(&mut self, definition: &ast::CommonTable) {
         // Each trial doubles the work, and one of a WITH inside a recursive query would come back to itself.
         const PROBE_DEPTH_MAX: usize = 2;
-        let is_open =
-            self.parameters.types.contains(&SqlType::Unknown) && self.with.probe_depth < PROBE_DEPTH_MAX;
-        if !is_open || !self.outer.is_empty() || !self.inside.calls.is_empty() || definition.change.is_some()
-        {
+        let is_open = self.shared.parameters.types.contains(&SqlType::Unknown)
+            && self.shared.with.probe_depth < PROBE_DEPTH_MAX;
+        if !is_open || !self.outer.is_empty() || !self.calls.is_empty() || definition.change.is_some() {
             return;
         }
-        let mut probe = Binder::new(self.catalog, &self.parameters.types, self.parameters.types.len());
-        (probe.reading.format, probe.with.names, probe.inside.called) =
-            (self.reading.format, self.with.names.clone(), self.inside.called.clone());
-        (probe.with.probe_depth, probe.relation_count) = (self.with.probe_depth + 1, self.relation_count);
-        probe.with.change_names.clone_from(&self.with.change_names);
-        probe.reading.signature.clone_from(&self.reading.signature);
-        probe.parameters.read.clone_from(&self.parameters.read);
-        probe.parameters.uses = Rc::new(self.parameters.uses.anew());
-        // What is wrong in it is said where it is used.
-        let _ = probe.cte_query(self.with.names.len() - 1, definition.name.at);
-        self.parameters.uses.add_windows_of(&probe.parameters.uses);
-        (self.parameters.types, self.parameters.read) = (probe.parameters.types, probe.parameters.read);
+        let parameters = &mut self.shared.parameters;
+        let mut probe = BindContext::new(self.catalog, &parameters.types, parameters.types.len());
+        probe.reading.format = self.reading.format;
+        probe.ctes.clone_from(self.ctes);
+        probe.shared.called.clone_from(&self.shared.called);
+        probe.shared.relation_count = self.shared.relation_count;
+        probe.shared.with.probe_depth = self.shared.with.probe_depth + 1;
+        probe.shared.with.change_names.clone_from(&self.shared.with.change_names);
+        probe.shared.signature.clone_from(&self.shared.signature);
+        probe.shared.parameters.read.clone_from(&parameters.read);
+        probe.shared.parameters.uses = Rc::new(parameters.uses.anew());
+        // Its errors are reported where it is used.
+        let _ = probe.binder().cte_query(self.ctes.len() - 1, definition.name.at);
+        let found = probe.shared.parameters;
+        parameters.uses.add_windows_of(&found.uses);
+        (parameters.types, parameters.read) = (found.types, found.read);
     }
 
     /// A WITH query that nobody used must be right all the same; what binding it left behind is dropped.
     fn check_unused(&mut self, with: &[ast::CommonTable], before: usize) -> Result<()> {
         for (index, definition) in with.iter().enumerate() {
-            if definition.change.is_some() || self.with.uses.has(&definition.query) {
+            if definition.change.is_some() || self.shared.with.uses.has(&definition.query) {
                 continue;
             }
-            let visible = before + index;
-            let hidden = self.with.names.split_off(visible);
-            let level = std::mem::take(&mut self.level);
-            let subquery_count = self.statement.subqueries.len();
-            let bound = if definition.recursive {
-                let restored = self.with.names.len();
-                self.with.names.push(Cte {
-                    definition: definition.clone(),
-                    visible,
-                    outer_count: self.outer.len(),
-                });
-                let bound = self.recursive_query(restored, definition);
-                self.with.names.truncate(restored);
-                bound
-            } else {
-                self.query(&definition.query)
+            let position = before + index;
+            let subquery_count = self.shared.statement.subqueries.len();
+            // A recursive query sees its own name, the others only those before.
+            let ctes = &mut self.ctes[..position + usize::from(definition.recursive)].to_vec();
+            let mut child = Binder { ctes, level: &mut Level::default(), ..self.child() };
+            let bound = match definition.recursive {
+                true => child.recursive_query(position, definition),
+                false => child.query(&definition.query),
             };
-            self.statement.subqueries.truncate(subquery_count);
-            self.level = level;
-            self.with.names.truncate(visible);
-            self.with.names.extend(hidden);
+            self.shared.statement.subqueries.truncate(subquery_count);
             bound?;
         }
         Ok(())
@@ -112,13 +105,13 @@ impl Binder<'_> {
 
     fn query_body(&mut self, query: &ast::Query) -> Result<Query> {
         let ast::Query { with: _, body, order_by, limit, offset, with_ties, locks, at } = query;
-        self.check_lockable(query)?;
-        let is_cursor = std::mem::take(&mut self.keys.marks.is_cursor);
+        self.shared.keys.check_lockable(query)?;
+        let is_cursor = std::mem::take(&mut self.shared.keys.marks.is_cursor);
         let (mut bound, scope) = match body {
             body if !locks.is_empty() => self.locked(body, order_by, locks, is_cursor)?,
             SetExpr::Select(select) => {
                 if is_cursor {
-                    self.mark_for_cursor(select);
+                    self.shared.keys.mark_for_cursor(select);
                 }
                 self.select(select, order_by)?
             }
@@ -203,12 +196,9 @@ impl Binder<'_> {
         clause: &'static str,
     ) -> Result<Option<Expr>> {
         let Some(expr) = expr else { return Ok(None) };
-        let outside =
-            std::mem::replace(&mut self.level, Level { forbidden: Some(clause), ..Level::default() });
-        let bound = self.expr(scope, expr);
-        let inside = std::mem::replace(&mut self.level, outside);
-        let bound = bound?;
-        if let Some((_, name)) = inside.references.first() {
+        let mut level = Level::forbidding(clause);
+        let bound = self.at_level(&mut level).expr(scope, expr)?;
+        if let Some((_, name)) = level.references.first() {
             let message = format!("argument of {clause} must not contain variables");
             return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(name.at));
         }
@@ -262,10 +252,10 @@ impl Binder<'_> {
         let mut open = Vec::new();
         for (place, &id) in left.output.iter().enumerate() {
             if let Some((bare @ Expr::Param { index, .. }, at)) = self.bare_literal(id)
-                && self.parameters.uses.is_named_once(index)
+                && self.shared.parameters.uses.is_named_once(index)
                 && computed(&mut left.root, id).is_some()
             {
-                self.parameters.types[index] = SqlType::Unknown;
+                self.shared.parameters.types[index] = SqlType::Unknown;
                 open.push((place, id, bare, at));
             }
         }
@@ -273,26 +263,23 @@ impl Binder<'_> {
         for (place, id, bare, at) in open {
             let value = self.settled(bare, at)?;
             if value.ty() != SqlType::Unknown {
-                self.literals.bare.retain(|it| it.0 != id);
+                self.shared.literals.bare.retain(|it| it.0 != id);
             }
             let value = self.known(value, at)?;
-            (self.statement.columns[id].ty, left.fields[place].ty) = (value.ty(), value.ty());
+            (self.shared.statement.columns[id].ty, left.fields[place].ty) = (value.ty(), value.ty());
             *computed(&mut left.root, id).expect("it was found above") = value;
         }
         Ok(right)
     }
 
     pub(crate) fn set_operand(&mut self, body: &SetExpr) -> Result<Query> {
-        let level = std::mem::take(&mut self.level);
-        let query = self.set_expr(body);
-        self.level = level;
-        query
+        self.at_level(&mut Level::default()).set_expr(body)
     }
 
     fn values(&mut self, rows: &[Vec<ast::Expr>], at: u32) -> Result<Query> {
         let width = rows[0].len();
         let scope = Rc::new(Scope::default());
-        let forbidden = self.level.forbidden.replace("VALUES");
+
         let mut bound = Vec::with_capacity(rows.len());
         for row in rows {
             if row.len() != width {
@@ -301,16 +288,16 @@ impl Binder<'_> {
             }
             let mut cells = Vec::with_capacity(width);
             for cell in row {
-                cells.push((self.expr(&scope, cell)?, location(cell)));
+                cells.push((self.in_clause("VALUES", |binder| binder.expr(&scope, cell))?, location(cell)));
             }
             bound.push(cells);
         }
-        self.level.forbidden = forbidden;
+
         let mut columns = Vec::with_capacity(width);
         let mut fields = Vec::with_capacity(width);
         for index in 0..width {
             let cells: Vec<Located> = bound.iter().map(|row| row[index].clone()).collect();
-            let ty = self.common_type_of("VALUES", &cells)?;
+            let ty = common_type_of(self.catalog, "VALUES", &cells)?;
             columns.push(self.column(ty));
             fields.push(Field { name: format!("column{}", index + 1), ty });
         }
@@ -351,7 +338,7 @@ impl Binder<'_> {
             (value, at)
         };
         for place in 0..left.fields.len() {
-            types.push(self.common_type_of(word, &[own(&left, place), own(&right, place)])?);
+            types.push(common_type_of(self.catalog, word, &[own(&left, place), own(&right, place)])?);
         }
         let fields: Vec<Field> = left
             .fields
@@ -406,11 +393,12 @@ impl Binder<'_> {
 
     /// The literal or parameter without a type that an output column is, and where it stands.
     fn bare_literal(&self, id: ColumnId) -> Option<(Expr, u32)> {
-        let found = self.literals.bare.iter().find(|it| it.0 == id);
+        let found = self.shared.literals.bare.iter().find(|it| it.0 == id);
         let is_still = |it: &&(ColumnId, Expr, u32)| match it.1 {
             // Another use may have given it a type.
             Expr::Param { index, .. } => {
-                self.parameters.uses.is_named_once(index) || self.parameters.types[index] == SqlType::Text
+                self.shared.parameters.uses.is_named_once(index)
+                    || self.shared.parameters.types[index] == SqlType::Text
             }
             _ => true,
         };
@@ -427,15 +415,15 @@ impl Binder<'_> {
     ) -> Result<bool> {
         let (Expr::Param { index, .. }, id) = (bare, query.output[output]) else { return Ok(false) };
         let Some(definition) = computed(&mut query.root, id) else { return Ok(false) };
-        *definition = if self.parameters.uses.is_named_once(*index) {
-            self.parameters.types[*index] = SqlType::Unknown;
+        *definition = if self.shared.parameters.uses.is_named_once(*index) {
+            self.shared.parameters.types[*index] = SqlType::Unknown;
             self.coerce(bare.clone(), ty, CastContext::Implicit, at)?
         } else {
             // Elsewhere it stays the text.
             let text = Expr::Param { index: *index, ty: SqlType::Text };
             self.coerce(text, ty, CastContext::Explicit, at)?
         };
-        (self.statement.columns[id].ty, query.fields[output].ty) = (ty, ty);
+        (self.shared.statement.columns[id].ty, query.fields[output].ty) = (ty, ty);
         Ok(true)
     }
 
@@ -520,7 +508,7 @@ impl Binder<'_> {
         };
         let id = self.column(SqlType::Int8);
         let left = Box::new(Logical::Extend { input: Box::new(root), exprs: vec![(id, count)] });
-        let parameter = self.parameter_for(id);
+        let parameter = self.shared.parameters.parameter_for(id);
         let one = Expr::Literal { value: Datum::Int8(1), ty: SqlType::Int8 };
         let series = Expr::Param { index: parameter, ty: SqlType::Int8 };
         let column = self.column(SqlType::Int8);
@@ -541,7 +529,7 @@ impl Binder<'_> {
         let mut exprs = Vec::new();
         for (index, ty) in types.iter().enumerate() {
             let id = query.output[index];
-            if self.statement.columns[id].ty == *ty {
+            if self.shared.statement.columns[id].ty == *ty {
                 continue;
             }
             let cast = match self.bare_literal(id).filter(|_| context == CastContext::Implicit) {

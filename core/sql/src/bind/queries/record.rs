@@ -2,17 +2,17 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::definitions::user_types::Meant;
-use crate::bind::expressions::composite::Shape;
+use crate::bind::expressions::composite::{Shape, field_domains, shape_by_id};
 use crate::bind::expressions::expr::Located;
+use crate::bind::names::NameResolver;
 use crate::bind::queries::set_returning::SetPart;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind, Name};
 use orrery_plan::logical::{ColumnId, Logical};
-use orrery_types::CastContext;
-use orrery_types::SqlType;
-use orrery_types::catalog::UserType;
+use orrery_types::catalog::{Catalog, UserType};
 use orrery_types::datum::Datum;
+use orrery_types::{CastContext, SqlType};
 use std::sync::Arc;
 
 /// The defined columns: name, id, type.
@@ -148,32 +148,14 @@ impl Binder<'_> {
             }
         };
         if id == 0 && !definitions.is_empty() {
-            return Ok((self.defined_fields(definitions)?, 0));
+            return Ok((self.names().defined_fields(definitions)?, 0));
         }
         // Of a named type the fields are known, whatever this value of it is made of.
-        let Some(shape) = self.shape_by_id(id).or_else(|| self.shape_of(base)) else {
+        let Some(shape) = shape_by_id(self.catalog, id).or_else(|| self.shape_of(base)) else {
             let message = "could not determine row type for result of json_populate_record";
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).at(at));
         };
-        Ok((self.typed_fields(shape, id), id))
-    }
-
-    fn typed_fields(&self, shape: Shape, id: u32) -> Vec<FieldType> {
-        let domains = self.field_domains(id);
-        let field = |(place, (name, ty)): (usize, (String, SqlType))| FieldType {
-            name,
-            ty,
-            domain: domains.get(place).cloned().flatten(),
-        };
-        shape.into_iter().enumerate().map(field).collect()
-    }
-
-    fn defined_fields(&self, definitions: &[(Name, ast::TypeName)]) -> Result<Vec<FieldType>> {
-        let field = |(name, ty): &(Name, ast::TypeName)| {
-            let Meant { ty, domain } = self.meant(ty)?;
-            Ok(FieldType { name: name.text.clone(), ty, domain })
-        };
-        definitions.iter().map(field).collect()
+        Ok((typed_fields(self.catalog, shape, id), id))
     }
 
     /// The argument of a function of this name that is `json` or `jsonb`.
@@ -188,7 +170,7 @@ impl Binder<'_> {
     /// A row made like `base`, with the constraints looked at of the domain that this is cast to, if it is.
     pub(crate) fn of_domain(&mut self, row: Expr, base: &ast::Expr, at: u32) -> Result<Expr> {
         let ExprKind::NamedCast { named, .. } = &base.kind else { return Ok(row) };
-        match self.named_type(named)?.domain {
+        match self.names().named_type(named)?.domain {
             Some(domain) => self.checked(row, &domain, at),
             None => Ok(row),
         }
@@ -229,9 +211,9 @@ impl Binder<'_> {
     fn inner_row(&mut self, found: Expr, base: &Expr, id: u32, at: u32) -> Result<Expr> {
         let ty = SqlType::Record(id);
         let null = Expr::Literal { value: Datum::Null, ty };
-        let shape = self.shape_by_id(id);
+        let shape = shape_by_id(self.catalog, id);
         let shape = shape.ok_or_else(|| Error::unsupported("member of an anonymous row type").at(at))?;
-        let fields = self.typed_fields(shape, id);
+        let fields = typed_fields(self.catalog, shape, id);
         let row = self.populated((base.clone(), at), (found.clone(), at), &fields, id, at)?;
         let kind = if found.ty() == SqlType::Jsonb { "jsonb_typeof" } else { "json_typeof" };
         let kind = self.function(kind, vec![(found.clone(), at)], at)?;
@@ -248,4 +230,24 @@ impl Binder<'_> {
         let is_null = Expr::IsNull(Box::new(found));
         Ok(Expr::Case { branches: vec![(is_null, null), (is_text, read)], otherwise: Box::new(row), ty })
     }
+}
+
+impl NameResolver<'_> {
+    fn defined_fields(&self, definitions: &[(Name, ast::TypeName)]) -> Result<Vec<FieldType>> {
+        let field = |(name, ty): &(Name, ast::TypeName)| {
+            let Meant { ty, domain } = self.meant(ty)?;
+            Ok(FieldType { name: name.text.clone(), ty, domain })
+        };
+        definitions.iter().map(field).collect()
+    }
+}
+
+fn typed_fields(catalog: &Catalog, shape: Shape, id: u32) -> Vec<FieldType> {
+    let domains = field_domains(catalog, id);
+    let field = |(place, (name, ty)): (usize, (String, SqlType))| FieldType {
+        name,
+        ty,
+        domain: domains.get(place).cloned().flatten(),
+    };
+    shape.into_iter().enumerate().map(field).collect()
 }

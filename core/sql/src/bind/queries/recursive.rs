@@ -1,6 +1,7 @@
 //! WITH RECURSIVE.
 
 use crate::bind::binder::Binder;
+use crate::bind::expressions::coerce::common_type;
 use crate::bind::expressions::expr::location;
 use crate::bind::state::Recursion;
 use orrery_base::{Error, Result, SqlState};
@@ -20,17 +21,17 @@ impl Binder<'_> {
         let SetExpr::SetOperation { kind: SetKind::Union, all, left, right, at: at_union } = body else {
             return self.not_recursive(cte, definition);
         };
-        self.with.recursion_count += 1;
-        let working = self.with.recursion_count;
+        self.shared.with.recursion_count += 1;
+        let working = self.shared.with.recursion_count;
         let (outer_count, nullable_count) = (self.outer.len(), self.nullable_count);
-        let subquery_count = self.statement.subqueries.len();
-        let parameters = self.saved_parameters();
+        let subquery_count = self.shared.statement.subqueries.len();
+        let parameters = self.shared.parameters.saved_parameters();
         let bound = self.with(with, |binder| {
             let recursion =
                 Recursion { cte, fields: None, working, used_at: None, outer_count, nullable_count };
-            binder.with.recursions.push(recursion);
+            binder.shared.with.recursions.push(recursion);
             let sides = binder.recursive_sides(definition, left, right, *at_union);
-            binder.with.recursions.pop();
+            binder.shared.with.recursions.pop();
             let Some((anchor, step)) = sides? else { return Ok(None) };
             if let Some(lock) = locks.first() {
                 return Err(Error::unsupported("FOR UPDATE or FOR SHARE in a recursive query").at(lock.at));
@@ -47,8 +48,8 @@ impl Binder<'_> {
             Some(query) => Ok(query),
             // It does not name itself: a union like any other.
             None => {
-                self.statement.subqueries.truncate(subquery_count);
-                self.restore_parameters(parameters);
+                self.shared.statement.subqueries.truncate(subquery_count);
+                self.shared.parameters.restore_parameters(parameters);
                 self.query(query)
             }
         }
@@ -57,7 +58,7 @@ impl Binder<'_> {
     /// A query that may not name itself, though RECURSIVE was said.
     fn not_recursive(&mut self, cte: usize, definition: &ast::CommonTable) -> Result<Query> {
         let (outer_count, nullable_count) = (self.outer.len(), self.nullable_count);
-        self.with.recursions.push(Recursion {
+        self.shared.with.recursions.push(Recursion {
             cte,
             fields: None,
             working: 0,
@@ -66,7 +67,7 @@ impl Binder<'_> {
             nullable_count,
         });
         let query = self.query(&definition.query);
-        self.with.recursions.pop();
+        self.shared.with.recursions.pop();
         query
     }
 
@@ -82,9 +83,9 @@ impl Binder<'_> {
         for (field, name) in fields.iter_mut().zip(&definition.columns) {
             field.name.clone_from(&name.text);
         }
-        self.with.recursions.last_mut().expect("it was just pushed").fields = Some(fields);
+        self.shared.with.recursions.last_mut().expect("it was just pushed").fields = Some(fields);
         let mut step = self.set_operand(right)?;
-        if self.with.recursions.last().is_none_or(|it| it.used_at.is_none()) {
+        if self.shared.with.recursions.last().is_none_or(|it| it.used_at.is_none()) {
             return Ok(None);
         }
         if step.fields.len() != anchor.fields.len() {
@@ -93,7 +94,7 @@ impl Binder<'_> {
         }
         let types: Vec<_> = anchor.fields.iter().map(|field| field.ty).collect();
         for (place, (first, next)) in anchor.fields.iter().zip(&step.fields).enumerate() {
-            let overall = self.common_type("UNION", &[(first.ty, at), (next.ty, at)])?;
+            let overall = common_type(self.catalog, "UNION", &[(first.ty, at), (next.ty, at)])?;
             if overall.base() != first.ty.base() {
                 let message = format!(
                     "recursive query \"{}\" column {} has type {} in non-recursive term but type {} overall",
@@ -120,9 +121,11 @@ impl Binder<'_> {
 
     /// The rows that came last, where a recursive query names itself. `None`: the name is not one of those being bound.
     pub(crate) fn working_table(&mut self, cte: usize, name: &Name) -> Result<Option<Query>> {
-        let Some(place) = self.with.recursions.iter().rposition(|it| it.cte == cte) else { return Ok(None) };
+        let Some(place) = self.shared.with.recursions.iter().rposition(|it| it.cte == cte) else {
+            return Ok(None);
+        };
         let (outer_count, nullable_count) = (self.outer.len(), self.nullable_count);
-        let recursion = &mut self.with.recursions[place];
+        let recursion = &mut self.shared.with.recursions[place];
         let of =
             |what: &str| format!("recursive reference to query \"{}\" must not appear {what}", name.text);
         let Some(fields) = recursion.fields.clone() else {

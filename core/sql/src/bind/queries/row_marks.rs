@@ -8,6 +8,8 @@ use crate::bind::binder::Binder;
 use crate::bind::queries::locking::{combined, refuse};
 use crate::bind::queries::query::take_late;
 use crate::bind::queries::scope::Scope;
+use crate::bind::state::KeyRequests;
+use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::TableScope;
 use orrery_base::kv::{RowLock, Wait};
 use orrery_base::{Error, Result, SqlState};
@@ -15,11 +17,10 @@ use orrery_expr::Expr;
 use orrery_parse::ast::{self, Locking, Name, OrderItem, RowKeys, Select, SetExpr, TableExpr};
 use orrery_plan::Field;
 use orrery_plan::logical::{ColumnId, LockRows, Logical, Query};
-use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
-use orrery_types::encode;
 use orrery_types::key::KeyReader;
+use orrery_types::{SqlType, encode};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -75,9 +76,9 @@ impl Binder<'_> {
     /// The column with the keys of a table's rows, if somebody wants them. Errors: 0A000 (as PostgreSQL's) for a table whose rows an outer
     /// join may make up.
     pub(crate) fn marked(&mut self, table: &Arc<Table>, shown: &Name) -> Result<Option<ColumnId>> {
-        let lock = self.lock_of(shown);
+        let lock = self.shared.keys.lock_of(shown);
         // Of a query that locks rows, a cursor changes no others.
-        let is_wanted = self.keys.marks.from.keys && self.keys.marks.from.locks.is_empty();
+        let is_wanted = self.shared.keys.marks.from.keys && self.shared.keys.marks.from.locks.is_empty();
         if lock.is_none() && !is_wanted {
             return Ok(None);
         }
@@ -89,40 +90,8 @@ impl Binder<'_> {
         }
         let key = self.column(SqlType::Bytea);
         let lock = lock.map(|it| (it.lock, it.wait));
-        self.keys.marks.found.push(Marked { table: table.clone(), key, lock });
+        self.shared.keys.marks.found.push(Marked { table: table.clone(), key, lock });
         Ok(Some(key))
-    }
-
-    /// Errors: 0A000 where the rows of a table of several parts are to be locked.
-    pub(crate) fn refuse_marks(&self, shown: &Name) -> Result<()> {
-        match self.lock_of(shown) {
-            Some(lock) => refuse(&lock, "a table that others inherit from"),
-            None => Ok(()),
-        }
-    }
-
-    pub(crate) fn lock_of(&self, shown: &Name) -> Option<Locking> {
-        let concerns = |it: &&Locking| it.of.is_empty() || it.of.iter().any(|name| name.text == shown.text);
-        combined(self.keys.marks.from.locks.iter().filter(concerns))
-    }
-
-    /// A view or a query in FROM is about to be bound: what is locked of it is locked in its own FROM.
-    pub(crate) fn mark_inside(&mut self, shown: &Name) {
-        let lock = self.lock_of(shown).map(|lock| Locking { of: Vec::new(), ..lock });
-        self.keys.marks.next = Wanted { locks: lock.into_iter().collect(), keys: false };
-    }
-
-    /// Errors: 0A000 for a query whose rows are none of a table, where they are to be locked.
-    pub(crate) fn check_lockable(&self, query: &ast::Query) -> Result<()> {
-        let Some(lock) = self.keys.marks.next.locks.first() else { return Ok(()) };
-        match &query.body {
-            SetExpr::Select(select)
-                if query.with.is_empty() && query.limit.is_none() && query.offset.is_none() =>
-            {
-                check_select(select, lock)
-            }
-            _ => refuse(lock, "a query in FROM that is more than a SELECT with its WHERE"),
-        }
     }
 
     /// A SELECT whose rows are locked, over any FROM. Errors: 0A000, 42P01 when OF names what is not in FROM.
@@ -135,9 +104,9 @@ impl Binder<'_> {
     ) -> Result<(Query, Rc<Scope>)> {
         let [first, ..] = locks else { return Err(Error::internal("no row locking clause")) };
         check_select(select, first)?;
-        let count = self.keys.marks.found.len();
-        self.keys.marks.next.locks.extend_from_slice(locks);
-        self.keys.marks.next.keys = is_cursor;
+        let count = self.shared.keys.marks.found.len();
+        self.shared.keys.marks.next.locks.extend_from_slice(locks);
+        self.shared.keys.marks.next.keys = is_cursor;
         let (mut query, scope) = self.select(select, order_by)?;
         let is_there = |name: &Name| scope.tables.iter().any(|table| **table == *name.text);
         if let Some(stray) = locks.iter().flat_map(|lock| &lock.of).find(|name| !is_there(name)) {
@@ -153,7 +122,7 @@ impl Binder<'_> {
             exprs = own;
             root = *input;
         }
-        for Marked { table, key, lock } in &self.keys.marks.found[count..] {
+        for Marked { table, key, lock } in &self.shared.keys.marks.found[count..] {
             let Some((lock, wait)) = *lock else { continue };
             let columns = root.columns();
             let (table, key, old, can_recheck) = (table.clone(), *key, columns.clone(), false);
@@ -166,7 +135,61 @@ impl Binder<'_> {
         query.root = root;
         Ok((query, scope))
     }
+}
 
+impl KeyRequests {
+    /// Errors: 0A000 where the rows of a table of several parts are to be locked.
+    pub(crate) fn refuse_marks(&self, shown: &Name) -> Result<()> {
+        match self.lock_of(shown) {
+            Some(lock) => refuse(&lock, "a table that others inherit from"),
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn lock_of(&self, shown: &Name) -> Option<Locking> {
+        let concerns = |it: &&Locking| it.of.is_empty() || it.of.iter().any(|name| name.text == shown.text);
+        combined(self.marks.from.locks.iter().filter(concerns))
+    }
+
+    /// A view or a query in FROM is about to be bound: what is locked of it is locked in its own FROM.
+    pub(crate) fn mark_inside(&mut self, shown: &Name) {
+        let lock = self.lock_of(shown).map(|lock| Locking { of: Vec::new(), ..lock });
+        self.marks.next = Wanted { locks: lock.into_iter().collect(), keys: false };
+    }
+
+    /// Errors: 0A000 for a query whose rows are none of a table, where they are to be locked.
+    pub(crate) fn check_lockable(&self, query: &ast::Query) -> Result<()> {
+        let Some(lock) = self.marks.next.locks.first() else { return Ok(()) };
+        match &query.body {
+            SetExpr::Select(select)
+                if query.with.is_empty() && query.limit.is_none() && query.offset.is_none() =>
+            {
+                check_select(select, lock)
+            }
+            _ => refuse(lock, "a query in FROM that is more than a SELECT with its WHERE"),
+        }
+    }
+
+    /// A cursor's SELECT of one table gives its rows' keys, too.
+    pub(crate) fn mark_for_cursor(&mut self, select: &Select) {
+        if matches!(select.from.as_slice(), [TableExpr::Table { .. }]) {
+            self.marks.next = Wanted { locks: Vec::new(), keys: true };
+        }
+    }
+
+    /// Puts the keys behind the columns of a cursor's query, as far as its rows are still those of tables.
+    pub(crate) fn add_keys(&mut self, query: &mut Query) {
+        let columns = query.root.columns();
+        for Marked { table, key, .. } in std::mem::take(&mut self.marks.found) {
+            if columns.contains(&key) {
+                query.output.push(key);
+                query.fields.push(Field { name: format!("{KEY_OF}{}", table.id.0), ty: SqlType::Bytea });
+            }
+        }
+    }
+}
+
+impl DmlBinder<'_, '_> {
     /// What finds the row of the table that a cursor stands on: its key, and where the key's columns can be read out of it, their
     /// values. Errors: 24000.
     pub(crate) fn current_row(
@@ -188,29 +211,11 @@ impl Binder<'_> {
         for &ordinal in table.primary_key.iter().take_while(is_readable) {
             let ty = table.columns[ordinal].ty;
             let value = Expr::Literal { value: encode::read_key(&mut reader, ty, false)?, ty };
-            sides.push((self.column_expr(scope.ids[ordinal]), value));
+            sides.push((self.binder.column_expr(scope.ids[ordinal]), value));
         }
         let value = Expr::Literal { value: Datum::Bytea(bytes.as_slice().into()), ty: SqlType::Bytea };
-        sides.push((self.column_expr(key), value));
-        sides.into_iter().map(|(a, b)| self.operator("=", vec![(a, 0), (b, 0)], 0)).collect()
-    }
-
-    /// A cursor's SELECT of one table gives its rows' keys, too.
-    pub(crate) fn mark_for_cursor(&mut self, select: &Select) {
-        if matches!(select.from.as_slice(), [TableExpr::Table { .. }]) {
-            self.keys.marks.next = Wanted { locks: Vec::new(), keys: true };
-        }
-    }
-
-    /// Puts the keys behind the columns of a cursor's query, as far as its rows are still those of tables.
-    pub(crate) fn add_keys(&mut self, query: &mut Query) {
-        let columns = query.root.columns();
-        for Marked { table, key, .. } in std::mem::take(&mut self.keys.marks.found) {
-            if columns.contains(&key) {
-                query.output.push(key);
-                query.fields.push(Field { name: format!("{KEY_OF}{}", table.id.0), ty: SqlType::Bytea });
-            }
-        }
+        sides.push((self.binder.column_expr(key), value));
+        sides.into_iter().map(|(a, b)| self.binder.operator("=", vec![(a, 0), (b, 0)], 0)).collect()
     }
 }
 

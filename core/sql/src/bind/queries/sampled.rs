@@ -1,8 +1,8 @@
 //! `FROM t TABLESAMPLE …`: a condition on the keys of the table's rows ([`orrery_expr::functions::sampling`]). `SYSTEM` takes rows one by one,
 //! too, where PostgreSQL takes whole pages.
 
-use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::location;
+use crate::bind::queries::from::FromBinder;
 use crate::bind::queries::scope::Scope;
 use crate::bind::state::Level;
 use orrery_base::{Error, Result, SqlState};
@@ -26,16 +26,16 @@ pub(crate) fn sample(root: Logical, by: Option<SampledBy>, key: Option<ColumnId>
     Logical::Filter { input: Box::new(root), predicates: vec![is_sampled] }
 }
 
-impl Binder<'_> {
+impl FromBinder<'_, '_> {
     /// Errors: 0A000 for what is no table; 42704, 2202H, 2202G.
     pub(crate) fn bind_sampled(&mut self, table: &TableExpr, sample: &Sample) -> Result<(Logical, Scope)> {
         let TableExpr::Table { name, alias, only } = table else {
             return Err(Error::internal("a sample of what is no table"));
         };
-        let is_with = self.with.names.iter().any(|cte| cte.definition.name.text == name.text);
-        if is_with || self.catalog.table(&self.stored(&name.text)).is_none() {
+        let is_with = self.binder.ctes.iter().any(|cte| cte.definition.name.text == name.text);
+        if is_with || self.binder.catalog.table(&self.binder.names().stored(&name.text)).is_none() {
             // An unknown name is told as such.
-            self.bind_from_table(name, alias.as_ref(), *only)?;
+            self.bind_from_table(name, alias.as_ref(), *only, None)?;
             let message = "TABLESAMPLE clause can only be applied to tables and materialized views";
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).at(name.at));
         }
@@ -66,15 +66,11 @@ impl Binder<'_> {
         // Two samples of one table are different ones, unless they are to be repeated.
         let place = if sample.seed.is_some() { 0 } else { i64::from(method.at) };
         let place = Expr::Literal { value: Datum::Int8(place), ty: SqlType::Int8 };
-        self.sampled_by = Some(SampledBy([share, seed, place]));
-        self.bind_from_table(name, alias.as_ref(), *only)
+        self.bind_from_table(name, alias.as_ref(), *only, Some(SampledBy([share, seed, place])))
     }
 
     fn sample_argument(&mut self, expr: &ast::Expr) -> Result<Expr> {
-        let level = Level { forbidden: Some("TABLESAMPLE"), ..Level::default() };
-        let outside = std::mem::replace(&mut self.level, level);
-        let bound = self.expr(&Rc::new(Scope::default()), expr);
-        self.level = outside;
-        self.coerce(bound?, SqlType::Float8, CastContext::Assignment, location(expr))
+        let bound = self.binder.at_level(&mut Level::forbidding("TABLESAMPLE")).expr(&Rc::default(), expr);
+        self.binder.coerce(bound?, SqlType::Float8, CastContext::Assignment, location(expr))
     }
 }

@@ -5,6 +5,8 @@ use crate::bind::expressions::expr::location;
 use crate::bind::expressions::names::output_name;
 use crate::bind::queries::group::{Grouping, grouping_sets};
 use crate::bind::queries::scope::{Scope, no_from_entry};
+use crate::bind::state::Level;
+use crate::bind::writes::DmlBinder;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::{Expr, Frame, FrameBound, FrameExclude, FrameMode, WindowCall, WindowFunction};
 use orrery_parse::ast::{self, ExprKind, OrderItem, Select, SelectItem};
@@ -27,10 +29,7 @@ pub(crate) struct Output {
 impl Binder<'_> {
     /// A SELECT, and what it sees by FROM.
     pub(crate) fn select(&mut self, select: &Select, order_by: &[OrderItem]) -> Result<(Query, Rc<Scope>)> {
-        let outer_level = std::mem::take(&mut self.level);
-        let result = self.select_level(select, order_by);
-        self.level = outer_level;
-        result
+        self.at_level(&mut Level::default()).select_level(select, order_by)
     }
 
     fn select_level(&mut self, select: &Select, order_by: &[OrderItem]) -> Result<(Query, Rc<Scope>)> {
@@ -46,19 +45,19 @@ impl Binder<'_> {
             windows,
             at: _,
         } = select;
-        let targets = std::mem::take(&mut self.literals.targets);
-        let outside = self.keys.marks.enter();
+        let targets = std::mem::take(self.targets);
+        let outside = self.shared.keys.marks.enter();
         let bound = self.bind_from_list(from);
-        let lock = self.keys.marks.leave(outside);
+        let lock = self.shared.keys.marks.leave(outside);
         let (mut root, scope) = bound?;
         self.level.forbidden = None;
         self.level.references.clear();
         // Otherwise after the SELECT list, as PostgreSQL: a parameter has the type that its first use gives it.
-        let is_filter_first = self.parameters.uses.is_filter_first;
+        let is_filter_first = self.shared.parameters.uses.is_filter_first;
         if is_filter_first {
             root = self.filtered(root, &scope, filter.as_ref())?;
         }
-        self.define_windows(windows)?;
+        self.level.define_windows(windows)?;
         self.level.allows_series = true;
         let mut outputs = self.select_items(&scope, items)?;
         self.level.allows_series = false;
@@ -67,7 +66,9 @@ impl Binder<'_> {
         }
         if !distinct {
             for (output, (column, ty)) in outputs.iter_mut().zip(&targets) {
-                if output.expr.ty() == SqlType::Unknown || self.is_read_as(&output.expr, *ty) {
+                if output.expr.ty() == SqlType::Unknown
+                    || self.shared.parameters.is_read_as(&output.expr, *ty)
+                {
                     let expr = std::mem::replace(&mut output.expr, Expr::bool(true));
                     output.expr = self.coerce_assignment(expr, column, *ty, output.at)?;
                 }
@@ -242,7 +243,7 @@ impl Binder<'_> {
         on: Vec<SortBy>,
     ) -> Result<Query> {
         let mut exprs: Vec<(ColumnId, Expr)> = Vec::new();
-        let mut place = |binder: &mut Self, expr: Expr| match expr {
+        let mut place = |binder: &mut Binder<'_>, expr: Expr| match expr {
             Expr::Column { id, .. } => id,
             expr => {
                 if !expr.is_volatile()
@@ -269,11 +270,12 @@ impl Binder<'_> {
             fields.push(Field { name, ty: expr.ty() });
             let cast = cast.filter(|_| !matches!(expr, Expr::Column { .. }));
             let id = place(self, expr);
-            self.literals
+            self.shared
+                .literals
                 .casts
                 .extend(cast.filter(|ty| *ty != SqlType::Array(Element::OID)).map(|ty| (id, ty)));
             // DISTINCT has compared it as a text.
-            self.literals.bare.extend(bare.filter(|_| !distinct).map(|value| (id, value, at)));
+            self.shared.literals.bare.extend(bare.filter(|_| !distinct).map(|value| (id, value, at)));
             output.push(id);
         }
         let mut once: Vec<ColumnId> = Vec::with_capacity(on.len());
@@ -343,7 +345,7 @@ impl Binder<'_> {
                     // As in PostgreSQL, a name for all of them is nobody's.
                     alias: _,
                 } => {
-                    self.expand_fields(scope, input, &mut outputs)?;
+                    self.in_scope(scope).expand_fields(input, &mut outputs)?;
                 }
                 SelectItem::Expr { expr, alias } => {
                     let name = alias.as_ref().map_or_else(|| output_name(expr), |alias| alias.text.clone());
@@ -375,8 +377,8 @@ impl Binder<'_> {
             return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(at));
         }
         // Those of a view that is read, not of views in it.
-        let is_own = self.inside.views.len() < 2 && self.inside.calls.is_empty();
-        if let Some(stars) = self.found.stars.as_mut().filter(|_| is_own) {
+        let is_own = self.views.len() < 2 && self.calls.is_empty();
+        if let Some(stars) = self.shared.resolved.stars.as_mut().filter(|_| is_own) {
             stars.push((at, Vec::new()));
         }
         for column in &scope.columns {
@@ -387,7 +389,7 @@ impl Binder<'_> {
             if wanted {
                 self.read_column(column.id)?;
                 if let Some((_, columns)) =
-                    self.found.stars.as_mut().filter(|_| is_own).and_then(|it| it.last_mut())
+                    self.shared.resolved.stars.as_mut().filter(|_| is_own).and_then(|it| it.last_mut())
                 {
                     columns.push((column.table.clone(), column.name.clone()));
                 }
@@ -407,9 +409,7 @@ impl Binder<'_> {
 
     /// `t.*` of a table outside. Errors: 42P01.
     fn outer_star(&mut self, table: &ast::Name, outputs: &mut Vec<Output>) -> Result<()> {
-        let has_it =
-            |outer: &crate::bind::state::Outer| !outer.is_hidden && outer.scope.has_table(&table.text);
-        let Some(depth) = self.outer.iter().rposition(has_it) else { return Err(no_from_entry(table)) };
+        let Some(depth) = self.scope_with_table(&table.text) else { return Err(no_from_entry(table)) };
         let outer = self.outer[depth].scope.clone();
         let own = outer.columns.iter().filter(|it| it.table.as_deref() == Some(table.text.as_str()));
         for column in own {
@@ -419,22 +419,6 @@ impl Binder<'_> {
             outputs.push(Output { expr, name: column.name.to_string(), at: table.at, cast: None });
         }
         Ok(())
-    }
-
-    /// Output columns of RETURNING, as users see them; those that stand behind WITH are what they are in their table.
-    pub(crate) fn returning_items(
-        &mut self,
-        scope: &Rc<Scope>,
-        items: &[SelectItem],
-    ) -> Result<(Vec<Expr>, Vec<Field>)> {
-        let (exprs, mut fields) = self.unshown_items(scope, items)?;
-        if self.with.is_part {
-            return Ok((exprs, fields));
-        }
-        self.record_returning(&exprs);
-        let exprs = exprs.into_iter().map(|expr| self.shown(expr)).collect::<Result<Vec<_>>>()?;
-        fields.iter_mut().zip(&exprs).for_each(|(field, expr)| field.ty = expr.ty());
-        Ok((exprs, fields))
     }
 
     /// The same before users see it: columns are what they are in their table.
@@ -531,6 +515,24 @@ impl Binder<'_> {
         self.level.forbidden = None;
         self.level.references = references;
         Ok(groups)
+    }
+}
+
+impl DmlBinder<'_, '_> {
+    /// Output columns of RETURNING, as users see them; those that stand behind WITH are what they are in their table.
+    pub(crate) fn returning_items(
+        &mut self,
+        scope: &Rc<Scope>,
+        items: &[SelectItem],
+    ) -> Result<(Vec<Expr>, Vec<Field>)> {
+        let (exprs, mut fields) = self.binder.unshown_items(scope, items)?;
+        if self.binder.shared.with.is_part {
+            return Ok((exprs, fields));
+        }
+        self.record_returning(&exprs);
+        let exprs = exprs.into_iter().map(|expr| self.binder.shown(expr)).collect::<Result<Vec<_>>>()?;
+        fields.iter_mut().zip(&exprs).for_each(|(field, expr)| field.ty = expr.ty());
+        Ok((exprs, fields))
     }
 }
 

@@ -2,9 +2,9 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::bodies::{Body, Call};
-use crate::bind::expressions::expr::{Located, location};
+use crate::bind::expressions::expr::{ExprBinder, Located, location};
 use crate::bind::queries::group::Grouping;
-use crate::bind::queries::scope::Scope;
+use crate::bind::state::Level;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::Scalar;
 use orrery_expr::functions::sets::{self, SetFunction};
@@ -13,7 +13,6 @@ use orrery_parse::ast;
 use orrery_plan::JoinKind;
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_types::SqlType;
-use std::rc::Rc;
 
 /// A call in the SELECT list, and the column of its values.
 pub(crate) struct SetReturningCall {
@@ -52,38 +51,58 @@ pub(crate) fn is_series(name: &str) -> bool {
     sets::is_set_function(name) || record_set(name).is_some()
 }
 
-impl Binder<'_> {
+impl Level {
     /// Errors: 0A000 where no set-returning function may stand.
     fn check_series(&mut self, at: u32) -> Result<()> {
         let refuse = |place: &str| {
             let message = format!("set-returning functions are not allowed in {place}");
             Err(Error::unsupported(message).at(at))
         };
-        if self.level.in_aggregate {
+        if self.in_aggregate {
             let message = "aggregate function calls cannot contain set-returning function calls";
             return Err(Error::unsupported(message).at(at));
         }
-        if self.level.in_window {
+        if self.in_window {
             let message = "window function calls cannot contain set-returning function calls";
             return Err(Error::unsupported(message).at(at));
         }
-        if let Some(clause) = self.level.forbidden.or(self.level.no_windows) {
+        if let Some(clause) = self.forbidden.or(self.no_windows) {
             return refuse(clause);
         }
-        if !self.level.allows_series {
+        if !self.allows_series {
             return refuse("this place");
         }
-        self.level.series_count += 1;
+        self.series_count += 1;
         Ok(())
     }
 
+    /// The column of a call that was made before: side by side both would give the same.
+    fn known_series(&self, function: Option<&'static SetFunction>, args: &[Expr]) -> Option<ColumnId> {
+        let is_it = |call: &&SetReturningCall| {
+            let same_function = match (call.function, function) {
+                (None, None) => true,
+                (Some(a), Some(b)) => std::ptr::eq(a, b),
+                _ => false,
+            };
+            same_function
+                && call.users.is_none()
+                && !call.is_part
+                && !call.has_case
+                && call.args.len() == args.len()
+                && call.args.iter().zip(args).all(|(a, b)| a.same(b) && !a.is_volatile())
+        };
+        self.series.iter().find(is_it).map(|call| call.column)
+    }
+}
+
+impl Binder<'_> {
     /// A user's set-returning function as an expression: its rows take their place when the SELECT's are known.
     pub(crate) fn users_series(&mut self, call: Call) -> Result<Expr> {
-        self.check_series(call.at)?;
+        self.level.check_series(call.at)?;
         let (ty, at) = (call.result, call.at);
         let column = self.column(ty);
         if let Some(fields) = &call.fields {
-            self.rows.shapes.push((column, fields.clone()));
+            self.shared.rows.shapes.push((column, fields.clone()));
         }
         self.level.series.push(SetReturningCall {
             column,
@@ -102,56 +121,6 @@ impl Binder<'_> {
         let Body { root, columns, .. } = self.set_body(call, Some(args))?;
         let value = self.value_of(call, &columns)?;
         Ok(Logical::Extend { input: Box::new(root), exprs: vec![(column, value)] })
-    }
-
-    /// A set-returning function as an expression.
-    pub(crate) fn series_call(
-        &mut self,
-        scope: &Rc<Scope>,
-        name: &str,
-        args: &[ast::Expr],
-        at: u32,
-    ) -> Result<Expr> {
-        self.check_series(at)?;
-        let mut bound = Vec::with_capacity(args.len());
-        for arg in args {
-            bound.push((self.expr(scope, arg)?, location(arg)));
-        }
-        if let Some(set) = record_set(name) {
-            let row = self.record_series(set, bound, at)?;
-            return args.first().map_or(Ok(row.clone()), |base| self.of_domain(row, base, at));
-        }
-        let parts = self.set_function(name, bound, at)?;
-        let is_part = parts.len() > 1;
-        if is_part && (name == "unnest" || parts.iter().flat_map(|it| &it.args).any(Expr::is_volatile)) {
-            return Err(Error::unsupported(format!("function {name} in the SELECT list")).at(at));
-        }
-        let (mut names, mut values) = (Vec::new(), Vec::new());
-        for SetPart { function, label, args, ty } in parts {
-            if !is_part && let Some(id) = self.known_series(function, &args) {
-                return Ok(Expr::Column { id, ty });
-            }
-            let column = self.column(ty);
-            self.level.series.push(SetReturningCall {
-                column,
-                function,
-                args,
-                at,
-                is_part,
-                has_case: false,
-                users: None,
-            });
-            names.push(label.to_owned());
-            values.push(Expr::Column { id: column, ty });
-        }
-        match values.pop() {
-            Some(value) if values.is_empty() => Ok(value),
-            Some(value) => {
-                values.push(value);
-                self.make_row(names, values, 0, at)
-            }
-            None => Err(Error::internal("a set-returning function without columns")),
-        }
     }
 
     /// `json[b]_populate_recordset(base, objects)`: a row for each object.
@@ -190,24 +159,6 @@ impl Binder<'_> {
         Ok(root)
     }
 
-    /// The column of a call that was made before: side by side both would give the same.
-    fn known_series(&self, function: Option<&'static SetFunction>, args: &[Expr]) -> Option<ColumnId> {
-        let is_it = |call: &&SetReturningCall| {
-            let same_function = match (call.function, function) {
-                (None, None) => true,
-                (Some(a), Some(b)) => std::ptr::eq(a, b),
-                _ => false,
-            };
-            same_function
-                && call.users.is_none()
-                && !call.is_part
-                && !call.has_case
-                && call.args.len() == args.len()
-                && call.args.iter().zip(args).all(|(a, b)| a.same(b) && !a.is_volatile())
-        };
-        self.level.series.iter().find(is_it).map(|call| call.column)
-    }
-
     /// The arguments in terms of the groups of the query.
     pub(crate) fn group_series(&mut self, grouping: &mut Grouping) -> Result<()> {
         let mut calls = std::mem::take(&mut self.level.series);
@@ -223,7 +174,7 @@ impl Binder<'_> {
         &mut self,
         clause: &str,
         at: u32,
-        bind: impl FnOnce(&mut Self) -> Result<T>,
+        bind: impl FnOnce(&mut Binder<'_>) -> Result<T>,
     ) -> Result<T> {
         let before = self.level.series_count;
         let bound = bind(self)?;
@@ -282,7 +233,7 @@ impl Binder<'_> {
                         id
                     }
                 };
-                let index = self.parameter_for(id);
+                let index = self.shared.parameters.parameter_for(id);
                 if params.iter().all(|known| known.0 != index) {
                     params.push((index, Expr::Column { id, ty }));
                 }
@@ -363,5 +314,51 @@ impl Binder<'_> {
             all = Some((root, place));
         }
         all.map(|it| it.0).ok_or_else(|| Error::internal("no series to be put side by side"))
+    }
+}
+
+impl ExprBinder<'_, '_> {
+    /// A set-returning function as an expression.
+    pub(crate) fn series_call(&mut self, name: &str, args: &[ast::Expr], at: u32) -> Result<Expr> {
+        self.binder.level.check_series(at)?;
+        let mut bound = Vec::with_capacity(args.len());
+        for arg in args {
+            bound.push((self.expr(arg)?, location(arg)));
+        }
+        if let Some(set) = record_set(name) {
+            let row = self.binder.record_series(set, bound, at)?;
+            return args.first().map_or(Ok(row.clone()), |base| self.binder.of_domain(row, base, at));
+        }
+        let parts = self.binder.set_function(name, bound, at)?;
+        let is_part = parts.len() > 1;
+        if is_part && (name == "unnest" || parts.iter().flat_map(|it| &it.args).any(Expr::is_volatile)) {
+            return Err(Error::unsupported(format!("function {name} in the SELECT list")).at(at));
+        }
+        let (mut names, mut values) = (Vec::new(), Vec::new());
+        for SetPart { function, label, args, ty } in parts {
+            if !is_part && let Some(id) = self.binder.level.known_series(function, &args) {
+                return Ok(Expr::Column { id, ty });
+            }
+            let column = self.binder.column(ty);
+            self.binder.level.series.push(SetReturningCall {
+                column,
+                function,
+                args,
+                at,
+                is_part,
+                has_case: false,
+                users: None,
+            });
+            names.push(label.to_owned());
+            values.push(Expr::Column { id: column, ty });
+        }
+        match values.pop() {
+            Some(value) if values.is_empty() => Ok(value),
+            Some(value) => {
+                values.push(value);
+                self.binder.make_row(names, values, 0, at)
+            }
+            None => Err(Error::internal("a set-returning function without columns")),
+        }
     }
 }

@@ -1,13 +1,13 @@
 //! INSERT, UPDATE and DELETE in WITH. Each is a statement of its own, run once; all see the rows as they were before, and of each
 //! other what RETURNING gives. So is a volatile query in WITH that is used twice; the others are put in place of their names.
 
-use crate::bind::Bound;
-use crate::bind::binder::Binder;
+use crate::bind::binder::{BindContext, Binder};
+use crate::bind::logical::{Action, LogicalChange, LogicalPlan};
 use crate::bind::queries::from::rename_fields;
+use crate::bind::writes::DmlBinder;
 use orrery_base::{Error, Result, TreeId};
 use orrery_parse::ast::{self, CommonTable};
 use orrery_plan::logical::{ColumnId, Logical, Query};
-use orrery_plan::optimize;
 use orrery_plan::{Change, Field, Member, Statement, With};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ pub(crate) struct ChangeName {
     fields: Option<Vec<Field>>,
 }
 
-impl Binder<'_> {
+impl<'a> Binder<'a> {
     /// Binds a change, which the names of WITH known so far are visible to. Errors: 0A000 below the top of a statement.
     pub(crate) fn bind_change(
         &mut self,
@@ -37,63 +37,65 @@ impl Binder<'_> {
             let what = "data-modifying statement in WITH below the top of a statement";
             return Err(Error::unsupported(what).at(definition.name.at));
         }
-        let part = self.part();
-        let bound = match &**change {
-            ast::Statement::Insert(insert) => crate::bind::bind_insert(part, insert)?,
-            ast::Statement::Update(update) => crate::bind::bind_update(part, update)?,
-            ast::Statement::Delete(delete) => crate::bind::bind_delete(part, delete)?,
+        let mut part = self.part();
+        let binder = &mut part.binder();
+        let plan = match &**change {
+            ast::Statement::Insert(insert) => DmlBinder::new(binder).insert(insert)?,
+            ast::Statement::Update(update) => DmlBinder::new(binder).update(update)?,
+            ast::Statement::Delete(delete) => DmlBinder::new(binder).delete(delete)?,
             _ => return Err(Error::internal("a change in WITH of another kind")),
         };
-        let Bound::Dml(statement) = bound else {
-            return Err(Error::internal("a change in WITH was bound as another kind"));
-        };
-        let fields = statement.returning().map(|returning| returning.fields.clone());
-        self.add_part(definition, statement, fields);
+        self.add_part(definition, plan);
         Ok(())
     }
 
     /// Binds a query of the statement's own WITH as a part of its own, if it is one of those that must not run twice.
     pub(crate) fn bind_repeated(&mut self, definition: &CommonTable) -> Result<()> {
-        if !self.with.uses.is_repeated(&definition.query) {
+        if !self.shared.with.uses.is_repeated(&definition.query) {
             return Ok(());
         }
         let mut part = self.part();
-        let mut query = part.cte_query(self.with.names.len() - 1, definition.name.at)?;
-        let fields = query.fields.clone();
-        let plan = optimize::plan(crate::bind::finish(part, &mut query)?, query)?;
-        self.add_part(definition, Statement::Query(plan), Some(fields));
+        let binder = &mut part.binder();
+        let query = binder.cte_query(self.ctes.len() - 1, definition.name.at)?;
+        self.add_part(definition, LogicalPlan::new(binder, Action::Query(query), None)?);
         Ok(())
     }
 
-    /// A binder for a part of the statement.
-    fn part(&self) -> Self {
-        let mut part = Binder::new(self.catalog, &self.parameters.types, 0);
-        part.parameters.read.clone_from(&self.parameters.read);
-        part.methods = self.methods;
+    /// A context for a part of WITH, which has columns and subqueries of its own.
+    fn part(&self) -> BindContext<'a> {
+        let mut part = BindContext::new(self.catalog, &self.shared.parameters.types, 0);
+        part.shared.parameters.read.clone_from(&self.shared.parameters.read);
+
         part.reading.format = self.reading.format;
-        part.reading.signature.clone_from(&self.reading.signature);
-        part.keys.are_wanted = self.keys.are_wanted;
-        part.inside.called.clone_from(&self.inside.called);
-        part.with.is_part = true;
-        part.with.names.clone_from(&self.with.names);
-        part.with.uses.clone_from(&self.with.uses);
-        part.with.own.clone_from(&self.with.own);
-        part.with.change_names.clone_from(&self.with.change_names);
+        part.shared.signature.clone_from(&self.shared.signature);
+        part.shared.keys.are_wanted = self.shared.keys.are_wanted;
+        part.shared.called.clone_from(&self.shared.called);
+        part.shared.with.is_part = true;
+        part.ctes.clone_from(self.ctes);
+        part.shared.with.uses.clone_from(&self.shared.with.uses);
+        part.shared.with.own.clone_from(&self.shared.with.own);
+        part.shared.with.change_names.clone_from(&self.shared.with.change_names);
         part
     }
 
-    fn add_part(&mut self, definition: &CommonTable, statement: Statement, fields: Option<Vec<Field>>) {
-        self.parameters.types = statement.param_types().to_vec();
-        let working = FIRST_WORKING + self.with.changes.len();
-        self.with.change_names.push(ChangeName { query: definition.query.clone(), working, fields });
-        self.with.changes.push(Change { name: definition.name.text.clone(), working, statement });
+    fn add_part(&mut self, definition: &CommonTable, plan: LogicalPlan) {
+        self.shared.parameters.types.clone_from(&plan.param_types);
+        let fields = plan.fields().map(<[Field]>::to_vec);
+        let working = FIRST_WORKING + self.shared.with.changes.len();
+        self.shared.with.change_names.push(ChangeName { query: definition.query.clone(), working, fields });
+        self.shared.with.changes.push(LogicalChange { name: definition.name.text.clone(), working, plan });
     }
 
     /// What a part gave, in place of its name; `None`: the name is that of a query put in place. Errors: 0A000 for a change without
     /// RETURNING.
     pub(crate) fn rows_of_part(&mut self, definition: &CommonTable) -> Result<Option<Query>> {
-        let known =
-            self.with.change_names.iter().find(|it| Arc::ptr_eq(&it.query, &definition.query)).cloned();
+        let known = self
+            .shared
+            .with
+            .change_names
+            .iter()
+            .find(|it| Arc::ptr_eq(&it.query, &definition.query))
+            .cloned();
         let Some(ChangeName { query: _, working, fields }) = known else {
             if definition.change.is_some() {
                 return Err(Error::internal("a change in WITH was not bound"));
@@ -116,9 +118,9 @@ impl Binder<'_> {
 
 /// The whole statement. As in PostgreSQL, the changes whose rows the statement behind WITH reads run before it, in the order in
 /// which it comes to them, and the others after it, the last one first.
-pub(crate) fn with_changes(changes: Vec<Change>, main: Statement) -> Result<Bound> {
+pub(crate) fn with_changes(changes: Vec<Change>, main: Statement) -> Statement {
     if changes.is_empty() {
-        return Ok(Bound::Dml(main));
+        return main;
     }
     let shares_tables = shares_tables(&changes, &main);
     let mut order = Order { is_placed: vec![false; changes.len()], places: Vec::new() };
@@ -132,7 +134,7 @@ pub(crate) fn with_changes(changes: Vec<Change>, main: Statement) -> Result<Boun
     let mut changes: Vec<Option<Change>> = changes.into_iter().map(Some).collect();
     let mut before: Vec<Change> = order.places.iter().filter_map(|place| changes[*place].take()).collect();
     let after = before.split_off(before_count);
-    Ok(Bound::Dml(Statement::With(Box::new(With { before, main, after, shares_tables }))))
+    Statement::With(Box::new(With { before, main, after, shares_tables }))
 }
 
 /// In which order changes run.

@@ -1,8 +1,8 @@
 //! ON CONFLICT.
 
 use crate::bind::access::{Secured, in_order};
-use crate::bind::binder::Binder;
 use crate::bind::queries::scope::no_column;
+use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::TableScope;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
@@ -14,7 +14,7 @@ use orrery_types::{Reg, SqlType};
 use std::rc::Rc;
 use std::sync::Arc;
 
-impl Binder<'_> {
+impl DmlBinder<'_, '_> {
     /// The keys it is about, and what DO UPDATE does. `scope`: the table's columns as the statement names them.
     pub(crate) fn on_conflict(
         &mut self,
@@ -32,16 +32,16 @@ impl Binder<'_> {
         let arbiters = self.arbiters(table, target)?;
         key_columns(table, &arbiters)
             .into_iter()
-            .try_for_each(|ordinal| self.read_column(scope.ids[ordinal]))?;
+            .try_for_each(|ordinal| self.binder.read_column(scope.ids[ordinal]))?;
         let Some(ast::ConflictUpdate { assignments, filter }) = update else {
             return Ok((Some(arbiters), None));
         };
-        let excluded = scope.again(self, table, "excluded");
+        let excluded = scope.again(self.binder, table, "excluded");
         let joined = (*scope.scope).clone().join((*excluded.scope).clone(), *at)?;
         let seen = Rc::new(joined);
-        self.level.forbidden = Some("ON CONFLICT");
+        self.binder.level.forbidden = Some("ON CONFLICT");
         let assignments = self.assignments(table, &seen, &scope.ids, assignments)?;
-        let filter = filter.as_ref().map(|it| self.condition(&seen, it, "WHERE")).transpose()?;
+        let filter = filter.as_ref().map(|it| self.binder.condition(&seen, it, "WHERE")).transpose()?;
         let (own, new, width) = (scope.ids.clone(), excluded.ids, scope.ids.len());
         let placed = |expr: Expr| {
             scope.expanded(expr).replace_columns(&|id| {
@@ -62,7 +62,8 @@ impl Binder<'_> {
         (table, scope): (&Table, &TableScope),
         update: &mut ConflictUpdate,
     ) -> Result<()> {
-        let allowed = scope.by_ordinal(self.enforced(secured, Privileges::UPDATE, false, "new")?, table);
+        let allowed = scope
+            .by_ordinal(self.binder.for_policies(secured).enforced(Privileges::UPDATE, false, "new")?, table);
         update.filter = Some(in_order(allowed, update.filter.take().unwrap_or(Expr::bool(true))));
         Ok(())
     }
@@ -109,20 +110,20 @@ impl Binder<'_> {
             let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
             Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(at)
         };
-        let hidden = self.hidden_exprs(table)?;
+        let hidden = self.binder.for_table(table).hidden_exprs()?;
         let mut wanted = Vec::with_capacity(keys.len());
         for key in keys {
             wanted.push(match key {
                 IndexKey::Column(name) => table.column(&name.text).ok_or_else(|| no_column(None, name))?,
                 IndexKey::Expr(_, tree) => {
-                    let bound = self.index_expr(table, tree, None)?;
+                    let bound = self.binder.for_table(table).index_expr(tree, None)?;
                     hidden.iter().find(|it| it.1.same(&bound)).map(|it| it.0).ok_or_else(none)?
                 }
             });
         }
         let mut said = Vec::new();
         if let Some(filter) = filter {
-            self.index_expr(table, filter, Some("WHERE"))?.into_conjuncts(&mut said);
+            self.binder.for_table(table).index_expr(filter, Some("WHERE"))?.into_conjuncts(&mut said);
         }
         wanted.sort();
         wanted.dedup();
@@ -139,7 +140,11 @@ impl Binder<'_> {
                 ordinals.pop();
                 let tree = orrery_parse::expression(text)?;
                 let mut needed = Vec::new();
-                self.as_stored(|it| it.index_expr(table, &tree, Some("WHERE")))?.into_conjuncts(&mut needed);
+                self.binder
+                    .for_stored_text()
+                    .for_table(table)
+                    .index_expr(&tree, Some("WHERE"))?
+                    .into_conjuncts(&mut needed);
                 if !needed.iter().all(|part| said.iter().any(|it| it.same(part))) {
                     continue;
                 }

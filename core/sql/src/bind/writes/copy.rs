@@ -1,7 +1,8 @@
 //! COPY's options, what COPY TO reads, and how COPY FROM reads users' types.
 
-use crate::bind::binder::Binder;
-use crate::bind::writes::dml::TableScope;
+use crate::bind::definitions::materialized::{is_materialized, refuse_change};
+use crate::bind::writes::DmlBinder;
+use crate::bind::writes::dml::{TableScope, target_columns};
 use crate::bind::{CopyFormat, CopyFrom, CopyTo, ForceQuote, ForcedNull};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
@@ -9,16 +10,15 @@ use orrery_parse::Parsed;
 use orrery_parse::ast::{
     self, CopySource, CopyValue, Expr as Tree, ExprKind, Name, SelectItem, SetExpr, TableExpr,
 };
-use orrery_types::CastContext;
-use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use orrery_types::catalog::access::Privileges;
 use orrery_types::datum::Datum;
 use orrery_types::encodings::Charset;
+use orrery_types::{CastContext, SqlType};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-impl Binder<'_> {
+impl DmlBinder<'_, '_> {
     /// How the columns of users' types are made of their texts, which are parameters: what their labels and fields are, the catalog
     /// says.
     pub(crate) fn read_texts(&mut self, table: &Table, targets: &[usize]) -> Result<BTreeMap<usize, Expr>> {
@@ -27,7 +27,7 @@ impl Binder<'_> {
             let ty = table.columns[ordinal].ty;
             if matches!(ty.element().unwrap_or(ty), SqlType::Record(_) | SqlType::Enum(_)) {
                 let text = Expr::Param { index, ty: SqlType::Text };
-                read.insert(index, self.coerce(text, ty, CastContext::Explicit, 0)?);
+                read.insert(index, self.binder.coerce(text, ty, CastContext::Explicit, 0)?);
             }
         }
         Ok(read)
@@ -36,31 +36,31 @@ impl Binder<'_> {
     /// COPY FROM. Errors: those of names and types.
     pub(crate) fn copy(&mut self, copy: &ast::Copy) -> Result<CopyFrom> {
         let ast::Copy { table: name, columns, file, options, filter } = copy;
-        let table = self.table(name)?;
-        self.refuse_change(&table, name)?;
-        let targets = self.copied_columns(&table, columns)?;
+        let table = self.binder.names().table(name)?;
+        refuse_change(self.catalog, &table, name)?;
+        let targets = copied_columns(&table, columns)?;
         let mut defaults = Vec::with_capacity(table.columns.len());
         for (ordinal, column) in table.columns.iter().enumerate() {
             // A column that the text gives needs no default; NULL stands there and is never used.
             defaults.push(if targets.contains(&ordinal) {
                 Expr::Literal { value: Datum::Null, ty: column.ty }
             } else {
-                self.default_alone(column)?
+                self.binder.default_alone(column)?
             });
         }
         let read = self.read_texts(&table, &targets)?;
-        let scope = TableScope::new(self, &table, &name.own().text);
+        let scope = TableScope::new(self.binder, &table, &name.own().text);
         let target = self.target(table.id.0, &scope.ids);
-        self.require_change(&target, Privileges::INSERT, targets.iter().copied())?;
-        if self.has_row_security(&table) {
+        self.binder.access().require_change(&target, Privileges::INSERT, targets.iter().copied())?;
+        if self.binder.access().has_row_security(&table) {
             return Err(Error::unsupported("COPY FROM with row-level security")
                 .with_hint("Use INSERT statements instead."));
         }
-        let generated = self.generated(&table, &scope)?;
-        let checks = self.checks(&table, &scope)?;
+        let generated = self.binder.for_table(&table).generated(&scope)?;
+        let checks = self.binder.for_table(&table).checks(&scope)?;
         let filter = filter.as_ref().map(|it| self.copied_rows(&table, &scope, it)).transpose()?;
         let format = copy_format(options, false)?;
-        let forced = self.forced(&table, &targets, options)?;
+        let forced = forced(&table, &targets, options)?;
         let members = match table.is_partitioned() {
             true => Some(self.members(&table, &crate::bind::writes::partitioned::Change::default())?),
             false => None,
@@ -84,9 +84,9 @@ impl Binder<'_> {
 
     /// WHERE of COPY FROM. Errors: 0A000 for a subquery, 42803 for an aggregate, 42804.
     fn copied_rows(&mut self, table: &Table, scope: &TableScope, filter: &Tree) -> Result<Expr> {
-        self.level.forbidden = Some("COPY FROM WHERE conditions");
-        let predicate = self.condition(&scope.scope, filter, "WHERE")?;
-        self.level.forbidden = None;
+        self.binder.level.forbidden = Some("COPY FROM WHERE conditions");
+        let predicate = self.binder.condition(&scope.scope, filter, "WHERE")?;
+        self.binder.level.forbidden = None;
         if predicate.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
             let message = "cannot use subquery in COPY FROM WHERE condition";
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).at(filter.at));
@@ -96,30 +96,6 @@ impl Binder<'_> {
             return Err(Error::new(SqlState::UNDEFINED_PARAMETER, message).at(filter.at));
         }
         Ok(scope.by_ordinal(predicate, table))
-    }
-
-    /// The places in the text that `FORCE_NULL` and `FORCE_NOT_NULL` name. Errors: 42703; 42P10 for columns that are not copied.
-    fn forced(
-        &self,
-        table: &Table,
-        targets: &[usize],
-        options: &[(Name, CopyValue)],
-    ) -> Result<BTreeMap<usize, ForcedNull>> {
-        let mut forced = BTreeMap::<usize, ForcedNull>::new();
-        for (option, value) in options {
-            let CopyValue::Names(names) = value else { continue };
-            for (name, ordinal) in names.iter().zip(self.target_columns(table, names)?) {
-                let Some(place) = targets.iter().position(|it| *it == ordinal) else {
-                    let option = option.text.to_ascii_uppercase();
-                    let message = format!("{option} column \"{}\" not referenced by COPY", name.text);
-                    return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(name.at));
-                };
-                let column = forced.entry(place).or_default();
-                column.null |= option.text == "force_null";
-                column.not_null |= option.text == "force_not_null";
-            }
-        }
-        Ok(forced)
     }
 
     /// COPY TO: the query that gives the rows. Errors: those of names; 42809 for what is no table; 42P02 for parameters.
@@ -153,10 +129,10 @@ impl Binder<'_> {
     }
 
     fn rows_of_table(&mut self, name: &Name, columns: &[Name]) -> Result<ast::Statement> {
-        let stored = self.stored(&name.text);
+        let stored = self.binder.names().stored(&name.text);
         let what = match () {
             () if self.catalog.view(&stored).is_some() => "view",
-            () if self.is_materialized(&stored) => "materialized view",
+            () if is_materialized(self.catalog, &stored) => "materialized view",
             () if self.catalog.sequence(&stored).is_some() => "sequence",
             () if self.catalog.table(&stored).is_some_and(|it| it.is_partitioned()) => "partitioned table",
             () => "",
@@ -167,14 +143,14 @@ impl Binder<'_> {
             let hint = "Try the COPY (SELECT ...) TO variant.";
             return Err(if what != "sequence" { error.with_hint(hint) } else { error });
         }
-        let table = self.table(name)?;
+        let table = self.binder.names().table(name)?;
         let item = |column: &str| {
             let name = Name { text: column.to_owned(), at: name.at };
             let expr = Tree { kind: ExprKind::Column { table: None, name: name.clone() }, at: name.at };
             SelectItem::Expr { expr, alias: None }
         };
         let mut select = ast::Select::empty(name.at);
-        for ordinal in self.copied_columns(&table, columns)? {
+        for ordinal in copied_columns(&table, columns)? {
             select.items.push(item(&table.columns[ordinal].name));
         }
         select.from.push(TableExpr::Table { name: name.clone(), alias: None, only: true });
@@ -189,19 +165,42 @@ impl Binder<'_> {
             at: name.at,
         }))
     }
+}
 
-    /// The ordinals of the columns that COPY means. Errors: 42703, 42701; 42P10 for generated ones.
-    pub(crate) fn copied_columns(&self, table: &Table, columns: &[Name]) -> Result<Vec<usize>> {
-        let mut targets = self.target_columns(table, columns)?;
-        if columns.is_empty() {
-            targets.retain(|&ordinal| table.columns[ordinal].generated.is_none());
-        } else if let Some(at) = targets.iter().position(|&at| table.columns[at].generated.is_some()) {
-            let message = format!("column \"{}\" is a generated column", columns[at].text);
-            return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message)
-                .with_detail("Generated columns cannot be used in COPY."));
+/// The places in the text that `FORCE_NULL` and `FORCE_NOT_NULL` name. Errors: 42703; 42P10 for columns that are not copied.
+fn forced(
+    table: &Table,
+    targets: &[usize],
+    options: &[(Name, CopyValue)],
+) -> Result<BTreeMap<usize, ForcedNull>> {
+    let mut forced = BTreeMap::<usize, ForcedNull>::new();
+    for (option, value) in options {
+        let CopyValue::Names(names) = value else { continue };
+        for (name, ordinal) in names.iter().zip(target_columns(table, names)?) {
+            let Some(place) = targets.iter().position(|it| *it == ordinal) else {
+                let option = option.text.to_ascii_uppercase();
+                let message = format!("{option} column \"{}\" not referenced by COPY", name.text);
+                return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(name.at));
+            };
+            let column = forced.entry(place).or_default();
+            column.null |= option.text == "force_null";
+            column.not_null |= option.text == "force_not_null";
         }
-        Ok(targets)
     }
+    Ok(forced)
+}
+
+/// The ordinals of the columns that COPY means. Errors: 42703, 42701; 42P10 for generated ones.
+pub(crate) fn copied_columns(table: &Table, columns: &[Name]) -> Result<Vec<usize>> {
+    let mut targets = target_columns(table, columns)?;
+    if columns.is_empty() {
+        targets.retain(|&ordinal| table.columns[ordinal].generated.is_none());
+    } else if let Some(at) = targets.iter().position(|&at| table.columns[at].generated.is_some()) {
+        let message = format!("column \"{}\" is a generated column", columns[at].text);
+        return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message)
+            .with_detail("Generated columns cannot be used in COPY."));
+    }
+    Ok(targets)
 }
 
 /// COPY's options; `to`: of COPY TO. Errors: 42601 for unknown ones and bad values, 22023 and 0A000 as in PostgreSQL, 0A000 for those

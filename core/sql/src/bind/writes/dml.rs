@@ -1,25 +1,23 @@
 //! INSERT, UPDATE, DELETE.
 
 use crate::bind::access::Secured;
-use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::location;
-use crate::bind::queries::scope::{Scope, ScopeColumn, StoredTable};
+use crate::bind::logical::{Action, LogicalPlan};
+use crate::bind::queries::scope::Scope;
 use crate::bind::state::Level;
+use crate::bind::writes::DmlBinder;
 use crate::bind::writes::partitioned::Change;
-use crate::bind::writes::parts::Targets;
+use crate::bind::writes::parts::{Targets, insert_columns};
 pub(crate) use crate::bind::writes::table_scope::TableScope;
 use crate::bind::writes::updatable::{Changed, Through, Verb};
 use crate::bind::writes::update_from::{Behind, FromClause};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
-use orrery_expr::functions::{CastContext, Volatility};
 use orrery_parse::ast::{self, ExprKind, InsertSource, Name, SelectItem, SetExpr};
 use orrery_plan::logical::{ColumnId, Logical, Query};
-use orrery_plan::{Arbiters, ConflictUpdate, Field, PartitionedChange, ROW_KEY, Returning};
-use orrery_plan::{Rule, Written};
-use orrery_types::catalog::access::{ObjectKind, Privileges};
+use orrery_plan::{Arbiters, ConflictUpdate, Field, PartitionedChange, ROW_KEY, Returning, Rule, Written};
+use orrery_types::catalog::access::Privileges;
 use orrery_types::catalog::{Column, Table};
-use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -51,9 +49,22 @@ pub(crate) struct BoundChange {
     pub(crate) members: Option<Arc<PartitionedChange>>,
 }
 
-impl Binder<'_> {
-    pub(crate) fn insert(&mut self, insert: &ast::Insert) -> Result<BoundInsert> {
-        self.with(&insert.with, |binder| binder.insert_body(insert))
+impl DmlBinder<'_, '_> {
+    /// The rows that a materialized view is to have.
+    pub(crate) fn materialized_query(&mut self, table: &Table, name: &Name) -> Result<Query> {
+        let view = self.catalog.materialized.get(&table.id.0).cloned();
+        let view = view.ok_or_else(|| Error::internal("a table is no materialized view"))?;
+        self.binder.view_query(&view, name)
+    }
+
+    pub(crate) fn insert(&mut self, insert: &ast::Insert) -> Result<LogicalPlan> {
+        let bound = self.binder.with(&insert.with, |binder| DmlBinder::new(binder).insert_body(insert))?;
+        let relations = self.relations_of_change(
+            &bound.table,
+            bound.members.as_deref(),
+            bound.conflict_update.is_some(),
+        )?;
+        LogicalPlan::new(self.binder, Action::Insert(bound), relations)
     }
 
     fn insert_body(&mut self, insert: &ast::Insert) -> Result<BoundInsert> {
@@ -70,8 +81,8 @@ impl Binder<'_> {
         } = insert;
         let Changed { table, scope, through, target } = match source {
             InsertSource::Materialized => {
-                let table = self.table(name)?;
-                let scope = TableScope::new(self, &table, &name.own().text);
+                let table = self.binder.names().table(name)?;
+                let scope = TableScope::new(self.binder, &table, &name.own().text);
                 Changed { target: self.target(table.id.0, &scope.ids), table, scope, through: None }
             }
             _ => self.changed((name, false), alias.as_ref(), Verb::Insert)?,
@@ -80,8 +91,8 @@ impl Binder<'_> {
             Some(through) => Some(through.targets(&table, columns, source_width(source))?),
             None => None,
         };
-        let targets = self.insert_columns(&table, below.as_ref().unwrap_or(columns), parts)?;
-        self.require_change(
+        let targets = insert_columns(&table, below.as_ref().unwrap_or(columns), parts)?;
+        self.binder.access().require_change(
             &target,
             Privileges::INSERT,
             targets.ordinals.iter().copied().take(source_width(source)),
@@ -106,14 +117,14 @@ impl Binder<'_> {
                     self.insert_query(&table, &targets, &query, *overriding, !columns.is_empty())?
                 }
                 Some(rows) => {
-                    self.check_width(&rows, targets.ordinals.len(), !columns.is_empty(), columns)?;
+                    check_width(&rows, targets.ordinals.len(), !columns.is_empty(), columns)?;
                     self.insert_values(&table, &targets, rows, *overriding)?
                 }
                 None => self.insert_query(&table, &targets, query, *overriding, !columns.is_empty())?,
             },
         };
-        let generated = self.generated(&table, &scope)?;
-        let mut checks = self.checks(&table, &scope)?;
+        let generated = self.binder.for_table(&table).generated(&scope)?;
+        let mut checks = self.binder.for_table(&table).checks(&scope)?;
         let (mut below, mut view_checks) = (None, Vec::new());
         if let Some(through) = &through {
             view_checks = through.checks(&table, &scope)?;
@@ -128,14 +139,21 @@ impl Binder<'_> {
         let scope = scope.with_changed_by(&table, conflict_update.is_some());
         let returning = self.returning(&table, &scope, returning.as_deref())?;
         if let Some(update) = &conflict_update {
-            self.require_change(&target, Privileges::UPDATE, update.assignments.iter().map(|it| it.0))?;
+            self.binder.access().require_change(
+                &target,
+                Privileges::UPDATE,
+                update.assignments.iter().map(|it| it.0),
+            )?;
         }
         if let Some(secured) = self.secured(&target, &table, &scope, None) {
-            view_checks.push(self.policy_check(&secured, &scope, Privileges::INSERT, Written::Inserted)?);
+            view_checks.push(self.binder.for_policies(&secured).policy_check(
+                &scope,
+                Privileges::INSERT,
+                Written::Inserted,
+            )?);
             if let Some(update) = &mut conflict_update {
                 self.secure_conflict(&secured, (&table, &scope), update)?;
-                view_checks.push(self.policy_check(
-                    &secured,
+                view_checks.push(self.binder.for_policies(&secured).policy_check(
                     &scope,
                     Privileges::UPDATE,
                     Written::Updated,
@@ -153,59 +171,6 @@ impl Binder<'_> {
         Ok(BoundInsert { table, source, generated, checks, skip, conflict_update, returning, members })
     }
 
-    /// The ordinals that INSERT or COPY names; all when it names none. Errors: 42703, 42701.
-    pub(crate) fn target_columns(&self, table: &Table, names: &[Name]) -> Result<Vec<usize>> {
-        if names.is_empty() {
-            return Ok(table.visible().map(|(ordinal, _)| ordinal).collect());
-        }
-        let mut targets = Vec::with_capacity(names.len());
-        for name in names {
-            let ordinal = self.table_column(table, name)?;
-            if targets.contains(&ordinal) {
-                let message = format!("column \"{}\" specified more than once", name.text);
-                return Err(Error::new(SqlState::DUPLICATE_COLUMN, message).at(name.at));
-            }
-            targets.push(ordinal);
-        }
-        Ok(targets)
-    }
-
-    pub(crate) fn table_column(&self, table: &Table, name: &Name) -> Result<usize> {
-        table.column(&name.text).ok_or_else(|| {
-            let message = format!("column \"{}\" of relation \"{}\" does not exist", name.text, table.name);
-            Error::new(SqlState::UNDEFINED_COLUMN, message).at(name.at)
-        })
-    }
-
-    pub(crate) fn check_width(
-        &self,
-        rows: &&[Vec<ast::Expr>],
-        targets: usize,
-        named: bool,
-        names: &[Name],
-    ) -> Result<()> {
-        let width = rows[0].len();
-        for row in *rows {
-            if row.len() != width {
-                let message = "VALUES lists must all be the same length";
-                return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(row.first().map_or(0, location)));
-            }
-        }
-        if width > targets {
-            let at = location(&rows[0][targets]);
-            return Err(Error::new(
-                SqlState::SYNTAX_ERROR,
-                "INSERT has more expressions than target columns",
-            )
-            .at(at));
-        }
-        if width < targets && named {
-            let message = "INSERT has more target columns than expressions";
-            return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(names[width].at));
-        }
-        Ok(())
-    }
-
     /// Rows of VALUES: each cell is cast to its column by itself.
     fn insert_values(
         &mut self,
@@ -220,7 +185,7 @@ impl Binder<'_> {
             cell_of[*ordinal] = Some(cell);
         }
         let scope = Rc::new(Scope::default());
-        self.level = Level { forbidden: Some("VALUES"), ..Level::default() };
+        *self.binder.level = Level::forbidding("VALUES");
         // What the row does not give is the same for all rows: bound once.
         let mut defaults: Vec<Option<Expr>> = vec![None; table.columns.len()];
         let mut bound = Vec::with_capacity(rows.len());
@@ -238,12 +203,17 @@ impl Binder<'_> {
                     }
                     Some(cell) if !matches!(cell.kind, ExprKind::Default) && !overriding.drops(column) => {
                         refuse_always(column, overriding, location(cell))?;
-                        let value = self.expr(&scope, cell)?;
-                        self.coerce_assignment(value, &column.name, column.assigned(), location(cell))?
+                        let value = self.binder.expr(&scope, cell)?;
+                        self.binder.coerce_assignment(
+                            value,
+                            &column.name,
+                            column.assigned(),
+                            location(cell),
+                        )?
                     }
                     _ => {
                         if defaults[ordinal].is_none() {
-                            defaults[ordinal] = Some(self.default_value(column)?);
+                            defaults[ordinal] = Some(self.binder.default_value(column)?);
                         }
                         defaults[ordinal].clone().expect("it was just made")
                     }
@@ -251,7 +221,8 @@ impl Binder<'_> {
             }
             bound.push(cells);
         }
-        let columns: Vec<ColumnId> = table.columns.iter().map(|column| self.column(column.ty)).collect();
+        let columns: Vec<ColumnId> =
+            table.columns.iter().map(|column| self.binder.column(column.ty)).collect();
         let root = Logical::Values { columns: columns.clone(), rows: bound };
         Ok(Query { root, output: columns, fields: table_fields(table) })
     }
@@ -269,9 +240,9 @@ impl Binder<'_> {
                 let column = &table.columns[ordinal];
                 (column.name.clone(), column.ty)
             };
-            self.literals.targets = targets.ordinals.iter().map(target).collect();
+            *self.binder.targets = targets.ordinals.iter().map(target).collect();
         }
-        let source = self.query(query)?;
+        let source = self.binder.query(query)?;
         self.insert_rows(table, targets, source, (overriding, named, query.at))
     }
 
@@ -301,21 +272,21 @@ impl Binder<'_> {
             let value = match given {
                 Some(_) if !parts.is_empty() => {
                     refuse_always(column, overriding, at)?;
-                    let value = |place: usize| (place, (self.column_expr(source.output[place]), at));
+                    let value = |place: usize| (place, (self.binder.column_expr(source.output[place]), at));
                     let given = parts.into_iter().map(value).collect();
                     self.made_of_parts(column, targets, given)?
                 }
                 Some(index) if !overriding.drops(column) => {
                     refuse_always(column, overriding, at)?;
-                    let value = self.column_expr(source.output[index]);
-                    self.coerce_assignment(value, &column.name, column.assigned(), at)?
+                    let value = self.binder.column_expr(source.output[index]);
+                    self.binder.coerce_assignment(value, &column.name, column.assigned(), at)?
                 }
-                _ => self.default_value(column)?,
+                _ => self.binder.default_value(column)?,
             };
             output.push(match value {
                 Expr::Column { id, .. } => id,
                 value => {
-                    let id = self.column(column.ty);
+                    let id = self.binder.column(column.ty);
                     exprs.push((id, value));
                     id
                 }
@@ -325,152 +296,6 @@ impl Binder<'_> {
             source.root = Logical::Extend { input: Box::new(source.root), exprs };
         }
         Ok(Query { root: source.root, output, fields: table_fields(table) })
-    }
-
-    /// What a column gets when nothing is given: its identity's next value, its default, or NULL.
-    pub(crate) fn default_value(&mut self, column: &Column) -> Result<Expr> {
-        if let Some(identity) = column.identity {
-            let next = self.next_value(identity.sequence)?;
-            return self.coerce(next, column.ty, CastContext::Assignment, 0);
-        }
-        match self.catalog.default_of(column) {
-            None => Ok(Expr::Literal { value: Datum::Null, ty: column.ty }),
-            Some(text) => {
-                if let Some(sequence) = self.serial_sequence(text) {
-                    self.require(sequence, ObjectKind::Sequence, Privileges::USAGE | Privileges::UPDATE)?;
-                    let next = self.next_value(sequence)?;
-                    return self.coerce(next, column.ty, CastContext::Assignment, 0);
-                }
-                let tree = orrery_parse::expression(text)?;
-                let level = std::mem::replace(
-                    &mut self.level,
-                    Level { forbidden: Some("DEFAULT expressions"), ..Level::default() },
-                );
-                let value = self.as_stored(|it| {
-                    let value = it.expr(&Rc::new(Scope::default()), &tree)?;
-                    // Positions inside a stored text are not the statement's.
-                    it.coerce_assignment(without_positions(value), &column.name, column.assigned(), 0)
-                });
-                self.level = level;
-                value
-            }
-        }
-    }
-
-    /// A default that is worked out where no subquery runs. Errors: 0A000 for one with a function whose body is a query.
-    pub(crate) fn default_alone(&mut self, column: &Column) -> Result<Expr> {
-        let value = self.default_value(column)?;
-        if value.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
-            return Err(Error::unsupported("default that runs a query in COPY or ADD COLUMN"));
-        }
-        Ok(value)
-    }
-
-    /// The generated columns: ordinals and expressions by ordinal.
-    pub(crate) fn generated(&mut self, table: &Arc<Table>, scope: &TableScope) -> Result<Vec<(usize, Expr)>> {
-        let mut generated = Vec::new();
-        for (ordinal, column) in table.columns.iter().enumerate() {
-            let Some(text) = &column.generated else { continue };
-            let tree = orrery_parse::expression(text)?;
-            let value = self.as_stored(|it| {
-                let value = without_positions(it.expr(&scope.own, &tree)?);
-                it.coerce_assignment(value, &column.name, column.assigned(), 0)
-            })?;
-            generated.push((ordinal, scope.by_ordinal(value, table)));
-        }
-        Ok(generated)
-    }
-
-    /// A generated column of a table that is being made: bound to find its errors.
-    pub(crate) fn validate_generated(
-        &mut self,
-        columns: &[Column],
-        ordinal: usize,
-        (_, tree): &(String, ast::Expr),
-    ) -> Result<()> {
-        let shown: Rc<str> = Rc::from("");
-        let first = self.statement.columns.len();
-        let scope_columns = columns.iter().map(|column| ScopeColumn {
-            table: Some(shown.clone()),
-            name: Rc::from(column.name.as_str()),
-            id: self.column(column.ty),
-            ty: column.ty,
-            merged: false,
-        });
-        let scope = Rc::new(Scope { columns: scope_columns.collect(), ..Scope::default() });
-        self.level = Level { forbidden: Some("column generation expressions"), ..Level::default() };
-        let bound = self.expr(&scope, tree)?;
-        let column = &columns[ordinal];
-        let bound = self.coerce_assignment(bound, &column.name, column.assigned(), location(tree))?;
-        let refuse = |message: &str| Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message));
-        if bound.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
-            let message = "cannot use subquery in column generation expression";
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).at(tree.at));
-        }
-        if !bound.columns_all(|id| columns[id - first].generated.is_none() && id - first != ordinal) {
-            return refuse("cannot use generated column in column generation expression");
-        }
-        let is_immutable = |it: &Expr| match it {
-            Expr::Call { function, .. } => function.volatility == Volatility::Immutable,
-            Expr::Cast { input, ty, .. } => crate::bind::binder::is_stable_cast(input.ty(), *ty),
-            _ => true,
-        };
-        if bound.any(&mut |it| !is_immutable(it)) {
-            return refuse("generation expression is not immutable");
-        }
-        Ok(())
-    }
-
-    /// What the table asks of its rows, and the tables that it is a partition of.
-    pub(crate) fn checks(&mut self, table: &Arc<Table>, scope: &TableScope) -> Result<Vec<(Rule, Expr)>> {
-        let mut checks = self.own_checks(table, scope)?;
-        if table.inheritance.bound.is_some() {
-            checks.extend(self.partition_checks(table, scope)?);
-        }
-        Ok(checks)
-    }
-
-    pub(crate) fn own_checks(&mut self, table: &Arc<Table>, scope: &TableScope) -> Result<Vec<(Rule, Expr)>> {
-        let mut checks = Vec::with_capacity(table.checks.len());
-        for (ordinal, _) in table.visible() {
-            checks.extend(self.domain_checks(table, scope, ordinal)?);
-        }
-        for check in &table.checks {
-            let tree = orrery_parse::expression(&check.expression)?;
-            let predicate = self.as_stored(|it| it.condition(&scope.own, &tree, "CHECK"))?;
-            let predicate = without_positions(predicate);
-            checks.push((Rule::Check(check.name.clone()), scope.by_ordinal(predicate, table)));
-        }
-        Ok(checks)
-    }
-
-    /// A CHECK of a table that is being made: bound to find its errors, with the columns it may name. Gives the one column that it is
-    /// about, if there is one.
-    pub(crate) fn validate_check(&mut self, columns: &[Column], expr: &ast::Expr) -> Result<Option<usize>> {
-        let shown: Rc<str> = Rc::from("");
-        let columns = columns.iter().map(|column| ScopeColumn {
-            table: Some(shown.clone()),
-            name: Rc::from(column.name.as_str()),
-            id: self.column(column.ty),
-            ty: column.ty,
-            merged: false,
-        });
-        let columns: Vec<ScopeColumn> = columns.collect();
-        let ids: Vec<ColumnId> = columns.iter().map(|column| column.id).collect();
-        // Its number is not known yet, and nobody asks for it here.
-        let stored = StoredTable { name: shown, ..StoredTable::default() };
-        let scope = Rc::new(Scope { columns, stored: vec![stored], ..Scope::default() });
-        self.level = Level { forbidden: Some("check constraints"), ..Level::default() };
-        let bound = self.condition(&scope, expr, "CHECK")?;
-        if bound.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
-            return Err(Error::unsupported("subquery in CHECK").at(expr.at));
-        }
-        let mut named = ids.iter().enumerate().filter(|(_, id)| {
-            let mut is_named = false;
-            bound.each_column(&mut |it| is_named |= it == **id);
-            is_named
-        });
-        Ok(named.next().filter(|_| named.next().is_none()).map(|it| it.0))
     }
 
     fn returning(
@@ -485,8 +310,10 @@ impl Binder<'_> {
         Ok(Some(Returning { exprs, fields }))
     }
 
-    pub(crate) fn update(&mut self, update: &ast::Update) -> Result<BoundChange> {
-        self.with(&update.with, |binder| binder.update_body(update))
+    pub(crate) fn update(&mut self, update: &ast::Update) -> Result<LogicalPlan> {
+        let bound = self.binder.with(&update.with, |binder| DmlBinder::new(binder).update_body(update))?;
+        let relations = self.relations_of_change(&bound.table, bound.members.as_deref(), true)?;
+        LogicalPlan::new(self.binder, Action::Update(bound), relations)
     }
 
     fn update_body(&mut self, update: &ast::Update) -> Result<BoundChange> {
@@ -499,8 +326,10 @@ impl Binder<'_> {
         self.change(changed, from_clause, filter.as_ref(), assignments, returning.as_deref())
     }
 
-    pub(crate) fn delete(&mut self, delete: &ast::Delete) -> Result<BoundChange> {
-        self.with(&delete.with, |binder| binder.delete_body(delete))
+    pub(crate) fn delete(&mut self, delete: &ast::Delete) -> Result<LogicalPlan> {
+        let bound = self.binder.with(&delete.with, |binder| DmlBinder::new(binder).delete_body(delete))?;
+        let relations = self.relations_of_change(&bound.table, bound.members.as_deref(), true)?;
+        LogicalPlan::new(self.binder, Action::Delete(bound), relations)
     }
 
     fn delete_body(&mut self, delete: &ast::Delete) -> Result<BoundChange> {
@@ -520,9 +349,9 @@ impl Binder<'_> {
     ) -> Result<(Vec<Expr>, Option<Expr>)> {
         let Some(filter) = filter else { return Ok((Vec::new(), None)) };
         let ExprKind::CurrentOf { cursor, keys } = &filter.kind else {
-            self.level.forbidden = Some("WHERE");
+            self.binder.level.forbidden = Some("WHERE");
             let seen = if through.is_none() { scope.with_key(seen.clone(), key) } else { seen.clone() };
-            return Ok((Vec::new(), Some(self.condition(&seen, filter, "WHERE")?)));
+            return Ok((Vec::new(), Some(self.binder.condition(&seen, filter, "WHERE")?)));
         };
         if through.is_some() {
             return Err(Error::unsupported("WHERE CURRENT OF on a view").at(cursor.at));
@@ -544,7 +373,7 @@ impl Binder<'_> {
     ) -> Result<Logical> {
         let mut root = self.keyed_rows(table, scope, key)?;
         if let Some(secured) = secured {
-            root = self.visible_rows(secured, command, root)?;
+            root = self.binder.for_policies(secured).visible_rows(command, root)?;
         }
         if let Some(through) = through.filter(|it| it.is_barrier) {
             root = through.behind_barriers(root, scope);
@@ -564,9 +393,9 @@ impl Binder<'_> {
     ) -> Result<Logical> {
         if scope.is_of_several(table) {
             let (ids, row_table) = scope.ids.split_at(table.columns.len());
-            return self.whole_table(table, ids, row_table[0], Some(key));
+            return self.binder.whole_table(table, ids, row_table[0], Some(key));
         }
-        self.record_hidden(table, &scope.ids)?;
+        self.binder.for_table(table).record_hidden(&scope.ids)?;
         let columns = scope.ids.iter().copied().enumerate().chain([(ROW_KEY, key)]).collect();
         Ok(Logical::Scan { table: table.clone(), columns })
     }
@@ -581,14 +410,14 @@ impl Binder<'_> {
     ) -> Result<BoundChange> {
         let seen =
             from_clause.as_ref().map_or_else(|| scope.scope.clone(), |from_clause| from_clause.scope.clone());
-        self.rows.are_inline = from_clause.is_none();
-        let key = self.column(SqlType::Bytea);
+        self.binder.inlines_rows = from_clause.is_none();
+        let key = self.binder.column(SqlType::Bytea);
         let changed = (&table, &scope, through.as_ref());
         let command = if assignments.is_empty() { Privileges::DELETE } else { Privileges::UPDATE };
         let (current, mut predicate) = self.which_rows(changed, key, &seen, filter)?;
-        self.level.forbidden = Some("UPDATE");
+        self.binder.level.forbidden = Some("UPDATE");
         let assignments = self.assignments(&table, &seen, &scope.ids, assignments)?;
-        self.require_change(&target, command, assignments.iter().map(|it| it.0))?;
+        self.binder.access().require_change(&target, command, assignments.iter().map(|it| it.0))?;
         let given = returning.map(|items| self.returning_items(&seen, items)).transpose()?;
         let secured = self.secured(&target, &table, &scope, Some(key));
         let has_barrier = secured.is_some() || through.as_ref().is_some_and(|it| it.is_barrier);
@@ -606,13 +435,17 @@ impl Binder<'_> {
         fields.push(Field { name: "row_key".to_owned(), ty: SqlType::Bytea });
         let (mut generated, mut checks, mut view_checks) = (Vec::new(), Vec::new(), Vec::new());
         if !assignments.is_empty() {
-            generated = self.generated(&table, &scope)?;
-            checks = self.checks(&table, &scope)?;
+            generated = self.binder.for_table(&table).generated(&scope)?;
+            checks = self.binder.for_table(&table).checks(&scope)?;
             if let Some(through) = &through {
                 view_checks = through.checks(&table, &scope)?;
             }
             if let Some(secured) = &secured {
-                view_checks.push(self.policy_check(secured, &scope, command, Written::Any)?);
+                view_checks.push(self.binder.for_policies(secured).policy_check(
+                    &scope,
+                    command,
+                    Written::Any,
+                )?);
             }
             checks.extend(view_checks.iter().cloned());
         }
@@ -643,7 +476,8 @@ impl Binder<'_> {
         };
         let returning = given.map(|(exprs, fields)| self.returning_behind(exprs, fields, &scope, &output));
         // Over one relation without subqueries and barriers, a row that changed meanwhile is evaluated again by itself.
-        let recheck = (is_alone && !has_barrier && self.statement.subqueries.is_empty()).then_some(recheck);
+        let recheck = (is_alone && !has_barrier && self.binder.shared.statement.subqueries.is_empty())
+            .then_some(recheck);
         let mut members = None;
         if scope.is_of_several(&table) {
             let (assignments, recheck) = (assignments.as_slice(), recheck.as_ref());
@@ -654,6 +488,56 @@ impl Binder<'_> {
         let source = Query { root, output, fields };
         Ok(BoundChange { table, source, recheck, assignments, generated, checks, returning, members })
     }
+}
+
+/// The ordinals that INSERT or COPY names; all when it names none. Errors: 42703, 42701.
+pub(crate) fn target_columns(table: &Table, names: &[Name]) -> Result<Vec<usize>> {
+    if names.is_empty() {
+        return Ok(table.visible().map(|(ordinal, _)| ordinal).collect());
+    }
+    let mut targets = Vec::with_capacity(names.len());
+    for name in names {
+        let ordinal = table_column(table, name)?;
+        if targets.contains(&ordinal) {
+            let message = format!("column \"{}\" specified more than once", name.text);
+            return Err(Error::new(SqlState::DUPLICATE_COLUMN, message).at(name.at));
+        }
+        targets.push(ordinal);
+    }
+    Ok(targets)
+}
+
+pub(crate) fn table_column(table: &Table, name: &Name) -> Result<usize> {
+    table.column(&name.text).ok_or_else(|| {
+        let message = format!("column \"{}\" of relation \"{}\" does not exist", name.text, table.name);
+        Error::new(SqlState::UNDEFINED_COLUMN, message).at(name.at)
+    })
+}
+
+pub(crate) fn check_width(
+    rows: &&[Vec<ast::Expr>],
+    targets: usize,
+    named: bool,
+    names: &[Name],
+) -> Result<()> {
+    let width = rows[0].len();
+    for row in *rows {
+        if row.len() != width {
+            let message = "VALUES lists must all be the same length";
+            return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(row.first().map_or(0, location)));
+        }
+    }
+    if width > targets {
+        let at = location(&rows[0][targets]);
+        return Err(
+            Error::new(SqlState::SYNTAX_ERROR, "INSERT has more expressions than target columns").at(at)
+        );
+    }
+    if width < targets && named {
+        let message = "INSERT has more target columns than expressions";
+        return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(names[width].at));
+    }
+    Ok(())
 }
 
 fn table_fields(table: &Table) -> Vec<Field> {

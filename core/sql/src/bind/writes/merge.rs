@@ -1,20 +1,20 @@
 //! MERGE: a join of the source with the table, which says of each row which clause applies; the clauses' actions are run over the rows
 //! they apply to.
 
-use crate::bind::Bound;
 use crate::bind::access::{Secured, Target, in_order};
-use crate::bind::binder::Binder;
+use crate::bind::definitions::materialized::refuse_change;
 use crate::bind::expressions::expr::location;
+use crate::bind::logical::{self, LogicalPlan};
 use crate::bind::queries::scope::Scope;
 use crate::bind::state::Level;
-use crate::bind::writes::dml::{TableScope, refuse_always};
+use crate::bind::writes::DmlBinder;
+use crate::bind::writes::dml::{TableScope, check_width, refuse_always, target_columns};
 use crate::bind::writes::partitioned::Change;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind, MergeAction, MergeClause, Name};
 use orrery_plan as plan;
 use orrery_plan::logical::{ColumnId, Logical, Query};
-use orrery_plan::optimize;
 use orrery_plan::{Field, JoinKind, Rule, Written};
 use orrery_types::catalog::Table;
 use orrery_types::catalog::access::Privileges;
@@ -42,7 +42,17 @@ struct Sides {
 }
 
 /// MERGE before planning.
-struct BoundMerge {
+pub(crate) struct BoundMerge {
+    pub(crate) table: Arc<Table>,
+    pub(crate) source: Query,
+    pub(crate) actions: Vec<plan::MergeAction>,
+    pub(crate) generated: Vec<(usize, Expr)>,
+    pub(crate) checks: Vec<(Rule, Expr)>,
+    pub(crate) members: Option<Arc<plan::PartitionedChange>>,
+}
+
+/// The join and the WHEN clauses of a MERGE.
+struct MergeBody {
     table: Arc<Table>,
     source: Query,
     actions: Vec<plan::MergeAction>,
@@ -52,54 +62,51 @@ struct BoundMerge {
     policies: Vec<(Rule, Expr)>,
 }
 
-pub(crate) fn bind_merge(mut binder: Binder<'_>, merge: &ast::Merge) -> Result<Bound> {
-    let BoundMerge { table, mut source, actions, is_several, policies } =
-        binder.with(&merge.with, |binder| binder.merge(merge))?;
-    let own = TableScope::new(&mut binder, &table, &table.name);
-    let generated = binder.generated(&table, &own)?;
-    let checks = [binder.checks(&table, &own)?, policies.clone()].concat();
-    let members =
-        match is_several {
-            true => Some(binder.members(
+impl DmlBinder<'_, '_> {
+    pub(crate) fn merge(&mut self, merge: &ast::Merge) -> Result<LogicalPlan> {
+        let MergeBody { table, source, actions, is_several, policies } =
+            self.binder.with(&merge.with, |binder| DmlBinder::new(binder).merge_body(merge))?;
+        let own = TableScope::new(self.binder, &table, &table.name);
+        let generated = self.binder.for_table(&table).generated(&own)?;
+        let checks = [self.binder.for_table(&table).checks(&own)?, policies.clone()].concat();
+        let members = match is_several {
+            true => Some(self.members(
                 &table,
                 &Change { actions: &actions, view_checks: &policies, ..Change::default() },
             )?),
             false => None,
         };
-    // A row that goes to another partition is inserted there, and would be held to the policies of INSERT.
-    let key = members.as_ref().and_then(|it| it.router.as_ref()).map_or(&[][..], |it| &it.columns);
-    let moves = |it: &plan::MergeAction| matches!(it, plan::MergeAction::Update(set) if set.iter().any(|it| key.contains(&it.0)));
-    if !policies.is_empty() && actions.iter().any(moves) {
-        return Err(Error::unsupported("MERGE that updates a partition key under row-level security"));
+        // A row that goes to another partition is inserted there, and would be held to the policies of INSERT.
+        let key = members.as_ref().and_then(|it| it.router.as_ref()).map_or(&[][..], |it| &it.columns);
+        let moves = |it: &plan::MergeAction| matches!(it, plan::MergeAction::Update(set) if set.iter().any(|it| key.contains(&it.0)));
+        if !policies.is_empty() && actions.iter().any(moves) {
+            return Err(Error::unsupported("MERGE that updates a partition key under row-level security"));
+        }
+        let relations = self.relations_of_change(&table, members.as_deref(), true)?;
+        let bound = BoundMerge { table, source, actions, generated, checks, members };
+        LogicalPlan::new(self.binder, logical::Action::Merge(bound), relations)
     }
-    let relations = binder.relations_of_change(&table, members.as_deref(), true)?;
-    let changes = std::mem::take(&mut binder.with.changes);
-    let source = optimize::plan(crate::bind::finish(binder, &mut source)?, source)?;
-    let merge = plan::Merge { table, source, actions, generated, checks, relations, members };
-    crate::bind::writes::changes::with_changes(changes, plan::Statement::Merge(merge))
-}
 
-impl Binder<'_> {
-    fn merge(&mut self, merge: &ast::Merge) -> Result<BoundMerge> {
+    fn merge_body(&mut self, merge: &ast::Merge) -> Result<MergeBody> {
         let ast::Merge { with: _, table: name, only, alias, source, on, clauses } = merge;
         check_reachable(clauses)?;
-        let stored = self.stored(&name.text);
+        let stored = self.binder.names().stored(&name.text);
         if self.catalog.view(&stored).is_some() {
             let message = format!("cannot execute MERGE on relation \"{}\"", name.own().text);
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
                 .with_detail("This operation is not supported for views."));
         }
-        let table = self.table(name)?;
-        self.refuse_change(&table, name)?;
+        let table = self.binder.names().table(name)?;
+        refuse_change(self.catalog, &table, name)?;
         let shown = alias.clone().unwrap_or_else(|| name.own());
         let is_several = table.is_partitioned() || !only && self.catalog.has_children(&table);
         let own = if is_several {
-            TableScope::of_several(self, &table, &shown.text)
+            TableScope::of_several(self.binder, &table, &shown.text)
         } else {
-            TableScope::new(self, &table, &shown.text)
+            TableScope::new(self.binder, &table, &shown.text)
         };
         let target = self.target(table.id.0, &own.ids);
-        let (source_root, source) = self.bind_from_list(std::slice::from_ref(source))?;
+        let (source_root, source) = self.binder.bind_from_list(std::slice::from_ref(source))?;
         if source.tables.contains(&Rc::from(shown.text.as_str())) {
             let message = format!("name \"{}\" specified more than once", shown.text);
             return Err(Error::new(SqlState::DUPLICATE_ALIAS, message)
@@ -108,10 +115,10 @@ impl Binder<'_> {
         }
         let both = Rc::new((*source).clone().join((*own.scope).clone(), name.at)?);
         let sides = Sides { table, own, source, both, target };
-        self.level.forbidden = Some("JOIN conditions");
+        self.binder.level.forbidden = Some("JOIN conditions");
         let mut join = Vec::new();
-        self.condition(&sides.both, on, "JOIN/ON")?.into_conjuncts(&mut join);
-        let key = self.column(SqlType::Bytea);
+        self.binder.condition(&sides.both, on, "JOIN/ON")?.into_conjuncts(&mut join);
+        let key = self.binder.column(SqlType::Bytea);
         let mut rows = self.keyed_rows(&sides.table, &sides.own, key)?;
         // Clause by clause, as PostgreSQL: a parameter has the type that its first use gives it.
         let (mut conditions, mut actions) = (Vec::new(), Vec::new());
@@ -121,7 +128,7 @@ impl Binder<'_> {
         }
         let mut policies = Vec::new();
         if let Some(secured) = self.secured(&sides.target, &sides.table, &sides.own, None) {
-            rows = self.visible_rows(&secured, Privileges::SELECT, rows)?;
+            rows = self.binder.for_policies(&secured).visible_rows(Privileges::SELECT, rows)?;
             for ((_, condition), action) in conditions.iter_mut().zip(&actions) {
                 policies.extend(self.secure_clause(&secured, &sides.own, condition, action)?);
             }
@@ -129,18 +136,20 @@ impl Binder<'_> {
         let kind =
             if clauses.iter().any(|clause| !clause.matched) { JoinKind::Left } else { JoinKind::Inner };
         let mut root = Logical::Join { left: Box::new(source_root), right: Box::new(rows), kind, on: join };
-        let choice = self.column(SqlType::Int4);
+        let choice = self.binder.column(SqlType::Int4);
         let chosen = self.merge_choice(key, conditions);
         root = Logical::Extend { input: Box::new(root), exprs: vec![(choice, chosen)] };
         let mut output = sides.own.ids.clone();
         output.extend([key, choice]);
         let actions = placed(&sides, actions, &mut output);
         let fields = output.iter().map(|&id| {
-            let Expr::Column { ty, .. } = self.column_expr(id) else { unreachable!("it makes columns") };
+            let Expr::Column { ty, .. } = self.binder.column_expr(id) else {
+                unreachable!("it makes columns")
+            };
             Field { name: String::new(), ty }
         });
         let fields = fields.collect();
-        Ok(BoundMerge {
+        Ok(MergeBody {
             table: sides.table,
             source: Query { root, output, fields },
             actions,
@@ -161,21 +170,28 @@ impl Binder<'_> {
             Action::Nothing => return Ok(None),
             Action::Insert(_) => {
                 return self
-                    .policy_check(&secured.unread(), own, Privileges::INSERT, Written::Inserted)
+                    .binder
+                    .for_policies(&secured.unread())
+                    .policy_check(own, Privileges::INSERT, Written::Inserted)
                     .map(Some);
             }
             Action::Update(_) => (Privileges::UPDATE, Some(Written::Updated)),
             Action::Delete => (Privileges::DELETE, None),
         };
-        *condition = in_order(condition.clone(), self.enforced(&secured.unread(), command, false, "target")?);
-        written.map(|written| self.policy_check(secured, own, command, written)).transpose()
+        *condition = in_order(
+            condition.clone(),
+            self.binder.for_policies(&secured.unread()).enforced(command, false, "target")?,
+        );
+        written
+            .map(|written| self.binder.for_policies(secured).policy_check(own, command, written))
+            .transpose()
     }
 
     fn merge_condition(&mut self, sides: &Sides, clause: &MergeClause) -> Result<Expr> {
         let seen = if clause.matched { &sides.both } else { &sides.source };
-        self.level.forbidden = Some("MERGE WHEN conditions");
+        self.binder.level.forbidden = Some("MERGE WHEN conditions");
         match &clause.condition {
-            Some(condition) => self.condition(seen, condition, "WHEN"),
+            Some(condition) => self.binder.condition(seen, condition, "WHEN"),
             None => Ok(Expr::bool(true)),
         }
     }
@@ -192,7 +208,7 @@ impl Binder<'_> {
             false => Expr::Case { branches, otherwise: Box::new(number(0)), ty: SqlType::Int4 },
         };
         let [unmatched, matched] = sided;
-        let is_unmatched = Expr::IsNull(Box::new(self.column_expr(key)));
+        let is_unmatched = Expr::IsNull(Box::new(self.binder.column_expr(key)));
         let (unmatched, matched) = (case(unmatched), case(matched));
         Expr::Case {
             branches: vec![(is_unmatched, unmatched)],
@@ -203,16 +219,22 @@ impl Binder<'_> {
 
     fn merge_action(&mut self, sides: &Sides, clause: &MergeClause) -> Result<Action> {
         Ok(match &clause.action {
-            MergeAction::Nothing => self.open_relation(sides.table.id.0, false).map(|()| Action::Nothing)?,
+            MergeAction::Nothing => {
+                self.binder.access().open_relation(sides.table.id.0, false).map(|()| Action::Nothing)?
+            }
             MergeAction::Delete => {
-                self.require_change(&sides.target, Privileges::DELETE, std::iter::empty())?;
+                self.binder.access().require_change(&sides.target, Privileges::DELETE, std::iter::empty())?;
                 Action::Delete
             }
             MergeAction::Update(assignments) => {
-                self.level.forbidden = Some("UPDATE");
+                self.binder.level.forbidden = Some("UPDATE");
                 let (table, both) = (sides.table.clone(), sides.both.clone());
                 let assignments = self.assignments(&table, &both, &sides.own.ids, assignments)?;
-                self.require_change(&sides.target, Privileges::UPDATE, assignments.iter().map(|it| it.0))?;
+                self.binder.access().require_change(
+                    &sides.target,
+                    Privileges::UPDATE,
+                    assignments.iter().map(|it| it.0),
+                )?;
                 Action::Update(assignments)
             }
             MergeAction::Insert { columns, overriding, values } => {
@@ -229,11 +251,15 @@ impl Binder<'_> {
         overriding: ast::Overriding,
         values: &[ast::Expr],
     ) -> Result<Vec<Expr>> {
-        let targets = self.target_columns(&sides.table, names)?;
-        self.require_change(&sides.target, Privileges::INSERT, targets.iter().copied().take(values.len()))?;
+        let targets = target_columns(&sides.table, names)?;
+        self.binder.access().require_change(
+            &sides.target,
+            Privileges::INSERT,
+            targets.iter().copied().take(values.len()),
+        )?;
         if !values.is_empty() {
             let rows = std::slice::from_ref(&values.to_vec()).to_vec();
-            self.check_width(&rows.as_slice(), targets.len(), !names.is_empty(), names)?;
+            check_width(&rows.as_slice(), targets.len(), !names.is_empty(), names)?;
         }
         let source = sides.source.clone();
         let mut row = Vec::with_capacity(sides.table.columns.len());
@@ -242,11 +268,11 @@ impl Binder<'_> {
             row.push(match place.and_then(|place| values.get(place)) {
                 Some(value) if !matches!(value.kind, ExprKind::Default) && !overriding.drops(column) => {
                     refuse_always(column, overriding, location(value))?;
-                    self.level = Level { forbidden: Some("VALUES"), ..Level::default() };
-                    let bound = self.expr(&source, value)?;
-                    self.coerce_assignment(bound, &column.name, column.assigned(), location(value))?
+                    *self.binder.level = Level::forbidding("VALUES");
+                    let bound = self.binder.expr(&source, value)?;
+                    self.binder.coerce_assignment(bound, &column.name, column.assigned(), location(value))?
                 }
-                _ => self.default_value(column)?,
+                _ => self.binder.default_value(column)?,
             });
         }
         Ok(row)

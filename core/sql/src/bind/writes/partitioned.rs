@@ -1,18 +1,19 @@
 //! Tables whose rows lie in several: read as one after the other, and changed each by itself.
 
 use crate::bind::binder::Binder;
+use crate::bind::definitions::temporary::descendants;
 use crate::bind::system_columns::number_of;
+use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::{TableScope, without_positions};
 use crate::system::oids;
 use orrery_base::{Error, Result};
 use orrery_expr::Expr;
-use orrery_plan::Rule;
 use orrery_plan::logical::{ColumnId, Logical, PartitionLevel, PartitionedScan};
 use orrery_plan::{
     Arbiters, ConflictUpdate, Insert, Member, MergeAction, Next, PartitionedChange, Plan, ROW_KEY, Recheck,
-    Relations, Returning, Router, RouterNode,
+    Relations, Returning, Router, RouterNode, Rule,
 };
-use orrery_types::catalog::{Bound, Index, Table};
+use orrery_types::catalog::{Bound, Catalog, Index, Table};
 use orrery_types::{Reg, SqlType};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,14 +33,6 @@ pub(crate) struct Change<'a> {
 }
 
 impl Binder<'_> {
-    /// The tables that have the rows of one: itself unless it is partitioned, and those that inherit from it.
-    pub(crate) fn tables_with_rows(&self, table: &Arc<Table>) -> Vec<Arc<Table>> {
-        let mut all = vec![table.clone()];
-        all.extend(self.descendants(table));
-        all.retain(|it| !it.is_partitioned());
-        all
-    }
-
     /// The rows of all of them, as rows of the one, whose columns are `ids`; with the number of the table that each lies in, and its key
     /// there.
     pub(crate) fn whole_table(
@@ -53,13 +46,13 @@ impl Binder<'_> {
         let mut columns: Vec<ColumnId> = visible.iter().map(|&ordinal| ids[ordinal]).collect();
         columns.push(row_table);
         columns.extend(key);
-        let members = self.tables_with_rows(table);
+        let members = tables_with_rows(self.catalog, table);
         let mut inputs = Vec::with_capacity(members.len());
         for member in &members {
             let own = self.table_columns(member);
-            for (ordinal, expr) in self.hidden_exprs(member)? {
+            for (ordinal, expr) in self.for_table(member).hidden_exprs()? {
                 let over_ids = |at: usize| Some(Expr::Column { id: own[at], ty: member.columns[at].ty });
-                self.statement.hidden.push((own[ordinal], expr.replace_columns(&over_ids)));
+                self.shared.statement.hidden.push((own[ordinal], expr.replace_columns(&over_ids)));
             }
             let mut given = Vec::with_capacity(columns.len());
             for &ordinal in &visible {
@@ -114,9 +107,9 @@ impl Binder<'_> {
             })
         };
         let mut levels = Vec::new();
-        for node in self.partitioned_tables(table) {
+        for node in partitioned_tables(self.catalog, table) {
             if node.id != table.id {
-                self.statement.tables.push(node.clone());
+                self.shared.statement.tables.push(node.clone());
             }
             let call = moved(without_positions(self.partition_call(&node, &scope)?));
             levels.push((node.id.0, PartitionLevel { call }));
@@ -140,15 +133,9 @@ impl Binder<'_> {
         }
         Ok(PartitionedScan { levels: levels.into_iter().map(|it| it.1).collect(), inputs })
     }
+}
 
-    /// The partitioned tables among a table and its descendants, itself first.
-    fn partitioned_tables(&self, table: &Arc<Table>) -> Vec<Arc<Table>> {
-        let mut all = vec![table.clone()];
-        all.extend(self.catalog.descendants(table));
-        all.retain(|it| it.is_partitioned());
-        all
-    }
-
+impl DmlBinder<'_, '_> {
     /// How a change of a table goes into those that have its rows.
     pub(crate) fn members(
         &mut self,
@@ -158,7 +145,7 @@ impl Binder<'_> {
         let router = if table.is_partitioned() { Some(self.router(table)?) } else { None };
         let (router, targets) = match router {
             Some((router, targets)) => (Some(router), targets),
-            None => (None, self.tables_with_rows(table)),
+            None => (None, tables_with_rows(self.catalog, table)),
         };
         let decides = |ordinal: &usize| router.as_ref().is_some_and(|it| it.columns.contains(ordinal));
         let updated = change.conflict_update.iter().flat_map(|it| &it.assignments);
@@ -230,12 +217,12 @@ impl Binder<'_> {
         });
         let places = places.collect();
         let skip = change.skip.map(|skip| arbiters(table, member, &own, skip)).transpose()?;
-        let scope = TableScope::new(self, member, &member.name);
-        let generated = self.generated(member, &scope)?;
-        let mut checks = self.own_checks(member, &scope)?;
+        let scope = TableScope::new(self.binder, member, &member.name);
+        let generated = self.binder.for_table(member).generated(&scope)?;
+        let mut checks = self.binder.for_table(member).own_checks(&scope)?;
         checks.extend(change.view_checks.iter().map(|(name, check)| (name.clone(), placed(check, false))));
         if may_move {
-            let asked = self.partition_checks(member, &scope)?;
+            let asked = self.binder.for_table(member).partition_checks(&scope)?;
             checks.extend(asked.into_iter().map(|it| (Rule::PartitionOnConflict, it.1)));
         }
         let mut actions = Vec::with_capacity(change.actions.len());
@@ -261,15 +248,15 @@ impl Binder<'_> {
 
     /// What tells partitions apart, and the tables that it leads to.
     fn router(&mut self, table: &Arc<Table>) -> Result<(Router, Vec<Arc<Table>>)> {
-        let scope = TableScope::new(self, table, &table.name);
-        let checks = self.partition_checks(table, &scope)?;
+        let scope = TableScope::new(self.binder, table, &table.name);
+        let checks = self.binder.for_table(table).partition_checks(&scope)?;
         let mut targets = Vec::new();
-        let tables = self.partitioned_tables(table);
+        let tables = partitioned_tables(self.catalog, table);
         let mut nodes = Vec::with_capacity(tables.len());
         let mut columns = Vec::new();
         checks.iter().for_each(|check| check.1.each_column(&mut |ordinal| columns.push(ordinal)));
         for node in &tables {
-            let call = scope.by_ordinal(without_positions(self.partition_call(node, &scope)?), table);
+            let call = scope.by_ordinal(without_positions(self.binder.partition_call(node, &scope)?), table);
             call.each_column(&mut |ordinal| columns.push(ordinal));
             let Expr::Call { args, .. } = &call else {
                 return Err(Error::internal("partitions that no call tells apart"));
@@ -291,7 +278,7 @@ impl Binder<'_> {
         Ok((Router { checks, nodes, columns }, targets))
     }
 
-    /// The foreign keys around all members. `leaves`: as in [`Binder::relations`].
+    /// The foreign keys around all members. `leaves`: as in `relations`.
     pub(crate) fn relations_of_change(
         &mut self,
         table: &Arc<Table>,
@@ -318,6 +305,22 @@ impl Binder<'_> {
         }
         Ok(all.map(Arc::new))
     }
+}
+
+/// The tables that have the rows of one: itself unless it is partitioned, and those that inherit from it.
+pub(crate) fn tables_with_rows(catalog: &Catalog, table: &Arc<Table>) -> Vec<Arc<Table>> {
+    let mut all = vec![table.clone()];
+    all.extend(descendants(catalog, table));
+    all.retain(|it| !it.is_partitioned());
+    all
+}
+
+/// The partitioned tables among a table and its descendants, itself first.
+fn partitioned_tables(catalog: &Catalog, table: &Arc<Table>) -> Vec<Arc<Table>> {
+    let mut all = vec![table.clone()];
+    all.extend(catalog.descendants(table));
+    all.retain(|it| it.is_partitioned());
+    all
 }
 
 fn lacks(member: &Table, table: &Table, ordinal: usize) -> Error {

@@ -3,9 +3,11 @@
 //! The column's new value is an expression over the one before: an array with an element put in, a row with one field changed. A
 //! column that an INSERT gives in parts begins as NULL, not as its default.
 
-use crate::bind::binder::Binder;
+use crate::bind::expressions::composite::{field_domains, shape_by_id};
 use crate::bind::expressions::expr::{Located, location};
 use crate::bind::queries::scope::Scope;
+use crate::bind::writes::DmlBinder;
+use crate::bind::writes::dml::{table_column, target_columns};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, array_assign, arrays, json_assign, records};
@@ -36,37 +38,14 @@ fn mismatch(message: String, at: u32) -> Error {
     Error::new(SqlState::DATATYPE_MISMATCH, message).at(at)
 }
 
-impl Binder<'_> {
-    /// The columns that INSERT names. Errors: 42703; 42701 for one that is named twice, unless in parts.
-    pub(crate) fn insert_columns<'a>(
-        &mut self,
-        table: &Table,
-        names: &[Name],
-        parts: &'a [Vec<PartStep>],
-    ) -> Result<Targets<'a>> {
-        if parts.is_empty() {
-            return Ok(Targets { ordinals: self.target_columns(table, names)?, parts });
-        }
-        let mut ordinals = Vec::with_capacity(names.len());
-        for (name, part) in names.iter().zip(parts) {
-            let ordinal = self.table_column(table, name)?;
-            let is_whole = |place: usize| parts[place].is_empty() || part.is_empty();
-            if (0..ordinals.len()).any(|place| ordinals[place] == ordinal && is_whole(place)) {
-                let message = format!("column \"{}\" specified more than once", name.text);
-                return Err(Error::new(SqlState::DUPLICATE_COLUMN, message).at(name.at));
-            }
-            ordinals.push(ordinal);
-        }
-        Ok(Targets { ordinals, parts })
-    }
-
+impl DmlBinder<'_, '_> {
     /// A cell of VALUES for a part of a column. Errors: 0A000 for DEFAULT.
     pub(crate) fn part_value(&mut self, scope: &Rc<Scope>, value: &ast::Expr) -> Result<Located> {
         let at = location(value);
         if matches!(value.kind, ExprKind::Default) {
             return Err(Error::unsupported("DEFAULT for a part of a column").at(at));
         }
-        Ok((self.expr(scope, value)?, at))
+        Ok((self.binder.expr(scope, value)?, at))
     }
 
     /// A column's value out of the parts that an INSERT gives.
@@ -82,7 +61,7 @@ impl Binder<'_> {
             let name = Name { at: part.1, ..name.clone() };
             value = self.with_part(&Rc::default(), &name, value, &targets.parts[place], part)?;
         }
-        self.coerce_assignment(value, &column.name, column.assigned(), 0)
+        self.binder.coerce_assignment(value, &column.name, column.assigned(), 0)
     }
 
     /// `before` with the part that `steps` lead to given a value. Errors: 42804, 42703.
@@ -124,7 +103,7 @@ impl Binder<'_> {
         };
         let ty = before.ty();
         let (id, shape) = match ty {
-            SqlType::Record(id) => (id, self.shape_by_id(id)),
+            SqlType::Record(id) => (id, shape_by_id(self.catalog, id)),
             _ => (0, None),
         };
         let Some(shape) = shape else {
@@ -141,7 +120,7 @@ impl Binder<'_> {
                 args.split_off(1)
             }
             before => {
-                let part = |place| self.field_at(before.clone(), &shape, place, column.at);
+                let part = |place| self.binder.field_at(before.clone(), &shape, place, column.at);
                 (0..shape.len()).map(part).collect::<Result<Vec<_>>>()?
             }
         };
@@ -149,11 +128,11 @@ impl Binder<'_> {
         let old =
             if rest.is_empty() { Expr::Literal { value: Datum::Null, ty: shape[place].1 } } else { old };
         let mut new = self.with_part(scope, column, old, rest, value)?;
-        if let Some(domain) = self.field_domains(id).get(place).cloned().flatten() {
-            new = self.checked(new, &domain, column.at)?;
+        if let Some(domain) = field_domains(self.catalog, id).get(place).cloned().flatten() {
+            new = self.binder.checked(new, &domain, column.at)?;
         }
         values[place] = new;
-        self.make_row(shape.into_iter().map(|it| it.0).collect(), values, id, column.at)
+        self.binder.make_row(shape.into_iter().map(|it| it.0).collect(), values, id, column.at)
     }
 
     fn with_elements(
@@ -170,7 +149,7 @@ impl Binder<'_> {
                 format!("cannot subscript type {} because it does not support subscripting", ty.base_name());
             return Err(mismatch(message, column.at));
         };
-        let (bounds, given) = self.subscript_bounds(scope, subscripts, column.at)?;
+        let (bounds, given) = self.binder.in_scope(scope).subscript_bounds(subscripts, column.at)?;
         let target = if given.is_some() { ty } else { element };
         let value = if rest.is_empty() {
             self.coerce_part(column, target, value)?
@@ -191,7 +170,7 @@ impl Binder<'_> {
             None => &array_assign::SET_ELEMENT,
         };
         args.extend(bounds);
-        self.fold(Expr::Call { function, args, ty, position: column.at })
+        self.binder.fold(Expr::Call { function, args, ty, position: column.at })
     }
 
     /// `SET j['a'][0] = …`: what lies on the way is made where it is missing.
@@ -210,7 +189,7 @@ impl Binder<'_> {
                 return Err(mismatch("jsonb subscript does not support slices".to_owned(), column.at));
             };
             let at = location(key);
-            let key = self.expr(scope, key)?;
+            let key = self.binder.expr(scope, key)?;
             let is_number = matches!(key.ty(), SqlType::Int2 | SqlType::Int4);
             if !is_number && !matches!(key.ty().base(), SqlType::Text | SqlType::Unknown) {
                 let message = format!("subscript type {} is not supported", key.ty().base_name());
@@ -220,15 +199,15 @@ impl Binder<'_> {
             if place == 0 {
                 args[2] = Expr::bool(is_number);
             }
-            args.push(self.coerce(key, SqlType::Text, CastContext::Explicit, at)?);
+            args.push(self.binder.coerce(key, SqlType::Text, CastContext::Explicit, at)?);
         }
         let function = &json_assign::SET_MEMBER;
-        self.fold(Expr::Call { function, args, ty: SqlType::Jsonb, position: column.at })
+        self.binder.fold(Expr::Call { function, args, ty: SqlType::Jsonb, position: column.at })
     }
 
     fn coerce_part(&mut self, column: &Name, target: SqlType, (value, at): Located) -> Result<Expr> {
         let from = value.ty();
-        self.coerce_assignment(value, &column.text, target, at).map_err(|error| {
+        self.binder.coerce_assignment(value, &column.text, target, at).map_err(|error| {
             if error.code() != SqlState::DATATYPE_MISMATCH {
                 return error;
             }
@@ -241,4 +220,26 @@ impl Binder<'_> {
             mismatch(message, at).with_hint("You will need to rewrite or cast the expression.")
         })
     }
+}
+
+/// The columns that INSERT names. Errors: 42703; 42701 for one that is named twice, unless in parts.
+pub(crate) fn insert_columns<'a>(
+    table: &Table,
+    names: &[Name],
+    parts: &'a [Vec<PartStep>],
+) -> Result<Targets<'a>> {
+    if parts.is_empty() {
+        return Ok(Targets { ordinals: target_columns(table, names)?, parts });
+    }
+    let mut ordinals = Vec::with_capacity(names.len());
+    for (name, part) in names.iter().zip(parts) {
+        let ordinal = table_column(table, name)?;
+        let is_whole = |place: usize| parts[place].is_empty() || part.is_empty();
+        if (0..ordinals.len()).any(|place| ordinals[place] == ordinal && is_whole(place)) {
+            let message = format!("column \"{}\" specified more than once", name.text);
+            return Err(Error::new(SqlState::DUPLICATE_COLUMN, message).at(name.at));
+        }
+        ordinals.push(ordinal);
+    }
+    Ok(Targets { ordinals, parts })
 }

@@ -6,15 +6,17 @@
 
 use crate::bind::access::Target;
 use crate::bind::binder::Binder;
+use crate::bind::definitions::materialized::refuse_change;
 use crate::bind::definitions::views::column_places;
 use crate::bind::queries::scope::{Scope, ScopeColumn};
+use crate::bind::state::Level;
+use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::{TableScope, without_positions};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name, SetExpr, TableExpr};
-use orrery_plan::Field;
-use orrery_plan::Rule;
 use orrery_plan::logical::Logical;
+use orrery_plan::{Field, Rule};
 use orrery_types::catalog::{Catalog, CheckOption, Table, View};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -81,7 +83,7 @@ impl Verb {
     }
 }
 
-impl Binder<'_> {
+impl DmlBinder<'_, '_> {
     /// The table that a name leads to. Errors: 42P01, 42809; 55000 for a view that no row can be changed through.
     pub(crate) fn changed(
         &mut self,
@@ -90,9 +92,9 @@ impl Binder<'_> {
         verb: Verb,
     ) -> Result<Changed> {
         let shown = alias.map_or_else(|| name.own().text, |alias| alias.text.clone());
-        let Some(view) = self.catalog.view(&self.stored(&name.text)).cloned() else {
-            let table = self.table(name)?;
-            self.refuse_change(&table, name)?;
+        let Some(view) = self.catalog.view(&self.binder.names().stored(&name.text)).cloned() else {
+            let table = self.binder.names().table(name)?;
+            refuse_change(self.catalog, &table, name)?;
             // Only a partitioned table's new rows go elsewhere than into it.
             let is_several = !only
                 && if verb == Verb::Insert {
@@ -101,37 +103,42 @@ impl Binder<'_> {
                     self.catalog.has_children(&table)
                 };
             let scope = if is_several {
-                TableScope::of_several(self, &table, &shown)
+                TableScope::of_several(self.binder, &table, &shown)
             } else {
-                TableScope::new(self, &table, &shown)
+                TableScope::new(self.binder, &table, &shown)
             };
             let target = self.target(table.id.0, &scope.ids);
             return Ok(Changed { table, scope, through: None, target });
         };
-        self.require_usage(&view.name)?;
+        self.binder.access().require_usage(&view.name)?;
         let parsed = orrery_parse::statements(&view.text)?.pop();
         let Some(parsed) = parsed else { return Err(Error::corrupt("a view has no query")) };
         let ast::Statement::Query(query) = &*parsed.statement else {
             return Err(Error::corrupt("a view is no query"));
         };
         let (select, below) = plain(query).map_err(|why| verb.not_updatable(names_last(&view), why))?;
-        let outside = (std::mem::take(&mut self.with.names), std::mem::take(&mut self.outer));
-        let level = std::mem::take(&mut self.level);
-        if self.inside.views.contains(&view.id) {
+
+        if self.binder.views.contains(&view.id) {
             let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
             return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message).at(name.at));
         }
-        let first_subquery = self.statement.subqueries.len();
-        self.inside.views.push(view.id);
-        let bound = self.acting(self.actor_in_view(&view), |it| it.view_parts(select, below, verb));
-        self.inside.views.pop();
-        for subquery in &mut self.statement.subqueries[first_subquery..] {
+        let first_subquery = self.binder.shared.statement.subqueries.len();
+        let child = &mut Binder {
+            actor: &self.binder.access().actor_in_view(&view),
+            views: &[self.binder.views, &[view.id]].concat(),
+            ctes: &mut Vec::new(),
+            outer: &mut Vec::new(),
+            hidden: &[],
+            level: &mut Level::default(),
+            ..self.binder.child()
+        };
+        let bound = DmlBinder::new(child).view_parts(select, below, verb);
+        for subquery in &mut self.binder.shared.statement.subqueries[first_subquery..] {
             crate::bind::definitions::views::without_positions(&mut subquery.root);
         }
-        (self.with.names, self.outer) = outside;
-        self.level = level;
+
         let (below, fields, exprs, predicate) = bound.map_err(|error| aggregated(error, &view, verb))?;
-        self.inside.view_texts.push(parsed);
+        self.binder.shared.texts.push(parsed);
         let places = column_places(&view, &fields)?;
         let exprs = places.into_iter().map(|place| exprs[place].clone()).collect();
         Ok(self.through(view, below, exprs, predicate, &shown, verb))
@@ -146,14 +153,15 @@ impl Binder<'_> {
         verb: Verb,
     ) -> Result<(Changed, Vec<Field>, Vec<Expr>, Option<Expr>)> {
         let below = self.changed((name, false), alias, verb)?;
-        let first_subquery = self.statement.subqueries.len();
-        let (exprs, fields) = self.unshown_items(&below.scope.scope, &select.items)?;
-        if self.statement.subqueries.len() > first_subquery {
+        let first_subquery = self.binder.shared.statement.subqueries.len();
+        let (exprs, fields) = self.binder.unshown_items(&below.scope.scope, &select.items)?;
+        if self.binder.shared.statement.subqueries.len() > first_subquery {
             return Err(Error::unsupported("changes through a view with a subquery among its columns"));
         }
-        self.level.forbidden = Some("WHERE");
+        self.binder.level.forbidden = Some("WHERE");
         let filter = select.filter.as_ref();
-        let predicate = filter.map(|it| self.condition(&below.scope.scope, it, "WHERE")).transpose()?;
+        let predicate =
+            filter.map(|it| self.binder.condition(&below.scope.scope, it, "WHERE")).transpose()?;
         Ok((below, fields, exprs, predicate))
     }
 
@@ -173,7 +181,7 @@ impl Binder<'_> {
             let (id, ty) = match &expr {
                 Expr::Column { id, ty } => (*id, *ty),
                 _ => {
-                    let (id, ty) = (self.column_of(&expr), expr.ty());
+                    let (id, ty) = (self.binder.column_of(&expr), expr.ty());
                     let expr = scope.expanded(without_positions(expr));
                     scope.computed.push((id, expr));
                     (id, ty)

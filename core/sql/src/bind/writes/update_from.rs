@@ -1,7 +1,7 @@
 //! UPDATE … FROM and DELETE … USING: rows of the table beside rows of others.
 
-use crate::bind::binder::Binder;
 use crate::bind::queries::scope::Scope;
+use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::TableScope;
 use orrery_base::Result;
 use orrery_expr::{Expr, WindowFunction};
@@ -26,7 +26,7 @@ pub(crate) struct Behind<'a> {
     pub(crate) fields: &'a mut Vec<Field>,
 }
 
-impl Binder<'_> {
+impl DmlBinder<'_, '_> {
     /// The items of UPDATE's FROM or DELETE's USING, and what the statement's clauses see with them.
     pub(crate) fn joined_tables(
         &mut self,
@@ -34,7 +34,7 @@ impl Binder<'_> {
         items: &[ast::TableExpr],
     ) -> Result<Option<FromClause>> {
         let Some(first) = items.first() else { return Ok(None) };
-        let (root, own) = self.bind_from_list(items)?;
+        let (root, own) = self.binder.bind_from_list(items)?;
         let joined = (*scope.scope).clone().join((*own).clone(), first.at())?;
         Ok(Some(FromClause { root, scope: Rc::new(joined) }))
     }
@@ -49,12 +49,12 @@ impl Binder<'_> {
     ) -> Result<Logical> {
         let (left, right) = (Box::new(target), Box::new(other));
         let root = Logical::Join { left, right, kind: JoinKind::Inner, on };
-        let number = self.column(SqlType::Int8);
+        let number = self.binder.column(SqlType::Int8);
         let calls = vec![(number, crate::bind::queries::select::ranking(WindowFunction::RowNumber))];
         let (input, order) = (Box::new(root), Vec::new());
         let root = Logical::Window { input, partition: key, order, calls };
         let one = Expr::Literal { value: Datum::Int8(1), ty: SqlType::Int8 };
-        let is_first = self.operator("=", vec![(self.column_expr(number), 0), (one, 0)], 0)?;
+        let is_first = self.binder.operator("=", vec![(self.binder.column_expr(number), 0), (one, 0)], 0)?;
         Ok(Logical::Filter { input: Box::new(root), predicates: vec![is_first] })
     }
 
@@ -69,7 +69,7 @@ impl Binder<'_> {
         let mut exprs = Vec::with_capacity(assignments.len());
         let mut placed = Vec::with_capacity(assignments.len());
         for (ordinal, value) in assignments {
-            let (id, ty) = (self.column_of(&value), value.ty());
+            let (id, ty) = (self.binder.column_of(&value), value.ty());
             // The row's key is no column of the values' input.
             placed.push((ordinal, Expr::Column { id: behind.output.len() - 1, ty }));
             behind.fields.push(Field { name: table.columns[ordinal].name.clone(), ty });
@@ -90,7 +90,7 @@ impl Binder<'_> {
             scope.expanded(expr.clone()).each_column(&mut |id| read.push(id));
             for id in read {
                 if !scope.ids.contains(&id) && !behind.output[others..].contains(&id) {
-                    let ty = self.statement.columns[id].ty;
+                    let ty = self.binder.shared.statement.columns[id].ty;
                     behind.fields.push(Field { name: String::new(), ty });
                     behind.output.push(id);
                 }
@@ -110,7 +110,7 @@ impl Binder<'_> {
         let placed = |id: ColumnId| {
             let own = scope.ids.iter().position(|it| *it == id);
             let place = own.or_else(|| Some(width + output[width + 1..].iter().position(|it| *it == id)?));
-            Some(Expr::Column { id: place?, ty: self.statement.columns[id].ty })
+            Some(Expr::Column { id: place?, ty: self.binder.shared.statement.columns[id].ty })
         };
         let exprs = exprs.into_iter().map(|it| scope.expanded(it).replace_columns(&placed)).collect();
         Returning { exprs, fields }

@@ -1,0 +1,84 @@
+//! Casts to user-defined types, and the checks of a domain.
+
+use crate::bind::binder::Binder;
+use crate::bind::definitions::user_types::{Meant, value_scope};
+use crate::bind::expressions::expr::{ExprBinder, location};
+use orrery_base::{Error, Result};
+use orrery_expr::Expr;
+use orrery_expr::functions::{CastContext, enums};
+use orrery_parse::ast::{self, NamedType};
+use orrery_types::catalog::{Domain, UserType};
+use orrery_types::datum::Datum;
+use orrery_types::{SqlType, names};
+
+impl ExprBinder<'_, '_> {
+    /// `input::name`
+    pub(crate) fn named_cast(&mut self, input: &ast::Expr, named: &NamedType, at: u32) -> Result<Expr> {
+        let Meant { ty, domain } = self.binder.names().named_type(named)?;
+        let at_input = location(input);
+        let inner = match (&input.kind, ty) {
+            (ast::ExprKind::Array(items), SqlType::Array(_)) => {
+                self.array_constructor(items, ty.element(), at_input)?
+            }
+            _ => self.expr(input)?,
+        };
+        let at = if inner.ty() == SqlType::Unknown { at_input } else { at };
+        if ty == SqlType::Record(0) && !matches!(inner.ty(), SqlType::Record(_)) {
+            if let Expr::Literal { value: Datum::Null, .. } = inner {
+                return Ok(Expr::Literal { value: Datum::Null, ty });
+            }
+            return Err(Error::unsupported("input of anonymous composite types").at(at));
+        }
+        let cast = self.binder.coerce(inner, ty, CastContext::Explicit, at)?;
+        match domain {
+            Some(domain) => self.binder.checked(cast, &domain, at),
+            None => Ok(cast),
+        }
+    }
+}
+
+impl Binder<'_> {
+    /// A value with a domain's constraints looked at. Errors: 0A000 for volatile values.
+    pub(crate) fn checked(&mut self, value: Expr, ty: &UserType, at: u32) -> Result<Expr> {
+        let domains = self.catalog.domains(ty.id);
+        if domains.iter().all(|domain| domain.checks.is_empty() && !domain.not_null) {
+            return Ok(value);
+        }
+        if value.is_volatile() {
+            return Err(Error::unsupported("cast of a volatile expression to a domain").at(at));
+        }
+        let text = |text: &str| Expr::Literal { value: Datum::Text(text.into()), ty: SqlType::Text };
+        let mut result = value.clone();
+        let mut tests = Vec::new();
+        if domains.iter().any(|domain| domain.not_null) {
+            let is_null = Expr::IsNull(Box::new(value.clone()));
+            let null = Expr::Literal { value: Datum::Null, ty: SqlType::Text };
+            tests.push((Expr::Not(Box::new(is_null)), null));
+        }
+        for domain in domains {
+            for (name, check) in &domain.checks {
+                let tree = orrery_parse::expression(check)?;
+                let bound = self.for_stored_text().domain_check(domain, &tree, &value)?;
+                tests.push((crate::bind::without_positions(bound), text(name)));
+            }
+        }
+        for (test, name) in tests {
+            let out = result.ty();
+            let args = vec![result, test, text(names::last(&ty.name)), name];
+            result = Expr::Call { function: &enums::CHECKED, args, ty: out, position: at };
+        }
+        Ok(result)
+    }
+
+    /// A domain's CHECK over a value.
+    pub(crate) fn domain_check(&mut self, domain: &Domain, tree: &ast::Expr, value: &Expr) -> Result<Expr> {
+        let ty = domain.base.layout();
+        let id = self.column(ty);
+        let scope = value_scope(id, ty);
+        let bound = self.condition(&scope, tree, "CHECK")?;
+        if bound.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
+            return Err(Error::unsupported("subquery in a check constraint").at(tree.at));
+        }
+        Ok(bound.replace_columns(&|it| (it == id).then(|| value.clone())))
+    }
+}

@@ -1,0 +1,139 @@
+//! The binder's result for a statement that reads or changes rows, and the separate step that optimizes it.
+
+use crate::bind::binder::Binder;
+use crate::bind::writes::changes::with_changes;
+use crate::bind::writes::dml::{BoundChange, BoundInsert};
+use crate::bind::writes::merge::BoundMerge;
+use orrery_base::{Error, Result};
+use orrery_plan as plan;
+use orrery_plan::logical::{self, Query};
+use orrery_plan::optimize::{self, Guide, Methods};
+use orrery_types::SqlType;
+use std::sync::Arc;
+
+/// A statement with all names and types resolved, and no access path or join order chosen.
+pub(super) struct LogicalPlan {
+    action: Action,
+    /// The foreign keys that a change of rows must maintain.
+    relations: Option<Arc<plan::Relations>>,
+    /// The columns, tables and subqueries that `action` refers to by number.
+    statement: logical::Statement,
+    pub(super) param_types: Vec<SqlType>,
+    /// The parts of WITH that run once, as statements of their own.
+    changes: Vec<LogicalChange>,
+}
+
+/// What a statement does with the rows of its query.
+pub(super) enum Action {
+    Query(Query),
+    Insert(BoundInsert),
+    Update(BoundChange),
+    Delete(BoundChange),
+    Merge(BoundMerge),
+}
+
+/// A [`plan::Change`] before optimization.
+pub(super) struct LogicalChange {
+    pub(super) name: String,
+    pub(super) working: usize,
+    pub(super) plan: LogicalPlan,
+}
+
+impl LogicalPlan {
+    /// Takes what the root binder has collected for `action`. Errors: 42P18 for a parameter without a type; 0A000.
+    pub(super) fn new(
+        binder: &mut Binder<'_>,
+        mut action: Action,
+        relations: Option<Arc<plan::Relations>>,
+    ) -> Result<LogicalPlan> {
+        if !binder.shared.with.is_part {
+            binder.shared.parameters.check_params()?;
+        }
+        if !binder.whole_rows.is_empty() {
+            return Err(Error::unsupported("a table's row as a value in this place"));
+        }
+        binder.check_orders(match &mut action {
+            Action::Query(source)
+            | Action::Insert(BoundInsert { source, .. })
+            | Action::Update(BoundChange { source, .. })
+            | Action::Delete(BoundChange { source, .. })
+            | Action::Merge(BoundMerge { source, .. }) => source,
+        })?;
+        Ok(LogicalPlan {
+            action,
+            relations,
+            statement: std::mem::take(&mut binder.shared.statement),
+            param_types: std::mem::take(&mut binder.shared.parameters.types),
+            changes: std::mem::take(&mut binder.shared.with.changes),
+        })
+    }
+
+    /// The columns of the result; `None` for a change without RETURNING.
+    pub(super) fn fields(&self) -> Option<&[plan::Field]> {
+        match &self.action {
+            Action::Query(query) => Some(&query.fields),
+            Action::Insert(BoundInsert { returning, .. })
+            | Action::Update(BoundChange { returning, .. })
+            | Action::Delete(BoundChange { returning, .. }) => returning.as_ref().map(|it| &*it.fields),
+            Action::Merge(_) => None,
+        }
+    }
+
+    /// Chooses the physical plan. `guide` applies to the main statement only, not to the changes in its WITH.
+    pub(super) fn optimize(self, methods: Methods, guide: Guide) -> Result<plan::Statement> {
+        let LogicalPlan { action, relations, statement, param_types, changes } = self;
+        let mut planned = Vec::with_capacity(changes.len());
+        for LogicalChange { name, working, plan } in changes {
+            planned.push(plan::Change {
+                name,
+                working,
+                statement: plan.optimize(methods, Guide::default())?,
+            });
+        }
+        let input =
+            optimize::Input { statement, param_types, methods, costs: &optimize::cost::FixedPrices, guide };
+        let main = match action {
+            Action::Query(query) => plan::Statement::Query(optimize::plan(input, query)?),
+            Action::Insert(it) => plan::Statement::Insert(plan::Insert {
+                table: it.table,
+                source: optimize::plan(input, it.source)?,
+                generated: it.generated,
+                checks: it.checks,
+                skip: it.skip,
+                conflict_update: it.conflict_update,
+                relations,
+                returning: it.returning,
+                members: it.members,
+            }),
+            Action::Update(it) => plan::Statement::Update(plan::Update {
+                table: it.table,
+                source: optimize::plan(input, it.source)?,
+                recheck: it.recheck.map(plan::Recheck),
+                assignments: it.assignments,
+                generated: it.generated,
+                checks: it.checks,
+                relations,
+                returning: it.returning,
+                members: it.members,
+            }),
+            Action::Delete(it) => plan::Statement::Delete(plan::Delete {
+                table: it.table,
+                source: optimize::plan(input, it.source)?,
+                recheck: it.recheck.map(plan::Recheck),
+                relations,
+                returning: it.returning,
+                members: it.members,
+            }),
+            Action::Merge(it) => plan::Statement::Merge(plan::Merge {
+                table: it.table,
+                source: optimize::plan(input, it.source)?,
+                actions: it.actions,
+                generated: it.generated,
+                checks: it.checks,
+                relations,
+                members: it.members,
+            }),
+        };
+        Ok(with_changes(planned, main))
+    }
+}

@@ -1,0 +1,346 @@
+//! Resolves the names of relations, types and functions in the catalog, and says under which name a new object is stored
+//! ([`orrery_types::names`]).
+//!
+//! A view's text means the relations that it depends on, whatever `search_path` says now. Other stored texts (defaults, checks)
+//! look in `public`; a name that would be found elsewhere is refused when the text is defined.
+
+use crate::bind::access::{AccessChecker, Actor};
+use crate::bind::definitions::schemas::no_schema;
+use crate::bind::definitions::temporary::descendants;
+use crate::bind::definitions::user_types::{Meant, undefined};
+use crate::bind::queries::scope::no_table;
+use crate::bind::state::Reading;
+use orrery_base::{Error, Result, SqlState};
+use orrery_parse::ast::{self, Name, NamedType, TypeName};
+use orrery_types::catalog::access::{DATABASE, ObjectKind, Privileges};
+use orrery_types::catalog::{Catalog, Function, PSEUDO_TYPES, Table, UserTypeKind, ValueType, is_temporary};
+use orrery_types::{SqlType, names};
+use std::borrow::Cow;
+use std::sync::Arc;
+
+/// Resolves names for one place in a statement.
+#[derive(Clone, Copy)]
+pub(crate) struct NameResolver<'a> {
+    pub(crate) catalog: &'a Catalog,
+    /// Has the role and its search path.
+    pub(crate) access: AccessChecker<'a>,
+    /// The views and policies that are being expanded, outermost first.
+    pub(crate) views: &'a [u32],
+    pub(crate) reading: Reading,
+}
+
+impl<'a> NameResolver<'a> {
+    /// For the top level of a statement.
+    pub(crate) fn new(catalog: &'a Catalog, actor: &'a Actor) -> Self {
+        let access = AccessChecker { catalog, actor, checks_usage: true };
+        NameResolver { catalog, access, views: &[], reading: Reading::default() }
+    }
+}
+
+impl NameResolver<'_> {
+    /// The users' functions that a name may mean: where two take the same, that of the schema that comes first.
+    pub(crate) fn users_functions(&self, name: &str) -> Vec<Arc<Function>> {
+        let written = self.written_functions(name);
+        if self.catalog.functions.is_empty() || !written.is_empty() {
+            return written;
+        }
+        let in_schema = |schema: &Option<u32>| match schema {
+            Some(id) => names::stored_in(*id, name),
+            None => name.to_owned(),
+        };
+        let stored: Vec<String> = match names::split_written(name) {
+            Some(("public", own)) => vec![own.to_owned()],
+            Some((schema, own)) => {
+                self.catalog.schema(schema).map(|id| names::stored_in(id, own)).into_iter().collect()
+            }
+            None => match self.views.last() {
+                Some(view) => self.called_by_view(*view, name),
+                None if self.reading.is_stored => vec![name.to_owned()],
+                None => self.path().unwrap_or_else(|| vec![None]).iter().map(in_schema).collect(),
+            },
+        };
+        let mut found: Vec<Arc<Function>> = Vec::new();
+        for function in stored.iter().flat_map(|stored| self.catalog.functions_named(stored)) {
+            let args: Vec<ValueType> = function.inputs().iter().map(|it| it.ty).collect();
+            if !found.iter().any(|known| known.takes_the_same(&args)) {
+                found.push(function.clone());
+            }
+        }
+        found
+    }
+
+    /// The stored names that the functions have which a view calls by this name.
+    fn called_by_view(&self, view: u32, name: &str) -> Vec<String> {
+        let functions = self.catalog.depends_of(view).iter().filter_map(|id| self.catalog.functions.get(id));
+        functions.map(|it| it.name.clone()).filter(|stored| names::last(stored) == name).collect()
+    }
+
+    /// A type of a signature. Errors: 42704.
+    pub(crate) fn value_type(&self, ty: &ast::TypeName) -> Result<ValueType> {
+        if let Some(named) = ty.named.as_deref()
+            && let Some((pseudo, _)) = PSEUDO_TYPES.iter().find(|it| it.1 == named.name.text)
+            && !named.is_array
+        {
+            return Ok(ValueType::Pseudo(*pseudo));
+        }
+        let Meant { ty, domain } = self.meant(ty)?;
+        Ok(match domain {
+            Some(domain) => ValueType::Domain(ty.base_of_value(), domain.id),
+            None => ValueType::Plain(ty.base_of_value()),
+        })
+    }
+
+    /// The function that ALTER or DROP names. Errors: 42883, 42725.
+    pub(crate) fn function_to_change(&mut self, function: &ast::FunctionName) -> Result<Arc<Function>> {
+        let ast::FunctionName { name, args, procedure } = function;
+        let mut all = self.users_functions(&name.text);
+        all.retain(|it| procedure.is_none_or(|procedure| it.is_procedure == procedure));
+        let kind = match procedure {
+            Some(true) => "procedure",
+            Some(false) => "function",
+            None => "routine",
+        };
+        let shown = names::shown(&name.text).into_owned();
+        let undefined = |message: String| Error::new(SqlState::UNDEFINED_FUNCTION, message);
+        let Some(args) = args else {
+            return match all.as_slice() {
+                [one] => Ok(one.clone()),
+                [] => Err(undefined(format!("could not find a {kind} named \"{shown}\""))),
+                _ => {
+                    let message = format!("{kind} name \"{shown}\" is not unique");
+                    Err(Error::new(SqlState::AMBIGUOUS_FUNCTION, message)
+                        .with_hint("Specify the argument list to select the function unambiguously."))
+                }
+            };
+        };
+        let mut types = Vec::with_capacity(args.len());
+        for arg in args.iter().filter(|it| it.mode.is_input()) {
+            types.push(self.value_type(&arg.ty)?);
+        }
+        all.into_iter().find(|it| it.takes_the_same(&types)).ok_or_else(|| {
+            let types: Vec<String> = types.iter().map(|ty| self.catalog.shown_type(*ty)).collect();
+            undefined(format!("{kind} {shown}({}) does not exist", types.join(", ")))
+        })
+    }
+
+    /// The tables that are named, and those that inherit from them unless ONLY says otherwise; each once. Errors: 42P01, 42809.
+    pub(crate) fn with_descendants(&self, names: &[(Name, bool)]) -> Result<Vec<Arc<Table>>> {
+        let mut tables: Vec<Arc<Table>> = Vec::with_capacity(names.len());
+        for (name, only) in names {
+            let table = self.table(name)?;
+            if *only && table.is_partitioned() {
+                return Err(Error::new(
+                    SqlState::WRONG_OBJECT_TYPE,
+                    "cannot truncate only a partitioned table",
+                )
+                .with_hint(
+                    "Do not specify the ONLY keyword, or use TRUNCATE ONLY on the partitions directly.",
+                ));
+            }
+            let below = if *only { Vec::new() } else { descendants(self.catalog, &table) };
+            for table in std::iter::once(table).chain(below) {
+                if !tables.iter().any(|known| known.id == table.id) {
+                    tables.push(table);
+                }
+            }
+        }
+        Ok(tables)
+    }
+
+    /// The name under which the catalog has what a statement names, if it has it: the session's own temporary relation before
+    /// any other, then what the schemas of `search_path` have.
+    pub(crate) fn stored<'n>(&self, name: &'n str) -> Cow<'n, str> {
+        if name.starts_with('\0') || is_temporary(name) {
+            return Cow::Borrowed(name);
+        }
+        if let Some((schema, own)) = names::split_written(name) {
+            let stored = match schema {
+                "public" => return Cow::Borrowed(own),
+                "pg_temp" => self.catalog.temporary.as_ref().map(|prefix| format!("{prefix}{own}")),
+                _ => self.catalog.schema(schema).map(|id| names::stored_in(id, own)),
+            };
+            return stored.map_or(Cow::Borrowed(name), Cow::Owned);
+        }
+        if let Some(view) = self.views.last() {
+            return self.meant_by_view(*view, name);
+        }
+        if self.reading.is_stored {
+            return Cow::Borrowed(name);
+        }
+        if let Some(prefix) = &self.catalog.temporary {
+            let own = format!("{prefix}{name}");
+            if self.catalog.is_taken(&own) && !self.comes_first(name) {
+                return Cow::Owned(own);
+            }
+        }
+        let Some(schemas) = self.path() else { return Cow::Borrowed(name) };
+        let stored = |schema: &Option<u32>| match schema {
+            Some(id) => Cow::Owned(names::stored_in(*id, name)),
+            None => Cow::Borrowed(name),
+        };
+        let found = schemas.iter().map(stored).find(|it| self.catalog.is_taken(it));
+        // One that nothing has.
+        found.unwrap_or_else(|| Cow::Owned(format!("\0\0{name}")))
+    }
+
+    /// Whether a schema has the name that `search_path` names before `pg_temp`, which comes first where it is not named.
+    fn comes_first(&self, name: &str) -> bool {
+        let path = self.access.actor.path.as_deref().unwrap_or(&[]);
+        let Some(place) = path.iter().position(|schema| schema == "pg_temp") else { return false };
+        path[..place].iter().any(|schema| match schema.as_str() {
+            "public" => self.catalog.is_taken(name),
+            schema => {
+                let id = self.catalog.schema(schema);
+                id.is_some_and(|id| self.catalog.is_taken(&names::stored_in(id, name)))
+            }
+        })
+    }
+
+    /// The schemas of `search_path` that there are, `public` as `None`. `None`: nothing but `public`.
+    pub(crate) fn path(&self) -> Option<Vec<Option<u32>>> {
+        self.catalog.searched(self.access.actor.user, self.access.actor.path.as_ref())
+    }
+
+    fn meant_by_view<'n>(&self, view: u32, name: &'n str) -> Cow<'n, str> {
+        for id in self.catalog.depends_of(view) {
+            let stored = self.catalog.relation_name(*id);
+            if let Some(stored) = stored.filter(|stored| names::last(stored) == name) {
+                return Cow::Owned(stored.to_owned());
+            }
+        }
+        Cow::Borrowed(name)
+    }
+
+    /// Errors: 0A000 for a type outside of `public` that a stored text names without its schema.
+    pub(crate) fn refuse_unqualified(&self, name: &Name, stored: &str) -> Result<()> {
+        if self.reading.defines && !name.text.contains('\0') && *stored != *name.text {
+            let what = format!("type \"{}\" without its schema in a definition", name.text);
+            return Err(Error::unsupported(what).with_hint("Write the schema's name before it.").at(name.at));
+        }
+        Ok(())
+    }
+
+    /// What something of this stored name is called in another schema. Errors: 3F000, 42501.
+    pub(crate) fn name_in(&self, schema: &Name, stored: &str) -> Result<String> {
+        let there = names::written(&schema.text, names::last(stored));
+        Ok(self.new_name(&Name { text: there, at: schema.at })?.text)
+    }
+
+    /// The name that a relation or type to be made is stored under. Errors: 3F000, 42501, 42939.
+    pub(crate) fn new_name(&self, name: &Name) -> Result<Name> {
+        let stored = self.placed_name(name)?;
+        self.catalog.require_schema(self.access.actor.user, &stored.text, Privileges::CREATE).map(|()| stored)
+    }
+
+    fn placed_name(&self, name: &Name) -> Result<Name> {
+        let stored = |text: String| Name { text, at: name.at };
+        match names::split_written(&name.text) {
+            Some(("public", _)) => {}
+            Some(("pg_temp", _)) => return self.temporary_name(&name.own()),
+            Some((schema @ ("pg_catalog" | "information_schema" | crate::system::SYSTEM_VIEW_SCHEMA), _)) => {
+                let message = format!("permission denied for schema {schema}");
+                return Err(Error::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
+            }
+            Some((schema, own)) => {
+                let id = self.catalog.schema(schema).ok_or_else(|| no_schema(schema, name.at))?;
+                return Ok(stored(names::stored_in(id, own)));
+            }
+            None => match self.path().map(|path| path.first().copied()) {
+                None | Some(Some(None)) => {}
+                Some(Some(Some(id))) => return Ok(stored(names::stored_in(id, &name.text))),
+                Some(None) => {
+                    let message = "no schema has been selected to create in";
+                    return Err(Error::new(SqlState::UNDEFINED_SCHEMA, message).at(name.at));
+                }
+            },
+        }
+        let own = name.own();
+        crate::bind::definitions::temporary::refuse_reserved(&own)?;
+        Ok(own)
+    }
+
+    /// The name of a temporary relation to be made.
+    pub(crate) fn temporary_name(&self, name: &Name) -> Result<Name> {
+        let Some(prefix) = &self.catalog.temporary else {
+            return Err(Error::unsupported("a temporary table here").at(name.at));
+        };
+        self.access.require(DATABASE, ObjectKind::Database, Privileges::TEMPORARY)?;
+        Ok(Name { text: format!("{prefix}{}", name.text), at: name.at })
+    }
+
+    /// The name that a table to be made is stored under. Errors: 42939, 3F000; 42P16 for a temporary one in a schema.
+    pub(crate) fn temporary_name_if(&self, temporary: bool, name: &Name) -> Result<Name> {
+        match names::split_written(&name.text) {
+            _ if !temporary => self.new_name(name),
+            None | Some(("pg_temp", _)) => self.temporary_name(&name.own()),
+            Some(_) => {
+                let message = "cannot create temporary relation in non-temporary schema";
+                Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message).at(name.at))
+            }
+        }
+    }
+
+    /// Errors: 42704.
+    pub(crate) fn meant(&self, name: &TypeName) -> Result<Meant> {
+        match &name.named {
+            None => Ok(Meant { ty: name.ty, domain: None }),
+            Some(named) => self.named_type(named),
+        }
+    }
+
+    /// Errors: 42704; 0A000 for arrays of domains.
+    pub(crate) fn named_type(&self, named: &NamedType) -> Result<Meant> {
+        let NamedType { name, is_array } = named;
+        if let Some(("information_schema", own)) = orrery_types::names::split_written(&name.text)
+            && let Some(ty) = domain_of_system(own).filter(|_| !is_array)
+        {
+            return Ok(Meant { ty, domain: None });
+        }
+        let stored = self.stored(&name.text);
+        self.refuse_unqualified(name, &stored)?;
+        let (ty, domain) = match self.catalog.user_type(&stored) {
+            Some(found) => match &found.kind {
+                UserTypeKind::Enum(_) => (SqlType::Enum(found.id), None),
+                UserTypeKind::Composite(_) => (SqlType::Record(found.id), None),
+                UserTypeKind::Domain(domain) => (domain.base, Some(found.clone())),
+            },
+            None if name.text == "record" => (SqlType::Record(0), None),
+            None => match self.catalog.table(&self.stored(&name.text)) {
+                Some(table) => (SqlType::Record(table.id.0), None),
+                None => return Err(undefined(name)),
+            },
+        };
+        if !is_array {
+            return Ok(Meant { ty, domain });
+        }
+        let array = if domain.is_some() { None } else { ty.array() };
+        let ty = array.ok_or_else(|| Error::unsupported(format!("array of {}", name.text)).at(name.at))?;
+        Ok(Meant { ty, domain: None })
+    }
+
+    /// A table of the catalog. Errors: 42P01; 0A000 for a view.
+    pub(crate) fn table(&self, name: &Name) -> Result<Arc<Table>> {
+        match self.catalog.table(&self.stored(&name.text)) {
+            Some(table) => self.access.require_usage(&table.name).map(|()| table.clone()),
+            None if self.catalog.has_index_named(&self.stored(&name.text)) => {
+                let message = format!("cannot open relation \"{}\": it is an index", name.text);
+                Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(name.at))
+            }
+            None if self.catalog.view(&self.stored(&name.text)).is_some() => {
+                Err(Error::unsupported(format!("change of view \"{}\"", name.text)).at(name.at))
+            }
+            None => Err(no_table(name)),
+        }
+    }
+}
+
+/// What PostgreSQL's `information_schema` has its columns of: domains there, their types here.
+fn domain_of_system(name: &str) -> Option<SqlType> {
+    Some(match name {
+        "sql_identifier" => SqlType::Name,
+        "character_data" | "yes_or_no" => SqlType::Varchar(None),
+        "cardinal_number" => SqlType::Int4,
+        "time_stamp" => SqlType::Timestamptz,
+        _ => return None,
+    })
+}

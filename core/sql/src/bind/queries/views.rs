@@ -1,0 +1,115 @@
+//! Expands a view in place of its name, and records which relations a statement names.
+
+use crate::bind::binder::Binder;
+use crate::bind::definitions::view_names::NamedRelation;
+use crate::bind::definitions::views::{column_places, without_positions};
+use crate::bind::state::Level;
+use orrery_base::{Error, Result, SqlState};
+use orrery_parse::Parsed;
+use orrery_parse::ast::{self, Name};
+use orrery_plan::Field;
+use orrery_plan::logical::Query;
+use orrery_types::catalog::{Table, View, ViewColumn};
+use std::sync::Arc;
+
+impl Binder<'_> {
+    /// Errors: 55000 for a materialized view without its rows, where rows are wanted.
+    pub(crate) fn check_populated(&self, table: &Table, name: &Name) -> Result<()> {
+        let Some(view) = self.catalog.materialized.get(&table.id.0) else { return Ok(()) };
+        if view.materialized == Some(true) || self.reading.defines {
+            return Ok(());
+        }
+        let message = format!("materialized view \"{}\" has not been populated", name.own().text);
+        Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+            .with_hint("Use the REFRESH MATERIALIZED VIEW command."))
+    }
+
+    /// A query names a relation: noted where a view's own text is read.
+    pub(crate) fn record_name(&mut self, name: &Name, id: u32, has_alias: bool) {
+        if let Some(names) =
+            self.shared.resolved.in_from.as_mut().filter(|_| self.views.len() < 2 && self.calls.is_empty())
+        {
+            let is_qualified = orrery_types::names::split_written(&name.text).is_some();
+            let is_of_view = !self.views.is_empty();
+            names.push(NamedRelation { at: name.at, id, has_alias, is_qualified, is_of_view });
+        }
+    }
+
+    /// Notes a relation that the statement itself names, not a view of its.
+    pub(crate) fn name_relation(&mut self, id: u32, name: &str) {
+        if self.views.is_empty()
+            && self.calls.is_empty()
+            && self.shared.resolved.relations.iter().all(|known| known.0 != id)
+        {
+            self.shared.resolved.relations.push((id, name.to_owned()));
+        }
+    }
+
+    /// The query of a view, bound in the place of its name: it sees nothing of the statement around it. Errors: 42P17 for a
+    /// view of itself.
+    pub(crate) fn view_query(&mut self, view: &Arc<View>, name: &Name) -> Result<Query> {
+        if self.views.contains(&view.id) {
+            let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
+            return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message).at(name.at));
+        }
+        self.name_relation(view.id, &view.name);
+        let mut parsed = orrery_parse::statements(&view.text).map_err(|error| damaged(view, &error))?;
+        let (Some(parsed), true) = (parsed.pop(), parsed.is_empty()) else {
+            return Err(Error::corrupt(format!("view \"{}\" has no query", view.name)));
+        };
+        self.shared.keys.are_wanted |= crate::bind::system_columns::may_ask_for_keys(&view.text);
+        let mut bound =
+            self.acting_as(&self.access().actor_in_view(view)).query_of_text(view.id, parsed, name.at)?;
+        if self.catalog.access.of(view.id).is_barrier {
+            bound.root = bound.root.barrier();
+        }
+        choose_columns(view, &mut bound)?;
+        Ok(bound)
+    }
+
+    /// The query of a text that sees nothing of the statement around it; `id` tells whose text it is. Its errors stand at `at`.
+    pub(crate) fn query_of_text(&mut self, id: u32, parsed: Parsed, at: u32) -> Result<Query> {
+        let ast::Statement::Query(query) = &*parsed.statement else {
+            return Err(Error::corrupt("a view that is no query"));
+        };
+        let first_subquery = self.shared.statement.subqueries.len();
+        let bound = Binder {
+            views: &[self.views, &[id]].concat(),
+            ctes: &mut Vec::new(),
+            outer: &mut Vec::new(),
+            hidden: &[],
+            level: &mut Level::default(),
+            targets: &mut Vec::new(),
+            ..self.child()
+        }
+        .query(query);
+        self.shared.texts.push(parsed);
+        let mut bound = bound.map_err(|error| {
+            let place = error.position().map(|_| at);
+            let error = Error::new(error.code(), error.message());
+            place.map_or(error.clone(), |at| error.at(at))
+        })?;
+        // Positions inside the stored text are not the statement's.
+        without_positions(&mut bound.root);
+        for subquery in &mut self.shared.statement.subqueries[first_subquery..] {
+            without_positions(&mut subquery.root);
+        }
+        Ok(bound)
+    }
+}
+
+/// The columns that the view had when it was made.
+fn choose_columns(view: &View, query: &mut Query) -> Result<()> {
+    let places = column_places(view, &query.fields)?;
+    query.output = places.iter().map(|&place| query.output[place]).collect();
+    let field = |(column, &place): (&ViewColumn, &usize)| Field {
+        name: column.name.clone(),
+        ty: query.fields[place].ty,
+    };
+    query.fields = view.columns.iter().zip(&places).map(field).collect();
+    Ok(())
+}
+
+fn damaged(view: &View, error: &Error) -> Error {
+    Error::corrupt(format!("the text of view \"{}\" cannot be read: {}", view.name, error.message()))
+}

@@ -1,0 +1,244 @@
+//! The expressions that the catalog stores with a table: defaults, generated columns, checks, index expressions and partition keys.
+//! They are stored as texts, and bound again by each statement that needs them.
+
+use crate::bind::binder::Binder;
+use crate::bind::definitions::partitions::is_partition;
+use crate::bind::definitions::sequence::{next_value, serial_sequence};
+use crate::bind::expressions::expr::location;
+use crate::bind::queries::scope::Scope;
+use crate::bind::state::Level;
+use crate::bind::writes::dml::{TableScope, without_positions};
+use orrery_base::{Error, Result, SqlState};
+use orrery_expr::Expr;
+use orrery_expr::functions::{CastContext, partitions};
+use orrery_parse::ast;
+use orrery_plan::Rule;
+use orrery_plan::logical::ColumnId;
+use orrery_types::catalog::access::{ObjectKind, Privileges};
+use orrery_types::catalog::{Bound, Column, PartitionKey, Partitioning, Table, Volatility};
+use orrery_types::datum::Datum;
+use orrery_types::names;
+use std::rc::Rc;
+use std::sync::Arc;
+
+/// Binds the stored expressions of one table.
+pub(crate) struct TableBinder<'b, 'a> {
+    binder: &'b mut Binder<'a>,
+    table: &'b Arc<Table>,
+}
+
+impl<'a> Binder<'a> {
+    pub(crate) fn for_table<'b>(&'b mut self, table: &'b Arc<Table>) -> TableBinder<'b, 'a> {
+        TableBinder { binder: self, table }
+    }
+}
+
+impl TableBinder<'_, '_> {
+    /// An expression of an index over the table's columns by ordinal; `clause`: a condition. Errors: 42P17 unless it is immutable,
+    /// 0A000 for subqueries and generated columns.
+    pub(crate) fn index_expr(&mut self, tree: &ast::Expr, clause: Option<&str>) -> Result<Expr> {
+        let table = self.table;
+        let scope = TableScope::new(self.binder, table, &table.name);
+        let mut level = Level::forbidding("index expressions");
+        let child = &mut self.binder.at_level(&mut level);
+        let bound = match clause {
+            Some(clause) => child.condition(&scope.scope, tree, clause),
+            None => child.expr(&scope.scope, tree).and_then(|expr| child.known(expr, location(tree))),
+        };
+        let bound = without_positions(bound?);
+        if bound.any(&mut |it| matches!(it, Expr::Subquery { .. } | Expr::Param { .. })) {
+            return Err(Error::unsupported("subquery or parameter in an index").at(tree.at));
+        }
+        let is_immutable = |it: &Expr| match it {
+            Expr::Call { function, .. } => function.volatility == Volatility::Immutable,
+            Expr::Cast { input, ty, .. } => crate::bind::binder::is_stable_cast(input.ty(), *ty),
+            _ => true,
+        };
+        if bound.any(&mut |it| !is_immutable(it)) {
+            let what = if clause.is_some() { "predicate" } else { "expression" };
+            let message = format!("functions in index {what} must be marked IMMUTABLE");
+            return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message).at(location(tree)));
+        }
+        let bound = scope.by_ordinal(bound, table);
+        if !bound.columns_all(|ordinal| table.columns[ordinal].generated.is_none()) {
+            return Err(Error::unsupported("index expression over a generated column").at(tree.at));
+        }
+        Ok(bound)
+    }
+
+    /// Tells the planner what the hidden columns of a table that is scanned are of. `ids`: of all its columns.
+    pub(crate) fn record_hidden(&mut self, ids: &[ColumnId]) -> Result<()> {
+        for (ordinal, expr) in self.hidden_exprs()? {
+            let over_ids = |at: usize| Some(Expr::Column { id: ids[at], ty: self.table.columns[at].ty });
+            self.binder.shared.statement.hidden.push((ids[ordinal], expr.replace_columns(&over_ids)));
+        }
+        Ok(())
+    }
+
+    /// The hidden columns of a table: ordinals, and what they are of, over the table's columns by ordinal.
+    pub(crate) fn hidden_exprs(&mut self) -> Result<Vec<(usize, Expr)>> {
+        let table = self.table;
+        if !table.columns.iter().any(|column| column.hidden && column.generated.is_some()) {
+            return Ok(Vec::new());
+        }
+        let scope = TableScope::new(self.binder, table, &table.name);
+        let child = &mut Binder {
+            actor: &self.binder.access().onlooker(),
+            level: &mut Level::default(),
+            ..self.binder.child()
+        };
+        Ok(child
+            .for_table(table)
+            .generated(&scope)?
+            .into_iter()
+            .filter(|it| table.columns[it.0].hidden)
+            .collect())
+    }
+
+    /// What a partition asks of its rows, for each table above it, over the table's columns by ordinal.
+    pub(crate) fn partition_checks(&mut self, scope: &TableScope) -> Result<Vec<(Rule, Expr)>> {
+        let table = self.table;
+        let mut checks = Vec::new();
+        let mut partition = table.clone();
+        while let Some(parent) = self.binder.catalog.partition_parent(&partition).cloned() {
+            let call = self.binder.partition_call(&parent, scope)?;
+            let check = is_partition(call, partition.id.0);
+            checks.push((Rule::Partition, scope.by_ordinal(check, table)));
+            partition = parent;
+        }
+        Ok(checks)
+    }
+
+    /// What a column's domain asks of it, over the table's columns by ordinal.
+    pub(crate) fn domain_checks(&mut self, scope: &TableScope, ordinal: usize) -> Result<Vec<(Rule, Expr)>> {
+        let table = self.table;
+        let column = &table.columns[ordinal];
+        let Some(domain) = column.domain else { return Ok(Vec::new()) };
+        let shown = self.binder.catalog.types.get(&domain).map_or("", |it| names::last(&it.name)).to_owned();
+        let value = self.binder.column_expr(scope.ids[ordinal]);
+        let domains = self.binder.catalog.domains(domain);
+        let mut checks = Vec::new();
+        if domains.iter().any(|it| it.not_null) {
+            let is_there = Expr::Not(Box::new(Expr::IsNull(Box::new(value.clone()))));
+            let rule = Rule::Domain { domain: shown.clone(), constraint: None };
+            checks.push((rule, scope.by_ordinal(is_there, table)));
+        }
+        for domain in domains {
+            for (name, check) in &domain.checks {
+                let tree = orrery_parse::expression(check)?;
+                let bound = self.binder.for_stored_text().domain_check(domain, &tree, &value)?;
+                let bound = scope.by_ordinal(crate::bind::without_positions(bound), table);
+                let rule = Rule::Domain { domain: shown.clone(), constraint: Some(name.clone()) };
+                checks.push((rule, bound));
+            }
+        }
+        Ok(checks)
+    }
+
+    /// The generated columns: ordinals and expressions by ordinal.
+    pub(crate) fn generated(&mut self, scope: &TableScope) -> Result<Vec<(usize, Expr)>> {
+        let table = self.table;
+        let mut generated = Vec::new();
+        for (ordinal, column) in table.columns.iter().enumerate() {
+            let Some(text) = &column.generated else { continue };
+            let tree = orrery_parse::expression(text)?;
+            let child = &mut self.binder.for_stored_text();
+            let value = without_positions(child.expr(&scope.own, &tree)?);
+            let value = child.coerce_assignment(value, &column.name, column.assigned(), 0)?;
+            generated.push((ordinal, scope.by_ordinal(value, table)));
+        }
+        Ok(generated)
+    }
+
+    /// What the table asks of its rows, and the tables that it is a partition of.
+    pub(crate) fn checks(&mut self, scope: &TableScope) -> Result<Vec<(Rule, Expr)>> {
+        let mut checks = self.own_checks(scope)?;
+        if self.table.inheritance.bound.is_some() {
+            checks.extend(self.partition_checks(scope)?);
+        }
+        Ok(checks)
+    }
+
+    pub(crate) fn own_checks(&mut self, scope: &TableScope) -> Result<Vec<(Rule, Expr)>> {
+        let table = self.table;
+        let mut checks = Vec::with_capacity(table.checks.len());
+        for (ordinal, _) in table.visible() {
+            checks.extend(self.binder.for_table(table).domain_checks(scope, ordinal)?);
+        }
+        for check in &table.checks {
+            let tree = orrery_parse::expression(&check.expression)?;
+            let predicate = self.binder.for_stored_text().condition(&scope.own, &tree, "CHECK")?;
+            let predicate = without_positions(predicate);
+            checks.push((Rule::Check(check.name.clone()), scope.by_ordinal(predicate, table)));
+        }
+        Ok(checks)
+    }
+}
+
+impl Binder<'_> {
+    /// The partition key of a table, over the columns of one that has them by the same names.
+    pub(crate) fn partition_key(
+        &mut self,
+        partitioning: &Partitioning,
+        scope: &TableScope,
+    ) -> Result<Vec<Expr>> {
+        let mut level = Level::default();
+        let child = &mut self.at_level(&mut level);
+        let mut key = Vec::with_capacity(partitioning.keys.len());
+        for PartitionKey { text, .. } in &partitioning.keys {
+            let tree = orrery_parse::expression(text)?;
+            key.push(without_positions(child.for_stored_text().expr(&scope.own, &tree)?));
+        }
+        Ok(key)
+    }
+
+    /// The call that tells the partitions of a table apart, by their tables' ids, over the columns of `scope`.
+    pub(crate) fn partition_call(&mut self, parent: &Table, scope: &TableScope) -> Result<Expr> {
+        let Some(partitioning) = &parent.inheritance.partitioning else {
+            return Err(Error::internal("partitions of a table without any"));
+        };
+        let children = self.catalog.children(parent);
+        let bound = |child: &&Arc<Table>| Some((child.id.0, child.inheritance.bound.clone()?));
+        let bounds: Vec<(u32, Bound)> = children.iter().filter_map(bound).collect();
+        let bounds: Vec<(u32, &Bound)> = bounds.iter().map(|it| (it.0, &it.1)).collect();
+        let key = self.partition_key(partitioning, scope)?;
+        partitions::call(partitioning, &bounds, key)
+    }
+
+    /// What a column gets when nothing is given: its identity's next value, its default, or NULL.
+    pub(crate) fn default_value(&mut self, column: &Column) -> Result<Expr> {
+        if let Some(identity) = column.identity {
+            let next = next_value(self.catalog, identity.sequence)?;
+            return self.coerce(next, column.ty, CastContext::Assignment, 0);
+        }
+        match self.catalog.default_of(column) {
+            None => Ok(Expr::Literal { value: Datum::Null, ty: column.ty }),
+            Some(text) => {
+                if let Some(sequence) = serial_sequence(self.catalog, text) {
+                    self.access().require(
+                        sequence,
+                        ObjectKind::Sequence,
+                        Privileges::USAGE | Privileges::UPDATE,
+                    )?;
+                    let next = next_value(self.catalog, sequence)?;
+                    return self.coerce(next, column.ty, CastContext::Assignment, 0);
+                }
+                let tree = orrery_parse::expression(text)?;
+                let mut level = Level::forbidding("DEFAULT expressions");
+                let child = &mut Binder { level: &mut level, ..self.for_stored_text() };
+                let value = child.expr(&Rc::new(Scope::default()), &tree)?;
+                // Positions inside a stored text are not the statement's.
+                child.coerce_assignment(without_positions(value), &column.name, column.assigned(), 0)
+            }
+        }
+    }
+
+    /// A default that is worked out where no subquery runs. Errors: 0A000 for one with a function whose body is a query.
+    pub(crate) fn default_alone(&mut self, column: &Column) -> Result<Expr> {
+        let value = self.default_value(column)?;
+        if value.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
+            return Err(Error::unsupported("default that runs a query in COPY or ADD COLUMN"));
+        }
+        Ok(value)
+    }
+}
