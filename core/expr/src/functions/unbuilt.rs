@@ -3,6 +3,8 @@
 
 /// Sorted.
 const NAMES: &[&str] = &[
+    "box",
+    "circle",
     "convert",
     "current_query",
     "erf",
@@ -20,8 +22,16 @@ const NAMES: &[&str] = &[
     "jsonb_to_record",
     "jsonb_to_recordset",
     "jsonb_to_tsvector",
+    "line",
+    "lseg",
     "numnode",
+    "path",
+    "pg_current_snapshot",
     "pg_lsn",
+    "pg_snapshot_xip",
+    "pg_snapshot_xmax",
+    "pg_snapshot_xmin",
+    "pg_visible_in_snapshot",
     "pgp_armor_headers",
     "pgp_key_id",
     "pgp_pub_decrypt",
@@ -30,17 +40,55 @@ const NAMES: &[&str] = &[
     "pgp_pub_encrypt_bytea",
     "phraseto_tsquery",
     "plainto_tsquery",
+    "point",
+    "polygon",
     "set_config",
+    "setweight",
     "to_ascii",
     "to_tsquery",
     "to_tsvector",
     "ts_headline",
+    "ts_rank",
+    "ts_rank_cd",
+    "txid_current_snapshot",
+    "txid_snapshot_xip",
+    "txid_snapshot_xmax",
+    "txid_snapshot_xmin",
+    "txid_visible_in_snapshot",
+    "websearch_to_tsquery",
     "xmlagg",
+    "xpath",
+    "xpath_exists",
 ];
 
 /// Whether PostgreSQL has a function or an operator of this name that Orrery may lack.
 pub fn is_known(name: &str) -> bool {
     NAMES.binary_search(&name).is_ok() || matches!(name, "@@" | "@?")
+}
+
+/// Whether PostgreSQL has this aggregate for a first argument of this type, while Orrery has it only for other types.
+pub fn is_known_aggregate(name: &str, first_type: &str) -> bool {
+    matches!(
+        (name, first_type),
+        ("min" | "max", "inet" | "cidr")
+            | ("bit_and" | "bit_or" | "bit_xor", "bit" | "bit varying")
+            | ("string_agg", "bytea")
+            | ("percentile_cont" | "percentile_disc", "double precision[]" | "numeric[]")
+    )
+}
+
+/// Whether PostgreSQL has a type of this name that Orrery lacks. A user's type may have the name, so the parser cannot refuse it.
+pub fn is_known_type(name: &str) -> bool {
+    matches!(
+        name,
+        "pg_snapshot"
+            | "regcollation"
+            | "regconfig"
+            | "regdictionary"
+            | "regoper"
+            | "regoperator"
+            | "txid_snapshot"
+    )
 }
 
 #[cfg(test)]

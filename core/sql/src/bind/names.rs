@@ -307,6 +307,9 @@ impl NameResolver<'_> {
             None if name.text == "record" => (SqlType::Record(0), None),
             None => match self.catalog.table(&self.stored(&name.text)) {
                 Some(table) => (SqlType::Record(table.id.0), None),
+                None if orrery_expr::functions::unbuilt::is_known_type(&name.text) => {
+                    return Err(Error::unsupported(format!("type {}", name.text)).at(name.at));
+                }
                 None => return Err(undefined(name)),
             },
         };

@@ -138,7 +138,8 @@ impl DdlBinder<'_, '_> {
         if body.is_standard || !self.binder.reading.trusts_bodies {
             let mut actor = self.names.access.onlooker();
             actor.path = options.security.path.clone().flatten().or(actor.path);
-            self.binder.acting_as(&actor).validate_body(&function, body)?;
+            let validated = self.binder.acting_as(&actor).validate_body(&function, body);
+            validated.map_err(|error| refuse_recursion(&function, error))?;
         }
         Ok(Ddl::Function(FunctionChange::Create {
             function,
@@ -209,4 +210,18 @@ pub(crate) fn check_function_schema(catalog: &Catalog, name: &Name) -> Result<()
         }
         _ => Ok(()),
     }
+}
+
+/// A new function is not in the catalog while its body is validated, so a call of itself fails as an unknown function. That is 0A000
+/// here. PostgreSQL also reports 42883 for a `RETURN` or `BEGIN ATOMIC` body.
+fn refuse_recursion(function: &Function, error: Error) -> Error {
+    let name = names::last(&function.name);
+    let arguments =
+        error.message().strip_prefix(&format!("function {name}(")).and_then(|it| it.split(')').next());
+    let calls_itself =
+        arguments.is_some_and(|it| it.split_terminator(',').count() == function.inputs().len());
+    if error.code() == SqlState::UNDEFINED_FUNCTION && calls_itself && !function.is_standard {
+        return Error::unsupported(format!("recursive function {name}")).moved_to(error.position());
+    }
+    error
 }

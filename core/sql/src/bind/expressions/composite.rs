@@ -104,7 +104,10 @@ impl ExprBinder<'_, '_> {
             let message = format!("could not identify column \"{}\" in record data type", name.text);
             Error::new(SqlState::UNDEFINED_COLUMN, message).at(at)
         };
-        let shape = self.binder.shape_of(&row).ok_or_else(unknown)?;
+        let shape = self
+            .binder
+            .shape_of(&row)
+            .ok_or_else(|| Error::unsupported("a field of an anonymous row here").at(at))?;
         let place = shape.iter().position(|field| field.0 == name.text).ok_or_else(unknown)?;
         self.binder.field_at(row, &shape, place, name.at)
     }

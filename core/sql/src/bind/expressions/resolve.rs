@@ -412,6 +412,13 @@ impl Binder<'_> {
         }
         let function = match choose(functions::aggregates(name), &types, false) {
             Choice::One(function) => function,
+            Choice::None
+                if types
+                    .first()
+                    .is_some_and(|ty| functions::unbuilt::is_known_aggregate(name, ty.base_name())) =>
+            {
+                return Err(Error::unsupported(format!("aggregate {name}({})", type_list(&types))).at(at));
+            }
             Choice::None => return Err(no_function(name, &types, at)),
             Choice::Ambiguous => return Err(ambiguous(name, &types, at)),
         };
