@@ -1,4 +1,4 @@
-//! Block ciphers behind one type, and the modes that chain their blocks.
+//! Block ciphers after one type, and the modes that chain their blocks.
 
 use aes::cipher::generic_array::GenericArray;
 use aes::cipher::{BlockDecrypt, BlockEncrypt, KeyInit};
@@ -56,7 +56,7 @@ impl Cipher {
     }
 
     fn of<C: KeyInit + BlockEncrypt + BlockDecrypt + 'static>(key: &[u8], key_bytes: usize) -> Cipher {
-        let keyed = C::new_from_slice(&fitted(key, key_bytes)).expect("the algorithm takes this length");
+        let keyed = C::new_from_slice(&resized(key, key_bytes)).expect("the algorithm takes this length");
         Cipher { keyed: Box::new(keyed), block_bytes: C::block_size() }
     }
 
@@ -67,7 +67,7 @@ impl Cipher {
 
     /// Cipher block chaining, over whole blocks.
     pub(crate) fn cbc(&self, data: &mut [u8], iv: &[u8], direction: Direction) {
-        let mut before = fitted(iv, self.block_bytes);
+        let mut before = resized(iv, self.block_bytes);
         let mut encrypted = before.clone();
         for block in data.chunks_exact_mut(self.block_bytes) {
             if direction == Direction::Encrypt {
@@ -85,7 +85,7 @@ impl Cipher {
 
     /// Cipher feedback, over any number of bytes.
     pub(crate) fn cfb(&self, data: &mut [u8], iv: &[u8], direction: Direction) {
-        let mut register = fitted(iv, self.block_bytes);
+        let mut register = resized(iv, self.block_bytes);
         for block in data.chunks_mut(self.block_bytes) {
             self.keyed.turn(&mut register, Direction::Encrypt);
             for (byte, mask) in block.iter_mut().zip(&mut register) {
@@ -97,7 +97,7 @@ impl Cipher {
     }
 }
 
-fn fitted(bytes: &[u8], len: usize) -> Vec<u8> {
+fn resized(bytes: &[u8], len: usize) -> Vec<u8> {
     bytes.iter().copied().chain(std::iter::repeat(0)).take(len).collect()
 }
 

@@ -31,7 +31,7 @@ impl Digest {
         })
     }
 
-    /// The digest of these parts, one behind the other.
+    /// The digest of these parts, one after the other.
     pub fn of<'a>(self, parts: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
         let mut state: Box<dyn DynDigest> = match self {
             Digest::Md5 => Box::<md5::Md5>::default(),

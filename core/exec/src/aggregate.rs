@@ -148,7 +148,7 @@ impl Fold {
         self.accumulate(rows.columns[1..].to_vec(), &groups, None, group_count)
     }
 
-    /// Hands the function its arguments, and for ORDER BY the key behind them.
+    /// Hands the function its arguments, and for ORDER BY the key after them.
     fn accumulate(
         &mut self,
         mut args: Vec<ArrayRef>,
@@ -175,7 +175,7 @@ impl Fold {
         self.states.update(&args, groups, selected, group_count)
     }
 
-    /// Folds in what DISTINCT had no room to tell apart when it came.
+    /// Folds in what DISTINCT had no memory to tell apart when it came.
     async fn drain_strangers(&mut self, cx: &Cx, place: &Place, group_count: usize) -> Result<()> {
         let Some(seen) = &mut self.seen else { return Ok(()) };
         let mut waiting: Vec<_> = seen.finish(cx).await?.into_iter().map(|file| (file, 1)).collect();

@@ -46,7 +46,7 @@ struct At {
     row_bytes: usize,
     /// The next row to be looked at.
     row: usize,
-    /// Pairs that had no room in the batch before.
+    /// Pairs that did not fit in the batch before.
     pending: VecDeque<(u32, Batch)>,
     /// The inner side at work for the row before, its tuple, and what it gave so far, unless that is too much to be kept.
     running: Option<(BoxOperator, Vec<u8>, Option<Vec<Batch>>)>,
@@ -121,10 +121,10 @@ impl Apply {
             let Some(at) = &mut self.at else { break };
             cx.charge(128).await?;
             if let Some((row, mut batch)) = at.pending.pop_front() {
-                let room = row_count_max - left_rows.len();
-                if batch.row_count > room {
-                    at.pending.push_front((row, slice(&batch, room, batch.row_count - room)));
-                    batch = slice(&batch, 0, room);
+                let free_rows = row_count_max - left_rows.len();
+                if batch.row_count > free_rows {
+                    at.pending.push_front((row, slice(&batch, free_rows, batch.row_count - free_rows)));
+                    batch = slice(&batch, 0, free_rows);
                 }
                 left_rows.extend(std::iter::repeat_n(row, batch.row_count));
                 rights.push(batch);

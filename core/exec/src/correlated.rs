@@ -2,9 +2,9 @@
 //! and what they answered kept for the next row that asks the same.
 //!
 //! Invariants:
-//! - C1: what is kept is bounded by a share of the statement's budget; over it, all goes. Answers that an evaluation under way
-//!   needs are in its own [`orrery_expr::eval::subquery::Lookups`], so it ends however little is kept.
-//! - C2: a subquery's plan sees its arguments as parameters, so an answer depends on its key only.
+//! - COR1: what is kept is bounded by a share of the statement's budget; over it, all goes. Answers that an evaluation under way
+//!   needs are in its own [`orrery_expr::eval::subquery::SubplanCache`], so it ends however little is kept.
+//! - COR2: a subquery's plan sees its arguments as parameters, so an answer depends on its key only.
 
 use super::Batch;
 use super::memory::{Memory, Reservation};
@@ -16,7 +16,7 @@ use arrow_array::{ArrayRef, Int64Array};
 use orrery_base::kv::KeyRange;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result};
-use orrery_expr::eval::subquery::{Answers, Key, Probe, Question, any, too_many_rows};
+use orrery_expr::eval::subquery::{Answers, Key, Probe, SubplanCall, any, too_many_rows};
 use orrery_expr::functions::{Effect, EvalContext, not_yet_defined};
 use orrery_plan::nodes::node_count;
 use orrery_plan::{BatchedSubquery, Plan, PlanNode};
@@ -114,16 +114,16 @@ impl Shared {
             running.clock.store(cx.now(), Ordering::Relaxed);
         }
         loop {
-            context.lookups.restart();
+            context.subplan_cache.restart();
             let outcome = f(&context);
-            if let Some(index) = context.lookups.take_subquery() {
+            if let Some(index) = context.subplan_cache.take_subquery() {
                 self.run_subquery(cx, index).await?;
                 continue;
             }
-            let wanted = context.lookups.take_wanted();
-            if let Some(request) = context.lookups.take_effect() {
+            let wanted = context.subplan_cache.take_wanted();
+            if let Some(request) = context.subplan_cache.take_effect() {
                 let values = self.sequence(cx, &request).await?;
-                context.lookups.put_effect(request, values);
+                context.subplan_cache.put_effect(request, values);
                 continue;
             }
             if wanted.is_empty() {
@@ -131,12 +131,12 @@ impl Shared {
             }
             let correlated = self.correlated()?;
             // In order, so those of one subquery stand together.
-            let wanted: Vec<(Key, Question)> = wanted.into_iter().collect();
-            for questions in wanted.chunk_by(|a, b| a.0.0 == b.0.0) {
-                let answers = self.answers(cx, correlated, questions).await?;
-                for ((key, _), answer) in questions.iter().zip(answers) {
+            let wanted: Vec<(Key, SubplanCall)> = wanted.into_iter().collect();
+            for subplan_calls in wanted.chunk_by(|a, b| a.0.0 == b.0.0) {
+                let answers = self.answers(cx, correlated, subplan_calls).await?;
+                for ((key, _), answer) in subplan_calls.iter().zip(answers) {
                     correlated.keep(key.clone(), answer.clone());
-                    context.lookups.put(key.clone(), answer);
+                    context.subplan_cache.put(key.clone(), answer);
                 }
             }
         }
@@ -167,16 +167,16 @@ impl Shared {
         &self,
         cx: &Cx,
         correlated: &Correlated,
-        questions: &[(Key, Question)],
+        subplan_calls: &[(Key, SubplanCall)],
     ) -> Result<Vec<Datum>> {
-        let index = questions[0].0.0;
+        let index = subplan_calls[0].0.0;
         let second = correlated.plan.batched.iter().find(|it| it.subquery == index);
-        if let Some(batched) = second.filter(|_| questions.len() > 1) {
-            return self.answer_together(cx, correlated, batched, questions).await;
+        if let Some(batched) = second.filter(|_| subplan_calls.len() > 1) {
+            return self.answer_together(cx, correlated, batched, subplan_calls).await;
         }
-        let mut answers = Vec::with_capacity(questions.len());
-        for (_, question) in questions {
-            answers.push(self.answer(cx, correlated, index, question).await?);
+        let mut answers = Vec::with_capacity(subplan_calls.len());
+        for (_, subplan_call) in subplan_calls {
+            answers.push(self.answer(cx, correlated, index, subplan_call).await?);
         }
         Ok(answers)
     }
@@ -187,31 +187,31 @@ impl Shared {
         cx: &Cx,
         correlated: &Correlated,
         batched: &BatchedSubquery,
-        questions: &[(Key, Question)],
+        subplan_calls: &[(Key, SubplanCall)],
     ) -> Result<Vec<Datum>> {
-        let numbers = Int64Array::from_iter_values(0..questions.len() as i64);
+        let numbers = Int64Array::from_iter_values(0..subplan_calls.len() as i64);
         let mut columns: Vec<ArrayRef> = vec![Arc::new(numbers)];
         for (at, ty) in batched.types.iter().enumerate() {
-            columns.push(array_of(questions.iter().map(|it| &it.1.params[at].1), *ty)?);
+            columns.push(array_of(subplan_calls.iter().map(|it| &it.1.params[at].1), *ty)?);
         }
-        let rows = Batch { columns, row_count: questions.len() };
+        let rows = Batch { columns, row_count: subplan_calls.len() };
         let shared = self.with_working(batched.working, Arc::new(vec![rows]));
         let (node, number) = correlated.subplan(batched.plan)?;
         let mut root = build(node, &shared, number)?;
-        let mut found: Vec<Option<Datum>> = vec![None; questions.len()];
+        let mut found: Vec<Option<Datum>> = vec![None; subplan_calls.len()];
         while let Some(batch) = root.next(cx).await? {
             cx.charge(64 * batch.row_count + 256).await?;
             for row in 0..batch.row_count {
-                let question = batch.columns[0].as_primitive::<Int64Type>().value(row);
-                found[question as usize] = Some(datum_at(&batch.columns[1], node.fields[1].ty, row)?);
+                let subplan_call = batch.columns[0].as_primitive::<Int64Type>().value(row);
+                found[subplan_call as usize] = Some(datum_at(&batch.columns[1], node.fields[1].ty, row)?);
             }
         }
         // Those for which there was no row have one answer.
         let mut of_nothing = None;
-        let mut answers = Vec::with_capacity(questions.len());
-        for (answer, (_, question)) in found.into_iter().zip(questions) {
+        let mut answers = Vec::with_capacity(subplan_calls.len());
+        for (answer, (_, subplan_call)) in found.into_iter().zip(subplan_calls) {
             if answer.is_none() && of_nothing.is_none() {
-                of_nothing = Some(self.answer(cx, correlated, batched.subquery, question).await?);
+                of_nothing = Some(self.answer(cx, correlated, batched.subquery, subplan_call).await?);
             }
             let answer = answer.or_else(|| of_nothing.clone());
             answers.push(answer.ok_or_else(|| Error::internal("a question without an answer"))?);
@@ -292,7 +292,7 @@ impl Shared {
             runtime_filters: self.runtime_filters.clone(),
             part: None,
             correlated: self.correlated.clone(),
-            has_pieces: self.has_pieces,
+            splits_batches: self.splits_batches,
         }
     }
 
@@ -301,10 +301,10 @@ impl Shared {
         cx: &Cx,
         correlated: &Correlated,
         index: usize,
-        question: &Question,
+        subplan_call: &SubplanCall,
     ) -> Result<Datum> {
         let (node, number) = correlated.subplan(index)?;
-        let shared = self.with_params(&question.params);
+        let shared = self.with_params(&subplan_call.params);
         let mut root = build(node, &shared, number)?;
         let mut row_count = 0;
         let (mut value, mut unknown) = (Datum::Null, false);
@@ -315,7 +315,7 @@ impl Shared {
                 continue;
             }
             row_count += batch.row_count;
-            match &question.probe {
+            match &subplan_call.probe {
                 Probe::Exists => return Ok(Datum::Bool(true)),
                 Probe::Scalar { position } if row_count > 1 => return Err(too_many_rows().at(*position)),
                 Probe::Scalar { .. } => value = datum_at(&batch.columns[0], node.fields[0].ty, 0)?,
@@ -328,7 +328,7 @@ impl Shared {
                 }
             }
         }
-        Ok(match question.probe {
+        Ok(match subplan_call.probe {
             Probe::Exists => Datum::Bool(false),
             Probe::Scalar { .. } => value,
             Probe::In(..) | Probe::Any(..) if unknown => Datum::Null,

@@ -58,7 +58,7 @@ pub trait Signals: Send + Sync {
 
 /// What the database tells of itself while it runs.
 pub trait SystemViews: Send + Sync {
-    /// Rows of a relation of the running database, part by part, from part 0 on; `None` behind the last. Columns that are not
+    /// Rows of a relation of the running database, part by part, from part 0 on; `None` after the last. Columns that are not
     /// `wanted` may be NULL. Suspends. Errors: those of whoever knows them.
     fn system_view_rows<'a>(
         &'a self,

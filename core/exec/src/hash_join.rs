@@ -163,7 +163,7 @@ impl HashJoin {
         }
     }
 
-    /// Tells scans on the left what keys there are; `None`: they are not known (F2).
+    /// Tells scans on the left what keys there are; `None`: they are not known (RTF2).
     fn tell(&self, build: Option<&Build>) -> Result<()> {
         for &(at, key) in &self.tells {
             let keys = match build {

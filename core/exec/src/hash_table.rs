@@ -1,7 +1,7 @@
 //! An open-addressing hash table from keys to dense numbers, in the order of their first appearance. Join, aggregate and
 //! distinct use it.
 //!
-//! Invariant H1: numbers depend on the order of insertion only, never on the hash.
+//! Invariant HSH1: numbers depend on the order of insertion only, never on the hash.
 
 use super::keys::{KeyLayout, Keys, Store};
 use orrery_base::{Error, Result};

@@ -178,7 +178,7 @@ impl IndexScan {
     ) -> Self {
         let decoder = RowDecoder::new(&rows.table, rows.columns.clone(), filter.clone());
         let Fetcher { table, columns } = rows;
-        // What a key does not give back exactly is read from the row after all (N2).
+        // What a key does not give back exactly is read from the row after all (ENC2).
         let in_key = |ordinal: &usize| {
             *ordinal == ROW_KEY
                 || (table.indexes[index].columns.iter().any(|column| column.ordinal == *ordinal)
@@ -310,8 +310,8 @@ pub struct IndexJoin {
     entries: Arena,
     /// The scan of the lookup before, to be used again.
     idle: Option<Box<dyn Scan>>,
-    /// Room for what is found, used again batch after batch.
-    found: Found,
+    /// A buffer for what is found, used again batch after batch.
+    found: IndexMatches,
     pending: Option<Pending>,
 }
 
@@ -330,13 +330,13 @@ struct Pending {
 
 /// Inner rows, their keys where somebody reads them, and the outer rows they were found for.
 #[derive(Default)]
-struct Found {
+struct IndexMatches {
     keys: Arena,
     rows: Arena,
     owners: Vec<u32>,
 }
 
-impl Found {
+impl IndexMatches {
     fn clear(&mut self) {
         self.keys.clear();
         self.rows.clear();
@@ -378,7 +378,7 @@ impl IndexJoin {
             key_columns,
             entries,
             idle: None,
-            found: Found::default(),
+            found: IndexMatches::default(),
             pending: None,
         }
     }
@@ -412,12 +412,12 @@ impl IndexJoin {
     }
 
     /// Adds inner rows (key and value) of the first outer row that is not done; goes on to the next when there are no more.
-    async fn look_up(&mut self, cx: &Cx, pending: &mut Pending, found: &mut Found) -> Result<()> {
+    async fn look_up(&mut self, cx: &Cx, pending: &mut Pending, found: &mut IndexMatches) -> Result<()> {
         let context = &self.shared.context;
         let before = found.rows.len();
         let prefix = pending.prefixes.get(pending.row);
         if !prefix.is_empty() {
-            let Found { keys, rows, .. } = found;
+            let IndexMatches { keys, rows, .. } = found;
             let wants_keys = self.columns.contains(&ROW_KEY);
             if self.is_row_key() {
                 let mut take = |row: &[u8]| rows.push(row);
@@ -526,8 +526,8 @@ impl IndexJoin {
     }
 
     /// Joins the collected rows with their outer rows.
-    async fn emit(&mut self, cx: &Cx, found: &Found, pending: &mut Pending) -> Result<()> {
-        let Found { keys, rows, owners } = found;
+    async fn emit(&mut self, cx: &Cx, found: &IndexMatches, pending: &mut Pending) -> Result<()> {
+        let IndexMatches { keys, rows, owners } = found;
         if rows.len() == 0 {
             return Ok(());
         }

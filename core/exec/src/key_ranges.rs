@@ -114,7 +114,7 @@ fn key_range(
             Bound::Excluded(end) => Bound::Included(end),
             _ => return Ok(None),
         },
-        // NULLs come first when descending: begin behind them, at the tag of values.
+        // NULLs come first when descending: begin after them, at the tag of values.
         None => Bound::Included([prefix.as_slice(), &[value_tag(descending)]].concat()),
     };
     let end = match last {

@@ -1,8 +1,8 @@
 //! Key columns as bytes: for hashing and equality (join, group, distinct) and, memcomparable, for sorting.
 //!
-//! Invariant K1: two rows have equal bytes exactly if SQL's `IS NOT DISTINCT FROM` holds for each column: -0 = 0,
+//! Invariant GRP1: two rows have equal bytes exactly if SQL's `IS NOT DISTINCT FROM` holds for each column: -0 = 0,
 //! NaN = NaN, numerics whatever their display scale, intervals by their length.
-//! Invariant K2: in sort form the order of the bytes is ORDER BY's.
+//! Invariant GRP2: in sort form the order of the bytes is ORDER BY's.
 
 use arrow_array::{Array, ArrayRef};
 use arrow_buffer::NullBuffer;
@@ -336,7 +336,7 @@ pub struct SortForm {
     pub nulls_first: bool,
 }
 
-/// Writes the sort keys of `row_count` rows (K2).
+/// Writes the sort keys of `row_count` rows (GRP2).
 pub fn encode_sort(columns: &[ArrayRef], forms: &[SortForm], row_count: usize) -> Result<Bytes> {
     let values: Vec<Value> = columns.iter().map(|column| Value::Array(column.clone())).collect();
     let mut writers = Vec::with_capacity(forms.len());

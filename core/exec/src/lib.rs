@@ -26,7 +26,6 @@ mod nested_loop;
 mod parallel;
 mod params;
 mod partition;
-mod pieces;
 pub mod point;
 mod probe;
 mod project;
@@ -35,6 +34,7 @@ mod recursive;
 pub mod rows;
 mod runtime_filters;
 mod scan;
+mod small_batches;
 mod sort;
 mod sort_merge;
 pub mod spill;
@@ -147,7 +147,7 @@ impl ExecContext {
             params: &self.params,
             subqueries,
             sequences,
-            lookups: Default::default(),
+            subplan_cache: Default::default(),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! SELECT … FOR UPDATE and its kin: locks each row as it is asked for and gives it as it is then.
+//! SELECT … FOR UPDATE and the like: locks each row as it is asked for and gives it as it is then.
 //!
 //! A batch is one row, so that a LIMIT above leaves all others unlocked. A row that another transaction changed after the
 //! snapshot is read again and judged again (READ COMMITTED), or is 40001 (above). One that is gone is left out; a row whose

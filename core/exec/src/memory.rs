@@ -1,11 +1,11 @@
 //! The memory budget that the operators of one statement share (I7).
 //!
-//! Invariant M1: every byte an operator holds between batches is in a [`Reservation`]; a dropped reservation is given
+//! Invariant BUD1: every byte an operator holds between batches is in a [`Reservation`]; a dropped reservation is given
 //! back. The budget is a promise to spill, not a hard wall: an operator that holds little never spills because its
 //! neighbours hold much, so the total may pass the budget by a sixteenth an operator, a batch each, and the buffers of
 //! temporary files (a sixty-fourth each).
 //!
-//! Invariant M2: what cannot be spilled (a value that grows, the rows of one partition of a window) ends the statement at its limit,
+//! Invariant BUD2: what cannot be spilled (a value that grows, the rows of one partition of a window) ends the statement at its limit,
 //! never the process.
 
 use super::metrics::Counters;

@@ -1,6 +1,6 @@
 //! Joins two inputs that come sorted by their keys: both are read once, and no more is held of each than a batch.
 //!
-//! Invariant J1: of each key the right side has one row at most, or only whether there is one matters (`Op::EquiJoin`). So a left
+//! Invariant MJN1: of each key the right side has one row at most, or only whether there is one matters (`Op::EquiJoin`). So a left
 //! row is done with the right one at hand, and a right row once the left keys are past it.
 
 use super::Batch;
@@ -27,7 +27,7 @@ pub struct MergeJoin {
     forms: Vec<SortForm>,
     matcher: Matcher,
     outer: Option<(Outer, Sorted)>,
-    /// The right batch at hand; `None` behind the last.
+    /// The right batch at hand; `None` after the last.
     inner: Option<(Batch, Sorted)>,
     is_right_done: bool,
     place: Place,

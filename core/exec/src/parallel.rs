@@ -1,10 +1,10 @@
 //! Aggregates over a table in parts: each part of the key space is a sub-task with groups of its own, which the driver may run on
 //! another thread, and the groups' states are put together in the order of the parts.
 //!
-//! The parts are cut by the data, never by the number of threads, so the answer and its order are the same everywhere (X1).
+//! The parts are cut by the data, never by the number of threads, so the answer and its order are the same everywhere (EXE1).
 
 use super::aggregate;
-use super::query::{BoxOperator, Operator, Place, Shared, build, in_pieces};
+use super::query::{BoxOperator, Operator, Place, Shared, build, in_small_batches};
 use super::{Batch, ExecContext};
 use orrery_base::kv::KeyRange;
 use orrery_base::task::SubTaskBody;
@@ -77,7 +77,7 @@ impl Parallel {
                 Box::pin(async move {
                     let exprs = groups.iter().chain(calls.iter().flat_map(|call| call.exprs()));
                     let at_once = exprs.filter_map(Expr::rows_at_once).min();
-                    let input = in_pieces(build(&input, &shared, place.number + 1)?, at_once);
+                    let input = in_small_batches(build(&input, &shared, place.number + 1)?, at_once);
                     let mut part = aggregate::open(input, groups, calls, false, place);
                     let mut batches = Vec::new();
                     while let Some(batch) = part.next(&cx).await? {

@@ -21,7 +21,7 @@ pub fn constant_in(context: &ExecContext, expr: &Expr) -> Result<Datum> {
 
 /// Fits parameter values to the types that the statement gives them. Text fits every type, as a literal in quotes would.
 ///
-/// Errors: 08P01-like 42P02 for a wrong number of values, 22P02 and its kin for text that is no such value, 42804 for a
+/// Errors: 08P01-like 42P02 for a wrong number of values, 22P02 and the like for text that is no such value, 42804 for a
 /// value that does not convert.
 pub fn cast_params(context: &ExecContext, types: &[SqlType], params: &[Datum]) -> Result<Vec<Datum>> {
     if types.len() != params.len() {

@@ -1,15 +1,15 @@
 //! The operator tree and the query that drives it. Each operator pulls batches from its inputs; nothing is computed
 //! before the first [`Query::next`], and a dropped query stops at once.
 //!
-//! Invariant X1: what an operator gives depends on plan, data and budgets only, never on timing.
+//! Invariant EXE1: what an operator gives depends on plan, data and budgets only, never on timing.
 
 use super::catalog_scan::CatalogScan;
 use super::correlated::Correlated;
 use super::memory::{Memory, Reservation};
 use super::metrics::Counters;
-use super::pieces::Pieces;
 use super::probe::Matcher;
 use super::runtime_filters::RuntimeFilters;
+use super::small_batches::SmallBatches;
 use super::subquery::each_sequence;
 use super::{
     Batch, ExecContext, SubqueryResults, aggregate, append, apply, distinct, filter, function_scan,
@@ -56,7 +56,7 @@ pub struct Shared {
     /// A scan by its number, and the ranges of its table that are its part here.
     pub part: Option<(usize, Vec<KeyRange>)>,
     /// As in the plan.
-    pub has_pieces: bool,
+    pub splits_batches: bool,
 }
 
 impl Shared {
@@ -193,7 +193,7 @@ async fn open(plan: &Arc<Plan>, context: ExecContext, cx: &Cx) -> Result<(BoxOpe
         memory,
         runtime_filters,
         part: None,
-        has_pieces: plan.has_pieces,
+        splits_batches: plan.splits_batches,
     });
     for (index, (_, can_wait)) in correlated.demands.iter().enumerate() {
         if !can_wait {
@@ -222,10 +222,10 @@ pub fn build(node: &PlanNode, shared: &Arc<Shared>, number: usize) -> Result<Box
         next_number += node_count(input);
     }
     let mut at_once: Option<usize> = None;
-    if shared.has_pieces {
+    if shared.splits_batches {
         own_exprs(node, &mut |expr| at_once = at_once.into_iter().chain(expr.rows_at_once()).min());
     }
-    operators = operators.into_iter().map(|input| in_pieces(input, at_once)).collect();
+    operators = operators.into_iter().map(|input| in_small_batches(input, at_once)).collect();
     let operator: BoxOperator = match &node.op {
         // A scan would ask its filter for all rows of a leaf at least.
         Op::TableScan { filter: Some(filter), .. } | Op::IndexScan { filter: Some(filter), .. }
@@ -235,7 +235,7 @@ pub fn build(node: &PlanNode, shared: &Arc<Shared>, number: usize) -> Result<Box
             if let Op::TableScan { filter, .. } | Op::IndexScan { filter, .. } = &mut bare.op {
                 *filter = None;
             }
-            let rows = Pieces::new(assemble(&bare, Vec::new(), place.clone())?, at_once.unwrap_or(1));
+            let rows = SmallBatches::new(assemble(&bare, Vec::new(), place.clone())?, at_once.unwrap_or(1));
             Box::new(filter::Filter::new(Box::new(rows), filter.clone(), place))
         }
         Op::Apply { right, kind, on, args, unread, .. } => {
@@ -266,9 +266,9 @@ pub fn build(node: &PlanNode, shared: &Arc<Shared>, number: usize) -> Result<Box
 }
 
 /// An input in pieces of about so many rows, if there is such a number.
-pub fn in_pieces(input: BoxOperator, row_count: Option<usize>) -> BoxOperator {
+pub fn in_small_batches(input: BoxOperator, row_count: Option<usize>) -> BoxOperator {
     match row_count {
-        Some(row_count) => Box::new(Pieces::new(input, row_count)),
+        Some(row_count) => Box::new(SmallBatches::new(input, row_count)),
         None => input,
     }
 }

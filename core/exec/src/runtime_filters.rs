@@ -1,7 +1,7 @@
 //! Runtime filters: the keys of a hash join's right side, as sets that scans below its left side hold their rows against.
 //!
-//! Invariant F1: a set has every key of the right side, so a row that is left out would have found none. It may have others.
-//! Invariant F2: a join takes back what it told before it reads its right side anew, and its left side is not asked until then: no
+//! Invariant RTF1: a set has every key of the right side, so a row that is left out would have found none. It may have others.
+//! Invariant RTF2: a join takes back what it told before it reads its right side anew, and its left side is not asked until then: no
 //! scan sees the keys of an earlier run.
 
 use arrow_array::{Array, ArrayRef, BooleanArray};
@@ -44,7 +44,7 @@ impl RuntimeFilters {
         all.filter(|it| it.1.join == number).map(|(at, it)| (at, it.key)).collect()
     }
 
-    /// Notes the keys, or that there are none to go by.
+    /// Records the keys, or that there are none to go by.
     pub fn tell(&self, at: usize, set: Option<KeySet>) {
         lock(&self.sets)[at] = set.map(Arc::new);
     }
@@ -66,7 +66,7 @@ pub struct KeySet {
     greatest: i64,
     /// A bit for each key: at its distance from the least, or where its hash says.
     bits: Vec<u64>,
-    /// What is left of a hash behind this shift is its place; `None`: distances.
+    /// What is left of a hash after this shift is its place; `None`: distances.
     shift: Option<u32>,
     /// The keys, ascending, if they are few.
     few: Vec<i64>,

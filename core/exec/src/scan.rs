@@ -128,7 +128,7 @@ impl RowDecoder {
             || self.builders.iter().map(ColumnBuilder::byte_count).sum::<usize>() >= BATCH_BYTES_MAX
     }
 
-    /// What a sink answers behind rows: wants more in one call from then on.
+    /// What a sink answers after rows: wants more in one call from then on.
     fn flow(&mut self) -> Flow {
         let row_count_max = if self.is_filtered() { SINK_ROW_COUNT_MAX } else { LOOP_ROW_COUNT };
         self.wanted_rows = (8 * self.wanted_rows).min(row_count_max);
@@ -139,7 +139,7 @@ impl RowDecoder {
     pub fn finish(&mut self) -> Result<Batch> {
         let was_full = self.row_count >= self.batch_row_count;
         self.batch_row_count = (8 * self.batch_row_count).min(BATCH_ROW_COUNT);
-        // Behind a batch that did not get full there is hardly another.
+        // After a batch that did not get full there is hardly another.
         let fresh = self.new_builders(if was_full { self.batch_row_count } else { 0 });
         let builders = std::mem::replace(&mut self.builders, fresh);
         let columns = builders.into_iter().map(ColumnBuilder::finish).collect::<Result<_>>()?;

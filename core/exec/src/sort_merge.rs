@@ -1,6 +1,6 @@
 //! Merging sorted runs: a few at a time, so that the blocks held stay few.
 //!
-//! Invariant S1: of equal keys, those of an earlier run come first; merged runs take the place of what they were made
+//! Invariant SRT1: of equal keys, those of an earlier run come first; merged runs take the place of what they were made
 //! of. So the sort is stable.
 
 use super::Batch;
@@ -50,10 +50,10 @@ pub async fn reduce(
 
 /// A merge under way.
 pub struct Merge {
-    runs: Vec<Run>,
+    runs: Vec<SortedRun>,
     /// Numbers of runs that are not exhausted, as a binary heap: the run with the least row is first.
     heap: Vec<usize>,
-    /// Blocks that rows picked lie in; those of the runs first.
+    /// Blocks that rows picked are in; those of the runs first.
     blocks: Vec<(Batch, BinaryArray)>,
     types: Vec<SqlType>,
     /// Rows of what it gives at once: as many as the blocks have, so that wide rows come in few.
@@ -62,7 +62,7 @@ pub struct Merge {
     left: usize,
 }
 
-struct Run {
+struct SortedRun {
     reader: SpillReader,
     /// Where its block is in `blocks`.
     block: usize,
@@ -86,7 +86,7 @@ impl Merge {
             left: limit.unwrap_or(usize::MAX),
         };
         for reader in readers {
-            merge.runs.push(Run { reader, block: 0, row: 0 });
+            merge.runs.push(SortedRun { reader, block: 0, row: 0 });
             let number = merge.runs.len() - 1;
             if merge.load(cx, number).await? {
                 merge.heap.push(number);

@@ -9,10 +9,10 @@
 //! | 4 | row count |
 //! | per column | 1 byte: 0 no NULL, 1 a validity bitmap follows, 2 nothing follows (all NULL); bitmap; values |
 //!
-//! Values: bitmaps as they are; fixed-width values as they lie; strings as row count × u32 lengths, u32 total, bytes.
+//! Values: bitmaps as they are; fixed-width values as they are; strings as row count × u32 lengths, u32 total, bytes.
 //! The types are known to the reader, not written.
 //!
-//! Invariant P1: a file is given back to the [`Environment`](super::Environment) when its [`SpillFile`] is dropped,
+//! Invariant TMP1: a file is given back to the [`Environment`](super::Environment) when its [`SpillFile`] is dropped,
 //! whatever ends the statement: its end, an error, or its owner dropping it half-way.
 
 use super::metrics::Counters;

@@ -256,7 +256,7 @@ pub fn drive<T>(disk: &mut Disk, mut task: Task<T>) -> T {
 pub fn run_plan(plan: Plan, budget: usize) -> Result<Outcome> {
     let mut disk = Disk::default();
     let outcome = run_on(&mut disk, plan, budget);
-    assert!(disk.files.is_empty(), "temporary files were left behind");
+    assert!(disk.files.is_empty(), "temporary files were not removed");
     outcome.map(|outcome| Outcome { written_bytes: disk.written_bytes, ..outcome })
 }
 

@@ -85,7 +85,7 @@ impl VersionScan {
     }
 }
 
-/// `None`: no time lies in the period. Errors: 22023 for ends that are no times, 72000 where the past is not known, 0A000 where none is
+/// `None`: no time is in the period. Errors: 22023 for ends that are no times, 72000 where the history does not reach, 0A000 where none is
 /// kept.
 async fn open(cx: &Cx, of: &TableVersions, place: &Place) -> Result<Option<Box<dyn Versions>>> {
     let txn = &place.shared.context.txn;

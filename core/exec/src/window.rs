@@ -1,7 +1,7 @@
 //! Window functions. The input comes sorted by partition, then order; whole partitions are put together into blocks, and
 //! the functions are computed over a block at a time.
 //!
-//! A partition is held in memory (its bytes are counted against the budget, so that others spill), up to the statement's limit (M2).
+//! A partition is held in memory (its bytes are counted against the budget, so that others spill), up to the statement's limit (BUD2).
 
 mod frames;
 

@@ -114,7 +114,7 @@ pub struct ArgumentOrder {
 #[derive(Clone, Debug)]
 pub struct AggregateCall {
     pub function: &'static Aggregate,
-    /// Its arguments; none for `count(*)`. Behind those of the function may stand more that only `order_by` looks at.
+    /// Its arguments; none for `count(*)`. After those of the function may stand more that only `order_by` looks at.
     pub args: Vec<Expr>,
     /// In which order it takes the rows of a group; empty where that does not matter.
     pub order_by: Vec<ArgumentOrder>,
@@ -170,7 +170,7 @@ pub struct WindowCall {
     pub args: Vec<Expr>,
     /// FILTER, of aggregates.
     pub filter: Option<Expr>,
-    /// Which rows an aggregate, `first_value` and its kin see.
+    /// Which rows an aggregate, `first_value` and the like see.
     pub frame: Frame,
     pub ty: SqlType,
     /// See [`Expr`].

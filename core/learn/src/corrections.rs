@@ -6,9 +6,9 @@
 //! Kalman filter of its own: it moves much while little is known of it. Three earlier observations are gone through again with each new
 //! one, which makes up for the covariances that are not kept.
 //!
-//! - C1: bounded. No correction is beyond [`LOG_MAX`]; of weights and exact keys there are so many at most, and the oldest go.
-//! - C2: decaying. What nothing confirms is halved every [`HALF_LIFE`] observations.
-//! - C3: deterministic. The state is a function of the observations and their order.
+//! - EST1: bounded. No correction is beyond [`LOG_MAX`]; of weights and exact keys there are so many at most, and the oldest go.
+//! - EST2: decaying. What nothing confirms is halved every [`HALF_LIFE`] observations.
+//! - EST3: deterministic. The state is a function of the observations and their order.
 
 use crate::fixed::ONE;
 use orrery_base::hash::hash64;
@@ -83,7 +83,7 @@ impl Corrections {
         self.exact.get(&key).map(|it| self.decayed(it.log, it.seen))
     }
 
-    /// What the terms say. It is additive, as far as C1 allows.
+    /// What the terms say. It is additive, as far as EST1 allows.
     pub fn by_terms(&self, terms: &[Term]) -> i32 {
         let part = |term: &Term| {
             let weight = self.weights.get(&term.key)?;
@@ -164,7 +164,7 @@ impl Corrections {
     }
 }
 
-/// A sum of corrections, held to C1.
+/// A sum of corrections, held to EST1.
 pub fn bounded(log: i64) -> i32 {
     log.clamp((-LOG_MAX).into(), LOG_MAX.into()) as i32
 }

@@ -5,7 +5,7 @@ pub const ONE: i32 = 1 << FRACTION_BITS;
 
 const FRACTION_BITS: u32 = 8;
 
-/// Bits behind the point of a mantissa in `1..2`. The product of two fits a `u64`.
+/// Bits after the point of a mantissa in `1..2`. The product of two fits a `u64`.
 const MANTISSA_BITS: u32 = 31;
 
 /// For each bit of a fraction, from the lowest, its factor as a mantissa: 2^(1/256), 2^(2/256), … 2^(1/2).

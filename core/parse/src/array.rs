@@ -12,7 +12,7 @@ impl Parser<'_> {
         Ok(word && self.peek_at(1)?.kind == Kind::Punct(b'('))
     }
 
-    /// `ANY (…)` and its kin behind an operator.
+    /// `ANY (…)` and the like after an operator.
     pub(super) fn quantified(&mut self, left: Expr, op: String) -> Result<ExprKind> {
         let all = self.is_word("all")?;
         self.take()?;

@@ -1,5 +1,5 @@
-//! `AS OF SYSTEM TIME t` behind the FROM list of a statement's outermost SELECT: the whole statement reads the past. And
-//! `FOR SYSTEM_TIME …` behind a table: its rows through time.
+//! `AS OF SYSTEM TIME t` after the FROM list of a statement's outermost SELECT: time travel for the whole statement. And
+//! `FOR SYSTEM_TIME …` after a table: its rows through time.
 
 use super::ast::{Alias, Statement, SystemTime};
 use super::expr::power;
@@ -22,7 +22,7 @@ impl Parser<'_> {
         Ok(self.is_word("as")? && self.is_word_at(1, "of")? && self.is_word_at(2, "system")?)
     }
 
-    /// AS OF SYSTEM TIME, if it is there: noted, for the statement's end ([`Parser::with_as_of`]).
+    /// AS OF SYSTEM TIME, if it is there: recorded, for the statement's end ([`Parser::with_as_of`]).
     pub(super) fn as_of_clause(&mut self) -> Result<()> {
         if !self.is_as_of()? {
             return Ok(());
@@ -45,7 +45,7 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// What [`Parser::as_of_clause`] noted for a statement that ends here. Errors: 42601 when it stands in a query that is
+    /// What [`Parser::as_of_clause`] recorded for a statement that ends here. Errors: 42601 when it stands in a query that is
     /// not the whole statement, or in a statement that changes something.
     pub(super) fn with_as_of(&mut self, statement: &Statement) -> Result<Option<AsOf>> {
         let Some((as_of, at, depth)) = self.as_of.take() else { return Ok(None) };
@@ -55,7 +55,7 @@ impl Parser<'_> {
         }
     }
 
-    /// FOR SYSTEM_TIME behind a table's name, if it is there.
+    /// FOR SYSTEM_TIME after a table's name, if it is there.
     pub(super) fn system_time(&mut self) -> Result<Option<SystemTime>> {
         if !self.accept_all(&["for", "system_time"])? {
             return Ok(None);

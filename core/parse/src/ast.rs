@@ -172,7 +172,7 @@ pub enum Statement {
         options: ExplainOptions,
         statement: Arc<Parsed>,
     },
-    /// ANALYZE: all tables when none is named; behind each the columns that are asked for.
+    /// ANALYZE: all tables when none is named; after each the columns that are asked for.
     Analyze(Vec<(Name, Vec<Name>)>),
     /// VACUUM: all tables when none is named.
     Vacuum {
@@ -188,7 +188,7 @@ pub enum Statement {
         with_data: bool,
     },
     Checkpoint,
-    /// TUNE, PIN PLAN and their kin
+    /// TUNE, PIN PLAN and the like
     Tuning(TuningCommand),
     Discard(Discard),
     Channel(ChannelCommand),
@@ -267,7 +267,7 @@ pub struct Query {
     pub offset: Option<Expr>,
     /// FETCH … WITH TIES
     pub with_ties: bool,
-    /// FOR UPDATE and its kin
+    /// FOR UPDATE and the like
     pub locks: Vec<Locking>,
     /// Where it stands.
     pub at: u32,
@@ -313,7 +313,7 @@ pub struct CommonTable {
     pub change: Option<Arc<Statement>>,
     /// WITH RECURSIVE: it may name itself.
     pub recursive: bool,
-    /// Names behind it in the list that its text has, though they need it, too.
+    /// Names after it in the list that its text has, though they need it, too.
     pub later: Vec<String>,
 }
 
@@ -627,7 +627,7 @@ pub enum JoinCondition {
     None,
     /// ON
     On(Expr),
-    /// USING, and AS behind it
+    /// USING, and AS after it
     Using(Vec<Name>, Option<Name>),
     /// NATURAL
     Natural,

@@ -101,7 +101,7 @@ impl Parser<'_> {
         Ok(true)
     }
 
-    /// INTO in a SELECT list, if it is there: noted, for the statement's end ([`Parser::with_into`]).
+    /// INTO in a SELECT list, if it is there: recorded, for the statement's end ([`Parser::with_into`]).
     pub(super) fn select_into_clause(&mut self) -> Result<()> {
         let at = self.at()?;
         if !self.accept("into")? {

@@ -284,7 +284,7 @@ impl Parser<'_> {
         Ok(ConstraintKind::Check(text, expr))
     }
 
-    /// NO INHERIT behind a CHECK.
+    /// NO INHERIT after a CHECK.
     fn no_inherit(&mut self, kind: &ConstraintKind) -> Result<bool> {
         if matches!(kind, ConstraintKind::Check(..)) {
             self.accept_all(&["no", "inherit"])
@@ -577,7 +577,7 @@ impl Parser<'_> {
             include: Vec::new(),
             predicate: None,
             hash: false,
-            note: None,
+            placeholder: None,
         };
         if self.accept("using")? {
             let method = self.name()?.text;
@@ -585,7 +585,7 @@ impl Parser<'_> {
                 "btree" => {}
                 "hash" => create.hash = true,
                 "gin" | "gist" | "spgist" | "brin" => {
-                    create.note = Some(self.noted_index(method, unique)?);
+                    create.placeholder = Some(self.placeholder_index(method, unique)?);
                     return Ok(create);
                 }
                 _ => {

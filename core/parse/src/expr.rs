@@ -52,7 +52,7 @@ impl Parser<'_> {
         self.expr_above(0)
     }
 
-    /// An expression without AND, OR, NOT, IS and their kin at its top (PostgreSQL's b_expr, a little narrower).
+    /// An expression without AND, OR, NOT, IS and the like at its top (PostgreSQL's b_expr, a little narrower).
     pub(super) fn bounded_expr(&mut self) -> Result<Expr> {
         self.expr_above(power::BETWEEN)
     }
@@ -395,7 +395,7 @@ impl Parser<'_> {
         self.fields(expr)
     }
 
-    /// `.field` behind what stands in parentheses or brackets, one or several, or `.*`.
+    /// `.field` after what stands in parentheses or brackets, one or several, or `.*`.
     fn fields(&mut self, mut expr: Expr) -> Result<Expr> {
         while self.is_punct(b'.')? {
             let at = self.take()?.at;

@@ -85,15 +85,15 @@ impl Parser<'_> {
         Ok(parameters)
     }
 
-    /// `[mode] [name] type [DEFAULT value]`; the mode may stand behind the name.
+    /// `[mode] [name] type [DEFAULT value]`; the mode may follow the name.
     fn parameter(&mut self) -> Result<Parameter> {
         let before = self.parameter_mode()?;
         let name = if self.names_parameter()? { Some(self.function_name()?) } else { None };
-        let behind = if before.is_none() && name.is_some() { self.parameter_mode()? } else { None };
+        let after = if before.is_none() && name.is_some() { self.parameter_mode()? } else { None };
         let ty = self.value_type()?;
         let has_default = self.accept("default")? || self.accept_operator("=")?;
         let default = if has_default { Some(self.expr_with_text()?) } else { None };
-        Ok(Parameter { mode: before.or(behind).unwrap_or(ParameterMode::In), name, ty, default })
+        Ok(Parameter { mode: before.or(after).unwrap_or(ParameterMode::In), name, ty, default })
     }
 
     fn parameter_mode(&mut self) -> Result<Option<ParameterMode>> {

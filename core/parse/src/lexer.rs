@@ -231,7 +231,7 @@ impl<'a> Lexer<'a> {
         }
     }
 
-    /// The end of `UESCAPE 'c'` behind a string or a name that ends at `end`; `end` where none is there.
+    /// The end of `UESCAPE 'c'` after a string or a name that ends at `end`; `end` where none is there.
     fn with_escape(&self, end: usize) -> usize {
         let blanks = |text: &str| text.len() - text.trim_ascii_start().len();
         let rest = &self.text[end..];
@@ -319,7 +319,7 @@ impl<'a> Lexer<'a> {
     }
 }
 
-/// Where the next quote is when only blanks with a line break lie before it.
+/// Where the next quote is when only blanks with a line break are before it.
 fn continuation(bytes: &[u8]) -> Option<usize> {
     let blanks = bytes.iter().position(|byte| !byte.is_ascii_whitespace())?;
     (bytes[blanks] == b'\'' && bytes[..blanks].iter().any(|&byte| byte == b'\n' || byte == b'\r'))

@@ -33,7 +33,7 @@ pub(super) fn quoted(text: &str, token: Token) -> Result<String> {
 /// What stands in the quotes of `U&'…' [UESCAPE 'c']`, and the character that escapes in it.
 fn unicode_parts(raw: &str, quote: char, at: u32) -> Result<(&str, char)> {
     let refuse = || Error::new(SqlState::SYNTAX_ERROR, "invalid Unicode escape character").at(at);
-    // A string that goes on to the end has no clause behind it.
+    // A string that goes on to the end has no clause after it.
     let Some(without) = raw[3..].strip_suffix('\'').filter(|it| it.contains(quote)) else {
         return Ok((&raw[3..raw.len() - 1], '\\'));
     };

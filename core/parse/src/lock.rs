@@ -18,7 +18,7 @@ const MODES: [(&[&str], TableLock); 8] = [
 ];
 
 impl Parser<'_> {
-    /// Behind LOCK.
+    /// After LOCK.
     pub(super) fn lock_table(&mut self) -> Result<Statement> {
         self.accept("table")?;
         let names = self.list(|parser| parser.table_with_only())?;

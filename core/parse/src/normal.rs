@@ -3,7 +3,7 @@
 
 use super::lexer::{Kind, Lexer};
 
-/// The text in its normal form, cut behind about `bytes_max` bytes. A text that has no tokens stays as it is.
+/// The text in its normal form, cut after about `bytes_max` bytes. A text that has no tokens stays as it is.
 pub fn normal_text(text: &str, bytes_max: usize) -> String {
     let mut out = String::with_capacity(text.len().min(bytes_max));
     let mut lexer = Lexer::new(text);
@@ -64,7 +64,7 @@ pub fn same_tokens(one: &str, other: &str) -> bool {
     }
 }
 
-/// The literals just written: where the first of them lies.
+/// The literals just written: where the first of them is.
 #[derive(Clone, Copy)]
 enum Literals {
     None,

@@ -166,14 +166,14 @@ impl<'a> Parser<'a> {
         Ok(token)
     }
 
-    /// Goes on behind a part that another parser took.
+    /// Goes on after a part that another parser took.
     pub(super) fn skip_to(&mut self, end: usize, at: u32) {
         self.ahead_count = 0;
         self.last_end = end;
         self.lexer.seek(end, at);
     }
 
-    /// The text from a place to the end of the token taken last; none when that one lies before.
+    /// The text from a place to the end of the token taken last; none when that one is before.
     pub(super) fn since(&self, start: usize) -> &'a str {
         self.text.get(start..self.last_end).unwrap_or_default()
     }

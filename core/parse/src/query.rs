@@ -15,7 +15,7 @@ use std::sync::Arc;
 type Definitions = Vec<(Name, super::ast::TypeName)>;
 
 /// What may follow a SELECT without columns.
-const BEHIND_ITEMS: &[&str] =
+const AFTER_ITEMS: &[&str] =
     &["from", "where", "union", "intersect", "except", "order", "limit", "group", "having"];
 
 impl Parser<'_> {
@@ -66,7 +66,7 @@ impl Parser<'_> {
         Ok(Query { with, body, order_by, limit, offset, with_ties, locks, at })
     }
 
-    /// FOR UPDATE and its kin; `None`: FOR READ ONLY, which asks for nothing.
+    /// FOR UPDATE and the like; `None`: FOR READ ONLY, which asks for nothing.
     fn locking(&mut self) -> Result<Option<Locking>> {
         let at = self.at()?;
         let lock = if self.accept_all(&["for", "update"])? {
@@ -303,9 +303,9 @@ impl Parser<'_> {
             self.accept("all")?;
         }
         let next = self.peek()?;
-        let is_behind = |word: &&str| self.slice(next).eq_ignore_ascii_case(word);
+        let ends_items = |word: &&str| self.slice(next).eq_ignore_ascii_case(word);
         let empty = match next.kind {
-            Kind::Word => BEHIND_ITEMS.iter().any(is_behind),
+            Kind::Word => AFTER_ITEMS.iter().any(ends_items),
             kind => matches!(kind, Kind::End | Kind::Punct(b';' | b')')),
         };
         let items = if empty { Vec::new() } else { self.select_items()? };
@@ -370,7 +370,7 @@ impl Parser<'_> {
         })
     }
 
-    /// A name behind `t.*` is nobody's, as in PostgreSQL.
+    /// A name after `t.*` is nobody's, as in PostgreSQL.
     fn alias_of_star(&mut self) -> Result<()> {
         if self.accept("as")? { self.label().map(drop) } else { self.accept_bare_alias().map(drop) }
     }
@@ -527,7 +527,7 @@ impl Parser<'_> {
         self.sampled(TableExpr::Table { name, alias, only: false })
     }
 
-    /// `TABLESAMPLE method (…) [REPEATABLE (…)]` behind a table, if it is there.
+    /// `TABLESAMPLE method (…) [REPEATABLE (…)]` after a table, if it is there.
     fn sampled(&mut self, table: TableExpr) -> Result<TableExpr> {
         if !self.accept("tablesample")? {
             return Ok(table);
@@ -561,7 +561,7 @@ impl Parser<'_> {
         }
     }
 
-    /// CURRENT_DATE, COALESCE and their kin in FROM: what has a grammar of its own. `None`: none comes next.
+    /// CURRENT_DATE, COALESCE and the like in FROM: what has a grammar of its own. `None`: none comes next.
     fn value_in_from(&mut self) -> Result<Option<Expr>> {
         const ALONE: &[&str] = &[
             "current_catalog",
@@ -666,7 +666,7 @@ pub fn unnamed_subquery(at: u32) -> Error {
         .at(at)
 }
 
-/// WITH RECURSIVE may name what comes later in its list: here each comes behind those that its text names, where that can be.
+/// WITH RECURSIVE may name what comes later in its list: here each comes after those that its text names, where that can be.
 fn by_use(mut tables: Vec<(CommonTable, &str)>) -> Vec<CommonTable> {
     let mut sorted = Vec::with_capacity(tables.len());
     while !tables.is_empty() {

@@ -10,7 +10,7 @@ use orrery_types::SqlType;
 /// The name of the derived tables.
 const TERM: &str = "term of a recursion";
 
-/// What stands behind the query.
+/// What follows the query.
 #[derive(Default)]
 struct Clauses {
     /// The columns of SEARCH, and the column it sets.
@@ -99,7 +99,7 @@ fn names_of(body: &SetExpr) -> Option<Vec<Name>> {
 }
 
 impl Clauses {
-    /// The columns that come behind the query's own.
+    /// The columns that come after the query's own.
     fn new_columns(&self) -> Vec<Name> {
         let cycle = self.cycle.iter().flat_map(|it| [it.mark.clone(), it.path.clone()]);
         self.search.iter().map(|it| it.1.clone()).chain(cycle).collect()
@@ -194,7 +194,7 @@ impl Clauses {
         self.expr(ExprKind::Row(columns.iter().map(|it| self.column(&self.term(), it)).collect()))
     }
 
-    /// The row of these columns behind a number.
+    /// The row of these columns after a number.
     fn numbered(&self, number: Expr, columns: &[Name]) -> Expr {
         let columns = columns.iter().map(|it| self.column(&self.term(), it));
         self.expr(ExprKind::Row(std::iter::once(number).chain(columns).collect()))

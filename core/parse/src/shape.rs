@@ -1,7 +1,7 @@
 //! A statement's text without its plain literals: the same for all texts that a program makes by writing values into one. What is taken
 //! out could as well be a parameter; every other literal stays.
 //!
-//! A literal is plain when it is a whole operand: of a comparison, of an assignment, or of a row behind VALUES. So a number behind
+//! A literal is plain when it is a whole operand: of a comparison, of an assignment, or of a row after VALUES. So a number after
 //! LIMIT, ORDER BY or GROUP BY, the text of `date '…'`, a part of a computation: all that may mean more than its value is not.
 
 use super::lexer::{Kind, Lexer, Token};
@@ -38,7 +38,7 @@ enum Place {
     Inner,
     /// Perhaps a whole operand.
     Operand,
-    /// The same, behind a sign.
+    /// The same, after a sign.
     Signed(Token),
 }
 
@@ -55,7 +55,7 @@ pub fn shape(text: &str) -> Option<Shape> {
     }
     let mut shape = Shape { text: String::with_capacity(text.len()), literals: Vec::new() };
     let (mut copied, mut place, mut literal) = (0, Place::Inner, None);
-    // How deep in parentheses behind VALUES.
+    // How deep in parentheses after VALUES.
     let mut values: Option<u32> = None;
     loop {
         let token = lexer.next().ok()?;

@@ -7,7 +7,7 @@ use super::parser::Parser;
 use orrery_base::Result;
 
 impl Parser<'_> {
-    /// What stands behind IS.
+    /// What follows IS.
     pub(super) fn is_expr(&mut self, left: Expr) -> Result<ExprKind> {
         let negated = self.accept("not")?;
         let input = Box::new(left);

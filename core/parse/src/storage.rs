@@ -117,7 +117,7 @@ impl Parser<'_> {
     /// The actions of ALTER TABLE that are about storage alone. `None`: it is another.
     pub(super) fn storage_action(&mut self) -> Result<Option<AlterAction>> {
         let about_table = Some(AlterAction::Storage(None));
-        // Rows lie in the order of the primary key, and the log has them whole.
+        // Rows are stored in the order of the primary key, and the log has them whole.
         if self.accept_all(&["cluster", "on"])?
             || self.accept_all(&["replica", "identity", "using", "index"])?
         {

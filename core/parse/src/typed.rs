@@ -1,4 +1,4 @@
-//! Literals behind their type's name: `date '…'`, `interval '1' year`.
+//! Literals after their type's name: `date '…'`, `interval '1' year`.
 
 use super::ast::{Expr, ExprKind};
 use super::lexer::{Kind, Token};
@@ -9,7 +9,7 @@ use orrery_types::civil::IntervalFields;
 use orrery_types::{INTERVAL_FIELDS, SqlType};
 
 impl Parser<'_> {
-    /// `date '…'` and its kin.
+    /// `date '…'` and the like.
     pub(super) fn typed_literal(&mut self, word: &str, next: Token) -> Result<Option<Expr>> {
         let is_string = |kind| matches!(kind, Kind::String | Kind::EscapeString | Kind::DollarString);
         let zoned = matches!(word, "timestamp" | "time")
@@ -64,7 +64,7 @@ impl Parser<'_> {
         Ok(Some(Expr { kind: ExprKind::Cast { input, ty }, at }))
     }
 
-    /// YEAR, DAY TO SECOND (2) and their kin behind an interval's text; `None`: there are none.
+    /// YEAR, DAY TO SECOND (2) and the like after an interval's text; `None`: there are none.
     pub(super) fn interval_fields(&mut self) -> Result<Option<IntervalFields>> {
         let mut found = None;
         for (place, field) in INTERVAL_FIELDS.iter().enumerate() {

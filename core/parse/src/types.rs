@@ -47,7 +47,7 @@ const UNSUPPORTED: &[&str] = &[
 /// A type as a column definition may have it.
 pub(super) struct ColumnType {
     pub(super) ty: TypeName,
-    /// `serial` and its kin.
+    /// `serial` and the like.
     pub(super) serial: bool,
 }
 
@@ -373,7 +373,7 @@ impl Parser<'_> {
         Ok(SqlType::TextBacked(if is_varying { TextBacked::Varbit(length) } else { TextBacked::Bit(length) }))
     }
 
-    /// `(2)` behind a type with seconds; above six are six.
+    /// `(2)` after a type with seconds; above six are six.
     pub(super) fn digits_of_seconds(&mut self, what: &str) -> Result<u8> {
         if !self.accept_punct(b'(')? {
             return Ok(6);

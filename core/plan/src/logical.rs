@@ -170,7 +170,7 @@ pub enum Logical {
 pub struct PartitionedScan {
     /// The partitioned tables.
     pub levels: Vec<PartitionLevel>,
-    /// For each input, at which levels it lies under which partition, and that partition's bound.
+    /// For each input, at which levels it is under which partition, and that partition's bound.
     pub inputs: Vec<Vec<(usize, u32, Bound)>>,
 }
 
@@ -216,7 +216,7 @@ impl Logical {
         Logical::Values { columns: Vec::new(), rows: vec![Vec::new()] }
     }
 
-    /// The same rows behind a security barrier: no condition from above that could leak them meets the rows that it leaves out.
+    /// The same rows under a security barrier: no condition from above that could leak them meets the rows that it leaves out.
     #[must_use]
     pub fn barrier(self) -> Logical {
         Logical::Limit { input: Box::new(self), limit: None, offset: None }

@@ -10,7 +10,7 @@ pub fn each_expr(node: &PlanNode, f: &mut dyn FnMut(&Expr)) {
 }
 
 /// Whether some expression of a tree wants few rows at once.
-pub fn has_pieces(node: &PlanNode) -> bool {
+pub fn splits_batches(node: &PlanNode) -> bool {
     let mut found = false;
     each_expr(node, &mut |expr| found |= expr.rows_at_once().is_some());
     found

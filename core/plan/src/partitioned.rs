@@ -1,7 +1,7 @@
-//! Changes of a table whose rows lie in several: its partitions, or itself and the tables that inherit from it.
+//! Changes of a table whose rows are stored in several: its partitions, or itself and the tables that inherit from it.
 //!
-//! The source of such a change gives the columns of the named table, then the number of the table that each row lies in, then what stands
-//! behind the row. Each member has the statement's expressions over its own columns, so that its rows are changed as any table's.
+//! The source of such a change gives the columns of the named table, then the number of the table that each row is stored in, then what stands
+//! after the row. Each member has the statement's expressions over its own columns, so that its rows are changed as any table's.
 
 use super::{Insert, MergeAction, Recheck};
 use crate::checks::Rule;
@@ -31,7 +31,7 @@ pub struct Member {
     pub places: Vec<Option<usize>>,
     /// How rows get into it, with RETURNING; the source is never run.
     pub insert: Insert,
-    /// UPDATE: ordinal and new value, over the table's columns and those behind the row's key.
+    /// UPDATE: ordinal and new value, over the table's columns and those after the row's key.
     pub assignments: Vec<(usize, Expr)>,
     /// As in [`super::Update`].
     pub recheck: Option<Recheck>,

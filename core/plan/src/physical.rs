@@ -2,7 +2,7 @@
 //! executor runs and EXPLAIN prints.
 
 use crate::checks::Rule;
-use crate::nodes::has_pieces;
+use crate::nodes::splits_batches;
 use crate::virtual_table::VirtualTable;
 use crate::{Estimates, PartitionedChange, Reasons, Relations};
 use orrery_base::TreeId;
@@ -41,7 +41,7 @@ pub struct Plan {
     /// What hash joins tell scans.
     pub runtime_filters: Vec<RuntimeFilter>,
     /// Whether some expression wants few rows at once ([`Expr::rows_at_once`]).
-    pub has_pieces: bool,
+    pub splits_batches: bool,
     /// Whether some function in it changes more than its result ([`Expr::has_effect`]), so that it must run whoever takes the rows.
     pub has_effects: bool,
     /// How the planner came to it.
@@ -79,7 +79,7 @@ impl Plan {
     /// A tree by itself, without subqueries and parameters.
     pub fn of(root: PlanNode) -> Plan {
         Plan {
-            has_pieces: has_pieces(&root),
+            splits_batches: splits_batches(&root),
             root,
             subqueries: Vec::new(),
             param_types: Vec::new(),
@@ -104,7 +104,7 @@ impl Plan {
         })
     }
 
-    /// Whether it locks rows: FOR UPDATE and its kin.
+    /// Whether it locks rows: FOR UPDATE and the like.
     pub fn locks_rows(&self) -> bool {
         std::iter::once(&self.root).chain(&self.subqueries).any(crate::nodes::locks_rows)
     }
@@ -119,7 +119,7 @@ impl Plan {
         self.gather(&|node| if let Op::Working { working, .. } = &node.op { Some(*working) } else { None })
     }
 
-    /// What is told of its nodes, inputs behind what reads them.
+    /// What is told of its nodes, inputs after what reads them.
     pub(crate) fn gather<T>(&self, tell: &dyn Fn(&PlanNode) -> Option<T>) -> Vec<T> {
         fn add<T>(node: &PlanNode, tell: &dyn Fn(&PlanNode) -> Option<T>, into: &mut Vec<T>) {
             into.extend(tell(node));
@@ -256,7 +256,7 @@ pub enum Op {
         on: Option<Expr>,
         /// The parameters and their values, over left columns.
         args: Vec<(usize, Expr)>,
-        /// Left columns that nobody reads behind it: NULL there.
+        /// Left columns that nobody reads after it: NULL there.
         unread: Vec<usize>,
     },
     /// Groups and aggregates. Output: group columns, then aggregates. Without groups: exactly one row.
@@ -409,7 +409,7 @@ pub enum Statement {
     Delete(Delete),
     /// MERGE.
     Merge(Merge),
-    /// Changes in WITH, and what stands behind them.
+    /// Changes in WITH, and what follows them.
     With(Box<super::With>),
 }
 
@@ -425,7 +425,7 @@ impl Statement {
         }
     }
 
-    /// The statement behind WITH.
+    /// The statement after WITH.
     pub fn main(&self) -> &Statement {
         match self {
             Statement::With(with) => &with.main,
@@ -566,7 +566,7 @@ pub struct Update {
     /// The whole WHERE over the table's columns when the statement is over this one relation without subqueries: such
     /// a statement re-evaluates, any other restarts.
     pub recheck: Option<Recheck>,
-    /// Ordinal and new value, over the table's columns and those that the source gives behind the row's key.
+    /// Ordinal and new value, over the table's columns and those that the source gives after the row's key.
     pub assignments: Vec<(usize, Expr)>,
     /// As in `Insert`.
     pub generated: Vec<(usize, Expr)>,
@@ -616,7 +616,7 @@ pub struct Merge {
     pub members: Option<Arc<PartitionedChange>>,
 }
 
-/// What a clause of MERGE does; over the table's columns, then those that the source gives behind the action's number.
+/// What a clause of MERGE does; over the table's columns, then those that the source gives after the action's number.
 #[derive(Clone, Debug)]
 pub enum MergeAction {
     /// Nothing.

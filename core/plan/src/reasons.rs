@@ -48,7 +48,7 @@ pub struct Demand {
     pub table: Arc<Table>,
     /// Columns and expressions that must equal a value, the most selective first.
     pub equal: Vec<Expr>,
-    /// Those that must lie in a range or a list, likewise.
+    /// Those that must be in a range or a list, likewise.
     pub ranges: Vec<Expr>,
     /// Columns by which it is joined.
     pub joined: Vec<usize>,

@@ -1,4 +1,4 @@
-//! Relations whose rows lie in no tree: those of the running database and of the catalog, and tables through time.
+//! Relations whose rows are stored in no tree: those of the running database and of the catalog, and tables through time.
 
 use crate::catalog_rows::CatalogRows;
 use orrery_expr::Expr;
@@ -7,7 +7,7 @@ use orrery_types::catalog::Table;
 use std::fmt;
 use std::sync::Arc;
 
-/// The columns that a table through time has behind its own: from when on the version was current, and until when (infinity: it still
+/// The columns that a table through time has after its own: from when on the version was current, and until when (infinity: it still
 /// is).
 pub const PERIOD_COLUMNS: [&str; 2] = ["row_start", "row_end"];
 
@@ -28,7 +28,7 @@ pub enum VirtualTable {
     View(&'static SystemView),
     /// The catalog that the statement was bound under.
     Catalog(Arc<CatalogRows>),
-    /// What is kept of the past.
+    /// The history that time travel reads.
     Versions(Arc<TableVersions>),
 }
 

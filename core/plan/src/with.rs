@@ -1,13 +1,13 @@
-//! Statements of several parts: changes in WITH, and what stands behind them.
+//! Statements of several parts: changes in WITH, and what follows them.
 
 use super::Statement;
 
-/// A statement behind changes in WITH.
+/// A statement after changes in WITH.
 #[derive(Clone, Debug)]
 pub struct With {
     /// Those whose rows `main` reads, run before it, in order, each once; none sees what the others do but through RETURNING.
     pub before: Vec<Change>,
-    /// What stands behind them.
+    /// What follows them.
     pub main: Statement,
     /// The others, run after it.
     pub after: Vec<Change>,

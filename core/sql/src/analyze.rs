@@ -94,7 +94,7 @@ pub async fn analyze(cx: &Cx, context: &ExecContext, table: &Table) -> Result<Ta
     Ok(TableStatistics { row_count: sample.row_count, byte_count: sample.byte_count, columns, groups })
 }
 
-/// Columns that lie together at the front of a key, two and more; each set ascending.
+/// Columns that are together at the front of a key, two and more; each set ascending.
 fn key_fronts(table: &Table) -> Vec<Vec<usize>> {
     let mut keys = vec![table.primary_key.clone()];
     keys.extend(table.indexes.iter().map(|it| it.columns.iter().map(|column| column.ordinal).collect()));

@@ -66,7 +66,7 @@ fn table(
         checks: Vec::new(),
         foreign_keys: Vec::new(),
         live_rows: LiveRows::default(),
-        notes: Vec::new(),
+        placeholder_indexes: Vec::new(),
         inheritance: Default::default(),
         statistics: Some(Arc::new(TableStatistics {
             row_count: rows,

@@ -5,11 +5,11 @@
 //! | bytes | what |
 //! |---|---|
 //! | 1 | number of dimensions, 0 to 6; an empty array has none |
-//! | 1 | the elements' type, [`SqlType::tag`] without a modifier; behind that of [`crate::text_backed`] comes a byte that says which |
+//! | 1 | the elements' type, [`SqlType::tag`] without a modifier; after that of [`crate::text_backed`] comes a byte that says which |
 //! | 8 for each dimension | its length as u32, its lower bound as i32 |
 //! | for each element, the last dimension varying fastest | `00` for NULL, or `01` and its value: of fixed width as in a row, otherwise a length as u32 and bytes |
 //!
-//! Invariant A1: the product of the lengths is the number of elements, and no length is 0.
+//! Invariant ARR1: the product of the lengths is the number of elements, and no length is 0.
 //!
 //! What it deliberately does not do: elements are not reached without decoding those before them.
 

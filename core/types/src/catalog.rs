@@ -1,5 +1,5 @@
 //! What the database holds: tables, columns, indexes, constraints, sequences, statistics. An immutable value, shared by
-//! all statements that were bound under one version of the schema. Its rows lie in the catalog trees (`ddl`
+//! all statements that were bound under one version of the schema. Its rows are stored in the catalog trees (`ddl`
 //! reads and writes them); schemas are versioned because those are rows like any others.
 
 pub mod access;
@@ -91,7 +91,7 @@ pub enum CommentedPart {
 pub type SearchPath = Arc<[String]>;
 
 /// What the names of temporary tables and of what belongs to them begin with; then comes a number, one for each session
-/// that makes some, and a dot. They lie in the catalog like others; a session sees its own by their short names.
+/// that makes some, and a dot. They are stored in the catalog like others; a session sees its own by their short names.
 pub const TEMPORARY: &str = "pg_temp_";
 
 /// Whether a stored name is one of a temporary table, or of what belongs to it.
@@ -106,7 +106,7 @@ pub fn is_temporary(name: &str) -> bool {
 pub struct Table {
     /// Its id: the id of its main tree when it was made. Locks are taken on it.
     pub id: TreeId,
-    /// Where its rows lie now (another than `id` after TRUNCATE).
+    /// Where its rows are stored now (another than `id` after TRUNCATE).
     pub tree: TreeId,
     pub name: String,
     /// Grows with every change of its definition: a plan made for another version does not run.
@@ -133,12 +133,12 @@ pub struct Table {
     /// How many rows it had when somebody last looked.
     pub live_rows: LiveRows,
     /// Indexes of methods that are not built.
-    pub notes: Vec<IndexNote>,
+    pub placeholder_indexes: Vec<PlaceholderIndex>,
 }
 
 /// An index that is only there to be fast, of a method that is not built (`gin`, `gist`, …): no entries, only what it was said to be.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct IndexNote {
+pub struct PlaceholderIndex {
     /// Its number: no tree has it.
     pub id: u32,
     pub name: String,
@@ -218,7 +218,7 @@ pub struct View {
     pub text: String,
     /// Ids of the tables and views that its query names.
     pub depends: Vec<u32>,
-    /// A materialized one, whose rows lie in the table of the same id; whether they are there.
+    /// A materialized one, whose rows are stored in the table of the same id; whether they are there.
     pub materialized: Option<bool>,
     /// WITH CHECK OPTION
     pub check_option: Option<CheckOption>,
@@ -336,7 +336,7 @@ impl Column {
 
 fn modifier_of(ty: SqlType) -> Option<Typmod> {
     match ty {
-        SqlType::Typmod(fitted) => Some(fitted),
+        SqlType::Typmod(typmod) => Some(typmod),
         _ => None,
     }
 }
@@ -500,7 +500,7 @@ impl IndexColumn {
     }
 }
 
-/// A sequence: the user's own, those of serial and identity columns, and hidden row ids. The value lies in the sequence tree;
+/// A sequence: the user's own, those of serial and identity columns, and hidden row ids. The value is stored in the sequence tree;
 /// blocks are reserved by small transactions of their own, so a crash leaves a gap, never a repeat.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sequence {
@@ -664,7 +664,7 @@ impl Catalog {
 impl Table {
     /// The names of its secondary indexes, those without entries among them.
     pub fn index_names(&self) -> impl Iterator<Item = &String> {
-        self.indexes.iter().map(|it| &it.name).chain(self.notes.iter().map(|it| &it.name))
+        self.indexes.iter().map(|it| &it.name).chain(self.placeholder_indexes.iter().map(|it| &it.name))
     }
 
     /// The positions of the indexes that may be read.

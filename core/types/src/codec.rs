@@ -15,7 +15,7 @@
 
 use orrery_base::{Error, Result};
 
-/// How a column lies in a row.
+/// How a column is stored in a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PhysicalType {
     /// 1 byte, 0 or 1.
@@ -54,7 +54,7 @@ impl PhysicalType {
 
 const NULL_BITS_AT: usize = 4;
 
-/// Where the columns of one schema version lie.
+/// Where the columns of one schema version are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowLayout {
     columns: Vec<ColumnPlace>,
@@ -66,7 +66,7 @@ pub struct RowLayout {
     nulls: Vec<u8>,
 }
 
-/// Where one column lies.
+/// Where one column is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ColumnPlace {
     pub ty: PhysicalType,
@@ -100,7 +100,7 @@ impl RowLayout {
         self.columns.len()
     }
 
-    /// Where a column lies.
+    /// Where a column is.
     #[inline]
     pub fn place(&self, column: usize) -> ColumnPlace {
         self.columns[column]

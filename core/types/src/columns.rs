@@ -1,13 +1,13 @@
 //! Between single values and Arrow arrays: a builder for a column of any SQL type, and reading one value out of an array.
 //!
-//! Invariant C1: an array built here has exactly the layout of [`SqlType::arrow`].
+//! Invariant COL1: an array built here has exactly the layout of [`SqlType::arrow`].
 
 use crate::SqlType;
+use crate::allocation;
 use crate::array::ArrayValue;
 use crate::datum::{Datum, Interval};
 use crate::numeric::Numeric;
 use crate::record::RecordValue;
-use crate::room;
 use arrow_array::cast::AsArray;
 use arrow_array::types as arrow;
 use arrow_array::{
@@ -146,7 +146,7 @@ impl ColumnBuilder {
     pub fn push_bytes(&mut self, value: &[u8]) -> Result<()> {
         let Values::Bytes(offsets, bytes) = &mut self.values else { return Err(wrong_type(self.ty)) };
         let end = i32::try_from(bytes.len() + value.len()).map_err(|_| too_long())?;
-        room::reserve(bytes, value.len())?;
+        allocation::reserve(bytes, value.len())?;
         bytes.extend_from_slice(value);
         offsets.push(end);
         self.valid.append(true);
@@ -179,7 +179,7 @@ impl ColumnBuilder {
         offsets.reserve(count);
         for index in 0..count {
             let value = value(index)?;
-            room::reserve(bytes, value.len())?;
+            allocation::reserve(bytes, value.len())?;
             bytes.extend_from_slice(value);
             offsets.push(i32::try_from(bytes.len()).map_err(|_| too_long())?);
         }
@@ -325,7 +325,7 @@ pub fn datum_at(array: &dyn Array, ty: SqlType, row: usize) -> Result<Datum> {
         return Ok(Datum::Null);
     }
     if array.data_type() == &DataType::Utf8 {
-        room::check(array.as_string::<i32>().value_length(row) as usize)?;
+        allocation::check(array.as_string::<i32>().value_length(row) as usize)?;
     }
     Ok(match (ty, array.data_type()) {
         (SqlType::Bool, DataType::Boolean) => Datum::Bool(array.as_boolean().value(row)),

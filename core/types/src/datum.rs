@@ -99,7 +99,7 @@ impl Datum {
         }
     }
 
-    /// An integer of no type in particular: of the smallest that has room for it, as PostgreSQL's clients send those of languages with one.
+    /// An integer of no type in particular: of the smallest that holds it, as PostgreSQL's clients send those of languages with one.
     pub fn integer(value: i64) -> Datum {
         match (i16::try_from(value), i32::try_from(value)) {
             (Ok(value), _) => Datum::Int2(value),

@@ -1,9 +1,9 @@
-//! How SQL rows lie in the store: the physical type of each SQL type, row values, primary keys and index entries.
+//! How SQL rows are stored in the store: the physical type of each SQL type, row values, primary keys and index entries.
 //!
 //! Invariants:
-//! - N1: a row's value holds all of its columns, key columns too; nothing but covering index scans decodes a key.
-//! - N2: equal SQL values have equal key bytes, whatever their display (1.1 and 1.10, 24 hours and 1 day, -0 and 0).
-//! - N3: an index entry's key is its columns, followed, unless the index is unique and no column is NULL (or NULLs are equal in
+//! - ENC1: a row's value holds all of its columns, key columns too; nothing but covering index scans decodes a key.
+//! - ENC2: equal SQL values have equal key bytes, whatever their display (1.1 and 1.10, 24 hours and 1 day, -0 and 0).
+//! - ENC3: an index entry's key is its columns, followed, unless the index is unique and no column is NULL (or NULLs are equal in
 //!   it), by the row's primary key. Its value is the primary key's bytes. [`entry_key`] alone makes such keys.
 
 use crate::SqlType;
@@ -20,7 +20,7 @@ use orrery_base::kv::RowRef;
 use orrery_base::prefetch::Ahead;
 use orrery_base::{Error, Result, TreeId};
 
-/// How a SQL type lies in a row.
+/// How a SQL type is stored in a row.
 pub fn physical_type(ty: SqlType) -> PhysicalType {
     match ty {
         SqlType::Bool => PhysicalType::Bool,
@@ -47,7 +47,7 @@ pub fn physical_type(ty: SqlType) -> PhysicalType {
         | SqlType::TextBacked(_)
         | SqlType::Bytea
         | SqlType::Unknown => PhysicalType::Bytes,
-        SqlType::Typmod(fitted) => physical_type(fitted.layout()),
+        SqlType::Typmod(typmod) => physical_type(typmod.layout()),
     }
 }
 
@@ -195,7 +195,7 @@ pub fn utf8(bytes: &[u8]) -> Result<&str> {
     std::str::from_utf8(bytes).map_err(|_| Error::corrupt("a text in a row is not UTF-8"))
 }
 
-/// The key of an index entry: N3. The one place that makes such keys, for whoever writes, looks for or checks entries. `push` appends
+/// The key of an index entry: ENC3. The one place that makes such keys, for whoever writes, looks for or checks entries. `push` appends
 /// a column's value and says whether it is NULL; `primary_key` are the row's key bytes. Answers whether the key alone must be unique.
 /// The key is left empty for a row that has no entry, in a sparse index.
 pub fn entry_key(
@@ -288,7 +288,7 @@ impl RowBytes for RowRef<'_> {
     }
 }
 
-/// Appends one column of many rows to a builder. All rows [`RowLayout::fits`]. On the way memory is asked for what lies `ahead`.
+/// Appends one column of many rows to a builder. All rows [`RowLayout::fits`]. On the way memory is asked for what is `ahead`.
 pub fn decode_rows<R: RowBytes>(
     layout: &RowLayout,
     column: usize,
@@ -397,7 +397,7 @@ pub fn primary_key_columns(table: &Table) -> Vec<(SqlType, bool)> {
     table.primary_key.iter().map(|&ordinal| (table.columns[ordinal].ty, false)).collect()
 }
 
-/// The key columns of an index, without the primary key behind them.
+/// The key columns of an index, without the primary key after them.
 pub fn index_columns(table: &Table, index: &Index) -> Vec<(SqlType, bool)> {
     index.columns.iter().map(|column| (table.columns[column.ordinal].ty, column.descending)).collect()
 }
@@ -427,7 +427,7 @@ mod tests {
             inheritance: Default::default(),
             statistics: None,
             live_rows: LiveRows::default(),
-            notes: Vec::new(),
+            placeholder_indexes: Vec::new(),
         }
     }
 

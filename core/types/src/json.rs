@@ -1,7 +1,7 @@
 //! JSON taken apart and written again: `json` as it was given, `jsonb` in its normal form (keys by length, then bytes, the
 //! last of equal ones; numbers as numerics).
 //!
-//! Invariant J1: two `jsonb` values are equal exactly if their [`key`]s are; the keys' order is PostgreSQL's.
+//! Invariant JSB1: two `jsonb` values are equal exactly if their [`key`]s are; the keys' order is PostgreSQL's.
 
 use crate::key::KeyWriter;
 use crate::names::is_alphanumeric;
@@ -11,13 +11,13 @@ use orrery_base::{Error, Result, SqlState};
 /// How deep arrays and objects may stand in one another.
 const DEPTH_MAX: usize = 1000;
 
-/// A value, and where its text lies.
+/// A value, and where its text is.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Node {
     pub value: Value,
     /// Its first byte in the text it was read from.
     pub start: usize,
-    /// The byte behind it.
+    /// The byte after it.
     pub end: usize,
 }
 

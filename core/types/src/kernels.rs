@@ -1,14 +1,14 @@
 //! Rows out of arrays: by number, by mask, end to end, or from several arrays in turn. Arrow's own kernels allocate without
-//! asking; these ask [`room`] first, so a result that is too large ends the statement and not the process.
+//! asking; these ask [`allocation`] first, so a result that is too large ends the statement and not the process.
 //!
-//! - G1: an array made here has the type of those it was made of, which is one of [`SqlType::arrow`]'s.
-//! - G2: a value is copied whole, so text stays UTF-8.
+//! - KRN1: an array made here has the type of those it was made of, which is one of [`SqlType::arrow`]'s.
+//! - KRN2: a value is copied whole, so text stays UTF-8.
 //!
 //! [`SqlType::arrow`]: crate::SqlType::arrow
 
 #![allow(unsafe_code, reason = "texts copied whole out of texts need no second look for UTF-8 (G2)")]
 
-use crate::room;
+use crate::allocation;
 use arrow_array::cast::AsArray;
 use arrow_array::types as arrow;
 use arrow_array::{
@@ -121,7 +121,7 @@ fn gather(parts: &[&dyn Array], picks: &Picks<'_>) -> Result<ArrayRef> {
     if let Some(other) = parts.iter().find(|part| part.data_type() != ty) {
         return Err(Error::internal(format!("rows of {ty} and of {} in one array", other.data_type())));
     }
-    room::check(picks.len() * ty.primitive_width().unwrap_or(4))?;
+    allocation::check(picks.len() * ty.primitive_width().unwrap_or(4))?;
     let nulls = nulls(parts, picks);
     Ok(match ty {
         DataType::Null => Arc::new(NullArray::new(picks.len())),
@@ -152,7 +152,7 @@ fn gather(parts: &[&dyn Array], picks: &Picks<'_>) -> Result<ArrayRef> {
         DataType::Utf8 => {
             let of: Vec<_> = parts.iter().map(|part| strings_of(part.as_string::<i32>())).collect();
             let (ends, bytes) = strings(&of, picks)?;
-            // SAFETY: each value is one of `parts`, whole (G2), so it is UTF-8; the ends ascend and the last is where the bytes end.
+            // SAFETY: each value is one of `parts`, whole (KRN2), so it is UTF-8; the ends ascend and the last is where the bytes end.
             Arc::new(unsafe { StringArray::new_unchecked(ends, bytes, nulls) })
         }
         other => return Err(Error::internal(format!("rows of an array of {other}"))),
@@ -271,7 +271,7 @@ fn one_by_one<'a>(
         ends.push(end as i32);
     }
     i32::try_from(end).map_err(|_| too_long())?;
-    room::check(end)?;
+    allocation::check(end)?;
     let mut bytes = Vec::with_capacity(end);
     for (part, range) in values {
         bytes.extend_from_slice(&part[range]);
@@ -286,7 +286,7 @@ fn runs(parts: &[Strings<'_>], ranges: &[Range], len: usize) -> Result<(OffsetBu
     };
     let byte_count: usize = ranges.iter().map(|range| span(range).1.len()).sum();
     i32::try_from(byte_count).map_err(|_| too_long())?;
-    room::check(byte_count)?;
+    allocation::check(byte_count)?;
     let (mut ends, mut bytes) = (Vec::with_capacity(len + 1), Vec::with_capacity(byte_count));
     ends.push(0);
     for range in ranges {

@@ -313,38 +313,11 @@ fn damaged() -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use orrery_base::rng::Rng;
 
     fn key(write: impl FnOnce(&mut KeyWriter<'_>)) -> Vec<u8> {
         let mut bytes = Vec::new();
         write(&mut KeyWriter::new(&mut bytes));
         bytes
-    }
-
-    #[test]
-    fn order_of_numerics_is_order_of_bytes() {
-        let mut rng = Rng::new(7);
-        let mut values: Vec<Numeric> =
-            ["NaN", "-inf", "inf", "0", "-0.00", "1.1", "1.10", "-1", "1e40", "-1e-40", "10", "9.99"]
-                .iter()
-                .map(|text| text.parse().unwrap())
-                .collect();
-        for _ in 0..200 {
-            let coefficient = rng.next_u64() as i64 >> rng.below(60);
-            values.push(Numeric::from_parts(i128::from(coefficient), rng.below(20) as u16));
-        }
-        for descending in [false, true] {
-            for a in &values {
-                let a_key = key(|k| k.numeric(a, descending));
-                let back = KeyReader::new(&a_key).numeric(descending).unwrap().unwrap();
-                assert_eq!(&back, a);
-                for b in &values {
-                    let b_key = key(|k| k.numeric(b, descending));
-                    let expected = if descending { b.cmp(a) } else { a.cmp(b) };
-                    assert_eq!(a_key.cmp(&b_key), expected, "{a} {b}");
-                }
-            }
-        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
-//! SQL types and how each lies in an Arrow array.
+//! SQL types and how each is stored in an Arrow array.
 
+pub mod allocation;
 pub mod array;
 pub mod catalog;
 pub mod civil;
@@ -17,7 +18,6 @@ pub mod names;
 pub mod numeric;
 pub mod record;
 pub mod regex;
-pub mod room;
 pub mod shared_map;
 pub mod text;
 pub mod text_backed;
@@ -136,7 +136,7 @@ impl Typmod {
         Typmod { tag: SqlType::Numeric.tag(), precision, scale }
     }
 
-    /// `timestamp(digits)` and its kin, `digits` below 6. `None` for another type.
+    /// `timestamp(digits)` and the like, `digits` below 6. `None` for another type.
     pub const fn seconds(ty: SqlType, digits: u8) -> Option<Typmod> {
         match ty {
             SqlType::Time | SqlType::Timestamp | SqlType::Timestamptz | SqlType::Interval if digits < 6 => {
@@ -178,11 +178,11 @@ impl Typmod {
         }
         let digits = u8::try_from(precision).ok()?;
         if tag == SqlType::Interval.tag() && scale > 0 {
-            let fitted = Typmod { tag, precision, scale };
-            return fitted
+            let typmod = Typmod { tag, precision, scale };
+            return typmod
                 .interval_fields()
                 .filter(|it| it.0 <= it.1 && it.1 < 6 && digits <= 6)
-                .map(|_| fitted);
+                .map(|_| typmod);
         }
         Typmod::seconds(SqlType::of_tag(tag)?, digits)
     }
@@ -409,8 +409,8 @@ impl SqlType {
 
     /// A number that says which type it is, with its modifier. Of no array.
     pub fn code(&self) -> i64 {
-        if let SqlType::Typmod(fitted) = self {
-            let (tag, precision, scale) = fitted.parts();
+        if let SqlType::Typmod(typmod) = self {
+            let (tag, precision, scale) = typmod.parts();
             return 1 << 48 | i64::from(tag) << 32 | i64::from(precision) << 16 | i64::from(scale as u16);
         }
         Element::new(*self).map_or(0, |it| i64::from(it.tag) << 32 | i64::from(it.modifier))
@@ -422,8 +422,8 @@ impl SqlType {
         if code >> 48 == 0 {
             return Element { tag, modifier }.ty();
         }
-        let fitted = Typmod::of_parts(tag, (modifier >> 16) as u16, modifier as i16);
-        fitted.map_or(SqlType::Unknown, SqlType::Typmod)
+        let typmod = Typmod::of_parts(tag, (modifier >> 16) as u16, modifier as i16);
+        typmod.map_or(SqlType::Unknown, SqlType::Typmod)
     }
 
     /// PostgreSQL's full name, with the modifier.
@@ -433,7 +433,7 @@ impl SqlType {
             SqlType::Varchar(Some(limit)) => format!("character varying({limit})"),
             SqlType::Char(Some(limit)) => format!("character({limit})"),
             SqlType::Array(element) if !element.is_vector() => format!("{}[]", element.ty().name()),
-            SqlType::Typmod(fitted) => fitted.name(),
+            SqlType::Typmod(typmod) => typmod.name(),
             SqlType::TextBacked(own) => own.name(),
             other => other.base_name().to_owned(),
         }
@@ -475,7 +475,7 @@ impl SqlType {
             SqlType::Reg(Reg::Proc) => "regproc",
             SqlType::Reg(Reg::Procedure) => "regprocedure",
             SqlType::Reg(Reg::Role) => "regrole",
-            SqlType::Typmod(fitted) => fitted.layout().base_name(),
+            SqlType::Typmod(typmod) => typmod.layout().base_name(),
             SqlType::Array(Element::INT2_VECTOR) => "int2vector",
             SqlType::Array(Element::OID_VECTOR) => "oidvector",
             SqlType::Array(element) => match element.ty() {
@@ -520,7 +520,7 @@ impl SqlType {
             SqlType::Record(_) => SqlType::Record(0),
             SqlType::Reg(_) => SqlType::Int8,
             SqlType::TextBacked(own) => SqlType::TextBacked(own.base()),
-            SqlType::Typmod(fitted) => fitted.layout(),
+            SqlType::Typmod(typmod) => typmod.layout(),
             SqlType::Array(element) => element.ty().base().array().unwrap_or(*self),
             other => *other,
         }
@@ -543,7 +543,7 @@ impl SqlType {
     /// The type that columns and expressions have of it.
     pub const fn layout(self) -> SqlType {
         match self {
-            SqlType::Typmod(fitted) => fitted.layout(),
+            SqlType::Typmod(typmod) => typmod.layout(),
             other => other,
         }
     }
@@ -579,7 +579,7 @@ impl SqlType {
             SqlType::Date => DataType::Date32,
             SqlType::Timestamp | SqlType::Timestamptz => DataType::Timestamp(TimeUnit::Microsecond, None),
             SqlType::Interval | SqlType::Uuid => DataType::FixedSizeBinary(16),
-            SqlType::Typmod(fitted) => fitted.layout().arrow(),
+            SqlType::Typmod(typmod) => typmod.layout().arrow(),
         }
     }
 

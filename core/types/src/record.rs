@@ -8,7 +8,7 @@
 //! | 2 | number of fields |
 //! | for each field | its name: 1 byte of length and bytes; its type: [`SqlType::tag`], of an array followed by that of its elements, of a type of [`crate::text_backed`] by its code; its value as in an array |
 //!
-//! Invariant R1: a field's type has no modifier.
+//! Invariant ROW1: a field's type has no modifier.
 //!
 //! What it deliberately does not do: know the name of its own type.
 
@@ -94,7 +94,7 @@ impl RecordValue {
     pub fn key(&self) -> Vec<u8> {
         let mut key = Vec::new();
         for field in &self.fields {
-            // R1: nothing can fail to fit.
+            // ROW1: nothing can fail to fit.
             encode::push_key(&mut key, &field.value, field.ty.base(), false).expect("a field of its type");
         }
         key

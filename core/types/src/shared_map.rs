@@ -1,35 +1,35 @@
 //! A sorted map of which many versions live at once: the catalogue's.
 //!
-//! The pairs lie in short sorted pieces that copies share. To copy a map is to copy a pointer, and a change copies the one piece
-//! that it is in, beside the list of pieces.
+//! The pairs are stored in short sorted chunks that copies share. To copy a map is to copy a pointer, and a change copies the one chunk
+//! that it is in, beside the list of chunks.
 //!
 //! Invariants:
-//! 1. No piece is empty or longer than [`PIECE_MAX`].
-//! 2. The keys ascend, within a piece and from one piece to the next.
+//! 1. No chunk is empty or longer than [`CHUNK_LEN_MAX`].
+//! 2. The keys ascend, within a chunk and from one chunk to the next.
 
 use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
-/// Pairs in a piece. The list of pieces of 10,000 tables is then as long as three of them.
-const PIECE_MAX: usize = 64;
+/// Pairs in a chunk. The list of chunks of 10,000 tables is then as long as three of them.
+const CHUNK_LEN_MAX: usize = 64;
 
-type Piece<K, V> = Arc<Vec<(K, V)>>;
+type Chunk<K, V> = Arc<Vec<(K, V)>>;
 
 /// See the module.
 pub struct SharedMap<K, V> {
-    pieces: Arc<Vec<Piece<K, V>>>,
+    chunks: Arc<Vec<Chunk<K, V>>>,
 }
 
 impl<K, V> Clone for SharedMap<K, V> {
     fn clone(&self) -> Self {
-        SharedMap { pieces: self.pieces.clone() }
+        SharedMap { chunks: self.chunks.clone() }
     }
 }
 
 impl<K, V> Default for SharedMap<K, V> {
     fn default() -> Self {
-        SharedMap { pieces: Arc::default() }
+        SharedMap { chunks: Arc::default() }
     }
 }
 
@@ -42,7 +42,7 @@ impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for SharedMap<K, V> {
 impl<K, V> SharedMap<K, V> {
     /// All pairs, by key.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&K, &V)> + Clone {
-        self.pieces.iter().flat_map(|piece| piece.iter()).map(|(key, value)| (key, value))
+        self.chunks.iter().flat_map(|chunk| chunk.iter()).map(|(key, value)| (key, value))
     }
 
     /// All keys, ascending.
@@ -57,25 +57,25 @@ impl<K, V> SharedMap<K, V> {
 
     /// How many pairs there are.
     pub fn len(&self) -> usize {
-        self.pieces.iter().map(|piece| piece.len()).sum()
+        self.chunks.iter().map(|chunk| chunk.len()).sum()
     }
 
     /// Whether there is none.
     pub fn is_empty(&self) -> bool {
-        self.pieces.is_empty()
+        self.chunks.is_empty()
     }
 }
 
 impl<K: Ord, V> SharedMap<K, V> {
-    /// Where a key is, or would be put: the piece and the place in it.
+    /// Where a key is, or would be put: the chunk and the place in it.
     fn find<Q: Ord + ?Sized>(&self, key: &Q) -> (usize, Result<usize, usize>)
     where
         K: Borrow<Q>,
     {
-        let behind = self.pieces.partition_point(|piece| piece[0].0.borrow() <= key);
-        let piece = behind.saturating_sub(1);
-        let place = self.pieces.get(piece).map(|it| it.binary_search_by(|pair| pair.0.borrow().cmp(key)));
-        (piece, place.unwrap_or(Err(0)))
+        let after = self.chunks.partition_point(|chunk| chunk[0].0.borrow() <= key);
+        let chunk = after.saturating_sub(1);
+        let place = self.chunks.get(chunk).map(|it| it.binary_search_by(|pair| pair.0.borrow().cmp(key)));
+        (chunk, place.unwrap_or(Err(0)))
     }
 
     /// The value of a key.
@@ -83,9 +83,9 @@ impl<K: Ord, V> SharedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (piece, place) = self.find(key);
+        let (chunk, place) = self.find(key);
         let place = place.ok()?;
-        Some(&self.pieces[piece][place].1)
+        Some(&self.chunks[chunk][place].1)
     }
 
     /// Whether the key is there.
@@ -100,23 +100,27 @@ impl<K: Ord, V> SharedMap<K, V> {
 impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     /// Puts a value under a key; the one before comes back.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
-        let (piece, place) = self.find(&key);
-        let pieces = Arc::make_mut(&mut self.pieces);
-        if pieces.is_empty() {
-            pieces.push(Arc::new(vec![(key, value)]));
+        let (chunk, place) = self.find(&key);
+        let chunks = Arc::make_mut(&mut self.chunks);
+        if chunks.is_empty() {
+            chunks.push(Arc::new(vec![(key, value)]));
             return None;
         }
-        let pairs = Arc::make_mut(&mut pieces[piece]);
+        let pairs = Arc::make_mut(&mut chunks[chunk]);
         let place = match place {
             Ok(place) => return Some(std::mem::replace(&mut pairs[place].1, value)),
             Err(place) => place,
         };
         pairs.insert(place, (key, value));
-        if pairs.len() > PIECE_MAX {
-            // Keys that only grow leave full pieces behind.
-            let at = if piece + 1 == pieces.len() && place == PIECE_MAX { PIECE_MAX } else { PIECE_MAX / 2 };
-            let rest = Arc::make_mut(&mut pieces[piece]).split_off(at);
-            pieces.insert(piece + 1, Arc::new(rest));
+        if pairs.len() > CHUNK_LEN_MAX {
+            // Keys that only grow leave full chunks.
+            let at = if chunk + 1 == chunks.len() && place == CHUNK_LEN_MAX {
+                CHUNK_LEN_MAX
+            } else {
+                CHUNK_LEN_MAX / 2
+            };
+            let rest = Arc::make_mut(&mut chunks[chunk]).split_off(at);
+            chunks.insert(chunk + 1, Arc::new(rest));
         }
         None
     }
@@ -126,17 +130,17 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
     where
         K: Borrow<Q>,
     {
-        let (piece, place) = self.find(key);
+        let (chunk, place) = self.find(key);
         let place = place.ok()?;
-        let pieces = Arc::make_mut(&mut self.pieces);
-        let (_, value) = Arc::make_mut(&mut pieces[piece]).remove(place);
-        if pieces[piece].is_empty() {
-            pieces.remove(piece);
-        } else if let Some(next) = pieces.get(piece + 1)
-            && pieces[piece].len() + next.len() <= PIECE_MAX / 2
+        let chunks = Arc::make_mut(&mut self.chunks);
+        let (_, value) = Arc::make_mut(&mut chunks[chunk]).remove(place);
+        if chunks[chunk].is_empty() {
+            chunks.remove(chunk);
+        } else if let Some(next) = chunks.get(chunk + 1)
+            && chunks[chunk].len() + next.len() <= CHUNK_LEN_MAX / 2
         {
-            let next = pieces.remove(piece + 1);
-            Arc::make_mut(&mut pieces[piece]).extend(next.iter().cloned());
+            let next = chunks.remove(chunk + 1);
+            Arc::make_mut(&mut chunks[chunk]).extend(next.iter().cloned());
         }
         Some(value)
     }
@@ -191,14 +195,14 @@ mod tests {
                 assert!(map.iter().eq(model.iter()));
                 assert!(map.values().rev().eq(model.values().rev()));
                 assert_eq!((map.len(), map.is_empty()), (model.len(), model.is_empty()));
-                assert!(map.pieces.iter().all(|piece| (1..=PIECE_MAX).contains(&piece.len())));
+                assert!(map.chunks.iter().all(|chunk| (1..=CHUNK_LEN_MAX).contains(&chunk.len())));
             }
         }
     }
 
     #[test]
-    fn keys_that_grow_fill_their_pieces() {
+    fn keys_that_grow_fill_their_chunks() {
         let map: SharedMap<u32, ()> = (0..1000).map(|key| (key, ())).collect();
-        assert_eq!(map.pieces.len(), 1000_usize.div_ceil(PIECE_MAX));
+        assert_eq!(map.chunks.len(), 1000_usize.div_ceil(CHUNK_LEN_MAX));
     }
 }

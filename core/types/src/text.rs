@@ -2,7 +2,7 @@
 
 use crate::SqlType;
 use crate::array::ArrayValue;
-use crate::civil::{self, BadMoment, DateOrder, DateStyle, IntervalStyle, Moment, Zone};
+use crate::civil::{self, BadDateTime, DateOrder, DateStyle, IntervalStyle, ParsedDateTime, Zone};
 use crate::datum::Datum;
 use crate::json;
 use crate::numeric::Numeric;
@@ -24,7 +24,7 @@ pub struct FormatSettings {
     pub extra_float_digits: i8,
     /// `bytea_output = escape`
     pub escapes_bytea: bool,
-    /// The transaction's start, µs UTC: what `now`, `today` and their kin mean. `None` where there is no transaction.
+    /// The transaction's start, µs UTC: what `now`, `today` and the like mean. `None` where there is no transaction.
     pub now: Option<i64>,
 }
 
@@ -241,14 +241,14 @@ pub fn parse_with(text: &str, ty: SqlType, settings: FormatSettings) -> Result<D
         }
         SqlType::Bytea => Datum::Bytea(parse_bytea(text)?.into()),
         SqlType::Uuid => Datum::Uuid(parse_uuid(text).ok_or_else(|| invalid(ty, text))?),
-        SqlType::Date | SqlType::Timestamp | SqlType::Timestamptz => parse_moment(text, ty, settings)?,
+        SqlType::Date | SqlType::Timestamp | SqlType::Timestamptz => parse_datetime(text, ty, settings)?,
         SqlType::Time => {
-            match civil::parse_time(text, settings.date_order).map_err(|bad| bad_moment(bad, ty, text))? {
+            match civil::parse_time(text, settings.date_order).map_err(|bad| bad_datetime(bad, ty, text))? {
                 Some(micros) => Datum::Time(micros),
                 None => Datum::Time(local_now(text, settings)?.rem_euclid(civil::DAY)),
             }
         }
-        SqlType::Typmod(fitted) => fitted.fit(&parse_with(text, fitted.layout(), settings)?)?,
+        SqlType::Typmod(typmod) => typmod.fit(&parse_with(text, typmod.layout(), settings)?)?,
         SqlType::Char(None) => Datum::Text(text.into()),
         SqlType::Char(Some(limit)) => Datum::Text(fit_char(text, limit, false)?.into()),
         SqlType::Json => {
@@ -269,7 +269,7 @@ pub fn parse_with(text: &str, ty: SqlType, settings: FormatSettings) -> Result<D
         }),
         SqlType::Interval => {
             let read = civil::parse_interval(text, settings.interval_style);
-            Datum::Interval(read.map_err(|bad| bad_moment(bad, ty, text))?)
+            Datum::Interval(read.map_err(|bad| bad_datetime(bad, ty, text))?)
         }
     })
 }
@@ -508,28 +508,28 @@ fn parse_uuid(text: &str) -> Option<[u8; 16]> {
     (digit_count == 32).then_some(uuid)
 }
 
-fn bad_moment(bad: BadMoment, ty: SqlType, text: &str) -> Error {
+fn bad_datetime(bad: BadDateTime, ty: SqlType, text: &str) -> Error {
     match bad {
-        BadMoment::Syntax => invalid(ty, text),
-        BadMoment::Field if ty == SqlType::Interval => Error::new(
+        BadDateTime::Syntax => invalid(ty, text),
+        BadDateTime::Field if ty == SqlType::Interval => Error::new(
             SqlState::INTERVAL_FIELD_OVERFLOW,
             format!("interval field value out of range: \"{text}\""),
         ),
-        BadMoment::Field => Error::new(
+        BadDateTime::Field => Error::new(
             SqlState::DATETIME_FIELD_OVERFLOW,
             format!("date/time field value out of range: \"{text}\""),
         ),
-        BadMoment::Displacement => Error::new(
+        BadDateTime::Displacement => Error::new(
             SqlState::INVALID_TIME_ZONE_DISPLACEMENT_VALUE,
             format!("time zone displacement out of range: \"{text}\""),
         ),
-        BadMoment::Zone(zone) => {
+        BadDateTime::Zone(zone) => {
             Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("time zone \"{zone}\" not recognized"))
         }
     }
 }
 
-/// Whether a text means another moment in each transaction.
+/// Whether a text means another timestamp in each transaction.
 pub fn depends_on_clock(text: &str) -> bool {
     civil::names_clock(text)
 }
@@ -542,20 +542,21 @@ fn local_now(text: &str, settings: FormatSettings) -> Result<i64> {
     settings.zone.to_local(now)
 }
 
-fn parse_moment(text: &str, ty: SqlType, settings: FormatSettings) -> Result<Datum> {
-    let moment = civil::parse_moment(text, settings.date_order).map_err(|bad| bad_moment(bad, ty, text))?;
+fn parse_datetime(text: &str, ty: SqlType, settings: FormatSettings) -> Result<Datum> {
+    let moment =
+        civil::parse_datetime(text, settings.date_order).map_err(|bad| bad_datetime(bad, ty, text))?;
     let range =
         |_| Error::new(SqlState::DATETIME_FIELD_OVERFLOW, format!("timestamp out of range: \"{text}\""));
     let (days, micros, zone) = match moment {
-        Moment::Infinity | Moment::MinusInfinity => {
-            let above = moment == Moment::Infinity;
+        ParsedDateTime::Infinity | ParsedDateTime::MinusInfinity => {
+            let above = moment == ParsedDateTime::Infinity;
             return Ok(match ty {
                 SqlType::Date => Datum::Date(if above { i32::MAX } else { i32::MIN }),
                 SqlType::Timestamp => Datum::Timestamp(if above { i64::MAX } else { i64::MIN }),
                 _ => Datum::Timestamptz(if above { i64::MAX } else { i64::MIN }),
             });
         }
-        Moment::Now => {
+        ParsedDateTime::Now => {
             let local = local_now(text, settings)?;
             return Ok(match ty {
                 SqlType::Date => Datum::Date(local.div_euclid(civil::DAY) as i32),
@@ -563,10 +564,10 @@ fn parse_moment(text: &str, ty: SqlType, settings: FormatSettings) -> Result<Dat
                 _ => Datum::Timestamptz(settings.now.unwrap_or_default()),
             });
         }
-        Moment::Day { days, micros, zone } => {
+        ParsedDateTime::Day { days, micros, zone } => {
             (local_now(text, settings)?.div_euclid(civil::DAY) as i32 + days, micros, zone)
         }
-        Moment::At { days, micros, zone } => (days, micros, zone),
+        ParsedDateTime::At { days, micros, zone } => (days, micros, zone),
     };
     if ty == SqlType::Date {
         return Ok(Datum::Date(days));
@@ -576,7 +577,7 @@ fn parse_moment(text: &str, ty: SqlType, settings: FormatSettings) -> Result<Dat
         return Ok(Datum::Timestamp(local.map_err(range)?));
     }
     Ok(Datum::Timestamptz(match zone.unwrap_or(settings.zone) {
-        // The local time may lie where no timestamp is.
+        // The local time may be where no timestamp is.
         Zone::Fixed(offset) => {
             let micros = micros - i64::from(offset) * civil::SECOND;
             civil::timestamp_from(days.into(), micros).map_err(range)?

@@ -1,4 +1,4 @@
-//! A value as bytes, for what lives no longer than a statement or lies inside a value of its own kind: a tag (0 = NULL), then the value.
+//! A value as bytes, for what lives no longer than a statement or is inside a value of its own kind: a tag (0 = NULL), then the value.
 
 use crate::SqlType;
 use crate::columns;
@@ -75,7 +75,7 @@ pub fn read_datum(bytes: &mut &[u8], ty: SqlType) -> Option<Datum> {
     })
 }
 
-/// Bytes behind their length.
+/// Bytes after their length.
 pub fn push_bytes(into: &mut Vec<u8>, bytes: &[u8]) {
     into.extend_from_slice(&(bytes.len() as u32).to_le_bytes());
     into.extend_from_slice(bytes);
@@ -93,7 +93,7 @@ pub fn fixed<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
     take(bytes, N)?.try_into().ok()
 }
 
-/// Bytes behind their length.
+/// Bytes after their length.
 pub fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = u32::from_le_bytes(fixed(bytes)?);
     take(bytes, length as usize)

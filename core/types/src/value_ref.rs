@@ -1,4 +1,4 @@
-//! A value where it lies in a row. What reads columns of rows reads them by this.
+//! A value where it is in a row. What reads columns of rows reads them by this.
 
 use crate::SqlType;
 use crate::codec::RowView;
@@ -125,7 +125,7 @@ impl<'a> ValueRef<'a> {
             SqlType::Bytea | SqlType::Unknown => ValueRef::Bytea(view.bytes(column)?),
             SqlType::Interval => ValueRef::Interval(crate::columns::interval_from(&view.fixed::<16>(column))),
             SqlType::Uuid => ValueRef::Uuid(view.fixed(column)),
-            SqlType::Typmod(fitted) => ValueRef::of(view, column, fitted.layout())?,
+            SqlType::Typmod(typmod) => ValueRef::of(view, column, typmod.layout())?,
         })
     }
 }

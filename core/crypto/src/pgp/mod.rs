@@ -1,4 +1,4 @@
-//! OpenPGP messages under a password (RFC 4880): a packet that says how the key is made, and one of encrypted data, in which lies a
+//! OpenPGP messages under a password (RFC 4880): a packet that says how the key is made, and one of encrypted data, in which is a
 //! packet of literal data, compressed or not. There are no public keys and no signatures here.
 
 mod key;
@@ -25,7 +25,7 @@ pub enum Content {
     Text,
 }
 
-/// What one message needs of the world.
+/// What one message needs from its caller.
 pub struct Occasion {
     pub random: [u8; 64],
     /// Since 1970.
@@ -125,7 +125,7 @@ fn open_protected(cipher: &Cipher, mut body: Vec<u8>) -> Option<Vec<u8>> {
     (difference == 0).then(|| inner.to_vec())
 }
 
-/// The feedback starts anew behind the prefix.
+/// The feedback starts anew after the prefix.
 fn open_unprotected(cipher: &Cipher, mut body: Vec<u8>) -> Option<Vec<u8>> {
     let (prefix, rest) = body.split_at_mut_checked(cipher.block_bytes + 2)?;
     cipher.cfb(rest, &prefix[2..], Direction::Decrypt);
@@ -143,7 +143,7 @@ fn unpacked(plain: &[u8]) -> Result<(u8, Vec<u8>)> {
     let (packet::LITERAL, [kind, name_len, rest @ ..]) = (found.0, &found.1[..]) else {
         return Err(corrupt());
     };
-    // Behind a file's name and time.
+    // After a file's name and time.
     Ok((*kind, rest.get(usize::from(*name_len) + 4..).ok_or_else(corrupt)?.to_vec()))
 }
 

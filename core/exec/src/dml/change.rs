@@ -21,7 +21,7 @@ use orrery_types::datum::Datum;
 use orrery_types::encode;
 
 /// The rows of a batch that are to be changed, as their newest versions are.
-pub(super) struct Found {
+pub(super) struct RowsToChange {
     pub(super) keys: Vec<Vec<u8>>,
     pub(super) rows: Vec<Vec<Datum>>,
 }
@@ -139,7 +139,7 @@ pub(super) fn update_lock(table: &Table, assignments: &[(usize, Expr)]) -> RowLo
     }
 }
 
-/// Locks the rows of a batch and looks at them again (M2): those that still qualify, in their newest version. `None`: the
+/// Locks the rows of a batch and looks at them again (DML2): those that still qualify, in their newest version. `None`: the
 /// statement must start again on a fresh snapshot.
 pub(super) async fn lock_rows(
     cx: &Cx,
@@ -148,14 +148,14 @@ pub(super) async fn lock_rows(
     batch: &Batch,
     lock: RowLock,
     context: &EvalContext<'_>,
-) -> Result<Option<Found>> {
+) -> Result<Option<RowsToChange>> {
     let column_count = target.types.len();
     let keys: &BinaryArray = batch.columns[column_count].as_binary();
     let rows = rows_of(&batch.columns[..column_count], &target.types, batch.row_count)?;
     lock_keys(cx, target, recheck, keys, rows.into_iter().map(Some), lock, context).await
 }
 
-/// [`lock_rows`], of these keys. A row that is `None` is read where it lies.
+/// [`lock_rows`], of these keys. A row that is `None` is read where it is.
 pub(super) async fn lock_keys(
     cx: &Cx,
     target: &Target<'_>,
@@ -164,8 +164,9 @@ pub(super) async fn lock_keys(
     rows: impl Iterator<Item = Option<Vec<Datum>>>,
     lock: RowLock,
     context: &EvalContext<'_>,
-) -> Result<Option<Found>> {
-    let mut found = Found { keys: Vec::with_capacity(keys.len()), rows: Vec::with_capacity(keys.len()) };
+) -> Result<Option<RowsToChange>> {
+    let mut found =
+        RowsToChange { keys: Vec::with_capacity(keys.len()), rows: Vec::with_capacity(keys.len()) };
     let tree = target.table.tree;
     for (at, row) in rows.enumerate() {
         cx.charge(256).await?;

@@ -1,11 +1,11 @@
 //! ON CONFLICT DO UPDATE.
 //!
 //! Invariants:
-//! - U1: the row that is met is locked before the entry that led to it: in the order of UPDATE and DELETE, so that they and we
+//! - UPS1: the row that is met is locked before the entry that led to it: in the order of UPDATE and DELETE, so that they and we
 //!   do not wait in a circle. An entry's key that took a wait is let go again when a row came meanwhile.
-//! - U2: what is updated is the newest version of the row, whether the statement's snapshot sees it or not (READ COMMITTED);
+//! - UPS2: what is updated is the newest version of the row, whether the statement's snapshot sees it or not (READ COMMITTED);
 //!   above that level a version the snapshot does not see is 40001.
-//! - U3: no row is changed twice by one statement, nor changed after the statement inserted it (21000).
+//! - UPS3: no row is changed twice by one statement, nor changed after the statement inserted it (21000).
 
 use super::change::{assigned_exprs, replace_rows, update_lock};
 use super::foreign::Referential;
@@ -39,7 +39,7 @@ pub(super) struct Upsert<'a> {
     arbiters: &'a Arbiters,
     update: &'a ConflictUpdate,
     lock: RowLock,
-    /// Keys of the rows that the statement inserted or changed (U3).
+    /// Keys of the rows that the statement inserted or changed (UPS3).
     touched: BTreeSet<Vec<u8>>,
 }
 

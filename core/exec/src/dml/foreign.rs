@@ -1,15 +1,15 @@
 //! Foreign keys: what a change of rows must find, and what it brings with it.
 //!
 //! Invariants:
-//! - F1: a referencing row is written, then its referenced key is locked (`KeyShare`) and looked up in its newest version; a
+//! - FK1: a referencing row is written, then its referenced key is locked (`KeyShare`) and looked up in its newest version; a
 //!   referenced key is locked (`Update`) before it goes, then referencing rows are looked for in their newest versions. So of
 //!   two transactions that meet, the later one waits, and sees what the first did.
-//! - F2: checks and actions run after the statement's own changes, first come first served, as PostgreSQL's queue of triggers:
+//! - FK2: checks and actions run after the statement's own changes, first come first served, as PostgreSQL's queue of triggers:
 //!   rows of one statement may refer to each other.
-//! - F3: an action on a row that the snapshot of a transaction above READ COMMITTED does not see is 40001.
-//! - F4: a check that waits for the end of the transaction (`deferred`) asks the same of what the tables hold then.
+//! - FK3: an action on a row that the snapshot of a transaction above READ COMMITTED does not see is 40001.
+//! - FK4: a check that waits for the end of the transaction (`deferred`) asks the same of what the tables hold then.
 
-use super::change::{Found, replace_rows};
+use super::change::{RowsToChange, replace_rows};
 use super::changed_concurrently;
 use super::check::of_constraint;
 use super::check::shown_key;
@@ -90,7 +90,7 @@ impl Event {
         self.constraint(relations).is_ok_and(|it| it.table == table || it.target == table)
     }
 
-    /// Looks at what the tables hold now, long after the change (F4). Errors: 23503.
+    /// Looks at what the tables hold now, long after the change (FK4). Errors: 23503.
     pub(super) async fn check_late(
         &self,
         cx: &Cx,
@@ -233,7 +233,7 @@ impl<'a> Referential<'a> {
         table.foreign_keys.iter().all(|key| key.target != table.id.0)
     }
 
-    /// Works the queue off (F2), or leaves it to the end of the statement that this one is a part of (W2). Errors: 23503; of actions,
+    /// Works the queue off (FK2), or leaves it to the end of the statement that this one is a part of (CTE2). Errors: 23503; of actions,
     /// those of UPDATE and DELETE.
     pub(super) async fn settle(&mut self, cx: &Cx, context: &ExecContext, runtime: &Shared) -> Result<()> {
         match &context.parts {
@@ -334,7 +334,7 @@ impl<'a> Referential<'a> {
                 }
             }
             if let Some(root) = &child.root {
-                let found = Found { keys: vec![row_key.clone()], rows: vec![row.clone()] };
+                let found = RowsToChange { keys: vec![row_key.clone()], rows: vec![row.clone()] };
                 let mut beside = Some(Referential::new(self.relations));
                 let spread = PartitionedWrite::new(context, root);
                 // As in `settle`, what comes of it is done after what waits already.
@@ -446,7 +446,7 @@ fn convert_text(value: &str, from: SqlType, to: SqlType) -> Option<String> {
     }
 }
 
-/// Errors: 23503 unless the values are NULL or a row of `target` has them; its key is locked then (F1).
+/// Errors: 23503 unless the values are NULL or a row of `target` has them; its key is locked then (FK1).
 async fn must_refer(
     cx: &Cx,
     context: &ExecContext,

@@ -132,7 +132,7 @@ pub(super) struct Inserted {
 }
 
 impl Inserted {
-    /// What `xmax` is behind the rows' columns: the transaction that changed a row that was there, or 0.
+    /// What `xmax` is after the rows' columns: the transaction that changed a row that was there, or 0.
     fn changed_by(&self, context: &ExecContext) -> Option<ArrayRef> {
         let txn = context.txn.id().0 as i64;
         let by = |is_new: &bool| if *is_new { 0 } else { txn };
@@ -229,7 +229,7 @@ fn is_plain(target: &Target<'_>, statement: &Insert, batch: &Batch) -> bool {
         && is_laid_out
 }
 
-/// Inserts the rows of a plain batch. As on the short path of point statements (P1 of `exec::point`), a row that does not surely
+/// Inserts the rows of a plain batch. As on the short path of point statements (PNT1 of `exec::point`), a row that does not surely
 /// succeed at once is the general path's, which waits for it or raises its error.
 async fn insert_plain(
     cx: &Cx,
@@ -266,7 +266,7 @@ async fn insert_plain(
     Ok(Inserted { row_count: batch.row_count as u64, ..Inserted::default() })
 }
 
-/// Locks a key if that takes no wait, and says whether surely no row has it (M3, M4).
+/// Locks a key if that takes no wait, and says whether surely no row has it (DML3, DML4).
 fn is_free(cx: &Cx, target: &Target<'_>, key: &[u8]) -> Result<bool> {
     let (txn, tree) = (&target.context.txn, target.table.tree);
     Ok(txn.isolation() == Isolation::ReadCommitted

@@ -1,9 +1,9 @@
 //! MERGE: of each batch of the join, the rows of each clause are deleted, changed or inserted by the code of DELETE, UPDATE and
 //! INSERT. A row that changed since the snapshot begins the statement again on a fresh one (READ COMMITTED).
 //!
-//! Invariant G1: no row is changed twice by one statement (21000).
+//! Invariant MRG1: no row is changed twice by one statement (21000).
 
-use super::change::{Found, assign, assigned_exprs, lock_rows, replace_rows, update_lock};
+use super::change::{RowsToChange, assign, assigned_exprs, lock_rows, replace_rows, update_lock};
 use super::foreign::Referential;
 use super::insert::insert_batch;
 use super::target::Target;
@@ -28,7 +28,7 @@ struct Merging<'a> {
     /// What the inserted rows are subject to.
     insert: Insert,
     referential: Option<Referential<'a>>,
-    /// Keys of the rows that were changed (G1).
+    /// Keys of the rows that were changed (MRG1).
     touched: BTreeSet<Vec<u8>>,
 }
 
@@ -48,7 +48,7 @@ pub(super) async fn run(cx: &Cx, context: &ExecContext, statement: &Merge) -> Re
     let mut row_count = 0;
     while let Some(batch) = source.next(cx).await? {
         context.spill_writes(cx, &statement.table).await?;
-        // What goes makes room for what comes.
+        // Deleted rows free their keys for inserted ones.
         for kind in 0..3 {
             for (at, action) in statement.actions.iter().enumerate() {
                 if kind_of(action) != Some(kind) {
@@ -119,7 +119,7 @@ impl Merging<'_> {
             return Err(changed_twice());
         }
         let found = lock_rows(cx, &self.target, None, part, lock, &runtime.eval()).await?;
-        let Some(Found { keys, rows }) = found else { return Ok(None) };
+        let Some(RowsToChange { keys, rows }) = found else { return Ok(None) };
         if let MergeAction::Update(assignments) = action {
             reserve_sequences(cx, runtime, &assigned_exprs(assignments)?, rows.len()).await?;
             let target = &self.target;

@@ -2,12 +2,12 @@
 //! newest version, checked, and written into the transaction's private write set.
 //!
 //! Invariants:
-//! - M1: a statement never sees its own writes (they carry its statement number), so writing while reading is gathering
+//! - DML1: a statement never sees its own writes (they carry its statement number), so writing while reading is gathering
 //!   (L5): nothing shared changes before commit.
-//! - M2: after *every* lock grant, waited for or not, the newest version is compared with the snapshot.
-//! - M3: a key of a unique index is locked before it is added and before it is removed, so a uniqueness check made under the
+//! - DML2: after *every* lock grant, waited for or not, the newest version is compared with the snapshot.
+//! - DML3: a key of a unique index is locked before it is added and before it is removed, so a uniqueness check made under the
 //!   lock holds until the end of the transaction.
-//! - M4: constraints are checked on the newest versions (`Current` reads), never on the snapshot.
+//! - DML4: constraints are checked on the newest versions (`Current` reads), never on the snapshot.
 
 mod change;
 mod check;

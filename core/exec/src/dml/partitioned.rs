@@ -1,10 +1,10 @@
-//! Changes of a table whose rows lie in several: its partitions, or itself and those that inherit from it (see [`orrery_plan::PartitionedChange`]).
-//! Each row is changed by the code for the table that it lies in; one whose new values belong to another partition goes from the one and
+//! Changes of a table whose rows are stored in several: its partitions, or itself and those that inherit from it (see [`orrery_plan::PartitionedChange`]).
+//! Each row is changed by the code for the table that it is in; one whose new values belong to another partition goes from the one and
 //! comes into the other.
 //!
-//! Invariant P1: rows are taken in the order of the source, table by table as they come, so that RETURNING gives them in that order.
+//! Invariant PRT1: rows are taken in the order of the source, table by table as they come, so that RETURNING gives them in that order.
 
-use super::change::{Found, assign, assigned_exprs, lock_keys, replace_rows, update_lock};
+use super::change::{RowsToChange, assign, assigned_exprs, lock_keys, replace_rows, update_lock};
 use super::check::Checks;
 use super::conflict::Upsert;
 use super::foreign::Referential;
@@ -87,7 +87,7 @@ pub(super) async fn change(
     let mut referential = relations.map(Referential::new);
     while let Some(batch) = source.next(cx).await? {
         for (place, part) in spread.runs(&batch)? {
-            let change = Part { place, batch: &part, behind: spread.width() + 1 };
+            let change = TableRows { place, batch: &part, first_extra: spread.width() + 1 };
             let changed = if is_delete {
                 spread.delete(cx, &change, &runtime, &mut referential).await?
             } else {
@@ -119,7 +119,7 @@ pub(super) async fn merge(
     let mut referential = statement.relations.as_ref().map(Referential::new);
     let mut touched: BTreeSet<(usize, Vec<u8>)> = BTreeSet::new();
     while let Some(batch) = source.next(cx).await? {
-        // As for one table: what goes makes room for what comes.
+        // As for one table: deleted rows free their keys for inserted ones.
         for kind in 0..3 {
             for (at, action) in statement.actions.iter().enumerate() {
                 if kind_of(action) != Some(kind) {
@@ -138,7 +138,7 @@ pub(super) async fn merge(
                     if keys.any(|key| target.is_touched(key) || !touched.insert((place, key.to_vec()))) {
                         return Err(super::merge::changed_twice());
                     }
-                    let change = Part { place, batch: &part, behind: spread.width() + 2 };
+                    let change = TableRows { place, batch: &part, first_extra: spread.width() + 2 };
                     let changed = match &members.tables[place].actions[at] {
                         MergeAction::Update(assignments) => {
                             spread.update(cx, &change, assignments, &runtime, &mut referential).await?
@@ -178,12 +178,12 @@ async fn inserted_rows(
     Ok(Batch { columns: runtime.evaluate(cx, compute).await?, row_count })
 }
 
-/// Rows of the source that lie in one table.
-struct Part<'p> {
+/// Rows of the source that are in one table.
+struct TableRows<'p> {
     place: usize,
     batch: &'p Batch,
-    /// Where what stands behind the row and its key begins.
-    behind: usize,
+    /// Where what follows the row and its key begins.
+    first_extra: usize,
 }
 
 impl<'a> PartitionedWrite<'a> {
@@ -192,7 +192,7 @@ impl<'a> PartitionedWrite<'a> {
         PartitionedWrite { context, members, targets, upserts: BTreeMap::new() }
     }
 
-    /// How many columns a row of the source has: those of the named table, and the number of the table that it lies in.
+    /// How many columns a row of the source has: those of the named table, and the number of the table that it is in.
     fn width(&self) -> usize {
         self.members.types.len() + 1
     }
@@ -202,7 +202,7 @@ impl<'a> PartitionedWrite<'a> {
         self.targets[place].get_or_init(|| Target::new(context, members.tables[place].table()))
     }
 
-    /// Rows that follow each other and lie in one table (P1).
+    /// Rows that follow each other and are in one table (PRT1).
     fn runs(&self, batch: &Batch) -> Result<Vec<(usize, Batch)>> {
         let numbers = batch.columns[self.width() - 1].as_primitive::<Int64Type>().values();
         let place = |number: i64| {
@@ -280,7 +280,7 @@ impl<'a> PartitionedWrite<'a> {
     async fn update(
         &mut self,
         cx: &Cx,
-        part: &Part<'_>,
+        part: &TableRows<'_>,
         assignments: &[(usize, Expr)],
         runtime: &Arc<Shared>,
         referential: &mut Option<Referential<'_>>,
@@ -289,7 +289,7 @@ impl<'a> PartitionedWrite<'a> {
         let lock = update_lock(member.table(), assignments);
         let Some(found) = self.lock(cx, part, lock, runtime).await? else { return Ok(None) };
         reserve_sequences(cx, runtime, &assigned_exprs(assignments)?, found.rows.len()).await?;
-        let beside = &part.batch.columns[part.behind..];
+        let beside = &part.batch.columns[part.first_extra..];
         let target = self.target(part.place);
         let assigned = |context: &EvalContext<'_>| assign(target, assignments, &found.rows, beside, context);
         let new_rows = runtime.evaluate(cx, assigned).await?;
@@ -306,7 +306,7 @@ impl<'a> PartitionedWrite<'a> {
         // Some rows move, and RETURNING shows in which order: one after the other.
         let (mut row_count, mut returning) = (0, Vec::new());
         for (at, (new_row, place)) in new_rows.into_iter().zip(places).enumerate() {
-            let one = Found { keys: vec![found.keys[at].clone()], rows: vec![found.rows[at].clone()] };
+            let one = RowsToChange { keys: vec![found.keys[at].clone()], rows: vec![found.rows[at].clone()] };
             let beside: Vec<ArrayRef> = match found.rows.len() == part.batch.row_count {
                 true => beside.iter().map(|column| column.slice(at, 1)).collect(),
                 false => Vec::new(),
@@ -322,18 +322,18 @@ impl<'a> PartitionedWrite<'a> {
         Ok(Some((row_count, returning)))
     }
 
-    /// Changes rows of which some move, where nobody sees the order: what goes makes room for what comes.
+    /// Changes rows of which some move, where nobody sees the order: deleted rows free their keys for inserted ones.
     async fn change_at_once(
         &self,
         cx: &Cx,
-        part: &Part<'_>,
-        found: Found,
+        part: &TableRows<'_>,
+        found: RowsToChange,
         (new_rows, places): (Vec<Vec<Datum>>, Vec<usize>),
         runtime: &Arc<Shared>,
         referential: &mut Option<Referential<'_>>,
     ) -> Result<Changed> {
         let (source, row_count) = (self.target(part.place), new_rows.len() as u64);
-        let mut kept = Found { keys: Vec::new(), rows: Vec::new() };
+        let mut kept = RowsToChange { keys: Vec::new(), rows: Vec::new() };
         let (mut kept_rows, mut moved) = (Vec::new(), Vec::new());
         let changes = new_rows.into_iter().zip(places);
         for ((key, row), (new_row, place)) in found.keys.into_iter().zip(found.rows).zip(changes) {
@@ -364,7 +364,7 @@ impl<'a> PartitionedWrite<'a> {
         &self,
         cx: &Cx,
         table: &Table,
-        found: &Found,
+        found: &RowsToChange,
         new_row: &[Datum],
         runtime: &Shared,
         referential: &mut Option<Referential<'_>>,
@@ -417,8 +417,8 @@ impl<'a> PartitionedWrite<'a> {
     async fn replace(
         &self,
         cx: &Cx,
-        part: &Part<'_>,
-        found: &Found,
+        part: &TableRows<'_>,
+        found: &RowsToChange,
         mut new_rows: Vec<Vec<Datum>>,
         beside: &[ArrayRef],
         runtime: &Arc<Shared>,
@@ -445,7 +445,7 @@ impl<'a> PartitionedWrite<'a> {
         &self,
         cx: &Cx,
         (from, to): (usize, usize),
-        found: &Found,
+        found: &RowsToChange,
         new_row: Vec<Datum>,
         beside: &[ArrayRef],
         runtime: &Shared,
@@ -484,7 +484,7 @@ impl<'a> PartitionedWrite<'a> {
     async fn delete(
         &self,
         cx: &Cx,
-        part: &Part<'_>,
+        part: &TableRows<'_>,
         runtime: &Arc<Shared>,
         referential: &mut Option<Referential<'_>>,
     ) -> Result<Option<Changed>> {
@@ -497,7 +497,7 @@ impl<'a> PartitionedWrite<'a> {
                 referential.deleted(target.table, row)?;
             }
         }
-        let beside = &part.batch.columns[part.behind..];
+        let beside = &part.batch.columns[part.first_extra..];
         let given = |context: &EvalContext<'_>| {
             returned(member.insert.returning.as_ref(), &found.rows, &target.types, beside, context)
         };
@@ -508,10 +508,10 @@ impl<'a> PartitionedWrite<'a> {
     async fn lock(
         &self,
         cx: &Cx,
-        part: &Part<'_>,
+        part: &TableRows<'_>,
         lock: RowLock,
         runtime: &Arc<Shared>,
-    ) -> Result<Option<Found>> {
+    ) -> Result<Option<RowsToChange>> {
         let target = self.target(part.place);
         self.context.spill_writes(cx, target.table).await?;
         let keys: &BinaryArray = part.batch.columns[self.width()].as_binary();

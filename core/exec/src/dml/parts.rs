@@ -1,9 +1,9 @@
-//! What the changes in WITH and the statement behind them know of each other while they run as one statement.
+//! What the changes in WITH and the statement after them know of each other while they run as one statement.
 //!
 //! Invariants:
-//! - W1: a row is changed by the first part that comes to it; the others pass it over, as PostgreSQL's do (ON CONFLICT DO UPDATE
+//! - CTE1: a row is changed by the first part that comes to it; the others pass it over, as PostgreSQL's do (ON CONFLICT DO UPDATE
 //!   and MERGE, which may not pass over rows, fail with 21000).
-//! - W2: foreign keys and deferrable UNIQUE constraints are held against what all parts leave behind: a part may refer to rows
+//! - CTE2: foreign keys and deferrable UNIQUE constraints are held against the result of all parts: a part may refer to rows
 //!   that another brings.
 
 use super::foreign::{Event, Referential};
@@ -20,11 +20,11 @@ pub(super) type Keys = Mutex<BTreeSet<(TreeId, Vec<u8>)>>;
 /// See the module.
 #[derive(Default)]
 pub struct Parts {
-    /// Keys by tree of the rows that were changed (W1); `None` where no two parts change one table.
+    /// Keys by tree of the rows that were changed (CTE1); `None` where no two parts change one table.
     touched: Option<Keys>,
     /// Keys, by tree, that rows moved away from: see [`super::Target::vacate`].
     pub(super) vacated: Keys,
-    /// What is left for the end (W2).
+    /// What is left for the end (CTE2).
     waiting: Mutex<Vec<(Arc<Relations>, VecDeque<Event>)>>,
 }
 

@@ -63,7 +63,7 @@ impl<'a> Target<'a> {
         }
     }
 
-    /// Notes that this statement took a row away from a key: another of its rows may come there.
+    /// Records that this statement took a row away from a key: another of its rows may come there.
     pub(super) fn vacate(&self, tree: TreeId, key: &[u8]) {
         if self.context.txn.isolation() != Isolation::ReadCommitted {
             lock(self.vacated()).insert((tree, key.to_vec()));
@@ -74,7 +74,7 @@ impl<'a> Target<'a> {
         self.context.parts.as_ref().map_or(&self.vacated, |parts| &parts.vacated)
     }
 
-    /// Whether another part of the statement has changed the row, or this one before (W1).
+    /// Whether another part of the statement has changed the row, or this one before (CTE1).
     pub(crate) fn is_touched(&self, key: &[u8]) -> bool {
         self.context.parts.as_ref().is_some_and(|parts| parts.is_touched(self.table.tree, key))
     }

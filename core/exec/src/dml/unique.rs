@@ -31,7 +31,7 @@ impl Target<'_> {
         Ok(entries.into_iter().map(|(tree, key, is_unique)| Entry { tree, key, is_unique }).collect())
     }
 
-    /// Locks the row's primary key and says whether another row has it (M3, M4).
+    /// Locks the row's primary key and says whether another row has it (DML3, DML4).
     pub(super) async fn primary_conflict(
         &self,
         cx: &Cx,
@@ -108,7 +108,7 @@ impl Target<'_> {
             .with_hint(hint))
     }
 
-    /// Removes a row's index entries, locking the unique ones (M3).
+    /// Removes a row's index entries, locking the unique ones (DML3).
     pub(super) async fn delete_entries(&self, cx: &Cx, entries: &[Entry]) -> Result<()> {
         for entry in entries {
             if entry.is_unique {
@@ -143,7 +143,7 @@ pub fn repeated(table: &Table, index: &Index) -> Error {
         .with_hint(format!("Change or delete all but one of each, then run REINDEX INDEX {name}."))
 }
 
-/// Uniqueness is a matter of the newest versions (M4).
+/// Uniqueness is a matter of the newest versions (DML4).
 pub(super) fn mode(cx: &Cx) -> ReadMode {
     if injected_bug!(cx.hooks(), SnapshotReadUniqueCheck) { ReadMode::Snapshot } else { ReadMode::Current }
 }

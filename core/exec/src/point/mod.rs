@@ -3,7 +3,7 @@
 //!
 //! [`shape`] recognises the statements, [`write`] changes rows, [`row`] is what a SELECT found.
 //!
-//! Invariant P1: this path does only what surely succeeds at once. Whatever else turns up (a row changed since the snapshot, a
+//! Invariant PNT1: this path does only what surely succeeds at once. Whatever else turns up (a row changed since the snapshot, a
 //! conflict, a NULL where none may be, a value that cannot be computed) is handed to the general path
 //! ([`PointOutcome::Fallback`]), which then raises the right error. For a page, and for the lock of the row to be changed, the
 //! caller may wait and run it again. Nothing has been written at that point.
@@ -128,7 +128,7 @@ impl PointPlan {
 
     /// Runs it once. `found` gets the row of a SELECT, in place.
     ///
-    /// Errors: what the transaction and `found` give; nothing else (P1).
+    /// Errors: what the transaction and `found` give; nothing else (PNT1).
     pub fn try_run(
         &self,
         at: &PointContext<'_>,

@@ -23,7 +23,7 @@ struct Shape {
 
 /// The plan of a statement; `None` when it is no point statement.
 pub(super) fn take_apart(statement: &Statement) -> Option<PointPlan> {
-    // The row lies in another table than the named one.
+    // The row is stored in another table than the named one.
     if statement.members().is_some() {
         return None;
     }

@@ -57,7 +57,7 @@ impl PointPlan {
         scratch: &mut PointScratch,
     ) -> Result<PointOutcome> {
         let PointScratch { key, new, entries: [entries, _], .. } = scratch;
-        // The general path gives the transaction's memory relief.
+        // The general path gives the transaction a chance to spill its writes.
         if at.txn.needs_spill_or_escalation() || !self.new_row(at, values, new)? || !self.is_accepted(at, new)
         {
             return Ok(PointOutcome::Fallback);

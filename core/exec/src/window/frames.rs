@@ -13,7 +13,7 @@ use std::cmp::Ordering;
 /// Whole partitions, one after the other.
 pub struct Block {
     pub row_count: usize,
-    /// For each row its partition's first row and the row behind its last.
+    /// For each row its partition's first row and the row after its last.
     partitions: Vec<(usize, usize)>,
     /// For each row the number of its group of peers.
     peers: Vec<usize>,
@@ -46,7 +46,7 @@ impl Block {
         self.partitions[row].0
     }
 
-    /// The row behind the last of a row's partition.
+    /// The row after the last of a row's partition.
     pub fn end(&self, row: usize) -> usize {
         self.partitions[row].1
     }
@@ -61,7 +61,7 @@ impl Block {
         self.peer_starts[self.peers[row]]
     }
 
-    /// The row behind the last of a row's peers.
+    /// The row after the last of a row's peers.
     pub fn peer_end(&self, row: usize) -> usize {
         self.peer_starts[self.peers[row] + 1]
     }
@@ -74,7 +74,7 @@ impl Block {
 
 /// The frames of all rows of a block.
 pub struct Frames {
-    /// For each row the first row of its frame and the row behind the last.
+    /// For each row the first row of its frame and the row after the last.
     pub bounds: Vec<(usize, usize)>,
     /// Which of those rows are left out.
     pub exclude: FrameExclude,
@@ -214,7 +214,7 @@ fn low(bound: &Known, mode: FrameMode, descending: bool, block: &Block, row: usi
     }
 }
 
-/// The row behind the last of a frame.
+/// The row after the last of a frame.
 fn high(bound: &Known, mode: FrameMode, descending: bool, block: &Block, row: usize) -> usize {
     let (start, end) = (block.start(row), block.end(row));
     match bound {
@@ -250,7 +250,7 @@ fn group(block: &Block, row: usize, back: bool, count: usize) -> Option<usize> {
 
 type Before<'a> = Box<dyn Fn(usize, bool) -> bool + 'a>;
 
-/// The rows of the partition whose order value is not NULL, and whether one of them lies before the limit of `row` (or, when
+/// The rows of the partition whose order value is not NULL, and whether one of them is before the limit of `row` (or, when
 /// asked so, at it). `None`: the row's own value is NULL.
 fn distance<'a>(
     values: &'a [Datum],
@@ -263,7 +263,7 @@ fn distance<'a>(
         return None;
     }
     let (mut low, mut high) = (block.start(row), block.end(row));
-    // NULLs lie together at one end.
+    // NULLs are together at one end.
     while values[low].is_null() {
         low = block.peer_end(low);
     }

@@ -1,7 +1,7 @@
 //! Evaluates bound expressions over batches.
 //!
-//! Invariant V1: an operand that SQL does not evaluate for a row (behind a decided AND or OR, in another branch of CASE,
-//! behind COALESCE's answer) cannot raise for that row: what may raise is evaluated over the remaining rows only.
+//! Invariant EVL1: an operand that SQL does not evaluate for a row (after a decided AND or OR, in another branch of CASE,
+//! after COALESCE's answer) cannot raise for that row: what may raise is evaluated over the remaining rows only.
 
 mod lists;
 mod selection;
@@ -99,7 +99,7 @@ pub fn evaluate(
         }
         Expr::Subquery { index, kind, args, ty, position } if args.is_empty() => {
             let Some(result) = context.subqueries.get(*index).map_err(|error| error.at(*position))? else {
-                return Err(context.lookups.want_subquery(*index));
+                return Err(context.subplan_cache.want_subquery(*index));
             };
             subquery::known(result, kind, *ty, columns, row_count, context)
                 .map_err(|error| error.at(*position))
@@ -138,7 +138,7 @@ pub fn filter_mask(
     context: &EvalContext<'_>,
 ) -> Result<BooleanArray> {
     if row_count == 0 {
-        // V1: a part without columns is computed for a row, and may raise.
+        // EVL1: a part without columns is computed for a row, and may raise.
         return Ok(BooleanArray::from(Vec::<bool>::new()));
     }
     let value = evaluate(predicate, columns, row_count, context)?.into_array(row_count)?;

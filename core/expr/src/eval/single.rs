@@ -1,7 +1,7 @@
 //! Expressions over one row, for statements about one row: integers are computed as they are, all else by the arrays' code over a
 //! batch of one.
 //!
-//! Invariant E1: a value is the one that the arrays' code gives. What would raise has none here: whoever asked runs the statement
+//! Invariant ONE1: a value is the one that the arrays' code gives. What would raise has none here: whoever asked runs the statement
 //! the general way, which raises it in its place.
 
 use super::evaluate_array;

@@ -1,9 +1,9 @@
 //! Subqueries in expressions: uncorrelated ones, which run once, and correlated ones, whose answers an evaluation looks up by the values
 //! of their arguments.
 //!
-//! An evaluation cannot wait. So one that misses an answer notes the question in [`Lookups`] and fails; whoever called it
+//! An evaluation cannot wait. So one that misses an answer records the subplan call in [`SubplanCache`] and fails; whoever called it
 //! (`evaluate`) has the subqueries run and evaluates once more. Only rows that come to the
-//! subquery ask (invariant V1), and each distinct tuple asks once.
+//! subquery ask (invariant EVL1), and each distinct tuple asks once.
 
 use super::lists::List;
 use super::{constant, evaluate};
@@ -24,9 +24,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 /// Which answer: the subquery's index, and the values of its arguments and of what is compared with its rows.
 pub type Key = (usize, Vec<u8>);
 
-/// What a correlated subquery is asked.
+/// One call of a correlated subquery (a subplan).
 #[derive(Clone, Debug)]
-pub struct Question {
+pub struct SubplanCall {
     /// Values of its parameters.
     pub params: Vec<(usize, Datum)>,
     /// What is wanted of its rows.
@@ -49,14 +49,14 @@ pub enum Probe {
     Any(Vec<(Datum, SqlType)>, Arc<Expr>),
 }
 
-/// Answers at hand during one evaluation, and questions it came to.
+/// The results of subplan calls during one evaluation, and the calls that have no result yet.
 #[derive(Debug, Default)]
-pub struct Lookups(Mutex<State>);
+pub struct SubplanCache(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
     found: BTreeMap<Key, Datum>,
-    wanted: BTreeMap<Key, Question>,
+    wanted: BTreeMap<Key, SubplanCall>,
     /// What was asked of sequences during the evaluation, in order, with the answers.
     effects: Vec<(Effect, Vec<i64>)>,
     /// How many of them the evaluation has come to, this time.
@@ -69,8 +69,8 @@ struct State {
     mark_count: u64,
 }
 
-impl Lookups {
-    /// Notes that an uncorrelated subquery must run; the evaluation fails with this.
+impl SubplanCache {
+    /// Records that an uncorrelated subquery must run; the evaluation fails with this.
     pub fn want_subquery(&self, index: usize) -> Error {
         lock(&self.0).subquery_wanted = Some(index);
         Error::internal("a subquery was used before it ran")
@@ -82,7 +82,7 @@ impl Lookups {
     }
 
     /// The questions since the last call.
-    pub fn take_wanted(&self) -> BTreeMap<Key, Question> {
+    pub fn take_wanted(&self) -> BTreeMap<Key, SubplanCall> {
         std::mem::take(&mut lock(&self.0).wanted)
     }
 
@@ -101,7 +101,7 @@ impl Lookups {
         (0..count as u64).map(move |at| first.wrapping_add(at) as i64).collect()
     }
 
-    /// The answer to what is asked of a sequence; `None`: not yet, and it was noted.
+    /// The answer to what is asked of a sequence; `None`: not yet, and it was recorded.
     pub fn sequence(&self, request: Effect) -> Option<Vec<i64>> {
         let mut state = lock(&self.0);
         let at = state.effect_count;
@@ -123,7 +123,7 @@ impl Lookups {
         lock(&self.0).effect_wanted.take()
     }
 
-    /// Puts the answer in to what [`Lookups::take_effect`] gave.
+    /// Puts the answer in to what [`SubplanCache::take_effect`] gave.
     pub fn put_effect(&self, request: Effect, values: Vec<i64>) {
         let mut state = lock(&self.0);
         let at = state.effect_count;
@@ -140,8 +140,8 @@ impl Lookups {
         lock(&self.0).found.get(key).cloned()
     }
 
-    fn want(&self, key: Key, question: impl FnOnce() -> Question) {
-        lock(&self.0).wanted.entry(key).or_insert_with(question);
+    fn want(&self, key: Key, subplan_call: impl FnOnce() -> SubplanCall) {
+        lock(&self.0).wanted.entry(key).or_insert_with(subplan_call);
     }
 }
 
@@ -226,13 +226,13 @@ pub fn correlated(
     let mut missing = false;
     let value = tuples.values(*ty, |row| {
         let key = (*index, tuples.key(row)?);
-        if let Some(answer) = context.lookups.get(&key).or_else(|| context.subqueries.answer(&key)) {
+        if let Some(answer) = context.subplan_cache.get(&key).or_else(|| context.subqueries.answer(&key)) {
             return Ok(answer);
         }
         missing = true;
         let mut values = tuples.row(row)?;
         let inputs = values.split_off(args.len());
-        context.lookups.want(key, || Question {
+        context.subplan_cache.want(key, || SubplanCall {
             params: args.iter().zip(values).map(|(arg, value)| (arg.0, value.0)).collect(),
             probe: match kind {
                 SubqueryUse::Scalar => Probe::Scalar { position: *position },

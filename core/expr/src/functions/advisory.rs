@@ -1,4 +1,4 @@
-//! Advisory locks: `pg_advisory_lock` and its kin. An evaluation cannot wait, so they ask, as sequence functions do (see
+//! Advisory locks: `pg_advisory_lock` and the like. An evaluation cannot wait, so they ask, as sequence functions do (see
 //! `sequence.rs`), and are called in the order of the rows. PostgreSQL's `void` is an empty text here. `pg_sleep` waits in the same way.
 
 use super::{Effect, EvalContext, Scalar, Value, volatile};
@@ -33,7 +33,7 @@ pub enum AdvisoryAction {
     UnlockAll,
     /// None is meant: so many microseconds pass, which are the key.
     Sleep,
-    /// The same, until the moment that is the key.
+    /// The same, until the timestamp that is the key.
     SleepUntil,
 }
 
@@ -165,7 +165,7 @@ fn ask(
 
 /// An answer for each key. Errors: 0A000 where an evaluation cannot wait.
 fn answers(context: &EvalContext<'_>, call: AdvisoryCall) -> Result<Vec<i64>> {
-    let answers = context.lookups.sequence(Effect::Advisory(call));
+    let answers = context.subplan_cache.sequence(Effect::Advisory(call));
     answers.ok_or_else(|| Error::unsupported("an advisory lock function here"))
 }
 

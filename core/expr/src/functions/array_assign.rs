@@ -85,7 +85,7 @@ fn check_size(lengths: impl Iterator<Item = i64>) -> Result<i64> {
     }
 }
 
-/// Errors: 54000 when the subscript behind the last is no integer.
+/// Errors: 54000 when the subscript after the last is no integer.
 fn check_bounds(dimensions: &[Dimension]) -> Result<()> {
     for Dimension { length, lower } in dimensions {
         if i64::from(*lower) + i64::from(*length) > i64::from(i32::MAX) {

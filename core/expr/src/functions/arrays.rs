@@ -96,7 +96,7 @@ fn constructor(call: &TypedCall<'_>) -> Result<Value> {
     call.rows(false, |values| build(element, values.to_vec(), nested).map(datum))
 }
 
-/// Where the element with these subscripts lies.
+/// Where the element with these subscripts is.
 fn offset(array: &ArrayValue, subscripts: &[Datum]) -> Result<Option<usize>> {
     if subscripts.len() != array.dimensions.len() {
         return Ok(None);
@@ -200,7 +200,7 @@ fn append(array: &Datum, item: &Datum, element: SqlType) -> Result<Datum> {
     extend(array, item, element, false)
 }
 
-/// An element behind an array, or before it. A NULL array is empty.
+/// An element after an array, or before it. A NULL array is empty.
 fn extend(array: &Datum, item: &Datum, element: SqlType, before: bool) -> Result<Datum> {
     let Datum::Array(array) = array else { return Ok(datum(ArrayValue::of(element, vec![item.clone()]))) };
     if array.dimensions.len() > 1 {

@@ -80,8 +80,8 @@ pub fn cast(
         return Ok(value.clone());
     }
     let args = std::slice::from_ref(value);
-    if let SqlType::Typmod(fitted) = to {
-        return datums(args, rows, fitted.layout(), |row| fitted.fit(&read(row, from)?));
+    if let SqlType::Typmod(typmod) = to {
+        return datums(args, rows, typmod.layout(), |row| typmod.fit(&read(row, from)?));
     }
     let settings = context.settings();
     if matches!(from, SqlType::TextBacked(_)) || matches!(to, SqlType::TextBacked(_)) {
@@ -190,8 +190,8 @@ fn read(row: &Row<'_>, ty: SqlType) -> Result<Datum> {
 pub fn cast_datum(value: &Datum, to: SqlType, explicit: bool, settings: FormatSettings) -> Result<Datum> {
     Ok(match (value, to) {
         (Datum::Null, _) => Datum::Null,
-        (value, SqlType::Typmod(fitted)) => {
-            fitted.fit(&cast_datum(value, fitted.layout(), explicit, settings)?)?
+        (value, SqlType::Typmod(typmod)) => {
+            typmod.fit(&cast_datum(value, typmod.layout(), explicit, settings)?)?
         }
         (Datum::Text(text), SqlType::Varchar(Some(limit))) => {
             Datum::Text(text::fit_varchar(text, limit, explicit)?.into())

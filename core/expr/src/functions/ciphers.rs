@@ -26,13 +26,13 @@ pub(super) static ENTRIES: &[Scalar] = &[
 ];
 
 /// Of data, a key and an initial vector.
-type Turn = fn(&Scheme, &[u8], &[u8], &[u8]) -> Result<Vec<u8>>;
+type CipherFn = fn(&Scheme, &[u8], &[u8], &[u8]) -> Result<Vec<u8>>;
 
-fn raw(args: &[Value], row_count: usize, turn: Turn) -> Result<Value> {
+fn raw(args: &[Value], row_count: usize, cipher: CipherFn) -> Result<Value> {
     rows(args, row_count, SqlType::Bytea, |row, builder| {
         let iv = if args.len() > 3 { row.bytes(2)? } else { &[] };
         let scheme = Scheme::named(row.text(args.len() - 1)?)?;
-        builder.push_bytes(&turn(&scheme, row.bytes(0)?, row.bytes(1)?, iv)?)
+        builder.push_bytes(&cipher(&scheme, row.bytes(0)?, row.bytes(1)?, iv)?)
     })
 }
 

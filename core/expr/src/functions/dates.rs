@@ -152,8 +152,8 @@ fn micros_as(micros: i64, scale: u16) -> Numeric {
     Numeric::from_parts(i128::from(micros), scale)
 }
 
-/// EXTRACT of a local timestamp; `utc` is the same moment in UTC.
-fn moment_field(field: &str, local: i64, utc: i64, ty: SqlType, zone: i32) -> Result<Numeric> {
+/// EXTRACT of a local timestamp; `utc` is the same timestamp in UTC.
+fn timestamp_field(field: &str, local: i64, utc: i64, ty: SqlType, zone: i32) -> Result<Numeric> {
     let (days, time) = civil::split_timestamp(local);
     let date = civil::civil_from_days(days);
     let is_date = ty == SqlType::Date;
@@ -220,7 +220,7 @@ fn interval_field(field: &str, interval: Interval) -> Result<Numeric> {
     })
 }
 
-/// EXTRACT of an infinite moment: an infinity for what grows without end, NULL for the rest.
+/// EXTRACT of an infinite timestamp: an infinity for what grows without end, NULL for the rest.
 fn infinite_field(field: &str, above: bool) -> Option<Numeric> {
     let endless = ["year", "decade", "century", "millennium", "julian", "isoyear", "epoch"];
     endless.contains(&field).then_some(if above {
@@ -246,16 +246,16 @@ fn extract(context: &EvalContext<'_>, row: &Row<'_>, ty: SqlType) -> Result<Opti
     };
     if is_infinite(utc) {
         // The field's name is checked all the same.
-        moment_field(&field, 0, 0, ty, 0)?;
+        timestamp_field(&field, 0, 0, ty, 0)?;
         return Ok(infinite_field(&field, utc > 0));
     }
     let zone = if ty == SqlType::Timestamptz { context.zone() } else { Zone::default() };
-    moment_field(&field, zone.to_local(utc)?, utc, ty, zone.offset_at(utc)).map(Some)
+    timestamp_field(&field, zone.to_local(utc)?, utc, ty, zone.offset_at(utc)).map(Some)
 }
 
 fn date_field(field: &str, days: i32) -> Result<Numeric> {
     match date_to_timestamp(days) {
-        Ok(micros) => moment_field(field, micros, micros, SqlType::Date, 0),
+        Ok(micros) => timestamp_field(field, micros, micros, SqlType::Date, 0),
         Err(error) => Err(error),
     }
 }
@@ -298,7 +298,7 @@ fn truncate(field: &str, local: i64, ty: SqlType) -> Result<i64> {
     }
 }
 
-/// `date_trunc` of a moment in a zone. What is at most an hour keeps its offset: it may lie in an hour there is twice.
+/// `date_trunc` of a timestamp in a zone. What is at most an hour keeps its offset: it may be in an hour there is twice.
 fn truncate_in(field: &str, micros: i64, zone: Zone, ty: SqlType) -> Result<i64> {
     let cut = truncate(field, zone.to_local(micros)?, ty)?;
     let is_short = matches!(

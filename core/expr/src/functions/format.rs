@@ -106,7 +106,7 @@ fn too_few() -> Error {
     bad("too few arguments for format()")
 }
 
-/// `format(text, …)`; the arguments are those behind the text, each with its type.
+/// `format(text, …)`; the arguments are those after the text, each with its type.
 fn format(pattern: &str, args: &[(Datum, SqlType)], settings: text::FormatSettings) -> Result<String> {
     let mut out = String::new();
     let mut reader = Reader { chars: pattern.chars().peekable() };

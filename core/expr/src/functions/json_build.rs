@@ -1,4 +1,4 @@
-//! JSON made of SQL's values: `to_json`, `json_build_object` and their kin.
+//! JSON made of SQL's values: `to_json`, `json_build_object` and the like.
 
 use super::arrays::{array_of, text_of};
 use super::{TypedCall, Value};
@@ -27,7 +27,7 @@ pub fn write_value(into: &mut String, value: &Datum, ty: SqlType, settings: Form
         }
         (Datum::Record(record), _) => write_record(into, record, ",", settings),
         (value, _) => {
-            // Moments are written by the standard, whatever the session's style.
+            // Timestamps are written by the standard, whatever the session's style.
             let settings = FormatSettings { date_style: DateStyle::Iso, ..settings };
             let mut shown = text::format(value, ty, settings);
             let number = match value {
@@ -125,7 +125,7 @@ pub(super) fn array_to_json(call: &TypedCall<'_>) -> Result<Value> {
     })
 }
 
-/// An array's text with a new line behind each comma of its own.
+/// An array's text with a new line after each comma of its own.
 fn in_lines(text: &str) -> String {
     let (mut out, mut depth, mut in_string, mut is_escaped) = (String::new(), 0, false, false);
     for c in text.chars() {

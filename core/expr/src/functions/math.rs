@@ -264,11 +264,11 @@ fn width_bucket(value: f64, low: f64, high: f64, count: i32) -> Result<i32> {
     }
     let (place, ascending) = (value, low < high);
     let before = if ascending { place < low } else { place > low };
-    let behind = if ascending { place >= high } else { place <= high };
+    let after = if ascending { place >= high } else { place <= high };
     if before {
         return Ok(0);
     }
-    if behind {
+    if after {
         return count.checked_add(1).ok_or_else(|| super::numeric::out_of_range(orrery_types::SqlType::Int4));
     }
     let bucket = f64::from(count) * ((place - low) / (high - low));

@@ -18,6 +18,8 @@ mod ciphers;
 pub mod compare;
 mod crypto;
 mod dates;
+mod datetime_pattern;
+pub(crate) mod datetime_reading;
 mod digests;
 mod double;
 pub mod effort;
@@ -33,8 +35,6 @@ mod jsonpath;
 mod jsons;
 pub mod kernel;
 mod math;
-mod moment_pattern;
-pub(crate) mod moment_reading;
 mod number_pattern;
 mod number_reading;
 mod numeric;
@@ -99,7 +99,7 @@ pub struct EvalContext<'a> {
     /// Values reserved for [`nextval`] before the evaluation began.
     pub sequences: &'a SequencePool,
     /// Answers of correlated subqueries, and what is missing of them.
-    pub lookups: crate::eval::subquery::Lookups,
+    pub subplan_cache: crate::eval::subquery::SubplanCache,
 }
 
 impl EvalContext<'_> {
@@ -132,7 +132,7 @@ impl EvalContext<'_> {
             params: &[],
             subqueries: &SUBQUERIES,
             sequences: &SEQUENCES,
-            lookups: Default::default(),
+            subplan_cache: Default::default(),
         }
     }
 }
@@ -456,7 +456,7 @@ static SCALARS: LazyLock<Index<Scalar>> = LazyLock::new(|| {
         spread::ENTRIES,
         json_records::ENTRIES,
         records::ENTRIES,
-        moment_pattern::ENTRIES,
+        datetime_pattern::ENTRIES,
         overlaps::ENTRIES,
     ]);
     let mut index: Index<Scalar> = BTreeMap::new();

@@ -40,9 +40,9 @@ pub(super) enum SignPlace {
 #[derive(Debug, Default)]
 pub(super) struct Template {
     pub(super) nodes: Vec<Node>,
-    /// Digits before and behind the point, and of V.
+    /// Digits before and after the point, and of V.
     before: usize,
-    pub(super) behind: usize,
+    pub(super) after: usize,
     pub(super) shifted: usize,
     /// Where the zeros begin, counted from 1; 0 for none, and where they end.
     zero_start: usize,
@@ -142,11 +142,11 @@ impl Template {
                     self.zero_start = self.before + 1;
                 }
                 if self.has_point {
-                    self.behind += 1;
+                    self.after += 1;
                 } else {
                     self.before += 1;
                 }
-                self.zero_end = self.before + self.behind;
+                self.zero_end = self.before + self.after;
             }
             (Key::Point, _) => {
                 if self.has_point {
@@ -211,14 +211,14 @@ impl Template {
         if self.shifts {
             &mut self.shifted
         } else if self.has_point {
-            &mut self.behind
+            &mut self.after
         } else {
             &mut self.before
         }
     }
 }
 
-/// A text in quotes, and what is behind it; a backslash takes the next character as it is.
+/// A text in quotes, and what is after it; a backslash takes the next character as it is.
 pub(super) fn quoted_text(text: &str) -> (String, &str) {
     let mut literal = String::new();
     let mut chars = text.char_indices();
@@ -307,7 +307,7 @@ impl Writer<'_> {
         !self.template.has_zero
             && self.at == 0
             && self.number.first() == Some(&b'0')
-            && self.template.behind != 0
+            && self.template.after != 0
     }
 
     fn zeros_begin_by(&self, place: usize) -> bool {
@@ -433,9 +433,9 @@ fn to_char(value: &Numeric, text: &str, float: Option<f64>) -> Result<String> {
             float if float.is_infinite() => "Infinity".len(),
             float => format!("{:.0}", float.abs()).len(),
         };
-        template.behind = if digits >= 15 { 0 } else { template.behind.min(15 - digits) };
+        template.after = if digits >= 15 { 0 } else { template.after.min(15 - digits) };
     }
-    let rounded = scaled.round(template.behind as i32);
+    let rounded = scaled.round(template.after as i32);
     let shown = rounded.to_string();
     let (negative, mut digits) = match shown.strip_prefix('-') {
         Some(digits) => (true, digits.to_owned()),
@@ -444,11 +444,11 @@ fn to_char(value: &Numeric, text: &str, float: Option<f64>) -> Result<String> {
     if !rounded.is_finite() && template.before < digits.len()
         || rounded.is_nan() && digits.len() > template.before
     {
-        digits = "#".repeat(template.before) + "." + &"#".repeat(template.behind);
+        digits = "#".repeat(template.before) + "." + &"#".repeat(template.after);
     }
     let whole = digits.find('.').unwrap_or(digits.len());
     if whole > template.before {
-        digits = "#".repeat(template.before) + "." + &"#".repeat(template.behind);
+        digits = "#".repeat(template.before) + "." + &"#".repeat(template.after);
     }
     let spaces = template.before.saturating_sub(whole);
     Ok(write(&template, digits.into_bytes(), negative, spaces))
@@ -468,13 +468,13 @@ fn write(template: &Template, number: Vec<u8>, negative: bool, spaces: usize) ->
         }
         !negative && template.fills && template.sign.is_none()
     };
-    let mut count = (template.behind + template.before).saturating_sub(1);
+    let mut count = (template.after + template.before).saturating_sub(1);
     if !sign_written && spaces == 0 {
         count += 1;
     }
     let mut last = None;
     if template.fills && template.has_point {
-        // Digits behind the point up to the last that is no zero; the point itself where there is none.
+        // Digits after the point up to the last that is no zero; the point itself where there is none.
         last = number.iter().position(|byte| *byte == b'.').map(|point| {
             let digits = number[point..].iter().rposition(|byte| !matches!(byte, b'0' | b'.'));
             point + digits.unwrap_or(0)
@@ -514,13 +514,13 @@ fn write(template: &Template, number: Vec<u8>, negative: bool, spaces: usize) ->
 
 fn exponent(value: &Numeric, template: &Template) -> String {
     if !value.is_finite() {
-        return format!(" {}.{}", "#".repeat(template.before), "#".repeat(template.behind + 4));
+        return format!(" {}.{}", "#".repeat(template.before), "#".repeat(template.after + 4));
     }
     let (digits, mut power) = value.key_digits();
     if value.is_zero() {
         power = 1;
     }
-    let wanted = template.behind + 1;
+    let wanted = template.after + 1;
     let mut kept: Vec<u8> = digits.bytes().chain(std::iter::repeat(b'0')).take(wanted).collect();
     if digits.as_bytes().get(wanted).is_some_and(|digit| *digit >= b'5') {
         let mut place = kept.len();
@@ -541,7 +541,7 @@ fn exponent(value: &Numeric, template: &Template) -> String {
     }
     let shown: String = kept.iter().map(|byte| char::from(*byte)).collect();
     let sign = if value.signum() == Some(-1) { '-' } else { ' ' };
-    let point = if template.behind > 0 { "." } else { "" };
+    let point = if template.after > 0 { "." } else { "" };
     let power: i32 = power - 1;
     format!(
         "{sign}{}{point}{}e{}{:02}",

@@ -17,7 +17,7 @@ struct Reader<'a> {
     sign: Option<char>,
     number: String,
     digits_before: usize,
-    digits_behind: usize,
+    digits_after: usize,
     has_point: bool,
 }
 
@@ -31,7 +31,7 @@ impl Reader<'_> {
     }
 
     fn read_any(&self) -> bool {
-        self.digits_before + self.digits_behind > 0
+        self.digits_before + self.digits_after > 0
     }
 
     /// Skips up to `count` characters that belong to no number.
@@ -64,12 +64,12 @@ impl Reader<'_> {
         let Some(c) = self.here() else { return };
         let mut is_read = false;
         if c.is_ascii_digit() {
-            if self.has_point && self.digits_behind == self.template.behind {
+            if self.has_point && self.digits_after == self.template.after {
                 return;
             }
             self.number.push(c);
             if self.has_point {
-                self.digits_behind += 1;
+                self.digits_after += 1;
             } else {
                 self.digits_before += 1;
             }
@@ -79,11 +79,11 @@ impl Reader<'_> {
             self.has_point = true;
             is_read = true;
         }
-        self.sign_behind(is_read);
+        self.sign_after(is_read);
     }
 
-    /// A sign behind the last digit.
-    fn sign_behind(&mut self, is_read: bool) {
+    /// A sign after the last digit.
+    fn sign_after(&mut self, is_read: bool) {
         if self.sign.is_some() || !self.read_any() {
             return;
         }
@@ -143,7 +143,7 @@ fn to_number(input: &str, pattern: &str) -> Result<Datum> {
         sign: None,
         number: String::new(),
         digits_before: 0,
-        digits_behind: 0,
+        digits_after: 0,
         has_point: false,
     };
     for node in &template.nodes {

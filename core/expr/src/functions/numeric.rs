@@ -122,7 +122,7 @@ fn arithmetic(
         if a == DECIMAL_NAN || b == DECIMAL_NAN {
             return DECIMAL_NAN;
         }
-        // What lies under a NULL may be anything: wrap there, it is not looked at.
+        // What is under a NULL may be anything: wrap there, it is not looked at.
         small(a.wrapping_mul(left_factor), b.wrapping_mul(right_factor))
     };
     let out: Vec<i128> = (0..shape.rows).map(compute).collect();

@@ -6,7 +6,7 @@ use super::compare::Comparison;
 /// An operator that more is known of than what it gives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operator {
-    /// `=`, `<` and their kin.
+    /// `=`, `<` and the like.
     Compare(Comparison),
     /// `+`
     Add,

@@ -19,7 +19,7 @@ fn overlap(one: (i64, Option<i64>), other: (i64, Option<i64>)) -> Option<bool> {
     if one.0 == other.0 {
         return one.1.and(other.1).map(|_| true);
     }
-    // The one that begins earlier must end behind the other's beginning.
+    // The one that begins earlier must end after the other's beginning.
     let (first, second) = if one.0 < other.0 { (one, other) } else { (other, one) };
     match first.1? > second.0 {
         true => Some(true),
@@ -34,7 +34,7 @@ fn overlaps(call: &TypedCall<'_>) -> Result<Value> {
             *moment = match value {
                 Datum::Null => None,
                 Datum::Time(micros) | Datum::Timestamp(micros) | Datum::Timestamptz(micros) => Some(*micros),
-                _ => return Err(Error::internal("OVERLAPS of what are no moments")),
+                _ => return Err(Error::internal("OVERLAPS of what are no timestamps")),
             };
         }
         let [a, b, c, d] = moments;

@@ -1,5 +1,5 @@
 //! Which partition a row belongs to: a function of the partition key, which the binder writes into plans, and PostgreSQL's hashes of values,
-//! so that rows lie in the partitions in which they lie there.
+//! so that rows are stored in the partitions in which they are stored there.
 
 use super::{Scalar, TypedCall, Value, Volatility, typed_entry};
 use crate::Expr;

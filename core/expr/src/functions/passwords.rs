@@ -16,7 +16,7 @@ const COSTS: std::ops::RangeInclusive<i32> = 4..=31;
 const DEFAULT_COST: i32 = 6;
 /// One hash cannot be cancelled: this one takes a quarter of a second, and each step beyond twice as long.
 const COST_MAX: i32 = 12;
-/// What counts of a password and the zero behind it.
+/// What counts of a password and the zero after it.
 const KEY_BYTES_MAX: usize = 72;
 
 pub(super) static ENTRIES: [Scalar; 3] = [

@@ -8,7 +8,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 
 #[derive(Debug, PartialEq)]
-enum Piece {
+enum Segment {
     Text(String),
     One,
     Any,
@@ -19,7 +19,7 @@ enum Piece {
 /// A pattern taken apart once for many texts.
 #[derive(Debug)]
 pub struct Pattern {
-    pieces: Vec<Piece>,
+    pieces: Vec<Segment>,
     fold: bool,
 }
 
@@ -37,24 +37,24 @@ impl Pattern {
                         run.push(escaped);
                         continue;
                     }
-                    None => Piece::Dangling,
+                    None => Segment::Dangling,
                 },
-                '%' => Piece::Any,
-                '_' => Piece::One,
+                '%' => Segment::Any,
+                '_' => Segment::One,
                 c => {
                     run.push(c);
                     continue;
                 }
             };
             if !run.is_empty() {
-                pieces.push(Piece::Text(std::mem::take(&mut run)));
+                pieces.push(Segment::Text(std::mem::take(&mut run)));
             }
-            if piece != Piece::Any || pieces.last() != Some(&Piece::Any) {
+            if piece != Segment::Any || pieces.last() != Some(&Segment::Any) {
                 pieces.push(piece);
             }
         }
         if !run.is_empty() {
-            pieces.push(Piece::Text(run));
+            pieces.push(Segment::Text(run));
         }
         Pattern { pieces, fold }
     }
@@ -70,34 +70,34 @@ impl Pattern {
     }
 
     fn is_dangling(&self) -> bool {
-        self.pieces.last() == Some(&Piece::Dangling)
+        self.pieces.last() == Some(&Segment::Dangling)
     }
 }
 
 /// Greedy with one point to go back to: what stands before the last `%` seen never needs another look.
-fn matches(pieces: &[Piece], text: &str) -> Result<bool> {
+fn matches(pieces: &[Segment], text: &str) -> Result<bool> {
     let (mut piece, mut at) = (0, 0);
     let mut retry: Option<(usize, usize)> = None;
     loop {
         let rest = &text[at..];
         let step = match pieces.get(piece) {
-            Some(Piece::Any) => {
+            Some(Segment::Any) => {
                 match &pieces[piece + 1..] {
                     [] => return Ok(true),
                     // Nothing between here and the end needs a look.
-                    [Piece::Text(run)] => return Ok(rest.ends_with(run.as_str())),
+                    [Segment::Text(run)] => return Ok(rest.ends_with(run.as_str())),
                     _ => {}
                 }
                 retry = Some((piece, at));
                 Some(0)
             }
-            Some(Piece::One) => rest.chars().next().map(char::len_utf8),
-            Some(Piece::Text(run)) => rest.starts_with(run.as_str()).then_some(run.len()),
-            Some(Piece::Dangling) if !rest.is_empty() => {
+            Some(Segment::One) => rest.chars().next().map(char::len_utf8),
+            Some(Segment::Text(run)) => rest.starts_with(run.as_str()).then_some(run.len()),
+            Some(Segment::Dangling) if !rest.is_empty() => {
                 let message = "LIKE pattern must not end with escape character";
                 return Err(Error::new(SqlState::INVALID_ESCAPE_SEQUENCE, message));
             }
-            Some(Piece::Dangling) => None,
+            Some(Segment::Dangling) => None,
             None if rest.is_empty() => return Ok(true),
             None => None,
         };
@@ -110,7 +110,7 @@ fn matches(pieces: &[Piece], text: &str) -> Result<bool> {
         let Some((any, from)) = retry else { return Ok(false) };
         let Some(next) = text[from..].chars().next() else { return Ok(false) };
         let mut from = from + next.len_utf8();
-        if let Some(Piece::Text(run)) = pieces.get(any + 1) {
+        if let Some(Segment::Text(run)) = pieces.get(any + 1) {
             match text[from..].find(run.as_str()) {
                 Some(found) => from += found,
                 None => return Ok(false),

@@ -76,7 +76,7 @@ pub(super) fn uuids(context: &EvalContext<'_>, _: &[Value], row_count: usize) ->
 
 fn marks(context: &EvalContext<'_>, _: &[Value], row_count: usize) -> Result<Value> {
     let generator = generator(context)?;
-    let marks = context.lookups.marks(row_count, || generator.draw());
+    let marks = context.subplan_cache.marks(row_count, || generator.draw());
     Ok(Value::Array(columns::primitive::<Int64Type>(marks, None)))
 }
 

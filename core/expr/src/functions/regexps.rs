@@ -106,7 +106,7 @@ fn nth(regex: &Regex, text: &[char], from: usize, count: usize) -> Result<Option
     Ok(found)
 }
 
-/// `~` and its kin.
+/// `~` and the like.
 fn matches(call: &TypedCall<'_>, fold_case: bool, negated: bool) -> Result<Value> {
     let options = Options { fold_case, ..Options::default() };
     let mut cache = Cache::default();
@@ -179,7 +179,7 @@ fn regexp_matches(values: &[Datum], _: &[SqlType]) -> Result<Vec<Datum>> {
     Ok(all)
 }
 
-/// The parts between matches; empty matches at the ends or right behind another one do not count.
+/// The parts between matches; empty matches at the ends or right after another one do not count.
 fn split(values: &[Datum], function: &str) -> Result<Vec<Datum>> {
     let options = not_global(letters(values, 2)?, function, "")?;
     let chars: Vec<char> = text_of(&values[0])?.chars().collect();

@@ -2,7 +2,7 @@
 //! statement is bound. The clock is that of the last poll (law L1), so it stands while rows are computed and goes on when the statement
 //! gives way or has waited.
 
-use super::{EvalContext, ResultType, Scalar, Value, Volatility, moment_pattern};
+use super::{EvalContext, ResultType, Scalar, Value, Volatility, datetime_pattern};
 use orrery_base::{Error, Result};
 use orrery_types::SqlType;
 use orrery_types::columns::array_of;
@@ -70,8 +70,11 @@ pub(super) static ENTRIES: &[Scalar] = &[
         one(&Datum::Timestamptz(clock(context)?), SqlType::Timestamptz)
     }),
     function("timeofday", SqlType::Text, Volatile, |context, _, _| {
-        let text =
-            moment_pattern::moment_text(clock(context)?, context.zone(), "Dy Mon DD HH24:MI:SS.US YYYY TZ")?;
+        let text = datetime_pattern::timestamp_text(
+            clock(context)?,
+            context.zone(),
+            "Dy Mon DD HH24:MI:SS.US YYYY TZ",
+        )?;
         one(&Datum::Text(text.into()), SqlType::Text)
     }),
     function("pg_is_in_recovery", SqlType::Bool, Volatile, |context, _, _| {

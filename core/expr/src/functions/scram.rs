@@ -11,7 +11,7 @@ pub const PREFIX: &str = "SCRAM-SHA-256$";
 /// As in PostgreSQL.
 const ITERATIONS: u32 = 4096;
 
-/// What is stored for the text behind PASSWORD: a verifier or an MD5 hash as it is, of anything else a verifier with a new salt.
+/// What is stored for the text after PASSWORD: a verifier or an MD5 hash as it is, of anything else a verifier with a new salt.
 pub fn stored_password(given: &str, random: &Randomness) -> Result<String> {
     if is_verifier(given) || is_md5(given) {
         return Ok(given.to_owned());

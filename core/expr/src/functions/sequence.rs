@@ -3,9 +3,9 @@
 //! - What a column gets by itself (identity, serial) is reserved for a whole batch before it is evaluated
 //!   ([`SequencePool::put`]); the binder's own [`nextval`] takes from that.
 //! - What users call (`nextval`, `currval`, `setval`, `lastval`) asks, as correlated subqueries do
-//!   ([`crate::eval::subquery::Lookups::sequence`]): the evaluation fails, the operator has it done, and evaluates again.
+//!   ([`crate::eval::subquery::SubplanCache::sequence`]): the evaluation fails, the operator has it done, and evaluates again.
 //!
-//! Invariant Q1: a value is handed out for each call that is evaluated, in the order of the rows and, within a row, of the
+//! Invariant SQN1: a value is handed out for each call that is evaluated, in the order of the rows and, within a row, of the
 //! calls; operators evaluate row by row where there is more than one call.
 
 use super::{EvalContext, Scalar, Value, kernel};
@@ -195,7 +195,7 @@ fn ask(context: &EvalContext<'_>, request: Effect, row_count: usize) -> Result<V
     if row_count == 0 {
         return Ok(Value::Array(columns::primitive::<Int64Type>(Vec::new(), None)));
     }
-    let Some(mut values) = context.lookups.sequence(request) else {
+    let Some(mut values) = context.subplan_cache.sequence(request) else {
         return Err(Error::internal("a sequence function where nobody waits for it"));
     };
     if values.len() == 1 {
@@ -214,7 +214,7 @@ fn set_values(context: &EvalContext<'_>, args: &[Value], row_count: usize) -> Re
     let rows: Vec<usize> = (0..row_count).filter(|&row| is_there(row)).collect();
     if !rows.is_empty() {
         let wanted = rows.iter().map(|&row| (numbers.value(row), is_called(row))).collect();
-        if context.lookups.sequence(Effect::Set(sequence, wanted)).is_none() {
+        if context.subplan_cache.sequence(Effect::Set(sequence, wanted)).is_none() {
             return Err(Error::internal("a sequence function where nobody waits for it"));
         }
     }

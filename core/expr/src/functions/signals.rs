@@ -68,6 +68,6 @@ fn send(context: &EvalContext<'_>, signals: Vec<Signal>) -> Result<Vec<i64>> {
     if signals.is_empty() {
         return Ok(Vec::new());
     }
-    let answers = context.lookups.sequence(Effect::Signals(signals));
+    let answers = context.subplan_cache.sequence(Effect::Signals(signals));
     answers.ok_or_else(|| Error::unsupported("a function that signals other sessions here"))
 }

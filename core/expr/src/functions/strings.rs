@@ -5,8 +5,8 @@ use super::kernel::{self, Row, texts};
 use super::{ResultType, Scalar, TypedCall, TypedEval, Value, Volatility, scalar};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
+use orrery_types::allocation;
 use orrery_types::datum::Datum;
-use orrery_types::room;
 use orrery_types::text;
 
 /// Bytes of the longest text value (PostgreSQL's 1 GB).
@@ -37,7 +37,7 @@ fn char_offset(text: &str, index: usize) -> usize {
     text.char_indices().nth(index).map_or(text.len(), |(at, _)| at)
 }
 
-/// PostgreSQL's substring: `start` counts from 1 and may lie before the text.
+/// PostgreSQL's substring: `start` counts from 1 and may be before the text.
 fn substring(text: &str, start: i32, length: Option<i32>) -> Result<&str> {
     let from = i64::from(start) - 1;
     let end = match length {
@@ -161,10 +161,10 @@ pub(super) fn concatenate(call: &TypedCall<'_>, separated: bool) -> Result<Value
                 continue;
             }
             if !std::mem::take(&mut first) {
-                room::append(&mut out, separator)?;
+                allocation::append(&mut out, separator)?;
             }
             match value {
-                Datum::Text(value) if ty.base() == SqlType::Text => room::append(&mut out, value)?,
+                Datum::Text(value) if ty.base() == SqlType::Text => allocation::append(&mut out, value)?,
                 value => text::format_into(&mut out, value, *ty, settings),
             }
         }
@@ -182,7 +182,7 @@ fn repeat(out: &mut String, text: &str, count: i32) -> Result<()> {
     if text.len().saturating_mul(count) > TEXT_BYTES_MAX {
         return Err(too_long());
     }
-    room::grow(out, text.len() * count)?;
+    allocation::grow(out, text.len() * count)?;
     (0..count).for_each(|_| out.push_str(text));
     Ok(())
 }
@@ -191,7 +191,7 @@ fn overlay(out: &mut String, text: &str, new: &str, start: i32, length: i32) -> 
     if start <= 0 {
         return Err(Error::new(SqlState::SUBSTRING_ERROR, "negative substring length not allowed"));
     }
-    room::grow(out, text.len() + new.len())?;
+    allocation::grow(out, text.len() + new.len())?;
     out.push_str(substring(text, 1, Some(start - 1))?);
     out.push_str(new);
     let after = start.checked_add(length).ok_or_else(|| super::numeric::out_of_range(SqlType::Int4))?;
@@ -212,7 +212,7 @@ macro_rules! text_fn {
 pub(super) static ENTRIES: &[Scalar] = &[
     text_fn!("||", [Text, Text], |row, out| {
         let (a, b) = (row.text(0)?, row.text(1)?);
-        room::grow(out, a.len() + b.len())?;
+        allocation::grow(out, a.len() + b.len())?;
         out.push_str(a);
         out.push_str(b);
     }),

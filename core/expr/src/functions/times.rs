@@ -4,7 +4,7 @@ use super::kernel::{Row, datums};
 use super::{ResultType, Scalar, Volatility, dates, scalar};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
-use orrery_types::civil::{self, BadMoment, DAY, HOUR, MINUTE, SECOND, Zone, read_zone};
+use orrery_types::civil::{self, BadDateTime, DAY, HOUR, MINUTE, SECOND, Zone, read_zone};
 use orrery_types::datum::{Datum, Interval};
 use orrery_types::numeric::Numeric;
 
@@ -87,7 +87,7 @@ pub(super) fn time_field(field: &str, micros: i64) -> Result<Numeric> {
     })
 }
 
-/// The start of the bin of `stride` from `origin` that a timestamp lies in.
+/// The start of the bin of `stride` from `origin` that a timestamp is in.
 fn date_bin(stride: Interval, source: i64, origin: i64) -> Result<i64> {
     let is_infinite = |micros: i64| micros == i64::MAX || micros == i64::MIN;
     if is_infinite(source) {
@@ -224,10 +224,10 @@ fn signed_zone(name: &str) -> Result<Zone> {
     if !name.starts_with(|c: char| c.is_ascii_digit() || c == '+' || c == '-') {
         return dates::zone_of(name);
     }
-    let offset = if name.starts_with(['+', '-']) { read_zone(name) } else { Err(BadMoment::Syntax) };
+    let offset = if name.starts_with(['+', '-']) { read_zone(name) } else { Err(BadDateTime::Syntax) };
     offset.map(Zone::Fixed).map_err(|bad| {
         let message = match bad {
-            BadMoment::Displacement => format!("numeric time zone \"{name}\" out of range"),
+            BadDateTime::Displacement => format!("numeric time zone \"{name}\" out of range"),
             _ => format!("invalid input syntax for type numeric time zone: \"{name}\""),
         };
         Error::new(SqlState::INVALID_PARAMETER_VALUE, message)

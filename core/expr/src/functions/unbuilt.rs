@@ -1,5 +1,5 @@
 //! Names of PostgreSQL's functions that are not built: a call of one is 0A000, not an unknown name. A few work in one place only,
-//! where the binder takes them first: `json_to_record` and its kin in FROM, `set_config` of constants.
+//! where the binder takes them first: `json_to_record` and the like in FROM, `set_config` of constants.
 
 /// Sorted.
 const NAMES: &[&str] = &[

@@ -53,7 +53,7 @@ impl Parser<'_> {
         statement.map_err(|error| error.reworded(unquoted))
     }
 
-    /// SET or RESET behind ALTER ROLE or ALTER DATABASE.
+    /// SET or RESET after ALTER ROLE or ALTER DATABASE.
     pub(super) fn stored_setting(
         &mut self,
         role: Option<RoleName>,

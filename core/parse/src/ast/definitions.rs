@@ -54,7 +54,7 @@ pub enum OnCommit {
 /// `LIKE table [INCLUDING …]` in CREATE TABLE.
 #[derive(Clone, Debug)]
 pub struct Like {
-    /// Behind how many of the written columns.
+    /// After how many of the written columns.
     pub place: usize,
     pub table: Name,
     /// What is copied beside columns, types and NOT NULL: the words of INCLUDING.
@@ -362,14 +362,14 @@ pub struct CreateIndex {
     /// USING hash
     pub hash: bool,
     /// It is of a method that is not built.
-    pub note: Option<NotedIndex>,
+    pub placeholder: Option<PlaceholderDefinition>,
 }
 
-/// An index that is kept as a note.
+/// A placeholder index: a definition without entries.
 #[derive(Clone, Debug, Default)]
-pub struct NotedIndex {
+pub struct PlaceholderDefinition {
     pub method: String,
-    pub keys: Vec<NotedKey>,
+    pub keys: Vec<PlaceholderKey>,
     /// INCLUDE
     pub include: Vec<Name>,
     /// WITH, each as `name=value`.
@@ -382,18 +382,18 @@ pub struct NotedIndex {
 
 /// What such an index is on.
 #[derive(Clone, Debug)]
-pub enum NotedKey {
+pub enum PlaceholderKey {
     Column(Name),
     /// As it is written.
     Expr(String),
 }
 
-impl NotedIndex {
+impl PlaceholderDefinition {
     /// The keys that are columns.
     pub fn columns(&self) -> impl Iterator<Item = &Name> {
         self.keys.iter().filter_map(|key| match key {
-            NotedKey::Column(name) => Some(name),
-            NotedKey::Expr(_) => None,
+            PlaceholderKey::Column(name) => Some(name),
+            PlaceholderKey::Expr(_) => None,
         })
     }
 }

@@ -12,7 +12,7 @@ pub struct CreateFunction {
     pub or_replace: bool,
     /// CREATE PROCEDURE
     pub is_procedure: bool,
-    /// Its parameters; those of RETURNS TABLE behind the others.
+    /// Its parameters; those of RETURNS TABLE after the others.
     pub parameters: Vec<Parameter>,
     /// RETURNS, where it names a type.
     pub returns: Option<TypeName>,
@@ -28,7 +28,7 @@ pub struct CreateFunction {
 /// A parameter of a function.
 #[derive(Clone, Debug)]
 pub struct Parameter {
-    /// IN, OUT and their kin.
+    /// IN, OUT and the like.
     pub mode: ParameterMode,
     pub name: Option<Name>,
     pub ty: TypeName,

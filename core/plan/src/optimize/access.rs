@@ -233,9 +233,9 @@ impl Planner {
         }
     }
 
-    /// Whether all columns that are looked at lie in the index entry, in a form that gives their very values back
+    /// Whether all columns that are looked at are in the index entry, in a form that gives their very values back
     /// (an unconstrained numeric loses its display scale in a key, a float the sign of zero). One such column spoils the
-    /// whole entry: what stands behind it is not read either.
+    /// whole entry: what follows it is not read either.
     fn covers(
         &self,
         table: &Table,

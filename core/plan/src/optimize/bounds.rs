@@ -1,6 +1,6 @@
 //! Which predicates can bound a key, and the values they bound it with.
 //!
-//! Invariant B1: a bound is of exactly the key column's type and equal to the predicate's value; where no such value
+//! Invariant BND1: a bound is of exactly the key column's type and equal to the predicate's value; where no such value
 //! exists the predicate stays a filter.
 
 use crate::logical::ColumnId;

@@ -1,7 +1,7 @@
 //! Estimates of scans and joins, with the corrections that were learned for their like ([`orrery_learn::corrections`]).
 //!
 //! Statistics are good at one column and know nothing of two, so the terms are mostly pairs. Of each restricted column there are a few
-//! *traits*: how far up in its values the rows lie, how near to the very top, how many rows are left out, how many NULLs. The terms are
+//! *traits*: how far up in its values the rows are, how near to the very top, how many rows are left out, how many NULLs. The terms are
 //! a trait with one of another column (rich users are old ones), a join with a trait of either side (and have many posts), and two joins
 //! that meet in a table (who has many posts has many badges). The scales are those that did best on real tables.
 
@@ -47,7 +47,7 @@ pub(super) struct Relation<'a> {
 }
 
 /// What counts in the estimate of each set of a join's relations, by their bits, that has all of `relations`.
-struct Part {
+struct Factor {
     relations: u128,
     key: u64,
     terms: Arc<[Term]>,
@@ -55,7 +55,7 @@ struct Part {
 }
 
 /// The parts of all sets.
-pub(super) struct JoinParts(Vec<Part>);
+pub(super) struct JoinParts(Vec<Factor>);
 
 /// A [`Basis`] whose terms are gathered only if its join is in the plan.
 #[derive(Clone)]
@@ -73,7 +73,7 @@ impl std::fmt::Debug for JoinBasis {
 }
 
 impl JoinParts {
-    fn of(&self, set: u128) -> impl Iterator<Item = &Part> {
+    fn of(&self, set: u128) -> impl Iterator<Item = &Factor> {
         self.0.iter().filter(move |part| part.relations & !set == 0)
     }
 
@@ -147,7 +147,7 @@ impl Planner {
         if !self.guide.notes_bases || conditions.len() > CONDITION_COUNT_MAX {
             return None;
         }
-        let mut parts: Vec<Part> =
+        let mut parts: Vec<Factor> =
             (0..relations.len()).map(|at| self.relation_part(relations, at, tables)).collect();
         let traits_of = |it: &Relation<'_>| {
             let subjects = it.table.map_or(Vec::new(), |(_, predicates)| self.subjects(predicates, tables));
@@ -198,19 +198,19 @@ impl Planner {
         self.guide.corrections.as_ref().map_or(0, |it| lock(it).of(key, terms))
     }
 
-    fn part(&self, relations: u128, key: u64, terms: Vec<Term>) -> Part {
+    fn part(&self, relations: u128, key: u64, terms: Vec<Term>) -> Factor {
         let terms = merged(terms);
         let correction = self.guide.corrections.as_ref().map_or(0, |it| lock(it).by_terms(&terms));
-        Part { relations, key, terms, correction }
+        Factor { relations, key, terms, correction }
     }
 
-    fn relation_part(&self, all: &[Relation<'_>], place: usize, tables: &Tables<'_>) -> Part {
+    fn relation_part(&self, all: &[Relation<'_>], place: usize, tables: &Tables<'_>) -> Factor {
         let (Relation { rows, table, .. }, relations) = (&all[place], 1 << place);
         match table.and_then(|(table, predicates)| self.scan_basis(table, predicates, tables)) {
-            Some(it) => Part { relations, key: it.key, terms: it.terms.clone(), correction: it.correction },
+            Some(it) => Factor { relations, key: it.key, terms: it.terms.clone(), correction: it.correction },
             None => {
                 let key = mix(table.map_or(0, |it| it.0.id.0.into()), log_of(*rows) as u64);
-                Part { relations, key, terms: Arc::default(), correction: 0 }
+                Factor { relations, key, terms: Arc::default(), correction: 0 }
             }
         }
     }

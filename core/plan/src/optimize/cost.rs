@@ -56,7 +56,7 @@ pub enum Step {
         outer: f64,
         /// Rows that are found for one of them.
         found: f64,
-        /// By a secondary index: the row lies elsewhere.
+        /// By a secondary index: the row is elsewhere.
         by_index: bool,
         /// Conditions beside the key.
         residual: usize,
@@ -120,7 +120,7 @@ pub enum Step {
 /// How rows come out of a tree.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Source {
-    /// They lie there, on so many pages.
+    /// They are stored there, on so many pages.
     Rows {
         /// Pages read in order.
         pages: f64,
@@ -130,9 +130,9 @@ pub enum Source {
         /// Pages read in order.
         pages: f64,
     },
-    /// An index says where they lie.
+    /// An index says where they are.
     References {
-        /// How far neighbours in the index lie apart in the table: 0 to 1.
+        /// How far neighbours in the index are apart in the table: 0 to 1.
         scattered: f64,
     },
 }

@@ -1,5 +1,5 @@
 //! Hashes of predicates that are the same in every statement that has them, and on every platform (L2): columns count by their table
-//! and their ordinal. They are keys of what is learned, and lie in files.
+//! and their ordinal. They are keys of what is learned, and are in files.
 
 use super::Planner;
 use crate::logical::ColumnId;

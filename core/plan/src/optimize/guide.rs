@@ -1,8 +1,8 @@
 //! What self-tuning tells the planner, and the choice among whole plans that follows. A rival of a plan is the cheapest one without one
 //! of its choices, so each costs a planning of its own: they are made only where somebody asks.
 //!
-//! - G1: a guide changes which plan is taken, never what plans there are. Any of them gives the same answer.
-//! - G2: an outline that cannot be had (its index is gone, say) is passed over.
+//! - GUI1: a guide changes which plan is taken, never what plans there are. Any of them gives the same answer.
+//! - GUI2: an outline that cannot be had (its index is gone, say) is passed over.
 
 use super::cost::switched;
 use super::steering::Steering;

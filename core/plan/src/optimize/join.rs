@@ -460,7 +460,7 @@ impl Planner {
             width: output_width(outer, inner, sides.kind),
             startup: outer.startup + work.startup,
             total: outer.total + work.total + switched(self.methods.nested_loop && self.methods.index_scan),
-            // LEFT: what found nothing comes behind the rest of its batch.
+            // LEFT: what found nothing comes after the rest of its batch.
             order: if sides.kind == JoinKind::Left { Vec::new() } else { outer.order.clone() },
             constant: outer.constant.clone(),
             op: PathOp::Lookup(Lookup {

@@ -35,7 +35,7 @@ impl Planner {
             width: output_width(left, right, sides.kind),
             startup: left.startup + right.startup,
             total: left.total + right.total + work.total + switched(self.methods.merge_join),
-            // LEFT: what found nothing comes behind the rest of its batch.
+            // LEFT: what found nothing comes after the rest of its batch.
             order: if sides.kind == JoinKind::Left { Vec::new() } else { left.order.clone() },
             constant: left_constant(left, sides.kind),
             op: PathOp::Equi(EquiJoin {

@@ -36,9 +36,9 @@ mod unnest;
 mod unread;
 
 use crate::logical::{ColumnId, ColumnInfo, Logical, LogicalKey, Query, Statement};
-use crate::nodes::has_pieces;
 use crate::nodes::node_count;
 use crate::nodes::own_exprs;
+use crate::nodes::splits_batches;
 use crate::{Demand, Op, Outline, Plan, PlanNode, Reasons};
 use cost::CostModel;
 pub use guide::{Guide, is_large};
@@ -136,7 +136,7 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
         runtime_filters::find(node, number, methods.for_many, &mut runtime_filters);
         number += node_count(node);
     }
-    let has_pieces = planned.iter().chain([&root]).any(has_pieces);
+    let splits_batches = planned.iter().chain([&root]).any(splits_batches);
     let subqueries = planned;
     let reasons =
         Reasons { outline: Outline::new(planner.choices), demands: planner.demands, ..Reasons::default() };
@@ -148,7 +148,7 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
         sequences,
         batched,
         runtime_filters,
-        has_pieces,
+        splits_batches,
         has_effects,
         reasons,
     })

@@ -1,7 +1,7 @@
 //! Which partial indexes a scan may read. A sparse one has entries only of the rows that pass its predicate, so the scan's own
 //! predicates must imply that.
 //!
-//! Invariant P1: what is not sure to be implied is not. An index that is passed over is slow; one that lacks a row is wrong.
+//! Invariant PIX1: what is not sure to be implied is not. An index that is passed over is slow; one that lacks a row is wrong.
 
 use super::Planner;
 use crate::logical::ColumnId;

@@ -1,5 +1,5 @@
 //! Where runtime filters pay: a hash join that finds a partner for a part of its left rows only tells the scans below that side the
-//! keys it has. What lies between (joins, groups) then has less to do, and a scan in the order of the key reads no more than
+//! keys it has. What is between (joins, groups) then has less to do, and a scan in the order of the key reads no more than
 //! from the first key to the last.
 
 use crate::is_runtime_filter_key;

@@ -251,7 +251,7 @@ impl Planner {
         Some(Quantile { column, below, nulls: known.null_fraction() })
     }
 
-    /// `column < constant` and its kin: the column, whether the bound is a lower one, the share, the share of NULLs.
+    /// `column < constant` and the like: the column, whether the bound is a lower one, the share, the share of NULLs.
     fn range(&self, predicate: &Expr, tables: &Tables<'_>) -> Option<(ColumnId, bool, f64, f64)> {
         let Expr::Call { function, args, .. } = predicate else { return None };
         let [a, b] = args.as_slice() else { return None };

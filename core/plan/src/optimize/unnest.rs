@@ -17,7 +17,7 @@ use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 
 /// Rewrites a statement's query and its subqueries; those that became part of others are left as nothing. Second plans of those
-/// that stay are added behind them.
+/// that stay are added after them.
 pub(super) fn statement(
     columns: &mut Vec<ColumnInfo>,
     subqueries: &mut Vec<Query>,
@@ -446,7 +446,7 @@ pub(super) fn raises(expr: &Expr) -> bool {
     }
 }
 
-/// Takes the conditions that `wanted` holds for out of filters and inner joins that only other conditions lie above.
+/// Takes the conditions that `wanted` holds for out of filters and inner joins that only other conditions are above.
 pub(super) fn pull(node: Logical, wanted: &dyn Fn(&Expr) -> bool, pulled: &mut Vec<Expr>) -> Logical {
     let mut part = |conditions: Vec<Expr>| -> Vec<Expr> {
         let (taken, kept): (Vec<Expr>, Vec<Expr>) = conditions.into_iter().partition(|it| wanted(it));

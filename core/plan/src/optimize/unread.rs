@@ -1,10 +1,10 @@
-//! Which outer columns of a dependent join nobody reads behind it. They are the arguments of a function in FROM, mostly: a whole document,
+//! Which outer columns of a dependent join nobody reads after it. They are the arguments of a function in FROM, mostly: a whole document,
 //! of which the function gives a thousand members, would be there a thousand times.
 
 use crate::{JoinKind, Op, PlanNode};
 use orrery_expr::Expr;
 
-/// Notes them in all dependent joins of a tree whose columns are all read.
+/// Records them in all dependent joins of a tree whose columns are all read.
 pub(super) fn mark(root: &mut PlanNode) {
     let all = vec![true; root.fields.len()];
     walk(root, all);

@@ -1,5 +1,5 @@
 //! PostgreSQL's binary formats of values (its `typsend` and `typreceive` functions), for the protocol and for COPY. Numbers are
-//! big-endian; days and moments count from 2000-01-01; texts are in the client's encoding. Nothing here is ever stored.
+//! big-endian; days and timestamps count from 2000-01-01; texts are in the client's encoding. Nothing here is ever stored.
 
 mod receive;
 mod send;

@@ -86,7 +86,7 @@ impl Receiver<'_> {
                 days: reader.i32()?,
                 months: reader.i32()?,
             }),
-            SqlType::Typmod(fitted) => fitted.fit(&self.value(reader, fitted.layout())?)?,
+            SqlType::Typmod(typmod) => typmod.fit(&self.value(reader, typmod.layout())?)?,
             SqlType::Jsonb => text::parse(&self.versioned_text(reader)?, ty)?,
             SqlType::QuotedChar => match reader.array()? {
                 [0] => Datum::Text("".into()),

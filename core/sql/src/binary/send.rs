@@ -16,7 +16,7 @@ use orrery_types::text_backed::ranges::{self, Range};
 use orrery_types::text_backed::{Span, TextBacked, money, timetz};
 use orrery_types::{Element, Reg, SqlType};
 
-/// Appends a value behind its length, or -1 for NULL. Errors: those of [`send`]; 54000.
+/// Appends a value after its length, or -1 for NULL. Errors: those of [`send`]; 54000.
 pub fn send_field(
     out: &mut Vec<u8>,
     value: &Datum,

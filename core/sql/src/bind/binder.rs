@@ -226,7 +226,7 @@ impl<'a> Binder<'a> {
         (first..self.shared.statement.columns.len()).collect()
     }
 
-    /// Errors: 54001 when WITH names multiply beyond all measure.
+    /// Errors: 54001 when inlined WITH queries and views use too many relations.
     pub(super) fn count_relation(&mut self, at: u32) -> Result<()> {
         self.shared.relation_count += 1;
         if self.shared.relation_count > RELATION_COUNT_MAX {
@@ -236,9 +236,8 @@ impl<'a> Binder<'a> {
         Ok(())
     }
 
-    /// Binds something that sees the names of `scope` from inside: a subquery, or what is LATERAL. Gives with it the
-    /// parameters it has for columns of rows outside, their values out there, and how they were named. `level` is the
-    /// query's out there; it comes back.
+    /// Binds a subquery or a LATERAL item, for which `scope` is an enclosing scope. Also returns the outer columns that it refers to.
+    /// `level` belongs to the enclosing query: aggregates of outer columns are added to it, and it is handed back.
     pub(super) fn inside<T>(
         &mut self,
         scope: Rc<Scope>,
@@ -253,8 +252,8 @@ impl<'a> Binder<'a> {
         }
     }
 
-    /// The query outside to which an aggregate of these expressions belongs: that of the nearest column in them. `None`: the
-    /// query being bound.
+    /// The depth of the enclosing query that an aggregate of these expressions belongs to: that of the nearest column in them.
+    /// `None` means the current query.
     pub(super) fn aggregate_depth<'e>(&self, exprs: impl Iterator<Item = &'e Expr>) -> Option<usize> {
         let mut nearest = None;
         for expr in exprs {
@@ -276,7 +275,7 @@ impl<'a> Binder<'a> {
         nearest
     }
 
-    /// A column of a row outside, found in the scope number `depth`: a parameter, handed on through all that lie between.
+    /// Turns a column of the enclosing scope at `depth` into a parameter, which every subquery in between passes on.
     pub(super) fn capture(&mut self, depth: usize, id: ColumnId, ty: SqlType, name: &Name) -> Expr {
         let index = self.shared.parameters.parameter_for(id);
         for (place, outer) in self.outer.iter_mut().enumerate().skip(depth) {
@@ -294,7 +293,7 @@ impl<'a> Binder<'a> {
         self.shared.statement.subqueries.len() - 1
     }
 
-    /// Computes what is constant. An error stays for the execution, which may never come to it.
+    /// Constant folding. An error is left for the execution, which may never evaluate the expression.
     pub(super) fn fold(&mut self, expr: Expr) -> Result<Expr> {
         let mut constant = true;
         expr.children(|child| constant = constant && matches!(child, Expr::Literal { .. }));
@@ -328,7 +327,7 @@ impl<'a> Binder<'a> {
         }
     }
 
-    /// A literal's value. Errors: 22P02 and its kin; 0A000 in a definition for one that reads otherwise under the default
+    /// A literal's value. Errors: 22P02 and the like; 0A000 in a definition for one that reads otherwise under the default
     /// settings, which is how definitions are read when they are used.
     pub(super) fn literal(&self, literal: &str, ty: SqlType) -> Result<Datum> {
         let reading = self.literal_format();
@@ -339,7 +338,7 @@ impl<'a> Binder<'a> {
         {
             let message = format!("{ty} \"{literal}\" in a definition under these settings");
             return Err(Error::unsupported(message)
-                .with_hint("Write dates as year-month-day, and moments with their zone's offset."));
+                .with_hint("Write dates as year-month-day, and timestamps with their zone's offset."));
         }
         Ok(value)
     }

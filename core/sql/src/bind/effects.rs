@@ -9,7 +9,7 @@ use orrery_parse::ast::{Query, SetExpr, Statement};
 /// Built-in functions whose work outlasts the session.
 const LASTING: [&str; 3] = ["nextval", "pg_notify", "setval"];
 
-/// Whether a statement may leave something behind. A query does by a change in WITH, by one of a few built-in functions, and for all that
+/// Whether a statement may leave a lasting effect. A query does by a change in WITH, by one of a few built-in functions, and for all that
 /// is known here by any function of a user's. What views call is not seen.
 pub fn may_write(parsed: &Parsed) -> bool {
     let Statement::Query(query) = &*parsed.statement else { return true };

@@ -187,7 +187,7 @@ pub enum Control {
     TableAs(TableAs),
     /// CHECKPOINT
     Checkpoint,
-    /// TUNE, PIN PLAN and their kin
+    /// TUNE, PIN PLAN and the like
     Tuning(ast::TuningCommand),
     /// DISCARD
     Discard(ast::Discard),

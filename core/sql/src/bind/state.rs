@@ -100,7 +100,7 @@ pub(super) struct With {
     pub(super) change_names: Vec<crate::bind::writes::changes::ChangeName>,
 }
 
-/// What names in the text were found to mean, for those who store or rewrite it. `None`: nobody wants to know.
+/// What the names in the text resolved to, for callers that store or rewrite it. A field that is `None` is not collected.
 #[derive(Default)]
 pub(super) struct ResolvedNames {
     /// Tables and views that the statement itself names: id and name.
@@ -135,10 +135,10 @@ pub(super) struct KeyRequests {
     pub(super) ctids: Vec<(ColumnId, bool)>,
 }
 
-/// Columns of rows outside: the parameter that stands for each, its value one scope further out, and its name there.
+/// Outer columns that a subquery refers to: the parameter for each, its value one scope further out, and its name there.
 pub(super) type Captures = Vec<(usize, Expr, Name)>;
 
-/// A scope outside the query being bound, and what that query has taken from there.
+/// An enclosing scope, and the columns that the current query takes from it.
 pub(super) struct Outer {
     pub(super) scope: Rc<Scope>,
     /// The parameters of a function whose body is being bound: no query, so no aggregate is its own.
@@ -146,11 +146,11 @@ pub(super) struct Outer {
 
     /// The parameter that stands for a column, the column or the parameter outside, and how the column was named there.
     pub(super) captures: Captures,
-    /// What the query out there has gathered: an aggregate of its columns is its own, wherever it stands.
+    /// The level of the enclosing query. An aggregate of its columns belongs to it, wherever the aggregate is written.
     pub(super) level: Level,
 }
 
-/// Uses of WITH queries, which are known by their place in memory: held, so that no other comes there.
+/// The uses of WITH queries. A query is identified by its address, so the `Arc` keeps that from being reused.
 #[derive(Default)]
 pub(super) struct CteUses {
     /// How often each was put in place.
@@ -223,13 +223,13 @@ pub(super) struct Recursion {
     pub(super) working: usize,
     /// Where in the text its second part names it. A name of WITH between them may be put in place more than once.
     pub(super) used_at: Option<u32>,
-    /// How many scopes lie outside of it.
+    /// How many scopes are outside of it.
     pub(super) outer_count: usize,
     /// In how many sides of outer joins that may be made up it stands.
     pub(super) nullable_count: usize,
 }
 
-/// What the SELECT being bound has gathered.
+/// What one SELECT collects while its clauses are bound.
 #[derive(Default)]
 pub(super) struct Level {
     pub(super) aggregates: Vec<(ColumnId, AggregateCall)>,

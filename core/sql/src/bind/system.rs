@@ -1,4 +1,4 @@
-//! Relations of `pg_catalog` and `information_schema`, the functions that ask about objects by number, and `regclass` and its kin:
+//! Relations of `pg_catalog` and `information_schema`, the functions that ask about objects by number, and `regclass` and the like:
 //! what they say is the catalog's, so the binder writes it into the plan.
 
 use crate::bind::binder::Binder;
@@ -153,7 +153,7 @@ impl NameResolver<'_> {
                 "public" => Some(oids::PUBLIC),
                 "pg_catalog" => Some(oids::PG_CATALOG),
                 "information_schema" => Some(oids::INFORMATION_SCHEMA),
-                system::SYSTEM_VIEW_SCHEMA => Some(oids::LIVE),
+                system::SYSTEM_VIEW_SCHEMA => Some(oids::SYSTEM_VIEWS_SCHEMA),
                 name => self.catalog.schema(name).map(oids::of),
             },
             Reg::Proc | Reg::Procedure | Reg::Role => {

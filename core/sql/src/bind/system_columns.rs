@@ -1,4 +1,4 @@
-//! System columns: `tableoid`, the number of the table that a row lies in, and `ctid`, which tells its rows apart: their keys here.
+//! System columns: `tableoid`, the number of the table that a row is stored in, and `ctid`, which tells its rows apart: their keys here.
 
 use crate::bind::expressions::expr::ExprBinder;
 use crate::bind::queries::scope::StoredTable;

@@ -1,4 +1,4 @@
-//! Names, types and errors, table by table: `check(sql, what)` is the one door.
+//! Names, types and errors, table by table: `check(sql, what)` is the only entry point.
 
 use super::*;
 use orrery_base::{Result, TreeId};
@@ -29,7 +29,7 @@ pub(crate) fn catalog() -> Catalog {
         inheritance: Default::default(),
         statistics: None,
         live_rows: LiveRows::default(),
-        notes: Vec::new(),
+        placeholder_indexes: Vec::new(),
     };
     let mut t = table(
         1000,

@@ -43,7 +43,7 @@ impl Binder<'_> {
                 .pop()
                 .ok_or_else(|| Error::internal("a relation without a query"))
         };
-        // Uses of a WITH query are counted by where its tree lies, so each use of such a text has a tree of its own.
+        // Uses of a WITH query are counted by where its tree is, so each use of such a text has a tree of its own.
         let parsed = if query.contains("WITH") { parse()? } else { self.catalog.memoized(found, parse)? };
         let query = self.query_of_text(found.id, parsed, name.at)?;
         self.derived(query, shown, renamed).map(Some)

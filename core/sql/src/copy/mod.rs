@@ -71,7 +71,7 @@ impl CopyIn {
         }
     }
 
-    /// Takes the next bytes of the text, cut anywhere. Errors: 22P04 for text that is no such file, 22P02 and its kin for
+    /// Takes the next bytes of the text, cut anywhere. Errors: 22P04 for text that is no such file, 22P02 and the like for
     /// values, those of INSERT; the COPY is over then. Suspends for pages, locks and budget.
     pub async fn write(&mut self, cx: &Cx, bytes: &[u8]) -> Result<()> {
         if self.copy.format.binary {

@@ -1,4 +1,4 @@
-//! COPY's binary format, cut into rows: a signature, flags and an extension; for each row the count of its fields, then each behind its
+//! COPY's binary format, cut into rows: a signature, flags and an extension; for each row the count of its fields, then each after its
 //! length; at the end a count of -1.
 
 use super::bad_file;

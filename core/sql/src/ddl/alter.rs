@@ -1,10 +1,10 @@
 //! ALTER TABLE, action by action, in PostgreSQL's order of passes.
 //!
 //! Invariants:
-//! - A1: rows are written anew only where their bytes would change: for a type of another form, for a value that differs from
+//! - ALT1: rows are written anew only where their bytes would change: for a type of another form, for a value that differs from
 //!   row to row, and when the table's key changes. A column with a constant value is kept in the catalog for the rows from
 //!   before ([`orrery_types::encode::OldRows`]); a dropped column stays in the rows, hidden.
-//! - A2: each action sees what the one before wrote: the transaction begins a new statement between them.
+//! - ALT2: each action sees what the one before wrote: the transaction begins a new statement between them.
 
 use super::NewColumnSequence;
 use super::apply::Change;
@@ -413,7 +413,7 @@ impl Change {
         };
         new.checks.retain(|check| !uses(&check.name));
         new.foreign_keys.retain(|key| !key.columns.contains(&ordinal));
-        new.notes.retain(|note| !orrery_parse::has_name(&note.text, &name.text));
+        new.placeholder_indexes.retain(|placeholder| !orrery_parse::has_name(&placeholder.text, &name.text));
         let (gone, kept): (Vec<Index>, Vec<Index>) =
             new.indexes.into_iter().partition(|index| indexes_column(index, ordinal));
         new.indexes = kept;

@@ -13,7 +13,8 @@ use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::ExecContext;
 use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::{
-    Catalog, Entries, Identity, Index, IndexColumn, IndexNote, LiveRows, Sequence, Table, TableStatistics,
+    Catalog, Entries, Identity, Index, IndexColumn, LiveRows, PlaceholderIndex, Sequence, Table,
+    TableStatistics,
 };
 use std::sync::Arc;
 
@@ -308,7 +309,7 @@ impl Change {
             inheritance,
             statistics: None,
             live_rows: LiveRows::default(),
-            notes: Vec::new(),
+            placeholder_indexes: Vec::new(),
         })?;
         self.joined_parents(At { cx, ctx }, &parents, id.0, is_partition).await?;
         if let Some((view, populated)) = materialized {
@@ -397,8 +398,8 @@ impl Change {
     ) -> Result<()> {
         let mut table = self.current(table)?;
         self.check_free(&new.name)?;
-        if let Some(text) = new.note {
-            table.notes.push(IndexNote { id: self.next_id()?, name: new.name, text });
+        if let Some(text) = new.placeholder {
+            table.placeholder_indexes.push(PlaceholderIndex { id: self.next_id()?, name: new.name, text });
             return self.put_altered(table);
         }
         if !new.hidden.is_empty() {
@@ -418,8 +419,9 @@ impl Change {
 
     pub(super) fn drop_index(&mut self, table: &Table, name: &str) -> Result<()> {
         let mut table = self.current(table)?;
-        if let Some(place) = table.notes.iter().position(|note| note.name == name) {
-            table.notes.remove(place);
+        if let Some(place) = table.placeholder_indexes.iter().position(|placeholder| placeholder.name == name)
+        {
+            table.placeholder_indexes.remove(place);
             return self.put_altered(table);
         }
         let position =

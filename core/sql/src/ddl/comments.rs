@@ -1,6 +1,6 @@
 //! Comments as catalog rows.
 //!
-//! Invariant C1: every comment is on something that is there. Each change of the catalog ends with [`Change::keep_comments`]: comments
+//! Invariant CMT1: every comment is on something that is there. Each change of the catalog ends with [`Change::keep_comments`]: comments
 //! go with what they are on, and those on indexes and constraints that got another name go with them.
 
 use super::apply::Change;
@@ -44,7 +44,7 @@ impl Change {
         Ok(())
     }
 
-    /// Invariant C1.
+    /// Invariant CMT1.
     pub(super) fn keep_comments(&mut self) -> Result<()> {
         if self.catalog.comments.is_empty() {
             return Ok(());
@@ -86,8 +86,8 @@ fn new_name(part: &CommentedPart, before: &Table, after: &Table) -> Option<Comme
         after.primary_key_name.clone()
     } else if let Some(index) = before.indexes.iter().find(|it| it.name == *name) {
         after.indexes.iter().find(|it| it.tree == index.tree).map(|it| it.name.clone())
-    } else if let Some(note) = before.notes.iter().find(|it| it.name == *name) {
-        after.notes.iter().find(|it| it.id == note.id).map(|it| it.name.clone())
+    } else if let Some(placeholder) = before.placeholder_indexes.iter().find(|it| it.name == *name) {
+        after.placeholder_indexes.iter().find(|it| it.id == placeholder.id).map(|it| it.name.clone())
     } else if let Some(place) = before.checks.iter().position(|it| it.name == *name) {
         let same = before.checks.len() == after.checks.len();
         same.then(|| after.checks[place].name.clone())

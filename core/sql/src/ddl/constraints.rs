@@ -336,7 +336,7 @@ impl Change {
         let mut names: Vec<&mut String> = Vec::new();
         names.extend(&mut new.primary_key_name);
         names.extend(new.indexes.iter_mut().map(|index| &mut index.name));
-        names.extend(new.notes.iter_mut().map(|note| &mut note.name));
+        names.extend(new.placeholder_indexes.iter_mut().map(|placeholder| &mut placeholder.name));
         names.extend(new.checks.iter_mut().map(|check| &mut check.name));
         names.extend(new.foreign_keys.iter_mut().map(|key| &mut key.name));
         match names.into_iter().find(|known| *known == name) {

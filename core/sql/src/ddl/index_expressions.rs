@@ -1,4 +1,4 @@
-//! Indexes with expressions over a column that goes or gets another type: they go with the column, or are made anew behind it.
+//! Indexes with expressions over a column that goes or gets another type: they go with the column, or are made anew after it.
 
 use super::alter::At;
 use super::apply::Change;

@@ -1,18 +1,18 @@
 //! Tables that inherit: what making, altering, attaching and detaching one means to the others.
 //!
 //! Invariants:
-//! - N1: a table has every column of its parents, of the same type, and their CHECK constraints (but for those that are NO INHERIT); a
+//! - INH1: a table has every column of its parents, of the same type, and their CHECK constraints (but for those that are NO INHERIT); a
 //!   partition has its table's keys, indexes and foreign keys, too.
-//! - N2: who ties or loosens tables gives the parent another version: plans that read it are made anew.
+//! - INH2: who ties or loosens tables gives the parent another version: plans that read it are made anew.
 
-mod joined;
+mod attach;
 
 use super::alter::At;
 use super::apply::Change;
 use super::rewrite::validate;
 use super::{NewTable, has_constraint};
 use crate::bind::{Alter, ITSELF, check_bound, index_name, index_words, same_type};
-use joined::{check_columns, mark_checks};
+use attach::{check_columns, mark_checks};
 use orrery_base::kv::TableLock;
 use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_parse::ast::{AlterAction, Constraint, ConstraintKind, Name, PartitionBound};
@@ -53,7 +53,7 @@ impl Change {
         Ok(())
     }
 
-    /// A table now belongs to these (N2). Errors: 23514 when a default partition has rows of it.
+    /// A table now belongs to these (INH2). Errors: 23514 when a default partition has rows of it.
     pub(super) async fn joined_parents(
         &mut self,
         at: At<'_>,
@@ -572,7 +572,7 @@ impl Change {
         }
     }
 
-    /// Gives a partition the keys, indexes and foreign keys of its table that it lacks (N1).
+    /// Gives a partition the keys, indexes and foreign keys of its table that it lacks (INH1).
     async fn complete_keys(&mut self, at: At<'_>, parent: &Arc<Table>, id: u32) -> Result<()> {
         let lost = || Error::internal("a partition without a column of its table");
         let table = self.newest(id)?;
@@ -662,7 +662,7 @@ impl Change {
         Ok(made)
     }
 
-    /// The tables that were dropped belong to nobody any more (N2).
+    /// The tables that were dropped belong to nobody any more (INH2).
     pub(super) fn left_parents(&mut self, tables: &[Arc<Table>]) -> Result<()> {
         for table in tables {
             for parent in &table.inheritance.parents {

@@ -35,7 +35,10 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
     for (key, value) in rows(cx, txn, TABLES, mode).await? {
         let mut table = codec::decode_table(&value)?;
         if key != table.id.0.to_be_bytes() {
-            return Err(Error::corrupt(format!("table \"{}\" lies under another table's key", table.name)));
+            return Err(Error::corrupt(format!(
+                "table \"{}\" is stored under another table's key",
+                table.name
+            )));
         }
         table.statistics = statistics.remove(&key);
         insert(&mut catalog, table);
@@ -44,7 +47,7 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
     for (key, value) in rows(cx, txn, VIEWS, mode).await? {
         let view = codec::decode_view(&value)?;
         if key != view.id.to_be_bytes() {
-            return Err(Error::corrupt(format!("view \"{}\" lies under another view's key", view.name)));
+            return Err(Error::corrupt(format!("view \"{}\" is stored under another view's key", view.name)));
         }
         match view.materialized {
             Some(_) => catalog.materialized.insert(view.id, Arc::new(view)),
@@ -54,21 +57,21 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
     for (key, value) in rows(cx, txn, SCHEMAS, mode).await? {
         let (id, name) = codec::decode_schema(&value)?;
         if key != id.to_be_bytes() {
-            return Err(Error::corrupt(format!("schema \"{name}\" lies under another schema's key")));
+            return Err(Error::corrupt(format!("schema \"{name}\" is stored under another schema's key")));
         }
         catalog.schemas.insert(id, name);
     }
     for (key, value) in rows(cx, txn, TYPES, mode).await? {
         let ty = codec::decode_type(&value)?;
         if key != ty.id.to_be_bytes() {
-            return Err(Error::corrupt(format!("type \"{}\" lies under another type's key", ty.name)));
+            return Err(Error::corrupt(format!("type \"{}\" is stored under another type's key", ty.name)));
         }
         catalog.types.insert(ty.id, Arc::new(ty));
     }
     for (key, value) in rows(cx, txn, FUNCTIONS, mode).await? {
         let function = codec::decode_function(&value)?;
         if key != function.id.to_be_bytes() {
-            let message = format!("function \"{}\" lies under another function's key", function.name);
+            let message = format!("function \"{}\" is stored under another function's key", function.name);
             return Err(Error::corrupt(message));
         }
         catalog.functions.insert(function.id, Arc::new(function));
@@ -85,12 +88,12 @@ async fn load_access(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Result<A
     for (key, value) in rows(cx, txn, ROLES, mode).await? {
         let role = codec::decode_role(&value)?;
         if key != role.id.0.to_be_bytes() {
-            return Err(Error::corrupt(format!("role \"{}\" lies under another role's key", role.name)));
+            return Err(Error::corrupt(format!("role \"{}\" is stored under another role's key", role.name)));
         }
         access.roles.insert(role.id, Arc::new(role));
     }
     for (key, value) in rows(cx, txn, SECURITY, mode).await? {
-        let id = key.try_into().map_err(|_| Error::corrupt("privileges lie under no object's key"))?;
+        let id = key.try_into().map_err(|_| Error::corrupt("privileges are stored under no object's key"))?;
         access.objects.insert(u32::from_be_bytes(id), Arc::new(codec::decode_security(&value)?));
     }
     Ok(access)

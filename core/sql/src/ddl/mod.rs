@@ -334,12 +334,12 @@ pub struct NewIndex {
     pub hidden: Vec<Column>,
     /// USING hash
     pub hash: bool,
-    /// It is a note: see [`orrery_types::catalog::IndexNote`].
-    pub note: Option<String>,
+    /// It is a placeholder index: see [`orrery_types::catalog::PlaceholderIndex`].
+    pub placeholder: Option<String>,
 }
 
 impl NewIndex {
-    /// As the catalog has it, once its entries lie in this tree.
+    /// As the catalog has it, once its entries are stored in this tree.
     pub(crate) fn into_index(self, tree: orrery_base::TreeId) -> orrery_types::catalog::Index {
         let NewIndex {
             name,
@@ -352,7 +352,7 @@ impl NewIndex {
             include,
             hidden: _,
             hash,
-            note: _,
+            placeholder: _,
         } = self;
         orrery_types::catalog::Index {
             tree,
@@ -383,7 +383,7 @@ impl NewIndex {
             include: Vec::new(),
             hidden: Vec::new(),
             hash: false,
-            note: None,
+            placeholder: None,
         }
     }
 }

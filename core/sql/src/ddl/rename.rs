@@ -39,8 +39,8 @@ impl Change {
                 *text = alter.renamed(text, &from.text, &to.text)?;
             }
         }
-        for note in &mut new.notes {
-            note.text = orrery_parse::renamed(&note.text, &from.text, &to.text)?;
+        for placeholder in &mut new.placeholder_indexes {
+            placeholder.text = orrery_parse::renamed(&placeholder.text, &from.text, &to.text)?;
         }
         for key in new.inheritance.partitioning.iter_mut().flat_map(|it| &mut it.keys) {
             key.text = alter.renamed(&key.text, &from.text, &to.text)?;
@@ -89,8 +89,9 @@ impl Change {
         let moved = |name: &str| format!("{prefix}{}", names::last(name));
         let mut new = (**table).clone();
         let own = std::iter::once(&mut new.name).chain(&mut new.primary_key_name);
-        let notes = new.notes.iter_mut().map(|note| &mut note.name);
-        for name in own.chain(new.indexes.iter_mut().map(|index| &mut index.name)).chain(notes) {
+        let placeholder_indexes = new.placeholder_indexes.iter_mut().map(|placeholder| &mut placeholder.name);
+        for name in own.chain(new.indexes.iter_mut().map(|index| &mut index.name)).chain(placeholder_indexes)
+        {
             *name = moved(name);
             self.check_free(name)?;
         }

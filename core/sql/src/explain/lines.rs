@@ -31,7 +31,7 @@ pub(super) struct Figures {
 /// As a text.
 pub(super) fn text(lines: &[Line], with_costs: bool) -> Vec<String> {
     let line = |Line { depth, what }: &Line| {
-        // Heads below the root stand behind an arrow, six columns a level; their details two further.
+        // Heads below the root follow an arrow, six columns a level; their details two further.
         let below = " ".repeat(6 * depth + 2);
         match what {
             What::Node(head, _, figures) if *depth == 0 => format!("{head}{}", figures.text(with_costs)),

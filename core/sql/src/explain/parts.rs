@@ -1,4 +1,4 @@
-//! Changes in WITH: each stands under the first node of the statement behind it, as PostgreSQL's `CTE`.
+//! Changes in WITH: each stands under the first node of the statement after it, as PostgreSQL's `CTE`.
 
 use super::lines::{Line, What};
 use super::statement_lines;

@@ -1,4 +1,4 @@
-//! `pg_stat_activity`, `pg_locks` and their kin: relations of the running database under the names and with the columns that
+//! `pg_stat_activity`, `pg_locks` and the like: relations of the running database under the names and with the columns that
 //! PostgreSQL's have. What is not counted here is NULL.
 
 use super::{BOOL, INT2, INT4, NAME, OID, TEXT, TEXTS};
@@ -7,7 +7,7 @@ use orrery_types::SqlType;
 
 const INT8: SqlType = SqlType::Int8;
 const FLOAT8: SqlType = SqlType::Float8;
-const MOMENT: SqlType = SqlType::Timestamptz;
+const TIMESTAMP: SqlType = SqlType::Timestamptz;
 
 const TABLES: &[(&str, SqlType)] = &[
     ("relid", OID),
@@ -25,10 +25,10 @@ const TABLES: &[(&str, SqlType)] = &[
     ("n_dead_tup", INT8),
     ("n_mod_since_analyze", INT8),
     ("n_ins_since_vacuum", INT8),
-    ("last_vacuum", MOMENT),
-    ("last_autovacuum", MOMENT),
-    ("last_analyze", MOMENT),
-    ("last_autoanalyze", MOMENT),
+    ("last_vacuum", TIMESTAMP),
+    ("last_autovacuum", TIMESTAMP),
+    ("last_analyze", TIMESTAMP),
+    ("last_autoanalyze", TIMESTAMP),
     ("vacuum_count", INT8),
     ("autovacuum_count", INT8),
     ("analyze_count", INT8),
@@ -57,10 +57,10 @@ const SESSIONS: &[(&str, SqlType)] = &[
     ("client_addr", TEXT),
     ("client_hostname", TEXT),
     ("client_port", INT4),
-    ("backend_start", MOMENT),
-    ("xact_start", MOMENT),
-    ("query_start", MOMENT),
-    ("state_change", MOMENT),
+    ("backend_start", TIMESTAMP),
+    ("xact_start", TIMESTAMP),
+    ("query_start", TIMESTAMP),
+    ("state_change", TIMESTAMP),
     ("wait_event_type", TEXT),
     ("wait_event", TEXT),
     ("state", TEXT),
@@ -89,7 +89,7 @@ const DATABASES: &[(&str, SqlType)] = &[
     ("temp_bytes", INT8),
     ("deadlocks", INT8),
     ("checksum_failures", INT8),
-    ("checksum_last_failure", MOMENT),
+    ("checksum_last_failure", TIMESTAMP),
     ("blk_read_time", FLOAT8),
     ("blk_write_time", FLOAT8),
     ("session_time", FLOAT8),
@@ -99,7 +99,7 @@ const DATABASES: &[(&str, SqlType)] = &[
     ("sessions_abandoned", INT8),
     ("sessions_fatal", INT8),
     ("sessions_killed", INT8),
-    ("stats_reset", MOMENT),
+    ("stats_reset", TIMESTAMP),
 ];
 
 const LOCKS: &[(&str, SqlType)] = &[
@@ -118,7 +118,7 @@ const LOCKS: &[(&str, SqlType)] = &[
     ("mode", TEXT),
     ("granted", BOOL),
     ("fastpath", BOOL),
-    ("waitstart", MOMENT),
+    ("waitstart", TIMESTAMP),
 ];
 
 const ZONES: &[(&str, SqlType)] =
@@ -127,7 +127,7 @@ const ZONES: &[(&str, SqlType)] =
 const PREPARED: &[(&str, SqlType)] = &[
     ("name", TEXT),
     ("statement", TEXT),
-    ("prepare_time", MOMENT),
+    ("prepare_time", TIMESTAMP),
     ("parameter_types", TEXTS),
     ("from_sql", BOOL),
 ];
@@ -138,7 +138,7 @@ const CURSORS: &[(&str, SqlType)] = &[
     ("is_holdable", BOOL),
     ("is_binary", BOOL),
     ("is_scrollable", BOOL),
-    ("creation_time", MOMENT),
+    ("creation_time", TIMESTAMP),
 ];
 
 const fn view(

@@ -213,9 +213,9 @@ fn dependencies(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 depends((CLASS, oids::of(index.tree.0)), on, column.ordinal as i64 + 1, "a");
             }
         }
-        for note in super::notes::of(table) {
-            for ordinal in note.parts.iter().filter_map(|it| it.0) {
-                depends((CLASS, note.number), (CLASS, oids::of(table.id.0)), ordinal as i64 + 1, "a");
+        for placeholder in super::placeholder_indexes::of(table) {
+            for ordinal in placeholder.parts.iter().filter_map(|it| it.0) {
+                depends((CLASS, placeholder.number), (CLASS, oids::of(table.id.0)), ordinal as i64 + 1, "a");
             }
         }
     }

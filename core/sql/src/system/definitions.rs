@@ -166,8 +166,8 @@ fn add_index_parts(table: &Table, all: &mut BTreeMap<i64, String>) {
             all.insert(number + place as i64 + 1, text.trim_end_matches(" DESC").to_owned());
         }
     }
-    for note in super::notes::of(table) {
-        all.extend((note.number * PARTS + 1..).zip(note.parts.into_iter().map(|it| it.1)));
+    for placeholder in super::placeholder_indexes::of(table) {
+        all.extend((placeholder.number * PARTS + 1..).zip(placeholder.parts.into_iter().map(|it| it.1)));
     }
 }
 
@@ -256,11 +256,11 @@ pub fn key_columns(index: &Index) -> &[IndexColumn] {
 
 /// The indexes of a table: numbers, stored names, texts.
 pub fn index_texts(catalog: &Catalog, table: &Table) -> Vec<(i64, String, String)> {
-    let text = |name: &str, unique: bool, behind: &str| {
+    let text = |name: &str, unique: bool, definition: &str| {
         let unique = if unique { "UNIQUE " } else { "" };
         let (name, on) = (quoted(names::last(name)), full_name(catalog, &table.name));
         let only = if table.is_partitioned() { "ONLY " } else { "" };
-        format!("CREATE {unique}INDEX {name} ON {only}{on} {behind}")
+        format!("CREATE {unique}INDEX {name} ON {only}{on} {definition}")
     };
     let mut all = Vec::new();
     if let Some(name) = &table.primary_key_name {
@@ -284,14 +284,16 @@ pub fn index_texts(catalog: &Catalog, table: &Table) -> Vec<(i64, String, String
         }
         all.push((oids::of(index.tree.0), index.name.clone(), shown));
     }
-    for note in &table.notes {
-        let mut shown = text(&note.name, false, &note.text);
-        // A note is not passed on to partitions. PostgreSQL does that for one without ONLY.
-        let has_it = |part: &std::sync::Arc<Table>| part.notes.iter().any(|it| it.text == note.text);
+    for placeholder in &table.placeholder_indexes {
+        let mut shown = text(&placeholder.name, false, &placeholder.text);
+        // A placeholder index is not passed on to partitions. PostgreSQL does that for one without ONLY.
+        let has_it = |part: &std::sync::Arc<Table>| {
+            part.placeholder_indexes.iter().any(|it| it.text == placeholder.text)
+        };
         if table.is_partitioned() && !catalog.descendants(table).iter().any(has_it) {
             shown = shown.replacen(" ON ONLY ", " ON ", 1);
         }
-        all.push((oids::of(note.id), note.name.clone(), shown));
+        all.push((oids::of(placeholder.id), placeholder.name.clone(), shown));
     }
     all
 }

@@ -1,4 +1,4 @@
-//! A sorted map in one `bytea`, in which the binder hands a function what the catalog says of all objects. It is searched where it lies:
+//! A sorted map in one `bytea`, in which the binder hands a function what the catalog says of all objects. It is searched where it is:
 //! an array would be decoded whole for each batch.
 //!
 //! Layout: the number of pairs; where each key and each value begins, and where the last ends; the keys and values. Numbers take four

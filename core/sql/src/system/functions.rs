@@ -149,7 +149,7 @@ pub(super) fn of_system() -> impl Iterator<Item = SystemFunction> {
     called.chain(of_types())
 }
 
-/// What `typinput` and its kin name: the functions that read and write the values of types. Drivers look for some by name.
+/// What `typinput` and the like name: the functions that read and write the values of types. Drivers look for some by name.
 fn of_types() -> impl Iterator<Item = SystemFunction> {
     const PARTS: [(&str, SqlType); 4] =
         [("in", SqlType::Text), ("out", SqlType::Text), ("recv", SqlType::Bytea), ("send", SqlType::Bytea)];

@@ -52,7 +52,7 @@ pub static FORMAT_TYPE: Scalar = typed_entry("format type", &[Int8, Int4, Bytea]
 });
 
 /// The number of an object by its name: the name, the type that it becomes, whether NULL comes for others, the numbers by
-/// name, the database's name. Errors: 42P01 and its kin for others, 42725.
+/// name, the database's name. Errors: 42P01 and the like for others, 42725.
 pub static NUMBER: Scalar =
     typed_entry("number of", &[Text, Text, SqlType::Bool, Bytea, Text], Unknown, true, |call| {
         call.rows(true, |values| {

@@ -15,11 +15,11 @@ mod functions;
 mod info;
 pub mod lookups;
 mod named;
-mod notes;
 pub mod oids;
 mod operators;
 mod partition_rules;
 mod partitions;
+mod placeholder_indexes;
 mod relations;
 mod routines;
 mod statistics;
@@ -140,7 +140,7 @@ fn schemas(catalog: &Catalog) -> Vec<(i64, String)> {
         (oids::PG_CATALOG, "pg_catalog"),
         (oids::PUBLIC, "public"),
         (oids::INFORMATION_SCHEMA, "information_schema"),
-        (oids::LIVE, SYSTEM_VIEW_SCHEMA),
+        (oids::SYSTEM_VIEWS_SCHEMA, SYSTEM_VIEW_SCHEMA),
     ];
     let own = catalog.schemas.iter().map(|(id, name)| (oids::of(*id), name.clone()));
     system.into_iter().map(|(number, name)| (number, name.to_owned())).chain(own).collect()

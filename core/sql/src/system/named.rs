@@ -1,4 +1,4 @@
-//! Objects by their names: what `regclass` and its kin make of texts that are not known before a statement runs.
+//! Objects by their names: what `regclass` and the like make of texts that are not known before a statement runs.
 
 use super::{SYSTEM_RELATIONS, oids, routines, types};
 use orrery_base::{Error, Result, SqlState};

@@ -21,7 +21,7 @@ pub const PUBLIC: i64 = 2_200;
 /// `information_schema`
 pub const INFORMATION_SCHEMA: i64 = 13_000;
 /// `orrery`
-pub const LIVE: i64 = 13_003;
+pub const SYSTEM_VIEWS_SCHEMA: i64 = 13_003;
 /// The first of the functions that are there from the start.
 pub const BUILT_IN: i64 = 2_000_000_000;
 /// The first of the functions that read and write values of types.
@@ -123,7 +123,7 @@ pub fn label(ty: u32, place: usize) -> i64 {
 pub fn system_views() -> impl Iterator<Item = (i64, &'static super::SystemView)> {
     super::system_views()
         .filter(|it| it.schema == super::SYSTEM_VIEW_SCHEMA)
-        .zip(LIVE + 1..)
+        .zip(SYSTEM_VIEWS_SCHEMA + 1..)
         .map(|it| (it.1, it.0))
 }
 
@@ -148,8 +148,8 @@ pub fn relations(catalog: &Catalog) -> BTreeMap<i64, &str> {
         for index in &table.indexes {
             all.insert(of(index.tree.0), &index.name);
         }
-        for note in &table.notes {
-            all.insert(of(note.id), &note.name);
+        for placeholder in &table.placeholder_indexes {
+            all.insert(of(placeholder.id), &placeholder.name);
         }
     }
     let views = catalog.views.values().map(|view| (of(view.id), view.name.as_str()));

@@ -2,7 +2,7 @@
 
 use super::{
     BOOL, CatalogView, INT2, INT2_VECTOR, INT4, NAME, OID, OID_VECTOR, TEXT, TEXTS, access, definitions,
-    int2, int4, notes, oid, oid_vector, oids, opt_text, partitions, text, types, vector,
+    int2, int4, oid, oid_vector, oids, opt_text, partitions, placeholder_indexes, text, types, vector,
 };
 use orrery_types::SqlType;
 use orrery_types::catalog::access::{DATABASE, PUBLIC_SCHEMA, Security};
@@ -412,8 +412,14 @@ fn index_classes(catalog: &Catalog, table: &Table) -> Vec<Vec<Datum>> {
         let method = if it.hash { oids::HASH } else { oids::BTREE };
         rows.push(index(oids::of(it.tree.0), &it.name, column_count, method, Vec::new()));
     }
-    for note in notes::of(table) {
-        rows.push(index(note.number, note.name, note.parts.len(), note.method(), note.index.options));
+    for placeholder in placeholder_indexes::of(table) {
+        rows.push(index(
+            placeholder.number,
+            placeholder.name,
+            placeholder.parts.len(),
+            placeholder.method(),
+            placeholder.index.options,
+        ));
     }
     rows
 }
@@ -456,7 +462,7 @@ fn attribute(relation: i64, number: usize, name: &str, ty: SqlType, column: Opti
     ]
 }
 
-/// Where `attislocal` is, and behind it `attinhcount`.
+/// Where `attislocal` is, and after it `attinhcount`.
 const IS_LOCAL: usize = 18;
 /// Where `attacl` is.
 const ACL: usize = 21;
@@ -494,11 +500,11 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
             let ordinals: Vec<usize> = keys.chain(index.include.iter().copied()).collect();
             of_index(oids::of(index.tree.0), &ordinals, &mut rows);
         }
-        for note in notes::of(table) {
-            for (place, (ordinal, _)) in note.parts.iter().enumerate() {
+        for placeholder in placeholder_indexes::of(table) {
+            for (place, (ordinal, _)) in placeholder.parts.iter().enumerate() {
                 let column = ordinal.map(|ordinal| &table.columns[ordinal]);
                 let (name, ty) = column.map_or(("expr", TEXT), |it| (it.name.as_str(), it.assigned()));
-                rows.push(attribute(note.number, place + 1, name, ty, None));
+                rows.push(attribute(placeholder.number, place + 1, name, ty, None));
             }
         }
     }
@@ -567,7 +573,7 @@ fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
         for index in &table.indexes {
             add(oids::of(index.tree.0), Some(index), definitions::key_columns(index));
         }
-        rows.extend(notes::of(table).map(|note| note.index_row(table)));
+        rows.extend(placeholder_indexes::of(table).map(|placeholder| placeholder.index_row(table)));
     }
     rows
 }
@@ -670,7 +676,7 @@ fn databases(catalog: &Catalog) -> Vec<Vec<Datum>> {
     ]]
 }
 
-/// All data lie in one place.
+/// All data are stored in one place.
 fn tablespaces(_: &Catalog) -> Vec<Vec<Datum>> {
     vec![vec![oid(1663), text("pg_default"), oid(oids::ROLE), Datum::Null, Datum::Null]]
 }

@@ -1,5 +1,5 @@
 //! Functions as SQL writes them: their arguments, what they give, and the statement that makes them. The forms are those of PostgreSQL's
-//! `pg_get_functiondef` and its kin.
+//! `pg_get_functiondef` and the like.
 
 use super::definitions::Lookup;
 use super::oids;
@@ -15,7 +15,7 @@ pub fn path(catalog: &Catalog, stored: &str) -> String {
     if names::schema_of(stored).is_some() { full_name(catalog, stored) } else { quoted(stored) }
 }
 
-/// A type of a signature; what lies outside of `public` or of `search_path` with its schema.
+/// A type of a signature; what is outside of `public` or of `search_path` with its schema.
 pub fn type_text(catalog: &Catalog, ty: ValueType) -> String {
     let named = |id: u32| {
         let own = catalog.types.get(&id).map(|it| it.name.as_str());
@@ -52,13 +52,13 @@ fn parameter(catalog: &Catalog, function: &Function, it: &FunctionParameter, wit
     format!("{mode}{name}{}{default}", type_text(catalog, it.ty))
 }
 
-/// What stands in parentheses behind a function's name.
+/// What stands in parentheses after a function's name.
 fn function_arguments(catalog: &Catalog, function: &Function, with_defaults: bool) -> String {
     let own = function.parameters.iter().filter(|it| it.mode != ParameterMode::Table);
     own.map(|it| parameter(catalog, function, it, with_defaults)).collect::<Vec<_>>().join(", ")
 }
 
-/// What stands behind RETURNS. `None`: a procedure.
+/// What follows RETURNS. `None`: a procedure.
 fn function_result(catalog: &Catalog, function: &Function) -> Option<String> {
     if function.is_procedure {
         return None;

@@ -1,6 +1,6 @@
 //! The schema `orrery`, and what of `pg_catalog` is like it: relations of the running database. Their rows are no part of any
 //! snapshot: they are made while the statement runs ([`orrery_exec::Environment::live_rows`]), so a plan that is kept shows what is
-//! there then. They are read only, and a statement about the past has none of them.
+//! there then. They are read only, and a time-travel statement has none of them.
 
 use super::{BOOL, TEXT};
 use orrery_plan::{SystemView, SystemViewKind};
@@ -11,7 +11,7 @@ pub const SYSTEM_VIEW_SCHEMA: &str = "orrery";
 
 const INT8: SqlType = SqlType::Int8;
 const FLOAT8: SqlType = SqlType::Float8;
-const MOMENT: SqlType = SqlType::Timestamptz;
+const TIMESTAMP: SqlType = SqlType::Timestamptz;
 const TEXTS: SqlType = super::array_of(SqlType::Text);
 
 const SETTINGS: &[(&str, SqlType)] = &[
@@ -42,8 +42,8 @@ static SYSTEM_VIEWS: &[SystemView] = &[
         columns: &[
             ("number", INT8),
             ("reason", TEXT),
-            ("begun", MOMENT),
-            ("ended", MOMENT),
+            ("begun", TIMESTAMP),
+            ("ended", TIMESTAMP),
             ("duration_ms", FLOAT8),
             ("log_batch", INT8),
             ("rows", INT8),
@@ -89,7 +89,7 @@ static SYSTEM_VIEWS: &[SystemView] = &[
             ("holder", INT8),
             ("session", INT8),
             ("waiters", INT8),
-            ("since", MOMENT),
+            ("since", TIMESTAMP),
         ],
         row_estimate: 1000.0,
     },
@@ -141,8 +141,8 @@ static SYSTEM_VIEWS: &[SystemView] = &[
             ("memory_bytes", INT8),
             ("plans", super::array_of(INT8)),
             ("indexes", TEXTS),
-            ("first_seen", MOMENT),
-            ("last_seen", MOMENT),
+            ("first_seen", TIMESTAMP),
+            ("last_seen", TIMESTAMP),
         ],
         row_estimate: 1000.0,
     },

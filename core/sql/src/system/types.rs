@@ -212,17 +212,17 @@ pub fn modifier(ty: SqlType) -> i64 {
             | TextBacked::Timetz(Some(length)),
         ) => i64::from(length),
         SqlType::Decimal { precision, scale } => (i64::from(precision) << 16 | i64::from(scale)) + 4,
-        SqlType::Typmod(fitted) if fitted.interval_fields().is_some() => {
-            let (first, last) = fitted.interval_fields().unwrap_or_default();
+        SqlType::Typmod(typmod) if typmod.interval_fields().is_some() => {
+            let (first, last) = typmod.interval_fields().unwrap_or_default();
             let mask: i64 = INTERVAL_BITS[first..=last].iter().map(|bit| 1 << bit).sum();
-            mask << 16 | i64::from(fitted.digits().unwrap_or(0xffff))
+            mask << 16 | i64::from(typmod.digits().unwrap_or(0xffff))
         }
-        SqlType::Typmod(fitted) => {
+        SqlType::Typmod(typmod) => {
             // `numeric(p,s)` or `time(p)` as its name has it.
-            let name = fitted.name();
+            let name = typmod.name();
             let digits = name.split_once('(').and_then(|it| it.1.split_once(')')).map_or("", |it| it.0);
             let mut parts = digits.split(',').filter_map(|it| it.trim().parse::<i64>().ok());
-            match (fitted.layout(), parts.next(), parts.next()) {
+            match (typmod.layout(), parts.next(), parts.next()) {
                 (SqlType::Numeric, Some(precision), Some(scale)) => (precision << 16 | (scale & 0x7ff)) + 4,
                 // All fields.
                 (SqlType::Interval, Some(precision), _) => 0x7fff << 16 | precision,

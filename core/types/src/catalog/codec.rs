@@ -43,8 +43,8 @@
 //! ```
 
 use crate::catalog::{
-    Check, CheckOption, Column, Entries, Identity, Index, IndexColumn, IndexNote, Inheritance, LiveRows,
-    Table, View, ViewColumn,
+    Check, CheckOption, Column, Entries, Identity, Index, IndexColumn, Inheritance, LiveRows,
+    PlaceholderIndex, Table, View, ViewColumn,
 };
 use crate::datum::{Datum, Interval};
 use crate::numeric::Numeric;
@@ -75,7 +75,7 @@ const VERSION_3: u8 = 3;
 /// Of tables with indexes of methods that are not built.
 const VERSION_4: u8 = 4;
 
-/// Encodes a table. Its statistics lie in a row of their own.
+/// Encodes a table. Its statistics are stored in a row of their own.
 pub fn encode_table(table: &Table) -> Vec<u8> {
     let Table {
         id,
@@ -92,10 +92,10 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
         inheritance,
         statistics: _,
         live_rows: _,
-        notes,
+        placeholder_indexes,
     } = table;
-    let is_alone = *inheritance == Inheritance::default() && notes.is_empty();
-    let mut out = Writer(vec![match (is_alone, notes.is_empty()) {
+    let is_alone = *inheritance == Inheritance::default() && placeholder_indexes.is_empty();
+    let mut out = Writer(vec![match (is_alone, placeholder_indexes.is_empty()) {
         (true, _) => VERSION_2,
         (false, true) => VERSION_3,
         (false, false) => VERSION_4,
@@ -143,11 +143,11 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
     if !is_alone {
         inheritance::encode(&mut out, inheritance);
     }
-    if !notes.is_empty() {
-        out.list(notes, |out, note| {
-            out.u32(note.id);
-            out.str(&note.name);
-            out.str(&note.text);
+    if !placeholder_indexes.is_empty() {
+        out.list(placeholder_indexes, |out, placeholder| {
+            out.u32(placeholder.id);
+            out.str(&placeholder.name);
+            out.str(&placeholder.text);
         });
     }
     out.0
@@ -254,7 +254,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
         inheritance: Inheritance::default(),
         statistics: None,
         live_rows: LiveRows::default(),
-        notes: Vec::new(),
+        placeholder_indexes: Vec::new(),
     };
     if version >= VERSION_2 {
         constraints::decode(&mut input, &mut table)?;
@@ -263,8 +263,9 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
         table.inheritance = inheritance::decode(&mut input)?;
     }
     if version == VERSION_4 {
-        table.notes =
-            input.list(|input| Ok(IndexNote { id: input.u32()?, name: input.str()?, text: input.str()? }))?;
+        table.placeholder_indexes = input.list(|input| {
+            Ok(PlaceholderIndex { id: input.u32()?, name: input.str()?, text: input.str()? })
+        })?;
     }
     input.end()?;
     if table.primary_key.is_empty() {
@@ -283,7 +284,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
 
 /// What the stored name of a CHECK begins with that is NOT VALID.
 const UNCHECKED: char = '\u{3}';
-/// And, behind that mark, that of a CHECK that is NO INHERIT.
+/// And, after that mark, that of a CHECK that is NO INHERIT.
 const NO_INHERIT: char = '\u{4}';
 /// And of one that the table has of a parent.
 const INHERITED: char = '\u{5}';
@@ -402,8 +403,8 @@ impl Writer {
             SqlType::Array(element) => self.ty(element.ty()),
             SqlType::Record(id) | SqlType::Enum(id) => self.u32(id),
             SqlType::TextBacked(own) => self.u32(own.code()),
-            SqlType::Typmod(fitted) => {
-                let (tag, precision, scale) = fitted.parts();
+            SqlType::Typmod(typmod) => {
+                let (tag, precision, scale) = typmod.parts();
                 self.0.push(tag);
                 self.0.extend_from_slice(&precision.to_le_bytes());
                 self.0.extend_from_slice(&scale.to_le_bytes());

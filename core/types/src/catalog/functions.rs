@@ -11,7 +11,7 @@ pub struct Function {
     pub id: u32,
     /// Its stored name: several may have one, if their arguments differ.
     pub name: String,
-    /// Its parameters; those of RETURNS TABLE behind the others.
+    /// Its parameters; those of RETURNS TABLE after the others.
     pub parameters: Vec<FunctionParameter>,
     /// What it gives, where that is not what its OUT parameters say.
     pub result: ValueType,

@@ -1,4 +1,4 @@
-//! Tables whose rows are those of several: inheritance, and partitions. What ties them lies with the child.
+//! Tables whose rows are those of several: inheritance, and partitions. What ties them is with the child.
 
 use super::{Catalog, Table};
 use crate::SqlType;
@@ -101,7 +101,7 @@ impl Partitioning {
         self.keys.iter().map(|key| key.ty).collect()
     }
 
-    /// The bytes of an end of a range. What stands behind MINVALUE or MAXVALUE says nothing.
+    /// The bytes of an end of a range. What follows MINVALUE or MAXVALUE says nothing.
     pub fn edge_key(&self, edges: &[Edge]) -> Result<Vec<u8>> {
         let mut key = Vec::new();
         for (edge, part) in edges.iter().zip(&self.keys) {

@@ -13,7 +13,7 @@ pub struct TableStatistics {
     pub byte_count: u64,
     /// By column ordinal.
     pub columns: Vec<ColumnStatistics>,
-    /// Of columns that lie together at the front of a key.
+    /// Of columns that are together at the front of a key.
     pub groups: Vec<ColumnGroup>,
 }
 

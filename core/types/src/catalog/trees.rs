@@ -1,4 +1,4 @@
-//! The trees that the catalogue itself lies in. Their numbers are part of the file format.
+//! The trees that the catalogue itself is stored in. Their numbers are part of the file format.
 
 use orrery_base::TreeId;
 
@@ -12,7 +12,7 @@ pub const SEQUENCES: TreeId = TreeId(12);
 pub const STATE: TreeId = TreeId(13);
 /// See [`STATE`].
 pub const STATE_KEY: &[u8] = &[0];
-/// Where the sequences' values lie: key = value id (u32, big-endian), value = a position (i64, little-endian) and whether that
+/// Where the sequences' values are: key = value id (u32, big-endian), value = a position (i64, little-endian) and whether that
 /// value was handed out (u8; not there in old files: no). Written by the engine's reservations, removed with the sequence.
 pub const SEQUENCE_VALUES: TreeId = TreeId(14);
 /// Views, by their ids.

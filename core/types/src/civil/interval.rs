@@ -1,6 +1,6 @@
 //! The text of intervals read: PostgreSQL's own, the SQL standard's and ISO 8601's.
 
-use super::moment::{BadMoment, number, seconds_micros};
+use super::datetime_input::{BadDateTime, number, seconds_micros};
 use super::{DAY, HOUR, IntervalStyle, MINUTE, SECOND};
 use crate::datum::Interval;
 use orrery_base::{Error, SqlState};
@@ -42,7 +42,7 @@ pub fn within_fields(text: &str, fields: IntervalFields) -> Result<String, Error
     }
     let wrong = |bad| {
         let (state, message) = match bad {
-            BadMoment::Syntax => {
+            BadDateTime::Syntax => {
                 (SqlState::INVALID_DATETIME_FORMAT, "invalid input syntax for type interval")
             }
             _ => (SqlState::DATETIME_FIELD_OVERFLOW, "interval field value out of range"),
@@ -147,12 +147,12 @@ impl IntervalSum {
 }
 
 /// Reads an interval: `1 year 2 mons 3 days 04:05:06`, `P1Y2M3DT4H5M6S`, `1-2`, a trailing `ago`.
-pub fn parse_interval(text: &str, style: IntervalStyle) -> Result<Interval, BadMoment> {
+pub fn parse_interval(text: &str, style: IntervalStyle) -> Result<Interval, BadDateTime> {
     parse_with_unit(text, style, Unit::Micros(SECOND))
 }
 
 /// The same with a unit for a bare number at the end.
-fn parse_with_unit(text: &str, style: IntervalStyle, bare: Unit) -> Result<Interval, BadMoment> {
+fn parse_with_unit(text: &str, style: IntervalStyle, bare: Unit) -> Result<Interval, BadDateTime> {
     let mut lower = text.trim().to_ascii_lowercase();
     // A sign may stand apart from its number.
     for sign in ["- ", "+ "] {
@@ -173,14 +173,14 @@ fn parse_with_unit(text: &str, style: IntervalStyle, bare: Unit) -> Result<Inter
     let mut signs = words.iter().map(|word| word.starts_with(['-', '+']));
     let is_standard = style == IntervalStyle::SqlStandard && lower.starts_with('-');
     let all_negative = is_standard && signs.next() == Some(true) && !signs.any(|is_signed| is_signed);
-    // From the end on, because a number's unit is behind it: its own, or days before hours. No unit comes twice.
+    // From the end on, because a number's unit is after it: its own, or days before hours. No unit comes twice.
     let (mut unit, mut is_named, mut seen) = (bare, false, 0_u32);
     for word in words.into_iter().rev().filter(|word| *word != "@") {
         if word.starts_with(|c: char| c.is_ascii_alphabetic()) {
             if std::mem::replace(&mut is_named, true) {
-                return Err(BadMoment::Syntax);
+                return Err(BadDateTime::Syntax);
             }
-            unit = interval_unit(word).ok_or(BadMoment::Syntax)?;
+            unit = interval_unit(word).ok_or(BadDateTime::Syntax)?;
             continue;
         }
         let (negative, digits) = signed(word);
@@ -203,14 +203,14 @@ fn parse_with_unit(text: &str, style: IntervalStyle, bare: Unit) -> Result<Inter
             }
         }
         if seen & fields != 0 {
-            return Err(BadMoment::Syntax);
+            return Err(BadDateTime::Syntax);
         }
         (seen, is_named) = (seen | fields, false);
     }
     if seen == 0 || is_named {
-        return Err(BadMoment::Syntax);
+        return Err(BadDateTime::Syntax);
     }
-    sum.finish(ago).ok_or(BadMoment::Field)
+    sum.finish(ago).ok_or(BadDateTime::Field)
 }
 
 /// What a time of day says: the units up to hours.
@@ -250,33 +250,33 @@ fn signed(word: &str) -> (bool, &str) {
 }
 
 /// Whole and fraction of a plain decimal number.
-fn decimal(text: &str) -> Result<(i64, f64), BadMoment> {
+fn decimal(text: &str) -> Result<(i64, f64), BadDateTime> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     if !whole.bytes().chain(fraction.bytes()).all(|byte| byte.is_ascii_digit())
         || whole.len() + fraction.len() == 0
     {
-        return Err(BadMoment::Syntax);
+        return Err(BadDateTime::Syntax);
     }
-    let whole = if whole.is_empty() { 0 } else { whole.parse().map_err(|_| BadMoment::Field)? };
+    let whole = if whole.is_empty() { 0 } else { whole.parse().map_err(|_| BadDateTime::Field)? };
     let fraction = if fraction.is_empty() {
         0.0
     } else {
-        format!("0.{fraction}").parse().map_err(|_| BadMoment::Syntax)?
+        format!("0.{fraction}").parse().map_err(|_| BadDateTime::Syntax)?
     };
     Ok((whole, fraction))
 }
 
-fn interval_clock(text: &str) -> Result<i64, BadMoment> {
+fn interval_clock(text: &str) -> Result<i64, BadDateTime> {
     let parts: Vec<&str> = text.split(':').collect();
     let (hours, minutes, seconds) = match parts[..] {
         [minutes, seconds] if seconds.contains('.') => ("0", minutes, seconds),
         [hours, minutes] => (hours, minutes, "0"),
         [hours, minutes, seconds] => (hours, minutes, seconds),
-        _ => return Err(BadMoment::Syntax),
+        _ => return Err(BadDateTime::Syntax),
     };
     let (minutes, seconds) = (number(minutes)?, seconds_micros(seconds)?);
     if minutes > 59 || seconds >= 61 * SECOND {
-        return Err(BadMoment::Field);
+        return Err(BadDateTime::Field);
     }
     // The hours of an interval may have more digits than any field of a date.
     let hours = number(hours).or_else(|bad| {
@@ -285,16 +285,16 @@ fn interval_clock(text: &str) -> Result<i64, BadMoment> {
     hours
         .checked_mul(HOUR)
         .and_then(|micros| micros.checked_add(minutes * MINUTE + seconds))
-        .ok_or(BadMoment::Field)
+        .ok_or(BadDateTime::Field)
 }
 
-fn parse_iso_interval(text: &str) -> Result<Interval, BadMoment> {
+fn parse_iso_interval(text: &str) -> Result<Interval, BadDateTime> {
     let mut sum = IntervalSum::default();
     let (mut rest, mut in_time, mut any) = (text, false, false);
     while !rest.is_empty() {
         if let Some(after) = rest.strip_prefix('t') {
             if in_time {
-                return Err(BadMoment::Syntax);
+                return Err(BadDateTime::Syntax);
             }
             (rest, in_time) = (after, true);
             continue;
@@ -306,7 +306,7 @@ fn parse_iso_interval(text: &str) -> Result<Interval, BadMoment> {
             continue;
         }
         let (negative, digits) = signed(rest);
-        let end = digits.find(|c: char| c.is_ascii_alphabetic()).ok_or(BadMoment::Syntax)?;
+        let end = digits.find(|c: char| c.is_ascii_alphabetic()).ok_or(BadDateTime::Syntax)?;
         let (whole, fraction) = decimal(&digits[..end])?;
         let unit = match (in_time, &digits[end..=end]) {
             (false, "y") => Unit::Months(12),
@@ -316,20 +316,20 @@ fn parse_iso_interval(text: &str) -> Result<Interval, BadMoment> {
             (true, "h") => Unit::Micros(HOUR),
             (true, "m") => Unit::Micros(MINUTE),
             (true, "s") => Unit::Micros(SECOND),
-            _ => return Err(BadMoment::Syntax),
+            _ => return Err(BadDateTime::Syntax),
         };
         sum.add(unit, negative, whole, fraction);
         rest = &digits[end + 1..];
         any = true;
     }
     if !any {
-        return Err(BadMoment::Syntax);
+        return Err(BadDateTime::Syntax);
     }
-    sum.finish(false).ok_or(BadMoment::Field)
+    sum.finish(false).ok_or(BadDateTime::Field)
 }
 
-/// ISO 8601's other form, which looks like a moment: `0001-02-03` or `00010203`, behind the T `04:05:06` or `040506`.
-fn add_plain(sum: &mut IntervalSum, part: &str, in_time: bool) -> Result<(), BadMoment> {
+/// ISO 8601's other form, which looks like a timestamp: `0001-02-03` or `00010203`, after the T `04:05:06` or `040506`.
+fn add_plain(sum: &mut IntervalSum, part: &str, in_time: bool) -> Result<(), BadDateTime> {
     let separator = if in_time { ':' } else { '-' };
     let (whole, fraction) = if in_time { part.split_once('.').unwrap_or((part, "")) } else { (part, "") };
     let fields: Vec<&str> = match whole.len() {
@@ -343,7 +343,7 @@ fn add_plain(sum: &mut IntervalSum, part: &str, in_time: bool) -> Result<(), Bad
         false => [Unit::Months(12), Unit::Months(1), Unit::Days(1)],
     };
     if fields.len() > units.len() {
-        return Err(BadMoment::Syntax);
+        return Err(BadDateTime::Syntax);
     }
     for (field, unit) in fields.iter().zip(units) {
         sum.add(unit, false, number(field)?, 0.0);

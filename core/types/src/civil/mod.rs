@@ -3,17 +3,17 @@
 //!
 //! Days and microseconds count from 1970-01-01. The smallest and the largest value of a type are its infinities.
 
+mod datetime_input;
 mod interval;
-mod moment;
 mod style;
 mod zone;
 
 use crate::datum::Interval;
-pub use interval::{IntervalFields, cut_interval, parse_interval, within_fields};
-pub use moment::{
-    BadMoment, Moment, names_clock, parse_moment, parse_time, parse_zoned_time, posix_zone, read_zone,
-    zone_abbreviation,
+pub use datetime_input::{
+    BadDateTime, ParsedDateTime, names_clock, parse_datetime, parse_time, parse_zoned_time, posix_zone,
+    read_zone, zone_abbreviation,
 };
+pub use interval::{IntervalFields, cut_interval, parse_interval, within_fields};
 use orrery_base::{Error, Result, SqlState};
 pub use style::{
     DateOrder, DateStyle, IntervalStyle, format_date, format_interval, format_time, format_timestamp,
@@ -90,7 +90,7 @@ pub fn days_in_month(year: i64, month: u32) -> u32 {
     }
 }
 
-/// The day number, if the date exists and lies in `date`'s range.
+/// The day number, if the date exists and is in `date`'s range.
 pub fn checked_days(year: i64, month: u32, day: u32) -> Option<i32> {
     if !(1..=12).contains(&month) || day < 1 || day > days_in_month(year, month) || year.abs() > 6_000_000 {
         return None;

@@ -1,9 +1,9 @@
-//! Time zones: fixed offsets, and those of the IANA data base, read where they lie in its compiled form
-//! (RFC 9636: transitions, then a rule for the years behind them).
+//! Time zones: fixed offsets, and those of the IANA data base, read where they are stored in its compiled form
+//! (RFC 9636: transitions, then a rule for the years after them).
 //!
-//! - Z1: a zone is looked at, never kept in another form: it is `Copy`, and no state outlives a call.
-//! - Z2: a local time that there is not, or twice, is read as PostgreSQL reads it: before a leap forward with the offset
-//!   before it, at a step back with the offset behind it.
+//! - TZ1: a zone is looked at, never kept in another form: it is `Copy`, and no state outlives a call.
+//! - TZ2: a local time that there is not, or twice, is read as PostgreSQL reads it: before a leap forward with the offset
+//!   before it, at a step back with the offset after it.
 
 use super::{SECOND, days_from_civil, is_timestamp, timestamp_out_of_range};
 use orrery_base::Result;
@@ -158,7 +158,7 @@ impl Zone {
         }
     }
 
-    /// What holds at a moment, in seconds UTC: offset and abbreviation.
+    /// What holds at a timestamp, in seconds UTC: offset and abbreviation.
     fn at(&self, seconds: i64) -> (i32, Option<&'static str>) {
         match self {
             Zone::Fixed(offset) => (*offset, None),
@@ -174,12 +174,12 @@ impl Zone {
         }
     }
 
-    /// The offset at a moment, in µs UTC.
+    /// The offset at a timestamp, in µs UTC.
     pub fn offset_at(&self, micros: i64) -> i32 {
         self.at(micros.div_euclid(SECOND)).0
     }
 
-    /// The abbreviation at a moment, in µs UTC: `CEST`, or digits as `+02`.
+    /// The abbreviation at a timestamp, in µs UTC: `CEST`, or digits as `+02`.
     pub fn abbreviation_at(&self, micros: i64) -> String {
         match self.at(micros.div_euclid(SECOND)) {
             (_, Some(abbreviation)) => abbreviation.to_owned(),
@@ -190,7 +190,7 @@ impl Zone {
         }
     }
 
-    /// The offset of a local time, in µs (Z2).
+    /// The offset of a local time, in µs (TZ2).
     pub fn offset_of_local(&self, micros: i64) -> i32 {
         let data = match self {
             Zone::Fixed(_) => return self.offset_at(micros),
@@ -219,7 +219,7 @@ impl Zone {
         (if is_before { before } else { after }) as i32
     }
 
-    /// A moment in UTC as the local time; the infinities stay. Errors: 22008.
+    /// A timestamp in UTC as the local time; the infinities stay. Errors: 22008.
     pub fn to_local(&self, micros: i64) -> Result<i64> {
         if micros == i64::MAX || micros == i64::MIN {
             return Ok(micros);
@@ -227,7 +227,7 @@ impl Zone {
         moved(micros, self.offset_at(micros))
     }
 
-    /// A local time as the moment in UTC; the infinities stay. Errors: 22008.
+    /// A local time as the timestamp in UTC; the infinities stay. Errors: 22008.
     pub fn to_utc(&self, micros: i64) -> Result<i64> {
         if micros == i64::MAX || micros == i64::MIN {
             return Ok(micros);
@@ -296,7 +296,7 @@ impl Table {
         self.indices.len()
     }
 
-    /// How many transitions lie at or before a moment.
+    /// How many transitions are at or before a timestamp.
     fn passed(&self, seconds: i64) -> usize {
         let (mut low, mut high) = (0, self.count());
         while low < high {
@@ -327,17 +327,17 @@ impl Table {
         }
     }
 
-    /// What an abbreviation means at a moment: as it was used last, or else first behind it.
+    /// What an abbreviation means at a timestamp: as it was used last, or else first after it.
     fn meaning(&self, word: &str, seconds: i64) -> Option<LocalType> {
         let passed = self.passed(seconds);
-        let behind = |index: usize| self.local_type(usize::from(*self.indices.get(index)?));
+        let after = |index: usize| self.local_type(usize::from(*self.indices.get(index)?));
         let is_it = |it: &LocalType| it.abbreviation.eq_ignore_ascii_case(word);
         let rule = Rule::parse(self.rule).map(|it| it.standard).filter(|_| passed == self.count());
-        let known = rule.into_iter().chain((0..passed).rev().filter_map(behind)).chain(self.local_type(0));
-        known.chain((passed..self.count()).filter_map(behind)).find(is_it)
+        let known = rule.into_iter().chain((0..passed).rev().filter_map(after)).chain(self.local_type(0));
+        known.chain((passed..self.count()).filter_map(after)).find(is_it)
     }
 
-    /// The first transition after a moment.
+    /// The first transition after a timestamp.
     fn next_transition(&self, seconds: i64) -> Option<i64> {
         let passed = self.passed(seconds);
         if passed < self.count() {
@@ -351,16 +351,16 @@ impl Table {
 struct Rule {
     standard: LocalType,
     /// Summer time, with the days it begins and ends on.
-    summer: Option<(LocalType, Turn, Turn)>,
+    summer: Option<(LocalType, Transition, Transition)>,
 }
 
 /// A day of every year, and the second of that day in local time.
-struct Turn {
-    day: TurnDay,
+struct Transition {
+    day: TransitionDay,
     second: i64,
 }
 
-enum TurnDay {
+enum TransitionDay {
     /// Month, week (5: the last), weekday from Sunday.
     Weekday(u32, i64, i64),
     /// Day of the year from 1; February 29 never counts.
@@ -382,7 +382,7 @@ impl Rule {
         let offset = if rest.starts_with(',') { offset + 3600 } else { -signed_clock(&mut rest)? as i32 };
         let (start, end) = rest.strip_prefix(',')?.split_once(',')?;
         let summer = LocalType { offset, abbreviation: name };
-        Some(Rule { standard, summer: Some((summer, Turn::parse(start)?, Turn::parse(end)?)) })
+        Some(Rule { standard, summer: Some((summer, Transition::parse(start)?, Transition::parse(end)?)) })
     }
 
     /// When summer time begins and ends in a year, UTC.
@@ -417,35 +417,35 @@ impl Rule {
     }
 }
 
-impl Turn {
-    fn parse(text: &'static str) -> Option<Turn> {
+impl Transition {
+    fn parse(text: &'static str) -> Option<Transition> {
         let (day, time) = text.split_once('/').unwrap_or((text, "2"));
         let mut time = time;
         let second = signed_clock(&mut time)?;
         let day = if let Some(parts) = day.strip_prefix('M') {
             let mut parts = parts.split('.');
             let mut part = || parts.next()?.parse::<i64>().ok();
-            TurnDay::Weekday(u32::try_from(part()?).ok()?, part()?, part()?)
+            TransitionDay::Weekday(u32::try_from(part()?).ok()?, part()?, part()?)
         } else if let Some(day) = day.strip_prefix('J') {
-            TurnDay::Julian(day.parse().ok()?)
+            TransitionDay::Julian(day.parse().ok()?)
         } else {
-            TurnDay::Zero(day.parse().ok()?)
+            TransitionDay::Zero(day.parse().ok()?)
         };
-        Some(Turn { day, second })
+        Some(Transition { day, second })
     }
 
     /// Local seconds of a year's turn.
     fn seconds(&self, year: i64) -> i64 {
         let first = |month| days_from_civil(super::Civil { year, month, day: 1 });
         let day = match self.day {
-            TurnDay::Weekday(month, week, weekday) => {
+            TransitionDay::Weekday(month, week, weekday) => {
                 let ahead = (weekday - (first(month) + 4)).rem_euclid(7);
                 let in_month = ahead + (week - 1) * 7;
                 let length = i64::from(super::days_in_month(year, month));
                 first(month) + if in_month >= length { in_month - 7 } else { in_month }
             }
-            TurnDay::Julian(day) => first(1) + day - 1 + i64::from(super::is_leap(year) && day > 59),
-            TurnDay::Zero(day) => first(1) + day,
+            TransitionDay::Julian(day) => first(1) + day - 1 + i64::from(super::is_leap(year) && day > 59),
+            TransitionDay::Zero(day) => first(1) + day,
         };
         day * 86_400 + self.second
     }
@@ -514,7 +514,7 @@ mod tests {
     #[test]
     fn hours_that_are_not_or_twice() {
         let berlin = zone("europe/berlin");
-        // 02:30 on the last Sunday of March there is not: the offset before. On that of October it is twice: the one behind.
+        // 02:30 on the last Sunday of March there is not: the offset before. On that of October it is twice: the later one.
         assert_eq!(berlin.offset_of_local(micros(2021, 3, 28, 2)), 3600);
         assert_eq!(berlin.offset_of_local(micros(2021, 3, 28, 3)), 7200);
         assert_eq!(berlin.offset_of_local(micros(2021, 10, 31, 2)), 3600);

@@ -55,7 +55,7 @@ pub enum Step {
     Elements(Vec<(Path, Option<Path>)>),
     /// `.**{first to last}`; `None` is the deepest level.
     AnyLevel(Option<u32>, Option<u32>),
-    /// `.type()` and its kin.
+    /// `.type()` and the like.
     Method(Method),
     /// `.datetime(template)`
     Datetime(Option<String>),

@@ -241,7 +241,7 @@ impl Numeric {
         self.sqrt_to(result_scale as u16)
     }
 
-    /// Square root with so many digits behind the point. Errors: 2201F for a negative argument.
+    /// Square root with so many digits after the point. Errors: 2201F for a negative argument.
     pub fn sqrt_to(&self, result_scale: u16) -> Result<Numeric> {
         let Numeric::Finite { coefficient, scale } = self else { return self.sqrt() };
         if coefficient.signum() < 0 {

@@ -1,4 +1,4 @@
-//! The wide form: how a `numeric` without a modifier lies in a row or an array.
+//! The wide form: how a `numeric` without a modifier is in a row or an array.
 //!
 //! | bytes | what |
 //! |---|---|

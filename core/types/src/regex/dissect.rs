@@ -80,7 +80,7 @@ pub fn flags(node: &Node) -> Flags {
 
 /// A part, with the automaton of its spans.
 #[derive(Debug)]
-pub struct Part {
+pub struct Subexpression {
     automaton: Automaton,
     prefers_shorter: bool,
     kind: Kind,
@@ -90,10 +90,10 @@ pub struct Part {
 enum Kind {
     /// Only its span matters.
     Lump,
-    Keep(usize, Box<Part>),
+    Keep(usize, Box<Subexpression>),
     /// The parts, and the automata of what follows each but the last.
-    Sequence(Vec<Part>, Vec<Automaton>),
-    Alternatives(Vec<Part>),
+    Sequence(Vec<Subexpression>, Vec<Automaton>),
+    Alternatives(Vec<Subexpression>),
     Back {
         number: usize,
         least: u32,
@@ -101,24 +101,27 @@ enum Kind {
     },
     /// With the groups inside, of which only the last repetition's count.
     Repeat {
-        part: Box<Part>,
+        part: Box<Subexpression>,
         groups: Vec<usize>,
         least: u32,
         most: Option<u32>,
     },
 }
 
-impl Part {
+impl Subexpression {
     /// Of an expression.
-    pub fn of(node: &Node, compiler: &mut Compiler<'_>) -> Result<Part> {
+    pub fn of(node: &Node, compiler: &mut Compiler<'_>) -> Result<Subexpression> {
         let own = flags(node);
         let automaton = compiler.automaton(node)?;
         let kind = match node {
             _ if !own.keeps && !own.back_references => Kind::Lump,
-            Node::Group(None, node) => return Part::of(node, compiler),
-            Node::Group(Some(number), node) => Kind::Keep(*number, Box::new(Part::of(node, compiler)?)),
+            Node::Group(None, node) => return Subexpression::of(node, compiler),
+            Node::Group(Some(number), node) => {
+                Kind::Keep(*number, Box::new(Subexpression::of(node, compiler)?))
+            }
             Node::Alternatives(nodes) => {
-                let parts = nodes.iter().map(|node| Part::of(node, compiler)).collect::<Result<_>>()?;
+                let parts =
+                    nodes.iter().map(|node| Subexpression::of(node, compiler)).collect::<Result<_>>()?;
                 Kind::Alternatives(parts)
             }
             Node::Sequence(nodes) => sequence(nodes, compiler)?,
@@ -126,19 +129,20 @@ impl Part {
             Node::Repeat { .. } => return repeat(node, compiler),
             Node::Empty | Node::One(_) | Node::Place(_) | Node::Look { .. } => Kind::Lump,
         };
-        Ok(Part { automaton, prefers_shorter: own.shorter, kind })
+        Ok(Subexpression { automaton, prefers_shorter: own.shorter, kind })
     }
 }
 
 /// The parts of a sequence: lumps, and between them what has to be divided.
 fn sequence(nodes: &[Node], compiler: &mut Compiler<'_>) -> Result<Kind> {
-    let mut parts: Vec<Part> = Vec::new();
+    let mut parts: Vec<Subexpression> = Vec::new();
     let mut tails: Vec<Automaton> = Vec::new();
     let mut lump: (usize, Flags) = (0, Flags::default());
-    let end_lump = |from: usize, to: usize, flags: Flags, compiler: &mut Compiler<'_>| -> Result<Part> {
-        let automaton = compiler.sequence(&nodes[from..to])?;
-        Ok(Part { automaton, prefers_shorter: flags.shorter, kind: Kind::Lump })
-    };
+    let end_lump =
+        |from: usize, to: usize, flags: Flags, compiler: &mut Compiler<'_>| -> Result<Subexpression> {
+            let automaton = compiler.sequence(&nodes[from..to])?;
+            Ok(Subexpression { automaton, prefers_shorter: flags.shorter, kind: Kind::Lump })
+        };
     for (index, node) in nodes.iter().enumerate() {
         let own = flags(node);
         let both = lump.1.then(own);
@@ -150,7 +154,7 @@ fn sequence(nodes: &[Node], compiler: &mut Compiler<'_>) -> Result<Kind> {
             parts.push(end_lump(lump.0, index, lump.1, compiler)?);
             tails.push(compiler.sequence(&nodes[index..])?);
         }
-        parts.push(Part::of(node, compiler)?);
+        parts.push(Subexpression::of(node, compiler)?);
         tails.push(compiler.sequence(&nodes[index + 1..])?);
         lump = (index + 1, Flags::default());
     }
@@ -174,25 +178,27 @@ fn groups_of(node: &Node, into: &mut Vec<usize>) {
     }
 }
 
-fn repeat(whole: &Node, compiler: &mut Compiler<'_>) -> Result<Part> {
-    let Node::Repeat { node, least, most, prefers } = whole else { return Part::of(whole, compiler) };
+fn repeat(whole: &Node, compiler: &mut Compiler<'_>) -> Result<Subexpression> {
+    let Node::Repeat { node, least, most, prefers } = whole else {
+        return Subexpression::of(whole, compiler);
+    };
     let own = flags(whole);
     let inner = flags(node);
     let prefers_shorter = own.shorter;
     let automaton = compiler.automaton(whole)?;
     if let Node::Back(number) = **node {
         let kind = Kind::Back { number, least: *least, most: *most };
-        return Ok(Part { automaton, prefers_shorter, kind });
+        return Ok(Subexpression { automaton, prefers_shorter, kind });
     }
     let once = *least == 1 && *most == Some(1);
     if once
         && (prefers.is_none()
             || !inner.mixed && (!inner.prefers() || of_preference(*prefers).shorter == inner.shorter))
     {
-        return Part::of(node, compiler);
+        return Subexpression::of(node, compiler);
     }
     if !inner.keeps && !inner.back_references {
-        return Ok(Part { automaton, prefers_shorter, kind: Kind::Lump });
+        return Ok(Subexpression { automaton, prefers_shorter, kind: Kind::Lump });
     }
     let kind = if *least > 0 && !inner.back_references {
         // What is kept comes from the last repetition: those before are a lump.
@@ -202,19 +208,25 @@ fn repeat(whole: &Node, compiler: &mut Compiler<'_>) -> Result<Part> {
             most: most.map(|most| most - 1),
             prefers: *prefers,
         };
-        let before = Part { automaton: compiler.automaton(&before)?, prefers_shorter, kind: Kind::Lump };
-        let last = Part::of(node, compiler)?;
+        let before =
+            Subexpression { automaton: compiler.automaton(&before)?, prefers_shorter, kind: Kind::Lump };
+        let last = Subexpression::of(node, compiler)?;
         Kind::Sequence(vec![before, last], vec![compiler.automaton(node)?])
     } else {
         let mut groups = Vec::new();
         groups_of(node, &mut groups);
-        Kind::Repeat { part: Box::new(Part::of(node, compiler)?), groups, least: *least, most: *most }
+        Kind::Repeat {
+            part: Box::new(Subexpression::of(node, compiler)?),
+            groups,
+            least: *least,
+            most: *most,
+        }
     };
-    Ok(Part { automaton, prefers_shorter, kind })
+    Ok(Subexpression { automaton, prefers_shorter, kind })
 }
 
 /// Divides a span among the parts of `part`; `false` where that cannot be, which only a back reference is a reason for.
-pub fn divide(part: &Part, text: &[char], span: (usize, usize), spans: &mut Spans) -> bool {
+pub fn divide(part: &Subexpression, text: &[char], span: (usize, usize), spans: &mut Spans) -> bool {
     match &part.kind {
         Kind::Lump => true,
         Kind::Keep(number, inner) => {
@@ -241,7 +253,7 @@ pub fn divide(part: &Part, text: &[char], span: (usize, usize), spans: &mut Span
 }
 
 fn divide_sequence(
-    parts: &[Part],
+    parts: &[Subexpression],
     tails: &[Automaton],
     text: &[char],
     (begin, end): (usize, usize),
@@ -293,7 +305,7 @@ fn repeats(
 /// A repeated part. How its spans are sought depends on what the part prefers, not the repetition (`citerdissect`,
 /// `creviterdissect`).
 struct Iteration<'a> {
-    part: &'a Part,
+    part: &'a Subexpression,
     groups: &'a [usize],
     least: usize,
     most: Option<u32>,
@@ -313,7 +325,7 @@ impl Iteration<'_> {
         self.next((begin, end), 1, (least, most), spans) || may_be_none
     }
 
-    /// Repetition `number` and those behind it.
+    /// Repetition `number` and those after it.
     fn next(
         &self,
         (begin, end): (usize, usize),

@@ -6,8 +6,8 @@
 //! divided by the parts' preferences ([`dissect`]).
 //!
 //! Invariants:
-//! - R1: a match begins as far left as any does; of those that begin there it is the longest or the shortest.
-//! - R2: the work without back references is at most quadratic in the text; no pattern makes it exponential.
+//! - RGX1: a match begins as far left as any does; of those that begin there it is the longest or the shortest.
+//! - RGX2: the work without back references is at most quadratic in the text; no pattern makes it exponential.
 //!
 //! What it deliberately does not do: basic regular expressions (option `b`) and collating elements of several characters: 0A000.
 
@@ -15,7 +15,7 @@ mod dissect;
 mod nfa;
 mod parse;
 
-use dissect::Part;
+use dissect::Subexpression;
 use nfa::Automaton;
 use orrery_base::{Error, Result, SqlState};
 
@@ -55,14 +55,14 @@ impl Options {
     }
 }
 
-/// Where a match and its groups lie, in characters; `None` for a group that took no part.
+/// Where a match and its groups are, in characters; `None` for a group that took no part.
 pub type Spans = Vec<Option<(usize, usize)>>;
 
 /// An expression ready to match.
 #[derive(Debug)]
 pub struct Regex {
     whole: Automaton,
-    part: Part,
+    part: Subexpression,
     group_count: usize,
     prefers_shorter: bool,
     has_back_references: bool,
@@ -79,7 +79,7 @@ impl Regex {
         let mut compiler = nfa::Compiler::new(&parsed);
         let whole = compiler.automaton(&parsed.node)?;
         let flags = dissect::flags(&parsed.node);
-        let part = Part::of(&parsed.node, &mut compiler)?;
+        let part = Subexpression::of(&parsed.node, &mut compiler)?;
         Ok(Regex {
             whole,
             part,
@@ -102,7 +102,7 @@ impl Regex {
         Ok(self.whole.matches_somewhere(text, 0))
     }
 
-    /// The first match at or behind character `from`: its span, then its groups'.
+    /// The first match at or after character `from`: its span, then its groups'.
     pub fn find(&self, text: &[char], from: usize) -> Result<Option<Spans>> {
         if from > text.len() || !self.whole.matches_somewhere(text, from) {
             return Ok(None);

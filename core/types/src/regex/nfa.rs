@@ -269,7 +269,7 @@ impl Automaton {
         last == Some(end)
     }
 
-    /// Whether there is a match at or behind a place.
+    /// Whether there is a match at or after a place.
     pub fn matches_somewhere(&self, text: &[char], from: usize) -> bool {
         let mut found = false;
         self.run(text, from, text.len(), true, |_| {

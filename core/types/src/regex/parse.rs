@@ -44,7 +44,7 @@ impl Set {
 /// A condition on a place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// `^`; `true`: behind line breaks, too.
+    /// `^`; `true`: after line breaks, too.
     Begin(bool),
     /// `$`
     End(bool),

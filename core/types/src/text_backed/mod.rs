@@ -1,7 +1,7 @@
 //! Types whose values are texts in a normal form: bit strings, ranges, network addresses, money, times with their zones, paths of
-//! SQL/JSON. They lie in rows and columns as texts do, so nothing below the functions knows of them but by [`TextBacked::key`].
+//! SQL/JSON. They are stored in rows and columns as texts do, so nothing below the functions knows of them but by [`TextBacked::key`].
 //!
-//! Invariant O1: equal values have equal keys, and keys are in PostgreSQL's order, the same bytes in every build: files move between them.
+//! Invariant TXB1: equal values have equal keys, and keys are in PostgreSQL's order, the same bytes in every build: files move between them.
 
 pub mod bits;
 pub mod money;
@@ -33,9 +33,9 @@ pub enum TextBacked {
     Cidr,
     /// `macaddr`
     Macaddr,
-    /// `int4range` and its kin.
+    /// `int4range` and the like.
     Range(Span),
-    /// `int4multirange` and its kin.
+    /// `int4multirange` and the like.
     Multirange(Span),
 }
 
@@ -209,7 +209,7 @@ impl TextBacked {
         )
     }
 
-    /// A text as a value. Errors: 22P02 and its kin.
+    /// A text as a value. Errors: 22P02 and the like.
     pub fn parse(self, text: &str, settings: FormatSettings) -> Result<String> {
         match self {
             TextBacked::JsonPath => Ok(crate::jsonpath::write(&crate::jsonpath::read(text)?)),
@@ -247,7 +247,7 @@ impl TextBacked {
         Cow::Owned(shown.unwrap_or_else(|_| value.to_owned()))
     }
 
-    /// Bytes in the order of the values (O1).
+    /// Bytes in the order of the values (TXB1).
     pub fn key(self, value: &str) -> Cow<'_, [u8]> {
         let key = match self {
             TextBacked::Timetz(_) => timetz::key(value),

@@ -253,7 +253,7 @@ fn upper_order(a: &Bound, b: &Bound) -> Ordering {
     }
 }
 
-/// Whether all up to `upper` lies before all from `lower` on.
+/// Whether all up to `upper` is before all from `lower` on.
 fn ends_before(upper: &Bound, lower: &Bound) -> bool {
     match (&upper.value, &lower.value) {
         (Some(x), Some(y)) => match x.order(y) {

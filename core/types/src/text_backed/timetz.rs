@@ -16,7 +16,7 @@ pub fn parse(text: &str, settings: FormatSettings) -> Result<String> {
     };
     let read = civil::parse_zoned_time(text, settings.date_order);
     let (days, micros, zone) = read.map_err(|bad| match bad {
-        civil::BadMoment::Field => out_of_range(),
+        civil::BadDateTime::Field => out_of_range(),
         _ => invalid(),
     })?;
     let today = settings.now.unwrap_or(0);
@@ -74,7 +74,7 @@ pub fn rounded(value: &str, digits: Option<u32>) -> String {
     }
 }
 
-/// The moment of the day in Greenwich first, then the zone, from east to west.
+/// The time of day in Greenwich first, then the zone, from east to west.
 pub fn key(value: &str) -> Option<Vec<u8>> {
     let (micros, east) = parts(value)?;
     let mut key = ((micros - i64::from(east) * SECOND) ^ i64::MIN).to_be_bytes().to_vec();

@@ -88,7 +88,7 @@ impl Script<'_> {
                     false => create_index(self.catalog, table, index),
                 });
             }
-            self.out.after.extend(table.notes.iter().map(|note| {
+            self.out.after.extend(table.placeholder_indexes.iter().map(|note| {
                 format!(
                     "CREATE INDEX {} ON {} {}",
                     own(&note.name),

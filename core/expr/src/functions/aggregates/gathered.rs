@@ -1,4 +1,4 @@
-//! Aggregates that keep all rows of a group, NULLs too, and make one value of them: `array_agg`, `json_agg` and their kin.
+//! Aggregates that keep all rows of a group, NULLs too, and make one value of them: `array_agg`, `json_agg` and the like.
 
 use super::super::{GroupedAccumulator, RunningGroups, RunningStep as Step};
 use super::damaged;
@@ -7,9 +7,9 @@ use arrow_array::cast::AsArray;
 use arrow_array::{Array, ArrayRef, BooleanArray};
 use orrery_base::Result;
 use orrery_types::SqlType;
+use orrery_types::allocation;
 use orrery_types::columns::{ColumnBuilder, datum_at};
 use orrery_types::datum::Datum;
-use orrery_types::room;
 use orrery_types::value_bytes::{read_datum, write_datum};
 
 /// Makes the value of a group from its rows, of which there is at least one.
@@ -23,7 +23,7 @@ pub(super) struct Rows<'a> {
     ordered: Option<std::vec::IntoIter<&'a [u8]>>,
 }
 
-/// The key of the first row, and its values with all behind them.
+/// The key of the first row, and its values with all after them.
 fn first_row(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = bytes.split_first_chunk::<4>()?;
     rest.split_at_checked(u32::from_le_bytes(*length) as usize)
@@ -75,7 +75,7 @@ pub(super) struct Gathered {
     types: Vec<SqlType>,
     result: SqlType,
     finish: Finish,
-    /// Behind the arguments stands the key of ORDER BY.
+    /// After the arguments stands the key of ORDER BY.
     is_ordered: bool,
     /// The rows of each group: for each the key's length and bytes, then the values.
     groups: Vec<Vec<u8>>,
@@ -194,7 +194,7 @@ pub(super) fn array(types: &[SqlType], result: SqlType, rows: Rows<'_>) -> Resul
     let mut items = Vec::new();
     for row in rows {
         if items.len() == items.capacity() {
-            items.try_reserve(1).map_err(|_| room::out_of_memory())?;
+            items.try_reserve(1).map_err(|_| allocation::out_of_memory())?;
         }
         items.extend(row?.pop());
     }
@@ -225,7 +225,7 @@ fn json_items(result: SqlType, rows: Rows<'_>, separator: &str) -> Result<Datum>
             text.push_str(separator);
         }
         match row?.first() {
-            Some(Datum::Text(item) | Datum::Jsonb(item)) => room::append(&mut text, item)?,
+            Some(Datum::Text(item) | Datum::Jsonb(item)) => allocation::append(&mut text, item)?,
             _ => text.push_str("null"),
         }
     }
@@ -260,7 +260,7 @@ pub(super) fn json_object(_: &[SqlType], result: SqlType, rows: Rows<'_>) -> Res
         }
         text.push_str(" : ");
         match row.get(1) {
-            Some(Datum::Text(value) | Datum::Jsonb(value)) => room::append(&mut text, value)?,
+            Some(Datum::Text(value) | Datum::Jsonb(value)) => allocation::append(&mut text, value)?,
             _ => text.push_str("null"),
         }
     }

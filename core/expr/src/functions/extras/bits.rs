@@ -33,7 +33,7 @@ fn shifted(values: &[Datum], sign: i64) -> Result<Datum> {
     }))
 }
 
-/// From a place on, so many: both may lie outside. Errors: 22011.
+/// From a place on, so many: both may be outside. Errors: 22011.
 fn part(bits: &str, from: i32, count: Option<i32>) -> Result<String> {
     let end = match count {
         Some(count) if count < 0 => {

@@ -1,8 +1,8 @@
-//! `jsonb_path_query` and its kin, `@?`, `@@`.
+//! `jsonb_path_query` and the like, `@?`, `@@`.
 
 use super::plain;
 use crate::functions::arrays::text_of;
-use crate::functions::jsonpath::{Run, Stop};
+use crate::functions::jsonpath::{Evaluator, Stop};
 use crate::functions::jsons::source;
 use crate::functions::sets::{SetFunction, set};
 use crate::functions::{ResultType, Scalar, TypedCall, Value, Volatility, typed_entry};
@@ -33,7 +33,7 @@ fn found(
             .with_detail("Jsonpath parameters should be encoded as key-value pairs of \"vars\" object."));
     }
     let silent = silent || matches!(values.get(3), Some(Datum::Bool(true)));
-    let (found, stop) = Run::new(&path, &root, &variables, zone).all(only_whether);
+    let (found, stop) = Evaluator::new(&path, &root, &variables, zone).all(only_whether);
     match stop {
         Some(Stop::Hard(error)) => Err(error),
         stop => Ok((found, stop, silent)),
@@ -44,7 +44,7 @@ fn exists(values: &[Datum], zone: Option<Zone>, silent: bool) -> Result<Datum> {
     let (found, stop, silent) = found(values, zone, silent, true)?;
     let is_strict = text_of(&values[1])?.starts_with("strict");
     match stop {
-        // Lax, the first value found decides, whatever comes behind it.
+        // Lax, the first value found decides, whatever comes after it.
         Some(_) if !is_strict && !found.is_empty() => Ok(Datum::Bool(true)),
         Some(_) if silent => Ok(Datum::Null),
         Some(stop) => Err(stop.error()),

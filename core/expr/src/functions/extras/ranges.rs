@@ -248,7 +248,7 @@ pub fn result_type(gives: Gives, span: Span, is_many: bool) -> SqlType {
     }
 }
 
-/// `int4range(1, 10, '[]')` and its kin.
+/// `int4range(1, 10, '[]')` and the like.
 pub static RANGE: Scalar = typed_entry("range", &[Unknown, Unknown, SqlType::Text], Unknown, false, |call| {
     let SqlType::TextBacked(TextBacked::Range(span)) = call.result else {
         return Err(Error::internal("a range of no kind"));
@@ -275,7 +275,7 @@ pub static RANGE: Scalar = typed_entry("range", &[Unknown, Unknown, SqlType::Tex
     })
 });
 
-/// `int4multirange(…)` and its kin.
+/// `int4multirange(…)` and the like.
 pub static MULTIRANGE: Scalar = Scalar {
     variadic: true,
     ..typed_entry("multirange of", &[Unknown], Unknown, false, |call| {
@@ -304,7 +304,7 @@ fn of_array(value: &Datum, ty: SqlType, are_errors: bool) -> Result<Vec<Vec<Rang
     array.items.iter().filter(|it| !it.is_null()).map(|it| covered(it, element)).collect()
 }
 
-/// `int4multirange(VARIADIC …)` and its kin.
+/// `int4multirange(VARIADIC …)` and the like.
 pub static OF_ARRAY: Scalar = typed_entry("multirange of array", &[Unknown], Unknown, true, |call| {
     call.rows(true, |values| {
         let all = of_array(&values[0], call.types[0], true)?.concat();

@@ -41,7 +41,7 @@ fn field(values: &[Datum]) -> Result<Number> {
     })
 }
 
-/// A day and the time of it with its zone: the moment.
+/// A day and the time of it with its zone: the timestamp.
 fn on_day(day: &Datum, time: &Datum) -> Result<Datum> {
     let ((micros, east), Datum::Date(day)) = (parts(time)?, day) else {
         return Err(Error::internal("a day has a time"));

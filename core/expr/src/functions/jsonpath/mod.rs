@@ -1,6 +1,6 @@
 //! Evaluation of jsonpath: paths are read by [`orrery_types::jsonpath`].
 
-mod moments;
-mod run;
+mod datetimes;
+mod eval;
 
-pub use run::{Run, Stop};
+pub use eval::{Evaluator, Stop};

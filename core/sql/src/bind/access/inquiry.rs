@@ -1,4 +1,4 @@
-//! `has_table_privilege` and its kin, and `pg_has_role`. Their arguments may be columns, and a running plan has no catalog: so the binder
+//! `has_table_privilege` and the like, and `pg_has_role`. Their arguments may be columns, and a running plan has no catalog: so the binder
 //! writes the roles and the grants into the plan, as dictionaries.
 
 use crate::bind::binder::Binder;
@@ -29,7 +29,7 @@ enum Subject {
 
 /// Being a member of a role, beside having its privileges (USAGE).
 const MEMBER: Privileges = Privileges::CREATE;
-/// How far above a privilege's bit that of its grant option lies.
+/// How far above a privilege's bit that of its grant option is.
 const OPTION_SHIFT: u32 = 16;
 /// The grantee that stands for all superusers.
 const SUPERUSERS: i64 = -1;
@@ -82,7 +82,7 @@ static BITS: Scalar =
         })
     });
 
-/// The number of a name as it is written, within an object (0: none); then what it names, and the numbers by name, each name behind its
+/// The number of a name as it is written, within an object (0: none); then what it names, and the numbers by name, each name after its
 /// object's number. Errors: 42704, 42703, 3F000.
 static NUMBER: Scalar = typed_entry("number by name", &[SqlType::Unknown; 4], SqlType::Int8, true, |call| {
     call.rows(true, |values| {
@@ -95,7 +95,7 @@ static NUMBER: Scalar = typed_entry("number by name", &[SqlType::Unknown; 4], Sq
         };
         let found =
             dictionary::get(&values[3], format!("{within} {name}").as_bytes()).and_then(<[u8]>::first_chunk);
-        // What is granted on a server's other databases lies in them.
+        // What is granted on a server's other databases is in them.
         found
             .map(|it| Datum::Int8(i64::from_be_bytes(*it)))
             .or((word == "database").then_some(Datum::Null))

@@ -48,7 +48,7 @@ impl Meaning {
     }
 }
 
-/// A policy's condition with their schemas at the names of all that does not lie in `public`. Errors: those of binding.
+/// A policy's condition with their schemas at the names of all that is not in `public`. Errors: those of binding.
 pub fn qualified_condition(catalog: &Catalog, table: &Arc<Table>, policy: u32, text: &str) -> Result<String> {
     let found = read(catalog, table, policy, text)?.resolved.in_from.unwrap_or_default();
     orrery_parse::replace_names(text, |at| {

@@ -153,7 +153,7 @@ impl Edit<'_> {
             RoleOption::ValidUntil(moment) => {
                 let Datum::Timestamptz(micros) = text::parse_with(moment, SqlType::Timestamptz, self.format)?
                 else {
-                    return Err(Error::internal("a moment of another type"));
+                    return Err(Error::internal("a timestamp of another type"));
                 };
                 self.access.update_role(id, |it| it.valid_until = Some(micros));
             }

@@ -1,4 +1,4 @@
-//! Row security: policies become a filter behind a security barrier for the rows that are there, and checks for those that are written.
+//! Row security: policies become a filter under a security barrier for the rows that are there, and checks for those that are written.
 //!
 //! A row passes for a command if one permissive policy and all restrictive ones let it; without a permissive one, none does. A change that
 //! reads the table's columns is held to the policies of SELECT, too.
@@ -225,7 +225,7 @@ impl PolicyBinder<'_, '_> {
         Ok(all)
     }
 
-    /// Errors: 42P17 for a policy that needs itself; 0A000 in the past for one that reads tables.
+    /// Errors: 42P17 for a policy that needs itself; 0A000 under time travel for one that reads tables.
     fn stored_condition(&mut self, policy: u32, text: &str) -> Result<Expr> {
         let Secured { table, ids, role, .. } = self.secured;
         if self.binder.views.contains(&policy) {

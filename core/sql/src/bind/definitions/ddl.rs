@@ -472,9 +472,9 @@ pub(crate) fn key_columns(table: &NewTable, names: &[Name], what: &str) -> Resul
 /// `table_a_b_suffix`, cut so that it is an identifier: the longer of the table's name and the columns' first, as PostgreSQL does it.
 pub fn derived_name(table: &str, columns: &[&str], suffix: &str) -> String {
     let (prefix, table, columns) = (names::prefix_of(table), names::last(table), columns.join("_"));
-    let mut room = limits::IDENTIFIER_BYTES_MAX - suffix.len() - 1 - usize::from(!columns.is_empty());
+    let mut budget = limits::IDENTIFIER_BYTES_MAX - suffix.len() - 1 - usize::from(!columns.is_empty());
     let (mut own, mut others) = (table.len(), columns.len());
-    let excess = (own + others).saturating_sub(room);
+    let excess = (own + others).saturating_sub(budget);
     // The longer one comes down to the length of the other, then both in turn.
     let first = excess.min(own.abs_diff(others));
     if own > others {
@@ -482,9 +482,9 @@ pub fn derived_name(table: &str, columns: &[&str], suffix: &str) -> String {
     } else {
         others -= first
     }
-    room = excess - first;
-    others -= room.div_ceil(2);
-    own -= room / 2;
+    budget = excess - first;
+    others -= budget.div_ceil(2);
+    own -= budget / 2;
     let (table, columns) = (names::cut(table, own), names::cut(&columns, others));
     let between = if columns.is_empty() { "" } else { "_" };
     format!("{prefix}{table}{between}{columns}_{suffix}")

@@ -291,8 +291,8 @@ pub(crate) fn comparable(constraint: &str, from: &Column, to: &Column) -> Result
         let is_float = matches!(ty, SqlType::Float4 | SqlType::Float8);
         is_float || matches!(family(ty), SqlType::Int8) || ty.base() == SqlType::Numeric
     };
-    let is_moment = |ty: SqlType| matches!(ty, SqlType::Date | SqlType::Timestamp | SqlType::Timestamptz);
-    if is_number(from.ty) && is_number(to.ty) || is_moment(from.ty) && is_moment(to.ty) {
+    let is_datetime = |ty: SqlType| matches!(ty, SqlType::Date | SqlType::Timestamp | SqlType::Timestamptz);
+    if is_number(from.ty) && is_number(to.ty) || is_datetime(from.ty) && is_datetime(to.ty) {
         return Err(Error::unsupported("a foreign key between different types"));
     }
     let detail = format!(

@@ -1,4 +1,4 @@
-//! CREATE INDEX. What an expression gives lies in a hidden generated column of the table, and an index is one of columns; that of a
+//! CREATE INDEX. What an expression gives is in a hidden generated column of the table, and an index is one of columns; that of a
 //! predicate is true where the row passes and NULL elsewhere, and stands last in the key: NULLs are distinct, so a unique index
 //! asks nothing of the rows that do not pass.
 
@@ -27,8 +27,8 @@ impl DdlBinder<'_, '_> {
         {
             return Ok(notice);
         }
-        if let Some(note) = &create.note {
-            return self.record_index(&table, name.as_ref(), note);
+        if let Some(placeholder) = &create.placeholder {
+            return self.create_placeholder_index(&table, name.as_ref(), placeholder);
         }
         let index = self.new_index(&table, name.as_ref(), create)?;
         let mut all = vec![(table.clone(), index)];
@@ -51,18 +51,20 @@ impl DdlBinder<'_, '_> {
     }
 
     /// An index of a method that is not built. Errors: 42703.
-    fn record_index(
+    fn create_placeholder_index(
         &mut self,
         table: &Arc<Table>,
         name: Option<&ast::Name>,
-        note: &ast::NotedIndex,
+        placeholder: &ast::PlaceholderDefinition,
     ) -> Result<Ddl> {
-        if let Some(missing) =
-            note.columns().chain(&note.include).find(|column| table.column(&column.text).is_none())
+        if let Some(missing) = placeholder
+            .columns()
+            .chain(&placeholder.include)
+            .find(|column| table.column(&column.text).is_none())
         {
             return Err(crate::bind::queries::scope::no_column(None, missing));
         }
-        let columns: Vec<&str> = note.columns().map(|column| column.text.as_str()).collect();
+        let columns: Vec<&str> = placeholder.columns().map(|column| column.text.as_str()).collect();
         let columns = if columns.is_empty() { vec!["expr"] } else { columns };
         let name = match name {
             Some(name) => name.text.clone(),
@@ -70,8 +72,10 @@ impl DdlBinder<'_, '_> {
                 is_taken(self.catalog, name)
             }),
         };
-        let index =
-            NewIndex { note: Some(note.text.clone()), ..NewIndex::plain(name, Vec::new(), false, false) };
+        let index = NewIndex {
+            placeholder: Some(placeholder.text.clone()),
+            ..NewIndex::plain(name, Vec::new(), false, false)
+        };
         Ok(Ddl::CreateIndex(vec![(table.clone(), index)]))
     }
 

@@ -130,7 +130,7 @@ impl DdlBinder<'_, '_> {
             let place = table.columns.iter().position(|it| !it.hidden && it.name == column.name);
             places.push(place.filter(|_| !column.hidden));
         }
-        // The columns of indexed expressions come behind all others.
+        // The columns of indexed expressions come after all others.
         for (ordinal, column) in parent.columns.iter().enumerate() {
             if column.hidden && column.generated.is_some() {
                 places[ordinal] = Some(table.columns.len());
@@ -277,12 +277,12 @@ impl DdlBinder<'_, '_> {
         if self.catalog.partition_parent(&partition).is_none_or(|it| it.id != table.id) {
             return refuse(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
         }
-        let is_note = |table: &Table, name: &Name| {
-            table.notes.iter().any(|it| it.name == self.names.stored(&name.text))
+        let is_placeholder = |table: &Table, name: &Name| {
+            table.placeholder_indexes.iter().any(|it| it.name == self.names.stored(&name.text))
         };
         let is_like = match place.map(|at| &table.indexes[at]) {
-            _ if is_note(&table, name) || is_note(&partition, part) => {
-                is_note(&table, name) && is_note(&partition, part)
+            _ if is_placeholder(&table, name) || is_placeholder(&partition, part) => {
+                is_placeholder(&table, name) && is_placeholder(&partition, part)
             }
             None => of_partition.is_none() && partition.has_primary_key_of(&table),
             Some(index) => of_partition.is_some() && partition.index_like(&table, index) == of_partition,

@@ -1,4 +1,4 @@
-//! Sequences: their statements, and nextval and its like.
+//! Sequences: their statements, and nextval and the like.
 
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::is_taken;

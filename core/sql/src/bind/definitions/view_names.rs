@@ -23,7 +23,7 @@ pub(crate) struct NamedRelation {
     pub(crate) is_of_view: bool,
 }
 
-/// A view's query, and what was noted of it.
+/// A view's query, and what was recorded of it.
 struct Read {
     shared: Shared,
     parsed: Parsed,
@@ -50,7 +50,7 @@ fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-/// The view's text with their schemas at the names of all that does not lie in `public`: it means the same whatever `search_path` says.
+/// The view's text with their schemas at the names of all that is not in `public`: it means the same whatever `search_path` says.
 /// Errors: what binding the text gives.
 pub fn qualified_text(catalog: &Catalog, view: &View) -> Result<String> {
     text_with_schemas(catalog, view, &|stored| orrery_types::names::schema_of(stored).is_some())
@@ -162,7 +162,7 @@ fn collect(node: &Logical, ids: &mut BTreeSet<ColumnId>) {
     node.inputs().into_iter().for_each(|input| collect(input, ids));
 }
 
-/// The view once a table or view that it reads has another name, or lies in another schema: it is called there as before.
+/// The view once a table or view that it reads has another name, or is in another schema: it is called there as before.
 pub(crate) fn with_renamed_relation(
     catalog: &Catalog,
     view: &View,
@@ -176,7 +176,7 @@ pub(crate) fn with_renamed_relation(
         quoted(known.map_or("public", String::as_str))
     });
     let (before, now) = (quoted(orrery_types::names::last(name)), quoted(orrery_types::names::last(to)));
-    // Behind the name of its schema comes the relation's own.
+    // After the name of its schema comes the relation's own.
     let mut qualified: Option<&NamedRelation> = None;
     let renamed = |found: &NamedRelation| match found.has_alias {
         true => now.clone(),

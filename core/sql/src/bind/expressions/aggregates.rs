@@ -208,7 +208,7 @@ impl Binder<'_> {
 }
 
 /// The order in which `string_agg` joins; no other aggregate minds one. With DISTINCT and no order of its own it goes by the
-/// arguments. Keys that are no arguments are put behind those. Errors: 42P10.
+/// arguments. Keys that are no arguments are put after those. Errors: 42P10.
 fn argument_order(
     name: &str,
     args: &mut Vec<Expr>,

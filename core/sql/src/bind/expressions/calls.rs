@@ -44,9 +44,9 @@ impl Signature for Candidate {
 /// What polymorphic types stand for in a call.
 #[derive(Clone, Copy, Default)]
 struct Standing {
-    /// `anyelement` and its kin.
+    /// `anyelement` and the like.
     element: Option<SqlType>,
-    /// `anycompatible` and its kin.
+    /// `anycompatible` and the like.
     compatible: Option<SqlType>,
 }
 

@@ -145,8 +145,8 @@ impl Binder<'_> {
         {
             return self.coerce_texts(expr, element, at);
         }
-        if let SqlType::Typmod(fitted) = target {
-            let plain = self.coerce(expr, fitted.layout(), context, at)?;
+        if let SqlType::Typmod(typmod) = target {
+            let plain = self.coerce(expr, typmod.layout(), context, at)?;
             let explicit = context == CastContext::Explicit;
             return self.fold(Expr::Cast { input: Box::new(plain), ty: target, explicit, position: at });
         }
@@ -155,9 +155,9 @@ impl Binder<'_> {
             Expr::Literal { value: Datum::Text(value), ty: SqlType::Unknown } => {
                 let base = if target.is_vector() { target } else { target.base() };
                 // What the clock decides is decided when the statement runs.
-                let is_moment =
+                let is_datetime =
                     matches!(base, SqlType::Date | SqlType::Time | SqlType::Timestamp | SqlType::Timestamptz);
-                if is_moment && text::depends_on_clock(&value) {
+                if is_datetime && text::depends_on_clock(&value) {
                     let input = Box::new(Expr::Literal { value: Datum::Text(value), ty: SqlType::Text });
                     return Ok(Expr::Cast { input, ty: target, explicit: true, position: at });
                 }
@@ -260,7 +260,7 @@ pub(crate) fn common_type_of(catalog: &Catalog, what: &str, values: &[Located]) 
     common_type(catalog, what, &types)
 }
 
-/// The type that branches of CASE, UNION and their kin agree on (documentation, 10.5). A literal takes the type of what stands
+/// The type that branches of CASE, UNION and the like agree on (documentation, 10.5). A literal takes the type of what stands
 /// beside it, not its length. Errors: 42804, 42846.
 pub(crate) fn common_type(catalog: &Catalog, what: &str, types: &[(SqlType, u32)]) -> Result<SqlType> {
     let mut known = types.iter().filter(|(ty, _)| *ty != SqlType::Unknown);

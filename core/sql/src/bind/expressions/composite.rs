@@ -35,7 +35,7 @@ pub(crate) struct RowColumns {
     pub(crate) parts: Vec<(ColumnId, Vec<ColumnId>)>,
 }
 
-/// A table's name used as a value: the column of its rows, to be put where the table's columns come from (behind an outer join a
+/// A table's name used as a value: the column of its rows, to be put where the table's columns come from (after an outer join a
 /// made-up row is NULL, not a row of NULLs).
 pub(crate) struct WholeRow {
     column: ColumnId,

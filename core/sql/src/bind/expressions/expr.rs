@@ -329,7 +329,7 @@ impl ExprBinder<'_, '_> {
                     value => Ok(value),
                 };
             }
-            // The nearest table of that name is meant, whatever lies further outside.
+            // The nearest table of that name is meant, whatever is further outside.
             if table.is_some_and(|table| outer.has_table(&table.text)) {
                 return Err(no_column(table, name));
             }

@@ -97,6 +97,6 @@ fn type_name(ty: SqlType) -> &'static str {
         SqlType::Record(_) => "row",
         SqlType::Enum(_) => "enum",
         SqlType::TextBacked(own) => own.about().short,
-        SqlType::Typmod(fitted) => type_name(fitted.layout()),
+        SqlType::Typmod(typmod) => type_name(typmod.layout()),
     }
 }

@@ -48,7 +48,7 @@ impl ParamUse {
     }
 }
 
-/// What a binder notes of the parameters that have no type yet: how often each was named, and its use.
+/// What a binder records of the parameters that have no type yet: how often each was named, and its use.
 #[derive(Default)]
 pub(crate) struct ParamUses {
     uses: RefCell<Vec<(u32, ParamUse)>>,
@@ -62,12 +62,12 @@ pub(crate) struct ParamUses {
 }
 
 impl ParamUses {
-    fn with(&self, index: usize, note: impl FnOnce(&mut (u32, ParamUse))) {
+    fn with(&self, index: usize, update: impl FnOnce(&mut (u32, ParamUse))) {
         let mut uses = self.uses.borrow_mut();
         if uses.len() <= index {
             uses.resize(index + 1, (0, ParamUse::Other));
         }
-        note(&mut uses[index]);
+        update(&mut uses[index]);
     }
 
     pub(crate) fn named(&self, index: usize) {
@@ -87,7 +87,7 @@ impl ParamUses {
         }
     }
 
-    /// Notes the windows that a binder of a part of the statement has met.
+    /// Records the windows that a binder of a part of the statement has met.
     pub(crate) fn add_windows_of(&self, part: &ParamUses) {
         self.has_windows.set(self.has_windows.get() || part.has_windows.get());
     }

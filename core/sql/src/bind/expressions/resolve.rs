@@ -363,7 +363,7 @@ impl Binder<'_> {
         self.fold(Expr::Call { function, args: cast, ty, position: at })
     }
 
-    /// The arguments of `json_agg` and its kin as json, which is written in the session's settings.
+    /// The arguments of `json_agg` and the like as json, which is written in the session's settings.
     fn as_json<'n>(
         &mut self,
         name: &'n str,

@@ -8,7 +8,7 @@ use orrery_types::SqlType;
 use std::rc::Rc;
 
 impl ExprBinder<'_, '_> {
-    /// `rank(x) WITHIN GROUP (ORDER BY y)` and its kin: what the row x would get among the rows of the group. They are counts of the
+    /// `rank(x) WITHIN GROUP (ORDER BY y)` and the like: what the row x would get among the rows of the group. They are counts of the
     /// rows before it.
     pub(crate) fn hypothetical(&mut self, call: &FunctionCall, at: u32) -> Result<orrery_expr::Expr> {
         let FunctionCall { name, args, within, filter, .. } = call;

@@ -34,7 +34,7 @@ impl ExprBinder<'_, '_> {
                 let smaller = self.pairwise(strict, left, right, at)?;
                 let equal = self.pairwise("=", left, right, at)?;
                 for (smaller, equal) in smaller.into_iter().zip(equal).rev().skip(1) {
-                    // A NULL decides, too: what could raise an error behind it is not computed.
+                    // A NULL decides, too: what could raise an error after it is not computed.
                     let equal = match last.as_ref().is_some_and(orrery_expr::eval::may_raise) {
                         true => Expr::IsNotDistinct(Box::new(equal), Box::new(Expr::bool(true))),
                         false => equal,

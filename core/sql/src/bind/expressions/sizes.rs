@@ -1,4 +1,4 @@
-//! `pg_relation_size` and its kin: a subquery on `orrery.relation_sizes`, so that they may be asked for each row of a catalogue.
+//! `pg_relation_size` and the like: a subquery on `orrery.relation_sizes`, so that they may be asked for each row of a catalogue.
 
 use crate::bind::expressions::expr::ExprBinder;
 use crate::system::{SYSTEM_VIEW_SCHEMA, system_view};

@@ -77,7 +77,7 @@ impl Binder<'_> {
         self.own_result(function, cast, ty, at).map(Some)
     }
 
-    /// `int4range(…)`, `int4multirange(…)` and their kin.
+    /// `int4range(…)`, `int4multirange(…)` and the like.
     fn range_of(&mut self, name: &str, args: &[Located], at: u32) -> Result<Option<Expr>> {
         let (function, element, ty) = match TextBacked::named(name) {
             Some(ty @ TextBacked::Range(span)) if matches!(args.len(), 2 | 3) => {

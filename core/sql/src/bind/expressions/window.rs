@@ -23,7 +23,7 @@ pub(crate) struct Bound {
 }
 
 /// Puts windows in the order in which PostgreSQL computes them, so that rows come as they do there where no ORDER BY says how: those
-/// that begin alike behind one another, the longer one first. What is sorted by last in the statement comes first; `known` is what
+/// that begin alike after one another, the longer one first. What is sorted by last in the statement comes first; `known` is what
 /// it groups by.
 fn in_order(windows: &mut Vec<Bound>, mut known: Vec<Expr>) {
     if windows.len() < 2 {

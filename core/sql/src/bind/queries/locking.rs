@@ -1,4 +1,4 @@
-//! SELECT … FOR UPDATE and its kin over one table (over others: [`crate::bind::marks`]), whose rows are locked behind ORDER BY and before LIMIT. What the query gives
+//! SELECT … FOR UPDATE and the like over one table (over others: [`crate::bind::marks`]), whose rows are locked after ORDER BY and before LIMIT. What the query gives
 //! is computed from the rows as they are once they are locked.
 
 use crate::bind::binder::Binder;

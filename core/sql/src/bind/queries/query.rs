@@ -82,7 +82,7 @@ impl Binder<'_> {
         (parameters.types, parameters.read) = (found.types, found.read);
     }
 
-    /// A WITH query that nobody used must be right all the same; what binding it left behind is dropped.
+    /// A WITH query that nobody used must be right all the same; its subqueries are dropped.
     fn check_unused(&mut self, with: &[ast::CommonTable], before: usize) -> Result<()> {
         for (index, definition) in with.iter().enumerate() {
             if definition.change.is_some() || self.shared.with.uses.has(&definition.query) {
@@ -160,7 +160,7 @@ impl Binder<'_> {
         })
     }
 
-    /// FETCH FIRST … WITH TIES: so many rows, and those behind that are equal to the last of them in the order.
+    /// FETCH FIRST … WITH TIES: so many rows, and those after that are equal to the last of them in the order.
     fn with_ties(
         &mut self,
         root: Logical,
@@ -182,9 +182,9 @@ impl Binder<'_> {
         let calls = vec![(number, ranking(WindowFunction::RowNumber)), (rank, ranking(WindowFunction::Rank))];
         let root = Logical::Window { input, partition: Vec::new(), order: keys.clone(), calls };
         let last = self.operator("+", vec![(limit, at), (skipped.clone(), at)], at)?;
-        let behind = self.operator(">", vec![(self.column_expr(number), at), (skipped, at)], at)?;
+        let after = self.operator(">", vec![(self.column_expr(number), at), (skipped, at)], at)?;
         let within = self.operator("<=", vec![(self.column_expr(rank), at), (last, at)], at)?;
-        let input = Box::new(Logical::Filter { input: Box::new(root), predicates: vec![behind, within] });
+        let input = Box::new(Logical::Filter { input: Box::new(root), predicates: vec![after, within] });
         Ok(Logical::Sort { input, keys })
     }
 
@@ -247,7 +247,7 @@ impl Binder<'_> {
         Ok(query)
     }
 
-    /// Binds the arm behind `left`. A parameter that `left` only shows has no type yet, as in PostgreSQL: this arm may give it one.
+    /// Binds the arm after `left`. A parameter that `left` only shows has no type yet, as in PostgreSQL: this arm may give it one.
     fn next_arm(&mut self, left: &mut Query, arm: &SetExpr) -> Result<Query> {
         let mut open = Vec::new();
         for (place, &id) in left.output.iter().enumerate() {
@@ -589,7 +589,7 @@ impl Binder<'_> {
     }
 }
 
-/// Volatile columns that ORDER BY does not read are computed behind it and behind LIMIT, as PostgreSQL does it: takes them out.
+/// Volatile columns that ORDER BY does not read are computed after it and after LIMIT, as PostgreSQL does it: takes them out.
 pub(crate) fn take_late(root: &mut Logical) -> Vec<(ColumnId, Expr)> {
     let Logical::Sort { input, keys } = root else { return Vec::new() };
     let Logical::Extend { exprs, .. } = &mut **input else { return Vec::new() };
@@ -620,7 +620,7 @@ fn computed(root: &mut Logical, id: ColumnId) -> Option<&mut Expr> {
     }
 }
 
-/// How many set operations lie inside each other.
+/// How many set operations are inside each other.
 fn append_depth(node: &Logical) -> usize {
     let below = node.inputs().into_iter().map(append_depth).max().unwrap_or(0);
     below + usize::from(matches!(node, Logical::Append { .. }))

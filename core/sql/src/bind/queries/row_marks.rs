@@ -1,7 +1,7 @@
 //! Keys of rows beside a query's own columns: for row locks over more than one plain table (joins, views, queries in FROM), and for
 //! cursors, whose rows `WHERE CURRENT OF` changes. The tables are found while FROM is bound, and each gives its rows' keys as a column more.
 //!
-//! Rows are locked behind ORDER BY and before LIMIT. One that another transaction changed meanwhile cannot be judged by itself here: under
+//! Rows are locked after ORDER BY and before LIMIT. One that another transaction changed meanwhile cannot be judged by itself here: under
 //! READ COMMITTED the statement begins anew, with the locks that it has.
 
 use crate::bind::binder::Binder;
@@ -177,7 +177,7 @@ impl KeyRequests {
         }
     }
 
-    /// Puts the keys behind the columns of a cursor's query, as far as its rows are still those of tables.
+    /// Puts the keys after the columns of a cursor's query, as far as its rows are still those of tables.
     pub(crate) fn add_keys(&mut self, query: &mut Query) {
         let columns = query.root.columns();
         for Marked { table, key, .. } in std::mem::take(&mut self.marks.found) {

@@ -25,7 +25,7 @@ pub(crate) struct Scope {
     pub(crate) columns: Vec<ScopeColumn>,
     /// Names of its tables.
     pub(crate) tables: Vec<Rc<str>>,
-    /// Those that lie in the database.
+    /// Those that are in the database.
     pub(crate) stored: Vec<StoredTable>,
     /// Those that are one value a row (functions in FROM): the name as a value is that value, not a row of it.
     pub(crate) values: Vec<Rc<str>>,
@@ -38,7 +38,7 @@ pub(crate) struct Scope {
 pub(crate) struct StoredTable {
     pub(crate) name: Rc<str>,
     pub(crate) id: u32,
-    /// Which table each row lies in, where that is not always the same.
+    /// Which table each row is stored in, where that is not always the same.
     pub(crate) row_table: Option<ColumnId>,
     /// One of its columns, where an outer join may make its rows up.
     pub(crate) nullable: Option<Vec<ColumnId>>,
@@ -46,7 +46,7 @@ pub(crate) struct StoredTable {
     pub(crate) key: Option<ColumnId>,
     /// What `xmax` is in RETURNING of INSERT.
     pub(crate) changed_by: Option<Expr>,
-    /// Behind JOIN, system columns are found by the table's name only.
+    /// After JOIN, system columns are found by the table's name only.
     pub(crate) is_joined: bool,
 }
 

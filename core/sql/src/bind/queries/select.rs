@@ -519,7 +519,7 @@ impl Binder<'_> {
 }
 
 impl DmlBinder<'_, '_> {
-    /// Output columns of RETURNING, as users see them; those that stand behind WITH are what they are in their table.
+    /// Output columns of RETURNING, as users see them; those that follow WITH are what they are in their table.
     pub(crate) fn returning_items(
         &mut self,
         scope: &Rc<Scope>,

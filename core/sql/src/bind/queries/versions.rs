@@ -1,4 +1,4 @@
-//! `FROM t FOR SYSTEM_TIME …`: a table's rows through time, with the two columns of their periods behind their own.
+//! `FROM t FOR SYSTEM_TIME …`: a table's rows through time, with the two columns of their periods after their own.
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::location;
@@ -33,7 +33,7 @@ impl FromBinder<'_, '_> {
         }
         let table = self.binder.names().table(name)?;
         if table.is_partitioned() || self.binder.catalog.has_children(&table) {
-            let what = "FOR SYSTEM_TIME of a table whose rows lie in several";
+            let what = "FOR SYSTEM_TIME of a table whose rows are stored in several";
             return Err(Error::unsupported(what).at(name.at));
         }
         self.binder.name_relation(table.id.0, &table.name);

@@ -24,7 +24,7 @@ impl Binder<'_> {
             .with_hint("Use the REFRESH MATERIALIZED VIEW command."))
     }
 
-    /// A query names a relation: noted where a view's own text is read.
+    /// A query names a relation: recorded where a view's own text is read.
     pub(crate) fn record_name(&mut self, name: &Name, id: u32, has_alias: bool) {
         if let Some(names) =
             self.shared.resolved.in_from.as_mut().filter(|_| self.views.len() < 2 && self.calls.is_empty())
@@ -35,7 +35,7 @@ impl Binder<'_> {
         }
     }
 
-    /// Notes a relation that the statement itself names, not a view of its.
+    /// Records a relation that the statement itself names, not a view of its.
     pub(crate) fn name_relation(&mut self, id: u32, name: &str) {
         if self.views.is_empty()
             && self.calls.is_empty()

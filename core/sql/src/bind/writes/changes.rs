@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// The numbers of working tables from here on are those of changes, below those of recursions.
 const FIRST_WORKING: usize = 1 << 20;
 
-/// A part of the statement in WITH, as what stands behind it sees it.
+/// A part of the statement in WITH, as what follows it sees it.
 #[derive(Clone)]
 pub(crate) struct ChangeName {
     /// Its place in the parsed statement.
@@ -116,7 +116,7 @@ impl<'a> Binder<'a> {
     }
 }
 
-/// The whole statement. As in PostgreSQL, the changes whose rows the statement behind WITH reads run before it, in the order in
+/// The whole statement. As in PostgreSQL, the changes whose rows the statement after WITH reads run before it, in the order in
 /// which it comes to them, and the others after it, the last one first.
 pub(crate) fn with_changes(changes: Vec<Change>, main: Statement) -> Statement {
     if changes.is_empty() {
@@ -144,7 +144,7 @@ struct Order {
 }
 
 impl Order {
-    /// Puts a change behind those that it reads.
+    /// Puts a change after those that it reads.
     fn place(&mut self, changes: &[Change], place: usize) {
         if !std::mem::replace(&mut self.is_placed[place], true) {
             self.place_read(changes, &changes[place].statement);

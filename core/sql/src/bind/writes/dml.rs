@@ -10,7 +10,7 @@ use crate::bind::writes::partitioned::Change;
 use crate::bind::writes::parts::{Targets, insert_columns};
 pub(crate) use crate::bind::writes::table_scope::TableScope;
 use crate::bind::writes::updatable::{Changed, Through, Verb};
-use crate::bind::writes::update_from::{Behind, FromClause};
+use crate::bind::writes::update_from::{ExtraColumns, FromClause};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind, InsertSource, Name, SelectItem, SetExpr};
@@ -376,7 +376,7 @@ impl DmlBinder<'_, '_> {
             root = self.binder.for_policies(secured).visible_rows(command, root)?;
         }
         if let Some(through) = through.filter(|it| it.is_barrier) {
-            root = through.behind_barriers(root, scope);
+            root = through.above_barriers(root, scope);
         }
         if !scope.computed.is_empty() {
             root = Logical::Extend { input: Box::new(root), exprs: scope.computed.clone() };
@@ -463,18 +463,19 @@ impl DmlBinder<'_, '_> {
                 assignments.into_iter().map(by_ordinal).collect()
             }
             Some(from_clause) => {
-                // What RETURNING reads of the other tables stands behind the row, too.
+                // What RETURNING reads of the other tables follows the row, too.
                 root = self.once_each(root, from_clause.root, predicates, scope.row_sign(&table, key))?;
-                let mut behind = Behind { output: &mut output, fields: &mut fields };
-                let (below, placed) = self.values_behind(root, &table, assignments, &mut behind);
+                let mut extras = ExtraColumns { output: &mut output, fields: &mut fields };
+                let (below, placed) = self.append_new_values(root, &table, assignments, &mut extras);
                 root = below;
                 if let Some((exprs, _)) = &given {
-                    self.read_behind(exprs, &scope, &mut behind);
+                    self.append_returning_inputs(exprs, &scope, &mut extras);
                 }
                 placed
             }
         };
-        let returning = given.map(|(exprs, fields)| self.returning_behind(exprs, fields, &scope, &output));
+        let returning =
+            given.map(|(exprs, fields)| self.returning_over_extras(exprs, fields, &scope, &output));
         // Over one relation without subqueries and barriers, a row that changed meanwhile is evaluated again by itself.
         let recheck = (is_alone && !has_barrier && self.binder.shared.statement.subqueries.is_empty())
             .then_some(recheck);

@@ -56,7 +56,7 @@ struct MergeBody {
     table: Arc<Table>,
     source: Query,
     actions: Vec<plan::MergeAction>,
-    /// The rows lie in several tables.
+    /// The rows are stored in several tables.
     is_several: bool,
     /// What row security asks of new rows.
     policies: Vec<(Rule, Expr)>,
@@ -317,7 +317,7 @@ fn placed(sides: &Sides, actions: Vec<Action>, output: &mut Vec<ColumnId>) -> Ve
     actions
 }
 
-/// Errors: 42601 for a clause behind one of its kind without a condition.
+/// Errors: 42601 for a clause after one of its kind without a condition.
 fn check_reachable(clauses: &[MergeClause]) -> Result<()> {
     for (at, clause) in clauses.iter().enumerate() {
         if clauses[..at].iter().any(|it| it.matched == clause.matched && it.condition.is_none()) {

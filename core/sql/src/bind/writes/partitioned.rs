@@ -1,4 +1,4 @@
-//! Tables whose rows lie in several: read as one after the other, and changed each by itself.
+//! Tables whose rows are stored in several: read as one after the other, and changed each by itself.
 
 use crate::bind::binder::Binder;
 use crate::bind::definitions::temporary::descendants;
@@ -18,7 +18,7 @@ use orrery_types::{Reg, SqlType};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What a statement does with the rows of a table, over its columns by ordinal, the number of the row's table behind them.
+/// What a statement does with the rows of a table, over its columns by ordinal, the number of the row's table after them.
 #[derive(Default)]
 pub(crate) struct Change<'a> {
     pub(crate) assignments: &'a [(usize, Expr)],
@@ -33,7 +33,7 @@ pub(crate) struct Change<'a> {
 }
 
 impl Binder<'_> {
-    /// The rows of all of them, as rows of the one, whose columns are `ids`; with the number of the table that each lies in, and its key
+    /// The rows of all of them, as rows of the one, whose columns are `ids`; with the number of the table that each is in, and its key
     /// there.
     pub(crate) fn whole_table(
         &mut self,
@@ -180,14 +180,14 @@ impl DmlBinder<'_, '_> {
             Some(None) => crate::bind::null(table.columns[ordinal].ty),
             Some(Some(place)) => Expr::Column { id: place + shift, ty: member.columns[*place].ty },
         };
-        // Behind the named table's row and its number come other columns, or a second such row.
+        // After the named table's row and its number come other columns, or a second such row.
         let placed = |expr: &Expr, is_twin: bool| {
             let ty = |id: usize, expr: &Expr| column_type(expr, id);
             expr.clone().replace_columns(&|id| {
                 Some(match id.checked_sub(width + 1) {
                     None => column(id, 0),
-                    Some(behind) if is_twin => column(behind, own_width),
-                    Some(behind) => Expr::Column { id: own_width + behind, ty: ty(id, expr) },
+                    Some(extra) if is_twin => column(extra, own_width),
+                    Some(extra) => Expr::Column { id: own_width + extra, ty: ty(id, expr) },
                 })
             })
         };

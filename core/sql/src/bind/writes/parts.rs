@@ -173,7 +173,7 @@ impl DmlBinder<'_, '_> {
         self.binder.fold(Expr::Call { function, args, ty, position: column.at })
     }
 
-    /// `SET j['a'][0] = …`: what lies on the way is made where it is missing.
+    /// `SET j['a'][0] = …`: what is on the way is made where it is missing.
     fn with_member(
         &mut self,
         scope: &Rc<Scope>,

@@ -38,7 +38,7 @@ impl TableScope {
         TableScope { own: scope.clone(), scope, ids, computed: Vec::new() }
     }
 
-    /// Of a table whose rows lie in several: behind its columns comes the number of the table that a row lies in.
+    /// Of a table whose rows are stored in several: after its columns comes the number of the table that a row is stored in.
     pub(crate) fn of_several(binder: &mut Binder<'_>, table: &Arc<Table>, shown: &str) -> TableScope {
         let mut own = TableScope::new(binder, table, shown);
         // Ids are given in order, so that it is the next ordinal.
@@ -49,7 +49,7 @@ impl TableScope {
         own
     }
 
-    /// Whether the rows lie in several tables: see [`TableScope::of_several`].
+    /// Whether the rows are stored in several tables: see [`TableScope::of_several`].
     pub(crate) fn is_of_several(&self, table: &Table) -> bool {
         self.ids.len() > table.columns.len()
     }
@@ -60,7 +60,7 @@ impl TableScope {
     }
 
     /// What RETURNING of INSERT sees: `xmax`, too, by which people tell new rows (0) from those that were there. Where ON CONFLICT may
-    /// change some, it stands behind the table's columns.
+    /// change some, it follows the table's columns.
     pub(crate) fn with_changed_by(mut self, table: &Table, may_change: bool) -> TableScope {
         let ty = SqlType::Reg(Reg::Oid);
         let value = match (may_change, self.ids.first()) {

@@ -285,8 +285,8 @@ impl Through {
         self.conditions.iter().map(|condition| condition.predicate.clone())
     }
 
-    /// The rows that fulfil them, each condition behind a barrier for those above it.
-    pub(crate) fn behind_barriers(&self, rows: Logical, scope: &TableScope) -> Logical {
+    /// The rows that fulfil them, each condition under a barrier for those above it.
+    pub(crate) fn above_barriers(&self, rows: Logical, scope: &TableScope) -> Logical {
         self.conditions().fold(rows, |rows, it| {
             Logical::Filter { input: Box::new(rows), predicates: vec![scope.expanded(it)] }.barrier()
         })

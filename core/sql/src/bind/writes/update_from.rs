@@ -21,7 +21,7 @@ pub(crate) struct FromClause {
 }
 
 /// What the source of a change gives: the table's row, its key, then what the change reads of the other tables.
-pub(crate) struct Behind<'a> {
+pub(crate) struct ExtraColumns<'a> {
     pub(crate) output: &'a mut Vec<ColumnId>,
     pub(crate) fields: &'a mut Vec<Field>,
 }
@@ -58,22 +58,22 @@ impl DmlBinder<'_, '_> {
         Ok(Logical::Filter { input: Box::new(root), predicates: vec![is_first] })
     }
 
-    /// Computes the new values behind the row, and says where they stand.
-    pub(crate) fn values_behind(
+    /// Computes the new values after the row, and says where they stand.
+    pub(crate) fn append_new_values(
         &mut self,
         root: Logical,
         table: &Table,
         assignments: Vec<(usize, Expr)>,
-        behind: &mut Behind<'_>,
+        extras: &mut ExtraColumns<'_>,
     ) -> (Logical, Vec<(usize, Expr)>) {
         let mut exprs = Vec::with_capacity(assignments.len());
         let mut placed = Vec::with_capacity(assignments.len());
         for (ordinal, value) in assignments {
             let (id, ty) = (self.binder.column_of(&value), value.ty());
             // The row's key is no column of the values' input.
-            placed.push((ordinal, Expr::Column { id: behind.output.len() - 1, ty }));
-            behind.fields.push(Field { name: table.columns[ordinal].name.clone(), ty });
-            behind.output.push(id);
+            placed.push((ordinal, Expr::Column { id: extras.output.len() - 1, ty }));
+            extras.fields.push(Field { name: table.columns[ordinal].name.clone(), ty });
+            extras.output.push(id);
             exprs.push((id, value));
         }
         if exprs.is_empty() {
@@ -83,23 +83,28 @@ impl DmlBinder<'_, '_> {
     }
 
     /// Has the source give what RETURNING reads of the other tables.
-    pub(crate) fn read_behind(&self, returning: &[Expr], scope: &TableScope, behind: &mut Behind<'_>) {
+    pub(crate) fn append_returning_inputs(
+        &self,
+        returning: &[Expr],
+        scope: &TableScope,
+        extras: &mut ExtraColumns<'_>,
+    ) {
         let others = scope.ids.len() + 1;
         for expr in returning {
             let mut read = Vec::new();
             scope.expanded(expr.clone()).each_column(&mut |id| read.push(id));
             for id in read {
-                if !scope.ids.contains(&id) && !behind.output[others..].contains(&id) {
+                if !scope.ids.contains(&id) && !extras.output[others..].contains(&id) {
                     let ty = self.binder.shared.statement.columns[id].ty;
-                    behind.fields.push(Field { name: String::new(), ty });
-                    behind.output.push(id);
+                    extras.fields.push(Field { name: String::new(), ty });
+                    extras.output.push(id);
                 }
             }
         }
     }
 
-    /// RETURNING over the changed row, with what stands behind it in the source.
-    pub(crate) fn returning_behind(
+    /// RETURNING over the changed row, with what follows it in the source.
+    pub(crate) fn returning_over_extras(
         &self,
         exprs: Vec<Expr>,
         fields: Vec<Field>,

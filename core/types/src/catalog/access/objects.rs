@@ -57,7 +57,7 @@ pub struct Object<'c> {
 }
 
 impl Object<'_> {
-    /// The id of the schema that it lies in, unless it is temporary or lies in none.
+    /// The id of the schema that it is in, unless it is temporary or is in none.
     pub fn schema(&self) -> Option<u32> {
         schema_id(self.name).filter(|_| !matches!(self.kind, ObjectKind::Schema | ObjectKind::Database))
     }

@@ -4,7 +4,7 @@ use super::{Reader, Writer, damaged};
 use crate::catalog::{Action, Column, ForeignKey, Index, Table};
 use orrery_base::Result;
 
-/// Appends what version 2 has behind version 1.
+/// Appends what version 2 has after version 1.
 pub fn encode(out: &mut Writer, columns: &[Column], indexes: &[Index], foreign_keys: &[ForeignKey]) {
     out.list(columns, |out, column| {
         out.bits(&[column.hidden, column.domain.is_some()]);

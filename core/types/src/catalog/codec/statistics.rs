@@ -100,7 +100,7 @@ mod tests {
             TableStatistics { row_count: 10, byte_count: 100, columns: vec![column], groups };
         let mut bytes = encode_statistics(&statistics);
         assert_eq!(decode_statistics(&bytes).unwrap(), statistics);
-        // What was written before there were groups: another version, and nothing behind the columns.
+        // What was written before there were groups: another version, and nothing after the columns.
         bytes[0] = VERSION;
         bytes.truncate(bytes.len() - (4 + 4 + 2 * 4 + 8));
         statistics.groups.clear();

@@ -78,7 +78,11 @@ fn table() -> Table {
         },
         statistics: None,
         live_rows: LiveRows::default(),
-        notes: vec![IndexNote { id: 1009, name: "g".into(), text: "USING gin (a)".into() }],
+        placeholder_indexes: vec![PlaceholderIndex {
+            id: 1009,
+            name: "g".into(),
+            text: "USING gin (a)".into(),
+        }],
     }
 }
 

@@ -1,5 +1,5 @@
-//! Room for long values. Where the system has no more memory Rust ends the process; so whoever is going to take much asks first, and the
-//! statement ends instead.
+//! Fallible allocation for long values. Rust aborts the process when memory runs out, so code that needs much reserves it here
+//! first, and only the statement fails.
 
 use orrery_base::limits::VALUE_BYTES_MAX;
 use orrery_base::{Error, Result, SqlState};
@@ -17,13 +17,13 @@ pub fn check(byte_count: usize) -> Result<()> {
     if byte_count < ASKED_BYTES_MIN {
         return Ok(());
     }
-    let mut room: Vec<u8> = Vec::new();
-    let outcome = room.try_reserve_exact(byte_count);
-    std::hint::black_box(&room);
+    let mut trial: Vec<u8> = Vec::new();
+    let outcome = trial.try_reserve_exact(byte_count);
+    std::hint::black_box(&trial);
     outcome.map_err(|_| out_of_memory())
 }
 
-/// Makes room for more bytes in a buffer that grows. Errors: 53200; it is as it was then.
+/// Reserves space for more bytes in a buffer that grows. Errors: 53200; it is as it was then.
 #[inline]
 pub fn reserve(bytes: &mut Vec<u8>, more: usize) -> Result<()> {
     if bytes.capacity() - bytes.len() >= more {
@@ -33,7 +33,7 @@ pub fn reserve(bytes: &mut Vec<u8>, more: usize) -> Result<()> {
     outcome.map_err(|_| out_of_memory())
 }
 
-/// Makes room for more bytes in a text that becomes one value. Errors: 54000 beyond 1 GiB, 53200.
+/// Reserves space for more bytes in a text that becomes one value. Errors: 54000 beyond 1 GiB, 53200.
 #[inline]
 pub fn grow(text: &mut String, more: usize) -> Result<()> {
     if text.len().saturating_add(more) >= VALUE_BYTES_MAX {

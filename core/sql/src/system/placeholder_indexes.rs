@@ -1,39 +1,39 @@
-//! Indexes that are notes (`gin`, `gist`, …), as the catalogue shows them: like others, so that tools find and dump them.
+//! Placeholder indexes (`gin`, `gist`, …), as the catalogue shows them: like others, so that tools find and dump them.
 
 use super::{int2, oid, oid_vector, oids, opt_text, types, vector};
-use orrery_parse::ast::{NotedIndex, NotedKey};
-use orrery_types::catalog::{IndexNote, Table};
+use orrery_parse::ast::{PlaceholderDefinition, PlaceholderKey};
+use orrery_types::catalog::{PlaceholderIndex, Table};
 use orrery_types::datum::Datum;
 use orrery_types::names::quoted;
 
-/// A note, read.
-pub(super) struct Note<'a> {
+/// A placeholder index, parsed.
+pub(super) struct ParsedPlaceholder<'a> {
     pub(super) number: i64,
     /// Its stored name.
     pub(super) name: &'a str,
-    pub(super) index: NotedIndex,
+    pub(super) index: PlaceholderDefinition,
     /// Its keys, then what it includes: the ordinal where it is a column, and its text.
     pub(super) parts: Vec<(Option<usize>, String)>,
 }
 
 /// Those of a table.
-pub(super) fn of(table: &Table) -> impl Iterator<Item = Note<'_>> {
-    table.notes.iter().map(|note| read(table, note))
+pub(super) fn of(table: &Table) -> impl Iterator<Item = ParsedPlaceholder<'_>> {
+    table.placeholder_indexes.iter().map(|placeholder| read(table, placeholder))
 }
 
-fn read<'a>(table: &Table, note: &'a IndexNote) -> Note<'a> {
-    // An older version took any text in parentheses: such a note is shown without its parts.
-    let index = orrery_parse::noted_index(&note.text).unwrap_or_default();
+fn read<'a>(table: &Table, placeholder: &'a PlaceholderIndex) -> ParsedPlaceholder<'a> {
+    // An older version took any text in parentheses: such an index is shown without its parts.
+    let index = orrery_parse::placeholder_index(&placeholder.text).unwrap_or_default();
     let column = |name: &str| (table.visible().find(|it| it.1.name == name).map(|it| it.0), quoted(name));
     let keys = index.keys.iter().map(|key| match key {
-        NotedKey::Column(name) => column(&name.text),
-        NotedKey::Expr(text) => (None, text.clone()),
+        PlaceholderKey::Column(name) => column(&name.text),
+        PlaceholderKey::Expr(text) => (None, text.clone()),
     });
     let parts = keys.chain(index.include.iter().map(|name| column(&name.text))).collect();
-    Note { number: oids::of(note.id), name: &note.name, index, parts }
+    ParsedPlaceholder { number: oids::of(placeholder.id), name: &placeholder.name, index, parts }
 }
 
-impl Note<'_> {
+impl ParsedPlaceholder<'_> {
     pub(super) fn method(&self) -> i64 {
         oids::INDEX_METHODS.iter().find(|it| it.1 == self.index.method).map_or(oids::BTREE, |it| it.0)
     }

@@ -1,5 +1,5 @@
-//! An input in small pieces, for operators that compute what may take long: between two pieces they give way, and look whether
-//! somebody wants the statement to end.
+//! An input in small batches, for operators that compute what may take long: between two batches they yield, and check whether
+//! the statement was cancelled.
 //!
 //! How long a row takes nobody knows before: the pieces begin small, and grow or shrink by how long the last one took.
 
@@ -17,7 +17,7 @@ const SLOW_MICROS: u64 = 4000;
 const SPREAD: usize = 4;
 
 /// See the module.
-pub struct Pieces {
+pub struct SmallBatches {
     input: BoxOperator,
     row_count: usize,
     row_count_max: usize,
@@ -27,10 +27,10 @@ pub struct Pieces {
     rest: Option<(Batch, usize)>,
 }
 
-impl Pieces {
+impl SmallBatches {
     /// The rows of `input`, about so many at once.
     pub fn new(input: BoxOperator, row_count: usize) -> Self {
-        Pieces {
+        SmallBatches {
             input,
             row_count: (row_count / SPREAD).max(1),
             row_count_max: row_count * SPREAD,
@@ -69,7 +69,7 @@ impl Pieces {
     }
 }
 
-impl Operator for Pieces {
+impl Operator for SmallBatches {
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(self.step(cx))
     }

@@ -5,7 +5,7 @@ use super::{DAY, DateOrder, HOUR, MINUTE, SECOND, Zone, checked_days};
 
 /// What a date or timestamp text says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Moment {
+pub enum ParsedDateTime {
     /// `infinity`
     Infinity,
     /// `-infinity`
@@ -32,8 +32,8 @@ pub enum Moment {
     },
 }
 
-/// Why a text is no moment.
-pub enum BadMoment {
+/// Why a text is no timestamp.
+pub enum BadDateTime {
     /// Not the syntax: 22007.
     Syntax,
     /// A field out of its range: 22008.
@@ -107,7 +107,7 @@ fn is_weekday(word: &str) -> bool {
     word.len() >= 3 && DAYS.iter().any(|day| day.starts_with(word))
 }
 
-/// Whether a text means another moment in each transaction.
+/// Whether a text means another timestamp in each transaction.
 pub fn names_clock(text: &str) -> bool {
     let is_clock = |word: &str| {
         ["now", "today", "tomorrow", "yesterday"].iter().any(|clock| word.eq_ignore_ascii_case(clock))
@@ -142,7 +142,7 @@ fn is_word(word: &str) -> bool {
 }
 
 /// Cuts a text in lower case into its fields.
-fn fields(text: &str) -> Result<Vec<(Kind, &str)>, BadMoment> {
+fn fields(text: &str) -> Result<Vec<(Kind, &str)>, BadDateTime> {
     let bytes = text.as_bytes();
     let mut fields = Vec::new();
     let mut at = 0;
@@ -206,20 +206,20 @@ fn fields(text: &str) -> Result<Vec<(Kind, &str)>, BadMoment> {
                     at = run(sign_end, &letter);
                     Kind::Signed
                 }
-                _ => return Err(BadMoment::Syntax),
+                _ => return Err(BadDateTime::Syntax),
             }
         } else if first.is_ascii_whitespace() || first == 0xb || first.is_ascii_punctuation() {
             at += 1;
             continue;
         } else {
-            return Err(BadMoment::Syntax);
+            return Err(BadDateTime::Syntax);
         };
         fields.push((kind, &text[start..at]));
     }
     Ok(fields)
 }
 
-/// What a unit's letter says of the number behind it.
+/// What a unit's letter says of the number after it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Unit {
     Year,
@@ -232,7 +232,7 @@ enum Unit {
     Time,
 }
 
-/// A word that stands for a whole moment.
+/// A word that stands for a whole timestamp.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Whole {
     Infinity,
@@ -263,10 +263,10 @@ struct Reader {
     is_time: bool,
 }
 
-fn put<T>(place: &mut Option<T>, value: T) -> Result<(), BadMoment> {
+fn put<T>(place: &mut Option<T>, value: T) -> Result<(), BadDateTime> {
     match place.replace(value) {
         None => Ok(()),
-        Some(_) => Err(BadMoment::Syntax),
+        Some(_) => Err(BadDateTime::Syntax),
     }
 }
 
@@ -278,18 +278,18 @@ impl Reader {
                 && (self.month.is_some() && self.day.is_some() || self.day_of_year.is_some())
     }
 
-    fn read(&mut self, fields: &[(Kind, &str)]) -> Result<(), BadMoment> {
+    fn read(&mut self, fields: &[(Kind, &str)]) -> Result<(), BadDateTime> {
         for &(kind, text) in fields {
             match kind {
                 Kind::Number => self.number(text)?,
                 Kind::Date if self.has_date() || self.unit.is_some() || self.is_zone(text) => {
                     self.unit = None;
-                    self.behind_date(text)?;
+                    self.after_date(text)?;
                 }
                 Kind::Date => self.date(text)?,
                 Kind::Time => {
                     if self.unit.take().is_some_and(|unit| unit != Unit::Time) {
-                        return Err(BadMoment::Syntax);
+                        return Err(BadDateTime::Syntax);
                     }
                     put(&mut self.time, parse_clock(text)?)?;
                 }
@@ -297,7 +297,7 @@ impl Reader {
                 Kind::Word | Kind::Signed => self.word(text)?,
             }
         }
-        if self.unit.is_some() { Err(BadMoment::Syntax) } else { Ok(()) }
+        if self.unit.is_some() { Err(BadDateTime::Syntax) } else { Ok(()) }
     }
 
     /// Whether a field in the place of a date is a zone's name.
@@ -308,17 +308,17 @@ impl Reader {
     }
 
     /// A field with separators where the date is known: a time with its zone, or a zone's name.
-    fn behind_date(&mut self, text: &str) -> Result<(), BadMoment> {
+    fn after_date(&mut self, text: &str) -> Result<(), BadDateTime> {
         if !text.starts_with(|c: char| c.is_ascii_digit()) {
             let zone = Zone::named(text).or_else(|| posix_zone(text));
-            return put(&mut self.zone, zone.ok_or_else(|| BadMoment::Zone(text.to_owned()))?);
+            return put(&mut self.zone, zone.ok_or_else(|| BadDateTime::Zone(text.to_owned()))?);
         }
-        let at = text.find('-').ok_or(BadMoment::Syntax)?;
+        let at = text.find('-').ok_or(BadDateTime::Syntax)?;
         put(&mut self.zone, Zone::Fixed(read_zone(&text[at..])?))?;
         self.digits(&text[..at], true)
     }
 
-    fn date(&mut self, text: &str) -> Result<(), BadMoment> {
+    fn date(&mut self, text: &str) -> Result<(), BadDateTime> {
         let mut parts = Vec::new();
         for part in text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|part| !part.is_empty()) {
             let mut rest = part;
@@ -331,21 +331,21 @@ impl Reader {
         }
         for part in &parts {
             if part.starts_with(|c: char| c.is_ascii_alphabetic()) {
-                let month = month_number(part).ok_or(BadMoment::Syntax)?;
+                let month = month_number(part).ok_or(BadDateTime::Syntax)?;
                 put(&mut self.month, month.into())?;
                 self.named_month = true;
             }
         }
         for part in parts.iter().filter(|part| part.starts_with(|c: char| c.is_ascii_digit())) {
             if self.has_date() {
-                return Err(BadMoment::Syntax);
+                return Err(BadDateTime::Syntax);
             }
             self.date_number(part)?;
         }
-        if self.has_date() { Ok(()) } else { Err(BadMoment::Syntax) }
+        if self.has_date() { Ok(()) } else { Err(BadDateTime::Syntax) }
     }
 
-    fn number(&mut self, text: &str) -> Result<(), BadMoment> {
+    fn number(&mut self, text: &str) -> Result<(), BadDateTime> {
         if let Some(unit) = self.unit.take() {
             return self.labeled(unit, text);
         }
@@ -362,14 +362,14 @@ impl Reader {
         }
     }
 
-    fn labeled(&mut self, unit: Unit, text: &str) -> Result<(), BadMoment> {
+    fn labeled(&mut self, unit: Unit, text: &str) -> Result<(), BadDateTime> {
         let clock = |micros: i64| micros;
         match unit {
             Unit::Julian => {
                 let (days, fraction) = text.split_once('.').unwrap_or((text, ""));
                 put(&mut self.julian, number(days)?)?;
                 if !fraction.is_empty() {
-                    let part: f64 = format!("0.{fraction}").parse().map_err(|_| BadMoment::Syntax)?;
+                    let part: f64 = format!("0.{fraction}").parse().map_err(|_| BadDateTime::Syntax)?;
                     put(&mut self.time, (part * DAY as f64).round_ties_even() as i64)?;
                 }
                 Ok(())
@@ -395,7 +395,7 @@ impl Reader {
     }
 
     /// Digits run together: `19990108`, and, where the date is known, `040506.789`.
-    fn digits(&mut self, text: &str, date_known: bool) -> Result<(), BadMoment> {
+    fn digits(&mut self, text: &str, date_known: bool) -> Result<(), BadDateTime> {
         let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
         if !text.contains('.') && !date_known && text.len() >= 6 {
             let (year, rest) = text.split_at(text.len() - 4);
@@ -408,17 +408,17 @@ impl Reader {
         let (hours, minutes, seconds) = match whole.len() {
             6 => (number(&whole[..2])?, number(&whole[2..4])?, number(&whole[4..])?),
             4 if fraction.is_empty() => (number(&whole[..2])?, number(&whole[2..])?, 0),
-            _ => return Err(BadMoment::Syntax),
+            _ => return Err(BadDateTime::Syntax),
         };
         let micros = hours * HOUR + minutes * MINUTE + seconds * SECOND + fraction_micros(fraction)?;
         if minutes > 59 || seconds > 60 || micros > DAY {
-            return Err(BadMoment::Field);
+            return Err(BadDateTime::Field);
         }
         put(&mut self.time, micros)
     }
 
     /// A number of a date: which one, its length, the numbers before it and the order say.
-    fn date_number(&mut self, text: &str) -> Result<(), BadMoment> {
+    fn date_number(&mut self, text: &str) -> Result<(), BadDateTime> {
         let value = number(text.split('.').next().unwrap_or(text))?;
         let long = text.len() >= 3;
         let year = |reader: &mut Self| {
@@ -453,7 +453,7 @@ impl Reader {
         }
     }
 
-    fn word(&mut self, word: &str) -> Result<(), BadMoment> {
+    fn word(&mut self, word: &str) -> Result<(), BadDateTime> {
         if let Some(offset) = zone_abbreviation(word) {
             return put(&mut self.zone, Zone::Fixed(offset));
         }
@@ -489,7 +489,7 @@ impl Reader {
     }
 
     /// A month, a weekday or a zone by name.
-    fn name(&mut self, word: &str) -> Result<(), BadMoment> {
+    fn name(&mut self, word: &str) -> Result<(), BadDateTime> {
         if let Some(month) = month_number(word) {
             if !self.named_month && self.day.is_none() && self.month.is_some_and(|month| month <= 31) {
                 // What was taken for the month was the day.
@@ -501,40 +501,41 @@ impl Reader {
         if is_weekday(word) {
             return Ok(());
         }
-        put(&mut self.zone, Zone::named(word).ok_or(BadMoment::Syntax)?)
+        put(&mut self.zone, Zone::named(word).ok_or(BadDateTime::Syntax)?)
     }
 
     /// The day number. Errors: 22008 for a date that there is not.
-    fn days(&self) -> Result<i32, BadMoment> {
+    fn days(&self) -> Result<i32, BadDateTime> {
         if let Some(julian) = self.julian {
-            let days = i32::try_from(julian - 2_440_588).map_err(|_| BadMoment::Field)?;
-            return if super::is_date(days.into()) { Ok(days) } else { Err(BadMoment::Field) };
+            let days = i32::try_from(julian - 2_440_588).map_err(|_| BadDateTime::Field)?;
+            return if super::is_date(days.into()) { Ok(days) } else { Err(BadDateTime::Field) };
         }
-        let year = match self.year.ok_or(BadMoment::Syntax)? {
+        let year = match self.year.ok_or(BadDateTime::Syntax)? {
             year if self.bc && year > 0 => 1 - year,
-            year if self.bc && year <= 0 => return Err(BadMoment::Field),
+            year if self.bc && year <= 0 => return Err(BadDateTime::Field),
             year if self.short_year && year < 70 => year + 2000,
             year if self.short_year && year < 100 => year + 1900,
-            year if year <= 0 => return Err(BadMoment::Field),
+            year if year <= 0 => return Err(BadDateTime::Field),
             year => year,
         };
         if let Some(day) = self.day_of_year {
-            let first = checked_days(year, 1, 1).ok_or(BadMoment::Field)?;
+            let first = checked_days(year, 1, 1).ok_or(BadDateTime::Field)?;
             let length = if super::is_leap(year) { 366 } else { 365 };
-            return if day <= length { Ok(first + day as i32 - 1) } else { Err(BadMoment::Field) };
+            return if day <= length { Ok(first + day as i32 - 1) } else { Err(BadDateTime::Field) };
         }
-        let part =
-            |value: Option<i64>| u32::try_from(value.ok_or(BadMoment::Syntax)?).map_err(|_| BadMoment::Field);
-        checked_days(year, part(self.month)?, part(self.day)?).ok_or(BadMoment::Field)
+        let part = |value: Option<i64>| {
+            u32::try_from(value.ok_or(BadDateTime::Syntax)?).map_err(|_| BadDateTime::Field)
+        };
+        checked_days(year, part(self.month)?, part(self.day)?).ok_or(BadDateTime::Field)
     }
 
     /// Microseconds of the day.
-    fn micros(&self) -> Result<i64, BadMoment> {
+    fn micros(&self) -> Result<i64, BadDateTime> {
         let micros = self.time.unwrap_or(0);
         let Some(afternoon) = self.afternoon else { return Ok(micros) };
         let hours = micros / HOUR;
         if hours > 12 {
-            return Err(BadMoment::Field);
+            return Err(BadDateTime::Field);
         }
         Ok(match (afternoon, hours == 12) {
             (true, false) => micros + 12 * HOUR,
@@ -549,59 +550,62 @@ impl Reader {
 }
 
 /// Reads a date with an optional time and zone.
-pub fn parse_moment(text: &str, order: DateOrder) -> Result<Moment, BadMoment> {
+pub fn parse_datetime(text: &str, order: DateOrder) -> Result<ParsedDateTime, BadDateTime> {
     let lower = text.to_ascii_lowercase();
     let mut reader = Reader { order, ..Reader::default() };
     reader.read(&fields(&lower)?)?;
     let (micros, zone) = (reader.micros()?, reader.zone);
     let alone = !reader.has_date_part() && reader.time.is_none();
     Ok(match reader.whole {
-        Some(_) if reader.has_date_part() => return Err(BadMoment::Syntax),
-        Some(Whole::Day(days)) => Moment::Day { days, micros, zone },
-        Some(_) if !alone || zone.is_some() => return Err(BadMoment::Syntax),
-        Some(Whole::Infinity) => Moment::Infinity,
-        Some(Whole::MinusInfinity) => Moment::MinusInfinity,
-        Some(Whole::Now) => Moment::Now,
-        Some(Whole::Epoch) => Moment::At { days: 0, micros: 0, zone: Some(Zone::Fixed(0)) },
-        None => Moment::At { days: reader.days()?, micros, zone },
+        Some(_) if reader.has_date_part() => return Err(BadDateTime::Syntax),
+        Some(Whole::Day(days)) => ParsedDateTime::Day { days, micros, zone },
+        Some(_) if !alone || zone.is_some() => return Err(BadDateTime::Syntax),
+        Some(Whole::Infinity) => ParsedDateTime::Infinity,
+        Some(Whole::MinusInfinity) => ParsedDateTime::MinusInfinity,
+        Some(Whole::Now) => ParsedDateTime::Now,
+        Some(Whole::Epoch) => ParsedDateTime::At { days: 0, micros: 0, zone: Some(Zone::Fixed(0)) },
+        None => ParsedDateTime::At { days: reader.days()?, micros, zone },
     })
 }
 
-/// Reads a time of day: a date before it does not count, nor a zone behind it. `None`: the time it is now.
-pub fn parse_time(text: &str, order: DateOrder) -> Result<Option<i64>, BadMoment> {
+/// Reads a time of day: a date before it does not count, nor a zone after it. `None`: the time it is now.
+pub fn parse_time(text: &str, order: DateOrder) -> Result<Option<i64>, BadDateTime> {
     let lower = text.to_ascii_lowercase();
     let mut reader = Reader { order, is_time: true, ..Reader::default() };
     reader.read(&fields(&lower)?)?;
     match reader.whole {
         Some(Whole::Now) if reader.time.is_none() => return Ok(None),
-        Some(_) => return Err(BadMoment::Syntax),
+        Some(_) => return Err(BadDateTime::Syntax),
         None => {}
     }
     if reader.has_date_part() {
         reader.days()?;
     } else if reader.bc || matches!(reader.zone, Some(Zone::Named { .. })) {
         // Without a date nobody knows a zone's offset.
-        return Err(BadMoment::Syntax);
+        return Err(BadDateTime::Syntax);
     }
     if reader.time.is_none() {
-        return Err(BadMoment::Syntax);
+        return Err(BadDateTime::Syntax);
     }
     reader.micros().map(Some)
 }
 
 /// Reads a time of day with its zone, and the day if one stands before it.
-pub fn parse_zoned_time(text: &str, order: DateOrder) -> Result<(Option<i32>, i64, Option<Zone>), BadMoment> {
+pub fn parse_zoned_time(
+    text: &str,
+    order: DateOrder,
+) -> Result<(Option<i32>, i64, Option<Zone>), BadDateTime> {
     let lower = text.to_ascii_lowercase();
     let mut reader = Reader { order, is_time: true, ..Reader::default() };
     reader.read(&fields(&lower)?)?;
     if reader.whole.is_some() || reader.time.is_none() {
-        return Err(BadMoment::Syntax);
+        return Err(BadDateTime::Syntax);
     }
     let days = if reader.has_date_part() { Some(reader.days()?) } else { None };
     Ok((days, reader.micros()?, reader.zone))
 }
 
-/// A zone as POSIX writes one: `GMT+8` lies eight hours west, and so does `+8`.
+/// A zone as POSIX writes one: `GMT+8` is eight hours west, and so does `+8`.
 pub fn posix_zone(text: &str) -> Option<Zone> {
     let at = text.find(|c: char| !c.is_ascii_alphabetic())?;
     let (sign, digits) = match text.as_bytes()[at] {
@@ -623,15 +627,15 @@ pub fn posix_zone(text: &str) -> Option<Zone> {
     (parts.next().is_none() && seconds < 168 * 3600).then_some(Zone::Fixed(sign * seconds))
 }
 
-pub(super) fn number(text: &str) -> Result<i64, BadMoment> {
+pub(super) fn number(text: &str) -> Result<i64, BadDateTime> {
     if text.is_empty() || text.len() > 9 || !text.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Err(BadMoment::Syntax);
+        return Err(BadDateTime::Syntax);
     }
-    text.parse().map_err(|_| BadMoment::Syntax)
+    text.parse().map_err(|_| BadDateTime::Syntax)
 }
 
 /// `+5`, `-0330`, `+05:30:15` as seconds east.
-pub fn read_zone(word: &str) -> Result<i32, BadMoment> {
+pub fn read_zone(word: &str) -> Result<i32, BadDateTime> {
     let (sign, rest) = if let Some(rest) = word.strip_prefix('-') { (-1, rest) } else { (1, &word[1..]) };
     let parts: Vec<&str> = rest.strip_suffix(':').unwrap_or(rest).split(':').collect();
     let (hours, minutes, seconds) = match parts[..] {
@@ -642,40 +646,40 @@ pub fn read_zone(word: &str) -> Result<i32, BadMoment> {
         }
         [hours, minutes] => (number(hours)?, number(minutes)?, 0),
         [hours, minutes, seconds] => (number(hours)?, number(minutes)?, number(seconds)?),
-        _ => return Err(BadMoment::Syntax),
+        _ => return Err(BadDateTime::Syntax),
     };
     if hours > 15 || minutes > 59 || seconds > 59 {
-        return Err(BadMoment::Displacement);
+        return Err(BadDateTime::Displacement);
     }
     Ok(sign * (hours * 3600 + minutes * 60 + seconds) as i32)
 }
 
 /// `HH:MM[:SS[.ffffff]]` as microseconds of a day (24:00:00 included).
-pub(super) fn parse_clock(text: &str) -> Result<i64, BadMoment> {
+pub(super) fn parse_clock(text: &str) -> Result<i64, BadDateTime> {
     let mut parts = text.split(':');
     let hours = number(parts.next().unwrap_or(""))?;
-    let minutes = number(parts.next().ok_or(BadMoment::Syntax)?)?;
+    let minutes = number(parts.next().ok_or(BadDateTime::Syntax)?)?;
     let seconds = parts.next().map_or(Ok(0), seconds_micros)?;
     if parts.next().is_some() {
-        return Err(BadMoment::Syntax);
+        return Err(BadDateTime::Syntax);
     }
     let micros = hours * HOUR + minutes * MINUTE + seconds;
     // A leap second counts as the next minute's first.
     if minutes > 59 || seconds > MINUTE || micros > DAY {
-        return Err(BadMoment::Field);
+        return Err(BadDateTime::Field);
     }
     Ok(micros)
 }
 
-pub(super) fn seconds_micros(text: &str) -> Result<i64, BadMoment> {
+pub(super) fn seconds_micros(text: &str) -> Result<i64, BadDateTime> {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     Ok(number(whole)? * SECOND + fraction_micros(fraction)?)
 }
 
 /// Digits after the point as microseconds, rounded.
-pub(super) fn fraction_micros(digits: &str) -> Result<i64, BadMoment> {
+pub(super) fn fraction_micros(digits: &str) -> Result<i64, BadDateTime> {
     if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Err(BadMoment::Syntax);
+        return Err(BadDateTime::Syntax);
     }
     let mut micros = 0;
     for index in 0..6 {

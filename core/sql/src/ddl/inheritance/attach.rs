@@ -6,7 +6,7 @@ use orrery_base::{Result, SqlState};
 use orrery_types::catalog::Table;
 use orrery_types::names;
 
-/// N1 for a table that was made by itself. Errors: 42804.
+/// INH1 for a table that was made by itself. Errors: 42804.
 pub(super) fn check_columns(parent: &Table, child: &Table) -> Result<()> {
     let refuse = |message: String| wrong(SqlState::DATATYPE_MISMATCH, message);
     for (_, column) in parent.visible() {

@@ -1,14 +1,14 @@
 //! Dates and times in paths: `.datetime()`.
 
-use crate::functions::moment_reading;
+use crate::functions::datetime_reading;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
-use orrery_types::civil::{self, DAY, DateOrder, DateStyle, Moment as Read, Zone};
+use orrery_types::civil::{self, DAY, DateOrder, DateStyle, ParsedDateTime as Read, Zone};
 use std::cmp::Ordering;
 
-/// A moment that `.datetime()` made. Zones are in seconds east.
+/// A timestamp that `.datetime()` made. Zones are in seconds east.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Moment {
+pub enum DateTime {
     /// Days since 1970.
     Date(i32),
     /// µs of the day.
@@ -25,9 +25,9 @@ fn invalid(message: String) -> Error {
     Error::new(SqlState::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME, message)
 }
 
-impl Moment {
+impl DateTime {
     /// Reads an ISO text. Errors: 22031.
-    pub fn read(text: &str) -> Result<Moment> {
+    pub fn read(text: &str) -> Result<DateTime> {
         let unknown = || {
             invalid(format!("datetime format is not recognized: \"{text}\""))
                 .with_hint("Use a datetime template argument to specify the input data format.")
@@ -44,40 +44,40 @@ impl Moment {
         let (clock, zone) = clock.split_at(zone_at.unwrap_or(clock.len()));
         let clock = clock.trim_end();
         let plain = if clock.is_empty() { date.to_owned() } else { format!("{date} {clock}") };
-        let Ok(Read::At { days, micros, .. }) = civil::parse_moment(&plain, DateOrder::Ymd) else {
+        let Ok(Read::At { days, micros, .. }) = civil::parse_datetime(&plain, DateOrder::Ymd) else {
             return Err(unknown());
         };
         let zone = if zone.is_empty() { None } else { Some(offset(zone).ok_or_else(unknown)?) };
-        Ok(Moment::of(days, micros, zone, (!is_time, !clock.is_empty())))
+        Ok(DateTime::of(days, micros, zone, (!is_time, !clock.is_empty())))
     }
 
     /// Reads a text by a template. Errors: those of `to_timestamp`.
-    pub fn read_by(text: &str, template: &str) -> Result<Moment> {
-        let read = moment_reading::read(text, template)?;
+    pub fn read_by(text: &str, template: &str) -> Result<DateTime> {
+        let read = datetime_reading::read(text, template)?;
         let upper = template.to_ascii_uppercase();
         let has = |keys: &[&str]| keys.iter().any(|key| upper.contains(key));
         let has_date = has(&["Y", "DD", "MM", "MON", "RM", "J", "CC", "WW"]);
         let has_time = has(&["HH", "MI", "SS", "MS", "US", "FF"]);
         let rounded = |micros: i64, ty: SqlType| read.rounded(micros, ty);
-        Ok(match Moment::of(read.days, read.micros, read.offset, (has_date, has_time)) {
-            Moment::Date(days) => Moment::Date(days),
-            Moment::Time(micros) => Moment::Time(rounded(micros, SqlType::Time)?),
-            Moment::Timetz(micros, zone) => Moment::Timetz(rounded(micros, SqlType::Time)?, zone),
-            Moment::Timestamp(micros) => Moment::Timestamp(rounded(micros, SqlType::Timestamp)?),
-            Moment::Timestamptz(micros, zone) => {
-                Moment::Timestamptz(rounded(micros, SqlType::Timestamp)?, zone)
+        Ok(match DateTime::of(read.days, read.micros, read.offset, (has_date, has_time)) {
+            DateTime::Date(days) => DateTime::Date(days),
+            DateTime::Time(micros) => DateTime::Time(rounded(micros, SqlType::Time)?),
+            DateTime::Timetz(micros, zone) => DateTime::Timetz(rounded(micros, SqlType::Time)?, zone),
+            DateTime::Timestamp(micros) => DateTime::Timestamp(rounded(micros, SqlType::Timestamp)?),
+            DateTime::Timestamptz(micros, zone) => {
+                DateTime::Timestamptz(rounded(micros, SqlType::Timestamp)?, zone)
             }
         })
     }
 
-    fn of(days: i32, micros: i64, zone: Option<i32>, (has_date, has_time): (bool, bool)) -> Moment {
+    fn of(days: i32, micros: i64, zone: Option<i32>, (has_date, has_time): (bool, bool)) -> DateTime {
         match (has_date, has_time, zone) {
-            (true, false, _) => Moment::Date(days),
-            (false, _, None) => Moment::Time(micros),
-            (false, _, Some(zone)) => Moment::Timetz(micros, zone),
-            (true, true, None) => Moment::Timestamp(i64::from(days) * DAY + micros),
+            (true, false, _) => DateTime::Date(days),
+            (false, _, None) => DateTime::Time(micros),
+            (false, _, Some(zone)) => DateTime::Timetz(micros, zone),
+            (true, true, None) => DateTime::Timestamp(i64::from(days) * DAY + micros),
             (true, true, Some(zone)) => {
-                Moment::Timestamptz(i64::from(days) * DAY + micros - i64::from(zone) * civil::SECOND, zone)
+                DateTime::Timestamptz(i64::from(days) * DAY + micros - i64::from(zone) * civil::SECOND, zone)
             }
         }
     }
@@ -85,11 +85,11 @@ impl Moment {
     /// What `.type()` says.
     pub fn type_name(&self) -> &'static str {
         match self {
-            Moment::Date(_) => "date",
-            Moment::Time(_) => "time without time zone",
-            Moment::Timetz(..) => "time with time zone",
-            Moment::Timestamp(_) => "timestamp without time zone",
-            Moment::Timestamptz(..) => "timestamp with time zone",
+            DateTime::Date(_) => "date",
+            DateTime::Time(_) => "time without time zone",
+            DateTime::Timetz(..) => "time with time zone",
+            DateTime::Timestamp(_) => "timestamp without time zone",
+            DateTime::Timestamptz(..) => "timestamp with time zone",
         }
     }
 
@@ -107,14 +107,14 @@ impl Moment {
             out.push_str(&format!("{sign}{:02}:{:02}", minutes / 60, minutes % 60));
         };
         match self {
-            Moment::Date(days) => civil::format_date(&mut out, *days, DateStyle::Iso, DateOrder::Ymd),
-            Moment::Time(micros) => civil::format_time(&mut out, *micros),
-            Moment::Timetz(micros, east) => {
+            DateTime::Date(days) => civil::format_date(&mut out, *days, DateStyle::Iso, DateOrder::Ymd),
+            DateTime::Time(micros) => civil::format_time(&mut out, *micros),
+            DateTime::Timetz(micros, east) => {
                 civil::format_time(&mut out, *micros);
                 zone(&mut out, *east);
             }
-            Moment::Timestamp(micros) => stamp(&mut out, *micros),
-            Moment::Timestamptz(micros, east) => {
+            DateTime::Timestamp(micros) => stamp(&mut out, *micros),
+            DateTime::Timestamptz(micros, east) => {
                 stamp(&mut out, micros + i64::from(*east) * civil::SECOND);
                 zone(&mut out, *east);
             }
@@ -122,35 +122,35 @@ impl Moment {
         out
     }
 
-    /// The order of two moments. `None`: they do not compare. `session`: the zone of those without one; without it they do not
+    /// The order of two timestamps. `None`: they do not compare. `session`: the zone of those without one; without it they do not
     /// become others. Errors: 0A000.
-    pub fn order(&self, other: &Moment, session: Option<Zone>) -> Result<Option<Ordering>> {
+    pub fn order(&self, other: &DateTime, session: Option<Zone>) -> Result<Option<Ordering>> {
         let zoned = |from: &str, to: &str| {
             let message = format!("cannot convert value from {from} to {to} without time zone usage");
             Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
                 .with_hint("Use *_tz() function for time zone support.")
         };
-        let utc = |moment: &Moment| -> Result<i64> {
+        let utc = |datetime: &DateTime| -> Result<i64> {
             let session = |from| session.ok_or_else(|| zoned(from, "timestamptz"));
-            match moment {
-                Moment::Date(days) => session("date")?.to_utc(i64::from(*days) * DAY),
-                Moment::Timestamp(micros) => session("timestamp")?.to_utc(*micros),
-                Moment::Timestamptz(micros, _) => Ok(*micros),
-                Moment::Time(_) | Moment::Timetz(..) => Err(Error::internal("a time is no moment")),
+            match datetime {
+                DateTime::Date(days) => session("date")?.to_utc(i64::from(*days) * DAY),
+                DateTime::Timestamp(micros) => session("timestamp")?.to_utc(*micros),
+                DateTime::Timestamptz(micros, _) => Ok(*micros),
+                DateTime::Time(_) | DateTime::Timetz(..) => Err(Error::internal("a time is not a timestamp")),
             }
         };
-        let of_day = |moment: &Moment| -> Result<(i64, i32)> {
-            match moment {
-                Moment::Timetz(micros, east) => Ok((micros - i64::from(*east) * civil::SECOND, *east)),
-                Moment::Time(micros) => {
+        let of_day = |datetime: &DateTime| -> Result<(i64, i32)> {
+            match datetime {
+                DateTime::Timetz(micros, east) => Ok((micros - i64::from(*east) * civil::SECOND, *east)),
+                DateTime::Time(micros) => {
                     let zone = session.ok_or_else(|| zoned("time", "timetz"))?;
                     let east = zone.to_local(0)? / civil::SECOND;
                     Ok((micros - east * civil::SECOND, east as i32))
                 }
-                _ => Err(Error::internal("a moment is no time")),
+                _ => Err(Error::internal("a timestamp is no time")),
             }
         };
-        use Moment::{Date, Time, Timestamp, Timestamptz, Timetz};
+        use DateTime::{Date, Time, Timestamp, Timestamptz, Timetz};
         Ok(Some(match (self, other) {
             (Date(a), Date(b)) => a.cmp(b),
             (Time(a), Time(b)) => a.cmp(b),

@@ -1,8 +1,8 @@
-//! Moments read by a template (`to_date`, `to_timestamp`, jsonpath's `datetime`), as PostgreSQL reads them: blanks and marks are
-//! passed over, numbers without a separator behind them have a fixed width, and a date is either one of the calendar or one of ISO
+//! Timestamps read by a template (`to_date`, `to_timestamp`, jsonpath's `datetime`), as PostgreSQL reads them: blanks and marks are
+//! passed over, numbers without a separator after them have a fixed width, and a date is either one of the calendar or one of ISO
 //! weeks.
 
-use super::moment_pattern::{DAYS, Field, MONTHS, Node, ROMAN, parse};
+use super::datetime_pattern::{DAYS, Field, MONTHS, Node, ROMAN, parse};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::civil::{self, Civil, HOUR, MINUTE, SECOND};
 use orrery_types::datum::Datum;
@@ -10,7 +10,7 @@ use orrery_types::{SqlType, Typmod};
 
 /// What was read. Zero stands for "not given", as PostgreSQL has it.
 #[derive(Default)]
-struct Found {
+struct ParsedFields {
     year: i64,
     /// How many digits the template has for the year.
     year_width: usize,
@@ -163,7 +163,7 @@ fn near_2020(year: i64) -> i64 {
     }
 }
 
-fn read_year(input: &mut Input<'_>, field: &Field, open: bool, found: &mut Found) -> Result<()> {
+fn read_year(input: &mut Input<'_>, field: &Field, open: bool, found: &mut ParsedFields) -> Result<()> {
     let key = field.key.trim_start_matches('I');
     if key.contains(',') {
         let (thousands, rest) = input.rest.split_once(',').unwrap_or(("", ""));
@@ -185,7 +185,7 @@ fn read_year(input: &mut Input<'_>, field: &Field, open: bool, found: &mut Found
     set(&mut found.year, if is_whole { year } else { near_2020(year) }, field)
 }
 
-fn read_field(input: &mut Input<'_>, field: &Field, open: bool, found: &mut Found) -> Result<()> {
+fn read_field(input: &mut Input<'_>, field: &Field, open: bool, found: &mut ParsedFields) -> Result<()> {
     let upper = field.key.to_ascii_uppercase();
     let is_iso = upper.starts_with('I');
     let is_date = matches!(
@@ -282,7 +282,7 @@ fn read_field(input: &mut Input<'_>, field: &Field, open: bool, found: &mut Foun
 }
 
 /// Before or after noon, before or after Christ.
-fn read_half(input: &mut Input<'_>, field: &Field, key: &str, found: &mut Found) -> Result<()> {
+fn read_half(input: &mut Input<'_>, field: &Field, key: &str, found: &mut ParsedFields) -> Result<()> {
     let is_year = matches!(key.as_bytes()[0], b'B') || matches!(key, "AD" | "A.D.");
     let names: [&str; 2] = match (is_year, key.contains('.')) {
         (false, true) => ["a.m.", "p.m."],
@@ -314,7 +314,7 @@ fn is_open(next: Option<&Node>) -> bool {
     }
 }
 
-/// A moment as it was read.
+/// A timestamp as it was read.
 pub(crate) struct Reading {
     /// The day's number.
     pub days: i32,
@@ -329,13 +329,13 @@ pub(crate) struct Reading {
 impl Reading {
     /// Microseconds of the day (`Time`) or since 1970, rounded. Errors: 22008.
     pub fn rounded(&self, micros: i64, ty: SqlType) -> Result<i64> {
-        let Some(fitted) = self.precision.and_then(|digits| Typmod::seconds(ty, digits)) else {
+        let Some(typmod) = self.precision.and_then(|digits| Typmod::seconds(ty, digits)) else {
             return Ok(micros);
         };
         let value = if ty == SqlType::Time { Datum::Time(micros) } else { Datum::Timestamp(micros) };
-        match fitted.fit(&value)? {
+        match typmod.fit(&value)? {
             Datum::Time(micros) | Datum::Timestamp(micros) => Ok(micros),
-            _ => Err(Error::internal("a moment was rounded to something else")),
+            _ => Err(Error::internal("a timestamp was rounded to something else")),
         }
     }
 }
@@ -344,7 +344,7 @@ impl Reading {
 pub(crate) fn read(text: &str, template: &str) -> Result<Reading> {
     let nodes = parse(template)?;
     let mut input = Input { text, rest: text, extra: 0 };
-    let mut found = Found::default();
+    let mut found = ParsedFields::default();
     for (index, node) in nodes.iter().enumerate() {
         if input.rest.is_empty() {
             break;
@@ -390,7 +390,7 @@ pub(crate) fn read(text: &str, template: &str) -> Result<Reading> {
     Ok(Reading { days, micros: time, offset, precision: found.precision })
 }
 
-impl Found {
+impl ParsedFields {
     /// Microseconds of the day; `None`: out of range.
     fn time(&self) -> Result<Option<i64>> {
         let (mut hour, mut minute, mut second) = (self.hour, self.minute, self.second);
@@ -450,8 +450,8 @@ impl Found {
         };
         if self.week != 0 {
             if self.is_iso == Some(true) {
-                let behind = if self.weekday == 0 { 0 } else { (self.weekday + 5) % 7 };
-                return Ok(i32::try_from(monday(self.week) + behind).ok());
+                let days_since_monday = if self.weekday == 0 { 0 } else { (self.weekday + 5) % 7 };
+                return Ok(i32::try_from(monday(self.week) + days_since_monday).ok());
             }
             day_of_year = (self.week - 1) * 7 + 1;
         }

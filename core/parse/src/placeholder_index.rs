@@ -1,34 +1,38 @@
 //! Indexes of methods that are not built. Their definition is kept as it was written, and read again for the catalogue's sake.
 
-use super::ast::{Name, NotedIndex, NotedKey};
+use super::ast::{Name, PlaceholderDefinition, PlaceholderKey};
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
 
-/// Reads [`NotedIndex::text`].
-pub fn noted_index(text: &str) -> Result<NotedIndex> {
+/// Reads [`PlaceholderDefinition::text`].
+pub fn placeholder_index(text: &str) -> Result<PlaceholderDefinition> {
     let mut parser = Parser::new(text);
     parser.expect("using")?;
     let method = parser.name()?.text;
-    parser.noted_index(method, false)
+    parser.placeholder_index(method, false)
 }
 
 impl Parser<'_> {
     /// What follows the method's name. Errors: 0A000 for a unique one.
-    pub(super) fn noted_index(&mut self, method: String, unique: bool) -> Result<NotedIndex> {
+    pub(super) fn placeholder_index(
+        &mut self,
+        method: String,
+        unique: bool,
+    ) -> Result<PlaceholderDefinition> {
         if unique {
             let message = format!("access method \"{method}\" does not support unique indexes");
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         }
         let start = self.peek()?.start;
         self.expect_punct(b'(')?;
-        let keys = self.list(Self::noted_key)?;
+        let keys = self.list(Self::placeholder_key)?;
         self.expect_punct(b')')?;
         let include = if self.accept("include")? { self.name_list()? } else { Vec::new() };
         let mut options = Vec::new();
         if self.accept("with")? {
             self.expect_punct(b'(')?;
-            options = self.list(Self::noted_option)?;
+            options = self.list(Self::placeholder_option)?;
             self.expect_punct(b')')?;
         }
         let mut predicate = None;
@@ -42,27 +46,27 @@ impl Parser<'_> {
             }
         }
         let text = format!("USING {method} {}", self.since(start));
-        Ok(NotedIndex { method, keys, include, options, predicate, text })
+        Ok(PlaceholderDefinition { method, keys, include, options, predicate, text })
     }
 
     /// An expression is not parsed: it may use what is not built either.
-    fn noted_key(&mut self) -> Result<NotedKey> {
+    fn placeholder_key(&mut self) -> Result<PlaceholderKey> {
         let is_name = matches!(self.peek()?.kind, Kind::Word | Kind::Quoted);
         let key = if is_name && !matches!(self.peek_at(1)?.kind, Kind::Punct(b'(' | b'.')) {
-            NotedKey::Column(self.name()?)
+            PlaceholderKey::Column(self.name()?)
         } else {
             let start = self.peek()?.start;
             while !self.is_punct(b'(')? {
                 self.skip_part()?;
             }
             self.skip_part()?;
-            NotedKey::Expr(self.since(start).to_owned())
+            PlaceholderKey::Expr(self.since(start).to_owned())
         };
         self.skip_item()?;
         Ok(key)
     }
 
-    fn noted_option(&mut self) -> Result<String> {
+    fn placeholder_option(&mut self) -> Result<String> {
         let Name { text: name, .. } = self.label()?;
         if !self.accept_operator("=")? {
             return self.skip_item().map(|()| format!("{name}=true"));

@@ -1,10 +1,10 @@
 //! `to_char`, `to_date` and `to_timestamp` by templates such as `YYYY-MM-DD HH24:MI:SS`, in PostgreSQL's locale C.
 //!
-//! Reading by a template is in [`super::moment_reading`]. What it deliberately does not do: localized names (`TM`), spelled numbers
+//! Reading by a template is in [`super::datetime_reading`]. What it deliberately does not do: localized names (`TM`), spelled numbers
 //! (`SP`).
 
 use super::arrays::text_of;
-use super::moment_reading::read;
+use super::datetime_reading::read;
 use super::number_pattern::{ordinal, quoted_text};
 use super::{ResultType, Scalar, TypedCall, TypedEval, Value, Volatility};
 use orrery_base::{Error, Result, SqlState};
@@ -115,7 +115,7 @@ pub(super) fn parse(template: &str) -> Result<Vec<Node>> {
 // ---- Writing.
 
 /// What a template writes of.
-struct Parts {
+struct DateTimeFields {
     year: i64,
     month: i64,
     day: i64,
@@ -131,11 +131,11 @@ struct Parts {
     zone: Option<(i32, String)>,
 }
 
-fn moment_parts(micros: i64, zone: Option<(i32, String)>) -> Parts {
+fn timestamp_parts(micros: i64, zone: Option<(i32, String)>) -> DateTimeFields {
     let (days, time) = civil::split_timestamp(micros);
     let Civil { year, month, day } = civil::civil_from_days(days);
     let first = civil::days_from_civil(Civil { year, month: 1, day: 1 });
-    Parts {
+    DateTimeFields {
         year,
         month: month.into(),
         day: day.into(),
@@ -150,10 +150,10 @@ fn moment_parts(micros: i64, zone: Option<(i32, String)>) -> Parts {
     }
 }
 
-fn interval_parts(value: Interval) -> Parts {
+fn interval_parts(value: Interval) -> DateTimeFields {
     let (year, month, day) =
         (i64::from(value.months / 12), i64::from(value.months % 12), i64::from(value.days));
-    Parts {
+    DateTimeFields {
         year,
         month,
         day,
@@ -168,7 +168,7 @@ fn interval_parts(value: Interval) -> Parts {
     }
 }
 
-impl Parts {
+impl DateTimeFields {
     /// The day of the week, Sunday 0.
     fn weekday(&self) -> i64 {
         (self.days + 4).rem_euclid(7)
@@ -221,7 +221,7 @@ fn of_interval(field: &Field) -> Error {
         .with_hint("Intervals are not tied to specific calendar dates.")
 }
 
-fn write_name(parts: &Parts, field: &Field) -> Result<Option<String>> {
+fn write_name(parts: &DateTimeFields, field: &Field) -> Result<Option<String>> {
     let key = field.key.to_ascii_uppercase();
     let name = match key.as_str() {
         "MONTH" | "MON" => match usize::try_from(parts.month - 1).ok().and_then(|at| MONTHS.get(at)) {
@@ -237,7 +237,7 @@ fn write_name(parts: &Parts, field: &Field) -> Result<Option<String>> {
     Ok(Some(if full && !field.fill { format!("{name:<9}") } else { name }))
 }
 
-fn write_year(parts: &Parts, field: &Field) -> Option<String> {
+fn write_year(parts: &DateTimeFields, field: &Field) -> Option<String> {
     let iso = field.key.starts_with('I');
     let year = if iso && !parts.is_interval { parts.iso_week().0 } else { parts.year };
     let year = parts.shown_year(year);
@@ -251,7 +251,7 @@ fn write_year(parts: &Parts, field: &Field) -> Option<String> {
     })
 }
 
-fn write_zone(parts: &Parts, field: &Field) -> Result<Option<String>> {
+fn write_zone(parts: &DateTimeFields, field: &Field) -> Result<Option<String>> {
     if !matches!(field.key, "TZ" | "TZH" | "TZM" | "OF") {
         return Ok(None);
     }
@@ -269,7 +269,7 @@ fn write_zone(parts: &Parts, field: &Field) -> Result<Option<String>> {
     }))
 }
 
-fn write_field(parts: &Parts, field: &Field) -> Result<String> {
+fn write_field(parts: &DateTimeFields, field: &Field) -> Result<String> {
     if let Some(text) = write_name(parts, field)? {
         return Ok(text);
     }
@@ -343,7 +343,7 @@ fn write_field(parts: &Parts, field: &Field) -> Result<String> {
 }
 
 /// The month's place among the Roman numbers. An interval of whole years has no month, one before its start counts back.
-fn roman_place(parts: &Parts) -> Option<usize> {
+fn roman_place(parts: &DateTimeFields) -> Option<usize> {
     let month = match parts.month {
         0 if parts.year == 0 => return None,
         0 if parts.year > 0 => 12,
@@ -354,7 +354,7 @@ fn roman_place(parts: &Parts) -> Option<usize> {
     usize::try_from(month - 1).ok()
 }
 
-fn write(parts: &Parts, template: &str) -> Result<String> {
+fn write(parts: &DateTimeFields, template: &str) -> Result<String> {
     let mut out = String::new();
     for node in parse(template)? {
         match node {
@@ -372,13 +372,13 @@ fn write(parts: &Parts, template: &str) -> Result<String> {
     Ok(out)
 }
 
-fn zoned_parts(micros: i64, zone: Zone) -> Result<Parts> {
+fn zoned_parts(micros: i64, zone: Zone) -> Result<DateTimeFields> {
     let shown = (zone.offset_at(micros), zone.abbreviation_at(micros));
-    Ok(moment_parts(zone.to_local(micros)?, Some(shown)))
+    Ok(timestamp_parts(zone.to_local(micros)?, Some(shown)))
 }
 
-/// `to_char` of a moment in a zone.
-pub(super) fn moment_text(micros: i64, zone: Zone, template: &str) -> Result<String> {
+/// `to_char` of a timestamp in a zone.
+pub(super) fn timestamp_text(micros: i64, zone: Zone, template: &str) -> Result<String> {
     write(&zoned_parts(micros, zone)?, template)
 }
 
@@ -391,10 +391,10 @@ fn to_char(call: &TypedCall<'_>) -> Result<Value> {
             Datum::Timestamp(micros) | Datum::Timestamptz(micros) if infinite(*micros) => {
                 return Ok(Datum::Null);
             }
-            Datum::Timestamp(micros) => moment_parts(*micros, None),
+            Datum::Timestamp(micros) => timestamp_parts(*micros, None),
             Datum::Timestamptz(micros) => zoned_parts(*micros, zone)?,
             Datum::Interval(interval) => interval_parts(*interval),
-            _ => return Err(Error::internal("to_char of a moment was planned for another type")),
+            _ => return Err(Error::internal("to_char of a timestamp was planned for another type")),
         };
         if template.is_empty() {
             return Ok(Datum::Null);

@@ -1,7 +1,7 @@
 //! A path run over a value. Steps call each other depth first, so what is found before an error is found also where errors are
 //! silent.
 
-use super::moments::Moment;
+use super::datetimes::DateTime;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::civil::Zone;
 use orrery_types::json::{Node, Value};
@@ -40,8 +40,8 @@ enum Item<'d> {
     Part(&'d Node),
     /// Something made.
     Made(Rc<Node>),
-    /// A moment.
-    Moment(Moment),
+    /// A timestamp.
+    DateTime(DateTime),
 }
 
 impl Item<'_> {
@@ -49,7 +49,7 @@ impl Item<'_> {
         match self {
             Item::Part(node) => Some(&node.value),
             Item::Made(node) => Some(&node.value),
-            Item::Moment(_) => None,
+            Item::DateTime(_) => None,
         }
     }
 
@@ -64,7 +64,7 @@ impl Item<'_> {
         match self {
             Item::Part(node) => node.clone(),
             Item::Made(node) => Rc::unwrap_or_clone(node),
-            Item::Moment(moment) => Value::String(moment.text()).into(),
+            Item::DateTime(datetime) => Value::String(datetime.text()).into(),
         }
     }
 }
@@ -77,15 +77,15 @@ fn made(value: Value) -> Item<'static> {
 type Truth = Option<bool>;
 
 /// A run over one value.
-pub struct Run<'d> {
+pub struct Evaluator<'d> {
     /// The path.
     pub path: &'d JsonPath,
     pub root: &'d Node,
     /// What `$name` stands for: the members of an object.
     pub variables: &'d Node,
-    /// The zone for moments without one, where they may be compared with others.
+    /// The zone for timestamps without one, where they may be compared with others.
     pub zone: Option<Zone>,
-    /// Where the value's objects would lie, by where their texts begin: what `keyvalue` calls them by.
+    /// Where the value's objects would be, by where their texts begin: what `keyvalue` calls them by.
     offsets: std::cell::OnceCell<BTreeMap<usize, i64>>,
 }
 
@@ -102,17 +102,17 @@ struct Around<'d> {
     only_whether: bool,
 }
 
-type Found<'d> = Vec<Item<'d>>;
+type Matches<'d> = Vec<Item<'d>>;
 
-impl<'d> Run<'d> {
+impl<'d> Evaluator<'d> {
     /// A run to be made.
-    pub fn new(path: &'d JsonPath, root: &'d Node, variables: &'d Node, zone: Option<Zone>) -> Run<'d> {
-        Run { path, root, variables, zone, offsets: std::cell::OnceCell::new() }
+    pub fn new(path: &'d JsonPath, root: &'d Node, variables: &'d Node, zone: Option<Zone>) -> Evaluator<'d> {
+        Evaluator { path, root, variables, zone, offsets: std::cell::OnceCell::new() }
     }
 
     /// All values that the path finds, and what stopped it. `only_whether`: it only matters whether there are any.
     pub fn all(&self, only_whether: bool) -> (Vec<Node>, Option<Stop>) {
-        let mut found = Found::new();
+        let mut found = Matches::new();
         let around = Around {
             current: Item::Part(self.root),
             length: None,
@@ -135,14 +135,15 @@ impl<'d> Run<'d> {
         item: Item<'d>,
         around: &Around<'d>,
         unwrap: bool,
-        found: &mut Found<'d>,
+        found: &mut Matches<'d>,
     ) -> Result<(), Stop> {
         let Some((step, rest)) = steps.split_first() else {
             found.push(item);
             return Ok(());
         };
         // Values go on with the next step.
-        let next = |item: Item<'d>, found: &mut Found<'d>| self.steps(rest, item, around, self.lax(), found);
+        let next =
+            |item: Item<'d>, found: &mut Matches<'d>| self.steps(rest, item, around, self.lax(), found);
         match step {
             Step::Null => next(made(Value::Null), found),
             Step::Bool(value) => next(made(Value::Bool(*value)), found),
@@ -246,7 +247,7 @@ impl<'d> Run<'d> {
                     _ => Vec::new(),
                 }
             }
-            Item::Moment(_) => Vec::new(),
+            Item::DateTime(_) => Vec::new(),
         }
     }
 
@@ -256,7 +257,7 @@ impl<'d> Run<'d> {
         steps: &'d [Step],
         item: &Item<'d>,
         around: &Around<'d>,
-        found: &mut Found<'d>,
+        found: &mut Matches<'d>,
     ) -> Result<(), Stop> {
         self.children(item).into_iter().try_for_each(|it| self.steps(steps, it, around, false, found))
     }
@@ -278,7 +279,7 @@ impl<'d> Run<'d> {
         item: Item<'d>,
         around: &Around<'d>,
         unwrap: bool,
-        found: &mut Found<'d>,
+        found: &mut Matches<'d>,
     ) -> Result<(), Stop> {
         let missing = |message: String| match around.lenient {
             true => Ok(()),
@@ -287,7 +288,7 @@ impl<'d> Run<'d> {
         let inner = match &item {
             Item::Part(node) => node.member(name).map(Item::Part),
             Item::Made(node) => node.member(name).map(|it| Item::Made(Rc::new(it.clone()))),
-            Item::Moment(_) => None,
+            Item::DateTime(_) => None,
         };
         match (inner, item.value()) {
             (Some(inner), _) => self.steps(rest, inner, around, self.lax(), found),
@@ -303,7 +304,7 @@ impl<'d> Run<'d> {
         rest: &'d [Step],
         item: Item<'d>,
         around: &Around<'d>,
-        found: &mut Found<'d>,
+        found: &mut Matches<'d>,
     ) -> Result<(), Stop> {
         let is_array = item.elements().is_some();
         if !is_array && !self.lax() {
@@ -335,7 +336,7 @@ impl<'d> Run<'d> {
     }
 
     fn subscript(&self, path: &'d [Step], item: Item<'d>, around: &Around<'d>) -> Result<i64, Stop> {
-        let mut found = Found::new();
+        let mut found = Matches::new();
         self.steps(path, item, around, self.lax(), &mut found)?;
         let bad = |what: &str| {
             Stop::soft(SqlState::INVALID_SQL_JSON_SUBSCRIPT, format!("jsonpath array subscript is {what}"))
@@ -360,7 +361,7 @@ impl<'d> Run<'d> {
         item: &Item<'d>,
         (level, first, last): (u32, u32, u32),
         around: &Around<'d>,
-        found: &mut Found<'d>,
+        found: &mut Matches<'d>,
     ) -> Result<(), Stop> {
         if level > last {
             return Ok(());
@@ -395,7 +396,7 @@ impl<'d> Run<'d> {
                 let name = match item {
                     Item::Part(node) => node.type_name(),
                     Item::Made(node) => node.type_name(),
-                    Item::Moment(moment) => moment.type_name(),
+                    Item::DateTime(datetime) => datetime.type_name(),
                 };
                 made(Value::String(name.to_owned()))
             }
@@ -443,8 +444,8 @@ impl<'d> Run<'d> {
         item: Item<'d>,
         around: &Around<'d>,
         unwrap: bool,
-    ) -> Result<Found<'d>, Stop> {
-        let mut found = Found::new();
+    ) -> Result<Matches<'d>, Stop> {
+        let mut found = Matches::new();
         let around = Around { only_whether: false, ..around.clone() };
         self.steps(path, item, &around, self.lax(), &mut found)?;
         if !unwrap || !self.lax() {
@@ -515,8 +516,8 @@ impl<'d> Run<'d> {
             Step::Not(inner) => of(inner)?.map(|it| !it),
             Step::IsUnknown(inner) => Some(of(inner)?.is_none()),
             Step::Exists(inner) => {
-                // Lax, the first value found decides, whatever comes behind it.
-                let mut found = Found::new();
+                // Lax, the first value found decides, whatever comes after it.
+                let mut found = Matches::new();
                 let around = Around { only_whether: self.lax(), ..around.clone() };
                 match self.steps(inner, item.clone(), &around, self.lax(), &mut found) {
                     Err(Stop::Hard(error)) => return Err(Stop::Hard(error)),
@@ -578,7 +579,7 @@ impl<'d> Run<'d> {
                 _ => order.is_ge(),
             })
         };
-        if let (Item::Moment(a), Item::Moment(b)) = (a, b) {
+        if let (Item::DateTime(a), Item::DateTime(b)) = (a, b) {
             return Ok(a.order(b, self.zone).map_err(Stop::Hard)?.and_then(holds));
         }
         Ok(match (a.value(), b.value()) {
@@ -627,11 +628,11 @@ fn datetime<'d>(item: &Item<'d>, template: Option<&str>) -> Result<Item<'d>, Sto
         let message = "jsonpath item method .datetime() can only be applied to a string";
         return Stop::soft(SqlState::INVALID_ARGUMENT_FOR_SQL_JSON_DATETIME, message);
     };
-    let moment = match template {
-        Some(template) => Moment::read_by(text, template),
-        None => Moment::read(text),
+    let datetime = match template {
+        Some(template) => DateTime::read_by(text, template),
+        None => DateTime::read(text),
     };
-    moment.map(Item::Moment).map_err(Stop::Soft)
+    datetime.map(Item::DateTime).map_err(Stop::Soft)
 }
 
 /// Where PostgreSQL's binary form has the arrays and objects of a value, whose form begins at `at`; gives where it ends.

@@ -4,8 +4,8 @@ use super::runs::Keys;
 use super::{State, take, wrong_argument};
 use crate::functions::kernel::Arg;
 use orrery_base::Result;
+use orrery_types::allocation;
 use orrery_types::datum::Datum;
-use orrery_types::room;
 
 // ---- string_agg
 
@@ -25,7 +25,7 @@ impl State for Joined {
             // The first delimiter is kept in front, so that a merge knows it.
             None => self.0 = Some((format!("{delimiter}{value}"), delimiter.len())),
             Some((text, _)) => {
-                room::grow(text, delimiter.len() + value.len())?;
+                allocation::grow(text, delimiter.len() + value.len())?;
                 text.push_str(delimiter);
                 text.push_str(value);
             }
@@ -53,12 +53,12 @@ impl State for Joined {
                 self.0 = Some((text.to_owned(), first as usize));
                 Ok(())
             }
-            Some((joined, _)) => room::append(joined, text),
+            Some((joined, _)) => allocation::append(joined, text),
         })
     }
     fn finish(&self, (): &()) -> Result<Datum> {
         let Some((text, first)) = &self.0 else { return Ok(Datum::Null) };
-        room::check(text.len())?;
+        allocation::check(text.len())?;
         Ok(Datum::Text(text[*first..].into()))
     }
     fn extra_bytes(&self) -> usize {
@@ -70,7 +70,7 @@ impl State for Joined {
 #[derive(Clone, Default)]
 pub(super) struct OrderedJoined {
     keys: Keys,
-    /// Delimiter and value of each row, one behind the other.
+    /// Delimiter and value of each row, one after the other.
     texts: String,
     /// Where they end.
     ends: Vec<(usize, usize)>,
@@ -78,7 +78,7 @@ pub(super) struct OrderedJoined {
 
 impl OrderedJoined {
     fn push(&mut self, key: &[u8], delimiter: &str, value: &str) -> Result<()> {
-        room::grow(&mut self.texts, delimiter.len() + value.len())?;
+        allocation::grow(&mut self.texts, delimiter.len() + value.len())?;
         self.keys.push(key);
         self.texts.push_str(delimiter);
         let delimiter_end = self.texts.len();
@@ -138,7 +138,7 @@ impl State for OrderedJoined {
             return Ok(Datum::Null);
         }
         let mut text = String::new();
-        room::grow(&mut text, self.texts.len())?;
+        allocation::grow(&mut text, self.texts.len())?;
         for (index, row) in self.keys.sorted().into_iter().enumerate() {
             let (delimiter, value) = self.parts(row as usize);
             if index > 0 {

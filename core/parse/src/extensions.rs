@@ -1,4 +1,4 @@
-//! Statements about security labels and extensions, as dumps have them. Nothing reads labels here, and what the
+//! CREATE EXTENSION and SECURITY LABEL, as dumps have them. Nothing reads labels here, and what the
 //! extensions taken here bring is built in or indexes and watches only: such a statement does nothing, and says so.
 
 use super::ast::Statement;
@@ -9,7 +9,7 @@ use orrery_base::{Error, Result, SqlState};
 /// Extensions whose functions are there.
 const BUILT_IN: [&str; 3] = ["pgcrypto", "plpgsql", "uuid-ossp"];
 
-/// Extensions that watch a server, or bring operators for indexes that are notes here.
+/// Extensions that watch a server, or bring operators for placeholder indexes here.
 const HARMLESS: [&str; 14] = [
     "adminpack",
     "amcheck",
