@@ -44,7 +44,7 @@ enum BackgroundTask {
 
 impl Store {
     /// Merges everything committed so far into the trees. One at a time; another waits its turn. Errors: 53100 (dropped
-    /// whole, the memtable stays), 58030 when the store is or becomes poisoned, the disk's. Suspends on the disk.
+    /// whole, the memtable stays), 58030 when the store is or becomes poisoned, disk errors. Suspends on the disk.
     pub fn checkpoint<'a>(self: &'a Arc<Self>, cx: &'a Cx) -> BoxFuture<'a, Result<CheckpointReport>> {
         self.checkpoint_for(cx, CheckpointReason::Requested)
     }
@@ -348,7 +348,7 @@ impl Store {
     }
 
     /// A load leaves holes where its pieces and the log's folding lay: the last pages of the file move into them. What cannot be moved
-    /// stays; the file is whole either way. Errors: the disk's.
+    /// stays; the file is whole either way. Errors: disk errors.
     async fn compact(self: &Arc<Self>, cx: &Cx) -> Result<()> {
         if !self.pages.expect_no_more() {
             return Ok(());

@@ -40,7 +40,7 @@ impl Store {
         );
     }
 
-    /// What a checkpoint wrote last; nothing if none did. Suspends for pages. Errors: XX001, the disk's.
+    /// What a checkpoint wrote last; nothing if none did. Suspends for pages. Errors: XX001, disk errors.
     pub async fn read_checkpoint_metadata(self: &Arc<Self>, cx: &Cx, tree: TreeId) -> Result<Vec<u8>> {
         let txn = self.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: true })?;
         txn.begin_statement()?;

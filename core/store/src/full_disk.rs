@@ -87,7 +87,7 @@ fn is_full<T>(result: &Result<T>) -> bool {
 
 impl Store {
     /// Makes sure that the log has space for an item, and the data file for its checkpoint, before anything is sequenced;
-    /// on a full disk it folds first what is there. `true`: the item may take what is kept. Errors: 53100, 57P03, the disk's.
+    /// on a full disk it folds first what is there. `true`: the item may take what is kept. Errors: 53100, 57P03, disk errors.
     pub(crate) fn grow_log<'a>(
         self: &'a Arc<Self>,
         cx: &'a Cx,
@@ -150,7 +150,7 @@ impl Store {
     }
 
     /// Rule 1: admits as much log as checkpoints have space for, the item and some more at least: a disk that is nearly
-    /// full must not be asked for every commit. Errors: 53100, the disk's.
+    /// full must not be asked for every commit. Errors: 53100, disk errors.
     async fn admit(&self, cx: &Cx, growth: Growth) -> Result<()> {
         let mut unfolded = growth.unfolded;
         unfolded += self.views.current().0.footprint();
@@ -177,7 +177,7 @@ impl Store {
         Err(Error::internal("the last amount is tried and answered"))
     }
 
-    /// After a checkpoint: gives back what of the data file neither it nor the log that is admitted needs. Errors: the disk's.
+    /// After a checkpoint: gives back what of the data file neither it nor the log that is admitted needs. Errors: disk errors.
     pub(crate) async fn shrink(&self, cx: &Cx) -> Result<()> {
         // A task that is growing the log needs that space itself.
         let Some(_guard) = self.growing.try_enter() else { return Ok(()) };
@@ -191,7 +191,7 @@ impl Store {
         self.pages.shrink(cx, page_bytes + 4 * admitted).await
     }
 
-    /// Makes sure that a piece of a write set of this size leaves the space that rule 1 promised. Errors: 53100, the disk's.
+    /// Makes sure that a piece of a write set of this size leaves the space that rule 1 promised. Errors: 53100, disk errors.
     pub(crate) async fn reserve_for_spill(&self, cx: &Cx, piece: Footprint) -> Result<()> {
         let mut unfolded = self.views.current().0.footprint();
         let admitted = {
@@ -216,7 +216,7 @@ impl Store {
         Ok(log.space.grow(len, growth.is_bulk).err())
     }
 
-    /// Allocates a segment; on a nearly full disk just as much as is needed. Errors: 53100, the disk's.
+    /// Allocates a segment; on a nearly full disk just as much as is needed. Errors: 53100, disk errors.
     async fn allocate_segment(&self, cx: &Cx, mut segment: Segment, growth: Growth) -> Result<Segment> {
         assert!(!self.options.read_only, "a read-only store creates no log");
         assert!(segment.len >= growth.bytes, "a batch never spans segments");
@@ -247,7 +247,7 @@ impl Store {
     }
 
     /// Folds what is there and frees all log and pages that only the older generation needs. `false`: there is nothing to
-    /// gain. Where the disk is too full even for that, it may have gained a part. Errors: the disk's.
+    /// gain. Where the disk is too full even for that, it may have gained a part. Errors: disk errors.
     async fn make_space(self: &Arc<Self>, cx: &Cx, is_urgent: bool) -> Result<bool> {
         if !is_urgent && cx.now() < not_before(&self.starved_not_before, cx.now()) {
             return Ok(false);
@@ -291,7 +291,7 @@ impl Store {
     }
 
     /// Rule 2: merges frozen layers in as many parts as it takes. Errors: 53100 (parts may be in the trees, the layers
-    /// stay over them), the disk's.
+    /// stay over them), disk errors.
     pub(crate) async fn merge_in_parts(
         &self,
         cx: &Cx,

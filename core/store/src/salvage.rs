@@ -1,5 +1,6 @@
-//! Salvage: what of a damaged database can be read, for a new one. The trees are read page by page
-//! ([`crate::pages::FileSalvage`]); the log is read from the oldest position from which it connects, as far as it is whole.
+//! Salvage: recovers what is readable of a damaged database, to be copied into a new one. The trees are read
+//! page by page ([`crate::pages::FileSalvage`]). The WAL is read from the oldest position that it connects
+//! to, up to its first damage.
 //!
 //! Applying the log from the *older* generation's position on to rows of the newer one is right too: for each key the last change in the
 //! log wins, and what it changes no more is as the newer trees have it.
@@ -130,7 +131,7 @@ async fn connection_fault(cx: &Cx, state: &StoreState, database: u64) -> Result<
 
 /// Reads the log of a database whose trees were salvaged: from the older generation's position if that reaches the newer one's, else from
 /// there. What is before the newer trees' position must not be applied without the rest of it, since it would make their rows older.
-/// The log is held in memory: it is bounded. Errors: the disk's, 57014; damage is in the answer.
+/// The log is held in memory: it is bounded. Errors: disk errors, 57014; damage is in the answer.
 pub async fn salvage_log(cx: &Cx, file: &FileSalvage) -> Result<LogSalvage> {
     let states = file.states();
     let Some(newest) = states.first() else { return Ok(LogSalvage::default()) };

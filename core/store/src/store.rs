@@ -104,7 +104,7 @@ const READER_COUNT_MAX: usize = 64;
 
 impl Store {
     /// Opens the database, makes it where there is none (unless the options forbid it), recovers it where it was not
-    /// closed. Errors: 58P01 where there is none, 58000 for a file that is not ours, XX001 for damage, the disk's.
+    /// closed. Errors: 58P01 where there is none, 58000 for a file that is not ours, XX001 for damage, disk errors.
     /// Suspends on the disk. Dropping the future leaves the database as a crash would.
     pub fn open<'a>(cx: &'a Cx, options: StoreOptions) -> BoxFuture<'a, Result<Arc<Store>>> {
         Box::pin(async move {
@@ -331,7 +331,7 @@ impl Store {
         self.views.published()
     }
 
-    /// Walks every page of the data file (I8). Errors: the disk's; damage is reported, not an error.
+    /// Walks every page of the data file (I8). Errors: disk errors; damage is reported, not an error.
     pub async fn check(
         &self,
         cx: &Cx,

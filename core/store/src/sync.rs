@@ -1,5 +1,5 @@
-//! What threads share memory through: the standard library's. Files that take these names from here are compiled a second time in
-//! `sim/threads`, over a scheduler that tries the orders in which threads may run.
+//! The synchronization primitives of the standard library. `sim/threads` compiles the files that import them
+//! from here a second time, over a scheduler that explores thread interleavings.
 
 pub use orrery_base::task::lock;
 pub use std::sync::{Arc, Mutex, atomic};

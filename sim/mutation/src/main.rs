@@ -45,7 +45,8 @@ fn main() -> ExitCode {
         |Finding { name, what, caught }| {
             match caught {
                 Some((seeds, outcome)) => {
-                    let message: String = outcome.message().replace('|', "/").chars().take(100).collect();
+                    let message: String =
+                        outcome.message().replace('|', "/").replace('\n', " ").chars().take(100).collect();
                     output.line(format_args!("| {name} | {what} | {seeds} | {message} |"));
                 }
                 None => {

@@ -478,7 +478,7 @@ mod tests {
             ("b1 b2 r1x r2y w1y w2x a1 c2", ""),
             // One after the other.
             ("b1 r1x w1y c1 b2 r2y w2x c2", ""),
-            // Who only reads sees the last of three, but not the pivot.
+            // A read-only transaction sees the last of three, but not the pivot.
             ("b2 r2x r2y b1 r1y w1y c1 o3 r3x r3y c3 w2x c2", "w2x c2"),
             ("b2 r2x r2y b1 r1y w1y c1 w2x c2 o3 r3x r3y c3", ""),
             ("b2 r2x r2y o3 r3x r3y b1 r1y w1y c1 w2x c2 c3", ""),

@@ -1,24 +1,34 @@
-//! The invariants of the commit sequencer, and those that connect it with the MVCC views.
+//! The invariants of the commit sequencer, and [`Store::verify`], which checks them with those of the other parts.
 //!
 //! They hold between any two polls of the store's tasks. The simulator checks them after each step.
 
 use super::queue::{LogState, Sequencer};
+use crate::pages::StoreState;
 use crate::store::Store;
 use orrery_base::Timestamp;
 use orrery_base::task::lock;
+use std::sync::atomic::Ordering;
 
 impl Store {
-    /// Checks the invariants of the commit path and, on a cluster node, those of the replica and its Raft node.
+    /// Checks the invariants of the commit sequencer, the MVCC views, the lock table and the page store. On a
+    /// cluster node it also checks the replica and its Raft node.
     ///
     /// No task of this store may be running meanwhile. The check does no I/O, and takes time proportional to the
-    /// number of commits in flight and of log segments.
+    /// number of commits in flight, contended locks, snapshots and log segments.
     ///
     /// # Panics
     /// If an invariant is broken.
     pub fn verify(&self) {
-        let (view, published) = self.views.current();
-        assert!(view.tree.state().commit_timestamp <= published, "the trees hold an unpublished commit (I2)");
-        lock(&self.sequencer).verify(published);
+        self.views.verify();
+        self.locks.verify();
+        self.pages.verify_state();
+        let published = self.views.published();
+        let superblock = self.pages.newest_state();
+        assert!(
+            superblock.next_txn_id <= self.next_txn_id.load(Ordering::Relaxed),
+            "a transaction id could be used twice"
+        );
+        lock(&self.sequencer).verify(published, &superblock);
         if let Some(replica) = self.replica.get() {
             replica.verify();
         }
@@ -26,7 +36,7 @@ impl Store {
 }
 
 impl Sequencer {
-    fn verify(&self, published: Timestamp) {
+    fn verify(&self, published: Timestamp, superblock: &StoreState) {
         let mut previous = published;
         for item in self.items() {
             assert!(!item.slot.is_settled(), "a commit was answered before it was installed (I1)");
@@ -39,21 +49,24 @@ impl Sequencer {
             }
         }
         assert!(previous <= self.last_timestamp, "a timestamp could be assigned twice");
+        assert!(superblock.clock_bound <= self.last_timestamp, "the commit clock went back");
         let is_idle = self.pending.is_empty() && self.in_flight.is_none();
         assert!(is_idle || self.poisoned.is_none(), "a poisoned store still writes (I5)");
         match &self.log {
-            Some(log) => self.verify_log(log, is_idle),
+            Some(log) => self.verify_log(log, superblock.log_position.batch_no, is_idle),
             None => assert!(is_idle && self.unsealed.is_empty(), "a store without a log has queued a write"),
         }
     }
 
-    fn verify_log(&self, log: &LogState, is_idle: bool) {
+    fn verify_log(&self, log: &LogState, replay_from: u64, is_idle: bool) {
         let next_batch = log.end.batch_no;
         assert!(log.synced_through < next_batch, "a batch that was never written counts as durable");
         assert!(
             log.synced_through + 1 == next_batch || !log.unsynced.is_empty(),
             "the next fsync would miss a written batch (I1)"
         );
+        assert!(replay_from <= log.synced_through + 1, "the superblock points past the durable log (CKPT1)");
+        assert!(replay_from <= self.installed.batch_no, "recovery would skip a batch that is not installed");
         assert!(self.installed.batch_no <= next_batch, "a batch that was never written is installed");
         assert!(
             self.unsealed.values().all(|it| it.batch_no <= next_batch),

@@ -1,4 +1,4 @@
-//! Values of any length, written and read part by part in memory that does not grow with them.
+//! Values of any length, streamed in parts so that memory use does not grow with the value.
 //!
 //! A value of up to one part is stored in its tree unchanged. A longer one is in a second tree in parts (key: the value's key, then
 //! the part's number as u32 big-endian); the first tree has a *stub* in its place. So the log, checkpoints, snapshots, the
@@ -254,7 +254,7 @@ pub struct LongReader {
 }
 
 impl LongReader {
-    /// The next bytes; `None`: that was all. Errors: XX001, the disk's.
+    /// The next bytes; `None`: that was all. Errors: XX001, disk errors.
     pub async fn next(&mut self, cx: &Cx) -> Result<Option<Vec<u8>>> {
         let Some(stub) = self.stub.as_ref().filter(|stub| self.next < stub.part_count()) else {
             return Ok(self.whole.take());

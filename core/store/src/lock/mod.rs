@@ -355,6 +355,12 @@ impl LockTable {
         wakers.into_iter().for_each(Waker::wake);
     }
 
+    /// Panics if an invariant of the contended locks or of the private list is broken.
+    pub fn verify(&self) {
+        lock(&self.contended).verify();
+        self.privacy.verify();
+    }
+
     /// How many transactions wait.
     pub fn waiting_count(&self) -> usize {
         lock(&self.contended).waiting_count()

@@ -1,5 +1,5 @@
-//! Row locks that one transaction keeps to itself: while nobody else holds or asks for a row lock, a transaction that
-//! takes many (a bulk load) writes them into a list of its own, which costs a tenth of the shared table.
+//! Private row locks. While no other transaction holds or requests a row lock, a transaction that takes many
+//! (a bulk load) records them in a list of its own, at a tenth of the shared table's cost.
 //!
 //! - PRIV1: while a list is private, no other transaction has an entry in the shared table, and its owner has none either.
 //! - PRIV2: whoever is going to look into the shared table counts itself in `users` first and looks for a private list
@@ -72,6 +72,16 @@ impl Privacy {
         let list = lock(&slot.as_ref()?.0);
         let rows: Vec<HeldRow> = list.rows.iter().skip(first).take(count).copied().collect();
         (!rows.is_empty()).then_some((list.txn, rows))
+    }
+
+    /// Panics unless a private list is announced and alone. No request may be in progress.
+    pub(super) fn verify(&self) {
+        let owner = lock(&self.slot).as_ref().map_or(0, |list| lock(&list.0).txn.0);
+        assert_eq!(self.owner.load(Ordering::SeqCst), owner, "requests would miss a private list (PRIV2)");
+        assert!(
+            owner == 0 || self.users.load(Ordering::SeqCst) == 0,
+            "the shared table is in use beside a private list (PRIV1)"
+        );
     }
 
     /// How many locks are in the private list.

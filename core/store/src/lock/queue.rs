@@ -1,4 +1,5 @@
-//! Contended locks: holders, fair queues, and the wait-for graph, all under one mutex, so that a cycle is seen whole.
+//! Contended locks: their holders, fair wait queues, and deadlock detection. One mutex guards the whole
+//! wait-for graph, so the search for a cycle sees a consistent state.
 
 use super::list::{self, LockInfo};
 use super::{Attempt, LockId, Modes, Requester};
@@ -191,6 +192,32 @@ impl Contended {
     /// All of them, in the order of their names.
     pub(super) fn list(&self) -> Vec<LockInfo> {
         self.locks.iter().flat_map(|(id, fat)| list::of_fat(*id, fat)).collect()
+    }
+
+    /// Panics unless the holders, the queues and the wait-for graph agree.
+    pub(super) fn verify(&self) {
+        let mut queued_count = 0;
+        for (id, fat) in &self.locks {
+            assert!(fat.has_compatible_holders(*id), "{id:?} is held in conflicting modes");
+            assert!(
+                fat.queue.is_empty() || !fat.holders.is_empty(),
+                "a transaction waits for {id:?}, which is free"
+            );
+            for waiter in &fat.queue {
+                assert_eq!(waiter.slot.outcome(), WaitOutcome::Waiting, "a finished wait is still queued");
+                assert!(self.waiting.contains_key(&waiter.waits), "deadlock detection misses a waiter");
+            }
+            queued_count += fat.queue.len();
+        }
+        assert_eq!(
+            self.waiting.values().map(Vec::len).sum::<usize>(),
+            queued_count,
+            "a waiter has no place in a queue"
+        );
+        assert!(
+            self.sessions.values().all(|txn| self.waiting.contains_key(txn)),
+            "a session's wait outlives its transaction's"
+        );
     }
 
     /// How many transactions wait.

@@ -1,5 +1,5 @@
-//! Advisory locks of a session: those it holds until it gives them back or ends, and those of its transactions. All are held
-//! in the session's own name, so that they never conflict with each other (PostgreSQL documentation, 13.3.5).
+//! A session's advisory locks, both session-level and transaction-level. The session owns all of them, so
+//! they never conflict with each other (PostgreSQL documentation, 13.3.5).
 //!
 //! - ADV1: the lock table says that the session holds a mode as long as it is counted here, for the session or for one of
 //!   its transactions; only a grant that is being waited for may be there before it is counted.

@@ -1,4 +1,5 @@
-//! From the operations of the log back to a write set: for recovery, and for a replica that applies another's commit.
+//! Rebuilds a write set from WAL operations, for recovery and for a replica that applies another node's
+//! commit.
 
 use super::format::{CommitHeader, Operation, first_operation, operations};
 use crate::mem::sealed::SealedWrites;
@@ -54,7 +55,7 @@ impl Rebuilt {
         self.writes.byte_count() >= store.spill_bytes_min() && !store.options.read_only && !self.stays
     }
 
-    /// Writes what it has in memory to free pages. Errors: the disk's, but for a full one.
+    /// Writes what it has in memory to free pages. Errors: disk errors, but for a full one.
     pub async fn spill(&mut self, store: &Store, cx: &Cx) -> Result<()> {
         let Some(frozen) = self.writes.freeze() else { return Ok(()) };
         assert!(!store.options.read_only, "a read-only store spills nothing");

@@ -1,5 +1,5 @@
-//! The writes of a transaction that are about to leave its memory, while they are written out. They stay readable until they are readable
-//! there, and remain where they are if that fails.
+//! A transaction's writes while they are being spilled to disk. They stay readable in memory until the spill
+//! has finished, and remain there if it fails.
 
 use super::spill::{Span, Undone};
 use super::write_set::{NONE, TreeWrites, bounds_inverted, sorted_span};

@@ -1,5 +1,5 @@
-//! Ranges of a tree in which every row is deleted, as scans found them: a table that serves as a queue has its oldest rows
-//! deleted one after the other, and a scan that begins there would pass over ever more of them until a checkpoint.
+//! Key ranges in which scans found only tombstones. In a table that serves as a queue the oldest rows are
+//! deleted one by one, and without this every scan would skip more of them until the next checkpoint.
 //!
 //! - GAP1: no snapshot at or after a gap's `since` sees a row in it, in any view that has this memtable in front. Whoever
 //!   installs a row closes the gap around it before the commit is published.

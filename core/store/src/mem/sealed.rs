@@ -1,4 +1,5 @@
-//! The immutable form of a write set: what a commit is from its sequencing on, and a layer when it is large.
+//! A sealed write set: the immutable, sorted form that a commit has once it is sequenced. A large one becomes
+//! a layer.
 
 use super::arena::Arena;
 use super::filter::Filter;

@@ -1,5 +1,5 @@
-//! Divides a tree's keys among the layers that have some, so that what large transactions spilled beside everything else is read apart,
-//! and can be adopted by a checkpoint.
+//! Splits a tree's key space into sections by the layers that have keys there. A spilled piece that overlaps
+//! nothing else gets a section of its own, so a checkpoint can adopt its leaves without rewriting them.
 
 use super::spill::Span;
 use super::view::Layer;

@@ -1,5 +1,6 @@
-//! Writes of a large transaction that left its memory (I7): first *frozen*, then *pieces*, trees in the data file that only
-//! this transaction points to ([`crate::pages::SpilledTrees`]). Once committed, its pieces are layers like any other until a checkpoint merges them.
+//! Spilling a large transaction's writes to disk (I7). They are first *frozen* and then written as *pieces*:
+//! trees in the data file that only this transaction points to ([`crate::pages::SpilledTrees`]). After the
+//! commit, the pieces are ordinary layers until a checkpoint merges them.
 //!
 //! A key's value in a piece is its versions, newest first, as the history writes them; the place of the timestamp has the
 //! write's number. So statement visibility and rollback to a savepoint work as in memory: a version counts when its number is below a

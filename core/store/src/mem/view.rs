@@ -374,6 +374,27 @@ impl Views {
         view
     }
 
+    /// Panics unless the current view holds only published commits and the registry of snapshots is in order.
+    pub fn verify(&self) {
+        let State { view, published, snapshots } = &*lock(&self.state);
+        assert!(
+            view.tree.state().commit_timestamp <= *published,
+            "the trees hold an unpublished commit (I2)"
+        );
+        let mut newer = *published;
+        for layer in &view.layers {
+            if let Layer::Run { timestamp, .. } | Layer::Spilled { timestamp, .. } = **layer {
+                assert!(timestamp <= newer, "a layer is unpublished, or below an older one (I2)");
+                newer = timestamp;
+            }
+        }
+        assert!(snapshots.0.iter().is_sorted_by(|a, b| a.0 < b.0), "the oldest snapshot is not the first");
+        assert!(
+            snapshots.0.front().is_none_or(|it| it.1 > 0),
+            "a released snapshot keeps old versions alive"
+        );
+    }
+
     /// How many snapshots are alive.
     pub fn snapshot_count(&self) -> u64 {
         lock(&self.state).snapshots.0.iter().map(|&(_, count)| u64::from(count)).sum()

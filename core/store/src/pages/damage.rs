@@ -1,5 +1,5 @@
-//! What is left of a version with damaged pages, so that a checkpoint can go on from there. Its run brings the rows that the lost pages had;
-//! where those come from is the caller's business.
+//! Surveys a tree version that has damaged pages, so that a checkpoint can repair it. The caller's run
+//! supplies the rows that the lost pages held.
 //!
 //! Nobody knows what hung below a lost page. So all that is whole is counted again, and whatever else the version had is freed: with it the
 //! history, of which a part may be lost, and the meta tree, which is written again.
@@ -55,7 +55,7 @@ struct Walked {
 
 impl PageStore {
     /// Reads all trees of the newest version from the disk. `expendable` is given up whole if it is damaged. No checkpoint may run until
-    /// the answer has been used. Errors: the disk's, 57014.
+    /// the answer has been used. Errors: disk errors, 57014.
     pub async fn survey(&self, cx: &Cx, expendable: Option<TreeId>) -> Result<Damage> {
         let version = self.current();
         let loader = Loader { cx, unit_bytes: self.unit_bytes, file_unit_count: self.file_unit_count() };

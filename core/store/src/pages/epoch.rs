@@ -1,4 +1,5 @@
-//! Epochs: when memory that readers may still look at can be given back. No unsafe code here; the pool relies on it.
+//! Epoch-based reclamation: decides when memory that lock-free readers may still use can be freed. This file
+//! has no unsafe code, but the buffer pool's safety depends on it.
 //!
 //! A reader that pins writes the global epoch into its slot before it looks at the page table, and takes it back after.
 //! Whoever unlinks a page from the table then calls [`Epochs::retire`] for a tag, and frees the page when

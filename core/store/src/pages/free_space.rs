@@ -296,6 +296,13 @@ impl FreeSpace {
         }
     }
 
+    /// Panics unless the bitmaps fit the file and freed pages wait in order. It does not compare the bitmaps' contents.
+    pub fn verify(&self) {
+        assert_eq!(self.busy.unit_count(), self.file_unit_count, "the allocator and the file differ in size");
+        assert!(self.live.unit_count() <= self.file_unit_count, "a published page may be outside the file");
+        assert!(self.deferred.is_sorted_by_key(|it| it.sequence), "freed pages are out of order (CKPT3)");
+    }
+
     /// The file's units.
     pub fn file_unit_count(&self) -> u64 {
         self.file_unit_count

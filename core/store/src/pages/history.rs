@@ -358,7 +358,7 @@ pub fn version_at(bytes: &[u8], at: Timestamp) -> Result<Option<KeptVersion<'_>>
         .transpose()
 }
 
-/// Reads all rows of a small tree. Errors: XX001, the disk's.
+/// Reads all rows of a small tree. Errors: XX001, disk errors.
 pub(super) async fn read_rows(store: &PageStore, cx: &Cx, root: &TreeRoot) -> Result<Vec<Row>> {
     // No space ahead: the count is the file's word.
     let mut rows = Vec::new();
@@ -389,7 +389,7 @@ pub(super) async fn read_rows(store: &PageStore, cx: &Cx, root: &TreeRoot) -> Re
     Ok(rows)
 }
 
-/// Reads a long value. Errors: XX001, the disk's.
+/// Reads a long value. Errors: XX001, disk errors.
 pub(super) async fn read_long(store: &PageStore, cx: &Cx, ptr: &PagePtr, len: usize) -> Result<Vec<u8>> {
     let page = store.read_page(cx, ptr).await?;
     if page::kind_byte(&page) != PageKind::Overflow as u8 {

@@ -346,7 +346,7 @@ impl PageStore {
 
     /// Makes the superblocks durable that were found at open: the process that wrote them may have died before its sync, or the sync
     /// failed and the bytes are in the page cache alone. To be called before anything is written that relies on them: what is free by
-    /// them may be in use by those that the disk has. Once is enough. Errors: the disk's.
+    /// them may be in use by those that the disk has. Once is enough. Errors: disk errors.
     pub async fn write_superblocks_again(&self, cx: &Cx) -> Result<()> {
         let copies = lock(&self.state).found_copies.clone();
         if copies.is_empty() {
@@ -544,6 +544,29 @@ impl PageStore {
     /// close is a checkpoint and a seal with the same state.
     pub async fn seal(&self, cx: &Cx, state: StoreState) -> Result<()> {
         checkpoint::seal(self, cx, state).await
+    }
+
+    /// Panics unless the two superblocks, the current version, the free space and the pool agree.
+    pub(crate) fn verify_state(&self) {
+        let state = lock(&self.state);
+        let (newest, current) = (&state.newest, &state.current);
+        assert!(newest.sequence <= state.last_version, "a version number would be used twice");
+        assert!(current.sequence <= newest.sequence, "a version was published before its superblock (CKPT1)");
+        assert_eq!(current.meta, newest.meta, "readers and recovery would see different trees");
+        assert_eq!(
+            current.state.commit_timestamp, newest.state.commit_timestamp,
+            "the superblock claims other commits than the trees hold"
+        );
+        if let Some(older) = &state.older {
+            assert_ne!(
+                older.generation, newest.generation,
+                "a checkpoint would overwrite both superblocks (CKPT2)"
+            );
+            assert!(older.sequence < newest.sequence, "recovery would choose the older superblock");
+        }
+        state.free.verify();
+        drop(state);
+        self.pool.verify();
     }
 
     /// What the newest superblock says.

@@ -290,7 +290,7 @@ impl Loader<'_> {
         Ok(page)
     }
 
-    /// Errors: XX001, the disk's.
+    /// Errors: XX001, disk errors.
     pub async fn page_of_kind(&self, ptr: &PagePtr, kind: PageKind) -> Result<AlignedBuf> {
         let page = self.page(ptr).await?;
         if page::kind_byte(&page) != kind as u8 {

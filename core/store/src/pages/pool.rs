@@ -292,6 +292,17 @@ impl Pool {
         queues.frames.set_budget(bytes);
     }
 
+    /// Panics unless the counters agree with the eviction queues.
+    pub fn verify(&self) {
+        let queues = lock(&self.queues);
+        assert!(queues.small_bytes <= queues.used_bytes, "the small queue is larger than the pool");
+        assert!(
+            queues.page_count <= (queues.small.len() + queues.main.len()) as u64,
+            "a page can never be evicted"
+        );
+        assert!(queues.ghost_set.len() <= queues.ghost.len(), "a ghost entry never expires");
+    }
+
     /// Figures.
     pub fn stats(&self) -> PoolStats {
         let queues = lock(&self.queues);

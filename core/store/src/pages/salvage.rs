@@ -1,4 +1,5 @@
-//! Reading what can be read of a damaged data file: both superblock generations, tree by tree, past everything that does not verify.
+//! Reads whatever is readable in a damaged data file: both superblock generations, tree by tree, skipping
+//! every page that fails its checks.
 //!
 //! - SALV1: a page counts only if its checksum, its place and its version are what the pointer to it says. Without a whole superblock copy
 //!   there is no pointer to begin with, and nothing is read.
@@ -94,7 +95,7 @@ pub type TakeRow<'a> = dyn FnMut(TreeId, &[u8], &[u8]) + Send + 'a;
 
 impl FileSalvage {
     /// Reads the superblock copies and the lists of trees. Errors: 58P01 where there is no file, 58000 where it is not ours, XX001 when
-    /// no superblock copy is whole, the disk's.
+    /// no superblock copy is whole, disk errors.
     pub async fn open(cx: &Cx) -> Result<FileSalvage> {
         let DiskReply::Len(len) = cx.disk(DiskOp::Len { file: FileId::Data }).await? else {
             return Err(Error::internal("the driver answered another question"));

@@ -1,5 +1,5 @@
-//! What a tree is made of: pages by kind, and how full its leaves are. It walks the tree on the disk, bypassing the pool, so that looking
-//! does not wash the pool out; the version that is walked keeps its pages (I4).
+//! Statistics of a tree: its pages by kind, and the fill of its leaves. The walk bypasses the buffer pool so
+//! that it evicts nothing, and the version that it walks stays pinned (I4).
 
 use super::inner::InnerView;
 use super::leaf::{LeafValue, LeafView, OVERFLOW_REF_BYTES, ROW_FIXED_BYTES};

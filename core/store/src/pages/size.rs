@@ -1,4 +1,5 @@
-//! How long the data file is: space made ahead for checkpoints (I6), and its tail given back while the database is open.
+//! The length of the data file: space is preallocated for checkpoints (I6), and an unused tail is truncated
+//! while the database is open.
 //!
 //! A checkpoint that finds the file much longer than it was needed of late moves what is at its end to free units before,
 //! within a budget. When neither generation nor a reader reaches the tail any more, it is cut off.
@@ -75,7 +76,7 @@ pub struct Resizing {
 }
 
 impl Resizing {
-    /// Waits for a cut that was asked for. Errors: the disk's.
+    /// Waits for a cut that was asked for. Errors: disk errors.
     async fn settle(&self) -> Result<(), DiskError> {
         std::future::poll_fn(|context| {
             let mut cut = lock(&self.cut);

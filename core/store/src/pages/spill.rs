@@ -1,6 +1,6 @@
-//! Trees of writes that are not committed yet, or not yet merged: what a large transaction puts down when it outgrows its
-//! memory. They are in the data file beside everything else and are read as any tree is, but no superblock reaches them: after a crash
-//! their units are free. Hence nothing of them is synced.
+//! The trees that a large transaction spills when it outgrows its memory. They are stored in the data file
+//! and read like any tree, but no superblock points to them. A crash therefore frees their pages, and they
+//! need no fsync.
 //!
 //! - SPILL1: their units are taken in the bitmap of busy units (FREE1) and in no other, from before the first write until
 //!   [`SpilledUnits`] is dropped, after whose last holder nobody can read them any more.
@@ -103,7 +103,7 @@ impl Drop for SpilledUnits {
     }
 }
 
-/// Writes a run as trees of its own. Errors: 53100, 58030 after a failed sync, the disk's; what was written is free again. Suspends on the
+/// Writes a run as trees of its own. Errors: 53100, 58030 after a failed sync, disk errors; what was written is free again. Suspends on the
 /// disk; dropping it leaves the units that had writes in flight taken until the next open (WRITE1).
 pub async fn spill(store: &Arc<PageStore>, cx: &Cx, run: &mut dyn RunCursor) -> Result<SpilledTrees> {
     if store.is_poisoned() {

@@ -310,7 +310,7 @@ impl Txn {
         self.store.wait_for_commit(cx, slot).await
     }
 
-    /// Writes out what the write set has in memory. `false`: there is nothing, or nowhere to put it. Errors: 53100, 58030, the disk's; the writes stay
+    /// Writes out what the write set has in memory. `false`: there is nothing, or nowhere to put it. Errors: 53100, 58030, disk errors; the writes stay
     /// where they are.
     fn spill<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {

@@ -95,7 +95,7 @@ impl PageSources {
         self.sources.iter().any(|it| it.rows.is_empty() && !it.is_done)
     }
 
-    /// Reads on until each source has a row or is done. Errors: XX001, the disk's, 57014.
+    /// Reads on until each source has a row or is done. Errors: XX001, disk errors, 57014.
     pub async fn load(&mut self, store: &Store, cx: &Cx) -> Result<()> {
         let reader = store.take_reader();
         let mut byte_count = 0;

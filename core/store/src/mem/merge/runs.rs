@@ -1,4 +1,4 @@
-//! Frozen layers as runs: for checkpoints, and for the log of a commit that is not in memory.
+//! Reads frozen layers as one sorted run, for a checkpoint or for logging a commit that has spilled.
 
 use super::{Patches, Sources};
 use crate::mem::sealed::SealedWrites;

@@ -1,5 +1,6 @@
-//! Pieces of a transaction are merged in tiers, so that a read that no filter spares looks at a number of them that grows with the
-//! logarithm of theirs: as soon as the newest so many are of one tier and overlap, they become one piece of the next tier.
+//! Size-tiered compaction of a transaction's spilled pieces, so that a read checks only a logarithmic number
+//! of them. When enough of the newest pieces are of one tier and overlap, they are merged into one piece of
+//! the next tier.
 //!
 //! - TIER1: the merged piece has of each key what the merged ones have, newest first; of several writes of one statement the last.
 //!   So whoever may see writes below a limit, or without those that were undone, sees the same.

@@ -1,4 +1,4 @@
-//! The keys of a tree's writes that came in order, and the others, in one order.
+//! Merges a write set's two key sequences, the keys that arrived in order and all others, into one order.
 
 use super::TreeWrites;
 

@@ -1,5 +1,5 @@
-//! What a write set holds, and what write sets hold all together: each counts its own part, in steps, so that they hardly meet at the
-//! counter.
+//! Memory accounting for write sets. Each reports its size to a shared gauge in coarse steps, to avoid
+//! contention.
 
 use super::{TreeWrites, WriteSet};
 use orrery_base::gauge::Gauge;

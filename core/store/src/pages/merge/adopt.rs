@@ -1,6 +1,6 @@
-//! Leaves that a large transaction wrote before it committed become the tree's as they are, where nothing else is among their keys:
-//! a bulk load writes each leaf once. What they lack, the commit's timestamp, the pointers to them say ([`leaf::date`]). The inner
-//! pages over them are written as always.
+//! Adopts the leaves that a large transaction spilled into the tree without rewriting them, if no other key
+//! falls into their range. So a bulk load writes each leaf once. The pointers to those leaves carry the
+//! commit timestamp that they lack ([`leaf::date`]). The inner pages above them are written as usual.
 
 use super::{Child, Node, TreeMerge};
 use crate::pages::LoneTree;
