@@ -4,7 +4,7 @@ use crate::{MemoryQuota, SessionSequences};
 use orrery_base::gauge::Gauge;
 use orrery_base::task::BoxFuture;
 use orrery_base::{Cx, Error, Result};
-use orrery_expr::functions::{AdvisoryCall, Run, Signal};
+use orrery_expr::functions::{AdvisoryCall, SequenceRange, Signal};
 use orrery_plan::SystemViewKind;
 use orrery_types::catalog::Sequence;
 use orrery_types::datum::Datum;
@@ -14,7 +14,12 @@ use std::sync::Arc;
 pub trait SequenceSource: Send + Sync {
     /// Reserves `count` values of a sequence durably, whatever becomes of the transaction, and gives them as runs. Suspends.
     /// Errors: 2200H when it has no further ones, 25006.
-    fn reserve<'a>(&'a self, cx: &'a Cx, sequence: u32, count: u32) -> BoxFuture<'a, Result<Vec<Run>>>;
+    fn reserve<'a>(
+        &'a self,
+        cx: &'a Cx,
+        sequence: u32,
+        count: u32,
+    ) -> BoxFuture<'a, Result<Vec<SequenceRange>>>;
 
     /// Where a sequence stands now: its last value, and whether that was handed out. Suspends.
     fn position<'a>(&'a self, cx: &'a Cx, sequence: &'a Sequence) -> BoxFuture<'a, Result<(i64, bool)>>;

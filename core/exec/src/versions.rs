@@ -77,8 +77,8 @@ impl VersionScan {
         let own = self.decoder.finish()?;
         let column = |from: &Origin| match from {
             Origin::Row(column) => Ok(own.columns[*column].clone()),
-            Origin::Since => moments(&rows, |row| row.since),
-            Origin::Until => moments(&rows, |row| row.until),
+            Origin::Since => timestamps(&rows, |row| row.since),
+            Origin::Until => timestamps(&rows, |row| row.until),
         };
         let columns = self.columns.iter().map(column).collect::<Result<_>>()?;
         Ok(Some(Batch { columns, row_count: rows.len() }))
@@ -130,7 +130,7 @@ fn end_of(micros: i64) -> Timestamp {
     }
 }
 
-fn moments(rows: &[RowVersion], of: fn(&RowVersion) -> Timestamp) -> Result<ArrayRef> {
+fn timestamps(rows: &[RowVersion], of: fn(&RowVersion) -> Timestamp) -> Result<ArrayRef> {
     let mut column = ColumnBuilder::new(SqlType::Timestamptz, rows.len());
     for row in rows {
         let micros = match of(row) {

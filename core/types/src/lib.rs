@@ -204,7 +204,7 @@ impl Typmod {
             let half = unit / 2;
             if micros >= 0 { (micros + half) / unit * unit } else { -((half - micros) / unit * unit) }
         };
-        let moment = |micros: i64| -> Result<i64> {
+        let round_timestamp = |micros: i64| -> Result<i64> {
             if micros == i64::MAX || micros == i64::MIN {
                 return Ok(micros);
             }
@@ -217,8 +217,8 @@ impl Typmod {
                 Datum::Numeric(value.with_modifier(u32::from(self.precision), i32::from(self.scale))?)
             }
             Datum::Time(micros) => Datum::Time(round(*micros)),
-            Datum::Timestamp(micros) => Datum::Timestamp(moment(*micros)?),
-            Datum::Timestamptz(micros) => Datum::Timestamptz(moment(*micros)?),
+            Datum::Timestamp(micros) => Datum::Timestamp(round_timestamp(*micros)?),
+            Datum::Timestamptz(micros) => Datum::Timestamptz(round_timestamp(*micros)?),
             Datum::Interval(interval) => {
                 let last = self.interval_fields().map_or(5, |it| it.1);
                 let interval = &crate::civil::cut_interval(*interval, last);

@@ -543,13 +543,13 @@ fn local_now(text: &str, settings: FormatSettings) -> Result<i64> {
 }
 
 fn parse_datetime(text: &str, ty: SqlType, settings: FormatSettings) -> Result<Datum> {
-    let moment =
+    let parsed =
         civil::parse_datetime(text, settings.date_order).map_err(|bad| bad_datetime(bad, ty, text))?;
     let range =
         |_| Error::new(SqlState::DATETIME_FIELD_OVERFLOW, format!("timestamp out of range: \"{text}\""));
-    let (days, micros, zone) = match moment {
+    let (days, micros, zone) = match parsed {
         ParsedDateTime::Infinity | ParsedDateTime::MinusInfinity => {
-            let above = moment == ParsedDateTime::Infinity;
+            let above = parsed == ParsedDateTime::Infinity;
             return Ok(match ty {
                 SqlType::Date => Datum::Date(if above { i32::MAX } else { i32::MIN }),
                 SqlType::Timestamp => Datum::Timestamp(if above { i64::MAX } else { i64::MIN }),

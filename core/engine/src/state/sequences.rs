@@ -13,7 +13,7 @@ use crate::state::database::DatabaseState;
 use orrery_base::kv::{self, Isolation, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result};
-use orrery_expr::functions::Run;
+use orrery_expr::functions::SequenceRange;
 use orrery_sql::ddl::SEQUENCE_VALUES;
 use orrery_store::{Txn, TxnOptions};
 use orrery_types::catalog::{Catalog, Sequence, Table};
@@ -40,7 +40,7 @@ struct Block {
     /// The last value of the block, which is also the stored position until another reservation or `setval`.
     end: i64,
     /// A range that is being reserved and continues after this block.
-    in_progress: Option<Run>,
+    in_progress: Option<SequenceRange>,
 }
 
 struct UnusedBlock {
@@ -67,7 +67,7 @@ impl Sequences {
     }
 
     /// Takes at most `count` consecutive values of what is reserved.
-    fn take(&self, sequence: &Sequence, count: u32) -> Option<Run> {
+    fn take(&self, sequence: &Sequence, count: u32) -> Option<SequenceRange> {
         let mut state = lock(&self.0);
         let block = state.blocks.get_mut(&sequence.value_id).filter(|block| block.left > 0)?;
         let run = (block.next, count.min(block.left));
@@ -92,14 +92,14 @@ impl Sequences {
     }
 
     /// Records that a range is being reserved.
-    fn begin(&self, value_id: u32, run: Run, end: i64) {
+    fn begin(&self, value_id: u32, run: SequenceRange, end: i64) {
         let empty = Block { next: run.0, left: 0, last: None, end, in_progress: None };
         lock(&self.0).blocks.entry(value_id).or_insert(empty).in_progress = Some(run);
     }
 
     /// Makes a committed range available, unless another session already did or `setval` was called since
     /// `setval_count`.
-    fn reserved(&self, value_id: u32, run: Run, end: i64, setval_count: u64) {
+    fn reserved(&self, value_id: u32, run: SequenceRange, end: i64, setval_count: u64) {
         let mut state = lock(&self.0);
         if state.setval_counts.get(&value_id).copied().unwrap_or(0) != setval_count {
             return;
@@ -143,7 +143,7 @@ enum Reservation {
     /// Another session has reserved values in the meantime.
     Available,
     /// Another session began to reserve this range and did not finish.
-    InProgress(Run),
+    InProgress(SequenceRange),
     Needed,
 }
 
@@ -163,7 +163,7 @@ pub(crate) async fn reserve(
     cx: &Cx,
     sequence: &Sequence,
     count: u32,
-) -> Result<Vec<Run>> {
+) -> Result<Vec<SequenceRange>> {
     let (mut runs, mut missing) = (Vec::new(), count);
     while missing > 0 {
         match db.sequences.take(sequence, missing) {
@@ -183,7 +183,7 @@ async fn reserve_block(db: &Arc<DatabaseState>, cx: &Cx, sequence: &Sequence, co
     let key = sequence.value_id.to_be_bytes();
     txn.lock(cx, SEQUENCE_VALUES, &key, RowLock::Update, Wait::Block).await?;
     let setval_count = db.sequences.setval_count(sequence.value_id);
-    let end_of = |run: Run| run.0 + i64::from(run.1 - 1) * sequence.increment;
+    let end_of = |run: SequenceRange| run.0 + i64::from(run.1 - 1) * sequence.increment;
     let run = match db.sequences.reservation(sequence.value_id) {
         Reservation::Available => {
             txn.rollback();
@@ -206,7 +206,7 @@ async fn reserve_block(db: &Arc<DatabaseState>, cx: &Cx, sequence: &Sequence, co
 
 /// Returns the range after `position`: `count` values or the sequence's cache size, whichever is larger, and
 /// fewer at its limit. Errors: 2200H.
-fn next_run(sequence: &Sequence, position: (i64, bool), count: u32) -> Result<Run> {
+fn next_run(sequence: &Sequence, position: (i64, bool), count: u32) -> Result<SequenceRange> {
     let first = sequence.after(position).ok_or_else(|| sequence.exhausted())?;
     let available = if sequence.increment < 0 {
         i128::from(first) - i128::from(sequence.min)

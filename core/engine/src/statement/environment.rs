@@ -16,7 +16,7 @@ use orrery_base::gauge::Gauge;
 use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
 use orrery_exec::{AdvisoryLocks, SequenceSource, Signals, SystemViews, WorkSpace};
-use orrery_expr::functions::{AdvisoryCall, Run, SessionSequences, Signal};
+use orrery_expr::functions::{AdvisoryCall, SequenceRange, SessionSequences, Signal};
 use orrery_parse::ast::ChannelCommand;
 use orrery_sql::system::SystemViewKind;
 use orrery_store::Txn;
@@ -62,7 +62,12 @@ impl StatementEnvironment {
 }
 
 impl SequenceSource for StatementEnvironment {
-    fn reserve<'a>(&'a self, cx: &'a Cx, sequence: u32, count: u32) -> BoxFuture<'a, Result<Vec<Run>>> {
+    fn reserve<'a>(
+        &'a self,
+        cx: &'a Cx,
+        sequence: u32,
+        count: u32,
+    ) -> BoxFuture<'a, Result<Vec<SequenceRange>>> {
         Box::pin(async move {
             let sequence = self.sequence(sequence)?;
             self.check_writable(sequence, "nextval")?;

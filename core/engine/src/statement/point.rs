@@ -21,7 +21,7 @@ use orrery_base::task::Task;
 use orrery_base::time::Micros;
 use orrery_base::{PagePtr, Result, buggify};
 use orrery_exec::point::{PointContext, PointOutcome, PointRow};
-use orrery_expr::eval::single::Moment;
+use orrery_expr::eval::single::SessionInputs;
 use orrery_sql::bind::Bound;
 use orrery_store::{Txn, TxnOptions};
 use orrery_types::SqlType;
@@ -301,9 +301,9 @@ fn run_in(
         found(row);
         Ok(())
     };
-    let moment = Moment { transaction_start: scope.start, format: entry.settings.format };
+    let session_inputs = SessionInputs { transaction_start: scope.start, format: entry.settings.format };
     let next_row_id = &|table: &Table| db.sequences.take_row_id(&entry.catalog, table);
-    let at = PointContext { hooks: &db.hooks, txn, params, moment, next_row_id };
+    let at = PointContext { hooks: &db.hooks, txn, params, session_inputs, next_row_id };
     match point.try_run(&at, &mut buffers.scratch, &mut take) {
         Ok(PointOutcome::Done(row_count)) => Step::Done(row_count),
         Ok(PointOutcome::Missing(page)) => Step::Missing(page),

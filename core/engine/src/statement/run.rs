@@ -18,7 +18,7 @@ use orrery_base::{Cx, Error, Result, SqlState, probe};
 use orrery_exec as exec;
 use orrery_exec::point::{PointContext, PointOutcome};
 use orrery_exec::{DmlOutcome, ExecContext, Parts, Query};
-use orrery_expr::eval::single::Moment;
+use orrery_expr::eval::single::SessionInputs;
 use orrery_parse::ast::{Level, Statement as Ast};
 use orrery_plan::{Change, Field, Plan, Statement};
 use orrery_sql::bind::{Bound, Control};
@@ -473,12 +473,13 @@ impl Running<'_> {
         params: &[Datum],
     ) -> Result<Option<u64>> {
         let Some(point) = ready.point.as_ref().filter(|point| point.is_write()) else { return Ok(None) };
-        let moment = Moment { transaction_start: self.scope.start, format: self.state.settings.format };
+        let session_inputs =
+            SessionInputs { transaction_start: self.scope.start, format: self.state.settings.format };
         let PointBuffers { params: widened, scratch } = self.state.points.buffers();
         let Some(params) = point::fitting(types, params, widened) else { return Ok(None) };
         let txn = &*self.scope.txn;
         let next_row_id = &|table: &Table| self.session.db.sequences.take_row_id(&ready.catalog, table);
-        let at = PointContext { hooks: self.cx.hooks(), txn, params, moment, next_row_id };
+        let at = PointContext { hooks: self.cx.hooks(), txn, params, session_inputs, next_row_id };
         for _ in 0..POINT_LOAD_COUNT_MAX {
             match point.try_run(&at, scratch, &mut |_| Ok(()))? {
                 PointOutcome::Done(row_count) => {

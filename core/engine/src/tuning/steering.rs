@@ -17,11 +17,11 @@ impl Tuner {
     /// The corrections and the cost model, as far as they are enabled and trusted.
     pub(super) fn guide(&self, switches: Switches) -> Guide {
         let mut state = self.state();
-        let notes_bases = switches.has(Feature::Estimates);
+        let records_bases = switches.has(Feature::Estimates);
         let asks_network = switches.has(Feature::Network) && state.network_trust.is_trusted;
         Guide {
-            notes_bases,
-            corrections: (notes_bases && state.corrections_trust.is_trusted)
+            records_bases,
+            corrections: (records_bases && state.corrections_trust.is_trusted)
                 .then(|| self.corrections.clone()),
             network: asks_network.then(|| state.network().clone()),
             ..Guide::default()

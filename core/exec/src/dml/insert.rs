@@ -17,7 +17,7 @@ use orrery_base::limits::BATCH_ROW_COUNT;
 use orrery_base::{Cx, Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::eval;
-use orrery_expr::functions::{EvalContext, Run, Value};
+use orrery_expr::functions::{EvalContext, SequenceRange, Value};
 use orrery_expr::key_columns::KeyColumns;
 use orrery_plan::{Arbiters, Insert, Op, Plan, Written};
 use orrery_types::SqlType;
@@ -308,7 +308,7 @@ pub(super) async fn put_new_row(
 }
 
 /// Hidden row ids for a table without a primary key.
-struct RowIds(Vec<Run>);
+struct RowIds(Vec<SequenceRange>);
 
 impl RowIds {
     async fn reserve(cx: &Cx, target: &Target<'_>, count: usize) -> Result<Option<RowIds>> {

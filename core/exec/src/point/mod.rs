@@ -14,7 +14,7 @@ mod write;
 
 use orrery_base::kv::{KeyRange, Lookup, ReadMode, Transaction};
 use orrery_base::{Error, PagePtr, Result, SimHooks};
-use orrery_expr::eval::single::{Moment, OneRow, Single};
+use orrery_expr::eval::single::{OneRow, SessionInputs, Single};
 use orrery_plan::Statement;
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
@@ -105,7 +105,7 @@ pub struct PointContext<'a> {
     /// `$1…`, of the plan's types.
     pub params: &'a [Datum],
     /// What values may depend on beside them. A SELECT does not look at it.
-    pub moment: Moment,
+    pub session_inputs: SessionInputs,
     /// Takes the next row id of a table without a primary key; `None` when none is reserved, which the general path then does.
     pub next_row_id: &'a (dyn Fn(&Table) -> Option<i64> + Sync),
 }
@@ -220,7 +220,7 @@ impl PointPlan {
 
     /// What expressions see of a row.
     fn one_row<'a>(&'a self, at: &PointContext<'a>, view: Option<RowView<'a>>) -> OneRow<'a> {
-        OneRow { view, types: &self.types, params: at.params, moment: at.moment }
+        OneRow { view, types: &self.types, params: at.params, session_inputs: at.session_inputs }
     }
 
     /// Whether the whole condition holds for a row that has the key; `None`: only the general path can tell.

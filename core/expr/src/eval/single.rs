@@ -27,12 +27,12 @@ pub struct OneRow<'a> {
     /// `$1…`, of the plan's types.
     pub params: &'a [Datum],
     /// When the transaction began, and what texts depend on.
-    pub moment: Moment,
+    pub session_inputs: SessionInputs,
 }
 
-/// What of the session a value may depend on.
+/// The session state that a value may depend on.
 #[derive(Clone, Copy)]
-pub struct Moment {
+pub struct SessionInputs {
     /// The transaction's start.
     pub transaction_start: Micros,
     /// The session's time zone, and how it reads and writes values.
@@ -226,7 +226,7 @@ fn by_arrays(expr: &Expr, columns: &[usize], ty: SqlType, row: &OneRow<'_>) -> O
         array_of([&value], row.types[column]).ok()
     };
     let columns = columns.iter().map(column).collect::<Option<Vec<_>>>()?;
-    let Moment { transaction_start, format } = row.moment;
+    let SessionInputs { transaction_start, format } = row.session_inputs;
     // Nothing that is let in here asks when the statement began.
     let constant = EvalContext::constant(transaction_start, transaction_start, format);
     let context = EvalContext { params: row.params, ..constant };

@@ -412,8 +412,8 @@ fn to_timestamp(call: &TypedCall<'_>) -> Result<Value> {
     call.rows(true, |values| {
         let read = read(text_of(&values[0])?, text_of(&values[1])?)?;
         let local = civil::timestamp_from(read.days.into(), read.micros)?;
-        let moment = read.offset.map_or(session, Zone::Fixed).to_utc(local)?;
-        read.rounded(moment, SqlType::Timestamp).map(Datum::Timestamptz)
+        let utc = read.offset.map_or(session, Zone::Fixed).to_utc(local)?;
+        read.rounded(utc, SqlType::Timestamp).map(Datum::Timestamptz)
     })
 }
 

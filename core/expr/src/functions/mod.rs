@@ -73,7 +73,8 @@ pub use randoms::EACH_ROW;
 pub use randoms::Randomness;
 pub use running::{Running, asks_running};
 pub use sequence::{
-    Effect, Run, SequencePool, SessionSequences, asks_sequence, nextval, not_yet_defined, sequence_function,
+    Effect, SequencePool, SequenceRange, SessionSequences, asks_sequence, nextval, not_yet_defined,
+    sequence_function,
 };
 pub use signals::Signal;
 pub use spread::{not_an_array, spread_name};

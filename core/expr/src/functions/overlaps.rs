@@ -29,15 +29,15 @@ fn overlap(one: (i64, Option<i64>), other: (i64, Option<i64>)) -> Option<bool> {
 
 fn overlaps(call: &TypedCall<'_>) -> Result<Value> {
     call.rows(false, |values| {
-        let mut moments = [None; 4];
-        for (moment, value) in moments.iter_mut().zip(values) {
-            *moment = match value {
+        let mut endpoints = [None; 4];
+        for (endpoint, value) in endpoints.iter_mut().zip(values) {
+            *endpoint = match value {
                 Datum::Null => None,
                 Datum::Time(micros) | Datum::Timestamp(micros) | Datum::Timestamptz(micros) => Some(*micros),
                 _ => return Err(Error::internal("OVERLAPS of what are no timestamps")),
             };
         }
-        let [a, b, c, d] = moments;
+        let [a, b, c, d] = endpoints;
         let known = ordered(a, b).zip(ordered(c, d)).and_then(|(one, other)| overlap(one, other));
         Ok(known.map_or(Datum::Null, Datum::Bool))
     })

@@ -56,7 +56,7 @@ impl SessionSequences {
 }
 
 /// Consecutive values of a sequence: the first, and how many.
-pub type Run = (i64, u32);
+pub type SequenceRange = (i64, u32);
 
 /// Values reserved and not used yet, by sequence.
 #[derive(Debug, Default)]
@@ -67,7 +67,7 @@ pub struct SequencePool {
 
 #[derive(Debug, Default)]
 struct Block {
-    runs: VecDeque<Run>,
+    runs: VecDeque<SequenceRange>,
     step: i64,
 }
 
@@ -88,7 +88,7 @@ impl SequencePool {
     }
 
     /// Adds reserved values of a sequence with this step.
-    pub fn put(&self, sequence: u32, runs: Vec<Run>, step: i64) {
+    pub fn put(&self, sequence: u32, runs: Vec<SequenceRange>, step: i64) {
         let mut blocks = lock(&self.blocks);
         let block = blocks.entry(sequence).or_default();
         block.runs.extend(runs);

@@ -107,7 +107,7 @@ impl Planner {
         predicates: &[Expr],
         tables: &Tables<'_>,
     ) -> Option<Arc<Basis>> {
-        if !self.guide.notes_bases || predicates.is_empty() {
+        if !self.guide.records_bases || predicates.is_empty() {
             return None;
         }
         let rows = (table_rows(table) * self.selectivity(predicates, tables)).max(1.0);
@@ -144,7 +144,7 @@ impl Planner {
         conditions: &[(&Expr, u128, f64)],
         tables: &Tables<'_>,
     ) -> Option<Rc<JoinParts>> {
-        if !self.guide.notes_bases || conditions.len() > CONDITION_COUNT_MAX {
+        if !self.guide.records_bases || conditions.len() > CONDITION_COUNT_MAX {
             return None;
         }
         let mut parts: Vec<Factor> =
@@ -185,7 +185,7 @@ impl Planner {
 
     /// Of a join whose sides stay where they are. `rows`: from the sides' corrected rows.
     pub(super) fn outer_basis(&self, kind: JoinKind, on: &[Expr], rows: f64) -> Option<JoinBasis> {
-        if !self.guide.notes_bases {
+        if !self.guide.records_bases {
             return None;
         }
         let print = |detail| mix(kind as u64, of_set(on.iter().map(|it| self.fingerprint(it, detail))));

@@ -29,7 +29,7 @@ const SMALL_ROW_COUNT: u64 = 1000;
 #[derive(Clone, Default)]
 pub struct Guide {
     /// Estimates say what they are made of ([`crate::Basis`]).
-    pub notes_bases: bool,
+    pub records_bases: bool,
     /// What they are corrected by.
     pub corrections: Option<Arc<Mutex<Corrections>>>,
     /// What chooses among the cheapest plans.

@@ -110,7 +110,7 @@ pub fn plan(input: Input, query: Query) -> Result<Arc<Plan>> {
 fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
     let Input { statement, param_types, methods, costs, mut guide } = input;
     let Statement { mut columns, mut subqueries, tables, sequences, hidden } = statement;
-    guide.notes_bases &= tables.iter().any(|table| is_large(table));
+    guide.records_bases &= tables.iter().any(|table| is_large(table));
     let mut scanned = Vec::new();
     subqueries.iter().chain([&query]).for_each(|it| add_scanned(&it.root, &columns, &mut scanned));
     let has_effects =

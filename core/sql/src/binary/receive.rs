@@ -79,8 +79,8 @@ impl Receiver<'_> {
             SqlType::Uuid => Datum::Uuid(reader.array()?),
             SqlType::Date => Datum::Date(date(reader.i32()?)?),
             SqlType::Time => Datum::Time(time(reader.i64()?)?),
-            SqlType::Timestamp => Datum::Timestamp(moment(reader.i64()?)?),
-            SqlType::Timestamptz => Datum::Timestamptz(moment(reader.i64()?)?),
+            SqlType::Timestamp => Datum::Timestamp(timestamp(reader.i64()?)?),
+            SqlType::Timestamptz => Datum::Timestamptz(timestamp(reader.i64()?)?),
             SqlType::Interval => Datum::Interval(Interval {
                 micros: reader.i64()?,
                 days: reader.i32()?,
@@ -198,7 +198,7 @@ fn date(days: i32) -> Result<i32> {
     days.checked_add(EPOCH_DAYS).filter(|&it| civil::is_date(it.into())).ok_or_else(civil::date_out_of_range)
 }
 
-fn moment(micros: i64) -> Result<i64> {
+fn timestamp(micros: i64) -> Result<i64> {
     if matches!(micros, i64::MIN | i64::MAX) {
         return Ok(micros);
     }

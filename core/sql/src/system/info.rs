@@ -277,7 +277,7 @@ fn column_row(
         },
         _ => (None, None, None),
     };
-    let moment = match ty.layout() {
+    let datetime_precision = match ty.layout() {
         SqlType::Date => Some(0),
         SqlType::Time | SqlType::Timestamp | SqlType::Timestamptz | SqlType::Interval => {
             // An interval has its fields above the digits.
@@ -305,7 +305,7 @@ fn column_row(
         number(precision),
         number(radix),
         number(scale),
-        number(moment),
+        number(datetime_precision),
     ]);
     let domain = column.and_then(|it| catalog.types.get(&it.domain?));
     row.extend(domain.map_or_else(|| vec![Datum::Null; 3], |it| full(catalog, &it.name)));

@@ -29,7 +29,7 @@ pub const FUNCTIONS: TreeId = TreeId(19);
 pub const ROLES: TreeId = TreeId(20);
 /// Owners, privileges and policies, by the ids of their objects.
 pub const SECURITY: TreeId = TreeId(21);
-/// What self-tuning has learned. No transaction writes it: it is the annex of checkpoints.
+/// What self-tuning has learned. No transaction writes it: it is checkpoint metadata.
 pub const TUNING: TreeId = TreeId(22);
 
 /// The catalogue's trees that are part of a database's logical state (statistics are not: they are derived).

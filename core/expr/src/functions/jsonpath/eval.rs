@@ -142,8 +142,7 @@ impl<'d> Evaluator<'d> {
             return Ok(());
         };
         // Values go on with the next step.
-        let next =
-            |item: Item<'d>, found: &mut Matches<'d>| self.steps(rest, item, around, self.lax(), found);
+        let next = |item, found: &mut Matches<'d>| self.steps(rest, item, around, self.lax(), found);
         match step {
             Step::Null => next(made(Value::Null), found),
             Step::Bool(value) => next(made(Value::Bool(*value)), found),
@@ -181,13 +180,8 @@ impl<'d> Evaluator<'d> {
                 if *first == Some(0) {
                     self.steps(rest, item.clone(), &lenient, self.lax(), found)?;
                 }
-                self.deeper(
-                    rest,
-                    &item,
-                    (1, first.unwrap_or(u32::MAX), last.unwrap_or(u32::MAX)),
-                    &lenient,
-                    found,
-                )
+                let levels = (1, first.unwrap_or(u32::MAX), last.unwrap_or(u32::MAX));
+                self.deeper(rest, &item, levels, &lenient, found)
             }
             Step::Filter(_)
             | Step::Datetime(_)

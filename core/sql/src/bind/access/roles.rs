@@ -150,8 +150,9 @@ impl Edit<'_> {
                     given.map(|(password, random)| scram::stored_password(password, random)).transpose()?;
                 self.access.update_role(id, |it| it.verifier = verifier);
             }
-            RoleOption::ValidUntil(moment) => {
-                let Datum::Timestamptz(micros) = text::parse_with(moment, SqlType::Timestamptz, self.format)?
+            RoleOption::ValidUntil(timestamp) => {
+                let Datum::Timestamptz(micros) =
+                    text::parse_with(timestamp, SqlType::Timestamptz, self.format)?
                 else {
                     return Err(Error::internal("a timestamp of another type"));
                 };

@@ -39,7 +39,7 @@ impl FromBinder<'_, '_> {
         self.binder.name_relation(table.id.0, &table.name);
         self.binder.check_populated(&table, name)?;
         let ends = match &time.ends {
-            Some(ends) => Some((self.moment(&ends.0)?, self.moment(&ends.1)?)),
+            Some(ends) => Some((self.period_end(&ends.0)?, self.period_end(&ends.1)?)),
             None => None,
         };
         // Read and locked as any table, but of its columns nothing is known: a key comes more than once.
@@ -57,7 +57,7 @@ impl FromBinder<'_, '_> {
     }
 
     /// One end of a period: a constant. Errors: 42703 for a column, 0A000 for a subquery.
-    fn moment(&mut self, expr: &ast::Expr) -> Result<Expr> {
+    fn period_end(&mut self, expr: &ast::Expr) -> Result<Expr> {
         let at = location(expr);
         let (all_outer, mut level) = (0..self.binder.outer.len(), Level::forbidding("FOR SYSTEM_TIME"));
         let mut child = Binder { hidden: &[all_outer], level: &mut level, ..self.binder.child() };

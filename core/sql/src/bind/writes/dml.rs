@@ -108,12 +108,7 @@ impl DmlBinder<'_, '_> {
             }
             InsertSource::Query(query) => match plain_values(query) {
                 Some([row]) if row.iter().any(is_series) => {
-                    // One row whose functions give several.
-                    let item = |expr: &ast::Expr| SelectItem::Expr { expr: expr.clone(), alias: None };
-                    let select =
-                        ast::Select { items: row.iter().map(item).collect(), ..ast::Select::empty(query.at) };
-                    let body = SetExpr::Select(Box::new(select));
-                    let query = ast::Query { body, ..ast::Query::empty(query.at) };
+                    let query = select_of(row, query.at);
                     self.insert_query(&table, &targets, &query, *overriding, !columns.is_empty())?
                 }
                 Some(rows) => {
@@ -539,6 +534,13 @@ pub(crate) fn check_width(
         return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(names[width].at));
     }
     Ok(())
+}
+
+/// A row of VALUES as a SELECT list, in which set-returning functions are allowed.
+fn select_of(row: &[ast::Expr], at: u32) -> ast::Query {
+    let item = |expr: &ast::Expr| SelectItem::Expr { expr: expr.clone(), alias: None };
+    let select = ast::Select { items: row.iter().map(item).collect(), ..ast::Select::empty(at) };
+    ast::Query { body: SetExpr::Select(Box::new(select)), ..ast::Query::empty(at) }
 }
 
 fn table_fields(table: &Table) -> Vec<Field> {
