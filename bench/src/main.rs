@@ -1,4 +1,4 @@
-//! The bench of "First light": Orrery beside SQLite, redb and LMDB in one process run, interleaved, medians of rounds.
+//! Orrery beside SQLite, redb and LMDB in one process run, interleaved, medians of rounds.
 //!
 //! `cargo run --release -p orrery-bench -- [--rows N] [--scale S] [--only NAME,NAME] [--ours]`; names: load, kv-load, read, kv-read, text-read, scan,
 //! kv-scan, commit, interval, update, queue, counter, indexed, values, open, recovery, flights, tpch, analysis, planning, tuning-shop, tuning-forum,
@@ -87,7 +87,8 @@ fn main() {
     std::fs::remove_dir_all(&folder).expect("the folder goes");
 }
 
-/// Prints one line a contender; the first is ours.
+/// Prints one line a contender; the first is ours. `bench/instructions.sh` ends a count at this function.
+#[inline(never)]
 pub fn print(row: &str, costs: &[(&'static str, Cost)]) {
     let ours = costs[0].1.cpu_ns;
     for (name, cost) in costs {

@@ -26,7 +26,8 @@ pub struct Cost {
     pub wall_ns: f64,
 }
 
-/// Runs `work` once and says what it took per unit.
+/// Runs `work` once and says what it took per unit. `bench/instructions.sh` counts inside this function.
+#[inline(never)]
 pub fn per_unit(units: u64, work: impl FnOnce()) -> Cost {
     let (cpu, wall) = (cpu_ns(), Instant::now());
     work();

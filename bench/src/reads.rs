@@ -31,7 +31,7 @@ fn some_keys(row_count: i64) -> Vec<i64> {
 
 fn random_keys(row_count: i64) -> Vec<i64> {
     let mut random = Keys::new(42);
-    (0..READS).map(|_| random.below(row_count as u64) as i64).collect()
+    (0..READS.min(2 * row_count as usize)).map(|_| random.below(row_count as u64) as i64).collect()
 }
 
 /// Fills the memtable to a half with rows beside the measured ones; answers what the state is called.
