@@ -87,7 +87,9 @@ pub fn run(folder: &Path) {
         })
     };
     let costs = interleaved(7, &mut [("orrery", &mut ours), ("sqlite", &mut theirs)]);
-    assert_eq!(ours_rows, sqlite_rows, "both count the same groups");
+    if !crate::measure::OURS_ONLY.load(std::sync::atomic::Ordering::Relaxed) {
+        assert_eq!(ours_rows, sqlite_rows, "both count the same groups");
+    }
     print(&format!("join of 3 tables + group by, {flight_count} flights"), &costs);
 }
 

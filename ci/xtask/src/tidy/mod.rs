@@ -7,6 +7,7 @@
 mod blank;
 mod documents;
 mod engine_layers;
+mod labels;
 mod layers;
 mod marks;
 mod one_build;
@@ -29,6 +30,7 @@ pub fn run() -> Result<Outcome, Failure> {
     findings.extend(sizes::findings(&tree)?);
     sizes::remarks(&tree).iter().for_each(|remark| println!("remark: {remark}"));
     findings.extend(marks::findings(&tree)?);
+    findings.extend(labels::findings(&tree));
     findings.extend(words::findings(&tree)?);
     findings.extend(documents::findings(&tree, &metadata));
     findings.extend(one_build::findings()?);

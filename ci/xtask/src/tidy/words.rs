@@ -1,5 +1,6 @@
 //! Banned words with their replacements, listed in `ci/banned.txt` as `where | word | instead`. Where:
 //! `core` is the code of the core outside tests, `code` all Rust code, `text` comments, literals and documents as well.
+//! `terms` is Rust files and Markdown, except the released programs, which are never edited.
 
 use std::fs;
 
@@ -16,6 +17,7 @@ enum Scope {
     Core,
     Code,
     Text,
+    Terms,
 }
 
 #[derive(Debug)]
@@ -45,6 +47,7 @@ fn ban(line: &str) -> Option<Ban> {
         "core" => Scope::Core,
         "code" => Scope::Code,
         "text" => Scope::Text,
+        "terms" => Scope::Terms,
         _ => return None,
     };
     let (word, instead) = (fields.next()?.to_string(), fields.next()?.to_string());
@@ -58,6 +61,9 @@ fn uses(file: &File, ban: &Ban) -> Vec<String> {
         Scope::Code => &file.code,
         Scope::Text if file.path.starts_with("data/") => return Vec::new(),
         Scope::Text => &file.text,
+        Scope::Terms if file.path.contains("release_0_1") => return Vec::new(),
+        Scope::Terms if file.is_rust() || file.path.ends_with(".md") => &file.text,
+        Scope::Terms => return Vec::new(),
     };
     let mut findings = Vec::new();
     for at in places(text, &ban.word) {
@@ -101,6 +107,8 @@ mod tests {
         assert_eq!(check("cli/a.rs", text, "code | .unwrap() | expect"), 2);
         assert_eq!(check("cli/a.rs", text, "text | .unwrap() | expect"), 3);
         assert_eq!(check("README.md", "It hums.", "text | hums | say how"), 1);
+        assert_eq!(check("README.md", "It hums.", "terms | hums | say how"), 1);
+        assert_eq!(check("a.py", "It hums.", "terms | hums | say how"), 0);
     }
 
     #[test]
