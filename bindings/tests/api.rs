@@ -273,17 +273,17 @@ fn without_threads_housekeeping_is_done_by_the_statements() {
 fn statements_read_the_past() {
     let db = Database::in_memory().unwrap();
     let mut connection = db.connect();
-    let moment = || {
+    let instant = || {
         std::thread::sleep(Duration::from_millis(2));
-        let moment = SystemTime::now();
+        let instant = SystemTime::now();
         std::thread::sleep(Duration::from_millis(2));
-        moment
+        instant
     };
-    let empty = moment();
+    let empty = instant();
     connection
         .run("create table t (id integer primary key, a text); insert into t values (1, 'one')")
         .unwrap();
-    let first = moment();
+    let first = instant();
     connection.run("update t set a = 'two'; alter table t rename column a to b").unwrap();
     db.checkpoint().unwrap();
     let select = connection.prepare("select * from t where id = ?").unwrap();

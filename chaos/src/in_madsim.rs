@@ -40,7 +40,7 @@ pub fn run(seed: u64, fsync: Fsync, journal: &Journal) -> Verdict {
     };
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, sim);
-        thread.expect("there is room for a thread").join().expect("a panic ends the process")
+        thread.expect("a thread starts").join().expect("a panic ends the process")
     })
 }
 

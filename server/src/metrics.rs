@@ -21,7 +21,7 @@ const COUNTERS: [Figure; 7] = [
     ("checkpoints", "Checkpoints", |it| it.checkpoint_count),
     ("cache_hits", "Pages found in memory", |it| it.pool.hit_count),
     ("cache_misses", "Pages read from the disk", |it| it.pool.load_count),
-    ("cache_evictions", "Pages that made room for others", |it| it.pool.evicted_count),
+    ("cache_evictions", "Pages evicted from the buffer pool", |it| it.pool.evicted_count),
 ];
 
 const GAUGES: [Figure; 7] = [

@@ -67,7 +67,7 @@ fn run(seed: u64, bug: Bug) -> (Result<(), String>, u64) {
         Task::new(hooks(), |cx| async move {
             cx.disk(DiskOp::Allocate { file: LOG, len: 40 * RECORD_BYTES, fill: false })
                 .await
-                .expect("there is room");
+                .expect("there is space");
         }),
     );
     sim.run_to_idle();

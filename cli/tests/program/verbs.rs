@@ -100,21 +100,17 @@ fn kill_imports(home: &Path, file: &str, row_count: u64) {
     let (mut absent, mut complete) = (0, 0);
     for round in 0..10_u32 {
         // Spread over the whole life, the commit and the checkpoint at its end among it; never twice the same point in time.
-        let moment =
+        let delay =
             life.mul_f64((f64::from(round) + 0.6) / 10.0) + Duration::from_micros(u64::from(round) * 337);
         let mut command = orrery(home);
         command.args(["import", "a.db", "flights", file, "--null", "NA", "--create"]);
         let mut child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("it starts");
-        std::thread::sleep(moment);
+        std::thread::sleep(delay);
         child.kill().expect("a child of this process");
         child.wait().expect("a child of this process");
         let listed = run(home, &["a.db", "--format", "csv"], "\\d\n").ok();
         if listed.contains("\nflights,") {
-            assert_eq!(
-                value(home, "SELECT count(*) FROM flights"),
-                row_count.to_string(),
-                "after {moment:?}"
-            );
+            assert_eq!(value(home, "SELECT count(*) FROM flights"), row_count.to_string(), "after {delay:?}");
             run(home, &["a.db", "-c", "DROP TABLE flights"], "").ok();
             complete += 1;
         } else {
@@ -122,7 +118,7 @@ fn kill_imports(home: &Path, file: &str, row_count: u64) {
         }
         assert_eq!(value(home, "SELECT count(*) FROM airlines"), "16");
         let check = run(home, &["check", "a.db"], "").ok();
-        assert!(check.ends_with(": 0 findings\n"), "after {moment:?}: {check}");
+        assert!(check.ends_with(": 0 findings\n"), "after {delay:?}: {check}");
     }
     println!("life {life:?}: {absent} absent, {complete} complete");
     assert!(absent >= 3, "{absent} of ten imports were killed before their commit");
@@ -168,7 +164,8 @@ fn check_names_the_damage() {
     let path = home.path().join("a.db");
     let whole = std::fs::read(&path).unwrap();
     // A byte in a leaf of the table: found by its text.
-    let at = whole.windows(6).position(|bytes| bytes == b"N14228").expect("values lie plain in a leaf");
+    let at =
+        whole.windows(6).position(|bytes| bytes == b"N14228").expect("values are stored plain in a leaf");
     let mut bytes = whole.clone();
     bytes[at] ^= 1;
     std::fs::write(&path, &bytes).unwrap();

@@ -270,7 +270,7 @@ pub fn is_archive(folder: &Path) -> bool {
 }
 
 /// Makes a plain database at `target`, where there is no file, of all that was committed until a point in time, or of all there is. Gives the
-/// time of its last commit. Errors: 22023 for a moment that the archive does not have, XX001, the disk's; the file is of no use then.
+/// time of its last commit. Errors: 22023 for a time that the archive does not have, XX001, the disk's; the file is of no use then.
 pub fn restore(folder: &Path, until: Option<Micros>, target: &Path) -> Result<Micros> {
     let unreadable = |error: io::Error| match error.kind() {
         io::ErrorKind::InvalidData => Error::corrupt(error.to_string()),

@@ -29,7 +29,7 @@ pub fn check(
     let (Some(memtables), Some(writes)) = (find("memtables"), find("write sets")) else {
         return Err("a budget of memory has no name any more".into());
     };
-    // Writers wait from four budgets on (`Store::make_room`). In a memtable a small write takes up to twice what it took before.
+    // Writers wait from four budgets on. In a memtable a small write takes up to twice what it took before.
     let uncounted = write_set_bytes.min(UNCOUNTED_BYTES);
     let on_their_way = 2 * committer_count * writes.peak.unwrap_or(0).max(uncounted) + MEMTABLE_SLACK_BYTES;
     let allowed = before_bytes.max(4 * options.memtable_budget_bytes) + on_their_way;

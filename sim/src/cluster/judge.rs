@@ -113,13 +113,13 @@ fn real_time(calls: &[Call], receipts: &BTreeMap<usize, Receipt>) -> Vec<(usize,
     let has_answer = |it: &usize| matches!(calls[*it].answer, Answer::Committed(_) | Answer::Read(..));
     let mut ended: Vec<usize> = (0..calls.len()).filter(has_answer).collect();
     ended.sort_by_key(|it| calls[*it].ended);
-    let moment = |number: usize| calls.len() + number;
-    let mut edges: Vec<_> = ended.iter().map(|it| (*it, moment(*it))).collect();
-    edges.extend(ended.windows(2).map(|it| (moment(it[0]), moment(it[1]))));
+    let end_node = |number: usize| calls.len() + number;
+    let mut edges: Vec<_> = ended.iter().map(|it| (*it, end_node(*it))).collect();
+    edges.extend(ended.windows(2).map(|it| (end_node(it[0]), end_node(it[1]))));
     for (number, call) in calls.iter().enumerate() {
         let before = ended.partition_point(|it| calls[*it].ended < call.begun);
         if before > 0 && (receipts.contains_key(&number) || matches!(call.answer, Answer::Read(.., true))) {
-            edges.push((moment(ended[before - 1]), number));
+            edges.push((end_node(ended[before - 1]), number));
         }
     }
     edges

@@ -29,7 +29,7 @@ fn assert_holds(db: &Database, key: &[u8], seed: u64, piece_count: u64) {
         reader.read_exact(&mut found).unwrap();
         assert!(found == piece(seed, number), "piece {number}");
     }
-    assert_eq!(reader.read(&mut found).unwrap(), 0, "nothing comes behind it");
+    assert_eq!(reader.read(&mut found).unwrap(), 0, "nothing comes after it");
 }
 
 /// The most memory that the process ever had, in MiB.

@@ -37,7 +37,7 @@ pub(super) async fn run(cx: Cx, shared: Arc<Shared>, session: u64, number: u64, 
             _ => client.read_versions(tree, from, at).await,
         };
         if let Err(error) = read {
-            record_error(&client.shared, "read of the past", &error);
+            record_error(&client.shared, "time travel read", &error);
             break;
         }
     }
