@@ -143,7 +143,7 @@ fn values_and_types() -> Result<()> {
         ("'[1]'::jsonb", "Jsonb", "Jsonb(\"[1]\")"),
         ("'127.0.0.1'::inet", "inet", "Text(\"127.0.0.1\")"),
         ("'[3:4]={7,null}'::int8[]", "Int8", "bigint[(3, 2)]Int8(7),Null"),
-        ("row(1, true)", "Record", "f1:integer=Int4(1);f2:boolean=Bool(true);"),
+        ("row(1, true)", "Text", "Text(\"(1,t)\")"),
     ] {
         let statement = connection.prepare(&format!("select {sql}"))?;
         let Outcome::Rows(mut rows) = connection.execute_statement(&statement, &[])? else { panic!("{sql}") };

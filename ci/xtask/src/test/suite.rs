@@ -21,7 +21,7 @@ pub fn run<'a>(selection: impl IntoIterator<Item = &'a str>) -> Result<Outcome, 
 /// nextest runs the test programs side by side; `cargo test` runs them one after the other.
 fn runner() -> Program {
     let command: &[&str] = match tools::has_nextest() {
-        true => &["nextest", "run", "--status-level", "slow", "--final-status-level", "slow"],
+        true => &["nextest", "run"],
         false => &["test", "--quiet"],
     };
     cargo(command).args(["--locked", "--tests", "--no-fail-fast"])
