@@ -16,7 +16,6 @@ use orrery_expr::{Expr, SubqueryUse};
 use orrery_parse::ast::{self, Name};
 use orrery_plan::Field;
 use orrery_plan::logical::{ColumnId, Logical, Query};
-use orrery_types::catalog::Volatility;
 use orrery_types::catalog::{Catalog, Function, ValueType};
 use orrery_types::datum::Datum;
 use orrery_types::{CastContext, SqlType};
@@ -243,12 +242,6 @@ impl Binder<'_> {
             let expr = self.refolded(expr)?;
             return Ok(strict(call, expr));
         }
-        // The executor evaluates the arguments again once the subquery has run, and would never find the answer for a new draw.
-        if call.args.iter().any(draws_random) {
-            return Err(
-                Error::unsupported("a random argument of a function that cannot be inlined").at(call.at)
-            );
-        }
         let runs_anew = is_volatile(&root) || call.args.iter().any(Expr::is_volatile);
         let output = self.column(ty);
         let mut root = Logical::Extend { input: Box::new(root), exprs: vec![(output, value)] };
@@ -390,15 +383,6 @@ fn computed(root: &Logical, expr: Expr) -> Option<Expr> {
         }
         _ => None,
     }
-}
-
-/// Whether it calls a function that draws from the random generator.
-fn draws_random(expr: &Expr) -> bool {
-    let draws = |name: &str| {
-        name == "random"
-            || ["gen_", "uuid_generate_", "pgp_sym_encrypt"].iter().any(|it| name.starts_with(it))
-    };
-    expr.any(&mut |it| matches!(it, Expr::Call { function, .. } if function.volatility == Volatility::Volatile && draws(function.name)))
 }
 
 /// How often a parameter is in an expression.
