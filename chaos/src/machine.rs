@@ -17,6 +17,8 @@ use std::time::Duration;
 /// When simulated runs begin.
 const EPOCH: Micros = 1_800_000_000_000_000;
 
+type Connecting<'a> = BoxFuture<'a, io::Result<Box<dyn Stream>>>;
+
 /// What a simulator gives its hosts.
 #[derive(Clone, Copy)]
 pub struct Runtime {
@@ -24,7 +26,7 @@ pub struct Runtime {
     pub sleep: fn(Duration) -> BoxFuture<'static, ()>,
     pub spawn: fn(BoxFuture<'static, ()>),
     /// Calls another node of a cluster.
-    pub connect: fn(&str) -> BoxFuture<'_, io::Result<Box<dyn Stream>>>,
+    pub connect: fn(&str) -> Connecting<'_>,
 }
 
 #[derive(Clone)]
@@ -123,7 +125,7 @@ impl Platform for Machine {
         lock(&self.hardware).rng.fill(bytes);
     }
 
-    fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+    fn connect<'a>(&'a self, address: &'a str) -> Connecting<'a> {
         (self.runtime.connect)(address)
     }
 }
