@@ -12,6 +12,7 @@ const WARNINGS: &[&str] = &["-Wall", "-Wextra", "-pedantic", "-Werror", "-g"];
 const VALGRIND: &[&str] = &[
     "-q",
     "--error-exitcode=9",
+    "--suppressions=capi/tests/valgrind.supp",
     "--leak-check=full",
     "--show-leak-kinds=definite",
     "--errors-for-leak-kinds=definite",
