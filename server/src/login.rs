@@ -100,7 +100,7 @@ impl Server {
         let mailbox = session.mailbox().clone();
         let entry = Entry { key: key.clone(), database: database.name.clone(), user: user.clone(), mailbox };
         let seat = self.clients.seat(entry, &role, &self.config)?;
-        if *self.is_stopping.borrow() {
+        if self.is_stopping.load(std::sync::atomic::Ordering::SeqCst) {
             return Err(shutting_down());
         }
         if database.is_closing.load(Ordering::SeqCst) {

@@ -11,8 +11,9 @@ use crate::{connection, http};
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{DatabaseCommand, Mailbox, Tag};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 /// Connections of a listener beyond `max_connections`, for those that log in, cancel, or are told that the server is full.
 const LOBBY_COUNT: usize = 256;
@@ -46,7 +47,9 @@ pub struct Server {
     pub(crate) started: orrery_base::time::Micros,
     pub(crate) tls: Option<Tls>,
     pub(crate) decoy_key: [u8; 32],
-    pub(crate) is_stopping: watch::Sender<bool>,
+    pub(crate) is_stopping: AtomicBool,
+    /// Not a `watch` channel: that wakes its receivers in a random order, which a simulation cannot replay.
+    stop_began: Notify,
     pub(crate) cluster: Option<Arc<ClusterNode>>,
 }
 
@@ -78,13 +81,14 @@ impl Server {
             started: platform.now(),
             tls,
             decoy_key: platform.random(),
-            is_stopping: watch::Sender::new(false),
+            is_stopping: AtomicBool::new(false),
+            stop_began: Notify::new(),
             config,
             platform,
         });
         if let Some((node, orders)) = server.cluster.clone().zip(orders) {
             server.platform.spawn(Box::pin(node.clone().live(server.clone(), orders)));
-            server.platform.until(|| node.has_started.load(std::sync::atomic::Ordering::Acquire)).await;
+            server.platform.until(|| node.has_started.load(Ordering::Acquire)).await;
         }
         Ok(server)
     }
@@ -104,7 +108,8 @@ impl Server {
     /// Lets nobody in any more, gives open transactions their time (or until `hurry`), ends the rest, and closes the databases with a
     /// checkpoint. Errors: the disk's; nothing that was acknowledged is lost by them.
     pub async fn stop(&self, hurry: impl Future<Output = ()>) -> Result<()> {
-        self.is_stopping.send_replace(true);
+        self.is_stopping.store(true, Ordering::SeqCst);
+        self.stop_began.notify_waiters();
         let all_gone = || self.platform.until(|| self.clients.count(|_| true) == 0);
         self.clients.signal(|_| true, Mailbox::drain);
         tokio::select! {
@@ -122,8 +127,11 @@ impl Server {
 
     /// Waits until the server begins to stop.
     pub(crate) async fn stopping(&self) {
-        // The sender is ours, so the wait cannot fail.
-        drop(self.is_stopping.subscribe().wait_for(|is_stopping| *is_stopping).await);
+        // Made before the flag is read, so that a stop in between is not missed.
+        let began = self.stop_began.notified();
+        if !self.is_stopping.load(Ordering::SeqCst) {
+            began.await;
+        }
     }
 
     async fn accept_all(self: &Arc<Self>, mut listener: Box<dyn Listener>, protocol: Protocol) {

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Poll, Wake, Waker};
 
-/// The watchdog's limit for one machine. The longest healthy runs take under a tenth of it.
+/// The watchdog's limit for one machine. A typical run takes thousands of steps, and one of the tuning workload up to a few million.
 pub const STEP_COUNT_MAX: u64 = 20_000_000;
 
 /// When virtual time begins: 2026-01-01 UTC.
