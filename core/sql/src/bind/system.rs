@@ -383,6 +383,10 @@ impl Binder<'_> {
                 }
                 return match self.coerce_reg(first, kind, at) {
                     Err(error) if missing.contains(&error.code()) => Ok(null(SqlType::Reg(kind))),
+                    // Programs probe for a type with this function, so one that is not built is a missing one.
+                    Err(error) if kind == Reg::Type && error.code() == SqlState::FEATURE_NOT_SUPPORTED => {
+                        Ok(null(SqlType::Reg(kind)))
+                    }
                     found => found,
                 };
             }
