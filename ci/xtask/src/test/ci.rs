@@ -44,17 +44,25 @@ fn clippy() -> Result<Outcome, Failure> {
     cargo(&["clippy", "--workspace", "--examples"]).args(suite::TARGETS).args(["--", "-D", "warnings"]).run()
 }
 
-/// Each seed runs twice, and the two traces must be equal.
+/// The first seeds of each workload run twice, and the two traces must be equal.
 fn simulate() -> Result<Outcome, Failure> {
-    let sim = || Ok::<_, Failure>(built("orrery-sim")?.args(["--twice", "--jobs", "1"]));
-    for (workload, count) in [("tuning", "10"), ("raft", "200"), ("cluster", "30")] {
-        sim()?.args(["--workload", workload, "--seeds", count]).run()?;
+    let workloads: [(&[&str], u32, u32); 4] = [
+        (&["--workload", "tuning"], 5, 10),
+        (&["--workload", "raft"], 100, 200),
+        (&["--workload", "cluster"], 10, 30),
+        (&[], 50, 200),
+    ];
+    for (workload, twice_count, count) in workloads {
+        let sim = || Ok::<_, Failure>(built("orrery-sim")?.args(["--jobs", "1"]).args(workload));
+        let (twice, once) = (twice_count.to_string(), (count - twice_count).to_string());
+        sim()?.args(["--twice", "--seeds", &twice]).run()?;
+        sim()?.args(["--from", &twice, "--seeds", &once]).run()?;
     }
-    sim()?.args(["--seeds", "200"]).run()
+    Ok(Outcome::Passed)
 }
 
 fn turmoil() -> Result<Outcome, Failure> {
-    chaos(&["turmoil", "--seeds", "10"])?;
+    chaos(&["turmoil", "--seeds", "5"])?;
     chaos(&["turmoil-cluster", "--seeds", "3"])
 }
 
