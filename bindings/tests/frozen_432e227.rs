@@ -217,7 +217,7 @@ fn descriptions() -> Result<()> {
     let TableRows { table: _, target: _, column_count, query: _ } = &tables[0];
     assert_eq!(*column_count, 1);
     assert!(orrerydb::live_relations().iter().any(|it| it.name.ends_with("locks")));
-    assert_eq!(db.check()?.1.into_iter().map(|CheckFinding { place, message }| place + &message).count(), 0);
+    assert_eq!(db.check()?.1.pop().map(|CheckFinding { place, message }| place + &message), None);
     Ok(())
 }
 
