@@ -106,8 +106,18 @@ impl Value {
         }
     }
 
-    #[inline]
+    /// The usual types of keys are converted in line: a point read is short enough for a call to show.
+    #[inline(always)]
     pub(crate) fn to_datum(&self) -> Datum {
+        match self {
+            Value::Int4(it) => Datum::Int4(*it),
+            Value::Int8(it) => Datum::Int8(*it),
+            Value::Text(it) => Datum::Text(it.clone()),
+            other => other.any_to_datum(),
+        }
+    }
+
+    fn any_to_datum(&self) -> Datum {
         match self {
             Value::Null => Datum::Null,
             Value::Bool(it) => Datum::Bool(*it),
@@ -159,8 +169,9 @@ pub(crate) fn datums(values: &[Value]) -> Vec<Datum> {
 /// As [`datums`], without an allocation for the few parameters that a point statement usually has.
 #[inline]
 pub(crate) fn with_datums<T>(values: &[Value], body: impl FnOnce(&[Datum]) -> T) -> T {
-    let (one, two, many);
+    let (one, two, three, four, many);
     body(match values {
+        [] => &[],
         [a] => {
             one = [a.to_datum()];
             &one
@@ -168,6 +179,14 @@ pub(crate) fn with_datums<T>(values: &[Value], body: impl FnOnce(&[Datum]) -> T)
         [a, b] => {
             two = [a.to_datum(), b.to_datum()];
             &two
+        }
+        [a, b, c] => {
+            three = [a.to_datum(), b.to_datum(), c.to_datum()];
+            &three
+        }
+        [a, b, c, d] => {
+            four = [a.to_datum(), b.to_datum(), c.to_datum(), d.to_datum()];
+            &four
         }
         _ => {
             many = datums(values);
