@@ -15,12 +15,9 @@ import duckdb
 import orrerydb
 
 ROUND_COUNT = 7
-FILL = """
-with recursive s (n) as (select 0 union all select n + 1 from s where n < 999)
-insert into t
-select id, id * 7 % 1000, 'text of row ' || id from (select cast(x.n as bigint) * 1000 + y.n as id from s x, s y) ids where id < {rows}
-order by id
-"""
+FILL = "insert into t select id, id * 7 % 1000, 'text of row ' || id from {ids}"
+SERIES = "generate_series(1, {rows}) as ids (id)"
+SQLITE_SERIES = "(with recursive ids (id) as (select 1 union all select id + 1 from ids where id < {rows}) select id from ids)"
 QUERIES = [
     "select sum(a) from t",
     "select count(*) from t where a % 7 = 3",
@@ -38,16 +35,16 @@ def measure(connection: Any, sql: str) -> tuple[float, int]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--rows", type=int, default=1_000_000, help="5,000 to 1,000,000")
+    parser.add_argument("--rows", type=int, default=1_000_000, help="at least 5,000")
     rows = parser.parse_args().rows
     peers: dict[str, Any] = {
         "Orrery": orrerydb.connect(),
         "DuckDB": duckdb.connect(config={"threads": 1}),
         "SQLite": sqlite3.connect(":memory:"),
     }
-    for connection in peers.values():
+    for name, connection in peers.items():
         connection.execute("create table t (id bigint primary key, a integer, b text)")
-        connection.execute(FILL.format(rows=rows))
+        connection.execute(FILL.format(ids=(SQLITE_SERIES if name == "SQLite" else SERIES).format(rows=rows)))
         connection.commit()
     peers["Orrery"].execute("checkpoint")
     print(f"{rows} rows; DuckDB {duckdb.__version__}, SQLite {sqlite3.sqlite_version}; CPU ms, median of {ROUND_COUNT}")
