@@ -4,7 +4,7 @@
 set -eu
 bench=$1
 shift
-[ $# -gt 0 ] || set -- load read scan flights analysis tpch planning
+[ $# -gt 0 ] || set -- load read scan tpch planning
 out=$(mktemp -d)
 trap 'rm -r "$out"' EXIT
 for row in "$@"; do
