@@ -65,7 +65,13 @@ pub fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
         Err(Stop::Wrong(what)) => SeedOutcome::Wrong(what),
         Err(Stop::Stuck(what)) => SeedOutcome::Stuck(what),
     });
-    run.report(outcome)
+    let hooks = Arc::downgrade(&run.hooks);
+    let mut report = run.report(outcome);
+    // Every store holds the hooks, so a reference that outlives the run belongs to a cycle.
+    if hooks.strong_count() > 0 {
+        report.reached.insert("sim: runs that leaked a store", 1);
+    }
+    report
 }
 
 /// What a run came to, a panic too.

@@ -32,3 +32,12 @@ fn a_seed_works_crashes_and_recovers() {
 fn the_canary_dies() {
     assert!(!canary_lives());
 }
+
+/// These crash while a commit that holds an advisory lock is queued, which can tie the store into a reference cycle.
+#[test]
+fn a_run_frees_its_stores() {
+    for seed in [20, 36, 42, 51] {
+        let report = run_seed(seed, &SeedOptions::default());
+        assert!(!report.reached.contains_key("sim: runs that leaked a store"), "{report}");
+    }
+}

@@ -5,7 +5,7 @@
 //!   its transactions; only a grant that is being waited for may be there before it is counted.
 //! - ADV2: counting and the lock table change together, under `held`; nothing waits under it.
 
-use super::{Attempt, LockId, LockTable, Modes};
+use super::{Attempt, LockId, Modes};
 use crate::store::Store;
 use crate::sync::atomic::Ordering;
 use crate::sync::{Arc, Mutex, lock};
@@ -21,7 +21,8 @@ struct Counts {
 
 /// See the file's head. Dropping it gives back what the session holds.
 pub struct SessionLocks {
-    store: Arc<Store>,
+    /// Weak, because a queued commit holds its advisory locks, and the store holds the queue.
+    store: std::sync::Weak<Store>,
     owner: TxnId,
     held: Mutex<BTreeMap<(AdvisoryKey, AdvisoryMode), Counts>>,
 }
@@ -30,7 +31,7 @@ impl SessionLocks {
     /// For a new session.
     pub fn new(store: &Arc<Store>) -> Self {
         let owner = TxnId(store.next_txn_id.fetch_add(1, Ordering::Relaxed));
-        SessionLocks { store: store.clone(), owner, held: Mutex::default() }
+        SessionLocks { store: Arc::downgrade(store), owner, held: Mutex::default() }
     }
 
     /// In whose name locks are held.
@@ -41,7 +42,8 @@ impl SessionLocks {
     /// Takes a lock if that needs no wait, and counts it.
     pub(crate) fn attempt(&self, key: AdvisoryKey, mode: AdvisoryMode, scope: AdvisoryScope) -> Result<bool> {
         let mut held = lock(&self.held);
-        if self.table().attempt(LockId::Advisory(key), self.owner, mode as u8)? == Attempt::Conflict {
+        let store = self.store.upgrade().expect("the transaction that asks holds the store");
+        if store.locks.attempt(LockId::Advisory(key), self.owner, mode as u8)? == Attempt::Conflict {
             return Ok(false);
         }
         count(&mut held, key, mode, scope);
@@ -89,13 +91,11 @@ impl SessionLocks {
             let other = [AdvisoryMode::Shared, AdvisoryMode::Exclusive];
             let kept = other.into_iter().filter(|it| held.contains_key(&(key, *it)));
             let keep: Modes = kept.map(|it| 1 << it as u8).sum();
-            self.table().exchange(LockId::Advisory(key), self.owner, 1 << mode as u8, keep);
+            if let Some(store) = self.store.upgrade() {
+                store.locks.exchange(LockId::Advisory(key), self.owner, 1 << mode as u8, keep);
+            }
         }
         was_held
-    }
-
-    fn table(&self) -> &LockTable {
-        &self.store.locks
     }
 }
 
