@@ -1,4 +1,6 @@
 //! Line coverage of each core crate under the Rust tests and a few seeds of the simulator. Lines of tests do not count.
+//!
+//! A process that is killed writes no profile. The tests kill most of their servers, so the figure for `core/wire` is too low.
 
 use super::suite::TARGETS;
 use crate::command::{Failure, Outcome, Program, cargo, program, repository_root, target_folder};

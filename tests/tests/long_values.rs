@@ -1,4 +1,6 @@
 //! Values of the key-value interface that are longer than the database's memory: written and read as streams, in a file.
+//!
+//! It is a program of its own, because one test reads the peak memory of the whole process.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
