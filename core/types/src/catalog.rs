@@ -4,6 +4,7 @@
 
 pub mod access;
 pub mod codec;
+mod format;
 mod functions;
 mod inheritance;
 mod memo;
@@ -14,6 +15,7 @@ mod visible;
 use crate::datum::Datum;
 use crate::shared_map::SharedMap;
 use crate::{SqlType, Typmod};
+pub use format::CatalogFormat;
 pub use functions::{
     Function, FunctionParameter, PSEUDO_TYPES, ParameterMode, Pseudo, ValueType, Volatility,
 };
@@ -28,6 +30,8 @@ pub use visible::{full_name, is_visible, visible_name};
 pub struct Catalog {
     /// Grows with every change of the schema.
     pub version: u64,
+    /// Which forms its rows may have.
+    pub format: CatalogFormat,
     /// See [`Catalog::memoized`].
     pub memo: memo::Memo,
     /// By name. Names are folded to lower case by the parser unless quoted.

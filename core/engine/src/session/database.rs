@@ -24,6 +24,12 @@ impl Database {
             others.map(|(name, it)| (name.to_owned(), it.0.schema.clone())).collect();
     }
 
+    /// Says whether every member of the cluster is known to understand the newest catalog format. Until then a node's schema
+    /// changes keep the format that the catalog has.
+    pub fn set_members_are_current(&self, are_current: bool) {
+        self.0.members_are_current.store(are_current, std::sync::atomic::Ordering::Relaxed);
+    }
+
     /// The storage engine, for its key-value interface and its statistics.
     pub fn store(&self) -> &Arc<Store> {
         &self.0.store

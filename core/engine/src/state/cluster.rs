@@ -4,8 +4,10 @@
 use crate::state::database::DatabaseState;
 use orrery_base::{Error, SqlState, TreeId};
 use orrery_store::Observer;
+use orrery_types::catalog::CatalogFormat;
 use orrery_types::catalog::trees::SEQUENCE_VALUES;
 use std::sync::Weak;
+use std::sync::atomic::Ordering;
 
 /// Invalidates the catalog cache and the reserved sequence values when replicated writes arrive.
 pub(crate) struct Caches(pub(crate) Weak<DatabaseState>);
@@ -27,6 +29,16 @@ impl Observer for Caches {
     fn begin_leading(&self) {
         if let Some(db) = self.0.upgrade() {
             db.sequences.forget_all();
+        }
+    }
+}
+
+impl DatabaseState {
+    /// The newest catalog format that a schema change may write.
+    pub(crate) fn newest_format(&self) -> CatalogFormat {
+        match self.store.member().is_none() || self.members_are_current.load(Ordering::Relaxed) {
+            true => CatalogFormat::NEWEST,
+            false => CatalogFormat::V3,
         }
     }
 }

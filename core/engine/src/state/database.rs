@@ -16,7 +16,7 @@ use orrery_base::task::lock;
 use orrery_base::{Cx, SimHooks};
 use orrery_plan::optimize::Methods;
 use orrery_store::Store;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 pub(crate) struct DatabaseState {
@@ -38,6 +38,8 @@ pub(crate) struct DatabaseState {
     pub(crate) hooks: Arc<SimHooks>,
     /// See `StoreOptions::seed`.
     pub(crate) seed: u64,
+    /// See [`crate::Database::set_members_are_current`].
+    pub(crate) members_are_current: AtomicBool,
     next_session: AtomicU64,
     next_temp_file: AtomicU64,
     /// Temporary files that are no longer used and wait to be removed.
@@ -70,6 +72,7 @@ impl DatabaseState {
             work: Arc::default(),
             hooks,
             seed,
+            members_are_current: AtomicBool::new(false),
             next_session: AtomicU64::new(1),
             next_temp_file: AtomicU64::new(1),
             temp_trash: Mutex::default(),

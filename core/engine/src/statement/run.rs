@@ -602,7 +602,8 @@ impl Running<'_> {
         for table in ddl.changed_tables() {
             self.scope.txn.redefine(table.tree);
         }
-        let catalog = ddl::execute(self.cx, &context, catalog, ddl.clone()).await?;
+        let newest = self.session.db.newest_format();
+        let catalog = ddl::execute(self.cx, &context, catalog, ddl.clone(), newest).await?;
         on_commit::register(self, ddl, &catalog);
         self.scope.own.catalog = Some(Arc::new(catalog));
         self.scope.own.changed = true;

@@ -70,7 +70,7 @@ pub(crate) async fn claim(session: &SessionHandle, cx: &Cx, state: &mut StateGua
         if let Ok(catalog) = &dropped
             && let Some(ddl) = drop(catalog, &|name| is_orphan(db, name))
         {
-            dropped = ddl::execute(cx, &context, &Arc::new(catalog.clone()), ddl).await;
+            dropped = ddl::execute(cx, &context, &Arc::new(catalog.clone()), ddl, db.newest_format()).await;
         }
     }
     match dropped {

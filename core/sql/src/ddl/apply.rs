@@ -2,7 +2,7 @@
 
 use super::alter::{At, drop_hidden};
 use super::inheritance::locks_of_new;
-use super::load::{encode_state, insert, load, read_state, remove};
+use super::load::{State, encode_state, insert, load, read_state, remove};
 use super::{
     Ddl, NewColumnSequence, NewIndex, NewTable, STATE, STATE_KEY, STATISTICS, SchemaChange, TABLES, VIEWS,
     codec,
@@ -13,8 +13,8 @@ use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::ExecContext;
 use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::{
-    Catalog, Entries, Identity, Index, IndexColumn, LiveRows, PlaceholderIndex, Sequence, Table,
-    TableStatistics,
+    Catalog, CatalogFormat, Entries, Identity, Index, IndexColumn, LiveRows, PlaceholderIndex, Sequence,
+    Table, TableStatistics,
 };
 use std::sync::Arc;
 
@@ -22,16 +22,24 @@ use std::sync::Arc;
 pub(super) const ROW_ID_CACHE: u32 = 1024;
 
 /// Carries out a schema change in the transaction and gives the catalog as it is then. Suspends for locks and pages.
+/// `newest` is the newest format that every reader of the database understands.
 ///
 /// # Errors
 /// 42P07, 42P01, 42704 when another transaction was first; 40001 when it was and the level is above READ COMMITTED; 23505
 /// when a unique index finds equal keys; those of locks.
-pub async fn execute(cx: &Cx, ctx: &ExecContext, catalog: &Catalog, ddl: Ddl) -> Result<Catalog> {
+pub async fn execute(
+    cx: &Cx,
+    ctx: &ExecContext,
+    catalog: &Catalog,
+    ddl: Ddl,
+    newest: CatalogFormat,
+) -> Result<Catalog> {
     if matches!(ddl, Ddl::Nothing(_)) {
         return Ok(catalog.clone());
     }
     take_locks(cx, ctx, &ddl).await?;
     let mut change = Change::begin(cx, ctx, catalog).await?;
+    change.catalog.format = change.catalog.format.max(newest);
     let cascades = ddl.cascades();
     match ddl {
         Ddl::Nothing(_) => {}
@@ -182,7 +190,7 @@ impl Change {
     async fn begin(cx: &Cx, ctx: &ExecContext, bound_under: &Catalog) -> Result<Change> {
         let txn = ctx.txn.clone();
         txn.lock(cx, STATE, STATE_KEY, RowLock::Update, Wait::Block).await?;
-        let (version, next_tree) = read_state(cx, &*txn, ReadMode::Current).await?;
+        let State { version, next_tree, .. } = read_state(cx, &*txn, ReadMode::Current).await?;
         let catalog = if version == bound_under.version && next_tree == bound_under.next_tree {
             bound_under.clone()
         } else if txn.isolation() != Isolation::ReadCommitted {

@@ -9,7 +9,7 @@ use orrery_base::kv::{KeyRange, ReadMode, Transaction};
 use orrery_base::{Cx, Error, Result, TreeId};
 use orrery_types::catalog::access::Access;
 use orrery_types::catalog::trees::{ROLES, SECURITY};
-use orrery_types::catalog::{Catalog, Table, TableStatistics};
+use orrery_types::catalog::{Catalog, CatalogFormat, Table, TableStatistics};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -22,8 +22,8 @@ pub async fn load_catalog(cx: &Cx, txn: &dyn Transaction) -> Result<Catalog> {
 }
 
 pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Result<Catalog> {
-    let (version, next_tree) = read_state(cx, txn, mode).await?;
-    let mut catalog = Catalog { version, next_tree, ..Catalog::default() };
+    let State { version, next_tree, format } = read_state(cx, txn, mode).await?;
+    let mut catalog = Catalog { version, next_tree, format, ..Catalog::default() };
     for (_, value) in rows(cx, txn, SEQUENCES, mode).await? {
         let sequence = codec::decode_sequence(&value)?;
         catalog.sequences.insert(sequence.id, sequence);
@@ -145,27 +145,40 @@ pub(super) fn remove(catalog: &mut Catalog, name: &str) {
     }
 }
 
-/// The schema version and the next free id; those of an empty database when there is no row.
-pub(super) async fn read_state(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Result<(u64, u32)> {
+/// The row of the state tree.
+pub(super) struct State {
+    pub(super) version: u64,
+    pub(super) next_tree: u32,
+    pub(super) format: CatalogFormat,
+}
+
+/// That of an empty database when there is no row.
+pub(super) async fn read_state(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Result<State> {
     let Some(bytes) = kv::value_of(cx, txn, STATE, STATE_KEY, mode).await? else {
-        return Ok((0, TreeId::FIRST_USER.0));
+        return Ok(State { version: 0, next_tree: TreeId::FIRST_USER.0, format: CatalogFormat::V3 });
     };
     let bytes: [u8; 13] = bytes
         .try_into()
         .ok()
-        .filter(|bytes: &[u8; 13]| matches!(bytes[0], 1 | 2))
+        .filter(|bytes: &[u8; 13]| matches!(bytes[0], 1..=3))
         .ok_or_else(|| Error::corrupt("the catalog's state cannot be read"))?;
     let version = u64::from_le_bytes(bytes[1..9].try_into().expect("eight bytes"));
     let next = u32::from_le_bytes(bytes[9..].try_into().expect("four bytes"));
     if next < TreeId::FIRST_USER.0 {
         return Err(Error::corrupt("the catalog's next id is one of the fixed trees"));
     }
-    Ok((version, next))
+    let format = if bytes[0] == 3 { CatalogFormat::V4 } else { CatalogFormat::V3 };
+    Ok(State { version, next_tree: next, format })
 }
 
-/// Releases that know no roles refuse the row's second version, and with it a catalog whose policies they would ignore.
+/// A release refuses a first byte that it does not know, and with it a catalog that it would misread: 2 once there are roles or
+/// policies, 3 in format 4.
 pub(super) fn encode_state(catalog: &Catalog) -> Vec<u8> {
-    let mut bytes = vec![if catalog.access.is_empty() { 1 } else { 2 }];
+    let mut bytes = vec![match catalog.format {
+        CatalogFormat::V3 if catalog.access.is_empty() => 1,
+        CatalogFormat::V3 => 2,
+        CatalogFormat::V4 => 3,
+    }];
     bytes.extend_from_slice(&catalog.version.to_le_bytes());
     bytes.extend_from_slice(&catalog.next_tree.to_le_bytes());
     bytes

@@ -5,7 +5,7 @@
 //! | 10 tables | table id, u32 big-endian | the table (see [`codec`]) |
 //! | 11 statistics | table id, u32 big-endian | what ANALYZE found |
 //! | 12 sequences | sequence id, u32 big-endian | the definition |
-//! | 13 state | one zero byte | u8 version = 1 (2 while trees 20 and 21 have rows), u64 schema version, u32 next free id |
+//! | 13 state | one zero byte | u8 version = 1 (2 while trees 20 and 21 have rows, 3 in format 4), u64 schema version, u32 next free id |
 //! | 14 sequence values | value id, u32 big-endian | i64 the last value reserved and u8 1; or i64 the next one (and u8 0) |
 //! | 15 views | view id, u32 big-endian | the view |
 //! | 16 types | type id, u32 big-endian | the user's type |
