@@ -11,7 +11,7 @@ use orrery_drivers::files::sync_dir;
 use orrery_drivers::served;
 use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 /// The files that were made, and what each holds.
@@ -58,6 +58,9 @@ impl Database {
             made.push((target.clone(), check_and_copy(source, part).map_err(|error| about(source, error))?));
         }
         for (_, part, target) in parts {
+            // A server's files are private to its user, whoever may read the backup.
+            fs::set_permissions(&part.path, fs::Permissions::from_mode(0o600))
+                .map_err(|error| refused(&part.path, &error))?;
             part.finish(&target)?;
             // A server opens a database for its first client: this one, or else the next.
             drop(Server::find(&target));

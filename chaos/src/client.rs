@@ -26,8 +26,12 @@ pub struct Client(BufReader<Box<dyn Stream>>);
 
 impl Client {
     pub async fn log_in(stream: Box<dyn Stream>) -> Result<Client, Failure> {
+        Client::log_in_to(stream, "postgres").await
+    }
+
+    pub async fn log_in_to(stream: Box<dyn Stream>, database: &str) -> Result<Client, Failure> {
         let mut client = Client(BufReader::new(stream));
-        client.exchange(&frame("", "\0\x03\0\0user\0orrery\0database\0postgres\0\0")).await?;
+        client.exchange(&frame("", &format!("\0\x03\0\0user\0orrery\0database\0{database}\0\0"))).await?;
         Ok(client)
     }
 

@@ -38,10 +38,22 @@ pub struct Machine {
 
 struct Hardware {
     disks: BTreeMap<String, Disk>,
+    /// The server's list of roles.
+    roles: Option<Vec<u8>>,
     rng: Rng,
     /// Requests until the power goes.
     requests_until_power_cut: Option<u64>,
     ignores_fsync: bool,
+}
+
+impl Hardware {
+    /// Counts a request.
+    fn draw_power(&mut self) -> Result<(), DiskError> {
+        if let Some(left) = &mut self.requests_until_power_cut {
+            *left = left.checked_sub(1).ok_or_else(|| DiskError::new(DiskErrorKind::Other, "no power"))?;
+        }
+        Ok(())
+    }
 }
 
 impl Machine {
@@ -56,6 +68,7 @@ impl Machine {
         );
         let hardware = Hardware {
             disks: BTreeMap::new(),
+            roles: None,
             rng: Rng::fork(seed, "machine"),
             requests_until_power_cut: None,
             ignores_fsync: false,
@@ -93,6 +106,11 @@ impl Machine {
         let mut hardware = lock(&self.hardware);
         hardware.requests_until_power_cut = None;
         hardware.disks.values_mut().for_each(|disk| disk.crash(Vec::new()));
+    }
+
+    /// Only the databases' copies of the roles are left.
+    pub fn lose_roles(&self) {
+        lock(&self.hardware).roles = None;
     }
 
     /// As on a file system that copies on write, where not even overwriting finds space.
@@ -149,6 +167,17 @@ impl Storage for Machine {
         lock(&self.hardware).disks.remove(name);
         Ok(())
     }
+
+    fn read_roles(&self) -> Result<Option<Vec<u8>>> {
+        Ok(lock(&self.hardware).roles.clone())
+    }
+
+    fn write_roles(&self, bytes: &[u8]) -> Result<()> {
+        let mut hardware = lock(&self.hardware);
+        hardware.draw_power()?;
+        hardware.roles = Some(bytes.to_vec());
+        Ok(())
+    }
 }
 
 /// The disk of one database.
@@ -159,10 +188,9 @@ struct Volume {
 
 impl Driver for Volume {
     fn perform(&self, op: DiskOp) -> DiskResult {
-        let Hardware { disks, requests_until_power_cut, ignores_fsync, .. } = &mut *lock(&self.hardware);
-        if let Some(left) = requests_until_power_cut {
-            *left = left.checked_sub(1).ok_or_else(|| DiskError::new(DiskErrorKind::Other, "no power"))?;
-        }
+        let mut hardware = lock(&self.hardware);
+        hardware.draw_power()?;
+        let Hardware { disks, ignores_fsync, .. } = &mut *hardware;
         if *ignores_fsync && matches!(op, DiskOp::Sync { .. }) {
             return Ok(DiskReply::Done);
         }

@@ -1,6 +1,7 @@
 //! The real server in trouble, judged by what its clients were told: see `docs/simulation.md`.
 //!
-//! One workload ([`bank`]) is used by all scenarios. In the simulated ones each seed runs twice, and both journals must be the same bytes.
+//! One workload ([`bank`]) is used by all scenarios but [`roles`].
+//! In the simulated ones each seed runs twice, and both journals must be the same bytes.
 
 mod bank;
 mod client;
@@ -12,6 +13,7 @@ mod in_turmoil_cluster;
 mod journal;
 mod machine;
 mod processes;
+mod roles;
 
 use clap::{Args, Parser};
 use journal::Journal;
@@ -54,6 +56,8 @@ enum Scenario {
     Turmoil(Seeds),
     /// Three nodes under partitions, restarts, kills and power cuts, simulated
     TurmoilCluster(Seeds),
+    /// A power cut at each disk request of a transaction that changes roles, simulated
+    Roles(Seeds),
     /// Tasks in any order, clogged links and power cuts, simulated
     #[cfg(madsim)]
     Madsim(Seeds),
@@ -91,6 +95,7 @@ fn main() -> ExitCode {
     let verdict = match Scenario::parse() {
         Scenario::Turmoil(seeds) => simulate(in_turmoil::run, &seeds),
         Scenario::TurmoilCluster(seeds) => simulate(in_turmoil_cluster::run, &seeds),
+        Scenario::Roles(Seeds { seed, seeds, .. }) => (seed..seed + seeds).try_for_each(roles::run),
         #[cfg(madsim)]
         Scenario::Madsim(seeds) => simulate(in_madsim::run, &seeds),
         Scenario::Processes { kills } => processes::run(kills),

@@ -51,6 +51,11 @@ pub struct ServeArguments {
 
 /// Serves until it is told to stop.
 pub fn run(arguments: ServeArguments) -> Result<()> {
+    orrery_server::system::run_from(&|| configured(arguments.clone()))
+}
+
+/// The file as it is now, under the flags.
+fn configured(arguments: ServeArguments) -> Result<Config> {
     let ServeArguments { data, listen, socket, http, config, trust, options, .. } = arguments;
     let mut config = config.as_deref().map_or_else(|| Ok(Config::default()), read)?;
     config.data = data.or(config.data);
@@ -67,7 +72,7 @@ pub fn run(arguments: ServeArguments) -> Result<()> {
     config.archive = arguments.archive.or(config.archive);
     config.trusts_loopback = trust;
     config.options = format!("{} {}", config.options, options.join(" "));
-    orrery_server::system::run(config)
+    Ok(config)
 }
 
 fn read(path: &Path) -> Result<Config> {

@@ -3,6 +3,7 @@
 //! | path | what |
 //! |---|---|
 //! | `NAME.db` | the database NAME; of ASCII only letters, digits, `_`, `-` and `.` stand for themselves, other bytes are `%XX` |
+//! | `roles` | the list of roles and of the privileges on databases |
 //! | `orrery.socket` | a symbolic link to the Unix socket of the server that has the directory, or had it last |
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
@@ -12,6 +13,9 @@ use std::path::Path;
 
 /// See the module.
 pub const SOCKET_LINK: &str = "orrery.socket";
+
+/// See the module.
+pub const ROLES_FILE: &str = "roles";
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'.');
 

@@ -1,6 +1,6 @@
 //! Who may join: a process that opened one of the server's files, and found it in use (see [`orrery_wire::join`]).
 
-use crate::login::Client;
+use crate::host::Client;
 use crate::platform::Peer;
 use crate::server::Server;
 use orrery_base::{Error, Result, SqlState};
@@ -35,6 +35,6 @@ impl Server {
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint(hint));
         }
         let database = self.databases.find(&login.database).await?;
-        self.let_in(database, login).await.inspect(|(session, _)| session.attach())
+        self.let_in(database, login, (peer, None)).await.inspect(|(session, _)| session.attach())
     }
 }

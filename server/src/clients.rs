@@ -1,9 +1,11 @@
 //! The clients that are in: how many, whose, and how each is reached.
 
 use crate::config::Config;
+use crate::descriptors::{Descriptors, UserFiles};
 use orrery_base::task::lock;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Credentials, Mailbox, MemoryQuota};
+use orrery_types::catalog::access::RoleId;
 use orrery_wire::CancelKey;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -18,20 +20,23 @@ pub(crate) struct Clients(Mutex<State>);
 struct State {
     by_number: BTreeMap<u64, Entry>,
     last_number: u64,
-    users: BTreeMap<String, User>,
+    last_session: u64,
+    /// By the keys of their roles.
+    users: BTreeMap<RoleId, User>,
 }
 
 /// What others know of a client.
 pub(crate) struct Entry {
     pub(crate) key: CancelKey,
     pub(crate) database: String,
-    pub(crate) user: String,
+    pub(crate) role: RoleId,
     pub(crate) mailbox: Arc<Mailbox>,
 }
 
 struct User {
     connection_count: usize,
     quota: Option<Arc<MemoryQuota>>,
+    files: Arc<UserFiles>,
 }
 
 /// A client's place among them, given up when it is dropped.
@@ -39,32 +44,53 @@ pub(crate) struct Seat {
     clients: Arc<Clients>,
     number: u64,
     pub(crate) quota: Option<Arc<MemoryQuota>>,
+    pub(crate) files: Arc<UserFiles>,
 }
 
 impl Clients {
+    /// The process id of a new session, in whichever database.
+    pub(crate) fn next_session_id(&self) -> u64 {
+        let mut state = lock(&self.0);
+        state.last_session = state.last_session % i32::MAX as u64 + 1;
+        state.last_session
+    }
+
     /// Errors: 53300.
-    pub(crate) fn seat(self: &Arc<Self>, entry: Entry, role: &Credentials, config: &Config) -> Result<Seat> {
+    pub(crate) fn seat(
+        self: &Arc<Self>,
+        entry: Entry,
+        (name, role): (&str, &Credentials),
+        config: &Config,
+        descriptors: &Arc<Descriptors>,
+    ) -> Result<Seat> {
         let mut state = lock(&self.0);
         let reserved = if role.is_superuser { RESERVED_COUNT } else { 0 };
         if state.by_number.len() >= config.max_connections + reserved {
-            return Err(Error::new(SqlState::TOO_MANY_CONNECTIONS, "sorry, too many clients already"));
+            return Err(too_many_clients());
         }
-        let count = state.users.get(&entry.user).map_or(0, |user| user.connection_count);
+        let count = state.users.get(&entry.role).map_or(0, |user| user.connection_count);
         if !role.is_superuser && role.connection_limit.is_some_and(|limit| count >= limit as usize) {
-            let message = format!("too many connections for role \"{}\"", entry.user);
+            let message = format!("too many connections for role \"{name}\"");
             return Err(Error::new(SqlState::TOO_MANY_CONNECTIONS, message));
         }
-        let user = state.users.entry(entry.user.clone()).or_insert_with(|| {
+        let is_full = |limit| {
+            state.by_number.values().filter(|it| it.database == entry.database).count() >= limit as usize
+        };
+        if !role.is_superuser && role.database.connection_limit.is_some_and(is_full) {
+            let message = format!("too many connections for database \"{}\"", entry.database);
+            return Err(Error::new(SqlState::TOO_MANY_CONNECTIONS, message));
+        }
+        let user = state.users.entry(entry.role).or_insert_with(|| {
             let quota =
                 config.user_memory_mb.map(|mb| Arc::new(MemoryQuota::new(mb.saturating_mul(1 << 20))));
-            User { connection_count: 0, quota }
+            User { connection_count: 0, quota, files: descriptors.for_user() }
         });
         user.connection_count += 1;
-        let quota = user.quota.clone();
+        let (quota, files) = (user.quota.clone(), user.files.clone());
         state.last_number += 1;
         let number = state.last_number;
         state.by_number.insert(number, entry);
-        Ok(Seat { clients: self.clone(), number, quota })
+        Ok(Seat { clients: self.clone(), number, quota, files })
     }
 
     /// How many of them are such.
@@ -82,14 +108,19 @@ impl Clients {
     }
 }
 
+/// 53300
+pub(crate) fn too_many_clients() -> Error {
+    Error::new(SqlState::TOO_MANY_CONNECTIONS, "sorry, too many clients already")
+}
+
 impl Drop for Seat {
     fn drop(&mut self) {
         let mut state = lock(&self.clients.0);
         let entry = state.by_number.remove(&self.number).expect("a seat is given up once");
-        let user = state.users.get_mut(&entry.user).expect("a client's user is counted");
+        let user = state.users.get_mut(&entry.role).expect("a client's user is counted");
         user.connection_count -= 1;
         if user.connection_count == 0 {
-            state.users.remove(&entry.user);
+            state.users.remove(&entry.role);
         }
     }
 }

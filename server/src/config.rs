@@ -35,6 +35,8 @@ pub struct Config {
     pub max_active: usize,
     pub admission_timeout_seconds: u64,
     pub login_timeout_seconds: u64,
+    /// How long data that a client does not acknowledge may wait before its connection ends; 0: as the system has it.
+    pub tcp_user_timeout_seconds: u64,
     /// How long open transactions may take when the server stops.
     pub drain_seconds: u64,
     /// What all statements of one user may hold.
@@ -83,6 +85,7 @@ impl Default for Config {
             max_active: 1_000,
             admission_timeout_seconds: 60,
             login_timeout_seconds: 30,
+            tcp_user_timeout_seconds: 0,
             drain_seconds: 10,
             user_memory_mb: None,
             options: String::new(),
@@ -137,6 +140,31 @@ impl Config {
         }
         self.cluster_peers()?;
         Settings::check_for_clients(&self.session_settings())
+    }
+
+    /// The keys that differ in `other`, and that only a start reads.
+    pub(crate) fn keys_that_need_a_restart(&self, other: &Config) -> Vec<&'static str> {
+        macro_rules! differing {
+            ($($key:ident),+) => { [$((self.$key != other.$key).then_some(stringify!($key))),+] };
+        }
+        let keys = differing!(
+            data,
+            listen,
+            socket,
+            http,
+            max_connections,
+            max_active,
+            tcp_user_timeout_seconds,
+            options,
+            log_format,
+            node,
+            peers,
+            cluster_key,
+            cluster_listen,
+            database,
+            archive
+        );
+        keys.into_iter().flatten().collect()
     }
 
     /// Errors: 22023.

@@ -5,16 +5,21 @@
 //! ([`system`]). Outside `system`: every `select!` is biased, no map is ordered by a hash, and time, threads and randomness come from
 //! the platform.
 
+mod admission;
 mod attach;
 mod clients;
 pub mod cluster;
 mod config;
 mod connection;
+mod database;
 mod databases;
+mod descriptors;
+mod host;
 mod http;
 mod login;
 mod metrics;
 pub mod platform;
+mod roles;
 mod rules;
 mod runner;
 mod server;

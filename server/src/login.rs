@@ -1,36 +1,20 @@
 //! From who a client says it is to its session. Until it has proved that, it learns nothing of which roles and databases there are.
 
-use crate::clients::{Entry, Seat};
-use crate::databases::{Database, MAINTENANCE, no_database, shutting_down};
+use crate::clients::Entry;
+use crate::database::{Database, no_database, shutting_down};
+use crate::databases::MAINTENANCE;
+use crate::host::Client;
 use crate::platform::Peer;
 use crate::rules::{Method, Visitor};
-use crate::runner::Runner;
 use crate::server::Server;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Credentials, Session, Settings};
+use orrery_engine::{Connection, Credentials, Encryption, Session, Settings};
+use orrery_types::catalog::access::SUPERUSER_SETTINGS;
 use orrery_wire::scram::{self, Challenge};
 use orrery_wire::startup::Login;
 use orrery_wire::{CancelKey, Channel, Transport};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tokio::sync::OwnedSemaphorePermit;
-
-/// A client that is in, as the server sees it.
-pub(crate) struct Client {
-    pub(crate) server: Arc<Server>,
-    pub(crate) database: Arc<Database>,
-    pub(crate) user: String,
-    pub(crate) verifier: Option<String>,
-    pub(crate) key: CancelKey,
-    pub(crate) runner: Runner,
-    /// Its turn to work, while it has one.
-    pub(crate) permit: Option<OwnedSemaphorePermit>,
-    pub(crate) is_superuser: bool,
-    /// As its session's last statement left it.
-    pub(crate) max_staleness_ms: u64,
-    /// Dropped last: whoever waits for the seat to be free finds the database let go.
-    _seat: Seat,
-}
 
 impl Server {
     /// Has the client prove who it is, as the rules ask; answers the database that it has proved it to. Errors: 28000, 28P01, 08P01,
@@ -39,6 +23,7 @@ impl Server {
         &self,
         channel: &mut Channel<impl Transport>,
         visitor: Visitor<'_>,
+        end_point: Option<&[u8]>,
     ) -> Result<Arc<Database>> {
         let Visitor { peer, has_tls, database, user } = visitor;
         match self.method_for(visitor) {
@@ -68,9 +53,7 @@ impl Server {
                     node.catch_up_if_led(database).await?;
                 }
                 let verifier = self.verifier_of(found.clone().ok(), user).await?;
-                let end_point =
-                    self.tls.as_ref().filter(|_| has_tls).and_then(|tls| tls.end_point.as_deref());
-                let (nonce, decoy_key) = (self.platform.random(), &self.decoy_key);
+                let (nonce, decoy_key) = (self.platform.random(), &self.databases.secret());
                 let challenge =
                     Challenge { user, verifier: verifier.as_deref(), nonce, decoy_key, end_point };
                 scram::authenticate(channel, &challenge).await.and(found)
@@ -83,23 +66,32 @@ impl Server {
         self: &Arc<Self>,
         database: Arc<Database>,
         login: Login,
+        (peer, encryption): (&Peer, Option<Encryption>),
     ) -> Result<(Session, Client)> {
         let Login { user, settings, secret_bytes, .. } = login;
+        let (reload_count, loaded) = (self.reload_count.load(Ordering::Acquire), self.loaded());
         if let Some(node) = &self.cluster {
             // So a client that looks for the leader waits for an election, and one that takes old rows gets in without a quorum.
             let mut asked = Settings::default();
-            let all = [self.config.session_settings(), settings.clone()].concat();
+            let all = [loaded.config.session_settings(), settings.clone()].concat();
             let staleness = all.iter().rfind(|it| it.0.eq_ignore_ascii_case(Settings::MAX_STALENESS));
             asked.set(Settings::MAX_STALENESS, staleness.map(|it| it.1.as_str()))?;
             node.catch_up(&database, asked.max_staleness_ms).await?;
         }
         let role = self.role_to_enter(&database, &user).await?;
-        let session = database.engine.session_as(&user);
+        refuse_superuser_settings(&role, &settings)?;
+        let address = if let Peer::Remote(it) = peer {
+            Some((it.ip().to_canonical().to_string(), it.port()))
+        } else {
+            None
+        };
+        let connection = Connection { address, started: self.platform.now(), encryption };
+        let session = database.engine.client_session(&user, self.clients.next_session_id(), connection);
         let mut key = CancelKey { process: session.id() as u32, secret: vec![0; secret_bytes] };
         self.platform.fill_random(&mut key.secret);
         let mailbox = session.mailbox().clone();
-        let entry = Entry { key: key.clone(), database: database.name.clone(), user: user.clone(), mailbox };
-        let seat = self.clients.seat(entry, &role, &self.config)?;
+        let entry = Entry { key: key.clone(), database: database.name.clone(), role: role.key, mailbox };
+        let seat = self.clients.seat(entry, (&user, &role), &loaded.config, &self.descriptors)?;
         if self.is_stopping.load(std::sync::atomic::Ordering::SeqCst) {
             return Err(shutting_down());
         }
@@ -107,28 +99,28 @@ impl Server {
             let dropped = || no_database(&database.name).with_detail("It is being dropped.");
             return Err(self.cluster.as_ref().map_or_else(dropped, |node| node.why_closed()));
         }
+        let own_settings = [role.settings, settings].concat();
         session
-            .serve(&[self.config.session_settings(), role.settings, settings].concat(), seat.quota.clone())?;
-        let (server, mut runner) = (self.clone(), database.runner());
+            .serve(&[loaded.config.session_settings(), own_settings.clone()].concat(), seat.quota.clone())?;
+        session.limit_temp_files(seat.files.clone());
+        let mut runner = database.runner();
         runner.run(session.authorization()).await?;
         self.metrics.logins.inc();
-        let Credentials { is_superuser, verifier, .. } = role;
-        let max_staleness_ms = session.settings().map_or(0, |it| it.max_staleness_ms);
-        Ok((
-            session,
-            Client {
-                server,
-                database,
-                user,
-                verifier,
-                key,
-                runner,
-                permit: None,
-                is_superuser,
-                max_staleness_ms,
-                _seat: seat,
-            },
-        ))
+        let client = Client {
+            server: self.clone(),
+            database,
+            user,
+            key,
+            runner,
+            permit: None,
+            is_superuser: role.is_superuser,
+            has_expired: role.has_expired,
+            max_staleness_ms: session.settings().map_or(0, |it| it.max_staleness_ms),
+            own_settings,
+            reload_count,
+            _seat: seat,
+        };
+        Ok((session, client))
     }
 
     pub(crate) fn method_for(&self, visitor: Visitor<'_>) -> Method {
@@ -138,6 +130,7 @@ impl Server {
                 Method::Trust
             }
             _ => self
+                .loaded()
                 .config
                 .rules
                 .iter()
@@ -170,12 +163,26 @@ impl Server {
             Some(role) if !role.can_login => {
                 Err(unauthorized(format!("role \"{user}\" is not permitted to log in")))
             }
+            Some(role) if role.database.refuses_connections => {
+                let message =
+                    format!("database \"{}\" is not currently accepting connections", database.name);
+                Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message))
+            }
             Some(role) if !role.can_connect => {
                 let message = format!("permission denied for database \"{}\"", database.name);
                 Err(Error::denied(message).with_detail("User does not have CONNECT privilege."))
             }
             Some(role) => Ok(role),
         }
+    }
+}
+
+/// Errors: 42501.
+fn refuse_superuser_settings(role: &Credentials, settings: &[(String, String)]) -> Result<()> {
+    let mut names = settings.iter().map(|it| it.0.to_ascii_lowercase());
+    match names.find(|it| !role.is_superuser && SUPERUSER_SETTINGS.contains(&it.as_str())) {
+        Some(name) => Err(Error::denied(format!("permission denied to set parameter \"{name}\""))),
+        None => Ok(()),
     }
 }
 

@@ -8,6 +8,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
+use std::collections::BTreeSet;
 
 /// Kinds of statements; the first five are their commands.
 const KINDS: [&str; 9] = ["select", "insert", "update", "delete", "merge", "copy", "end", "session", "other"];
@@ -107,8 +108,16 @@ fn register_cluster(registry: &mut Registry, status: &ClusterStatus) {
     );
 }
 
-/// All figures, in the text format of OpenMetrics.
-pub(crate) fn exposition(server: &Server) -> String {
+/// The text formats of metrics.
+#[derive(Clone, Copy)]
+pub(crate) enum Exposition {
+    OpenMetrics,
+    /// Version 0.0.4, which `promtool` and every scraper read.
+    Prometheus,
+}
+
+/// The server's figures, and those of the databases that `is_shown` picks.
+pub(crate) fn exposition(server: &Server, format: Exposition, is_shown: impl Fn(&str) -> bool) -> String {
     let (mut registry, own) = (Registry::with_prefix("orrery"), &server.metrics);
     registry.register(
         "statement_duration_seconds",
@@ -125,14 +134,41 @@ pub(crate) fn exposition(server: &Server) -> String {
     for (name, help, count) in [
         ("connections", "Clients that are in", server.clients.count(|_| true)),
         ("connections_limit", "max_connections", server.config.max_connections),
-        ("active_sessions", "Sessions in a statement or a transaction", server.active_count()),
+        ("active_sessions", "Sessions in a statement or a transaction", server.admission.active_count()),
     ] {
         registry.register(name, help, ConstGauge::new(count as i64));
     }
-    let label =
-        |name: &str| [("database", name.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n"))];
-    let databases: Vec<_> =
-        server.databases.all().iter().map(|it| (label(&it.name), it.engine.stats())).collect();
+    if let Some(usage) = server.platform.usage() {
+        registry.register(
+            "resident_memory_bytes",
+            "Memory that the process has",
+            ConstGauge::new(usage.resident_bytes as i64),
+        );
+        registry.register(
+            "open_descriptors",
+            "Open files and sockets",
+            ConstGauge::new(usage.descriptor_count as i64),
+        );
+    }
+    if let Some(limit) = server.platform.descriptor_limit() {
+        registry.register("descriptors_limit", "The limit on open files", ConstGauge::new(limit as i64));
+    }
+    register_databases(&mut registry, server, is_shown);
+    if let Some(member) = server.cluster.as_ref().and_then(|node| node.member()) {
+        register_cluster(registry.sub_registry_with_prefix("cluster"), &member.status());
+    }
+    let mut text = String::new();
+    prometheus_client::encoding::text::encode(&mut text, &registry).expect("writing to a string cannot fail");
+    match format {
+        Exposition::OpenMetrics => text,
+        Exposition::Prometheus => with_full_counter_names(&text),
+    }
+}
+
+fn register_databases(registry: &mut Registry, server: &Server, is_shown: impl Fn(&str) -> bool) {
+    let shown = Vec::from_iter(server.databases.all().into_iter().filter(|it| is_shown(&it.name)));
+    let label = |name: &str| [("database", name.to_owned())];
+    let databases = Vec::from_iter(shown.iter().map(|it| (label(&it.name), it.engine.stats())));
     for (name, help, figure) in COUNTERS {
         let family = Labelled::<Counter>::default();
         for (label, stats) in &databases {
@@ -147,10 +183,24 @@ pub(crate) fn exposition(server: &Server) -> String {
         }
         registry.register(name, help, family);
     }
-    if let Some(member) = server.cluster.as_ref().and_then(|node| node.member()) {
-        register_cluster(registry.sub_registry_with_prefix("cluster"), &member.status());
+    let (writable, sizes) = (Labelled::<Gauge>::default(), Labelled::<Gauge>::default());
+    for database in &shown {
+        writable.get_or_create(&label(&database.name)).set((!database.engine.store().is_poisoned()).into());
+        if let Some(bytes) = server.databases.size(&database.name) {
+            sizes.get_or_create(&label(&database.name)).set(bytes as i64);
+        }
     }
-    let mut text = String::new();
-    prometheus_client::encoding::text::encode(&mut text, &registry).expect("writing to a string cannot fail");
-    text
+    registry.register("writable", "0 after a failed write or sync, until the server is restarted", writable);
+    registry.register("disk_bytes", "The file and its log", sizes);
+}
+
+/// The formats differ in one thing here: OpenMetrics describes a counter by its name without `_total`.
+fn with_full_counter_names(text: &str) -> String {
+    let counters = text.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.strip_suffix(" counter"));
+    let counters = BTreeSet::from_iter(counters);
+    let line = |line: &str| match line.splitn(4, ' ').collect::<Vec<_>>()[..] {
+        ["#", kind, name, rest] if counters.contains(name) => format!("# {kind} {name}_total {rest}\n"),
+        _ => format!("{line}\n"),
+    };
+    text.lines().map(line).collect()
 }

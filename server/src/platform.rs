@@ -1,8 +1,8 @@
 //! What the server needs from its environment: a runtime with a clock, connections, and a place for databases.
 
-use orrery_base::Result;
 use orrery_base::task::BoxFuture;
 use orrery_base::time::Micros;
+use orrery_base::{Error, Result};
 use orrery_drivers::Driver;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -25,13 +25,47 @@ pub trait Platform: Send + Sync {
     /// Bytes that nobody can guess.
     fn fill_random(&self, bytes: &mut [u8]);
 
+    /// What the process uses, where the system tells.
+    fn usage(&self) -> Option<Usage> {
+        None
+    }
+
+    /// How many files and sockets the process may have open.
+    fn descriptor_limit(&self) -> Option<usize> {
+        None
+    }
+
+    /// The addresses that a node's `HOST:PORT` stands for.
+    fn resolve<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>> {
+        Box::pin(async move { Ok(vec![address.to_owned()]) })
+    }
+
     /// Calls another node of a cluster, at `HOST:PORT`.
     fn connect<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
     }
 }
 
+/// See [`Platform::usage`].
+#[derive(Clone, Copy, Debug)]
+pub struct Usage {
+    pub resident_bytes: u64,
+    pub descriptor_count: u64,
+}
+
 impl dyn Platform + '_ {
+    /// Runs work as a task of its own, so that it is not left half done when whoever waits for it is told to end.
+    pub(crate) fn to_its_end<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = Result<T>> + Send + 'static,
+    ) -> BoxFuture<'static, Result<T>> {
+        let (sender, answer) = tokio::sync::oneshot::channel();
+        self.spawn(Box::pin(async move { drop(sender.send(work.await)) }));
+        Box::pin(async {
+            answer.await.unwrap_or_else(|_| Err(Error::internal("a task ended without an answer")))
+        })
+    }
+
     /// [`Platform::block`] for work with an answer.
     pub(crate) fn blocking<T>(&self, work: impl FnOnce() -> T) -> T {
         let (mut work, mut answer) = (Some(work), None);
@@ -113,6 +147,26 @@ pub trait Storage: Send + Sync {
 
     /// As [`Storage::remove`], but keeps it where a person finds it. Says where.
     fn set_aside(&self, _name: &str) -> Result<String> {
-        Err(orrery_base::Error::unsupported("putting a database aside"))
+        Err(Error::unsupported("putting a database aside"))
+    }
+
+    /// Gives a database that is closed another name, atomically and durably.
+    fn rename(&self, _from: &str, _to: &str) -> Result<()> {
+        Err(Error::unsupported("renaming a database"))
+    }
+
+    /// Bytes that a database and its log take.
+    fn size(&self, _name: &str) -> Option<u64> {
+        None
+    }
+
+    /// The server's list of roles. Without one, it is made from the databases' copies.
+    fn read_roles(&self) -> Result<Option<Vec<u8>>> {
+        Ok(None)
+    }
+
+    /// Replaces the list, atomically and durably.
+    fn write_roles(&self, _bytes: &[u8]) -> Result<()> {
+        Ok(())
     }
 }

@@ -4,6 +4,8 @@
 //! [`Platform::block`]: it stays on its thread, and the other connections move to another. So a commit pays no hand-over for its write
 //! and its sync, and the operating system shares the cores between long statements and short ones.
 //!
+//! Parsing and binding do not end their slice however long they take, so the engine calls [`Platform::block`] for them itself.
+//!
 //! Invariant R1: the requests of a poll are performed before the next suspension, so dropping the future abandons none.
 
 use crate::platform::Platform;
@@ -55,11 +57,15 @@ impl Runner {
     }
 
     pub(crate) async fn run<T>(&mut self, mut task: Task<T>) -> T {
+        let mut is_busy = false;
         loop {
-            let (mut answer, requests) = self.slice(&mut task);
-            if !requests.is_empty() || answer.is_pending() && self.can_go_on() {
+            // A task that has used up its slices goes on where it may take long.
+            let (mut answer, requests) =
+                if is_busy { (Poll::Pending, Vec::new()) } else { self.slice(&mut task) };
+            if is_busy || !requests.is_empty() || answer.is_pending() && self.can_go_on() {
                 answer = self.platform.blocking(|| self.go_on(&mut task, answer, requests));
             }
+            is_busy = answer.is_pending() && self.can_go_on();
             if let Poll::Ready(answer) = answer {
                 task.ended(|| self.platform.now());
                 return answer;

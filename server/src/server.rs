@@ -1,24 +1,32 @@
-//! The server's life: start, accept, drain, close.
+//! The server's life: start, accept, reload, drain, close.
 
-use crate::clients::{Clients, RESERVED_COUNT};
+use crate::admission::Admission;
+use crate::clients::Clients;
 use crate::cluster::{ClusterNode, Command};
 use crate::config::Config;
-use crate::databases::{Caller, Databases};
+use crate::databases::Databases;
+use crate::descriptors::Descriptors;
 use crate::metrics::Metrics;
-use crate::platform::{Listener, Platform, Storage};
+use crate::platform::{Listener, Peer, Platform, Storage, Stream};
 use crate::tls::Tls;
 use crate::{connection, http};
-use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{DatabaseCommand, Mailbox, Tag};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use orrery_base::Result;
+use orrery_base::task::lock;
+use orrery_engine::Mailbox;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, Semaphore};
 
-/// Connections of a listener beyond `max_connections`, for those that log in, cancel, or are told that the server is full.
+/// Connections beyond `max_connections`, for those that log in, cancel, or are told that the server is full.
 const LOBBY_COUNT: usize = 256;
 /// The pause after `accept` failed, as it does while the process has no descriptor left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// Connections of the listener for a cluster's nodes, and of that for its commands.
+const NODE_CONNECTION_COUNT: usize = 64;
+/// How long a new connection waits for a place.
+const PLACE_TIME: Duration = Duration::from_secs(2);
 
 /// What a listener's clients speak.
 #[derive(Clone, Copy, Debug)]
@@ -31,22 +39,27 @@ pub enum Protocol {
     ClusterAdmin,
 }
 
+/// The configuration as it was last read, with what was made of it.
+pub(crate) struct Loaded {
+    pub(crate) config: Config,
+    pub(crate) tls: Option<Tls>,
+}
+
 /// See the crate.
 pub struct Server {
+    /// As it was at the start. What a reload may change is taken from [`Server::loaded`].
     pub(crate) config: Config,
+    loaded: Mutex<Arc<Loaded>>,
+    pub(crate) reload_count: AtomicU64,
     /// The name of the system user who runs it.
     pub(crate) owner: String,
     pub(crate) platform: Arc<dyn Platform>,
     pub(crate) databases: Databases,
     pub(crate) clients: Arc<Clients>,
-    /// One for each session that may work at a time.
-    pub(crate) admission_permits: Arc<Semaphore>,
-    /// A few more for superusers, who may have to end those that have the others.
-    reserved_permits: Arc<Semaphore>,
+    pub(crate) admission: Admission,
+    pub(crate) descriptors: Arc<Descriptors>,
     pub(crate) metrics: Metrics,
     pub(crate) started: orrery_base::time::Micros,
-    pub(crate) tls: Option<Tls>,
-    pub(crate) decoy_key: [u8; 32],
     pub(crate) is_stopping: AtomicBool,
     /// Not a `watch` channel: that wakes its receivers in a random order, which a simulation cannot replay.
     stop_began: Notify,
@@ -61,12 +74,10 @@ impl Server {
         platform: Arc<dyn Platform>,
         storage: Box<dyn Storage>,
     ) -> Result<Arc<Server>> {
-        config.check()?;
-        let files = config.tls_certificate.as_ref().zip(config.tls_key.as_ref());
-        let tls = files.map(|(chain, key)| Tls::load(chain, key)).transpose()?;
+        let loaded = Loaded::new(config.clone())?;
         let (cluster, orders) = ClusterNode::new(&config, platform.clone())?.unzip();
         let only = cluster.clone().map(|node| (config.database.clone(), node));
-        let databases = Databases::new(platform.clone(), storage, config.database_options()?, only);
+        let databases = Databases::new(platform.clone(), storage.into(), config.database_options()?, only)?;
         if cluster.is_none() {
             databases.start(owner).await?;
         }
@@ -75,12 +86,12 @@ impl Server {
             owner: owner.to_owned(),
             databases,
             clients: Arc::default(),
-            admission_permits: Arc::new(Semaphore::new(config.max_active)),
-            reserved_permits: Arc::new(Semaphore::new(RESERVED_COUNT)),
+            admission: Admission::new(config.max_active),
+            descriptors: Descriptors::new(config.max_connections + LOBBY_COUNT, platform.descriptor_limit()),
             metrics: Metrics::default(),
             started: platform.now(),
-            tls,
-            decoy_key: platform.random(),
+            loaded: Mutex::new(loaded),
+            reload_count: AtomicU64::new(0),
             is_stopping: AtomicBool::new(false),
             stop_began: Notify::new(),
             config,
@@ -90,17 +101,45 @@ impl Server {
             server.platform.spawn(Box::pin(node.clone().live(server.clone(), orders)));
             server.platform.until(|| node.has_started.load(Ordering::Acquire)).await;
         }
+        let own = server.clone();
+        server.spawn_until_stop(async move { own.databases.divide_memory(&own.config.options).await });
         Ok(server)
+    }
+
+    /// Takes rules, tokens, the certificate, settings and timeouts from a configuration that was read again, and warns of other keys
+    /// that differ. Errors: F0000; nothing changes then.
+    pub fn reload(&self, config: Config) -> Result<()> {
+        let loaded = self.platform.blocking(|| Loaded::new(config))?;
+        for key in self.config.keys_that_need_a_restart(&loaded.config) {
+            tracing::warn!(key, "a changed key takes effect at the next start");
+        }
+        *lock(&self.loaded) = loaded;
+        self.reload_count.fetch_add(1, Ordering::Release);
+        Ok(())
+    }
+
+    /// Waits until somebody calls `pg_reload_conf()`.
+    pub async fn reload_requested(&self) {
+        self.databases.reload_requests.notified().await;
+    }
+
+    pub(crate) fn loaded(&self) -> Arc<Loaded> {
+        lock(&self.loaded).clone()
     }
 
     /// Answers whoever connects there, until the server stops.
     pub fn listen(self: &Arc<Self>, listener: Box<dyn Listener>, protocol: Protocol) {
         let server = self.clone();
+        self.spawn_until_stop(async move { server.accept_all(listener, protocol).await });
+    }
+
+    fn spawn_until_stop(self: &Arc<Self>, work: impl Future<Output = ()> + Send + 'static) {
+        let server = self.clone();
         self.platform.spawn(Box::pin(async move {
             tokio::select! {
                 biased;
                 () = server.stopping() => {}
-                () = server.accept_all(listener, protocol) => {}
+                () = work => {}
             }
         }));
     }
@@ -111,10 +150,13 @@ impl Server {
         self.is_stopping.store(true, Ordering::SeqCst);
         self.stop_began.notify_waiters();
         let all_gone = || self.platform.until(|| self.clients.count(|_| true) == 0);
+        // An answer over HTTP may still be on its way when its session has ended.
+        let all_answered =
+            self.platform.until(|| self.clients.count(|_| true) + self.descriptors.known_count() == 0);
         self.clients.signal(|_| true, Mailbox::drain);
         tokio::select! {
             biased;
-            _ = self.platform.within(Duration::from_secs(self.config.drain_seconds), all_gone()) => {}
+            _ = self.platform.within(Duration::from_secs(self.loaded().config.drain_seconds), all_answered) => {}
             () = hurry => {}
         }
         self.clients.signal(|_| true, Mailbox::terminate);
@@ -135,25 +177,22 @@ impl Server {
     }
 
     async fn accept_all(self: &Arc<Self>, mut listener: Box<dyn Listener>, protocol: Protocol) {
-        let slots = Arc::new(Semaphore::new(self.config.max_connections + LOBBY_COUNT));
-        while let Ok(place) = slots.clone().acquire_owned().await {
-            match listener.accept().await {
-                Ok((stream, peer)) => {
-                    let server = self.clone();
-                    self.platform.spawn(Box::pin(async move {
-                        match (protocol, server.cluster.clone()) {
-                            (Protocol::Postgres, _) => connection::serve(server, stream, peer).await,
-                            (Protocol::Http, _) => Box::pin(http::serve(server, stream, peer)).await,
-                            (Protocol::Nodes, Some(node)) => Box::pin(node.receive_all(stream, peer)).await,
-                            (Protocol::ClusterAdmin, Some(node)) => {
-                                Box::pin(node.answer_admin(stream, peer)).await
-                            }
-                            (Protocol::Nodes | Protocol::ClusterAdmin, None) => {}
-                        }
-                        drop(place);
-                    }));
+        // Not shared with clients, so that they cannot cut a node off.
+        let node_places = Arc::new(Semaphore::new(NODE_CONNECTION_COUNT));
+        while let Ok(node_place) = node_places.clone().acquire_owned().await {
+            match (listener.accept().await, protocol, self.cluster.clone()) {
+                (Ok((stream, peer)), Protocol::Postgres | Protocol::Http, _) => {
+                    self.take_client(stream, peer, protocol).await
                 }
-                Err(error) => {
+                (Ok((stream, peer)), _, Some(node)) => self.platform.spawn(Box::pin(async move {
+                    match protocol {
+                        Protocol::Nodes => node.receive_all(stream, peer).await,
+                        _ => node.answer_admin(stream, peer).await,
+                    }
+                    drop(node_place);
+                })),
+                (Ok(_), _, None) => {}
+                (Err(error), ..) => {
                     tracing::warn!(%error, "could not accept a connection");
                     self.platform.sleep(ACCEPT_PAUSE).await;
                 }
@@ -161,48 +200,43 @@ impl Server {
         }
     }
 
-    /// Sessions that have a turn.
-    pub(crate) fn active_count(&self) -> usize {
-        self.config.max_active + RESERVED_COUNT
-            - self.admission_permits.available_permits()
-            - self.reserved_permits.available_permits()
-    }
-
-    /// First come, first served. Errors: 53400 after `admission_timeout_seconds`.
-    pub(crate) async fn wait_for_admission(&self, is_superuser: bool) -> Result<OwnedSemaphorePermit> {
-        let permit = tokio::select! {
-            biased;
-            permit = self.admission_permits.clone().acquire_owned() => permit.ok(),
-            permit = self.reserved_permits.clone().acquire_owned(), if is_superuser => permit.ok(),
-            () = self.platform.sleep(Duration::from_secs(self.config.admission_timeout_seconds)) => None,
+    /// Finds a connection a place, and starts its task.
+    async fn take_client(self: &Arc<Self>, stream: Box<dyn Stream>, peer: Peer, protocol: Protocol) {
+        let find_place = || self.descriptors.place(self.platform.now());
+        let (mut found, mut waited) = (find_place(), Duration::ZERO);
+        while found.is_none() && waited < PLACE_TIME {
+            self.platform.sleep(ACCEPT_PAUSE).await;
+            (found, waited) = (find_place(), waited + ACCEPT_PAUSE);
+        }
+        let Some((place, sent_away)) = found else {
+            if let Protocol::Postgres = protocol {
+                self.platform.within(ACCEPT_PAUSE, connection::refuse(stream)).await;
+            }
+            return tracing::warn!(%peer, "no place is left for a connection");
         };
-        permit.ok_or_else(|| {
-            let message =
-                format!("the server is busy with {} transactions (max_active)", self.config.max_active);
-            Error::new(SqlState::CONFIGURATION_LIMIT_EXCEEDED, message)
-        })
-    }
-
-    pub(crate) async fn manage(&self, caller: Caller, command: DatabaseCommand) -> Result<Tag> {
-        if self.cluster.is_some() {
-            return Err(Error::unsupported(format!("{} on a node of a cluster", command.tag())));
-        }
-        let mut tag = Tag { command: command.tag(), row_count: None, notice: None };
-        match &command {
-            DatabaseCommand::Create { name, owner, template } => {
-                self.databases.create(&caller, name, owner.as_deref(), template.as_deref()).await?;
-                tracing::info!(database = name, user = caller.role, "created a database");
-            }
-            DatabaseCommand::Drop { name, if_exists, force } => {
-                match self.databases.drop_one(&caller, name, *force, &self.clients).await {
-                    Ok(()) => tracing::info!(database = name, user = caller.role, "dropped a database"),
-                    Err(error) if *if_exists && error.code() == SqlState::INVALID_CATALOG_NAME => {
-                        tag.notice = Some(format!("{}, skipping", error.message()));
-                    }
-                    Err(error) => return Err(error),
+        let server = self.clone();
+        self.platform.spawn(Box::pin(async move {
+            let serving = async {
+                match protocol {
+                    Protocol::Http => Box::pin(http::serve(server, stream, peer, place)).await,
+                    _ => connection::serve(server, stream, peer, place).await,
                 }
+            };
+            tokio::select! {
+                biased;
+                () = serving => {}
+                Ok(()) = sent_away => tracing::debug!("a connection that has not logged in gives way"),
             }
-        }
-        Ok(tag)
+        }));
+    }
+}
+
+impl Loaded {
+    /// Errors: F0000.
+    fn new(config: Config) -> Result<Arc<Loaded>> {
+        config.check()?;
+        let files = config.tls_certificate.as_ref().zip(config.tls_key.as_ref());
+        let tls = files.map(|(chain, key)| Tls::load(chain, key)).transpose()?;
+        Ok(Arc::new(Loaded { config, tls }))
     }
 }

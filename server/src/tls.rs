@@ -1,17 +1,25 @@
 //! The server's certificate.
 
 use crate::config::invalid;
+use crate::platform::Stream;
 use orrery_base::Result;
+use orrery_engine::Encryption;
 use ring::digest::{SHA256, SHA384, SHA512, digest};
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, alg_id};
-use tokio_rustls::rustls::{ServerConfig, crypto};
+use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
+use tokio_rustls::rustls::{ProtocolVersion, ServerConfig, ServerConnection, crypto};
+
+/// The name of PostgreSQL's protocol in ALPN.
+const PROTOCOL: &[u8] = b"postgresql";
 
 pub(crate) struct Tls {
-    pub(crate) acceptor: TlsAcceptor,
+    pub(crate) for_http: TlsAcceptor,
+    for_postgres: TlsAcceptor,
     /// What SCRAM binds to; `None` for a signature that defines no hash.
     pub(crate) end_point: Option<Vec<u8>>,
 }
@@ -32,11 +40,63 @@ impl Tls {
             deprecated,
             reason = "it has no post-quantum key exchange, but builds in a third of the time"
         )]
-        let config = ServerConfig::builder_with_provider(crypto::ring::default_provider().into())
-            .with_safe_default_protocol_versions()
-            .and_then(|it| it.with_no_client_auth().with_single_cert(certificates, secret));
-        Ok(Tls { acceptor: Arc::new(config.map_err(|error| unusable(key, &error))?).into(), end_point })
+        let provider = Arc::new(crypto::ring::default_provider());
+        let kinds = "it is no key of RSA (2,048 bits or more), ECDSA (P-256, P-384) or Ed25519";
+        let signer = provider.key_provider.load_private_key(secret).map_err(|_| unusable(key, &kinds))?;
+        // The library's own comparison would parse the certificate, and knows only X.509 version 3.
+        if signer.public_key().is_some_and(|public| !has_key(own, &public)) {
+            return Err(unusable(
+                key,
+                &format!("it is not the key of the first certificate in {}", chain.display()),
+            ));
+        }
+        let resolver = Arc::new(SingleCertAndKey::from(CertifiedKey::new(certificates, signer)));
+        let versions = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let for_http = versions
+            .map_err(|error| unusable(chain, &error))?
+            .with_no_client_auth()
+            .with_cert_resolver(resolver);
+        let mut for_postgres = for_http.clone();
+        for_postgres.alpn_protocols = vec![PROTOCOL.to_vec()];
+        Ok(Tls {
+            for_http: Arc::new(for_http).into(),
+            for_postgres: Arc::new(for_postgres).into(),
+            end_point,
+        })
     }
+
+    /// The handshake with a client of PostgreSQL's protocol. One that begins with it must name that protocol, so that no other
+    /// protocol's client can be led here.
+    pub(crate) async fn accept(
+        &self,
+        stream: Box<dyn Stream>,
+        is_direct: bool,
+    ) -> io::Result<(Box<dyn Stream>, Encryption)> {
+        let stream = self.for_postgres.accept(stream).await?;
+        if is_direct && stream.get_ref().1.alpn_protocol().is_none() {
+            return Err(io::Error::other("a direct TLS connection without ALPN"));
+        }
+        let encryption = negotiated(stream.get_ref().1);
+        Ok((Box::new(stream), encryption))
+    }
+}
+
+pub(crate) fn negotiated(connection: &ServerConnection) -> Encryption {
+    let cipher = connection.negotiated_cipher_suite().and_then(|it| it.suite().as_str()).unwrap_or_default();
+    Encryption {
+        version: if connection.protocol_version() == Some(ProtocolVersion::TLSv1_3) {
+            "TLSv1.3"
+        } else {
+            "TLSv1.2"
+        },
+        cipher: cipher.replace("TLS13_", "TLS_"),
+        key_bits: if cipher.contains("AES_128") { 128 } else { 256 },
+    }
+}
+
+/// Whether a certificate is for a public key, which is given as its SubjectPublicKeyInfo.
+fn has_key(certificate: &[u8], public: &[u8]) -> bool {
+    certificate.windows(public.len().max(1)).any(|it| it == public)
 }
 
 /// The certificate's hash by the function that its signature uses (RFC 5929, 4.1).

@@ -29,7 +29,7 @@ const USAGE: &str = "usage: cargo xtask COMMAND
   bindings [c|python|node|browser|quick]
                      build the C library, the Python wheel and the npm package, and walk each from a clean environment;
                      quick: Node and browser with the module that `test` builds
-  chaos turmoil|turmoil-cluster|madsim|processes|cluster [ARGS...]
+  chaos turmoil|turmoil-cluster|roles|madsim|processes|cluster [ARGS...]
                      the server under bad networks, disks and kills
   clients [ARGS...]  run PostgreSQL's clients against the server; the arguments are pytest's
   header             write capi/include/orrery.h anew

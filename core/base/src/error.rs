@@ -381,6 +381,9 @@ impl fmt::Debug for Error {
 
 impl std::error::Error for Error {}
 
+/// What a line of a statement's notices begins with if it is a warning.
+pub const WARNING_PREFIX: &str = "WARNING: ";
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -22,7 +22,7 @@ pub mod task;
 pub mod time;
 
 pub use buf::AlignedBuf;
-pub use error::{Duty, Error, Result, SqlState, Subject};
+pub use error::{Duty, Error, Result, SqlState, Subject, WARNING_PREFIX};
 pub use ids::{PageNo, PagePtr, TreeId, TxnId};
 pub use sim_hooks::SimHooks;
 pub use task::{BoxFuture, Cx};

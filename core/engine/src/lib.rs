@@ -31,12 +31,16 @@ pub use session::describe::{
     describe_system_views,
 };
 pub use session::login::Credentials;
+pub use session::portals::PortalRows;
 pub use session::runner::{Answer, DirectOutput, Host, Request, TaskRunner};
+pub use state::activity::{Connection, Encryption};
 pub use state::auto_parameters::{ForText, Places};
 pub use state::described::{Described, StatementDescription};
 pub use state::mailbox::{Mailbox, Notification};
-pub use state::prepared::Prepared;
+pub use state::prepared::{CursorUse, Prepared};
+pub use state::server::{RoleCommit, RoleKeeper, SHORT_TEXT_BYTES, ServerHooks};
 pub use state::settings::Settings;
+pub use state::temp_files::TempFileQuota;
 pub use statement::copy::{CopyIn, CopyLayout, CopyOut};
 pub use statement::point::PointStep;
 pub use statement::result::{Execution, Rows, Tag};

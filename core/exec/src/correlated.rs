@@ -243,7 +243,7 @@ impl Shared {
             }
             Effect::Advisory(call) => environment.advisory(cx, call).await?,
             Effect::Signals(signals) => {
-                signals.iter().map(|it| environment.signal(it).map(i64::from)).collect::<Result<_>>()?
+                signals.iter().map(|it| environment.signal(it)).collect::<Result<_>>()?
             }
             Effect::Last => vec![session.last().ok_or_else(|| undefined(None))?],
             Effect::Set(sequence, values) => {

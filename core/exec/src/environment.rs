@@ -55,8 +55,8 @@ pub trait AdvisoryLocks: Send + Sync {
 
 /// The way to other sessions.
 pub trait Signals: Send + Sync {
-    /// Whether there was somebody to send it to. Errors: 22023, 42501.
-    fn signal(&self, _signal: &Signal) -> Result<bool> {
+    /// 1 if there was somebody to send it to, else 0; or the number of an exported snapshot. Errors: 22023, 42501.
+    fn signal(&self, _signal: &Signal) -> Result<i64> {
         Err(Error::unsupported("a signal to other sessions"))
     }
 }
@@ -91,6 +91,11 @@ pub trait WorkSpace: Send + Sync {
     /// What the statement shares with others of its user.
     fn quota(&self) -> Option<Arc<MemoryQuota>> {
         None
+    }
+
+    /// So many bytes are about to go to a temporary file. Errors: 53400 beyond a limit on such files.
+    fn grow_temp(&self, _file: u64, _bytes: u64) -> Result<()> {
+        Ok(())
     }
 
     /// So many bytes went to a temporary file.

@@ -114,6 +114,7 @@ impl SpillFile {
         let data = std::mem::take(&mut self.pending);
         let len = data.len() as u64;
         if len > 0 {
+            self.environment.grow_temp(self.file, len)?;
             cx.write(FileId::Temp(self.file), self.written_bytes, data).await?;
             self.written_bytes += len;
             self.environment.spilled(len);

@@ -95,6 +95,7 @@ impl SpoolWriter {
         let (spool, data) = (&mut self.spool, std::mem::take(&mut self.pending));
         let (Some(file), len @ 1..) = (spool.file, data.len()) else { return Ok(()) };
         let offset = spool.segments.last().map_or(0, |last| last.offset + last.len as u64);
+        spool.space.grow_temp(file, len as u64)?;
         cx.write(FileId::Temp(file), offset, data).await?;
         spool.space.spilled(len as u64);
         let first_row = std::mem::replace(&mut self.pending_row, spool.row_count);

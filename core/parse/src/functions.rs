@@ -209,7 +209,10 @@ impl Parser<'_> {
             }
         }
         if self.accept("cost")? || self.accept("rows")? {
-            self.integer()?;
+            match self.peek()?.kind {
+                Kind::Number => drop(self.take()?),
+                _ => drop(self.integer()?),
+            }
             return Ok(true);
         }
         if self.accept("parallel")? {

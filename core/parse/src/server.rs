@@ -1,9 +1,10 @@
-//! LISTEN, UNLISTEN, NOTIFY; CREATE and DROP DATABASE.
+//! LISTEN, UNLISTEN, NOTIFY; CREATE, ALTER and DROP DATABASE.
 
-use super::ast::{ChannelCommand, DatabaseCommand, Statement};
+use super::ast::{AccessStatement, ChannelCommand, DatabaseCommand, DatabaseOption, Name, Statement};
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::catalog::access::DatabaseFlags;
 use orrery_types::encodings::Charset;
 
 impl Parser<'_> {
@@ -20,20 +21,48 @@ impl Parser<'_> {
             }
             "create" if self.accept("database")? => Statement::Database(self.create_database()?),
             "drop" if self.accept("database")? => Statement::Database(self.drop_database()?),
+            "alter" if self.accept("database")? => self.alter_database()?,
             _ => return Ok(None),
         }))
+    }
+
+    /// OWNER TO, SET and RESET are parsed with the other statements about access.
+    fn alter_database(&mut self) -> Result<Statement> {
+        let name = self.name()?;
+        if self.accept_all(&["rename", "to"])? {
+            return Ok(Statement::Database(DatabaseCommand::Rename {
+                name: name.text,
+                to: self.name()?.text,
+            }));
+        }
+        self.refuse_word("refresh", "ALTER DATABASE … REFRESH COLLATION VERSION")?;
+        self.accept("with")?;
+        let mut options = Vec::new();
+        while let Some((option, value)) = self.database_option()? {
+            options.push(flag(&option, value.as_deref())?);
+        }
+        Ok(Statement::Access(AccessStatement::AlterDatabase(name, options).into()))
+    }
+
+    /// The next option and its value; `None` at the statement's end.
+    fn database_option(&mut self) -> Result<Option<(Name, Option<String>)>> {
+        if matches!(self.peek()?.kind, Kind::End | Kind::Punct(b';')) {
+            return Ok(None);
+        }
+        let option = self.label()?;
+        if option.text == "connection" {
+            self.expect("limit")?;
+        }
+        self.accept_operator("=")?;
+        Ok(Some((option, self.database_option_value()?)))
     }
 
     fn create_database(&mut self) -> Result<DatabaseCommand> {
         let (name, mut owner, mut template) = (self.name()?.text, None, None);
         self.accept("with")?;
-        while !matches!(self.peek()?.kind, Kind::End | Kind::Punct(b';')) {
-            let option = self.label()?;
-            if option.text == "connection" {
-                self.expect("limit")?;
-            }
-            self.accept_operator("=")?;
-            let Some(value) = self.database_option_value()? else { continue };
+        let mut flags = DatabaseFlags::default();
+        while let Some((option, value)) = self.database_option()? {
+            let Some(value) = value else { continue };
             let holds = match option.text.as_str() {
                 "owner" => owner.replace(value.clone()).is_none(),
                 "template" => template.replace(value.clone()).is_none(),
@@ -43,12 +72,10 @@ impl Parser<'_> {
                 }
                 "locale_provider" => value == "libc",
                 "tablespace" => value == "pg_default",
-                "connection" => value == "-1",
-                "allow_connections" => value == "true",
-                "strategy" | "is_template" => true,
-                other => {
-                    let message = format!("option \"{other}\" not recognized");
-                    return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(option.at));
+                "strategy" => true,
+                _ => {
+                    flag(&option, Some(&value))?.apply(&mut flags);
+                    true
                 }
             };
             if !holds {
@@ -56,7 +83,7 @@ impl Parser<'_> {
                 return Err(Error::unsupported(what).at(option.at));
             }
         }
-        Ok(DatabaseCommand::Create { name, owner, template })
+        Ok(DatabaseCommand::Create { name, owner, template, flags })
     }
 
     /// `None` for DEFAULT.
@@ -81,5 +108,27 @@ impl Parser<'_> {
             self.expect_punct(b')')?;
         }
         Ok(DatabaseCommand::Drop { name, if_exists, force })
+    }
+}
+
+/// `None` is DEFAULT. Errors: 42601, 22023.
+fn flag(option: &Name, value: Option<&str>) -> Result<DatabaseOption> {
+    let refused = |code, message: String| Error::new(code, message).at(option.at);
+    let boolean = |default| match value.map(str::to_ascii_lowercase).as_deref() {
+        None => Ok(default),
+        Some("true" | "on" | "1") => Ok(true),
+        Some("false" | "off" | "0") => Ok(false),
+        Some(_) => Err(refused(SqlState::SYNTAX_ERROR, format!("{} requires a Boolean value", option.text))),
+    };
+    match (option.text.as_str(), value.unwrap_or("-1")) {
+        ("allow_connections", _) => boolean(true).map(DatabaseOption::AllowConnections),
+        ("is_template", _) => boolean(false).map(DatabaseOption::IsTemplate),
+        ("connection", limit) => match limit.parse::<i32>() {
+            Ok(limit @ -1..) => Ok(DatabaseOption::ConnectionLimit(limit.try_into().ok())),
+            _ => {
+                Err(refused(SqlState::INVALID_PARAMETER_VALUE, format!("invalid connection limit: {limit}")))
+            }
+        },
+        (other, _) => Err(refused(SqlState::SYNTAX_ERROR, format!("option \"{other}\" not recognized"))),
     }
 }

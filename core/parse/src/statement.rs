@@ -376,7 +376,15 @@ impl Parser<'_> {
             return Ok(Statement::SetTransaction { modes: self.transaction_modes(true)?, session: true });
         }
         if self.accept("transaction")? {
-            self.refuse_word("snapshot", "SET TRANSACTION SNAPSHOT")?;
+            let at = self.at()?;
+            if self.accept("snapshot")? {
+                let name = Name { text: crate::ast::TRANSACTION_SNAPSHOT.to_owned(), at };
+                return Ok(Statement::Set {
+                    name,
+                    value: SetValue::Values(vec![self.string()?]),
+                    local: true,
+                });
+            }
             return Ok(Statement::SetTransaction { modes: self.transaction_modes(true)?, session: false });
         }
         if self.is_word("constraints")? && !self.is_word_at(1, "to")? && self.accept("constraints")? {

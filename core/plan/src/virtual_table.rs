@@ -90,8 +90,8 @@ pub enum SystemViewKind {
     CurrentSettings,
     /// The session's cursors.
     Cursors,
-    /// The other databases of the server.
-    OtherDatabases,
+    /// Which connections have TLS.
+    Encryption,
     /// The database's figures, as PostgreSQL lists them.
     DatabaseActivity,
     /// Locks, as PostgreSQL lists them.

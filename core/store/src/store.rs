@@ -96,6 +96,9 @@ pub struct Store {
     pub(crate) history_from: AtomicU64,
     /// The memtables' budget: see [`StoreOptions::memtable_budget_bytes`].
     pub(crate) memtable_budget_bytes: AtomicU64,
+    /// See [`Store::share_memtable_budget`] and [`Store::share_pool_budget`].
+    pub(crate) memtable_share_bytes: AtomicU64,
+    pub(crate) has_own_pool_budget: std::sync::atomic::AtomicBool,
     readers: Mutex<Vec<Reader>>,
 }
 
@@ -239,6 +242,8 @@ impl Store {
             replica: Default::default(),
             history_from: AtomicU64::new(0),
             memtable_budget_bytes: AtomicU64::new(options.memtable_budget_bytes),
+            memtable_share_bytes: AtomicU64::new(u64::MAX),
+            has_own_pool_budget: false.into(),
             readers: Mutex::default(),
             options,
             hooks,
@@ -382,7 +387,8 @@ impl Store {
 
     pub(crate) fn memtable_budget(&self) -> u64 {
         let given = self.memtable_budget_bytes.load(Ordering::Relaxed);
-        budget_of(&self.options, given, self.data_bytes.load(Ordering::Relaxed))
+        let budget = budget_of(&self.options, given, self.data_bytes.load(Ordering::Relaxed));
+        if given == 0 { budget.min(self.memtable_share_bytes.load(Ordering::Relaxed)) } else { budget }
     }
 
     fn log_budget(&self) -> u64 {

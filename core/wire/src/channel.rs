@@ -3,6 +3,8 @@
 use crate::output::{Output, Severity};
 use crate::violation;
 use orrery_base::{Error, Result};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The output buffer is sent when it reaches this size.
 const SEND_BYTES: usize = 64 << 10;
@@ -29,11 +31,36 @@ pub struct Channel<T> {
     pub(crate) output: Output,
     /// A send was begun and not finished: the client may be in the middle of a message.
     is_torn: bool,
+    /// Set while it waits for the client, rather than for the database.
+    pub(crate) is_waiting: Arc<AtomicBool>,
+}
+
+/// Keeps [`Channel::is_waiting`] set.
+struct Waiting<'a>(&'a AtomicBool);
+
+impl Waiting<'_> {
+    fn begin(flag: &AtomicBool) -> Waiting<'_> {
+        flag.store(true, Ordering::Relaxed);
+        Waiting(flag)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.store(false, Ordering::Relaxed);
+    }
 }
 
 impl<T: Transport> Channel<T> {
     pub fn new(transport: T) -> Self {
-        Channel { transport, input: Vec::new(), taken: 0, output: Output::default(), is_torn: false }
+        Channel {
+            transport,
+            input: Vec::new(),
+            taken: 0,
+            output: Output::default(),
+            is_torn: false,
+            is_waiting: Arc::default(),
+        }
     }
 
     pub fn into_transport(self) -> T {
@@ -91,6 +118,7 @@ impl<T: Transport> Channel<T> {
             let wanted = count.max(2 * self.input.len()).clamp(*RECEIVE_BYTES.start(), *RECEIVE_BYTES.end());
             self.input.drain(..std::mem::take(&mut self.taken));
             self.input.reserve(wanted);
+            let _waiting = Waiting::begin(&self.is_waiting);
             self.transport.receive(&mut self.input).await?;
         }
         Ok(())
@@ -104,6 +132,7 @@ impl<T: Transport> Channel<T> {
     pub(crate) async fn flush(&mut self) -> Result<()> {
         if !self.output.bytes.is_empty() {
             self.is_torn = true;
+            let _waiting = Waiting::begin(&self.is_waiting);
             self.transport.send(&self.output.bytes).await?;
             self.is_torn = false;
             self.output.bytes.clear();

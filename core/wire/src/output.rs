@@ -248,9 +248,7 @@ impl Output {
             (b'c', error.subject(Subject::Column)),
             (b'd', error.subject(Subject::DataType)),
             (b'n', error.subject(Subject::Constraint)),
-            // Drivers recognise by this PostgreSQL routine name that they may prepare the statement again and
-            // retry.
-            (b'R', (error.message() == Described::STALE).then_some("RevalidateCachedQuery")),
+            (b'R', routine_of(error)),
         ];
         self.message(tag, |out| {
             for (kind, text) in fields.into_iter().filter_map(|(kind, text)| Some((kind, text?))) {
@@ -296,5 +294,15 @@ impl Output {
 
     fn u32(&mut self, value: u32) {
         self.bytes.extend(value.to_be_bytes());
+    }
+}
+
+/// Drivers recognise by the name of PostgreSQL's routine that they may prepare the statement again and retry.
+fn routine_of(error: &Error) -> Option<&'static str> {
+    let is_assignment =
+        error.code() == SqlState::DATATYPE_MISMATCH && error.message().contains("but expression is of type");
+    match error.message() {
+        Described::STALE => Some("RevalidateCachedQuery"),
+        _ => is_assignment.then_some("transformAssignedExpr"),
     }
 }

@@ -41,7 +41,9 @@ pub struct Login {
 pub async fn opening(channel: &mut Channel<impl Transport>, offers_tls: bool) -> Result<Opening> {
     let (mut body, mut refused) = (Vec::new(), Vec::new());
     loop {
-        channel.frame(0, &mut body, SMALL_BYTES_MAX).await?;
+        // Whoever sends no such packet does not speak this protocol, or is hanging up (Terminate), and gets no answer.
+        let framed = channel.frame(0, &mut body, SMALL_BYTES_MAX).await;
+        framed.map_err(|error| Error::new(SqlState::CONNECTION_FAILURE, error.message()))?;
         let mut reader = Reader(&body);
         match reader.u32()? {
             CANCEL_REQUEST => {
@@ -84,7 +86,11 @@ fn login(version: u32, mut reader: Reader<'_>) -> Result<(Opening, Vec<String>)>
     let mut login = Login { secret_bytes: if version >= VERSION_3_2 { 32 } else { 4 }, ..Login::default() };
     let (mut unknown, mut attach_option) = (Vec::new(), None);
     while reader.0 != [0] {
-        let (name, value) = (text::from_utf8(reader.string()?)?, text::from_utf8(reader.string()?)?);
+        let (name, value) = (text::from_utf8(reader.string()?)?, reader.string()?);
+        // Programs take it from the name of their file, in whatever encoding that has.
+        let lossy =
+            (name == "application_name").then(|| String::from_utf8_lossy(value).replace('\u{fffd}', "?"));
+        let value = lossy.as_deref().map_or_else(|| text::from_utf8(value), Ok)?;
         match name {
             "user" => login.user = names::cut(value, limits::IDENTIFIER_BYTES_MAX).to_owned(),
             "database" => login.database = names::cut(value, limits::IDENTIFIER_BYTES_MAX).to_owned(),

@@ -25,6 +25,8 @@ const SEED_PREFIX: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0
 pub(super) struct Keys {
     pub(super) acceptor: TlsAcceptor,
     pub(super) connector: TlsConnector,
+    /// For other uses than TLS. It tells nothing of the key.
+    pub(super) derived_secret: [u8; 32],
 }
 
 impl Keys {
@@ -51,7 +53,7 @@ impl Keys {
         let public = key.public_key().ok_or(rustls::InconsistentKeys::Unknown)?.into_owned();
         let own = Arc::new(rustls::sign::CertifiedKey::new(vec![public.to_vec().into()], key));
         let same = Arc::new(SameKey { public, algorithms: provider.signature_verification_algorithms });
-        let server = ServerConfig::builder_with_provider(provider.clone())
+        let mut server = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_client_cert_verifier(same.clone())
             .with_cert_resolver(Arc::new(rustls::server::AlwaysResolvesServerRawPublicKeys::new(
@@ -63,7 +65,12 @@ impl Keys {
             .with_custom_certificate_verifier(same)
             .with_client_cert_resolver(Arc::new(rustls::client::AlwaysResolvesClientRawPublicKeys::new(own)));
         client.resumption = rustls::client::Resumption::disabled();
-        Ok(Keys { acceptor: Arc::new(server).into(), connector: Arc::new(client).into() })
+        server.alpn_protocols = vec![super::formats::PROTOCOL.to_vec()];
+        client.alpn_protocols.clone_from(&server.alpn_protocols);
+        let mut derived_secret = [0; 32];
+        derived_secret
+            .copy_from_slice(digest(&SHA256, &[b"orrery derived secret\0", secret].concat()).as_ref());
+        Ok(Keys { acceptor: Arc::new(server).into(), connector: Arc::new(client).into(), derived_secret })
     }
 }
 

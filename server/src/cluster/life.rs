@@ -7,7 +7,7 @@
 //!   for the new leader.
 
 use super::ClusterNode;
-use crate::databases::{Database, shutting_down};
+use crate::database::{Database, shutting_down};
 use crate::server::Server;
 use orrery_base::task::lock;
 use orrery_base::{Duty, Error, Result, SqlState};
@@ -169,13 +169,16 @@ impl ClusterNode {
         member: &Member,
         running: mpsc::UnboundedSender<Error>,
     ) {
-        let (node, own, alive) = (self.clone(), member.clone(), running.clone());
+        self.formats.set_database(database);
+        let (node, own, alive, open) = (self.clone(), member.clone(), running.clone(), database.clone());
         self.platform.spawn(Box::pin(async move {
             let ticks = async {
                 let mut logged_count = 0;
                 loop {
                     own.tick();
-                    let count = own.status().repaired_page_count;
+                    let status = own.status();
+                    node.follow_members(&open, &status);
+                    let count = status.repaired_page_count;
                     if count > logged_count {
                         tracing::warn!(
                             pages = count - logged_count,
@@ -191,7 +194,7 @@ impl ClusterNode {
                 () = node.send_all(&own) => {}
                 _ = ticks => {}
             }
-            drop((own, alive));
+            drop((own, open, alive));
         }));
         #[cfg(unix)]
         if let Some(folder) = server.config.archive.clone() {

@@ -15,11 +15,14 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::Notify;
+use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 
 /// Bytes that wait for one node: more than Raft's window.
 const WAITING_BYTES_MAX: usize = 32 << 20;
-/// For a connection with its handshake.
+/// For the addresses of a host name.
+const RESOLVE_TIME: Duration = Duration::from_secs(15);
+/// For a connection to one address, with its handshake.
 const CALL_TIME: Duration = Duration::from_secs(2);
 /// For one write: a node that takes nothing for so long is stopped, or cut off.
 const WRITE_TIME: Duration = Duration::from_secs(30);
@@ -64,9 +67,12 @@ impl ClusterNode {
             let mut stream = BufReader::with_capacity(READ_BYTES, self.keys.acceptor.accept(stream).await?);
             let mut frame = Vec::new();
             read_frame(&mut stream, &mut frame).await?;
-            Ok::<_, io::Error>((self.check_greeting(&frame)?, stream))
+            let (from, link) = self.check_greeting(&frame)?;
+            let protocol = stream.get_ref().get_ref().1.alpn_protocol().map(<[u8]>::to_vec);
+            self.greet(from, protocol.as_deref()).await?;
+            Ok::<_, io::Error>((from, link, stream))
         };
-        let (link, mut stream) = match self.platform.within(CALL_TIME, greeted).await {
+        let (from, link, mut stream) = match self.platform.within(CALL_TIME, greeted).await {
             Some(Ok(greeted)) => greeted,
             // Who only looks whether the port is open.
             Some(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => return,
@@ -78,7 +84,7 @@ impl ClusterNode {
         link.has_called.notify_waiters();
         let receiving = async {
             let mut frame = Vec::new();
-            while read_frame(&mut stream, &mut frame).await.is_ok() {
+            while read_frame(&mut stream, &mut frame).await.is_ok() && !self.formats.is_too_old(from) {
                 let Some(envelope) = Envelope::decode(&frame) else {
                     return tracing::warn!(%peer, "a node has sent what is no message");
                 };
@@ -94,7 +100,7 @@ impl ClusterNode {
         }
     }
 
-    fn check_greeting(self: &Arc<Self>, mut frame: &[u8]) -> io::Result<Arc<Link>> {
+    fn check_greeting(self: &Arc<Self>, mut frame: &[u8]) -> io::Result<(NodeNumber, Arc<Link>)> {
         let refusal = |why: String| Err(io::Error::other(why));
         let version = u32::take(&mut frame).unwrap_or(0);
         match <((u32, String), u32)>::from_bytes(frame).filter(|_| version == Envelope::VERSION) {
@@ -106,7 +112,7 @@ impl ClusterNode {
                 Ok(from) if to == u32::from(self.number) && from != self.number => {
                     let link = self.link(from);
                     *lock(&link.address) = Some(address);
-                    Ok(link)
+                    Ok((from, link))
                 }
                 _ => refusal(format!("node {from} takes this address for that of node {to}")),
             },
@@ -150,21 +156,44 @@ impl ClusterNode {
         lock(&link.address).clone().or_else(|| self.peers.get(&number).cloned()).or_else(known)
     }
 
+    /// Tries each of a host's addresses in turn.
+    async fn connect(&self, address: &str) -> io::Result<TlsStream<Box<dyn Stream>>> {
+        fn timed_out<T>() -> io::Result<T> {
+            Err(io::ErrorKind::TimedOut.into())
+        }
+        let resolved = self.platform.within(RESOLVE_TIME, self.platform.resolve(address)).await;
+        let mut outcome = Err(io::ErrorKind::NotFound.into());
+        for address in resolved.unwrap_or_else(timed_out)? {
+            let name = ServerName::try_from("orrery").expect("it is a name");
+            let connected =
+                async { self.keys.connector.connect(name, self.platform.connect(&address).await?).await };
+            outcome = self.platform.within(CALL_TIME, connected).await.unwrap_or_else(timed_out);
+            if outcome.is_ok() {
+                break;
+            }
+        }
+        outcome
+    }
+
     /// Sends until the connection fails.
     async fn call(&self, number: NodeNumber, address: &str, link: &Link) -> io::Error {
-        let name = ServerName::try_from("orrery").expect("it is a name");
-        let connected =
-            async { self.keys.connector.connect(name, self.platform.connect(address).await?).await };
-        let mut stream = match self.platform.within(CALL_TIME, connected).await {
-            Some(Ok(stream)) => stream,
-            failed => return failed.and_then(Result::err).unwrap_or_else(|| io::ErrorKind::TimedOut.into()),
+        let mut stream = match self.connect(address).await {
+            Ok(stream) => stream,
+            Err(error) => return error,
         };
+        let protocol = stream.get_ref().1.alpn_protocol().map(<[u8]>::to_vec);
+        if let Err(error) = self.greet(number, protocol.as_deref()).await {
+            return error;
+        }
         let greeting: Greeting =
             (Envelope::VERSION, ((self.number.into(), self.peers[&self.number].clone()), number.into()));
         let mut bytes = Vec::new();
         push_frame(&mut bytes, |bytes| greeting.put(bytes));
         bytes.append(&mut lock(&link.waiting));
         loop {
+            if self.formats.is_too_old(number) {
+                return io::Error::other("it cannot read the catalog any more");
+            }
             let written = async { stream.write_all(&bytes).await.and(stream.flush().await) };
             if let Err(error) =
                 self.platform.within(WRITE_TIME, written).await.unwrap_or(Err(io::ErrorKind::TimedOut.into()))

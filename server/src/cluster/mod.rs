@@ -1,7 +1,8 @@
 //! The server as a node of a cluster (*preview*). It serves one database, whose store is a member of a Raft group; here are its ticks, its
-//! connections ([`links`], [`keys`]), its life ([`life`]) and the commands of `orrery cluster` ([`admin`]).
+//! connections ([`links`], [`keys`], [`formats`]), its life ([`life`]) and the commands of `orrery cluster` ([`admin`]).
 
 pub mod admin;
+mod formats;
 mod keys;
 mod life;
 mod links;
@@ -9,7 +10,7 @@ mod links;
 pub(crate) use life::Command;
 
 use crate::config::{Config, invalid};
-use crate::databases::Database;
+use crate::database::Database;
 use crate::platform::Platform;
 use keys::Keys;
 use orrery_base::task::{Task, lock};
@@ -32,6 +33,7 @@ pub(crate) struct ClusterNode {
     platform: Arc<dyn Platform>,
     keys: Keys,
     links: links::Links,
+    formats: formats::Formats,
     /// Or why the database is not open.
     member: Mutex<Result<Member>>,
     /// The database has been opened once, or has failed to.
@@ -102,6 +104,7 @@ impl ClusterNode {
             platform,
             keys: Keys::load(key)?,
             links: links::Links::default(),
+            formats: formats::Formats::default(),
             member: Mutex::new(Err(Error::new(
                 SqlState::CANNOT_CONNECT_NOW,
                 "the database system is starting up",
@@ -112,6 +115,11 @@ impl ClusterNode {
             complaints: Mutex::default(),
         };
         Ok(Some((Arc::new(node), taken)))
+    }
+
+    /// A secret that all nodes have.
+    pub(crate) fn secret(&self) -> [u8; 32] {
+        self.keys.derived_secret
     }
 
     /// While the database is open.

@@ -1,49 +1,60 @@
 //! SQL, status and metrics over HTTP, and a page for people. `docs/http.md` has the requests and their answers.
 //!
-//! Everything under `/api` takes a bearer token, also from loopback: any page that a user's browser shows can reach that address.
+//! Everything under `/api` but the health check takes a bearer token, also from loopback: any page that a user's browser shows can reach that address.
 
 mod answer;
 mod request;
 mod statements;
 mod tokens;
 
-use crate::metrics;
+use crate::descriptors::Place;
+use crate::metrics::{self, Exposition};
 use crate::platform::{Peer, Stream};
 use crate::server::Server;
 use answer::Failure;
 use axum::Router;
 use axum::extract::{Request, State};
-use axum::http::HeaderMap;
-use axum::http::header::{CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{ACCEPT, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use orrery_engine::Encryption;
 use serde_json::json;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 pub use tokens::Token;
 
 const JSON: &str = "application/json";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// What the requests of one connection share.
 #[derive(Clone)]
 struct Visit {
     server: Arc<Server>,
     peer: Peer,
+    encryption: Option<Encryption>,
+    place: Arc<Place>,
 }
 
 /// Answers the requests of one connection; under TLS if the server has a certificate.
-pub(crate) async fn serve(server: Arc<Server>, mut stream: Box<dyn Stream>, peer: Peer) {
-    let login_timeout = Duration::from_secs(server.config.login_timeout_seconds);
-    if let Some(tls) = &server.tls {
-        match server.platform.within(login_timeout, tls.acceptor.accept(stream)).await {
-            Some(Ok(secured)) => stream = Box::new(secured),
+pub(crate) async fn serve(server: Arc<Server>, mut stream: Box<dyn Stream>, peer: Peer, place: Place) {
+    let (loaded, mut encryption) = (server.loaded(), None);
+    let login_timeout = Duration::from_secs(loaded.config.login_timeout_seconds);
+    if let Some(tls) = &loaded.tls {
+        match server.platform.within(login_timeout, tls.for_http.accept(stream)).await {
+            Some(Ok(secured)) => {
+                encryption = Some(crate::tls::negotiated(secured.get_ref().1));
+                stream = Box::new(secured);
+            }
             _ => return tracing::debug!(%peer, "no TLS handshake"),
         }
     }
-    let service = TowerToHyperService::new(routes().with_state(Visit { server: server.clone(), peer }));
+    let visit = Visit { server: server.clone(), peer, encryption, place: Arc::new(place) };
+    let service = TowerToHyperService::new(routes().with_state(visit));
     let mut http = hyper::server::conn::http1::Builder::new();
     let connection = http
         .timer(TokioTimer::new())
@@ -70,6 +81,8 @@ fn routes() -> Router<Visit> {
         .route("/page.js", file("text/javascript", include_str!("../../page/page.js")))
         .route("/api/v1/query", post(query))
         .route("/api/v1/transaction", post(transaction))
+        .route("/health", get(health))
+        .route("/api/v1/health", get(health))
         .route("/api/v1/status", get(status))
         .route("/api/v1/metrics", get(all_metrics))
 }
@@ -84,12 +97,30 @@ fn file(kind: &'static str, text: &'static str) -> MethodRouter<Visit> {
 
 async fn query(State(visit): State<Visit>, request: Request) -> Result<Response, Failure> {
     let token = visit.token(request.headers())?;
-    statements::answer(&visit, token, request::query(request).await?).await
+    statements::answer(&visit, &token, request::query(&visit.server, request).await?).await
 }
 
 async fn transaction(State(visit): State<Visit>, request: Request) -> Result<Response, Failure> {
     let token = visit.token(request.headers())?;
-    statements::answer(&visit, token, request::transaction(request).await?).await
+    statements::answer(&visit, &token, request::transaction(&visit.server, request).await?).await
+}
+
+/// For load balancers and supervisors, which have no token: so it names nothing.
+async fn health(State(Visit { server, .. }): State<Visit>) -> Response {
+    let has_leader = |node: &Arc<crate::cluster::ClusterNode>| {
+        node.member().is_some_and(|it| it.status().leader.is_some())
+    };
+    let (code, word) = match () {
+        () if server.is_stopping.load(Ordering::SeqCst) => (StatusCode::SERVICE_UNAVAILABLE, "stopping"),
+        () if !server.cluster.as_ref().is_none_or(has_leader) => {
+            (StatusCode::SERVICE_UNAVAILABLE, "no leader")
+        }
+        () if server.databases.all().iter().any(|it| it.engine.store().is_poisoned()) => {
+            (StatusCode::SERVICE_UNAVAILABLE, "a database takes no writes")
+        }
+        () => (StatusCode::OK, "ok"),
+    };
+    (code, [(CONTENT_TYPE, JSON)], format!("{}\n", json!({ "status": word }))).into_response()
 }
 
 async fn status(State(visit): State<Visit>, headers: HeaderMap) -> Result<Response, Failure> {
@@ -103,13 +134,19 @@ async fn status(State(visit): State<Visit>, headers: HeaderMap) -> Result<Respon
         "uptime_seconds": server.platform.now().saturating_sub(server.started) / 1_000_000,
         "user": token.user,
         "connections": server.clients.count(|_| true),
-        "active_sessions": server.active_count(),
+        "active_sessions": server.admission.active_count(),
         "databases": databases.collect::<Vec<_>>(),
     });
     Ok(([(CONTENT_TYPE, JSON)], format!("{status}\n")).into_response())
 }
 
 async fn all_metrics(State(visit): State<Visit>, headers: HeaderMap) -> Result<Response, Failure> {
-    visit.token(&headers)?;
-    Ok(([(CONTENT_TYPE, OPEN_METRICS)], metrics::exposition(&visit.server)).into_response())
+    let token = visit.token(&headers)?;
+    let accepted = headers.get(ACCEPT).and_then(|it| it.to_str().ok()).unwrap_or_default();
+    let (kind, format) = match accepted.contains("application/openmetrics-text") {
+        true => (OPEN_METRICS, Exposition::OpenMetrics),
+        false => (PROMETHEUS_TEXT, Exposition::Prometheus),
+    };
+    Ok(([(CONTENT_TYPE, kind)], metrics::exposition(&visit.server, format, |name| token.is_for(name)))
+        .into_response())
 }

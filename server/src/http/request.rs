@@ -1,5 +1,7 @@
 //! The bodies of requests, and JSON values as parameters.
 
+use crate::server::Server;
+use axum::body::HttpBody;
 use axum::extract::Request;
 use axum::http::header::ACCEPT;
 use orrery_base::{Error, Result, SqlState};
@@ -9,6 +11,9 @@ use orrery_types::{SqlType, text};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::time::Duration;
 
 pub(super) const NDJSON: &str = "application/x-ndjson";
 const BODY_BYTES_MAX: usize = 16 << 20;
@@ -75,29 +80,48 @@ struct Transaction {
 }
 
 /// Errors: 08P01, 54000.
-pub(super) async fn query(request: Request) -> Result<Work> {
+pub(super) async fn query(server: &Server, request: Request) -> Result<Work> {
     let accepted = request.headers().get(ACCEPT).and_then(|value| value.to_str().ok());
     let framing = if accepted.is_some_and(|it| it.contains(NDJSON)) { Framing::Lines } else { Framing::One };
-    let Query { sql, params, database, rows } = body(request).await?;
+    let Query { sql, params, database, rows } = body(server, request).await?;
     Ok(Work { database, settings: Vec::new(), statements: vec![Statement { sql, params }], rows, framing })
 }
 
 /// Errors: 08P01, 54000.
-pub(super) async fn transaction(request: Request) -> Result<Work> {
-    let Transaction { statements, database, rows, isolation, read_only } = body(request).await?;
+pub(super) async fn transaction(server: &Server, request: Request) -> Result<Work> {
+    let Transaction { statements, database, rows, isolation, read_only } = body(server, request).await?;
     let modes = [("isolation", isolation), ("read_only", read_only.map(|it| it.to_string()))];
     let settings =
         modes.into_iter().filter_map(|(mode, value)| Some((format!("default_transaction_{mode}"), value?)));
     Ok(Work { database, settings: settings.collect(), statements, rows, framing: Framing::List })
 }
 
-async fn body<T: DeserializeOwned>(request: Request) -> Result<T> {
-    let bytes = axum::body::to_bytes(request.into_body(), BODY_BYTES_MAX).await.map_err(|error| {
-        let message =
-            format!("could not read the body, which may have {} MiB: {error}", BODY_BYTES_MAX >> 20);
-        Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message)
-    })?;
-    serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes)).map_err(malformed)
+/// A client that pauses for `login_timeout_seconds` in the middle of it is given up.
+async fn body<T: DeserializeOwned>(server: &Server, request: Request) -> Result<T> {
+    let too_large = || {
+        Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("a body may have {} MiB", BODY_BYTES_MAX >> 20))
+    };
+    let broken = |why: &dyn std::fmt::Display| {
+        Error::new(SqlState::PROTOCOL_VIOLATION, format!("could not read the body: {why}"))
+    };
+    let (mut body, mut bytes) = (request.into_body(), Vec::new());
+    let pause_max = Duration::from_secs(server.loaded().config.login_timeout_seconds);
+    loop {
+        // The hint is what is left of a declared length.
+        if (bytes.len() as u64).saturating_add(body.size_hint().lower()) > BODY_BYTES_MAX as u64 {
+            return Err(too_large());
+        }
+        let next = server
+            .platform
+            .within(pause_max, poll_fn(|context| Pin::new(&mut body).poll_frame(context)))
+            .await;
+        let Some(frame) = next.ok_or_else(|| broken(&"the rest of it does not come"))? else { break };
+        bytes.extend_from_slice(&frame.map_err(|error| broken(&error))?.into_data().unwrap_or_default());
+    }
+    let parse = || {
+        serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes)).map_err(malformed)
+    };
+    if bytes.len() > orrery_engine::SHORT_TEXT_BYTES { server.platform.blocking(parse) } else { parse() }
 }
 
 /// A JSON value as a parameter whose place asks for `ty`. A string is what it would be in quotes in the statement, a number what it

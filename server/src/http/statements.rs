@@ -4,17 +4,18 @@ use super::Visit;
 use super::answer::{self, Chunk, Failure, Writer};
 use super::request::{self, Framing, Statement, Work};
 use super::tokens::Token;
-use crate::login::Client;
+use crate::host::Client;
 use crate::rules::{Method, Visitor};
 use axum::response::Response;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Execution, Host, Prepared, Request, Session, TaskRunner};
+use orrery_engine::{Execution, Host, Mailbox, Prepared, Request, Session, TaskRunner};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 
 use orrery_wire::startup::Login;
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// The length of the request's cancellation secret. It is never sent, but must not be guessable.
@@ -25,12 +26,16 @@ pub(super) async fn answer(visit: &Visit, token: &Token, work: Work) -> Result<R
     let ((sender, chunks), framing) = (mpsc::channel(1), work.framing);
     visit.server.platform.spawn(Box::pin(async move {
         let mailbox = request_session.session.mailbox().clone();
-        let last = tokio::select! {
+        let mut last = tokio::select! {
             biased;
             error = poll_fn(|context| mailbox.poll_end(context.waker())) => Err(error.into()),
             () = sender.closed() => return,
             last = request_session.all(&work, &sender) => last,
         };
+        // Not raced with the order to end: an error must mean that nothing was committed.
+        if last.is_ok() {
+            last = request_session.commit().await.map_err(Failure::from).and(last);
+        }
         drop(request_session);
         // The send fails only if the client has disconnected.
         drop(sender.send(last).await);
@@ -38,17 +43,28 @@ pub(super) async fn answer(visit: &Visit, token: &Token, work: Work) -> Result<R
     answer::response(chunks, framing).await
 }
 
-async fn log_in(Visit { server, peer }: &Visit, token: &Token, work: &Work) -> Result<RequestSession> {
+async fn log_in(
+    Visit { server, peer, encryption, .. }: &Visit,
+    token: &Token,
+    work: &Work,
+) -> Result<RequestSession> {
     let user = token.user.clone().ok_or_else(|| Error::denied("this token is for status and metrics"))?;
     let database = work.database.as_ref().or(token.database.as_ref()).unwrap_or(&user).clone();
-    let visitor = Visitor { peer, has_tls: server.tls.is_some(), database: &database, user: &user };
+    let visitor = Visitor { peer, has_tls: encryption.is_some(), database: &database, user: &user };
     if !token.is_for(&database) || server.method_for(visitor) == Method::Reject {
         return Err(Error::denied(format!("permission denied for database \"{database}\"")));
     }
     let found = server.databases.find(&database).await?;
     let settings = [&[("application_name".to_owned(), "http".to_owned())], &work.settings[..]].concat();
-    let (session, client) =
-        server.let_in(found, Login { user, database, settings, secret_bytes: SECRET_BYTES }).await?;
+    let login = Login { user, database, settings, secret_bytes: SECRET_BYTES };
+    let (session, client) = server.let_in(found, login, (peer, encryption.clone())).await?;
+    // A token stands in for the password, and expires with it.
+    if client.has_expired && client.user != server.owner {
+        return Err(Error::new(
+            SqlState::INVALID_PASSWORD,
+            format!("role \"{}\" is past its VALID UNTIL", client.user),
+        ));
+    }
     Ok(RequestSession { session, client })
 }
 
@@ -59,7 +75,8 @@ struct RequestSession {
 
 impl RequestSession {
     async fn all(&mut self, work: &Work, chunks: &mpsc::Sender<Chunk>) -> Chunk {
-        self.client.admit().await?;
+        let first = work.statements.first().map_or("", |it| &it.sql);
+        self.client.admit(&self.session, first.as_bytes()).await?;
         let mut writer = Writer::new(work.rows, work.framing, chunks);
         for (index, statement) in work.statements.iter().enumerate() {
             let place = (work.framing == Framing::List).then_some(index);
@@ -67,8 +84,20 @@ impl RequestSession {
                 .await
                 .map_err(|error| Failure { error, statement: place })?;
         }
-        self.client.run(self.session.commit()?).await?;
         Ok(writer.finish())
+    }
+
+    async fn commit(&mut self) -> Result<()> {
+        let (commit, platform) = (self.session.commit()?, self.client.server.platform.clone());
+        let given_up = async {
+            poll_fn(|context| self.session.mailbox().poll_end(context.waker())).await;
+            platform.sleep(Duration::from_micros(Mailbox::COMMIT_GRACE_MICROS)).await;
+        };
+        tokio::select! {
+            biased;
+            committed = self.client.run(commit) => committed.map(drop),
+            () = given_up => Err(Error::new(SqlState::TRANSACTION_RESOLUTION_UNKNOWN, "the session was ended during its commit")),
+        }
     }
 
     async fn one(&mut self, statement: &Statement, is_alone: bool, writer: &mut Writer<'_>) -> Result<()> {

@@ -35,15 +35,21 @@ impl Token {
 
 impl Visit {
     /// The token that a request shows. Errors: 28P01.
-    pub(super) fn token(&self, headers: &HeaderMap) -> Result<&Token> {
+    pub(super) fn token(&self, headers: &HeaderMap) -> Result<Token> {
         let shown = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()?.split_once(' '));
         let hash = shown
             .filter(|it| it.0.eq_ignore_ascii_case("bearer"))
             .map(|it| Token::hash(it.1.trim().as_bytes()));
         let known = hash.and_then(|hash| {
-            self.server.config.tokens.iter().find(|it| it.sha256.eq_ignore_ascii_case(&hash))
+            self.server
+                .loaded()
+                .config
+                .tokens
+                .iter()
+                .find(|it| it.sha256.eq_ignore_ascii_case(&hash))
+                .cloned()
         });
-        known.ok_or_else(|| {
+        known.inspect(|_| self.place.keep()).ok_or_else(|| {
             self.server.metrics.refused_logins.inc();
             tracing::warn!(peer = %self.peer, "a request without a valid token");
             Error::new(SqlState::INVALID_PASSWORD, "no valid token")

@@ -6,7 +6,7 @@
 
 use super::{Tokio, failed};
 use crate::cluster::ClusterNode;
-use crate::databases::Database;
+use crate::database::Database;
 use crate::platform::Platform;
 use orrery_base::codec::Stored;
 use orrery_base::hash::checksum;
@@ -127,7 +127,7 @@ impl Archiver<'_> {
             let (block, rest) = self.database.runner().run(task).await;
             let Some(block) = block? else { break };
             if self.has_halted() {
-                return Err(crate::databases::shutting_down());
+                return Err(crate::database::shutting_down());
             }
             writer.base_bytes += self.blocking(|| write_block(&mut file, &block))?;
             (base, writer.index) = (rest, block.end().map_or(0, |it| it.1));

@@ -5,16 +5,20 @@ use crate::http::Token;
 use crate::platform::{Platform, Storage};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::{Driver, FileDriver, FileOptions, served};
-use std::fs::{DirBuilder, File, TryLockError};
+use std::fs::{DirBuilder, File, Permissions, TryLockError};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+/// The mode of the files that the server makes.
+const PRIVATE: u32 = 0o600;
+
+#[derive(Clone)]
 pub(super) struct Directory {
     path: PathBuf,
     /// The directory itself, locked for as long as the process lives.
-    _lock: File,
+    _lock: Arc<File>,
 }
 
 impl Directory {
@@ -29,7 +33,7 @@ impl Directory {
         }
         let handle = File::open(&path).map_err(&unusable)?;
         match handle.try_lock() {
-            Ok(()) => Ok(Directory { path, _lock: handle }),
+            Ok(()) => Ok(Directory { path, _lock: Arc::new(handle) }),
             Err(TryLockError::WouldBlock) => Err(Error::new(
                 SqlState::OBJECT_IN_USE,
                 format!("another server has the directory {}", path.display()),
@@ -61,7 +65,7 @@ impl Directory {
             return Ok(known.trim().to_owned());
         }
         let file = gone(std::fs::remove_file(&path))
-            .and_then(|()| File::options().write(true).create_new(true).mode(0o600).open(&path));
+            .and_then(|()| File::options().write(true).create_new(true).mode(PRIVATE).open(&path));
         file.and_then(|mut file| writeln!(file, "{fresh}"))
             .map_err(failed(format!("write {}", path.display())))?;
         Ok(fresh)
@@ -78,12 +82,57 @@ impl Storage for Directory {
     }
 
     fn open(&self, name: &str) -> Result<Arc<dyn Driver>> {
-        Ok(Arc::new(FileDriver::open(self.file_of(name), &FileOptions::default())?))
+        let file = self.file_of(name);
+        // The log and temporary files get the mode of this one.
+        match File::options().write(true).create_new(true).mode(PRIVATE).open(&file) {
+            Ok(_) => {}
+            Err(_) if file.exists() => warn_unless_private(&file),
+            Err(error) => return Err(failed(format!("make {}", file.display()))(error)),
+        }
+        Ok(Arc::new(FileDriver::open(file, &FileOptions::default())?))
     }
 
     fn copy(&self, from: &str, to: &str) -> Result<()> {
         // It joins this server, which lets it into an open database without waiting for a change or a turn.
-        orrerydb::Database::backup_file(self.file_of(from), self.file_of(to)).map(drop)
+        let copy = self.file_of(to);
+        orrerydb::Database::backup_file(self.file_of(from), &copy)?;
+        std::fs::set_permissions(&copy, Permissions::from_mode(PRIVATE))
+            .map_err(failed(format!("protect {}", copy.display())))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> Result<()> {
+        let (from, to) = (self.file_of(from), self.file_of(to));
+        // A database that was closed cleanly has no log, so one step renames all of it.
+        let renamed = gone(std::fs::remove_dir(orrery_drivers::files::log_dir_of(&from)))
+            .and_then(|()| std::fs::rename(&from, &to))
+            .and_then(|()| orrery_drivers::files::sync_dir(&self.path));
+        renamed.map_err(failed(format!("rename {}", from.display())))
+    }
+
+    fn size(&self, name: &str) -> Option<u64> {
+        let file = self.file_of(name);
+        let log = std::fs::read_dir(orrery_drivers::files::log_dir_of(&file)).into_iter().flatten().flatten();
+        Some(file.metadata().ok()?.len() + log.filter_map(|it| Some(it.metadata().ok()?.len())).sum::<u64>())
+    }
+
+    fn read_roles(&self) -> Result<Option<Vec<u8>>> {
+        let path = self.path.join(served::ROLES_FILE);
+        match std::fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read.map(Some).map_err(failed(format!("read {}", path.display()))),
+        }
+    }
+
+    fn write_roles(&self, bytes: &[u8]) -> Result<()> {
+        let path = self.path.join(served::ROLES_FILE);
+        let part = path.with_extension("part");
+        let write = || {
+            let mut file =
+                File::options().write(true).create(true).truncate(true).mode(PRIVATE).open(&part)?;
+            file.write_all(bytes).and_then(|()| file.sync_all())?;
+            std::fs::rename(&part, &path).and_then(|()| orrery_drivers::files::sync_dir(&self.path))
+        };
+        write().map_err(failed(format!("write {}", path.display())))
     }
 
     fn identity(&self, name: &str) -> Option<String> {
@@ -107,7 +156,7 @@ impl Storage for Directory {
             .find(is_free)
             .expect("there is no last number");
         let set_aside = || {
-            DirBuilder::new().create(&folder)?;
+            DirBuilder::new().mode(0o700).create(&folder)?;
             for part in [file.clone(), orrery_drivers::files::log_dir_of(&file)] {
                 gone(std::fs::rename(&part, folder.join(part.file_name().unwrap_or_default())))?;
                 orrery_drivers::files::sync_dir(&folder).and(orrery_drivers::files::sync_dir(&self.path))?;
@@ -115,6 +164,15 @@ impl Storage for Directory {
             Ok(folder.display().to_string())
         };
         set_aside().map_err(failed(format!("move {} to {}", file.display(), folder.display())))
+    }
+}
+
+/// A file keeps the mode that it was given: others may be meant to read it, as for backups.
+pub(super) fn warn_unless_private(file: &Path) {
+    if let Some(mode) =
+        file.metadata().ok().map(|it| it.permissions().mode() & 0o777).filter(|it| it & 0o077 != 0)
+    {
+        tracing::warn!(file = %file.display(), mode = format!("{mode:04o}"), "the permissions of a file let other users read it: chmod 600 makes it private");
     }
 }
 

@@ -2,13 +2,15 @@
 
 pub mod archive;
 mod directory;
+mod log;
 mod sockets;
 
-use crate::config::{Config, LogFormat, invalid};
+use crate::config::{Config, invalid};
 use crate::http::Token;
-use crate::platform::{Listener, Platform, Stream};
+use crate::platform::{Listener, Platform, Stream, Usage};
 use crate::server::{Protocol, Server};
 use directory::Directory;
+use log::Log;
 use orrery_base::task::BoxFuture;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result};
@@ -17,6 +19,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sockets::{Tcp, Unix};
 use std::io::{self, Write};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -32,23 +35,29 @@ const SPARE_DESCRIPTOR_COUNT: u64 = 768;
 
 /// Serves until SIGINT or SIGTERM; a second one ends the draining. Takes over the process's log, panics and limit on descriptors.
 /// Errors: what kept it from starting, or from closing cleanly.
-pub fn run(mut config: Config) -> Result<()> {
+pub fn run(config: Config) -> Result<()> {
+    run_from(&|| Ok(config.clone()))
+}
+
+/// Like [`run`]. `read` gives the configuration at the start, and again after each SIGHUP and `pg_reload_conf()`.
+pub fn run_from(read: &dyn Fn() -> Result<Config>) -> Result<()> {
+    let config = read()?;
     config.check()?;
-    start_log(&config)?;
-    config.max_connections = raise_descriptor_limit(config.max_connections);
+    let log = Log::start(&config)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("orrery-worker")
         .thread_stack_size(STACK_BYTES)
         .max_blocking_threads(config.max_active + SPARE_THREAD_COUNT)
         .build();
-    runtime.map_err(failed("start the runtime"))?.block_on(serve(config))
+    runtime.map_err(failed("start the runtime"))?.block_on(serve(config, read, &log))
 }
 
-async fn serve(mut config: Config) -> Result<()> {
+async fn serve(config: Config, read: &dyn Fn() -> Result<Config>, log: &Log) -> Result<()> {
     let listen_for = |kind| signal(kind).map_err(failed("listen for signals"));
     let (mut interrupt, mut terminate) =
         (listen_for(SignalKind::interrupt())?, listen_for(SignalKind::terminate())?);
+    let mut hangup = listen_for(SignalKind::hangup())?;
     let mut next_signal = async || {
         tokio::select! {
             _ = interrupt.recv() => {}
@@ -58,51 +67,118 @@ async fn serve(mut config: Config) -> Result<()> {
     let data =
         config.data.as_ref().ok_or_else(|| invalid("no directory for the databases: give --data DIR"))?;
     let directory = Directory::lock(data)?;
-    let tcp = config.listen.iter().map(|address| Tcp::bind(address)).collect::<Result<Vec<_>>>()?;
-    let port = tcp.first().map_or(DEFAULT_PORT, |first| first.address.port());
-    let folder = std::path::absolute(&config.socket).map_err(failed("find the socket's directory"))?;
-    // Under the name that libpq looks for.
-    let unix = Unix::bind(&folder, &format!(".s.PGSQL.{port}"))?;
-    directory.announce(orrery_drivers::served::SOCKET_LINK, &unix.path)?;
-    let mut of_cluster: Vec<(Box<dyn Listener>, Protocol)> = Vec::new();
-    if let Some((number, peers)) = config.cluster_peers()? {
-        let (nodes, admin) =
-            (config.cluster_listen.as_ref().unwrap_or(&peers[&number]), format!(".s.ORRERY.{port}"));
-        let (nodes, admin) = (Tcp::bind(nodes)?, Unix::bind(&folder, &admin)?);
-        directory.announce(crate::cluster::admin::SOCKET_LINK, &admin.path)?;
-        tracing::info!(node = number, address = %nodes.address, "listening for the other nodes");
-        of_cluster = vec![(Box::new(nodes), Protocol::Nodes), (Box::new(admin), Protocol::ClusterAdmin)];
-    }
-    let only = config.node.map_or(String::new(), |_| format!(" {}", shell_word(&config.database)));
     let name = sockets::user_name(rustix::process::geteuid().as_raw());
     let owner = name.as_deref().unwrap_or(orrery_types::names::ROLE_NAME);
-    let http = config.http.as_deref().map(Tcp::bind).transpose()?;
-    if http.is_some() {
+    let listeners = Listeners::bind(&config, &directory)?;
+    let server = Server::start(
+        completed(config, &directory, owner)?,
+        owner,
+        Arc::new(Tokio),
+        Box::new(directory.clone()),
+    )
+    .await?;
+    let greeting = listeners.serve(&server, &directory);
+    // A server whose output nobody reads serves all the same.
+    drop(writeln!(io::stdout(), "{greeting}"));
+    sockets::notify_supervisor("READY=1");
+    loop {
+        tokio::select! {
+            () = next_signal() => break,
+            _ = hangup.recv() => {}
+            () = server.reload_requested() => {}
+        }
+        let reloaded = read().and_then(|it| completed(it, &directory, owner)).and_then(|config| {
+            let level = log::level_of(&config)?;
+            server.reload(config).map(|()| log.set_level(level))
+        });
+        match reloaded {
+            Ok(()) => tracing::info!("reloaded the configuration"),
+            Err(error) => tracing::error!(%error, "could not reload the configuration: the old one holds"),
+        }
+    }
+    tracing::info!("stopping");
+    sockets::notify_supervisor("STOPPING=1");
+    server.stop(next_signal()).await.inspect(|()| tracing::info!("stopped"))
+}
+
+/// The configuration with the owner's token, and with no more connections than there are descriptors for.
+fn completed(mut config: Config, directory: &Directory, owner: &str) -> Result<Config> {
+    config.check()?;
+    config.max_connections = raise_descriptor_limit(config.max_connections);
+    config.tls_key.iter().chain(&config.cluster_key).for_each(|it| directory::warn_unless_private(it));
+    if config.http.is_some() {
         let sha256 = Token::hash(directory.token(&Tokio)?.as_bytes());
         config.tokens.push(Token { sha256, user: Some(owner.to_owned()), database: None });
     }
-    let token_path = directory.token_path();
-    let server = Server::start(config, owner, Arc::new(Tokio), Box::new(directory)).await?;
-    for listener in tcp {
-        tracing::info!(address = %listener.address, "listening");
-        server.listen(Box::new(listener), Protocol::Postgres);
+    Ok(config)
+}
+
+/// The sockets, which are bound before the databases are recovered so that a taken port is noticed at once.
+struct Listeners {
+    tcp: Vec<Tcp>,
+    unix: Unix,
+    http: Vec<Tcp>,
+    of_cluster: Vec<(Box<dyn Listener>, Protocol)>,
+    folder: PathBuf,
+    port: u16,
+}
+
+impl Listeners {
+    fn bind(config: &Config, directory: &Directory) -> Result<Listeners> {
+        let user_timeout = Duration::from_secs(config.tcp_user_timeout_seconds);
+        let tcp = Tcp::bind_all(&config.listen, user_timeout)?;
+        let port = tcp.first().map_or(DEFAULT_PORT, |first| first.address.port());
+        let folder = std::path::absolute(&config.socket).map_err(failed("find the socket's directory"))?;
+        // Under the name that libpq looks for.
+        let unix = Unix::bind(&folder, &format!(".s.PGSQL.{port}"))?;
+        directory.announce(orrery_drivers::served::SOCKET_LINK, &unix.path)?;
+        let mut of_cluster: Vec<(Box<dyn Listener>, Protocol)> = Vec::new();
+        if let Some((number, peers)) = config.cluster_peers()? {
+            let address = config.cluster_listen.as_ref().unwrap_or(&peers[&number]);
+            for nodes in Tcp::bind_all(std::slice::from_ref(address), Duration::ZERO)? {
+                tracing::info!(node = number, address = %nodes.address, "listening for the other nodes");
+                of_cluster.push((Box::new(nodes), Protocol::Nodes));
+            }
+            let admin = Unix::bind(&folder, &format!(".s.ORRERY.{port}"))?;
+            directory.announce(crate::cluster::admin::SOCKET_LINK, &admin.path)?;
+            of_cluster.push((Box::new(admin), Protocol::ClusterAdmin));
+        }
+        let http = Tcp::bind_all(config.http.as_slice(), user_timeout)?;
+        Ok(Listeners { tcp, unix, http, of_cluster, folder, port })
     }
-    tracing::info!(socket = %unix.path.display(), "listening");
-    server.listen(Box::new(unix), Protocol::Postgres);
-    of_cluster.into_iter().for_each(|(listener, protocol)| server.listen(listener, protocol));
-    let mut greeting = String::new();
-    if let Some(http) = http {
-        let url = format!("{}://{}/", if server.tls.is_some() { "https" } else { "http" }, http.address);
-        tracing::info!(url, "listening");
-        greeting = format!("In a browser: {url} (the token is in {})\n", token_path.display());
-        server.listen(Box::new(http), Protocol::Http);
+
+    /// Hands them to the server. Returns what tells a person how to connect.
+    fn serve(self, server: &Arc<Server>, directory: &Directory) -> String {
+        for listener in self.tcp {
+            tracing::info!(address = %listener.address, "listening");
+            server.listen(Box::new(listener), Protocol::Postgres);
+        }
+        tracing::info!(socket = %self.unix.path.display(), "listening");
+        server.listen(Box::new(self.unix), Protocol::Postgres);
+        self.of_cluster.into_iter().for_each(|(listener, protocol)| server.listen(listener, protocol));
+        let mut browser = None;
+        for http in self.http {
+            let url = format!(
+                "{}://{}/",
+                if server.loaded().tls.is_some() { "https" } else { "http" },
+                http.address
+            );
+            tracing::info!(url, "listening");
+            browser.get_or_insert(format!(
+                "In a browser: {url} (the token is in {})\n",
+                directory.token_path().display()
+            ));
+            server.listen(Box::new(http), Protocol::Http);
+        }
+        let only =
+            server.config.node.map_or(String::new(), |_| format!(" {}", shell_word(&server.config.database)));
+        let (folder, user) = (shell_word(&self.folder.to_string_lossy()), shell_word(&server.owner));
+        format!(
+            "{}Ready. Connect with: psql -h {folder} -p {} -U {user}{only}",
+            browser.unwrap_or_default(),
+            self.port
+        )
     }
-    let (folder, user) = (shell_word(&folder.to_string_lossy()), shell_word(owner));
-    // A server whose output nobody reads serves all the same.
-    drop(writeln!(io::stdout(), "{greeting}Ready. Connect with: psql -h {folder} -p {port} -U {user}{only}"));
-    next_signal().await;
-    tracing::info!("stopping");
-    server.stop(next_signal()).await.inspect(|()| tracing::info!("stopped"))
 }
 
 /// Makes the file of a node that does not run a plain database, with all that its log has. Errors: 55006 while it is open, the disk's.
@@ -140,35 +216,33 @@ impl Platform for Tokio {
         SystemRandom::new().fill(bytes).expect("the operating system has randomness");
     }
 
+    fn usage(&self) -> Option<Usage> {
+        let status = std::fs::read_to_string("/proc/self/status").ok()?;
+        let kilobytes: u64 = status
+            .lines()
+            .find_map(|it| it.strip_prefix("VmRSS:"))?
+            .split_whitespace()
+            .next()?
+            .parse()
+            .ok()?;
+        let descriptor_count =
+            tokio::task::block_in_place(|| std::fs::read_dir("/proc/self/fd").map(Iterator::count)).ok()?;
+        Some(Usage { resident_bytes: kilobytes << 10, descriptor_count: descriptor_count as u64 })
+    }
+
+    fn descriptor_limit(&self) -> Option<usize> {
+        getrlimit(Resource::Nofile).current?.try_into().ok()
+    }
+
+    fn resolve<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Vec<String>>> {
+        Box::pin(
+            async move { Ok(tokio::net::lookup_host(address).await?.map(|it| it.to_string()).collect()) },
+        )
+    }
+
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         Box::pin(sockets::connect(address))
     }
-}
-
-fn start_log(config: &Config) -> Result<()> {
-    let level: tracing::Level =
-        config.log_level.parse().map_err(|_| invalid("log_level is error, warn, info or debug"))?;
-    let log = tracing_subscriber::fmt()
-        .with_writer(io::stderr)
-        .with_max_level(level)
-        .with_target(false)
-        .log_internal_errors(false);
-    let started = match config.log_format {
-        LogFormat::Text => log.try_init(),
-        LogFormat::Json => log.json().flatten_event(true).try_init(),
-    };
-    // A panic in a statement ends its connection. An assertion of the store says that what all share is not what it should be: only
-    // recovery can be trusted after that.
-    std::panic::set_hook(Box::new(|panic| {
-        tracing::error!(panic = panic.to_string(), "a defect");
-        if panic
-            .location()
-            .is_some_and(|place| ["store/src/", "raft/src/"].iter().any(|it| place.file().contains(it)))
-        {
-            std::process::abort();
-        }
-    }));
-    started.map_err(|error| Error::internal(format!("could not start the log: {error}")))
 }
 
 /// Takes all the descriptors that the system allows; answers how many of the connections they are enough for.

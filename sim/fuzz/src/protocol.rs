@@ -233,7 +233,7 @@ impl Host for Inline<'_> {
         Box::pin(std::future::pending())
     }
 
-    async fn admit(&mut self) -> Result<()> {
+    async fn admit(&mut self, _: &Session, _: &[u8]) -> Result<()> {
         Ok(())
     }
 

@@ -84,16 +84,6 @@ fn credentials_follow_the_role_and_the_database() {
 }
 
 #[test]
-fn the_script_of_roles_makes_them_in_another_database() {
-    let (shop, other) = (Shop::new(), Shop::empty());
-    shop.admin("grant ann to bob with admin option; alter role bob set search_path = 'a b', c");
-    other.admin(&run(&shop.driver, shop.database.roles_script()).unwrap());
-    assert_eq!(other.credentials("ann").unwrap().verifier, shop.credentials("ann").unwrap().verifier);
-    assert_eq!(other.credentials("bob").unwrap().settings[0].1, "\"a b\", c");
-    assert_eq!(other.admin("select pg_has_role('bob', 'ann', 'member with admin option')"), "t");
-}
-
-#[test]
 fn the_database_goes_by_its_name() {
     let shop = Shop::new();
     let ann = shop.database.session_as("ann");
@@ -260,4 +250,48 @@ fn an_export_fills_materialized_views_as_their_owners() {
     let rows = vec!["insert into t values (1, 'ann'), (2, 'bob')".to_owned()];
     copy.admin(&[script.before, rows, script.after].concat().join(";"));
     assert_eq!(copy.admin("select id from m"), "1");
+}
+
+#[test]
+fn time_travel_gives_back_no_revoked_right() {
+    let shop = Shop::new();
+    shop.admin(
+        "create table members (who text); insert into members values ('bob');
+         create table files (body text, secret text); insert into files values ('closed', 'key');
+         create view barred with (security_barrier) as select body from files, members where who = 'bob';
+         create view plain as select body from files where current_user in (select who from members);
+         create view joined as select body from files, t where id = 1;
+         create function is_member() returns boolean security definer return session_user in (select who from members);
+         create view by_function as select body from files where is_member();
+         create function mine() returns setof text security definer language sql
+             as 'select body from public.files where session_user in (select who from public.members)';
+         create function in_steps() returns setof text security definer language sql
+             as 'select 1; select body from public.files where session_user in (select who from public.members)';
+         grant select on barred, plain, joined, by_function to ann, bob; grant select on files, members to ann",
+    );
+    let then = shop.admin("select now()");
+    while shop.admin("select now()") == then {}
+    shop.admin("delete from members; alter table files drop secret");
+    let (ann, bob) = (shop.database.session_as("ann"), shop.database.session_as("bob"));
+    let old = |relation| format!("select * from {relation} it as of system time '{then}'");
+    for relation in ["barred", "plain", "by_function", "mine()", "in_steps()"] {
+        assert_eq!(shop.ask(&bob, &old(relation)), "0A000", "{relation}");
+    }
+    assert_eq!([shop.ask(&bob, &old("joined")), shop.ask(&ann, &old("barred"))], ["closed", "closed"]);
+    shop.admin("grant select on files to bob");
+    assert_eq!([shop.ask(&ann, &old("files")), shop.ask(&bob, &old("files"))], ["closed key", "closed"]);
+}
+
+#[test]
+fn excluded_and_system_columns_need_their_privileges() {
+    let shop = Shop::new();
+    shop.admin("revoke select on t from bob; grant insert, update, select (id) on t to bob");
+    let bob = shop.database.session_as("bob");
+    let upsert =
+        |value| format!("insert into t values (1, 'x', 1) on conflict (id) do update set n = {value}");
+    assert_eq!(
+        [shop.ask(&bob, &upsert("excluded.n")), shop.ask(&bob, &upsert("excluded.id"))],
+        ["42501", ""]
+    );
+    assert_eq!(shop.ask(&bob, "select tableoid from t"), "42501");
 }

@@ -63,6 +63,7 @@ fn simulate() -> Result<Outcome, Failure> {
 
 fn turmoil() -> Result<Outcome, Failure> {
     chaos(&["turmoil", "--seeds", "5"])?;
+    chaos(&["roles"])?;
     chaos(&["turmoil-cluster", "--seeds", "3"])
 }
 

@@ -99,6 +99,17 @@ impl Client {
         );
     }
 
+    /// Asserts that a statement fails with this SQLSTATE.
+    #[track_caller]
+    pub fn refused(&mut self, sql: &str, code: &str) {
+        let answers = self.query(sql);
+        assert!(
+            answers.contains(&format!("error {code}; ready")),
+            "{sql}: {answers}: {}",
+            self.error_field(b'M')
+        );
+    }
+
     /// The first row; without one, all the answers.
     pub fn value(&mut self, sql: &str) -> String {
         let answers = self.query(sql);
@@ -150,6 +161,13 @@ impl Client {
             b'v' => format!("version 3.{} {}", number(&body) & 0xffff, words(&body[8..])),
             other => char::from(other).to_string(),
         }
+    }
+
+    /// The answer to a request for encryption.
+    pub fn byte(&mut self) -> u8 {
+        let mut byte = [0];
+        self.send().stream.read_exact(&mut byte).expect("an answer");
+        byte[0]
     }
 
     pub fn error_field(&self, kind: u8) -> String {

@@ -142,3 +142,71 @@ fn a_token_opens_what_it_is_for() {
         assert!(metrics.lines().any(|it| it == line), "{line}: {metrics}");
     }
 }
+
+#[test]
+fn a_token_ends_with_its_role_or_a_reload_and_sees_its_own_database() {
+    let hash = orrery_server::Token::hash(b"a");
+    let server =
+        Server::start(&format!("tokens = [{{ sha256 = '{hash}', user = 'ann', database = 'a\"b' }}]"));
+    let mut admin = server.connect();
+    admin.ok(r#"create database "a""b""#);
+    admin.ok("create user ann");
+    let ask = |request, body| server.http(request, "Authorization: Bearer a", body);
+    let query = || ask("POST /api/v1/query", r#"{"sql": "select 1"}"#).0;
+    let (_, metrics) = ask("GET /api/v1/metrics", "");
+    assert!(
+        metrics.contains(r#"orrery_writable{database="a\"b"} 1"#) && !metrics.contains("postgres"),
+        "{metrics}"
+    );
+    assert!(metrics.contains("# TYPE orrery_commits_total counter"), "{metrics}");
+    let open_metrics = server.http(
+        "GET /api/v1/metrics",
+        "Authorization: Bearer a\r\nAccept: application/openmetrics-text",
+        "",
+    );
+    assert!(open_metrics.1.contains("# TYPE orrery_commits counter"));
+    assert_eq!(query(), 200);
+    admin.ok("alter role ann valid until '2001-01-01'");
+    assert_eq!(query(), 401);
+    server.reload("", || server.hang_up(), "reloaded the configuration");
+    assert_eq!(ask("GET /api/v1/status", "").0, 401);
+    assert_eq!(server.http("GET /health", "Accept: */*", ""), (200, "{\"status\":\"ok\"}\n".to_owned()));
+}
+
+#[test]
+fn a_body_that_is_too_long_or_does_not_come_is_refused() {
+    let server = Server::start("login_timeout_seconds = 1");
+    for (length, code) in [(1 << 30, "54000"), (100, "08P01")] {
+        let address = server.told("browser:").trim_start_matches("http://").trim_end_matches('/');
+        let (mut stream, mut response) = (TcpStream::connect(address).unwrap(), String::new());
+        write!(
+            stream,
+            "POST /api/v1/query HTTP/1.0\r\n{}\r\nContent-Length: {length}\r\n\r\n",
+            server.bearer()
+        )
+        .unwrap();
+        stream.read_to_string(&mut response).unwrap();
+        assert!(response.contains(code), "{response}");
+    }
+}
+
+#[test]
+fn a_stop_lets_the_answer_of_a_commit_reach_its_client() {
+    let mut server = Server::start("drain_seconds = 600");
+    server.connect().ok("create table t (i int)");
+    let sql = "insert into t select generate_series(1, 16) returning repeat('x', 1000000) as wide";
+    let mut stream = server.send(
+        "POST /api/v1/query",
+        &server.bearer(),
+        &json!({ "sql": sql, "database": "postgres" }).to_string(),
+    );
+    let mut idle = server.connect();
+    stream.read_exact(&mut [0]).unwrap();
+    server.terminate();
+    assert_eq!(idle.answers(), "fatal 57P01; closed");
+    // Long enough for a server that does not wait to be gone.
+    std::thread::sleep(std::time::Duration::from_millis(500));
+    let mut rest = String::new();
+    stream.read_to_string(&mut rest).unwrap();
+    assert!(rest.ends_with("\"row_count\":16}\n") && server.child.wait().unwrap().success());
+}

@@ -14,7 +14,13 @@ fn versions_are_negotiated() {
     assert!(answers.contains(&format!("set session_authorization {};", user.1)), "{answers}");
     assert_eq!((client.key.len(), server.connect().key.len()), (36, 8));
     assert_eq!(Client::local(&server).startup(2 << 16, &[user]).answers(), "fatal 0A000; closed");
-    assert_eq!(Client::local(&server).raw(b"GET / HTTP/1.1\r\n\r\n").answers(), "fatal 08P01; closed");
+    for no_packet in [&b"GET / HTTP/1.1\r\n\r\n"[..], b"X\0\0\0\x04"] {
+        assert_eq!(Client::local(&server).raw(no_packet).answers(), "closed");
+    }
+    let mut latin = Client::local(&server);
+    let names = format!("user\0{}\0application_name\0caf", user.1);
+    let answers = latin.packet(&[&(3_u32 << 16).to_be_bytes(), names.as_bytes(), b"\xe9\0\0"]).answers();
+    assert!(answers.contains("set application_name caf?;"), "{answers}");
     let early =
         Client::local(&server).packet(&[&80_877_103_u32.to_be_bytes()]).startup(3 << 16, &[user]).answers();
     assert_eq!(early, "fatal 08P01; closed", "bytes before the TLS handshake");

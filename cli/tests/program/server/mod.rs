@@ -1,12 +1,16 @@
 //! `orrery serve` as a process, with a client that shows the protocol's messages as they are. Real drivers: `tests/clients`.
 
+mod answers;
 mod attached;
 mod backups;
 mod client;
 mod http;
 mod logins;
 mod operation;
+mod portals;
 mod protocol;
+mod reload;
+mod roles;
 
 use crate::common::orrery;
 use client::Client;
@@ -29,7 +33,11 @@ pub struct Server {
 impl Server {
     /// With a configuration file of this text.
     pub fn start(config: &str) -> Server {
-        let home = tempfile::tempdir().expect("a folder");
+        Server::start_in(tempfile::tempdir().expect("a folder"), config)
+    }
+
+    /// The same where the folder `data` may have databases already.
+    fn start_in(home: TempDir, config: &str) -> Server {
         fs::write(home.path().join("orrery.toml"), config).expect("a file");
         let (child, greeting) = spawn(&home);
         Server { home, child, greeting }
@@ -66,6 +74,16 @@ impl Server {
             .startup(3 << 16, &[&[("user", self.told("-U")), ("database", "postgres")], parameters].concat());
         let answers = client.answers();
         answers.strip_prefix("fatal ").map_or(Ok(client), |refusal| Err(refusal[..5].to_owned()))
+    }
+
+    /// A user's session in a database.
+    fn enter(&self, user: &str, database: &str) -> Client {
+        self.login(&[("user", user), ("database", database)]).expect("the user comes in")
+    }
+
+    /// The SQLSTATE with which a user is kept out of a database; empty if not.
+    fn refusal(&self, user: &str, database: &str) -> String {
+        self.login(&[("user", user), ("database", database)]).err().unwrap_or_default()
     }
 
     fn terminate(&self) {

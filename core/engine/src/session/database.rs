@@ -18,16 +18,25 @@ impl Database {
         Session::new(self.0.clone(), self.0.next_session_id())
     }
 
-    /// Tells the database which other databases its server has, for `pg_database`.
-    pub fn set_other_databases<'a>(&self, others: impl Iterator<Item = (&'a str, &'a Database)>) {
-        *lock(&self.0.other_databases) =
-            others.map(|(name, it)| (name.to_owned(), it.0.schema.clone())).collect();
+    /// Tells the database which other databases its server has open, for `pg_stat_activity` and signals.
+    pub fn set_other_databases<'a>(&self, others: impl Iterator<Item = &'a Database>) {
+        *lock(&self.0.server.other_databases) = others.map(|it| Arc::downgrade(&it.0)).collect();
+    }
+
+    /// Tells the database that a server has it.
+    pub fn set_served(&self, server: Box<dyn crate::state::server::ServerHooks>) {
+        self.0.server.hooks.get_or_init(|| server);
     }
 
     /// Says whether every member of the cluster is known to understand the newest catalog format. Until then a node's schema
     /// changes keep the format that the catalog has.
     pub fn set_members_are_current(&self, are_current: bool) {
         self.0.members_are_current.store(are_current, std::sync::atomic::Ordering::Relaxed);
+    }
+
+    /// The format of the catalog that was read last, without reading it again.
+    pub fn last_known_format(&self) -> Option<orrery_types::catalog::CatalogFormat> {
+        self.0.schema.last_known().map(|it| it.format)
     }
 
     /// The storage engine, for its key-value interface and its statistics.

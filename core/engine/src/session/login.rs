@@ -2,14 +2,20 @@
 
 use crate::session::Session;
 use crate::session::database::Database;
+use crate::state::activity::Connection;
 use crate::state::catalog_cache;
 use crate::state::identity::Login;
+use crate::statement::privileges;
 use orrery_base::Result;
 use orrery_base::task::Task;
 use orrery_base::time::Micros;
 use orrery_expr::functions::scram;
-use orrery_types::catalog::access::{Access, Attribute, DATABASE, ObjectKind, Privileges, Role};
+use orrery_types::catalog::Catalog;
+use orrery_types::catalog::access::{
+    Access, Attribute, DATABASE, DatabaseFlags, ObjectKind, Privileges, Role, RoleId,
+};
 use orrery_types::names::ROLE_NAME;
+use std::sync::Arc;
 
 /// What a database knows of a role.
 #[derive(Clone, Default)]
@@ -18,6 +24,12 @@ pub struct Credentials {
     /// It has CONNECT on this database.
     pub can_connect: bool,
     pub is_superuser: bool,
+    /// What tells it from local roles of the same name in the server's other databases.
+    pub key: RoleId,
+    /// Its VALID UNTIL has passed.
+    pub has_expired: bool,
+    /// This database's own limits.
+    pub database: DatabaseFlags,
     pub can_create_database: bool,
     /// It owns this database, or is a member of the role that does.
     pub owns_database: bool,
@@ -37,6 +49,9 @@ impl Credentials {
             can_login: role.has(Attribute::Login),
             can_connect: access.allows(role.id, DATABASE, ObjectKind::Database, Privileges::CONNECT),
             is_superuser: access.is_superuser(role.id),
+            key: access.key_of(role.id),
+            has_expired: !is_valid,
+            database: access.of(DATABASE).database,
             can_create_database: access.may(role.id, Attribute::CreateDb),
             owns_database: access.owns(role.id, DATABASE),
             connection_limit: role.connection_limit,
@@ -58,7 +73,17 @@ impl Database {
 
     /// A new session of a role that the caller has authenticated.
     pub fn session_as(&self, role: &str) -> Session {
-        let session = self.session();
+        self.log_in(self.session(), role)
+    }
+
+    /// The same for a server's client. `id` is unique among all databases of the server.
+    pub fn client_session(&self, role: &str, id: u64, connection: Connection) -> Session {
+        let session = Session::new(self.0.clone(), id);
+        session.handle.slot.with(|state| state.activity.connection.set(connection).ok());
+        self.log_in(session, role)
+    }
+
+    fn log_in(&self, session: Session, role: &str) -> Session {
         let mut state = session.handle.slot.borrow().expect("a new session runs no statement");
         state.login = Some(Login { name: role.into(), id: None });
         state.view(&self.0);
@@ -68,6 +93,15 @@ impl Database {
 }
 
 impl Session {
+    /// The newest catalog as the session sees it, for the server's own checks of its rights.
+    pub fn catalog(&self) -> Task<Result<Arc<Catalog>>> {
+        self.handle.task(|session, cx| async move {
+            let mut state = session.slot.take()?;
+            state.mark_succeeded();
+            privileges::newest_catalog(&session, &cx, &mut state).await
+        })
+    }
+
     /// `current_user`; empty while a statement runs, and once the session may not be that role any more.
     pub fn current_role(&self) -> String {
         let Some(mut state) = self.handle.slot.borrow() else { return String::new() };

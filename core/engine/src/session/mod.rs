@@ -5,6 +5,7 @@ pub(crate) mod attached;
 pub(crate) mod database;
 pub(crate) mod describe;
 pub(crate) mod login;
+pub(crate) mod portals;
 pub(crate) mod runner;
 pub(crate) mod served;
 
@@ -75,13 +76,21 @@ impl Session {
     /// Parses a text of any number of statements. Errors: 42601, 0A000, 54001, with positions in the whole
     /// text; they fail an open transaction block.
     pub fn parse(&self, text: &str) -> Result<Vec<Arc<Prepared>>> {
-        attached::Parser::parse(text).inspect_err(|_| self.handle.slot.fail_transaction())
+        self.off_thread(text.len(), || attached::Parser::parse(text))
+            .inspect_err(|_| self.handle.slot.fail_transaction())
     }
 
     /// Parses a text of one statement, or finds it in the plan cache. Names and types are checked at
     /// execution. Errors: as [`Session::parse`].
     pub fn prepare(&self, text: &str) -> Result<Arc<Prepared>> {
-        self.handle.view().plans.get(text).inspect_err(|_| self.handle.slot.fail_transaction())
+        self.off_thread(text.len(), || self.handle.view().plans.get(text))
+            .inspect_err(|_| self.handle.slot.fail_transaction())
+    }
+
+    /// Does work whose time grows with an input of so many bytes. If they are many, a server first moves its other connections to another
+    /// thread.
+    pub fn off_thread<T>(&self, byte_count: usize, work: impl FnOnce() -> T) -> T {
+        self.handle.db.off_thread_if(byte_count > crate::state::server::SHORT_TEXT_BYTES, work)
     }
 
     /// Runs an INSERT, UPDATE or DELETE once for each row of `params`, whose columns have `types`. The batch

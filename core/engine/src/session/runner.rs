@@ -51,13 +51,18 @@ pub trait TaskRunner {
 pub trait Host: TaskRunner + Send {
     fn sleep(&self, micros: u64) -> BoxFuture<'static, ()>;
 
+    /// [`Host::sleep`], for use while the host is borrowed.
+    fn timer(&self) -> Box<dyn Fn(u64) -> BoxFuture<'static, ()> + Send + Sync> {
+        Box::new(|_| Box::pin(std::future::pending()))
+    }
+
     /// Waits for an admission permit. The session keeps it until [`Host::release`], which is called when the
-    /// session is idle outside a transaction.
-    fn admit(&mut self) -> impl Future<Output = Result<()>> + Send;
+    /// session is idle outside a transaction. `text` is the statement that waits, if it is known. Errors: 53400, 57014.
+    fn admit(&mut self, session: &Session, text: &[u8]) -> impl Future<Output = Result<()>> + Send;
 
     fn release(&mut self);
 
-    /// Runs CREATE DATABASE or DROP DATABASE, if the session has the privilege.
+    /// Creates, drops or renames a database, if the session has the privilege.
     fn manage<'a>(
         &'a mut self,
         session: &'a Session,

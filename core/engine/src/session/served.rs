@@ -7,8 +7,9 @@ use crate::state::described::{Described, no_such_statement};
 use crate::state::identity;
 use crate::state::mailbox::Mailbox;
 use crate::state::params::Params;
-use crate::state::prepared::Prepared;
+use crate::state::prepared::{CACHED_TEXT_BYTES_MAX, Prepared};
 use crate::state::settings::Settings;
+use crate::state::temp_files::TempFileQuota;
 use crate::state::transaction::TransactionBlock;
 use crate::statement::errors::shown_error;
 use crate::statement::result::{Execution, Rows};
@@ -22,6 +23,7 @@ use orrery_parse::ast::{DatabaseCommand, Statement};
 use orrery_plan::Field;
 use orrery_types::datum::Datum;
 use std::sync::Arc;
+use std::task::Poll;
 
 impl Session {
     /// Turns this into the session of a server's client: results keep user-defined types, and RESET returns
@@ -36,6 +38,46 @@ impl Session {
         state.activity.end(None, &state.settings.application_name);
         state.quota = quota;
         Ok(())
+    }
+
+    /// Replaces the settings given to [`Session::serve`], after a reload. Those that the session has changed keep their values.
+    pub fn replace_defaults(&self, settings: &[(String, String)]) {
+        self.handle.slot.with(|state| Arc::make_mut(&mut state.settings).replace_defaults(settings));
+    }
+
+    /// Counts the session's temporary files against a quota.
+    pub fn limit_temp_files(&self, quota: Arc<dyn TempFileQuota>) {
+        self.handle.slot.with(|state| drop(state.temp_files.quota.set(quota)));
+    }
+
+    /// Whether it holds an advisory lock.
+    pub fn holds_advisory_locks(&self) -> bool {
+        self.handle.slot.with(|state| state.advisory.known()).flatten().is_some_and(|it| it.holds_any())
+    }
+
+    /// Shows a statement as waiting for admission while the task lives. The task ends, with 57014, when the statement is cancelled or
+    /// its `statement_timeout` has passed.
+    pub fn queue(&self, text: &[u8]) -> Task<Error> {
+        let state =
+            self.handle.slot.with(|state| (state.activity.clone(), state.settings.statement_timeout_ms));
+        let (activity, timeout_ms) = state.unwrap_or_default();
+        // A text that is cut short could show part of a password.
+        let shown = if text.len() <= CACHED_TEXT_BYTES_MAX {
+            String::from_utf8_lossy(text).into_owned()
+        } else {
+            String::new()
+        };
+        self.handle.task(move |_, cx| async move {
+            let _queued = activity.queue(shown, cx.now());
+            cx.set_deadline(
+                (timeout_ms > 0).then(|| cx.now().saturating_add(timeout_ms.saturating_mul(1000))),
+            );
+            std::future::poll_fn(|context| {
+                cx.wake_on_cancel(context.waker());
+                cx.check_cancel().err().map_or(Poll::Pending, Poll::Ready)
+            })
+            .await
+        })
     }
 
     /// `is_superuser` and `session_authorization` with their values. Errors: 22023, 42501 when the settings
@@ -70,7 +112,7 @@ impl Session {
     }
 
     /// Creates an empty spool within the session's memory budget. Errors: 55006 while a statement runs.
-    fn new_spool(&self) -> Result<SpoolWriter> {
+    pub(super) fn new_spool(&self) -> Result<SpoolWriter> {
         let mut state = self.handle.slot.take()?;
         state.mark_succeeded();
         Ok(spool::writer(&state, &self.handle.db))
@@ -97,19 +139,14 @@ impl Session {
         Ok(self.parse(text)?.into_iter().map(cached).collect())
     }
 
-    /// Parses and binds at most one statement. `oids` are the declared parameter types; 0 lets the binder
-    /// infer one. Errors: as [`Session::describe_statement`]; 42704.
-    pub fn declare(&self, text: &str, oids: Vec<u32>) -> Result<Task<Result<Described>>> {
-        let prepared = (!orrery_parse::is_blank(text)).then(|| self.prepare(text)).transpose()?;
-        Ok(self.declare_prepared(prepared, oids))
+    /// Like [`Session::prepare`]; `None` for a text without a statement.
+    pub fn prepare_unless_blank(&self, text: &str) -> Result<Option<Arc<Prepared>>> {
+        (!orrery_parse::is_blank(text)).then(|| self.prepare(text)).transpose()
     }
 
-    /// Like [`Session::declare`], for a parsed statement.
-    pub fn declare_prepared(
-        &self,
-        prepared: Option<Arc<Prepared>>,
-        oids: Vec<u32>,
-    ) -> Task<Result<Described>> {
+    /// Binds at most one statement. `oids` are the declared parameter types; 0 lets the binder infer one.
+    /// Errors: as [`Session::describe_statement`]; 42704.
+    pub fn declare(&self, prepared: Option<Arc<Prepared>>, oids: Vec<u32>) -> Task<Result<Described>> {
         let offset = prepared.as_ref().map_or(0, |it| it.offset_chars());
         self.handle.task(move |session, cx| async move {
             let described = crate::statement::describe::declared(&session, &cx, prepared, &oids).await;
@@ -181,7 +218,7 @@ impl Session {
         Ok(self.execute(&self.prepare("COMMIT")?, Vec::new()))
     }
 
-    /// Returns the command if the statement is CREATE DATABASE or DROP DATABASE, which the server runs.
+    /// Returns the command if the statement creates, drops or renames a database, which the server runs.
     /// Errors: 25001, 25006, 25P02.
     pub fn database_command<'a>(&self, prepared: &'a Prepared) -> Result<Option<&'a DatabaseCommand>> {
         let Statement::Database(command) = &*prepared.parsed.statement else { return Ok(None) };

@@ -8,7 +8,7 @@ use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 /// The part of a session that other sessions may read while it runs.
 #[derive(Default)]
@@ -22,9 +22,28 @@ pub(crate) struct SessionActivity {
     pub(crate) since: AtomicU64,
     pub(crate) latest: Mutex<LatestStatement>,
     pub(crate) mailbox: Arc<Mailbox>,
+    /// Set for a server's client.
+    pub(crate) connection: OnceLock<Connection>,
 }
 
-/// A session's latest statement, not counting those on the point path.
+/// How a server's client is connected.
+#[derive(Clone, Debug, Default)]
+pub struct Connection {
+    /// Its IP address and port; `None` on a Unix socket.
+    pub address: Option<(String, u16)>,
+    pub started: Micros,
+    pub encryption: Option<Encryption>,
+}
+
+/// What TLS has negotiated, as `pg_stat_ssl` shows it.
+#[derive(Clone, Debug)]
+pub struct Encryption {
+    pub version: &'static str,
+    pub cipher: String,
+    pub key_bits: i32,
+}
+
+/// A session's latest statement. An embedded session does not record those on the point path.
 #[derive(Default)]
 pub(crate) struct LatestStatement {
     pub(crate) statement: Option<Arc<Prepared>>,
@@ -36,15 +55,38 @@ pub(crate) struct LatestStatement {
     pub(crate) application: String,
     /// The role that logged in.
     pub(crate) login: Option<Login>,
+    /// The text of a statement that waits for admission, before it is parsed.
+    pub(crate) queued: Option<String>,
 }
 
 impl SessionActivity {
-    /// Records the start of a statement.
-    pub(crate) fn begin(&self, statement: &Arc<Prepared>, run: &Arc<StatementRun>, now: Micros) {
+    /// Records the start of a statement. Returns the one before, so that it is not freed under the lock.
+    pub(crate) fn begin(
+        &self,
+        statement: &Arc<Prepared>,
+        run: &Arc<StatementRun>,
+        now: Micros,
+    ) -> Option<Arc<Prepared>> {
         let mut latest = lock(&self.latest);
-        latest.statement = Some(statement.clone());
         latest.begun = now;
         latest.run = Arc::downgrade(run);
+        latest.statement.replace(statement.clone())
+    }
+
+    /// Records that a statement waits for admission, until the guard is dropped.
+    pub(crate) fn queue(&self, text: String, now: Micros) -> Queued<'_> {
+        let mut latest = lock(&self.latest);
+        (latest.queued, latest.begun) = (Some(text), now);
+        Queued(self)
+    }
+
+    /// Records a statement on the point path, which ends before anybody can see it run.
+    pub(crate) fn point(&self, statement: &Arc<Prepared>, block: Option<bool>, now: Micros) {
+        let mut latest = lock(&self.latest);
+        if !latest.statement.as_ref().is_some_and(|it| Arc::ptr_eq(it, statement)) {
+            latest.statement = Some(statement.clone());
+        }
+        (latest.begun, latest.block) = (now, block);
     }
 
     /// Records the end of a statement.
@@ -54,6 +96,15 @@ impl SessionActivity {
         if latest.application != application {
             application.clone_into(&mut latest.application);
         }
+    }
+}
+
+/// See [`SessionActivity::queue`].
+pub(crate) struct Queued<'a>(&'a SessionActivity);
+
+impl Drop for Queued<'_> {
+    fn drop(&mut self) {
+        lock(&self.0.latest).queued = None;
     }
 }
 

@@ -110,15 +110,21 @@ impl AutoParameters {
         }
         let Known::Seen(seen) = &mut entry.known else { return };
         // The second text shows that the shape recurs, and the last one decides.
-        if matches!(seen.len(), 1 | SEEN_COUNT) {
-            match general(db, view, &shape, format, seen) {
-                Some(Verdict::Same(prepared, types)) => entry.known = Known::Same(prepared, types),
-                Some(Verdict::Wait) => seen.push(prepared.clone()),
-                None => entry.known = Known::Never,
-            }
-        } else {
-            seen.push(prepared.clone());
+        if !matches!(seen.len(), 1 | SEEN_COUNT..) {
+            return seen.push(prepared.clone());
         }
+        // Binding may take long, and every session needs the lock.
+        let mut seen = seen.clone();
+        drop(entries);
+        let known = match db.off_thread_if(true, || general(db, view, &shape, format, &seen)) {
+            Some(Verdict::Same(prepared, types)) => Known::Same(prepared, types),
+            Some(Verdict::Wait) => {
+                seen.extend((seen.len() < SEEN_COUNT).then(|| prepared.clone()));
+                Known::Seen(seen)
+            }
+            None => Known::Never,
+        };
+        lock(&self.0).insert(shape.text, Entry { epoch, known });
     }
 }
 

@@ -14,9 +14,10 @@ use orrery_base::{Cx, Result, Timestamp};
 use orrery_sql::ddl;
 use orrery_store::TxnOptions;
 use orrery_types::catalog::access::Viewer;
+use orrery_types::catalog::access::server::RoleServer;
 use orrery_types::catalog::{Catalog, Table};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 
 /// The cached catalog and its epoch.
 #[derive(Default)]
@@ -24,6 +25,8 @@ pub(crate) struct SchemaCache {
     epoch: AtomicU64,
     in_flight: AtomicU64,
     cached: Mutex<Option<Cached>>,
+    /// The server whose roles are laid over each catalog.
+    pub(crate) roles: OnceLock<Arc<dyn RoleServer>>,
 }
 
 struct Cached {
@@ -81,7 +84,31 @@ impl SchemaCache {
     /// Caches a catalog read in the snapshot `read_at`, which was taken after `epoch` was asked for.
     pub(crate) fn offer(&self, epoch: u64, read_at: Timestamp, catalog: &Arc<Catalog>) {
         if self.quiet_epoch() == Some(epoch) {
-            *lock(&self.cached) = Some(Cached { epoch, read_at, catalog: catalog.clone() });
+            let catalog = match catalog.access.served {
+                None if self.roles.get().is_some() => Arc::new(self.with_roles((**catalog).clone(), None)),
+                _ => catalog.followed().map_or_else(|| catalog.clone(), Arc::new),
+            };
+            *lock(&self.cached) = Some(Cached { epoch, read_at, catalog });
+        }
+    }
+
+    /// Lays the server's roles over a catalog that was just read. `own` is its transaction's earlier catalog, whose changes of roles
+    /// are kept.
+    pub(crate) fn with_roles(&self, mut loaded: Catalog, own: Option<&Catalog>) -> Catalog {
+        if let Some(server) = self.roles.get() {
+            let served = own.and_then(|it| it.access.served.as_ref());
+            loaded.follow(server, served.map(|it| it.change.clone()).unwrap_or_default());
+        }
+        loaded
+    }
+
+    /// Called after the server's list has changed. It begins a new epoch, without reading the catalog again.
+    pub(crate) fn follow_roles(self: &Arc<Self>) {
+        let cached = lock(&self.cached).as_ref().map(|it| (it.epoch, it.read_at, it.catalog.clone()));
+        let change = self.begin_change();
+        match cached {
+            Some((epoch, read_at, catalog)) => change.done_with(read_at, Some(epoch), &catalog),
+            None => change.done(),
         }
     }
 
@@ -129,7 +156,7 @@ pub(crate) async fn newest(db: &DatabaseState, cx: &Cx) -> Result<Arc<Catalog>> 
     let epoch = db.schema.quiet_epoch();
     let txn = db.store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: true })?;
     txn.begin_statement()?;
-    let catalog = Arc::new(ddl::load_catalog(cx, &*txn).await?);
+    let catalog = Arc::new(db.schema.with_roles(ddl::load_catalog(cx, &*txn).await?, None));
     if let Some(epoch) = epoch {
         db.schema.offer(epoch, txn.snapshot_timestamp(), &catalog);
     }

@@ -20,6 +20,8 @@ pub(crate) struct Cursors {
     pub(crate) open: BTreeMap<String, Cursor>,
     /// How many cursors the session has declared so far.
     pub(crate) count: u64,
+    /// How many it had declared at the savepoint of the latest ROLLBACK TO.
+    pub(crate) kept_count: u64,
 }
 
 /// A cursor's DECLARE statement and the time at which it ran.
@@ -35,6 +37,8 @@ pub(crate) struct Cursor {
     pub(crate) keys: Vec<(u32, usize)>,
     pub(crate) rows: Arc<Spool>,
     pub(crate) place: Position,
+    /// The rows before `rows`, which it sent while it was a portal.
+    pub(crate) passed_count: i64,
     /// The keys of the current row.
     pub(crate) current: Option<RowKeys>,
     pub(crate) hold: bool,
@@ -90,6 +94,7 @@ impl Cursors {
 
     /// Closes the cursors declared after a savepoint, at which `count` had been declared.
     pub(crate) fn rolled_back_to(&mut self, count: u64) {
+        self.kept_count = count;
         self.open.retain(|_, cursor| cursor.kept || cursor.serial <= count);
     }
 
@@ -156,7 +161,7 @@ impl Position {
         Ok(RowRange { first: from, count: u64::from(is_on_row), backward: false })
     }
 
-    fn check_backward(&self) -> Result<()> {
+    pub(crate) fn check_backward(&self) -> Result<()> {
         if !self.forward_only {
             return Ok(());
         }

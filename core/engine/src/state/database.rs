@@ -6,7 +6,9 @@ use crate::state::catalog_view::CatalogViews;
 use crate::state::changed_rows::ChangedRows;
 use crate::state::notifications::Listeners;
 use crate::state::sequences::Sequences;
+use crate::state::server::ServerLink;
 use crate::state::settings::Settings;
+use crate::state::snapshots::Snapshots;
 use crate::state::statement_log::{LoggedStatement, StatementLog};
 use crate::state::temporary::TemporaryNumbers;
 use crate::state::tuning_hooks::{Guided, TuningHooks};
@@ -29,8 +31,8 @@ pub(crate) struct DatabaseState {
     pub(crate) views: CatalogViews,
     pub(crate) sessions: Sessions,
     pub(crate) listeners: Arc<Listeners>,
-    /// See [`crate::Database::set_other_databases`].
-    pub(crate) other_databases: Mutex<Vec<(String, Arc<SchemaCache>)>>,
+    pub(crate) server: ServerLink,
+    pub(crate) snapshots: Snapshots,
     pub(crate) statements: Arc<StatementLog>,
     pub(crate) tuning: Arc<dyn TuningHooks>,
     /// The memory that sorts and hash tables use.
@@ -66,7 +68,8 @@ impl DatabaseState {
             views: CatalogViews::default(),
             sessions: Sessions::default(),
             listeners: Arc::default(),
-            other_databases: Mutex::default(),
+            server: ServerLink::default(),
+            snapshots: Snapshots::default(),
             statements,
             tuning,
             work: Arc::default(),

@@ -86,10 +86,10 @@ impl SessionState {
         Identity { login: self.login.clone(), assumed: self.settings.assumed.clone(), definer: None }
     }
 
-    /// Checks that the session may set a role setting to this value. Errors: those of [`Identity::viewer`].
+    /// Checks that the session may give a setting this value. Errors: 42501, those of [`Identity::viewer`].
     pub(crate) fn check_setting(&self, catalog: &Catalog, name: &str, value: Option<&str>) -> Result<()> {
         if !matches!(name, "role" | "session_authorization") {
-            return Ok(());
+            return catalog.require_setting(name);
         }
         let mut identity = self.identity();
         match name {

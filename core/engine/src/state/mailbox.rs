@@ -37,6 +37,9 @@ struct Contents {
 }
 
 impl Mailbox {
+    /// How long a session that was told to end may take to finish a commit, so that its client learns the outcome.
+    pub const COMMIT_GRACE_MICROS: u64 = 3_000_000;
+
     /// 57P01
     pub fn shutdown() -> Error {
         Error::new(SqlState::ADMIN_SHUTDOWN, "terminating connection due to administrator command")

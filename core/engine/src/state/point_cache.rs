@@ -116,9 +116,13 @@ impl PointCache {
         }
         let (epoch, catalog) = db.schema.current_with_epoch()?;
         // Plan with self-tuning, so that the general path finds the same plan in the cache.
-        let guided = db.guided(settings, || db.statements.of(prepared));
-        let steering = guided.as_ref().map(|guided| Steering { tuning: &*db.tuning, guided });
-        let planned = prepared.bind_steered(&view.of(&catalog), settings.bind_settings(), steering).ok()?;
+        let seen = view.of(&catalog);
+        let bind = || {
+            let guided = db.guided(settings, || db.statements.of(prepared));
+            let steering = guided.as_ref().map(|guided| Steering { tuning: &*db.tuning, guided });
+            prepared.bind_steered(&seen, settings.bind_settings(), steering)
+        };
+        let planned = db.binding(prepared, &seen, bind).ok()?;
         let entry = PointEntry {
             prepared: prepared.clone(),
             epoch,

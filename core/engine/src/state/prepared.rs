@@ -39,6 +39,18 @@ pub struct Prepared {
     as_of_micros: Option<u64>,
     /// See [`Prepared::record_fields`].
     recorded_fields: Mutex<Option<Arc<[Field]>>>,
+    may_write: OnceLock<bool>,
+}
+
+/// What a statement does to cursors, and so to the protocol's portals, which share their names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CursorUse<'a> {
+    /// FETCH or MOVE
+    Reads(&'a str),
+    Closes(&'a str),
+    ClosesAll,
+    /// ROLLBACK TO
+    ClosesLater,
 }
 
 /// A statement bound and planned under one catalog and one session's settings.
@@ -117,6 +129,7 @@ impl Prepared {
             counted_as,
             as_of_micros,
             recorded_fields,
+            may_write: OnceLock::new(),
         }
     }
 
@@ -294,9 +307,34 @@ impl Prepared {
         })
     }
 
-    /// Whether, judging by its text, it may write outside a transaction block. It parses the text again.
+    /// Whether, judging by its text, it may write outside a transaction block. The first call parses the text again.
     pub fn may_write(&self) -> bool {
-        !self.is_control() && bind::may_write(&self.parsed)
+        *self.may_write.get_or_init(|| !self.is_control() && bind::may_write(&self.parsed))
+    }
+
+    /// Whether it may write, and may return rows that could fail to be sent after it has committed.
+    pub fn may_write_and_give_rows(&self) -> bool {
+        use ast::Statement as Ast;
+        let is_other = matches!(
+            *self.parsed.statement,
+            Ast::Explain { .. } | Ast::Execute { .. } | Ast::CopyTo(_) | Ast::Call(_)
+        );
+        (is_other || self.command().is_some()) && self.may_write()
+    }
+
+    pub fn cursor_use(&self) -> Option<CursorUse<'_>> {
+        Some(match &*self.parsed.statement {
+            ast::Statement::Fetch(fetch) => CursorUse::Reads(&fetch.name.text),
+            ast::Statement::Close(Some(name)) => CursorUse::Closes(&name.text),
+            ast::Statement::Close(None) | ast::Statement::Discard(ast::Discard::All) => CursorUse::ClosesAll,
+            ast::Statement::RollbackTo(_) => CursorUse::ClosesLater,
+            _ => return None,
+        })
+    }
+
+    /// Whether its latest plan was made under this catalog.
+    pub(crate) fn is_planned_under(&self, catalog: &Arc<Catalog>) -> bool {
+        lock(&self.planned).as_ref().is_some_and(|it| Arc::ptr_eq(&it.catalog, catalog))
     }
 
     /// Whether it is an INSERT.
@@ -475,6 +513,9 @@ impl Prepared {
             Some(Steering { tuning, guided }) => tuning.plan(guided, &self.parsed.text, &bind)?,
             None => bind(&Guide::default())?,
         };
+        if let (true, Bound::Dml(statement)) = (settings.keeps_types, &bound) {
+            check_column_count(fields_of(statement).map_or(0, Vec::len))?;
+        }
         let bound = Arc::new(bound);
         let point = match &*bound {
             // The point path reads only the current snapshot.
@@ -505,6 +546,17 @@ impl Prepared {
             profile,
             stamp,
         })
+    }
+}
+
+/// The protocol counts a row's columns in 16 bits. Errors: 54011.
+pub(crate) fn check_column_count(count: usize) -> Result<()> {
+    match u16::try_from(count) {
+        Ok(_) => Ok(()),
+        Err(_) => Err(Error::new(
+            SqlState::TOO_MANY_COLUMNS,
+            format!("target lists can have at most {} entries", u16::MAX),
+        )),
     }
 }
 

@@ -13,6 +13,7 @@ use crate::state::notifications::Channels;
 use crate::state::point_cache::PointCache;
 use crate::state::settings::Settings;
 use crate::state::statement_log::StatementRun;
+use crate::state::temp_files::TempFiles;
 use crate::state::temporary::TemporarySpace;
 use crate::state::transaction::TransactionBlock;
 use orrery_base::task::{Cancel, Task, lock};
@@ -86,6 +87,7 @@ pub(crate) struct SessionState {
     pub(crate) channels: Arc<Channels>,
     /// The memory quota that all sessions of its user share.
     pub(crate) quota: Option<Arc<MemoryQuota>>,
+    pub(crate) temp_files: Arc<TempFiles>,
     pub(crate) points: PointCache,
     pub(crate) cursors: Cursors,
     /// The namespace of its temporary tables, once it has created one.

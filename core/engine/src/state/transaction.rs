@@ -44,6 +44,8 @@ pub(crate) struct TransactionBlock {
     pub(crate) deferred: Arc<Deferred>,
     /// Has a strong reference while a result of this transaction is being read.
     pub(crate) open_rows: std::sync::Weak<()>,
+    /// Set by the first statement that takes the general path.
+    pub(crate) exported: std::sync::OnceLock<crate::state::snapshots::Exported>,
 }
 
 /// Whether the open block, above READ COMMITTED, has run only LOCK TABLE and so takes its snapshot at its
@@ -97,6 +99,7 @@ impl TransactionBlock {
             settings_session: None,
             deferred: Arc::default(),
             open_rows: std::sync::Weak::new(),
+            exported: std::sync::OnceLock::new(),
         }
     }
 
@@ -212,6 +215,11 @@ pub(crate) async fn commit(
     txn: &Arc<Txn>,
     own: &OwnCatalog,
 ) -> Result<Timestamp> {
+    if own.changed
+        && let Some(commit) = db.commit_roles(txn, own).inspect_err(|_| txn.rollback())?
+    {
+        return commit.await.inspect_err(|_| txn.rollback());
+    }
     let change: Option<ChangeInFlight> = own.changed.then(|| db.schema.begin_change());
     let outcome = txn.commit(cx).await;
     match (change, &outcome, &own.catalog) {

@@ -37,10 +37,13 @@ pub(crate) async fn prepare_to_run(
         let base = catalog(db, cx, scope).await?;
         let catalog = privileges::current(db, cx, scope, &base).await?;
         let steering = scope.guided.as_ref().map(|guided| Steering { tuning: &*db.tuning, guided });
-        let mut planned = prepared.bind_for(&catalog, scope.settings, params, steering)?;
+        let bind = || {
+            db.binding(prepared, &catalog, || prepared.bind_for(&catalog, scope.settings, params, steering))
+        };
+        let mut planned = bind()?;
         if planned.has_stale_sizes(&*scope.txn) {
             prepared.forget_plans();
-            planned = prepared.bind_for(&catalog, scope.settings, params, steering)?;
+            planned = bind()?;
         }
         let Planned { bound, point, is_exact, profile, .. } = planned;
         if let Some(profile) =
@@ -123,7 +126,8 @@ pub(crate) async fn catalog(db: &Arc<DatabaseState>, cx: &Cx, scope: &mut Scope)
     }
     let epoch = db.schema.quiet_epoch();
     scope.txn.begin_statement()?;
-    let loaded = Arc::new(ddl::load_catalog(cx, &*scope.txn).await?);
+    let loaded = ddl::load_catalog(cx, &*scope.txn).await?;
+    let loaded = Arc::new(db.schema.with_roles(loaded, scope.own.catalog.as_deref()));
     if scope.own.changed {
         scope.own.catalog = Some(loaded.clone());
         scope.own.base_epoch = epoch;

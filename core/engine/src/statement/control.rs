@@ -2,12 +2,12 @@
 //! VACUUM.
 
 use crate::state::described::{Described, no_such_statement};
-use crate::state::identity;
 use crate::state::params::Params;
 use crate::state::prepared::{Prepared, Ready};
 use crate::state::session::{SessionHandle, SessionState, StateGuard};
 use crate::state::settings::{Settings, values};
 use crate::state::transaction::{self, Marks};
+use crate::state::{identity, snapshots};
 use crate::statement::result::{Execution, Tag};
 use crate::statement::run::{self, Running};
 use crate::statement::{copy, cursors, describe, on_commit, privileges, show, tuning_commands};
@@ -103,6 +103,10 @@ async fn run_immediate(
             Tag::command("SET")
         }
         Control::SetTransaction { modes, session: false } => set_transaction(state, modes)?,
+        Control::Set { name, value: SetValue::Values(values), .. } if name == ast::TRANSACTION_SNAPSHOT => {
+            snapshots::import(&session.db, state.explicit.as_mut(), &values.concat())?;
+            Tag::command("SET")
+        }
         Control::Set { name, value, local } => set(state, name, value, *local)?,
         Control::Reset(name) => {
             change_settings(state, false, |settings| match name {
@@ -421,7 +425,8 @@ pub(crate) async fn in_transaction(
             // A parameter has no typmod, so numeric(5,1) means numeric.
             let types = types.iter().map(SqlType::base).collect();
             let prepared = Arc::new(Prepared::new(statement.clone(), types));
-            let bind = |prepared: &Prepared| prepared.bind(&ready.catalog, running.scope.settings);
+            let (db, settings) = (&running.session.db, running.scope.settings);
+            let bind = |it: &Prepared| db.binding(it, &ready.catalog, || it.bind(&ready.catalog, settings));
             let description = describe::description(&prepared, &bind)
                 .map_err(|error| shift(error, statement.offset_chars))?;
             let described =
@@ -463,7 +468,8 @@ pub(crate) fn prepared_with_arguments(
     ready: &Ready,
 ) -> Result<(Arc<Prepared>, Vec<Datum>)> {
     let prepared = running.state.executed(name)?;
-    let bound = prepared.bind(&ready.catalog, running.scope.settings)?.bound;
+    let bind = || prepared.bind(&ready.catalog, running.scope.settings);
+    let bound = running.session.db.binding(&prepared, &ready.catalog, bind)?.bound;
     let types: &[SqlType] = match &*bound {
         Bound::Dml(statement) => run::param_types(statement),
         _ => &[],

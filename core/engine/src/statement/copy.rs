@@ -3,6 +3,7 @@
 use crate::state::params::Params;
 use crate::state::prepared::{Prepared, Ready};
 use crate::state::session::{SessionHandle, StateGuard};
+use crate::state::statement_log::StatementRun;
 use crate::state::transaction::Scope;
 use crate::statement::errors::shown_error;
 use crate::statement::privileges::redacted;
@@ -82,6 +83,7 @@ pub(crate) async fn to(
         let Execution::Rows(rows) = Box::pin(running.prepared(&source, none())).await? else {
             return Err(no_rows());
         };
+        crate::state::prepared::check_column_count(rows.fields().len())?;
         let out = copy::CopyOut::new(
             copy.format.clone(),
             rows.fields(),
@@ -204,6 +206,8 @@ pub struct CopyIn {
     into: Option<copy::CopyIn>,
     layout: CopyLayout,
     ready: Ready,
+    /// While it lives, the session shows as active.
+    run: Arc<StatementRun>,
 }
 
 impl CopyIn {
@@ -221,6 +225,8 @@ impl CopyIn {
             return Err(error);
         }
         let is_implicit = state.explicit.is_none();
+        let run = session.db.statements.begin(prepared, cx.now());
+        state.activity.begin(prepared, &run, cx.now());
         let mut scope = run::scope(session, cx, &mut state)?;
         let start = scope.txn.savepoint();
         let ready = bind::prepare_to_run(&session.db, cx, &mut scope, prepared, &Params::NONE).await?;
@@ -233,7 +239,7 @@ impl CopyIn {
         let into =
             Some(copy::CopyIn::new(copy.clone(), context, ready.catalog.clone(), state.settings.charset));
         let layout = CopyLayout { is_binary: copy.format.binary, column_count: copy.columns.len() };
-        Ok(CopyIn { session: session.clone(), state, scope, start, into, layout, ready })
+        Ok(CopyIn { session: session.clone(), state, scope, start, into, layout, ready, run })
     }
 
     pub fn layout(&self) -> CopyLayout {
@@ -246,6 +252,16 @@ impl CopyIn {
         Task::with_cancel(hooks, cancel, move |cx| async move {
             let into = self.into.as_mut().ok_or_else(|| Error::internal("a COPY was used after its end"))?;
             into.write(&cx, &bytes).await.map_err(|error| self.shown(error))?;
+            Ok(self)
+        })
+    }
+
+    /// Inserts the rows that have arrived, so that a slow sender hears of a bad one. Errors: as [`CopyIn::write`].
+    pub fn flush(mut self) -> Task<Result<CopyIn>> {
+        let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel().clone());
+        Task::with_cancel(hooks, cancel, move |cx| async move {
+            let into = self.into.as_mut().ok_or_else(|| Error::internal("a COPY was used after its end"))?;
+            into.flush(&cx).await.map_err(|error| self.shown(error))?;
             Ok(self)
         })
     }
@@ -272,6 +288,7 @@ impl CopyIn {
                 }
             }
             self.state.mark_succeeded();
+            self.run.rows(count);
             Ok(Tag::rows("COPY", count))
         })
     }
@@ -292,8 +309,13 @@ impl CopyIn {
 
 impl Drop for CopyIn {
     fn drop(&mut self) {
-        if self.into.take().is_some() {
+        let has_failed = self.into.take().is_some();
+        if has_failed {
+            self.run.failed();
             self.undo();
         }
+        self.state
+            .activity
+            .end(self.state.explicit.as_ref().map(|_| has_failed), &self.state.settings.application_name);
     }
 }

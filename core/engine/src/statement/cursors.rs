@@ -9,7 +9,7 @@ use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::run::Running;
 use crate::statement::spool::SpoolReader;
 use orrery_base::{Cx, Error, Result, SqlState};
-use orrery_parse::ast::{self, Declare, ExprKind, Fetch};
+use orrery_parse::ast::{self, Declare, ExprKind, Fetch, FetchStep};
 use orrery_parse::{Parsed, shift};
 use orrery_plan::{Field, Statement};
 use orrery_sql::bind::{Bound, KEY_OF};
@@ -64,6 +64,7 @@ pub(crate) async fn declare(
             forward_only: *scroll == Some(false),
         },
         rows,
+        passed_count: 0,
         current: None,
         hold: *hold,
         kept: running.is_implicit,
@@ -83,7 +84,14 @@ pub(crate) async fn fetch(
     let Fetch { name, step, moves } = fetch;
     let format = state.settings.format;
     let cursor = state.cursors.find(&name.text)?;
-    let range = cursor.place.step(*step)?;
+    let step = match *step {
+        FetchStep::Absolute(row) if (0..=cursor.passed_count).contains(&row) && cursor.passed_count > 0 => {
+            cursor.place.check_backward().map(|()| *step)?
+        }
+        FetchStep::Absolute(row @ 1..) => FetchStep::Absolute(row - cursor.passed_count),
+        step => step,
+    };
+    let range = cursor.place.step(step)?;
     cursor.current = cursor.keys_here(cx).await?;
     if *moves {
         return Ok(Execution::Done(Tag::rows("MOVE", range.count)));

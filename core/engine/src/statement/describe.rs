@@ -35,7 +35,7 @@ pub(crate) async fn described(
     }
     let (mut state, scope, catalog) = bind::read_catalog(session, cx).await?;
     let catalog = privileges::current(&session.db, cx, &scope, &catalog).await?;
-    let bind = |prepared: &Prepared| prepared.bind(&catalog, scope.settings);
+    let bind = |it: &Prepared| session.db.binding(it, &catalog, || it.bind(&catalog, scope.settings));
     if let ast::Statement::Execute { name, .. } = &*prepared.parsed.statement {
         return gives(description(&*state.executed(&name.text)?, &bind)?.fields);
     }

@@ -7,23 +7,24 @@ use crate::state::database::DatabaseState;
 use crate::state::described::Described;
 use crate::state::mailbox::Mailbox;
 use crate::state::notifications::Channels;
-use crate::state::sequences;
 use crate::state::settings::Settings;
 use crate::state::statement_log::StatementRun;
+use crate::state::temp_files::TempFiles;
 use crate::state::transaction::Modes;
+use crate::state::{sequences, snapshots};
 use crate::statement::system_views;
 use orrery_base::gauge::Gauge;
-use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
 use orrery_exec::{AdvisoryLocks, SequenceSource, Signals, SystemViews, WorkSpace};
 use orrery_expr::functions::{AdvisoryCall, SequenceRange, SessionSequences, Signal};
 use orrery_parse::ast::ChannelCommand;
 use orrery_sql::system::SystemViewKind;
 use orrery_store::Txn;
+use orrery_types::catalog::access::RoleId;
 use orrery_types::catalog::{Catalog, Sequence, is_temporary};
 use orrery_types::datum::Datum;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, Weak};
 
 /// The executor's access to the engine during one statement.
 pub(crate) struct StatementEnvironment {
@@ -35,6 +36,9 @@ pub(crate) struct StatementEnvironment {
     pub(crate) prepared: Arc<BTreeMap<String, Arc<Described>>>,
     pub(crate) cursors: Vec<Arc<Declaration>>,
     pub(crate) quota: Option<Arc<orrery_exec::MemoryQuota>>,
+    pub(crate) temp_files: Arc<TempFiles>,
+    /// Where its transaction block keeps exported snapshots.
+    pub(crate) exported: Option<Weak<Mutex<Vec<Arc<Txn>>>>>,
     pub(crate) txn: Arc<Txn>,
     pub(crate) read_only: bool,
     pub(crate) modes: Modes,
@@ -177,34 +181,54 @@ impl WorkSpace for StatementEnvironment {
         self.db.next_temp_file()
     }
 
+    fn grow_temp(&self, file: u64, bytes: u64) -> Result<()> {
+        self.temp_files.grow(file, bytes, self.settings.temp_file_limit_bytes)
+    }
+
     fn discard_temp(&self, file: u64) {
+        self.temp_files.discard(file);
         self.db.discard_temp(file);
     }
 }
 
 impl Signals for StatementEnvironment {
-    fn signal(&self, signal: &Signal) -> Result<bool> {
+    fn signal(&self, signal: &Signal) -> Result<i64> {
         let (id, send): (i32, fn(&Mailbox)) = match signal.clone() {
             Signal::Notify { channel, payload } => {
-                return self.channels.push(ChannelCommand::Notify { channel, payload }).map(|()| true);
+                return self.channels.push(ChannelCommand::Notify { channel, payload }).map(|()| 1);
             }
             Signal::Cancel(id) => (id, Mailbox::cancel),
             Signal::Terminate(_) if !self.settings.is_served => {
                 return Err(Error::unsupported("pg_terminate_backend without a server"));
             }
             Signal::Terminate(id) => (id, Mailbox::terminate),
+            Signal::Reload => {
+                self.catalog.require_superuser("reload the configuration")?;
+                let server = self.db.server.hooks.get();
+                server.ok_or_else(|| Error::unsupported("pg_reload_conf without a server"))?.reload();
+                return Ok(1);
+            }
+            Signal::ExportSnapshot if self.is_time_travel => {
+                return Err(Error::unsupported("pg_export_snapshot with AS OF SYSTEM TIME"));
+            }
+            Signal::ExportSnapshot => {
+                let kept_in = self.exported.as_ref().and_then(Weak::upgrade);
+                return snapshots::export(&self.db, &self.txn, kept_in.as_ref()).map(|it| it as i64);
+            }
         };
-        let sessions = self.db.sessions.list();
-        let Some(session) = sessions.iter().find(|it| id > 0 && it.id == id as u64) else { return Ok(false) };
+        let sessions = system_views::sessions::all(self);
+        let Some(session) = sessions.iter().find(|it| id > 0 && it.activity.id == id as u64) else {
+            return Ok(0);
+        };
         let (access, own) = (&self.catalog.access, self.catalog.viewer.current);
-        let theirs = lock(&session.latest).login.as_ref().and_then(|login| login.role(access));
-        let is_peer = theirs.is_some_and(|role| !access.is_superuser(role) && access.is_member(own, role));
+        let has_rights = access.is_member(own, session.role) || access.inherits(own, RoleId::SIGNAL_BACKEND);
+        let is_peer = has_rights && session.is_in_reach && !session.is_superuser;
         if !is_peer && !access.is_superuser(own) {
             return Err(Error::denied(
-                "must be a superuser, or a member of the role whose session is signalled",
+                "must be a superuser, or a member of pg_signal_backend or of the role whose session is signalled",
             ));
         }
-        send(&session.mailbox);
-        Ok(true)
+        send(&session.activity.mailbox);
+        Ok(1)
     }
 }

@@ -177,6 +177,9 @@ pub(crate) fn attempt(
             if state.explicit.is_none() && !scope.commits {
                 state.last_snapshot = Some(txn.snapshot_timestamp());
             }
+            if state.settings.is_served {
+                state.activity.point(prepared, state.explicit.as_ref().map(|_| false), clock.now());
+            }
             state.points.load_count = 0;
             let entry = &mut state.points.entries[index];
             entry.calls += 1;

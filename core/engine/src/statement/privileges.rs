@@ -13,8 +13,9 @@ use crate::statement::bind::written_tables;
 use orrery_base::kv::Isolation;
 use orrery_base::{Cx, Error, Result};
 use orrery_parse::ast::{AccessStatement, SetValue, StoredSetting};
-use orrery_sql::bind::{Bound, Control, Run};
+use orrery_sql::bind::{Bound, Control, Run, refuse_old_rights};
 use orrery_sql::ddl::Ddl;
+use orrery_types::catalog::access::{Privileges, SUPERUSER_SETTINGS};
 use orrery_types::catalog::{Catalog, Table};
 use std::sync::Arc;
 
@@ -26,13 +27,16 @@ pub(crate) async fn current(
     scope: &Scope,
     then: &Arc<Catalog>,
 ) -> Result<Arc<Catalog>> {
-    // A transaction that changed the schema holds the lock that keeps others from changing it.
-    let is_newest = scope.isolation == Isolation::ReadCommitted || scope.own.changed;
-    if is_newest || scope.view.from.identity == Identity::default() {
+    // A transaction that changed the schema holds the lock that keeps others from changing it, but for the server's roles.
+    if scope.own.changed {
+        return Ok(scope.view.of(&then.followed().map_or_else(|| then.clone(), Arc::new)));
+    }
+    if scope.isolation == Isolation::ReadCommitted || scope.view.from.identity == Identity::default() {
         return Ok(scope.view.of(then));
     }
     let now = catalog_cache::newest(db, cx).await?;
-    if now.version == then.version && !scope.is_time_travel {
+    let has_newest_roles = then.access.served.as_ref().is_none_or(|it| it.is_current());
+    if now.version == then.version && has_newest_roles && !scope.is_time_travel {
         return Ok(scope.view.of(then));
     }
     let mut catalog = scope.view.from.see(Catalog { access: now.access.clone(), ..(**then).clone() });
@@ -47,8 +51,30 @@ pub(crate) async fn current(
             let ids = [table.id.0, now.table(&table.name).map_or(table.id.0, |it| it.id.0)];
             catalog.views.retain(|_, view| !view.depends.iter().any(|id| ids.contains(id)));
         }
+        hide_dropped_columns(&mut catalog, then, &now);
     }
     Ok(Arc::new(catalog))
+}
+
+/// A privilege that was granted after a column was dropped does not cover that column.
+fn hide_dropped_columns(catalog: &mut Catalog, then: &Catalog, now: &Catalog) {
+    let user = catalog.viewer.current;
+    for table in then.tables.values() {
+        let Some(today) = now.table(&table.name).filter(|it| it.id == table.id && !Arc::ptr_eq(it, table))
+        else {
+            continue;
+        };
+        let is_dropped = |ordinal: &usize| today.columns.get(*ordinal).is_none_or(|it| it.hidden);
+        let was_readable =
+            |it: &usize| then.access.allows_column(user, table.id.0, Some(*it), Privileges::SELECT);
+        let dropped =
+            Vec::from_iter(table.visible().map(|it| it.0).filter(|it| is_dropped(it) && !was_readable(it)));
+        if !dropped.is_empty() && !catalog.access.owns(user, table.id.0) {
+            let mut table = Table::clone(table);
+            dropped.into_iter().for_each(|ordinal| table.columns[ordinal].hidden = true);
+            catalog.tables.insert(table.name.clone(), Arc::new(table));
+        }
+    }
 }
 
 /// Whether the table's name, or one of its column names, now refers to a different object.
@@ -68,6 +94,13 @@ pub(crate) fn check_bound(scope: &mut Scope, catalog: &Catalog, bound: &Bound) -
         && let AccessStatement::Set(StoredSetting { name: Some(name), value, .. }) = &**statement
     {
         Settings::of_client().set(name, value.as_deref())?;
+    }
+    if let (true, Some(_), Bound::Dml(statement)) =
+        (scope.is_time_travel, scope.view.from.identity.definer, bound)
+    {
+        let caller =
+            Identity { definer: None, ..scope.view.from.identity.clone() }.viewer(&catalog.access)?;
+        refuse_old_rights(catalog, caller.current, &statement.source().tables)?;
     }
     let (access, user) = (&catalog.access, catalog.viewer.current);
     let is_open = |table: &&Arc<Table>| table.visible().all(|it| access.reveals(user, table.id.0, it.0));
@@ -109,6 +142,11 @@ pub(crate) async fn authorize(
             let catalog = newest_catalog(session, cx, state).await?;
             return state.check_setting(&catalog, name, Some(&values.join(", ")));
         }
+        Control::Set { name, .. } | Control::Reset(Some(name))
+            if SUPERUSER_SETTINGS.contains(&name.as_str()) =>
+        {
+            return newest_catalog(session, cx, state).await?.require_setting(name);
+        }
         Control::Checkpoint => "do CHECKPOINT",
         Control::AlterSystem { .. } => "execute ALTER SYSTEM",
         Control::Tuning(_) => "direct self-tuning",
@@ -128,7 +166,7 @@ pub(crate) async fn newest_catalog(
 ) -> Result<Arc<Catalog>> {
     let own = state.explicit.as_ref().filter(|it| it.own.changed).and_then(|it| it.own.catalog.clone());
     let catalog = match own {
-        Some(own) => own,
+        Some(own) => own.followed().map_or(own, Arc::new),
         None => catalog_cache::newest(&session.db, cx).await?,
     };
     Ok(state.view(&session.db).of(&catalog))

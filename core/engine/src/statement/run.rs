@@ -3,6 +3,7 @@
 use crate::state::params::Params;
 use crate::state::point_cache::PointBuffers;
 use crate::state::prepared::{Prepared, Ready, fields_of};
+use crate::state::server::SHORT_TEXT_BYTES;
 use crate::state::session::{SessionHandle, StateGuard};
 use crate::state::statement_log::StatementRun;
 use crate::state::transaction::{self, OwnCatalog, Scope, TransactionBlock};
@@ -54,10 +55,16 @@ pub(crate) async fn statement(
     }
     let deadline = deadline(&state, cx);
     cx.set_deadline(deadline);
+    if prepared.text().len() > SHORT_TEXT_BYTES && session.db.is_served() {
+        // A server goes on with a task that has given way where it holds up nobody.
+        cx.yield_now().await;
+    }
     state.points.flush_counts();
     let run = session.db.statements.begin(prepared, cx.now());
     run.measure(cx);
-    state.activity.begin(prepared, &run, cx.now());
+    if let Some(previous) = state.activity.begin(prepared, &run, cx.now()) {
+        session.db.off_thread_if(previous.text().len() > SHORT_TEXT_BYTES, || drop(previous));
+    }
     state.run = Some(run.clone());
     if state.explicit.is_none() {
         // Discard the notifications of an earlier statement that failed or was dropped.
@@ -352,6 +359,13 @@ impl Running<'_> {
             prepared: self.state.prepared.clone(),
             cursors: self.state.cursors.declarations(),
             quota: self.state.quota.clone(),
+            temp_files: self.state.temp_files.clone(),
+            exported: self
+                .state
+                .explicit
+                .as_ref()
+                .map(|it| it.exported.get_or_init(Arc::default))
+                .map(Arc::downgrade),
             txn: self.scope.txn.clone(),
             read_only: self.scope.read_only,
             modes: transaction::Modes::of(self.state, &self.session.db),
@@ -604,6 +618,11 @@ impl Running<'_> {
         }
         let newest = self.session.db.newest_format();
         let catalog = ddl::execute(self.cx, &context, catalog, ddl.clone(), newest).await?;
+        if let (Ddl::Access { .. }, Some(keeper), Some(served)) =
+            (ddl, self.session.db.server.roles.get(), &catalog.access.served)
+        {
+            keeper.check(&served.change).await?;
+        }
         on_commit::register(self, ddl, &catalog);
         self.scope.own.catalog = Some(Arc::new(catalog));
         self.scope.own.changed = true;

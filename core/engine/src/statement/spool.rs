@@ -3,6 +3,7 @@
 use crate::state::database::DatabaseState;
 use crate::state::session::SessionState;
 use crate::state::statement_log::StatementRun;
+use crate::state::temp_files::TempFiles;
 use crate::statement::run::{RESTART_COUNT_MAX, Running};
 use orrery_base::gauge::Gauge;
 use orrery_base::kv::Transaction;
@@ -57,6 +58,8 @@ pub(crate) fn writer(state: &SessionState, db: &Arc<DatabaseState>) -> SpoolWrit
     let space = SessionSpace {
         db: db.clone(),
         quota: state.quota.clone(),
+        temp_files: state.temp_files.clone(),
+        temp_file_limit_bytes: state.settings.temp_file_limit_bytes,
         run: state.run.as_ref().map(Arc::downgrade),
     };
     SpoolWriter::new(Arc::new(space), state.work_memory_bytes())
@@ -94,6 +97,8 @@ impl Running<'_> {
 struct SessionSpace {
     db: Arc<DatabaseState>,
     quota: Option<Arc<MemoryQuota>>,
+    temp_files: Arc<TempFiles>,
+    temp_file_limit_bytes: Option<u64>,
     run: Option<std::sync::Weak<StatementRun>>,
 }
 
@@ -116,7 +121,12 @@ impl WorkSpace for SessionSpace {
         self.db.next_temp_file()
     }
 
+    fn grow_temp(&self, file: u64, bytes: u64) -> Result<()> {
+        self.temp_files.grow(file, bytes, self.temp_file_limit_bytes)
+    }
+
     fn discard_temp(&self, file: u64) {
+        self.temp_files.discard(file);
         self.db.discard_temp(file);
     }
 }

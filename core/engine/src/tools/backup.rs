@@ -11,6 +11,7 @@ use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Scan
 use orrery_base::task::Task;
 use orrery_base::{Result, TreeId};
 use orrery_store::{Durability, Txn, TxnOptions};
+use orrery_types::catalog::trees::SERVER_MARK;
 use std::sync::Arc;
 
 /// Bytes of rows in a chunk, about.
@@ -83,6 +84,8 @@ impl Database {
             let txn = db.store.begin(options)?;
             txn.begin_statement()?;
             let mut trees = txn.trees();
+            // A server takes a restored file for a new one, not for the one that it was copied from.
+            trees.retain(|it| *it != SERVER_MARK);
             trees.reverse();
             Ok(BackupSource { db, txn, trees, scan: None })
         })

@@ -1,8 +1,9 @@
-//! Operations on a whole database: integrity check, backup, schema export, salvage and repair.
+//! Operations on a whole database: integrity check, backup, schema export, salvage, repair, and the copies of a server's roles.
 
 pub(crate) mod backup;
 pub(crate) mod check;
 pub(crate) mod export;
 pub(crate) mod repair;
+pub(crate) mod role_copies;
 pub(crate) mod salvage;
 pub(crate) mod state_hash;

@@ -1,4 +1,5 @@
-//! Functions that reach other sessions: `pg_notify`, `pg_cancel_backend`, `pg_terminate_backend`. They ask the engine, as sequence
+//! Functions that reach other sessions: `pg_notify`, `pg_cancel_backend`, `pg_terminate_backend`, `pg_reload_conf`, `pg_export_snapshot`.
+//! They ask the engine, as sequence
 //! functions do (see `sequence.rs`), in the order of the rows.
 
 use super::{Effect, EvalContext, Scalar, Value, volatile};
@@ -16,15 +17,30 @@ pub enum Signal {
     Cancel(i32),
     /// The session of this number ends.
     Terminate(i32),
+    /// The server reads its configuration again.
+    Reload,
+    /// Other sessions may import the statement's snapshot. The answer is its number.
+    ExportSnapshot,
 }
 
-pub(super) static ENTRIES: [Scalar; 3] = [
+pub(super) static ENTRIES: [Scalar; 5] = [
     Scalar { strict: false, ..volatile("pg_notify", &[SqlType::Text, SqlType::Text], SqlType::Text, notify) },
     volatile("pg_cancel_backend", &[SqlType::Int4], SqlType::Bool, |context, args, row_count| {
         signal_sessions(context, &args[0], row_count, Signal::Cancel)
     }),
     volatile("pg_terminate_backend", &[SqlType::Int4], SqlType::Bool, |context, args, row_count| {
         signal_sessions(context, &args[0], row_count, Signal::Terminate)
+    }),
+    volatile("pg_export_snapshot", &[], SqlType::Text, |context, _, row_count| {
+        let numbers = send(context, vec![Signal::ExportSnapshot; row_count])?;
+        let name =
+            |number: &i64| Datum::Text(format!("{:08X}-{:08X}-1", number >> 32, number & 0xffff_ffff).into());
+        array_of(&Vec::from_iter(numbers.iter().map(name)), SqlType::Text).map(Value::Array)
+    }),
+    volatile("pg_reload_conf", &[], SqlType::Bool, |context, _, row_count| {
+        let answers = send(context, vec![Signal::Reload; row_count])?;
+        array_of(&Vec::from_iter(answers.iter().map(|it| Datum::Bool(*it != 0))), SqlType::Bool)
+            .map(Value::Array)
     }),
 ];
 

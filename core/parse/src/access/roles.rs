@@ -104,6 +104,10 @@ impl Parser<'_> {
             self.expect("to")?;
             return Ok(AccessStatement::RenameRole(name, self.plain_role_name()?));
         }
+        if self.is_word_at(1, "merge")? {
+            let name = self.plain_role_name()?;
+            return self.expect("merge").map(|()| AccessStatement::MergeRole(name));
+        }
         let role = if self.accept("all")? { None } else { Some(self.role_name()?) };
         let database = if self.accept_all(&["in", "database"])? { Some(self.name()?) } else { None };
         let sets = database.is_some() || self.is_word("set")? || self.is_word("reset")?;

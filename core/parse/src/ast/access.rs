@@ -2,7 +2,7 @@
 
 use super::{Expr, FunctionName, Name};
 use orrery_types::catalog::SearchPath;
-use orrery_types::catalog::access::{Attribute, ObjectKind, Privileges};
+use orrery_types::catalog::access::{Attribute, DatabaseFlags, ObjectKind, Privileges};
 
 /// A statement about who may do what.
 #[derive(Clone, Debug)]
@@ -10,6 +10,12 @@ pub enum AccessStatement {
     CreateRole(Name, Vec<RoleOption>),
     AlterRole(RoleName, Vec<RoleOption>),
     RenameRole(Name, Name),
+    /// ALTER ROLE … MERGE
+    MergeRole(Name),
+    /// ALTER DATABASE with options.
+    AlterDatabase(Name, Vec<DatabaseOption>),
+    /// No text parses to this. It changes nothing, and so only brings a file's copies of its server's roles up to date.
+    CopyRoles,
     DropRoles {
         names: Vec<RoleName>,
         if_exists: bool,
@@ -47,8 +53,10 @@ impl AccessStatement {
     pub fn tag(&self) -> &'static str {
         match self {
             Self::CreateRole(..) => "CREATE ROLE",
-            Self::Set(StoredSetting { role: None, database: Some(_), .. }) => "ALTER DATABASE",
-            Self::AlterRole(..) | Self::RenameRole(..) | Self::Set(_) => "ALTER ROLE",
+            Self::Set(StoredSetting { role: None, database: Some(_), .. }) | Self::AlterDatabase(..) => {
+                "ALTER DATABASE"
+            }
+            Self::AlterRole(..) | Self::RenameRole(..) | Self::MergeRole(_) | Self::Set(_) => "ALTER ROLE",
             Self::DropRoles { .. } => "DROP ROLE",
             Self::Membership(_, Granting { is_revoke: true, .. }) => "REVOKE ROLE",
             Self::Membership(..) => "GRANT ROLE",
@@ -63,7 +71,7 @@ impl AccessStatement {
                 PolicyChange::Alter(_) | PolicyChange::Rename(_) => "ALTER POLICY",
                 PolicyChange::Drop { .. } => "DROP POLICY",
             },
-            Self::Unsupported(_) => "",
+            Self::Unsupported(_) | Self::CopyRoles => "",
         }
     }
 }
@@ -90,6 +98,24 @@ pub enum RoleOption {
     Members(Vec<RoleName>),
     /// ADMIN
     Admins(Vec<RoleName>),
+}
+
+/// An option of CREATE DATABASE and ALTER DATABASE.
+#[derive(Clone, Copy, Debug)]
+pub enum DatabaseOption {
+    ConnectionLimit(Option<u32>),
+    AllowConnections(bool),
+    IsTemplate(bool),
+}
+
+impl DatabaseOption {
+    pub fn apply(self, flags: &mut DatabaseFlags) {
+        match self {
+            Self::ConnectionLimit(limit) => flags.connection_limit = limit,
+            Self::AllowConnections(allows) => flags.refuses_connections = !allows,
+            Self::IsTemplate(is_template) => flags.is_template = is_template,
+        }
+    }
 }
 
 /// A setting for the sessions to come.

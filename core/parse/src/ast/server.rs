@@ -1,5 +1,10 @@
 //! Statements that reach beyond one session: notifications, and the databases of a server.
 
+use orrery_types::catalog::access::DatabaseFlags;
+
+/// SET TRANSACTION SNAPSHOT is a SET of this name.
+pub const TRANSACTION_SNAPSHOT: &str = "transaction snapshot";
+
 /// LISTEN, UNLISTEN, NOTIFY.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChannelCommand {
@@ -23,11 +28,12 @@ impl ChannelCommand {
     }
 }
 
-/// CREATE and DROP DATABASE.
+/// CREATE DATABASE, DROP DATABASE and ALTER DATABASE … RENAME.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DatabaseCommand {
-    Create { name: String, owner: Option<String>, template: Option<String> },
+    Create { name: String, owner: Option<String>, template: Option<String>, flags: DatabaseFlags },
     Drop { name: String, if_exists: bool, force: bool },
+    Rename { name: String, to: String },
 }
 
 impl DatabaseCommand {
@@ -36,6 +42,7 @@ impl DatabaseCommand {
         match self {
             DatabaseCommand::Create { .. } => "CREATE DATABASE",
             DatabaseCommand::Drop { .. } => "DROP DATABASE",
+            DatabaseCommand::Rename { .. } => "ALTER DATABASE",
         }
     }
 }

@@ -37,8 +37,8 @@ mod written;
 mod tests;
 
 use crate::ddl::Ddl;
-pub use access::qualified_condition;
 pub(crate) use access::{Edit, Meaning};
+pub use access::{qualified_condition, refuse_old_rights};
 pub(crate) use definitions::alter::{Alter, null};
 pub use definitions::ddl::{derived_name, first_free, free_name};
 pub(crate) use definitions::foreign_key::ITSELF;

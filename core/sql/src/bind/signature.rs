@@ -101,6 +101,22 @@ impl Binder<'_> {
         };
     }
 
+    /// A parameter that is compared with an `oid` is described as one, although the plan compares numbers. Drivers look up types so, and
+    /// refuse to send an OID as a `bigint`.
+    pub(super) fn beside_oid(&mut self, args: Vec<(Expr, u32)>) -> orrery_base::Result<Vec<(Expr, u32)>> {
+        let oid = SqlType::Reg(Reg::Oid);
+        if self.shared.signature.is_none() || args.iter().all(|it| it.0.ty() != oid) {
+            return Ok(args);
+        }
+        let typed = |(arg, at): (Expr, u32)| {
+            let Some(index) = self.shared.parameters.untyped(&arg) else { return Ok((arg, at)) };
+            let number = self.coerce(arg, SqlType::Int8, orrery_types::CastContext::Implicit, at)?;
+            self.record_asked(index, oid);
+            Ok((number, at))
+        };
+        args.into_iter().map(typed).collect()
+    }
+
     /// The statement's result is this query's.
     pub(super) fn record_result(&self, query: &Query) {
         let Some(signature) = &self.shared.signature else { return };

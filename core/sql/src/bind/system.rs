@@ -378,7 +378,9 @@ impl Binder<'_> {
                 let kind = if name.text == "to_regclass" { Reg::Class } else { Reg::Type };
                 let missing =
                     [SqlState::UNDEFINED_TABLE, SqlState::UNDEFINED_OBJECT, SqlState::UNDEFINED_SCHEMA];
-                if first.ty().base() == SqlType::Text && !matches!(first, Expr::Literal { .. }) {
+                let is_text =
+                    first.ty().base() == SqlType::Text || self.shared.parameters.untyped(&first).is_some();
+                if is_text && !matches!(first, Expr::Literal { .. }) {
                     return self.number_of_text(first, kind, true, at);
                 }
                 return match self.coerce_reg(first, kind, at) {

@@ -92,9 +92,11 @@ impl ExprBinder<'_, '_> {
             let message = format!("column reference \"{}\" is ambiguous", name.text);
             return Err(Error::new(SqlState::AMBIGUOUS_COLUMN, message).at(name.at));
         }
-        if let Some(key) = key {
-            // It is the primary key in another form.
+        // No privilege can be granted on a system column alone, and `ctid` is the primary key in another form.
+        if key.is_some() || !self.binder.is_in_definition() {
             self.binder.access().require_read(found.id)?;
+        }
+        if let Some(key) = key {
             self.binder.read_column(key)?;
             let table = self.binder.catalog.table_by_id(found.id);
             self.binder.shared.keys.ctids.push((key, table.is_none_or(|table| table.primary_key.is_empty())));

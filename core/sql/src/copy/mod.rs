@@ -207,7 +207,8 @@ impl CopyIn {
         Ok(())
     }
 
-    async fn flush(&mut self, cx: &Cx) -> Result<()> {
+    /// Inserts the rows that have arrived, without waiting for a full batch. Errors: as [`CopyIn::write`].
+    pub async fn flush(&mut self, cx: &Cx) -> Result<()> {
         let row_count = std::mem::take(&mut self.pending_count);
         if row_count == 0 {
             return Ok(());

@@ -1,7 +1,8 @@
 //! Roles, owners, privileges and policies as catalog rows.
 //!
 //! Statements change [`Catalog::access`](orrery_types::catalog::Catalog::access) in memory. Every change of the catalog ends with
-//! [`Change::keep_access`], which forgets what was about objects that are gone, and writes the difference.
+//! [`Change::keep_access`], which forgets what was about objects that are gone, and writes the difference. On a server, roles and the
+//! privileges on databases go into the transaction's change of the server's list, and the file gets copies.
 
 use super::alter::At;
 use super::apply::Change;
@@ -11,7 +12,8 @@ use orrery_base::kv::Transaction;
 use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_parse::ast::{AccessStatement, AlterAction};
 use orrery_types::catalog::Table;
-use orrery_types::catalog::access::{Acl, ObjectKind, RoleId, schema_id};
+use orrery_types::catalog::access::server::Copies;
+use orrery_types::catalog::access::{Access, Acl, DATABASE, ObjectKind, RoleId, schema_id};
 use orrery_types::catalog::trees::{ROLES, SECURITY};
 use orrery_types::shared_map::SharedMap;
 use orrery_types::text::FormatSettings;
@@ -29,8 +31,13 @@ impl Change {
         let mut edit = Edit::new(&self.catalog, at.ctx.format);
         edit.random = Some(&at.ctx.random);
         edit.apply(statement)?;
-        let Edit { access, takes_id, dropped, .. } = edit;
+        let Edit { access, takes_id, dropped, merged, .. } = edit;
         self.catalog.access = access;
+        if let Some(role) = merged {
+            // It changes the server's list itself, so there is no difference left to record.
+            self.catalog.merge_role(role);
+            self.before.access = self.catalog.access.clone();
+        }
         if takes_id {
             self.next_id()?;
         }
@@ -77,7 +84,11 @@ impl Change {
         if !self.catalog.access.is_empty() {
             self.forget_dropped();
         }
-        let (txn, before, now) = (&*self.txn, &self.before.access, &self.catalog.access);
+        let (mut before, mut now) = (self.before.access.clone(), self.catalog.access.clone());
+        if let Some((had, has)) = self.catalog.record(&before)? {
+            (before, now) = (as_stored(before, had), as_stored(now, has));
+        }
+        let txn = &*self.txn;
         write_difference(txn, ROLES, (&before.roles, &now.roles), |id| id.0, codec::encode_role)?;
         write_difference(txn, SECURITY, (&before.objects, &now.objects), |id| *id, codec::encode_security)
     }
@@ -149,6 +160,17 @@ impl Change {
             .with_detail(format!("{} depends on them", self.before.described(other.id)))
             .with_hint("Use DROP ... CASCADE to drop the dependent objects too."))
     }
+}
+
+/// The rows of a served database's file: with copies in place of what the server keeps.
+fn as_stored(mut access: Access, copies: Copies) -> Access {
+    for id in access.other_databases.keys().chain([&DATABASE]) {
+        access.objects.remove(id);
+    }
+    if let Some(security) = copies.database {
+        access.objects.insert(DATABASE, security);
+    }
+    Access { roles: copies.roles, ..access }
 }
 
 type Rows<K, V> = SharedMap<K, Arc<V>>;

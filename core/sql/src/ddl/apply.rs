@@ -191,7 +191,7 @@ impl Change {
         let txn = ctx.txn.clone();
         txn.lock(cx, STATE, STATE_KEY, RowLock::Update, Wait::Block).await?;
         let State { version, next_tree, .. } = read_state(cx, &*txn, ReadMode::Current).await?;
-        let catalog = if version == bound_under.version && next_tree == bound_under.next_tree {
+        let mut catalog = if version == bound_under.version && next_tree == bound_under.next_tree {
             bound_under.clone()
         } else if txn.isolation() != Isolation::ReadCommitted {
             // The newest catalog may name an index that was filled after this transaction's snapshot was taken.
@@ -206,6 +206,13 @@ impl Change {
                 ..load(cx, &*txn, ReadMode::Current).await?
             }
         };
+        if let Some(served) = &bound_under.access.served {
+            // The lock's last holder may have changed roles.
+            served.server.settled().await;
+            if catalog.access.served.is_none() || !served.is_current() {
+                catalog.follow(&served.server, served.change.clone());
+            }
+        }
         let commented = super::comments::commented_tables(&catalog);
         Ok(Change { txn, before: catalog.clone(), catalog, commented, is_inherited: false })
     }

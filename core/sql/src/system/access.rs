@@ -7,7 +7,7 @@ use orrery_types::array::ArrayValue;
 use orrery_types::catalog::Catalog;
 use orrery_types::catalog::CheckOption;
 use orrery_types::catalog::access::{
-    Acl, DATABASE, Grant, ObjectKind, Policy, Privileges, Role, RoleId, Security, StoredSettings,
+    Acl, Grant, ObjectKind, Policy, Privileges, Role, RoleId, Security, StoredSettings,
 };
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, names};
@@ -183,7 +183,13 @@ fn settings(catalog: &Catalog) -> Rows {
         .access
         .all_roles()
         .flat_map(|it| [(0, it.id, &it.settings), (oids::DATABASE, it.id, &it.database_settings)]);
-    let all = of_roles.chain([(oids::DATABASE, RoleId::PUBLIC, &catalog.access.of(DATABASE).settings)]);
+    let in_others = catalog.access.other_databases.iter().flat_map(|(id, other)| {
+        other.role_settings.iter().map(|(role, settings)| (oids::object(*id), *role, settings))
+    });
+    let of_databases = catalog
+        .databases()
+        .map(|(id, _)| (oids::object(id), RoleId::PUBLIC, &catalog.access.of(id).settings));
+    let all = of_roles.chain(in_others).chain(of_databases);
     all.filter(|it| !it.2.is_empty()).map(|it| vec![oid(it.0), oid(oids::role(it.1)), config(it.2)]).collect()
 }
 

@@ -71,6 +71,17 @@ const SESSIONS: &[(&str, SqlType)] = &[
     ("backend_type", TEXT),
 ];
 
+const ENCRYPTION: &[(&str, SqlType)] = &[
+    ("pid", INT4),
+    ("ssl", BOOL),
+    ("version", TEXT),
+    ("cipher", TEXT),
+    ("bits", INT4),
+    ("client_dn", TEXT),
+    ("client_serial", SqlType::Numeric),
+    ("issuer_dn", TEXT),
+];
+
 const DATABASES: &[(&str, SqlType)] = &[
     ("datid", OID),
     ("datname", NAME),
@@ -161,10 +172,6 @@ pub(super) static VIEWS: &[SystemView] = &[
     view(SystemViewKind::PreparedStatements, "pg_prepared_statements", PREPARED),
     view(SystemViewKind::Cursors, "pg_cursors", CURSORS),
     view(SystemViewKind::Channels, "pg_listening_channels", &[("name", TEXT)]),
-    view(
-        SystemViewKind::OtherDatabases,
-        "pg_other_databases",
-        &[("oid", OID), ("datname", NAME), ("owner", NAME)],
-    ),
+    view(SystemViewKind::Encryption, "pg_stat_ssl", ENCRYPTION),
     view(SystemViewKind::TimeZones, "pg_timezone_names", ZONES),
 ];

@@ -23,11 +23,8 @@ CREATE VIEW pg_catalog.pg_constraint AS SELECT oid, conname, connamespace, conty
     confkey, NULL::bigint[] AS conpfeqop, NULL::bigint[] AS conppeqop, NULL::bigint[] AS conffeqop, NULL::smallint[] AS confdelsetcols,
     NULL::bigint[] AS conexclop, conbin FROM pg_catalog.pg_constraint;
 CREATE VIEW pg_catalog.pg_database AS SELECT oid, datname, datdba, encoding, datlocprovider, datistemplate, datallowconn,
-    -1 AS datconnlimit, 0::bigint AS datfrozenxid, 0::bigint AS datminmxid, 1663::oid AS dattablespace, datcollate, datctype,
-    daticulocale, NULL::text AS datcollversion, datacl FROM pg_catalog.pg_database
-    UNION ALL SELECT other.oid, other.datname, coalesce(r.oid, 10), encoding, datlocprovider, false, true, -1, 0, 0, 1663, datcollate,
-    datctype, daticulocale, NULL, NULL FROM pg_catalog.pg_database,
-    pg_catalog.pg_other_databases other LEFT JOIN pg_catalog.pg_roles r ON r.rolname = other.owner;
+    datconnlimit, 0::bigint AS datfrozenxid, 0::bigint AS datminmxid, 1663::oid AS dattablespace, datcollate, datctype,
+    daticulocale, NULL::text AS datcollversion, datacl FROM pg_catalog.pg_database;
 CREATE VIEW pg_catalog.pg_partitioned_table AS SELECT partrelid, partstrat, partnatts, partdefid, partattrs, NULL::bigint[] AS partclass,
     NULL::bigint[] AS partcollation, partexprs FROM pg_catalog.pg_partitioned_table;
 CREATE VIEW pg_catalog.pg_proc AS SELECT oid, proname, pronamespace, proowner, CASE WHEN oid::bigint < 2000000000 THEN 14 ELSE 12 END::oid

@@ -5,7 +5,7 @@ use super::{
     int2, int4, oid, oid_vector, oids, opt_text, partitions, placeholder_indexes, text, types, vector,
 };
 use orrery_types::SqlType;
-use orrery_types::catalog::access::{DATABASE, PUBLIC_SCHEMA, Security};
+use orrery_types::catalog::access::{PUBLIC_SCHEMA, Security};
 use orrery_types::catalog::{Catalog, Column, Index, IndexColumn, Table, View, is_temporary};
 use orrery_types::datum::Datum;
 use orrery_types::names;
@@ -189,6 +189,7 @@ pub(super) const VIEWS: &[CatalogView] = &[
             ("datlocprovider", TEXT),
             ("datistemplate", BOOL),
             ("datallowconn", BOOL),
+            ("datconnlimit", INT4),
             ("datcollate", TEXT),
             ("datctype", TEXT),
             ("daticulocale", TEXT),
@@ -661,19 +662,24 @@ fn index_texts(catalog: &Catalog) -> Vec<Vec<Datum>> {
 }
 
 fn databases(catalog: &Catalog) -> Vec<Vec<Datum>> {
-    vec![vec![
-        oid(oids::DATABASE),
-        text(catalog.database_name()),
-        access::owner(catalog, DATABASE),
-        int4(6),
-        text("c"),
-        Datum::Bool(false),
-        Datum::Bool(true),
-        text("C"),
-        text("C"),
-        Datum::Null,
-        access::acl(catalog, DATABASE),
-    ]]
+    let row = |(id, name): (u32, &str)| {
+        let flags = catalog.access.of(id).database;
+        vec![
+            oid(oids::object(id)),
+            text(name),
+            access::owner(catalog, id),
+            int4(6),
+            text("c"),
+            Datum::Bool(flags.is_template),
+            Datum::Bool(!flags.refuses_connections),
+            int4(flags.connection_limit.map_or(-1, i64::from)),
+            text("C"),
+            text("C"),
+            Datum::Null,
+            access::acl(catalog, id),
+        ]
+    };
+    catalog.databases().map(row).collect()
 }
 
 /// All data are stored in one place.

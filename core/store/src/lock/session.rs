@@ -39,6 +39,11 @@ impl SessionLocks {
         self.owner
     }
 
+    /// Whether the session holds any lock.
+    pub fn holds_any(&self) -> bool {
+        !lock(&self.held).is_empty()
+    }
+
     /// Takes a lock if that needs no wait, and counts it.
     pub(crate) fn attempt(&self, key: AdvisoryKey, mode: AdvisoryMode, scope: AdvisoryScope) -> Result<bool> {
         let mut held = lock(&self.held);

@@ -191,6 +191,22 @@ impl Txn {
         self.session.get_or_init(|| session.clone());
     }
 
+    /// Reads what `other` reads now. For a REPEATABLE READ transaction that has read and written nothing so far. Errors: 25000 if either
+    /// has ended.
+    pub fn adopt_snapshot(&self, other: &Txn) -> Result<()> {
+        debug_assert!(self.options.isolation == Isolation::RepeatableRead && !other.is_time_travel);
+        self.check_open()?;
+        let adopted = other.reading().as_ref().map(|it| {
+            self.store.views.hold(it.timestamp);
+            Reading { timestamp: it.timestamp, view: it.view.clone(), epoch: it.epoch }
+        });
+        let old = self.reading_mut().replace(adopted.ok_or_else(not_open)?);
+        if let Some(old) = old {
+            self.store.views.release(old.timestamp);
+        }
+        Ok(())
+    }
+
     /// Reads from now on, at any level: nothing was read or written so far but by who says so here. For a transaction that
     /// has only taken locks. Errors: 25000.
     pub fn restart_snapshot(&self) -> Result<()> {

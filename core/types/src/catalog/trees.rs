@@ -31,6 +31,8 @@ pub const ROLES: TreeId = TreeId(20);
 pub const SECURITY: TreeId = TreeId(21);
 /// What self-tuning has learned. No transaction writes it: it is checkpoint metadata.
 pub const TUNING: TreeId = TreeId(22);
+/// One row at [`STATE_KEY`], by which a server knows the file. Backups leave it out.
+pub const SERVER_MARK: TreeId = TreeId(30);
 
 /// The catalogue's trees that are part of a database's logical state (statistics are not: they are derived).
 pub const STATE_TREES: [TreeId; 11] =

@@ -23,11 +23,13 @@ impl<T: Transport, H: Host> Backend<T, H> {
             if self.next_message(&mut body).await? != CALL {
                 return Err(violation("an attached process may send only calls"));
             }
-            let Received { is_cancelled, call } = Received::read(&body)?;
+            self.session.mailbox().end().map_or(Ok(()), Err)?;
+            let Received { is_cancelled, call } =
+                self.session.off_thread(body.len(), || Received::read(&body))?;
             drop(body);
             let answer = async {
                 if call.begins_statement() && !is_admitted {
-                    self.host.admit().await?;
+                    self.host.admit(&self.session, &[]).await?;
                     is_admitted = true;
                 }
                 let (session, host) = (&self.session, &mut self.host);
@@ -36,7 +38,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
                     .await
             };
             let answer = answer.await;
-            self.session.mailbox().end().map_or(Ok(()), Err)?;
+            // An answer without an error may be that of a commit, and is sent even so.
+            self.session.mailbox().end().filter(|_| answer.is_err()).map_or(Ok(()), Err)?;
             self.refresh_settings();
             // A COPY FROM has the session's state until it ends.
             if self.session.settings().is_some() {

@@ -1,11 +1,12 @@
 //! The extended protocol: Parse makes a statement, Bind a portal of it, Execute runs that. Portals end with
 //! their transaction.
 
-use super::results::Cursor;
+use super::copy::until;
+use super::portals::Portal;
 use super::statement::Call;
 use super::{Backend, Ends, Host, Step};
 use crate::channel::Transport;
-use crate::frontend::{Bind, Formats, Target};
+use crate::frontend::{Bind, Target};
 use crate::output::Signal;
 use crate::violation;
 use orrery_base::{Error, Result, SqlState};
@@ -16,24 +17,21 @@ use orrery_types::datum::Datum;
 use orrery_types::{SqlType, text};
 use std::sync::Arc;
 
-pub(super) struct Portal {
-    statement: Arc<Described>,
-    formats: Formats,
-    /// Until it is run.
-    params: Option<Vec<Datum>>,
-    /// It keeps its name until its transaction ends, but does not run again.
-    has_failed: bool,
-    pub(super) cursor: Option<Box<Cursor>>,
-}
+/// A parameter's bytes are read about this much faster than a statement's are parsed.
+const VALUE_SPEEDUP: usize = 16;
 
 impl<T: Transport, H: Host> Backend<T, H> {
     pub(super) async fn parse(&mut self, name: &str, text: &str, oids: Vec<u32>) -> Step {
         if name.is_empty() {
             self.unnamed_statement = None;
         }
+        let (deadline, prepared) = (self.deadline(), self.session.prepare_unless_blank(text)?);
+        if let Some(prepared) = &prepared {
+            self.share_portal(prepared).await?;
+        }
         // Binding reads the catalog in the transaction, which a suspended portal may be reading from.
         self.set_results_aside().await;
-        let statement = Arc::new(self.host.run(self.session.declare(text, oids)?).await?);
+        let statement = Arc::new(self.host.run(until(deadline, self.session.declare(prepared, oids))).await?);
         match name {
             "" => self.unnamed_statement = Some(statement),
             _ => self.session.name_statement(name, statement)?,
@@ -53,30 +51,37 @@ impl<T: Transport, H: Host> Backend<T, H> {
             return Err(violation(message).into());
         }
         statement.prepared.as_ref().map_or(Ok(()), |prepared| self.session.check_usable_for(prepared))?;
-        if !name.is_empty() && self.portals.contains_key(&*name) {
+        if !name.is_empty()
+            && (self.portals.contains_key(&*name) || self.session.cursor_fields(&name).is_some())
+        {
             return Err(
                 Error::new(SqlState::DUPLICATE_CURSOR, format!("cursor \"{name}\" already exists")).into()
             );
         }
         bind.formats.check(given, "parameters")?;
         let value = |index: usize| match bind.values[index] {
-            Some(bytes) => self.parameter(bytes, bind.formats.is_binary(index), &statement, index),
+            Some(bytes) => self.session.off_thread(bytes.len() / VALUE_SPEEDUP, || {
+                self.parameter(bytes, bind.formats.is_binary(index), &statement, index)
+            }),
             None => Ok(Datum::Null),
         };
         let params = Some((0..given).map(value).collect::<Result<_>>()?);
-        if statement.prepared.as_ref().is_some_and(|prepared| prepared.borrows_fields()) {
+        if let Some(prepared) = statement.prepared.as_ref().filter(|prepared| prepared.borrows_fields()) {
+            self.share_portal(prepared).await?;
             self.set_results_aside().await;
             let redeclared =
-                self.session.declare_prepared(statement.prepared.clone(), statement.parameter_oids.clone());
+                self.session.declare(statement.prepared.clone(), statement.parameter_oids.clone());
             statement = Arc::new(self.host.run(redeclared).await?);
         }
         if let Some(fields) = &statement.description.fields {
             bind.result_formats.check(fields.len(), "columns")?;
         }
-        self.portals.insert(
-            name.into_owned(),
-            Portal { statement, formats: bind.result_formats, params, has_failed: false, cursor: None },
-        );
+        let mut portal = Portal::new(statement, bind.result_formats, params);
+        if !name.is_empty() {
+            portal.number = self.session.number_portal();
+            Box::pin(self.take_snapshot(&mut portal)).await?;
+        }
+        self.portals.insert(name.into_owned(), portal);
         self.channel.output.signal(Signal::BindComplete);
         Ok(())
     }
@@ -134,6 +139,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
     }
 
     pub(super) async fn execute(&mut self, name: &str, row_count_max: Option<u64>) -> Step {
+        if self.portals.get(name).is_none_or(|it| it.is_cursor) {
+            return Box::pin(self.execute_cursor(name, row_count_max)).await;
+        }
         let (name, mut portal) = self.portals.remove_entry(name).ok_or_else(|| no_portal(name))?;
         match portal.statement.prepared.clone() {
             None => self.channel.output.signal(Signal::EmptyQuery),
@@ -186,7 +194,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         match target {
             Target::Statement if name.is_empty() => self.unnamed_statement = None,
             Target::Statement => self.session.forget_statement(name),
-            Target::Portal if self.portals.remove(name).is_some() => {}
+            Target::Portal if self.portals.remove(name).is_some_and(|it| !it.is_cursor) => {}
             Target::Portal => self.session.close_cursor(name),
         }
         self.channel.output.signal(Signal::CloseComplete);
@@ -203,6 +211,6 @@ impl<T: Transport, H: Host> Backend<T, H> {
     }
 }
 
-fn no_portal(name: &str) -> Error {
+pub(super) fn no_portal(name: &str) -> Error {
     Error::new(SqlState::INVALID_CURSOR_NAME, format!("portal \"{name}\" does not exist"))
 }

@@ -7,13 +7,14 @@
 mod attached;
 mod copy;
 mod extended;
+mod portals;
 mod results;
 mod statement;
 
 use crate::channel::{Channel, IDLE_BYTES, Transport};
 use crate::frontend::{self, Message};
 use crate::output::{Authentication, Severity};
-use extended::Portal;
+use portals::Portal;
 
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Described, Host, Mailbox, Session, Settings};
@@ -23,6 +24,7 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 /// Settings that the client is told at the start, and whenever they change, beside those of
@@ -129,12 +131,36 @@ impl<T: Transport, H: Host> Backend<T, H> {
         self.refresh_settings();
         self.report_settings().await;
         self.channel.output.backend_key(key.process, &key.secret);
-        let mailbox = self.session.mailbox().clone();
-        let told_to_end = poll_fn(|context| mailbox.poll_end(context.waker()).map(Err));
-        let Err(error) = first(pin!(told_to_end), pin!(self.converse())).await else { return Ok(()) };
+        let Err(error) = self.converse_until_told().await else { return Ok(()) };
         drop((self.portals, self.session));
         first(pin!(self.channel.send_fatal(&error)), self.host.sleep(FATAL_SEND_MICROS)).await;
         Err(error)
+    }
+
+    /// A session that is told to end finishes what the database does for it, because that may be a commit whose outcome the client must
+    /// hear. It does not wait for the client any more.
+    async fn converse_until_told(&mut self) -> Result<()> {
+        let (mailbox, is_waiting) = (self.session.mailbox().clone(), self.channel.is_waiting.clone());
+        let (sleep, mut grace) = (self.host.timer(), None);
+        let mut conversation = pin!(self.converse());
+        poll_fn(|context| {
+            let end = mailbox.poll_end(context.waker());
+            match (conversation.as_mut().poll(context), end) {
+                (Poll::Pending, Poll::Ready(error)) => {
+                    let grace = grace.get_or_insert_with(|| sleep(Mailbox::COMMIT_GRACE_MICROS));
+                    let is_over =
+                        is_waiting.load(Ordering::Relaxed) || grace.as_mut().poll(context).is_ready();
+                    if is_over { Poll::Ready(Err(error)) } else { Poll::Pending }
+                }
+                (outcome, _) => outcome,
+            }
+        })
+        .await
+    }
+
+    /// Errors: why the session is to end, if it is.
+    fn check_not_ended(&self) -> Step {
+        self.session.mailbox().end().map_or(Ok(()), |error| Err(Ends::Connection(error)))
     }
 
     async fn converse(&mut self) -> Result<()> {
@@ -171,8 +197,12 @@ impl<T: Transport, H: Host> Backend<T, H> {
     }
 
     async fn answer(&mut self, request: Message<'_>) -> Step {
+        self.check_not_ended()?;
         if std::mem::replace(&mut self.phase, Phase::Working) == Phase::Idle {
-            self.host.admit().await?;
+            let text =
+                if let Message::Query(text) | Message::Parse { text, .. } = request { text } else { &[] };
+            self.host.admit(&self.session, text).await?;
+            self.refresh_settings();
         }
         match request {
             Message::Query(text) => self.query(&self.text(text)?).await,
@@ -239,6 +269,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         let mut block = self.session.transaction_status();
         if block.is_some() && self.session.is_in_implicit_block() {
             self.portals.clear();
+            self.session.mailbox().end().map_or(Ok(()), Err)?;
             let commit = self.session.commit()?;
             if let Err(error) = self.host.run(commit).await {
                 self.fail(&error)?;

@@ -10,7 +10,7 @@ use crate::frontend::Formats;
 use crate::output::{RowLayout, Signal};
 use orrery_base::time::Micros;
 use orrery_base::{Error, SqlState};
-use orrery_engine::{Field, Rows, Tag};
+use orrery_engine::{Field, PortalRows, Rows, Tag};
 use orrery_types::columns::{Batch, datum_at};
 use orrery_types::text::FormatSettings;
 
@@ -25,16 +25,35 @@ pub(super) struct Cursor {
     /// The rows after the batch; `None` at the end and after an error.
     rest: Option<Rows>,
     error: Option<Error>,
+    sent_count: u64,
 }
 
 impl Cursor {
     pub(super) fn new(rows: Rows) -> Self {
         let (fields, settings, tag) = (rows.fields().to_vec(), rows.format(), rows.tag());
-        Cursor { fields, settings, tag, batch: None, row: 0, rest: Some(rows), error: None }
+        Cursor { fields, settings, tag, batch: None, row: 0, rest: Some(rows), error: None, sent_count: 0 }
     }
 
     pub(super) fn fields(&self) -> &[Field] {
         &self.fields
+    }
+
+    /// A FETCH that stands for an Execute is tagged as its cursor's query.
+    pub(super) fn tag_as_query(&mut self) {
+        self.tag.command = "SELECT";
+    }
+
+    /// What it has not sent. Errors: that which ended its query.
+    pub(super) fn into_rows(self) -> Result<PortalRows, Error> {
+        let Cursor { fields, batch, row, rest, error, sent_count, .. } = self;
+        let batch = batch.map(|it| {
+            let row_count = it.row_count - row;
+            Batch {
+                columns: it.columns.iter().map(|column| column.slice(row, row_count)).collect(),
+                row_count,
+            }
+        });
+        error.map_or(Ok(PortalRows { fields, sent_count, batch, rest }), Err)
     }
 
     /// See [`Rows::resume`].
@@ -87,6 +106,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             let value = |index: usize| datum_at(&*batch.columns[index], layout.fields[index].ty, cursor.row);
             self.channel.output.data_row(layout, value)?;
             cursor.row += 1;
+            cursor.sent_count += 1;
             row_count += 1;
             self.flush_if_full().await?;
         }

@@ -6,9 +6,11 @@ use super::{Backend, Ends, Host, Step};
 use crate::channel::Transport;
 use crate::frontend::Formats;
 use crate::output::{RowLayout, Severity, Signal};
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Result, SqlState, WARNING_PREFIX};
 use orrery_engine::{Answer, Described, DirectOutput, Execution, ForText, PointRow, Prepared, Request, Tag};
+use orrery_types::SqlType;
 use orrery_types::datum::Datum;
+use orrery_types::encodings::Charset;
 use std::sync::Arc;
 
 /// A statement with its values.
@@ -25,12 +27,15 @@ impl<T: Transport, H: Host> Backend<T, H> {
     pub(super) async fn query(&mut self, text: &str) -> Step {
         self.unnamed_statement = None;
         self.portals.remove("");
-        let statements = self.session.prepare_script(text)?;
+        let statements = self.session.off_thread(text.len(), || self.session.prepare_script(text))?;
         let count = statements.len();
         if count == 0 {
             self.channel.output.signal(Signal::EmptyQuery);
         }
         for (ForText { prepared, params, places }, offset) in statements {
+            if count > 1 {
+                self.check_not_ended()?;
+            }
             let begun = self.host.now();
             let outcome =
                 self.run_whole(Call { prepared: &prepared, params, bound: None, is_last: count == 1 }).await;
@@ -43,6 +48,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
 
     async fn run_whole(&mut self, call: Call<'_>) -> Step {
         let prepared = call.prepared;
+        self.share_portal(prepared).await?;
         let Some(mut cursor) = self.start(call).await? else { return Ok(()) };
         let signature = prepared.signature(cursor.fields());
         self.channel.output.row_description(
@@ -58,8 +64,11 @@ impl<T: Transport, H: Host> Backend<T, H> {
         let Call { prepared, params, bound, is_last } = call;
         if prepared.ends_block() {
             self.portals.clear();
-        } else if !is_last && !prepared.runs_alone() {
+        } else if !is_last && !prepared.runs_alone() || self.may_fail_after_commit(prepared, bound) {
             self.session.begin_implicit_block(self.host.now());
+        }
+        if self.close_portal_by_name(prepared)? {
+            return Ok(None);
         }
         self.set_results_aside().await;
         if prepared.is_copy_in() {
@@ -79,16 +88,38 @@ impl<T: Transport, H: Host> Backend<T, H> {
         self.refresh_settings();
         match answer?.into_execution() {
             Execution::Done(tag) => {
+                self.close_portals_after(prepared);
                 self.complete(prepared, &tag);
                 Ok(None)
             }
             Execution::Rows(rows) => {
-                // It may have ended its own session.
-                self.session.mailbox().end().map_or(Ok(()), Err).map_err(Ends::Connection)?;
+                // It may have ended its own session. If it has committed something, the client must hear that first.
+                self.check_not_ended()
+                    .or_else(|ends| if prepared.may_write() { Ok(()) } else { Err(ends) })?;
                 bound.map_or(Ok(()), |(described, _)| described.check_fields(rows.fields()))?;
                 Ok(Some(Box::new(Cursor::new(rows))))
             }
         }
+    }
+
+    /// Whether a statement may write, and then return a value that the client's encoding or the binary format cannot hold. It gets an
+    /// implicit block, which commits only after its rows are encoded.
+    fn may_fail_after_commit(&self, prepared: &Prepared, bound: Option<(&Arc<Described>, &Formats)>) -> bool {
+        let is_fallible = |ty: SqlType| {
+            matches!(
+                ty.element().unwrap_or(ty),
+                SqlType::Reg(_) | SqlType::TextBacked(_) | SqlType::Record(_)
+            )
+        };
+        let has_fallible_binary = |(described, formats): (&Arc<Described>, &Formats)| {
+            let mut fields = described.description.fields.iter().flatten().enumerate();
+            !matches!(formats, Formats::All(0))
+                && fields.any(|(index, it)| is_fallible(it.ty) && formats.is_binary(index))
+        };
+        (self.settings.charset != Charset::Utf8
+            || prepared.is_copy_out()
+            || bound.is_some_and(has_fallible_binary))
+            && prepared.may_write_and_give_rows()
     }
 
     /// Runs a statement of the extended protocol. The row of a point statement goes from its page into the
@@ -118,7 +149,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
     /// Sends a statement's notices, and CommandComplete.
     fn complete(&mut self, prepared: &Prepared, tag: &Tag) {
         for notice in tag.notice.iter().flat_map(|notices| notices.lines()) {
+            let warning = notice.strip_prefix(WARNING_PREFIX);
             let (severity, code) = match tag.command {
+                _ if warning.is_some() => (Severity::Warning, SqlState::WARNING),
                 "BEGIN" => (Severity::Warning, SqlState::ACTIVE_SQL_TRANSACTION),
                 "COMMIT" | "ROLLBACK" | "SET" | "SET CONSTRAINTS" => {
                     (Severity::Warning, SqlState::NO_ACTIVE_SQL_TRANSACTION)
@@ -131,11 +164,14 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 _ => Severity::Notice,
             };
             if severity >= least {
-                self.channel.output.report(severity, &Error::new(code, notice));
+                self.channel.output.report(severity, &Error::new(code, warning.unwrap_or(notice)));
             }
         }
         match tag.command {
-            "" => self.channel.output.command_complete(command_of_text(&prepared.normal_text())),
+            // The engine has one kind of change for tables and materialized views.
+            "" | "DROP TABLE" => {
+                self.channel.output.command_complete(command_of_text(&prepared.normal_text()))
+            }
             _ => self.channel.output.command_complete(tag),
         }
     }

@@ -39,6 +39,8 @@ pub struct Settings {
     pub deadlock_timeout_ms: u64,
     /// `work_mem`: bytes of a statement's sorts and hash tables before they spill.
     pub work_memory_bytes: usize,
+    /// `temp_file_limit`
+    pub(crate) temp_file_limit_bytes: Option<u64>,
     /// `TimeZone`, `DateStyle`, `IntervalStyle`, `extra_float_digits`, `bytea_output`.
     pub format: FormatSettings,
     /// `enable_hashjoin` and the like: what plans may be made of.
@@ -88,6 +90,7 @@ impl Default for Settings {
             lock_timeout_ms: 0,
             deadlock_timeout_ms: 1000,
             work_memory_bytes: 64 << 20,
+            temp_file_limit_bytes: None,
             format: FormatSettings::default(),
             methods: Methods::default(),
             tuning: Default::default(),
@@ -187,6 +190,25 @@ impl Settings {
         // A transaction's modes are not stored here, so RESET does not restore them.
         let is_kept = |it: &&(String, String)| self.clone().set(&it.0, Some(&it.1)).is_ok();
         self.defaults = settings.iter().filter(is_kept).cloned().collect();
+    }
+
+    /// Takes other values for RESET to go back to. A setting that the session has not changed gets its new one at once.
+    pub(crate) fn replace_defaults(&mut self, settings: &[(String, String)]) {
+        let before = self.clone();
+        let mut untouched = before.clone();
+        if untouched.reset_all().is_err() {
+            return;
+        }
+        self.keep_as_defaults(settings);
+        for (name, _) in before.defaults.iter().chain(settings) {
+            let value_in =
+                |all: &[(String, String)]| all.iter().rfind(|it| it.0.eq_ignore_ascii_case(name)).cloned();
+            let is_untouched = before.show(name).ok() == untouched.show(name).ok();
+            if is_untouched && value_in(&before.defaults) != value_in(&self.defaults) {
+                // `keep_as_defaults` has kept only values that can be set.
+                drop(self.set(name, None));
+            }
+        }
     }
 
     /// Runs RESET ALL, which keeps the session's roles.

@@ -79,6 +79,10 @@ pub(super) static TABLE: &[Setting] = &[
         .about(MEMORY, "The memory of a statement's sorts and hash tables before they spill to disk.")
         .set(|s, to| to.parse(bytes).map(|bytes| s.work_memory_bytes = bytes))
         .show(|it| Some(Value::Bytes(it.session.work_memory_bytes as u64))),
+    Setting::new("temp_file_limit", "-1", Kilobytes)
+        .about(MEMORY, "The size of all temporary files of a session; -1: no limit.")
+        .set(set_temp_file_limit)
+        .show(|it| it.session.temp_file_limit_bytes.map(Value::Bytes).or_else(|| text("-1"))),
     Setting::budget("memory.pool", Store::set_pool_budget).about(MEMORY, "The size of the buffer pool."),
     Setting::budget("memory.memtables", Store::set_memtable_budget)
         .about(MEMORY, "The size of the memtables at which a checkpoint starts."),
@@ -305,6 +309,15 @@ fn set_search_path(settings: &mut Settings, to: Assignment<'_>) -> Result<()> {
     let names = values::identifiers(path).ok_or_else(|| invalid(to.name, path))?;
     path.clone_into(&mut settings.search_path);
     settings.path = (path != SEARCH_PATH).then(|| names.into());
+    Ok(())
+}
+
+fn set_temp_file_limit(settings: &mut Settings, to: Assignment<'_>) -> Result<()> {
+    settings.temp_file_limit_bytes = match to.value().trim() {
+        "-1" => None,
+        "0" => Some(0),
+        _ => Some(to.parse(bytes)? as u64),
+    };
     Ok(())
 }
 

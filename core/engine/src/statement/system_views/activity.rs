@@ -1,93 +1,25 @@
-//! The rows of `pg_stat_activity`, `pg_locks` and the other `pg_stat_*` views. A value that is not measured
+//! The rows of `pg_locks` and of the `pg_stat_*` views about tables and indexes. A value that is not measured
 //! is NULL, never 0.
 
-use crate::state::activity::SessionActivity;
 use crate::statement::environment::StatementEnvironment;
-use crate::statement::system_views::{
-    HIDDEN, TABLE_MODES, ViewRows, int, opt, sees_all_sessions, text, timestamp,
-};
+use crate::statement::system_views::{TABLE_MODES, ViewRows, int, opt, text, timestamp};
 use orrery_base::kv::{AdvisoryKey, Transaction};
-use orrery_base::task::lock;
 use orrery_base::{TreeId, TxnId};
 use orrery_sql::system::oids;
 use orrery_store::{LockInfo, LockMode};
-use orrery_types::catalog::access::RoleId;
 use orrery_types::catalog::{Table, is_temporary};
 use orrery_types::datum::Datum;
 use orrery_types::names;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 /// The session id as a PostgreSQL process id.
-fn process(session: u64) -> Datum {
+pub(super) fn process(session: u64) -> Datum {
     i32::try_from(session).map_or(Datum::Null, Datum::Int4)
 }
 
 fn database_number() -> Datum {
     Datum::Int8(oids::DATABASE)
-}
-
-/// `pg_stat_activity`
-pub(crate) fn sessions(environment: &StatementEnvironment) -> ViewRows {
-    let store = &environment.db.store;
-    let all = (0..).map_while(|part| store.locks(part)).flatten();
-    let waiting = all.filter(|it| !it.is_granted);
-    let waits = BTreeMap::from_iter(waiting.map(|LockInfo { owner: TxnId(owner), mode, .. }| (owner, mode)));
-    let row = |activity: &Arc<SessionActivity>| {
-        let latest = lock(&activity.latest);
-        let is_active = latest.run.strong_count() > 0;
-        let state = match latest.block {
-            _ if is_active => "active",
-            None => "idle",
-            Some(false) => "idle in transaction",
-            Some(true) => "idle in transaction (aborted)",
-        };
-        let txn = activity.txn.load(Ordering::Relaxed);
-        let has_txn = txn > 0 && (is_active || latest.block.is_some());
-        let since = Some(activity.since.load(Ordering::Relaxed)).filter(|&it| has_txn && it > 0);
-        let begun = Some(latest.begun).filter(|_| latest.statement.is_some());
-        let wait = waits.get(&txn).filter(|_| has_txn).map(|mode| match mode {
-            LockMode::Table(..) => "relation",
-            LockMode::Row(..) => "tuple",
-            LockMode::Advisory(..) => "advisory",
-        });
-        // The database's own sessions have the number 0.
-        let kind = if activity.id == 0 { "autovacuum worker" } else { "client backend" };
-        let catalog = &environment.catalog;
-        let role = latest
-            .login
-            .as_ref()
-            .map_or(RoleId::BUILT_IN, |it| it.role(&catalog.access).unwrap_or(RoleId::NOBODY));
-        let is_readable =
-            sees_all_sessions(environment) || catalog.access.inherits(catalog.viewer.current, role);
-        let statement = latest.statement.as_ref().map(|it| orrery_parse::without_password(it.text()));
-        vec![
-            database_number(),
-            text(catalog.database_name()),
-            process(activity.id),
-            Datum::Null,
-            Datum::Int8(oids::role(role)),
-            opt(catalog.access.role(role).map(|it| &it.name)),
-            text(&latest.application),
-            Datum::Null,
-            Datum::Null,
-            Datum::Null,
-            Datum::Null,
-            since.map_or(Datum::Null, timestamp),
-            begun.map_or(Datum::Null, timestamp),
-            begun.filter(|_| is_active).map_or(Datum::Null, timestamp),
-            opt(wait.map(|_| "Lock")),
-            opt(wait),
-            text(state),
-            if has_txn { int(txn) } else { Datum::Null },
-            Datum::Null,
-            Datum::Null,
-            if is_readable { opt(statement) } else { text(HIDDEN) },
-            text(kind),
-        ]
-    };
-    environment.db.sessions.list().iter().map(row).collect()
 }
 
 /// `pg_locks`. A row lock shows only its table, and only if a transaction waits for it.
@@ -199,13 +131,4 @@ pub(crate) fn indexes(environment: &StatementEnvironment) -> ViewRows {
         key.into_iter().chain(others).collect::<ViewRows>()
     };
     known_tables(environment).filter(|table| !table.is_partitioned()).flat_map(of_table).collect()
-}
-
-/// `pg_stat_database`
-pub(crate) fn database(environment: &StatementEnvironment) -> ViewRows {
-    let mut row = vec![Datum::Null; 28];
-    row[0] = database_number();
-    row[1] = text(environment.catalog.database_name());
-    row[2] = i32::try_from(environment.db.sessions.list().len()).map_or(Datum::Null, Datum::Int4);
-    vec![row]
 }

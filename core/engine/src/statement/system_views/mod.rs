@@ -4,6 +4,7 @@
 mod activity;
 mod cluster;
 mod session;
+pub(crate) mod sessions;
 mod settings;
 mod statements;
 
@@ -92,13 +93,13 @@ pub(crate) async fn rows(
         _ => {}
     }
     Ok(Some(match what {
-        SystemViewKind::Activity => activity::sessions(environment),
+        SystemViewKind::Activity => sessions::rows(environment),
         SystemViewKind::TableActivity => activity::tables(environment),
         SystemViewKind::IndexActivity => activity::indexes(environment),
-        SystemViewKind::DatabaseActivity => activity::database(environment),
+        SystemViewKind::DatabaseActivity => sessions::databases(environment),
         SystemViewKind::Channels => session::channels(environment),
         SystemViewKind::Cursors => session::cursors(environment),
-        SystemViewKind::OtherDatabases => session::other_databases(environment),
+        SystemViewKind::Encryption => sessions::encryption(environment),
         SystemViewKind::PreparedStatements => session::prepared_statements(environment),
         SystemViewKind::Cluster => cluster::rows(&environment.db),
         SystemViewKind::Checkpoints => checkpoints(environment),

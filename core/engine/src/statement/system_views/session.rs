@@ -1,12 +1,10 @@
 //! The system views about the current session (`pg_prepared_statements`, `pg_cursors`,
-//! `pg_listening_channels`) and about its server's other databases.
+//! `pg_listening_channels`).
 
 use crate::statement::environment::StatementEnvironment;
-use crate::statement::system_views::{ViewRows, int, opt, text, timestamp};
-use orrery_base::task::lock;
+use crate::statement::system_views::{ViewRows, opt, text, timestamp};
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
-use orrery_types::catalog::access::DATABASE;
 use orrery_types::datum::Datum;
 
 pub(crate) fn prepared_statements(environment: &StatementEnvironment) -> ViewRows {
@@ -40,15 +38,4 @@ pub(crate) fn cursors(environment: &StatementEnvironment) -> ViewRows {
 
 pub(crate) fn channels(environment: &StatementEnvironment) -> ViewRows {
     environment.channels.listened().iter().map(|name| vec![text(name)]).collect()
-}
-
-pub(crate) fn other_databases(environment: &StatementEnvironment) -> ViewRows {
-    // An OID above PostgreSQL's built-in ones, derived from the name so that it is stable.
-    let oid = |name: &str| int((1 << 30) + (orrery_base::hash::hash64(0, name.as_bytes()) >> 34));
-    let others = lock(&environment.db.other_databases);
-    let rows = others.iter().map(|(name, schema)| {
-        let owner = schema.last_known().map(|it| it.access.name_of(it.access.of(DATABASE).owner).to_owned());
-        vec![oid(name), text(name), opt(owner)]
-    });
-    rows.collect()
 }

@@ -7,6 +7,7 @@ use crate::statement::environment::StatementEnvironment;
 use crate::statement::system_views::{ViewRows, array, opt, text};
 use orrery_base::Result;
 use orrery_types::SqlType;
+use orrery_types::catalog::access::SUPERUSER_SETTINGS;
 use orrery_types::datum::Datum;
 
 pub(crate) fn shown_settings(environment: &StatementEnvironment) -> Result<ViewRows> {
@@ -45,7 +46,11 @@ pub(crate) fn setting_rows(environment: &StatementEnvironment) -> ViewRows {
             text(setting.category),
             text(setting.description),
             Datum::Null,
-            text(setting.context.name()),
+            text(if SUPERUSER_SETTINGS.contains(&setting.name) {
+                "superuser"
+            } else {
+                setting.context.name()
+            }),
             text(setting.kind.type_name()),
             text(source),
             Datum::Null,

@@ -21,9 +21,8 @@ mod syntax;
 mod views;
 
 use crate::session::Session;
-use crate::session::database::Database;
+use crate::state::sequences;
 use crate::state::session::SessionHandle;
-use crate::state::{catalog_cache, sequences};
 use crate::statement::bind;
 use orrery_base::task::Task;
 use orrery_base::{Cx, Result};
@@ -65,6 +64,7 @@ async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
     let viewer = scope.view.of(&catalog).viewer.clone();
     let catalog = Catalog { viewer, ..(*catalog).clone() };
     catalog.require_superuser("export a database")?;
+    let catalog = catalog.without_server();
     let mut positions = BTreeMap::new();
     for sequence in catalog.sequences.values().filter(|it| it.name.is_some()) {
         positions.insert(sequence.id, sequences::position_of(&session.db, cx, &scope.txn, sequence).await?);
@@ -152,17 +152,6 @@ impl Script<'_> {
         let analyze: Vec<String> =
             analyzed.map(|it| format!("ANALYZE {}", path(self.catalog, &it.name))).collect();
         self.out.after.extend(analyze);
-    }
-}
-
-impl Database {
-    /// The statements that make this database's roles, with passwords and memberships, in one that has none.
-    pub fn roles_script(&self) -> Task<Result<String>> {
-        let db = self.0.clone();
-        Task::new(self.hooks().clone(), move |cx| async move {
-            let statements = roles::statements(&catalog_cache::newest(&db, &cx).await?.access);
-            Ok(statements.into_iter().map(|it| it + ";\n").collect())
-        })
     }
 }
 

@@ -10,9 +10,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::Randomness;
 use orrery_parse::ast::{AccessStatement, Name, Objects, RoleName};
 use orrery_types::catalog::Catalog;
-use orrery_types::catalog::access::{
-    Access, DATABASE, Object, ObjectKind, PUBLIC_SCHEMA, Privileges, RoleId, no_role,
-};
+use orrery_types::catalog::access::{Access, Object, ObjectKind, PUBLIC_SCHEMA, Privileges, RoleId, no_role};
 use orrery_types::text::FormatSettings;
 use std::sync::Arc;
 
@@ -29,6 +27,8 @@ pub(crate) struct Edit<'c> {
     pub(crate) takes_id: bool,
     /// The objects that DROP OWNED drops.
     pub(crate) dropped: Vec<u32>,
+    /// The role of ALTER ROLE … MERGE.
+    pub(crate) merged: Option<RoleId>,
     pub(super) notices: Vec<String>,
 }
 
@@ -50,6 +50,7 @@ impl DdlBinder<'_, '_> {
             Err(error) if may_pass => return Ok(Ddl::Nothing(passed(&error))),
             outcome => outcome?,
         }
+        edit.warn_of_local_roles(statement);
         let tables = edit.dropped.iter().filter_map(|id| self.catalog.table_by_id(*id)).cloned().collect();
         Ok(Ddl::Access { statement: statement.clone(), tables, notices: edit.notices })
     }
@@ -70,6 +71,7 @@ impl<'c> Edit<'c> {
             access: catalog.access.clone(),
             takes_id: false,
             dropped: Vec::new(),
+            merged: None,
             notices: Vec::new(),
         }
     }
@@ -80,6 +82,9 @@ impl<'c> Edit<'c> {
             AccessStatement::CreateRole(name, options) => self.create_role(name, options),
             AccessStatement::AlterRole(role, options) => self.alter_role(role, options),
             AccessStatement::RenameRole(name, to) => self.rename_role(name, to),
+            AccessStatement::MergeRole(name) => self.merge_role(name),
+            AccessStatement::AlterDatabase(name, options) => self.alter_database(name, options),
+            AccessStatement::CopyRoles => Ok(()),
             AccessStatement::DropRoles { names, if_exists } => {
                 names.iter().try_for_each(|name| self.drop_role(name, *if_exists))
             }
@@ -195,7 +200,7 @@ impl<'c> Edit<'c> {
         let (catalog, stored) = (self.catalog, self.context().binder().names().stored(&name.text));
         let sequence = catalog.sequence(&stored).map(|it| it.id);
         let found = match kind {
-            ObjectKind::Database => return catalog.require_database(&name.text).map(|()| DATABASE),
+            ObjectKind::Database => return catalog.database_id(&name.text),
             ObjectKind::Schema => return self.schema(name),
             ObjectKind::Table => catalog
                 .table(&stored)

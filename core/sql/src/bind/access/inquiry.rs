@@ -91,14 +91,13 @@ static NUMBER: Scalar = typed_entry("number by name", &[SqlType::Unknown; 4], Sq
             "column" if within < oids::FIRST_USER => return Ok(Datum::Int8(0)),
             "column" => SqlState::UNDEFINED_COLUMN,
             "schema" => SqlState::UNDEFINED_SCHEMA,
+            "database" => SqlState::INVALID_CATALOG_NAME,
             _ => SqlState::UNDEFINED_OBJECT,
         };
         let found =
             dictionary::get(&values[3], format!("{within} {name}").as_bytes()).and_then(<[u8]>::first_chunk);
-        // What is granted on a server's other databases is in them.
         found
             .map(|it| Datum::Int8(i64::from_be_bytes(*it)))
-            .or((word == "database").then_some(Datum::Null))
             .ok_or_else(|| Error::new(code, format!("{word} \"{name}\" does not exist")))
     })
 });
@@ -136,7 +135,7 @@ impl Binder<'_> {
             Subject::Object(ObjectKind::Type) => return self.coerce_reg(given, Reg::Type, at),
             Subject::Object(ObjectKind::Schema) => ("schema", system::known_names(catalog, Reg::Namespace)),
             Subject::Object(ObjectKind::Database) => {
-                ("database", vec![(catalog.database_name().to_owned(), oids::DATABASE)])
+                ("database", catalog.databases().map(|it| (it.1.to_owned(), oids::object(it.0))).collect())
             }
             Subject::Role => {
                 ("role", [system::known_names(catalog, Reg::Role), vec![("public".to_owned(), 0)]].concat())

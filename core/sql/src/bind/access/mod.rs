@@ -12,6 +12,7 @@ mod rights;
 mod roles;
 mod row_security;
 mod statements;
+mod time_travel;
 mod types;
 
 pub(crate) use edit::Edit;
@@ -20,3 +21,4 @@ pub use policies::qualified_condition;
 pub(crate) use rights::{AccessChecker, Actor, ColumnRights, Target};
 pub(crate) use row_security::{Secured, in_order};
 pub(crate) use statements::{admit, authorize};
+pub use time_travel::refuse_old_rights;

@@ -7,9 +7,8 @@ use crate::ddl::Ddl;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{AccessStatement, AlterAction, Name, Objects, RoleName, TableAccess};
 use orrery_types::catalog::access::{
-    Acl, Attribute, DATABASE, Object, ObjectKind, PUBLIC_SCHEMA, Privileges, RoleId, Security,
+    Acl, Attribute, DATABASE, Object, ObjectKind, PUBLIC_SCHEMA, Privileges, RoleId, Security, has_dependents,
 };
-use orrery_types::catalog::is_temporary;
 use std::sync::Arc;
 
 impl DdlBinder<'_, '_> {
@@ -93,7 +92,7 @@ impl Edit<'_> {
         let roles = self.own_roles(roles, "drop")?;
         for (&id, security) in self.catalog.access.objects.iter() {
             match (roles.contains(&security.owner), id) {
-                (true, DATABASE) => {}
+                (true, _) if self.catalog.databases().any(|it| it.0 == id) => {}
                 (true, PUBLIC_SCHEMA) => return Err(Error::unsupported("dropping the schema \"public\"")),
                 (true, _) => self.dropped.push(id),
                 // Else a role could free itself of a restrictive policy.
@@ -115,35 +114,10 @@ impl Edit<'_> {
 
     /// Errors: 2BP01.
     pub(super) fn refuse_dependents(&self, role: RoleId) -> Result<()> {
-        let mut lines = Vec::new();
-        if !role.is_created() {
-            lines.push("the database system".to_owned());
-        }
-        // Temporary objects outlast their session until another one sweeps them away.
-        for object in self.catalog.objects().filter(|it| !is_temporary(it.name)) {
-            let (security, shown) = (self.access.of(object.id), || self.catalog.described(object.id));
-            if security.owner == role {
-                lines.push(format!("owner of {}", shown()));
-            } else if security.acl.iter().chain(security.columns.values()).any(|it| it.names(role)) {
-                lines.push(format!("privileges for {}", shown()));
-            }
-            let policies = security.policies.iter().filter(|it| it.roles.contains(&role));
-            lines.extend(policies.map(|it| format!("target of policy {} on {}", it.name, shown())));
-        }
-        for other in self.access.roles.values() {
-            let defaults = other.default_acls.iter().filter(|it| other.id == role || it.acl.names(role));
-            lines.extend(
-                defaults.map(|it| {
-                    format!("default privileges on new {}s of role {}", it.kind.word(), other.name)
-                }),
-            );
-        }
-        if lines.is_empty() {
-            return Ok(());
-        }
-        let name = self.access.name_of(role);
-        let message = format!("role \"{name}\" cannot be dropped because some objects depend on it");
-        Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).with_detail(lines.join("\n")))
+        let system = (!role.is_created()).then(|| "the database system".to_owned());
+        let dependents = self.catalog.dependents_of(role).into_iter().map(|it| it.1);
+        let lines = Vec::from_iter(system.into_iter().chain(dependents));
+        if lines.is_empty() { Ok(()) } else { Err(has_dependents(self.access.name_of(role), &lines)) }
     }
 
     /// Roles whose objects the user may dispose of. Errors: 42501, 2BP01.

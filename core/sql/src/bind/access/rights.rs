@@ -32,6 +32,8 @@ pub(crate) struct ColumnRights {
     pub(crate) read: Vec<ColumnId>,
     /// Those of them that were called by their names, and where.
     pub(super) named: Vec<(ColumnId, u32)>,
+    /// In time travel: how many of the views and functions so far decide who sees which rows.
+    pub(super) guard_count: usize,
 }
 
 /// The relations that a change goes through: the table first, then the views over it.
@@ -200,6 +202,16 @@ impl Binder<'_> {
                 Privileges::SELECT,
             ) {
                 self.shared.rights.forbidden.insert(id, relation);
+            }
+        }
+    }
+
+    /// `twins` are other names for the columns `ids`, and need the same privileges.
+    pub(crate) fn guard_like(&mut self, ids: &[ColumnId], twins: &[ColumnId]) {
+        let forbidden = &mut self.shared.rights.forbidden;
+        for (id, twin) in ids.iter().zip(twins) {
+            if let Some(&relation) = forbidden.get(id) {
+                forbidden.insert(*twin, relation);
             }
         }
     }

@@ -3,8 +3,12 @@
 use crate::bind::access::Edit;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::scram;
-use orrery_parse::ast::{Granting, Name, RoleName, RoleOption, StoredSetting};
-use orrery_types::catalog::access::{Attribute, DATABASE, Membership, Role, RoleId, StoredSettings};
+use orrery_parse::ast::{
+    AccessStatement, DatabaseOption, Granting, Name, RoleName, RoleOption, StoredSetting,
+};
+use orrery_types::catalog::access::{
+    Attribute, DATABASE, DatabaseFlags, Membership, Role, RoleId, SUPERUSER_SETTINGS, StoredSettings,
+};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, text};
 use std::sync::Arc;
@@ -17,7 +21,12 @@ impl Edit<'_> {
         }
         self.require_createrole("create role")?;
         self.check_new_role(name)?;
-        let id = RoleId(self.new_id());
+        let id = match &self.catalog.access.served {
+            // While it is only bound, any id that no role has will do.
+            Some(_) if self.random.is_none() => RoleId(u32::MAX),
+            Some(served) => served.server.new_key()?,
+            None => RoleId(self.new_id()),
+        };
         self.access.roles.insert(id, Arc::new(Role::new(id, &name.text)));
         options.iter().try_for_each(|option| self.set_option(id, option))
     }
@@ -71,6 +80,57 @@ impl Edit<'_> {
         Ok(())
     }
 
+    /// Errors: 42501, 42704.
+    pub(super) fn merge_role(&mut self, name: &Name) -> Result<()> {
+        self.catalog.require_superuser("merge roles")?;
+        let id = self.role(&RoleName::Named(name.clone()))?;
+        match self.access.warning_about(&name.text) {
+            Some(_) => self.merged = Some(id),
+            None => self.notices.push(format!("role \"{}\" is local in no database", name.text)),
+        }
+        Ok(())
+    }
+
+    /// Tells whoever changes a role that other roles of its name stay as they are.
+    pub(super) fn warn_of_local_roles(&mut self, statement: &AccessStatement) {
+        let access = &self.catalog.access;
+        let shown = |role: &RoleName| match role {
+            RoleName::Named(name) => name.text.clone(),
+            other => self.role(other).map_or("", |it| access.name_of(it)).to_owned(),
+        };
+        let names: Vec<String> = match statement {
+            AccessStatement::CreateRole(name, _) | AccessStatement::RenameRole(name, _) => {
+                vec![name.text.clone()]
+            }
+            AccessStatement::AlterRole(role, _)
+            | AccessStatement::Set(StoredSetting { role: Some(role), .. }) => {
+                vec![shown(role)]
+            }
+            AccessStatement::DropRoles { names, .. } => names.iter().map(shown).collect(),
+            AccessStatement::Membership(groups, it) => groups.iter().chain(&it.grantees).map(shown).collect(),
+            _ => return,
+        };
+        let warnings = names.iter().filter_map(|it| access.warning_about(it));
+        self.notices.extend(warnings.map(|it| format!("{}{it}", orrery_base::WARNING_PREFIX)));
+    }
+
+    /// Errors: 3D000, 42501, 22023; 55000 while a cluster has older nodes.
+    pub(super) fn alter_database(&mut self, name: &Name, options: &[DatabaseOption]) -> Result<()> {
+        let id = self.catalog.database_id(&name.text)?;
+        self.catalog.require_owner(id)?;
+        let mut flags = self.access.of(id).database;
+        options.iter().for_each(|it| it.apply(&mut flags));
+        if id == DATABASE && flags.refuses_connections {
+            let message = "cannot disallow connections for current database";
+            return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+        }
+        if self.random.is_some() && flags != DatabaseFlags::default() {
+            self.catalog.format.require_v4("ALTER DATABASE with options")?;
+        }
+        self.access.update(id, |it| it.database = flags);
+        Ok(())
+    }
+
     /// GRANT and REVOKE of roles. Errors: 42501, 42704; 0LP01 for a circle.
     pub(super) fn memberships(&mut self, groups: &[RoleName], granting: &Granting) -> Result<()> {
         let grantor = granting.granted_by.as_ref().map_or(Ok(self.user), |it| self.role(it))?;
@@ -91,14 +151,17 @@ impl Edit<'_> {
     /// Errors: 42501, 42704, 3D000. Whether there is such a setting, the engine knows.
     pub(super) fn store_setting(&mut self, setting: &StoredSetting) -> Result<()> {
         let StoredSetting { role, database, name, value } = setting;
-        database.iter().try_for_each(|it| self.catalog.require_database(&it.text))?;
+        let database = database.as_ref().map(|it| self.catalog.database_id(&it.text)).transpose()?;
+        name.iter().try_for_each(|it| self.catalog.require_setting(it))?;
         // Policies read settings of the program's own, which a role's sessions must not get unasked.
         if name.as_ref().is_some_and(|it| it.contains('.') && !it.starts_with("orrery.")) {
             self.catalog.require_superuser("store a custom parameter")?;
         }
         let keeps_custom = !self.access.is_superuser(self.user);
         let change = |all: &mut StoredSettings| match (name, value) {
-            (None, _) => all.retain(|it| keeps_custom && it.0.contains('.')),
+            (None, _) => all.retain(|it| {
+                keeps_custom && (it.0.contains('.') || SUPERUSER_SETTINGS.contains(&it.0.as_str()))
+            }),
             (Some(name), None) => all.retain(|it| it.0 != *name),
             (Some(name), Some(value)) => match all.iter_mut().find(|it| it.0 == *name) {
                 Some(known) => known.1.clone_from(value),
@@ -107,15 +170,24 @@ impl Edit<'_> {
         };
         let Some(role) = role else {
             match database {
-                Some(_) => self.catalog.require_owner(DATABASE)?,
+                Some(database) => self.catalog.require_owner(database)?,
                 None => self.catalog.require_superuser("alter settings globally")?,
             }
-            self.access.update(DATABASE, |it| change(&mut it.settings));
+            self.access.update(database.unwrap_or(DATABASE), |it| change(&mut it.settings));
             return Ok(());
         };
         let id = self.changeable(role)?;
         if id != self.user {
             self.require_power_over(id, "alter")?;
+        }
+        if let Some((key, other)) = database.and_then(|it| Some((it, self.access.other_databases.get(&it)?)))
+        {
+            let mut other = other.clone();
+            let settings = &mut Arc::make_mut(&mut other).role_settings;
+            change(settings.entry(id).or_default());
+            settings.retain(|_, it| !it.is_empty());
+            self.access.other_databases.insert(key, other);
+            return Ok(());
         }
         self.access.update_role(id, |it| {
             change(if database.is_some() { &mut it.database_settings } else { &mut it.settings })

@@ -223,7 +223,13 @@ impl ExprBinder<'_, '_> {
         let array = if array.ty() == SqlType::Unknown {
             let element = if input.ty() == SqlType::Unknown { SqlType::Text } else { input.ty().base() };
             let ty = element.array().ok_or_else(|| Error::unsupported("ANY of an array of arrays").at(at))?;
-            self.binder.coerce(array, ty, CastContext::Implicit, at_array)?
+            let is_of_oids = input.ty() == SqlType::Reg(Reg::Oid);
+            let parameter = self.binder.shared.parameters.untyped(&array).filter(|_| is_of_oids);
+            let array = self.binder.coerce(array, ty, CastContext::Implicit, at_array)?;
+            parameter.inspect(|index| {
+                self.binder.record_asked(*index, SqlType::Array(orrery_types::Element::OID))
+            });
+            array
         } else {
             array
         };

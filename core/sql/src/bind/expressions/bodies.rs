@@ -92,10 +92,12 @@ impl Binder<'_> {
         };
         let first_subquery = self.shared.statement.subqueries.len();
         let table_count = self.shared.statement.tables.len();
+        let start = self.text_start();
         let bound = self.acting_as(&self.access().actor_in_function(function)).in_body(call, query);
 
         self.shared.texts.push(last);
         let (mut query, slots) = bound.map_err(moved)?;
+        self.check_old_rights(&start, function.id, &function.body)?;
         crate::bind::definitions::views::without_positions(&mut query.root);
         for subquery in &mut self.shared.statement.subqueries[first_subquery..] {
             crate::bind::definitions::views::without_positions(&mut subquery.root);

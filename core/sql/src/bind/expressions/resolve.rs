@@ -211,6 +211,7 @@ impl Binder<'_> {
     pub(crate) fn operator(&mut self, op: &str, args: Vec<(Expr, u32)>, at: u32) -> Result<Expr> {
         let args =
             args.into_iter().map(|(arg, at)| Ok((self.settled(arg, at)?, at))).collect::<Result<Vec<_>>>()?;
+        let args = if is_comparison(op) { self.beside_oid(args)? } else { args };
         let args = self.beside_names(args)?;
         if let Some(call) = self.enum_operator(op, &args, at)? {
             return Ok(call);

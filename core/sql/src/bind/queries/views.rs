@@ -58,8 +58,10 @@ impl Binder<'_> {
             return Err(Error::corrupt(format!("view \"{}\" has no query", view.name)));
         };
         self.shared.keys.are_wanted |= crate::bind::system_columns::may_ask_for_keys(&view.text);
+        let start = self.text_start();
         let mut bound =
             self.acting_as(&self.access().actor_in_view(view)).query_of_text(view.id, parsed, name.at)?;
+        self.check_old_rights(&start, view.id, &view.text)?;
         if self.catalog.access.of(view.id).is_barrier {
             bound.root = bound.root.barrier();
         }

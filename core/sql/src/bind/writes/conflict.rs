@@ -37,6 +37,7 @@ impl DmlBinder<'_, '_> {
             return Ok((Some(arbiters), None));
         };
         let excluded = scope.again(self.binder, table, "excluded");
+        self.binder.guard_like(&scope.ids, &excluded.ids);
         let joined = (*scope.scope).clone().join((*excluded.scope).clone(), *at)?;
         let seen = Rc::new(joined);
         self.binder.level.forbidden = Some("ON CONFLICT");

@@ -6,12 +6,13 @@
 mod acl;
 mod objects;
 mod roles;
+pub mod server;
 
 use super::SearchPath;
 use crate::shared_map::SharedMap;
 pub use acl::{Acl, Grant, Privileges};
 pub use objects::{DATABASE, Object, ObjectKind, PUBLIC_SCHEMA, schema_id};
-pub use roles::{Attribute, DefaultAcl, Membership, Role, RoleId, no_role};
+pub use roles::{Attribute, DefaultAcl, Membership, Role, RoleId, has_dependents, no_role};
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
@@ -25,6 +26,30 @@ pub struct Access {
     pub roles: SharedMap<RoleId, Arc<Role>>,
     /// By [`Object::id`].
     pub objects: SharedMap<u32, Arc<Security>>,
+    /// By their keys, which are their ids as objects.
+    pub other_databases: SharedMap<u32, Arc<server::OtherDatabase>>,
+    /// Set where a server keeps the roles.
+    pub served: Option<Arc<server::Served>>,
+}
+
+/// The settings that only a superuser may change.
+pub const SUPERUSER_SETTINGS: [&str; 7] = [
+    "deadlock_timeout",
+    "log_duration",
+    "log_lock_waits",
+    "log_min_duration_statement",
+    "log_statement",
+    "session_replication_role",
+    "temp_file_limit",
+];
+
+/// The options of CREATE DATABASE and ALTER DATABASE that are about who may connect and copy.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DatabaseFlags {
+    pub connection_limit: Option<u32>,
+    /// ALLOW_CONNECTIONS false
+    pub refuses_connections: bool,
+    pub is_template: bool,
 }
 
 /// Who may do what with one object.
@@ -51,6 +76,7 @@ pub struct Security {
     pub path: Option<SearchPath>,
     /// ALTER DATABASE … SET
     pub settings: StoredSettings,
+    pub database: DatabaseFlags,
 }
 
 /// A row security policy. Its conditions are SQL texts, bound anew wherever they apply.
@@ -107,6 +133,25 @@ impl Security {
     pub fn set_owner(&mut self, owner: RoleId) {
         let old = std::mem::replace(&mut self.owner, owner);
         self.acl.iter_mut().chain(self.columns.values_mut()).for_each(|acl| acl.replace(old, owner));
+    }
+
+    /// The roles that it names.
+    pub fn roles(&self) -> impl Iterator<Item = RoleId> {
+        let grants = self.acl.iter().chain(self.columns.values()).flat_map(|it| &it.0);
+        let of_policies = self.policies.iter().flat_map(|it| it.roles.iter().copied());
+        grants.flat_map(|it| [it.grantee, it.grantor]).chain(of_policies).chain([self.owner])
+    }
+
+    /// That of a database, with other ids for its roles.
+    pub fn renumbered(&self, new: impl Fn(RoleId) -> RoleId) -> Security {
+        let acl = self.acl.as_ref().map(|old| {
+            let mut acl = Acl::default();
+            old.0
+                .iter()
+                .for_each(|it| acl.add(Grant { grantee: new(it.grantee), grantor: new(it.grantor), ..*it }));
+            acl
+        });
+        Security { owner: new(self.owner), acl, ..self.clone() }
     }
 
     /// Takes away the grants whose grantors have lost the option; whether there were any.

@@ -1,6 +1,6 @@
 //! What has an owner and privileges, whatever its kind.
 
-use super::{Privileges, RoleId};
+use super::{Privileges, RoleId, SUPERUSER_SETTINGS};
 use crate::catalog::{Catalog, SearchPath, is_temporary};
 use crate::names;
 use orrery_base::{Error, Result, SqlState};
@@ -99,8 +99,10 @@ impl Catalog {
             let word = if it.is_procedure { "procedure" } else { "function" };
             Object { word, ..new(it.id, ObjectKind::Function, &it.name) }
         });
+        let others = self.access.other_databases.iter();
         fixed
             .into_iter()
+            .chain(others.map(move |(key, it)| new(*key, ObjectKind::Database, &it.name)))
             .chain(schemas)
             .chain(tables)
             .chain(views)
@@ -163,6 +165,14 @@ impl Catalog {
         }
     }
 
+    /// Errors: 42501 unless the current user may change the setting of this name, which is in lower case.
+    pub fn require_setting(&self, name: &str) -> Result<()> {
+        match !SUPERUSER_SETTINGS.contains(&name) || self.access.is_superuser(self.viewer.current) {
+            true => Ok(()),
+            false => Err(Error::denied(format!("permission denied to set parameter \"{name}\""))),
+        }
+    }
+
     /// Errors: 42501 unless the current user may become this role.
     pub fn require_member(&self, role: RoleId) -> Result<()> {
         match self.access.is_member(self.viewer.current, role) {
@@ -171,13 +181,41 @@ impl Catalog {
         }
     }
 
-    /// Errors: 3D000 for the name of another database.
-    pub fn require_database(&self, name: &str) -> Result<()> {
-        if name == self.database_name() {
-            return Ok(());
+    /// The ids and names of this database and of its server's others.
+    pub fn databases(&self) -> impl Iterator<Item = (u32, &str)> {
+        let others = self.access.other_databases.iter().map(|(key, it)| (*key, it.name.as_str()));
+        [(DATABASE, self.database_name())].into_iter().chain(others)
+    }
+
+    /// The id of one of them. Errors: 3D000.
+    pub fn database_id(&self, name: &str) -> Result<u32> {
+        let missing =
+            || Error::new(SqlState::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"));
+        self.databases().find(|it| it.1 == name).map(|it| it.0).ok_or_else(missing)
+    }
+
+    /// What keeps a role from being dropped, a line each; with the kind of each object, if it is one.
+    pub fn dependents_of(&self, role: RoleId) -> Vec<(Option<ObjectKind>, String)> {
+        let mut lines = Vec::new();
+        // Temporary objects outlast their session until another one sweeps them away.
+        for object in self.objects().filter(|it| !is_temporary(it.name)) {
+            let (security, shown) = (self.access.of(object.id), || self.described(object.id));
+            let mut add = |line| lines.push((Some(object.kind), line));
+            if security.owner == role {
+                add(format!("owner of {}", shown()));
+            } else if security.acl.iter().chain(security.columns.values()).any(|it| it.names(role)) {
+                add(format!("privileges for {}", shown()));
+            }
+            let policies = security.policies.iter().filter(|it| it.roles.contains(&role));
+            policies.for_each(|it| add(format!("target of policy {} on {}", it.name, shown())));
         }
-        Err(Error::new(SqlState::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"))
-            .with_hint("Only the database that the session is connected to can be named."))
+        for other in self.access.roles.values() {
+            for default in other.default_acls.iter().filter(|it| other.id == role || it.acl.names(role)) {
+                let kind = default.kind.word();
+                lines.push((None, format!("default privileges on new {kind}s of role {}", other.name)));
+            }
+        }
+        lines
     }
 
     /// The schemas of a path that there are and that a role may use, `public` as `None`. `None`: the default path, and `public` alone.

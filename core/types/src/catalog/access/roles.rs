@@ -5,7 +5,7 @@ use crate::names::ROLE_NAME;
 use orrery_base::{Error, SqlState, TreeId};
 use std::sync::{Arc, LazyLock};
 
-/// A role's id. Users' roles draw theirs where tables do, so none comes twice. The constants are part of the file format.
+/// A role's id. Users' roles draw theirs where tables do, or from their server, so none comes twice. The constants are part of the file format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RoleId(pub u32);
 
@@ -21,6 +21,7 @@ impl RoleId {
     pub const WRITE_ALL_DATA: Self = Self(13);
     pub const READ_ALL_STATS: Self = Self(14);
     pub const MONITOR: Self = Self(15);
+    pub const SIGNAL_BACKEND: Self = Self(16);
 
     /// Whether CREATE ROLE made it.
     pub fn is_created(self) -> bool {
@@ -106,6 +107,28 @@ impl Role {
         Role { id, name: name.to_owned(), attributes, ..Role::default() }
     }
 
+    /// The roles that every database has, as they are until they are changed.
+    pub fn all_predefined() -> &'static [Role] {
+        &*PREDEFINED
+    }
+
+    /// One of [`Role::all_predefined`].
+    pub fn predefined(id: RoleId) -> Option<&'static Role> {
+        PREDEFINED.iter().find(|it| it.id == id)
+    }
+
+    /// Without what holds in one database only.
+    pub fn of_all_databases(&self) -> Role {
+        Role { database_settings: Vec::new(), default_acls: Vec::new(), ..self.clone() }
+    }
+
+    /// With other ids for itself and in its memberships.
+    pub fn renumbered(mut self, new: impl Fn(RoleId) -> RoleId) -> Role {
+        self.id = new(self.id);
+        self.memberships.iter_mut().for_each(|it| (it.group, it.grantor) = (new(it.group), new(it.grantor)));
+        self
+    }
+
     pub fn has(&self, attribute: Attribute) -> bool {
         self.attributes[attribute as usize]
     }
@@ -120,7 +143,7 @@ impl Role {
     }
 }
 
-static PREDEFINED: LazyLock<[Role; 6]> = LazyLock::new(|| {
+static PREDEFINED: LazyLock<[Role; 7]> = LazyLock::new(|| {
     let statistics = Membership { group: RoleId::READ_ALL_STATS, grantor: RoleId::BUILT_IN, is_admin: false };
     [
         Role { attributes: [true; 7], ..Role::new(RoleId::BUILT_IN, ROLE_NAME) },
@@ -129,12 +152,19 @@ static PREDEFINED: LazyLock<[Role; 6]> = LazyLock::new(|| {
         Role::new(RoleId::WRITE_ALL_DATA, "pg_write_all_data"),
         Role::new(RoleId::READ_ALL_STATS, "pg_read_all_stats"),
         Role { memberships: vec![statistics], ..Role::new(RoleId::MONITOR, "pg_monitor") },
+        Role::new(RoleId::SIGNAL_BACKEND, "pg_signal_backend"),
     ]
 });
 
 /// 42704
 pub fn no_role(name: &str) -> Error {
     Error::new(SqlState::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"))
+}
+
+/// 2BP01, for DROP ROLE.
+pub fn has_dependents(name: &str, lines: &[String]) -> Error {
+    let message = format!("role \"{name}\" cannot be dropped because some objects depend on it");
+    Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).with_detail(lines.join("\n"))
 }
 
 impl Access {
@@ -145,7 +175,7 @@ impl Access {
     }
 
     pub fn role(&self, id: RoleId) -> Option<&Role> {
-        self.roles.get(&id).map(|it| &**it).or_else(|| PREDEFINED.iter().find(|it| it.id == id))
+        self.roles.get(&id).map(|it| &**it).or_else(|| Role::predefined(id))
     }
 
     pub fn role_named(&self, name: &str) -> Option<&Role> {

@@ -5,7 +5,8 @@
 //!           list (u32 group, u32 grantor, bool admin), settings, settings in this database,
 //!           list (opt u32 schema, u8 place in `ObjectKind::ALL`, acl)
 //! security  u8 version = 1, u32 owner, opt acl, list (u32 ordinal, acl), bits row security, forced, invoker, barrier and definer,
-//!           list policy, opt list str search path, settings
+//!           list policy, opt list str search path, settings; in format 4, for a database that has any:
+//!           opt u32 connection limit, bits refuses connections and is a template
 //! policy    u32 id, str name, opt u32 command, bool permissive, list u32 roles, opt str using, opt str check, list u32 depends
 //! acl       list (u32 grantee, u32 grantor, u32 privileges, u32 grant options)
 //! settings  list (str name, str value)
@@ -13,8 +14,8 @@
 
 use super::{Reader, VERSION, Writer, damaged};
 use crate::catalog::access::{
-    Acl, DefaultAcl, Grant, Membership, ObjectKind, Policy, Privileges, Role, RoleId, Security,
-    StoredSettings,
+    Acl, DatabaseFlags, DefaultAcl, Grant, Membership, ObjectKind, Policy, Privileges, Role, RoleId,
+    Security, StoredSettings,
 };
 use orrery_base::Result;
 use std::collections::BTreeMap;
@@ -79,6 +80,10 @@ pub fn encode_security(it: &Security) -> Vec<u8> {
     out.list(&it.policies, Writer::policy);
     out.opt(it.path.as_ref(), |out, path| out.list(path, |out, name| out.str(name)));
     out.settings(&it.settings);
+    if it.database != DatabaseFlags::default() {
+        out.opt(it.database.connection_limit.as_ref(), |out, limit| out.u32(*limit));
+        out.bits(&[it.database.refuses_connections, it.database.is_template]);
+    }
     out.0
 }
 
@@ -91,8 +96,14 @@ pub fn decode_security(bytes: &[u8]) -> Result<Security> {
     let policies = input.list(Reader::policy)?;
     let path = input.opt(|it| it.list(Reader::str))?.map(Into::into);
     let settings = input.settings()?;
+    let mut database = DatabaseFlags::default();
+    if !input.0.is_empty() {
+        database.connection_limit = input.opt(Reader::u32)?;
+        [database.refuses_connections, database.is_template] = input.bits()?;
+    }
     input.end()?;
     Ok(Security {
+        database,
         owner,
         acl,
         columns,

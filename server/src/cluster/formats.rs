@@ -1,0 +1,94 @@
+//! Which catalog format the other nodes understand, and what follows from it.
+//!
+//! A node that understands format 4 says so in the TLS handshake of its links (ALPN), which an earlier release ignores.
+//!
+//! - FORMAT1: the engine may write format 4 only while every member is known to understand it.
+//! - FORMAT2: once the catalog has that format, nothing is taken from an older node or sent to it. So it is neither admitted nor given
+//!   entries that it would misread.
+
+use super::ClusterNode;
+use crate::database::Database;
+use orrery_base::task::lock;
+use orrery_store::{ClusterStatus, NodeNumber};
+use orrery_types::catalog::CatalogFormat;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, Weak};
+
+/// See the module.
+pub(super) const PROTOCOL: &[u8] = b"orrery-catalog/4";
+
+#[derive(Default)]
+pub(super) struct Formats(Mutex<Known>);
+
+#[derive(Default)]
+struct Known {
+    /// What each node's latest handshake said.
+    of_nodes: BTreeMap<NodeNumber, CatalogFormat>,
+    /// That of the catalog, when it was last looked at.
+    of_catalog: CatalogFormat,
+    database: Weak<Database>,
+}
+
+impl Formats {
+    /// The node's database was opened, perhaps with other files than before.
+    pub(super) fn set_database(&self, database: &Arc<Database>) {
+        let mut known = lock(&self.0);
+        (known.database, known.of_catalog) = (Arc::downgrade(database), CatalogFormat::V3);
+    }
+
+    /// FORMAT2
+    pub(super) fn is_too_old(&self, node: NodeNumber) -> bool {
+        let known = lock(&self.0);
+        known.of_nodes.get(&node).is_some_and(|it| *it < known.of_catalog)
+    }
+}
+
+impl ClusterNode {
+    /// Records what a handshake with a node has negotiated. Errors: why no link with it may be used.
+    pub(super) async fn greet(&self, node: NodeNumber, protocol: Option<&[u8]>) -> std::io::Result<()> {
+        let format = if protocol == Some(PROTOCOL) { CatalogFormat::V4 } else { CatalogFormat::V3 };
+        let database = {
+            let mut known = lock(&self.formats.0);
+            known.of_nodes.insert(node, format);
+            known.database.upgrade()
+        };
+        if let Some(database) = database.filter(|_| format < CatalogFormat::NEWEST) {
+            database.engine.set_members_are_current(false);
+            self.read_format(&database).await;
+        }
+        match self.formats.is_too_old(node) {
+            true => Err(std::io::Error::other(format!(
+                "node {node} runs an earlier release, which cannot read the catalog (format 4): upgrade it"
+            ))),
+            false => Ok(()),
+        }
+    }
+
+    /// FORMAT1. It is called at each tick.
+    pub(super) fn follow_members(&self, database: &Database, status: &ClusterStatus) {
+        let has_older = {
+            let known = lock(&self.formats.0);
+            let others = || {
+                status
+                    .members
+                    .iter()
+                    .filter(|it| it.number != self.number)
+                    .map(|it| known.of_nodes.get(&it.number))
+            };
+            let are_current = others().all(|it| it == Some(&CatalogFormat::NEWEST));
+            database.engine.set_members_are_current(are_current && !status.members.is_empty());
+            others().flatten().any(|it| *it < CatalogFormat::NEWEST)
+        };
+        // A schema change may have been under way when that member came.
+        if has_older && let Some(format) = database.engine.last_known_format() {
+            lock(&self.formats.0).of_catalog = format;
+        }
+    }
+
+    async fn read_format(&self, database: &Database) {
+        // A node that cannot read its catalog does not lead, and so admits nobody.
+        if let Ok(catalog) = database.runner().run(database.engine.catalog()).await {
+            lock(&self.formats.0).of_catalog = catalog.format;
+        }
+    }
+}

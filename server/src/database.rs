@@ -1,0 +1,84 @@
+//! One open database of the server.
+
+use crate::platform::Platform;
+use crate::runner::Runner;
+use orrery_base::{Error, Result, SqlState};
+use orrery_drivers::Driver;
+use orrery_engine::DatabaseOptions;
+use orrery_store::StoreOptions;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Weak};
+
+/// See the module.
+pub(crate) struct Database {
+    pub(crate) name: String,
+    pub(crate) engine: orrery_engine::Database,
+    /// What its file had of the list of roles when it was opened.
+    pub(crate) mark: Option<Vec<u8>>,
+    platform: Arc<dyn Platform>,
+    disk: Arc<dyn Driver>,
+    /// Nobody comes in. Set before its clients are counted, and read by a client after it is one of them.
+    pub(crate) is_closing: AtomicBool,
+    /// Held while its housekeeping runs.
+    housekeeping: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Database {
+    /// Opens or recovers it, and starts its background task.
+    pub(crate) async fn open(
+        platform: Arc<dyn Platform>,
+        name: &str,
+        disk: Arc<dyn Driver>,
+        store: StoreOptions,
+    ) -> Result<Arc<Database>> {
+        let options = DatabaseOptions { store, name: Some(name.to_owned()) };
+        let mut runner = Runner::new(platform.clone(), disk.clone());
+        let engine = runner.run(orrery_engine::Database::open(disk.hooks(), options)).await?;
+        // A database whose catalog or mark cannot be read does not count as open.
+        runner.run(engine.catalog()).await?;
+        let mark = runner.run(engine.server_mark()).await?;
+        let housekeeping = Arc::<tokio::sync::Mutex<()>>::default();
+        let (running, task, database) =
+            (housekeeping.clone().lock_owned().await, engine.housekeeping(), name.to_owned());
+        platform.spawn(Box::pin(async move {
+            if let Err(error) = runner.run(task).await {
+                tracing::error!(database, %error, "a database takes no more writes until the server is restarted");
+            }
+            drop((runner, running));
+        }));
+        let name = name.to_owned();
+        Ok(Arc::new(Database { name, engine, mark, platform, disk, is_closing: false.into(), housekeeping }))
+    }
+
+    pub(crate) fn runner(&self) -> Runner {
+        Runner::new(self.platform.clone(), self.disk.clone())
+    }
+
+    /// It is dead once nothing has the files open any more.
+    pub(crate) fn files(&self) -> Weak<dyn Driver> {
+        Arc::downgrade(&self.disk)
+    }
+
+    pub(crate) async fn close(&self) -> Result<()> {
+        let closed = self.runner().run(self.engine.close()).await;
+        drop(self.housekeeping.lock().await);
+        closed
+    }
+
+    /// Closing writes nothing to a database that was only read, and would forget its statement log.
+    pub(crate) async fn checkpoint_and_close(&self) -> Result<()> {
+        // What fails here, closing says.
+        drop(self.runner().run(self.engine.checkpoint()).await);
+        self.close().await
+    }
+}
+
+/// 3D000
+pub(crate) fn no_database(name: &str) -> Error {
+    Error::new(SqlState::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"))
+}
+
+/// 57P03
+pub(crate) fn shutting_down() -> Error {
+    Error::new(SqlState::CANNOT_CONNECT_NOW, "the database system is shutting down")
+}

@@ -1,0 +1,85 @@
+//! One memory budget for all databases: the buffer pool and the memtables that one database alone would get are divided among them, by
+//! what each needs. An option or an ALTER SYSTEM that names a size holds for its database, outside this.
+
+use super::Databases;
+use crate::database::Database;
+use orrery_store::StoreStats;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Between two divisions.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// Each database's counters after the last division.
+type Seen = BTreeMap<String, StoreStats>;
+
+impl Databases {
+    /// Divides the budgets that the words of `options` do not set, again and again. Returns at once if there is nothing to divide.
+    pub(crate) async fn divide_memory(&self, options: &str) {
+        let is_set = |name| options.split_whitespace().any(|word| word.starts_with(name));
+        let mut seen = Seen::new();
+        while !is_set("memory=") && self.roles().is_ok() {
+            let all = self.all();
+            if !is_set("pool=") {
+                self.divide_pool(&all, &seen);
+            }
+            self.divide_memtables(&all, &seen);
+            seen = all.into_iter().map(|it| (it.name.clone(), it.engine.stats())).collect();
+            self.platform.sleep(PAUSE).await;
+        }
+    }
+
+    fn divide_pool(&self, all: &[Arc<Database>], seen: &Seen) {
+        let whole = self.options.for_store(|| 0).pool_budget_bytes;
+        let demand = |database: &Arc<Database>| {
+            let (now, then) = (database.engine.stats().pool, seen.get(&database.name).map(|it| &it.pool));
+            let has_grown =
+                then.is_some_and(|it| now.used_bytes > it.used_bytes || now.evicted_count > it.evicted_count);
+            if has_grown { u64::MAX } else { now.used_bytes }
+        };
+        let shares = fair_shares(whole, &Vec::from_iter(all.iter().map(demand)));
+        all.iter().zip(shares).for_each(|(database, bytes)| database.engine.store().share_pool_budget(bytes));
+    }
+
+    fn divide_memtables(&self, all: &[Arc<Database>], seen: &Seen) {
+        let demand = |database: &Arc<Database>| {
+            let now = database.engine.stats();
+            let is_written = seen.get(&database.name).is_some_and(|it| now.commit_count > it.commit_count);
+            if is_written { u64::MAX } else { now.memtable_bytes }
+        };
+        let shares = fair_shares(self.options.memory_bytes / 8, &Vec::from_iter(all.iter().map(demand)));
+        all.iter()
+            .zip(shares)
+            .for_each(|(database, bytes)| database.engine.store().share_memtable_budget(bytes));
+    }
+}
+
+/// Max-min fair shares of `total`. A quarter of it, and what nobody asks for, is divided equally, so that an idle database can start
+/// working before the next division.
+fn fair_shares(total: u64, demands: &[u64]) -> Vec<u64> {
+    let count = demands.len().max(1) as u64;
+    let mut shares = vec![total / 4 / count; demands.len()];
+    let mut left = total - shares.iter().sum::<u64>();
+    let mut order = Vec::from_iter(0..demands.len());
+    order.sort_by_key(|it| demands[*it]);
+    for (served_count, place) in order.into_iter().enumerate() {
+        let more = demands[place].saturating_sub(shares[place]).min(left / (count - served_count as u64));
+        shares[place] += more;
+        left -= more;
+    }
+    shares.iter().map(|it| it + left / count).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn busy_databases_share_what_idle_ones_leave() {
+        assert_eq!(fair_shares(1600, &[0, 0, 0, 0]), [400; 4]);
+        assert_eq!(fair_shares(1600, &[u64::MAX, 0, 250, 0]), [1150, 100, 250, 100]);
+        assert_eq!(fair_shares(1600, &[u64::MAX, 1200, u64::MAX, 0]), [500, 500, 500, 100]);
+        assert_eq!(fair_shares(1600, &[]), [0; 0]);
+    }
+}

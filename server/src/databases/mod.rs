@@ -1,0 +1,262 @@
+//! The databases of the server: opened and closed, one change at a time. Each has its own file and log.
+
+mod commands;
+mod memory;
+
+use crate::clients::Clients;
+use crate::cluster::ClusterNode;
+use crate::database::{Database, no_database, shutting_down};
+use crate::platform::{Platform, Storage};
+use crate::roles::Roles;
+use orrery_base::task::lock;
+use orrery_base::{Error, Result};
+use orrery_engine::{Mailbox, ServerHooks};
+use orrery_store::{Cluster, StoreOptions};
+use orrery_types::catalog::access::server::RoleList;
+use orrery_types::names::quoted;
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
+use tokio::sync::Notify;
+
+pub(crate) const MAINTENANCE: &str = RoleList::MAINTENANCE;
+/// What CREATE DATABASE copies by default.
+const TEMPLATE: &str = "template1";
+
+/// See the module.
+pub(crate) struct Databases {
+    platform: Arc<dyn Platform>,
+    storage: Arc<dyn Storage>,
+    options: orrerydb::Options,
+    open: Mutex<BTreeMap<String, Arc<Database>>>,
+    /// Held by whoever changes them; whether all were closed for good.
+    changing: tokio::sync::Mutex<bool>,
+    kind: Kind,
+    /// `pg_reload_conf()` was called in one of them.
+    pub(crate) reload_requests: Arc<Notify>,
+}
+
+enum Kind {
+    /// Those of a directory, which share their roles.
+    Directory(Arc<Roles>),
+    /// The one of a cluster's node, which the node opens and closes. It has its roles itself.
+    Node(String, Arc<ClusterNode>),
+}
+
+/// What each engine may ask of the server.
+struct Hooks {
+    platform: Arc<dyn Platform>,
+    reload_requests: Arc<Notify>,
+}
+
+impl ServerHooks for Hooks {
+    fn reload(&self) {
+        self.reload_requests.notify_one();
+    }
+
+    fn block(&self, work: &mut dyn FnMut()) {
+        self.platform.block(work);
+    }
+}
+
+impl Databases {
+    /// Errors: those of reading the list of roles.
+    pub(crate) fn new(
+        platform: Arc<dyn Platform>,
+        storage: Arc<dyn Storage>,
+        options: orrerydb::Options,
+        only: Option<(String, Arc<ClusterNode>)>,
+    ) -> Result<Self> {
+        let kind = match only {
+            Some((name, node)) => Kind::Node(name, node),
+            None => Kind::Directory(Roles::load(platform.clone(), storage.clone())?),
+        };
+        let (open, changing, reload_requests) = Default::default();
+        Ok(Databases { platform, storage, options, open, changing, kind, reload_requests })
+    }
+
+    /// A secret that stays the same over restarts, and on all nodes of a cluster.
+    pub(crate) fn secret(&self) -> [u8; 32] {
+        match &self.kind {
+            Kind::Directory(roles) => roles.secret,
+            Kind::Node(_, node) => node.secret(),
+        }
+    }
+
+    /// Errors: 0A000 on a node.
+    fn roles(&self) -> Result<&Arc<Roles>> {
+        match &self.kind {
+            Kind::Directory(roles) => Ok(roles),
+            Kind::Node(..) => Err(Error::unsupported("more than one database on a node of a cluster")),
+        }
+    }
+
+    /// Opens a node's database, for clients too.
+    pub(crate) async fn open_node(&self, name: &str, cluster: Cluster) -> Result<Arc<Database>> {
+        if matches!(&cluster, Cluster::Node(node) if node.is_first) {
+            // What older versions left wrong is put right only in a plain file.
+            self.open_file(name, Cluster::None).await?.close().await?;
+        }
+        self.open_file(name, cluster).await.inspect(|database| self.publish(name, Some(database.clone())))
+    }
+
+    /// Ends its clients, and closes it.
+    pub(crate) async fn close_node(&self, database: &Database, clients: &Clients) -> Result<()> {
+        self.publish(&database.name, None);
+        database.is_closing.store(true, Ordering::SeqCst);
+        clients.signal(|_| true, Mailbox::terminate);
+        self.platform.until(|| clients.count(|_| true) == 0).await;
+        database.close().await
+    }
+
+    /// See [`Storage::set_aside`].
+    pub(crate) fn set_aside(&self, name: &str) -> Result<()> {
+        let folder = self.platform.blocking(|| self.storage.set_aside(name))?;
+        tracing::warn!(
+            database = name,
+            folder,
+            "the node's files are put aside, and it asks to join as a new one"
+        );
+        Ok(())
+    }
+
+    /// Opens and recovers all, and makes those that clients expect. One that does not open keeps no other from being served: its
+    /// clients hear why.
+    pub(crate) async fn start(&self, owner: &str) -> Result<()> {
+        let (roles, names, mut opened) = (self.roles()?, self.names()?, Vec::new());
+        for name in &names {
+            match self.open_file(name, Cluster::None).await {
+                Ok(database) => opened.push(database),
+                Err(error) => tracing::error!(database = name, %error, "could not open a database"),
+            }
+        }
+        // All at once, so that their copies of a role are compared with each other.
+        roles.take_in(&opened, &names).await?;
+        opened.into_iter().for_each(|database| self.publish(&database.name.clone(), Some(database)));
+        roles.ensure_superuser(owner).await?;
+        for name in [MAINTENANCE, owner, TEMPLATE] {
+            match self.create_initial(name).await {
+                Err(error) if name == TEMPLATE => {
+                    tracing::warn!(database = name, %error, "could not make a database")
+                }
+                made => made?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Those that are open.
+    pub(crate) fn all(&self) -> Vec<Arc<Database>> {
+        lock(&self.open).values().cloned().collect()
+    }
+
+    /// The database of this name, also one whose file has just been put there. Errors: 3D000, 57P03, those of opening.
+    pub(crate) async fn find(&self, name: &str) -> Result<Arc<Database>> {
+        if let Some(database) = lock(&self.open).get(name) {
+            return Ok(database.clone());
+        }
+        if let Kind::Node(only, node) = &self.kind {
+            let other = || {
+                no_database(name).with_hint(format!("A cluster has one database: this one's is \"{only}\"."))
+            };
+            return Err(if name == only { node.why_closed() } else { other() });
+        }
+        let _changing = self.begin_change().await?;
+        self.find_while_changing(name).await
+    }
+
+    /// See [`Storage::identity`].
+    pub(crate) fn identity(&self, name: &str) -> Option<String> {
+        self.platform.blocking(|| self.storage.identity(name))
+    }
+
+    /// See [`Storage::size`].
+    pub(crate) fn size(&self, name: &str) -> Option<u64> {
+        self.platform.blocking(|| self.storage.size(name))
+    }
+
+    /// Makes the role of the server's system user where there is none.
+    pub(crate) async fn ensure_superuser(&self, database: &Database, role: &str) -> Result<()> {
+        if let Kind::Directory(roles) = &self.kind {
+            return roles.ensure_superuser(role).await;
+        }
+        let (_changing, mut runner) = (self.begin_change().await?, database.runner());
+        if runner.run(database.engine.credentials(role)).await?.is_some() {
+            return Ok(());
+        }
+        let session = database.engine.session();
+        let create =
+            session.prepare(&format!("CREATE ROLE {} SUPERUSER CREATEDB CREATEROLE LOGIN", quoted(role)))?;
+        runner.run(session.execute(&create, Vec::new())).await.map(drop).map_err(|error| error.moved_to(None))
+    }
+
+    /// Checkpoints and closes all. Errors: the first; recovery sees to that database.
+    pub(crate) async fn close(&self) -> Result<()> {
+        *self.changing.lock().await = true;
+        let (roles, all) = (self.roles()?, self.all());
+        roles.try_to_copy().await;
+        let mut outcome = roles.save_now().await;
+        lock(&self.open).clear();
+        for database in all {
+            roles.disconnect(&database.name);
+            outcome = outcome.and(database.checkpoint_and_close().await);
+        }
+        outcome
+    }
+
+    async fn begin_change(&self) -> Result<tokio::sync::MutexGuard<'_, bool>> {
+        let is_closed = self.changing.lock().await;
+        if *is_closed { Err(shutting_down()) } else { Ok(is_closed) }
+    }
+
+    async fn find_while_changing(&self, name: &str) -> Result<Arc<Database>> {
+        if let Some(database) = lock(&self.open).get(name) {
+            return Ok(database.clone());
+        }
+        let names = self.names()?;
+        if !names.iter().any(|it| it == name) {
+            return Err(no_database(name));
+        }
+        let database = self.open_file(name, Cluster::None).await?;
+        if let Err(error) = self.roles()?.take_in(std::slice::from_ref(&database), &names).await {
+            drop(database.close().await);
+            return Err(error);
+        }
+        self.publish(name, Some(database.clone()));
+        Ok(database)
+    }
+
+    async fn open_file(&self, name: &str, cluster: Cluster) -> Result<Arc<Database>> {
+        let disk = self.platform.blocking(|| self.storage.open(name))?;
+        let store = self.options.for_store(|| u64::from_le_bytes(self.platform.random()));
+        let database =
+            Database::open(self.platform.clone(), name, disk, StoreOptions { cluster, ..store }).await?;
+        database.engine.set_served(Box::new(Hooks {
+            platform: self.platform.clone(),
+            reload_requests: self.reload_requests.clone(),
+        }));
+        Ok(database)
+    }
+
+    /// Adds a database to the open ones or takes it away, and tells each of the others.
+    fn publish(&self, name: &str, database: Option<Arc<Database>>) {
+        let mut open = lock(&self.open);
+        match database {
+            Some(database) => open.insert(name.to_owned(), database),
+            None => open.remove(name),
+        };
+        for (own, database) in &*open {
+            database
+                .engine
+                .set_other_databases(open.values().filter(|it| it.name != *own).map(|it| &it.engine));
+        }
+    }
+
+    fn names(&self) -> Result<Vec<String>> {
+        self.platform.blocking(|| self.storage.names())
+    }
+
+    pub(crate) fn remove(&self, name: &str) -> Result<()> {
+        self.platform.blocking(|| self.storage.remove(name))
+    }
+}

@@ -1,0 +1,150 @@
+//! A client that is in: what its session needs from the server, whatever the protocol.
+
+use crate::clients::Seat;
+use crate::database::Database;
+use crate::runner::Runner;
+use crate::server::Server;
+use orrery_base::task::BoxFuture;
+use orrery_base::time::Micros;
+use orrery_base::{Duty, Error, Result};
+use orrery_engine::{DatabaseCommand, Host, Prepared, Session, Settings, Tag, Task, TaskRunner};
+use orrery_wire::CancelKey;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// See the module.
+pub(crate) struct Client {
+    pub(crate) server: Arc<Server>,
+    pub(crate) database: Arc<Database>,
+    pub(crate) user: String,
+    pub(crate) key: CancelKey,
+    pub(crate) runner: Runner,
+    /// Its turn to work, while it has one.
+    pub(crate) permit: Option<OwnedSemaphorePermit>,
+    pub(crate) is_superuser: bool,
+    /// Its role's VALID UNTIL had passed when it came in.
+    pub(crate) has_expired: bool,
+    /// As its session's last statement left it.
+    pub(crate) max_staleness_ms: u64,
+    /// The settings of its role and of its start-up message, which override the server's.
+    pub(crate) own_settings: Vec<(String, String)>,
+    /// Of which reload its session has the server's settings.
+    pub(crate) reload_count: u64,
+    /// Dropped last: whoever waits for the seat to be free finds the database let go.
+    pub(crate) _seat: Seat,
+}
+
+impl Client {
+    /// Waits for the cluster and for a turn, until the statement is cancelled or times out.
+    async fn wait_in_line(&mut self, session: &Session, text: &[u8]) -> Result<()> {
+        let Client { server, database, permit, .. } = self;
+        let waiting = async {
+            if let Some(node) = &server.cluster {
+                node.catch_up(database, self.max_staleness_ms).await?;
+            }
+            *permit = server.admission.try_enter();
+            // Those who wait for its locks may have all the turns.
+            if permit.is_none() && !session.holds_advisory_locks() {
+                let limit = Duration::from_secs(server.loaded().config.admission_timeout_seconds);
+                *permit = Some(server.admission.wait(&*server.platform, limit, self.is_superuser).await?);
+            }
+            Ok(())
+        };
+        let mut runner = database.runner();
+        let interrupted = runner.run(session.queue(text));
+        let outcome = tokio::select! {
+            biased;
+            error = interrupted => Err(error),
+            admitted = waiting => admitted,
+        };
+        outcome.inspect_err(|_| self.permit = None)
+    }
+}
+
+impl Drop for Client {
+    fn drop(&mut self) {
+        // Its session has ended. The temporary files of its cursors would stay until the database's next statement.
+        if let Some(task) = self.database.engine.tidy() {
+            let mut runner = self.database.runner();
+            self.server.platform.spawn(Box::pin(async move { runner.run(task).await }));
+        }
+    }
+}
+
+impl TaskRunner for Client {
+    fn now(&self) -> Micros {
+        self.server.platform.now()
+    }
+
+    fn run<T: Send>(&mut self, task: Task<T>) -> impl Future<Output = T> + Send {
+        self.runner.run(task)
+    }
+}
+
+impl Host for Client {
+    fn sleep(&self, micros: u64) -> BoxFuture<'static, ()> {
+        self.server.platform.sleep(Duration::from_micros(micros))
+    }
+
+    fn timer(&self) -> Box<dyn Fn(u64) -> BoxFuture<'static, ()> + Send + Sync> {
+        let platform = self.server.platform.clone();
+        Box::new(move |micros| platform.sleep(Duration::from_micros(micros)))
+    }
+
+    async fn admit(&mut self, session: &Session, text: &[u8]) -> Result<()> {
+        let reload_count = self.server.reload_count.load(Ordering::Acquire);
+        if std::mem::replace(&mut self.reload_count, reload_count) != reload_count {
+            session.replace_defaults(
+                &[self.server.loaded().config.session_settings(), self.own_settings.clone()].concat(),
+            );
+        }
+        if self.server.cluster.is_none() {
+            self.permit = self.server.admission.try_enter();
+        }
+        match self.permit {
+            Some(_) => Ok(()),
+            None => Box::pin(self.wait_in_line(session, text)).await,
+        }
+    }
+
+    fn release(&mut self) {
+        self.permit = None;
+    }
+
+    fn manage<'a>(
+        &'a mut self,
+        session: &'a Session,
+        command: &'a DatabaseCommand,
+    ) -> BoxFuture<'a, Result<Tag>> {
+        Box::pin(async move {
+            let caller = self.runner.run(session.catalog()).await?;
+            let (server, command) = (self.server.clone(), command.clone());
+            let work = async move { server.databases.run(&caller, &command, &server.clients).await };
+            self.server.platform.to_its_end(work).await
+        })
+    }
+
+    fn observe(&mut self, statement: &Prepared, begun: Micros, settings: &Settings, error: Option<&Error>) {
+        self.max_staleness_ms = settings.max_staleness_ms;
+        let (user, database) = (&self.user, &self.database.name);
+        let micros = self.now().saturating_sub(begun);
+        self.server.metrics.observe(statement, micros, error.is_some());
+        let duration_ms = micros / 1000;
+        if settings.slow_statement_ms.is_some_and(|least| duration_ms >= least) {
+            tracing::info!(
+                user,
+                database,
+                duration_ms,
+                statement = statement.normal_text(),
+                "slow statement"
+            );
+        }
+        // The messages of a user's own errors may quote values.
+        if let Some(error) = error.filter(|error| !matches!(error.duty(), Duty::User | Duty::Retry)) {
+            let (code, reason) = (error.code(), error.message());
+            tracing::error!(user, database, %code, reason, statement = statement.normal_text(), "statement failed");
+        }
+    }
+}
