@@ -23,6 +23,7 @@ mod tools;
 mod tuning;
 
 pub use open::DatabaseOptions;
+pub use orrery_parse::{number_named_placeholders, number_percent_placeholders};
 pub use session::Session;
 pub use session::attached::Parser;
 pub use session::database::Database;

@@ -275,6 +275,20 @@ impl Prepared {
         )
     }
 
+    /// Whether a client whose commits are explicit begins a block before it. Of the control statements, those
+    /// do that have no effect outside of one.
+    pub fn starts_manual_transaction(&self) -> bool {
+        use ast::Statement as Ast;
+        match &*self.parsed.statement {
+            Ast::Savepoint(_) | Ast::SetTransaction { session: false, .. } => true,
+            Ast::Set { name, local, .. } => {
+                let of_block = ["transaction_isolation", "transaction_read_only", "transaction_deferrable"];
+                *local || of_block.iter().any(|it| name.text.eq_ignore_ascii_case(it))
+            }
+            _ => !self.is_control(),
+        }
+    }
+
     /// Whether it may need exclusive table locks: it is not a query, DML or a session statement.
     pub fn wants_tables_alone(&self) -> bool {
         use ast::Statement as Ast;
@@ -466,7 +480,7 @@ impl Prepared {
         if let Some(planned) = known.filter(|it| it.is_of(catalog, settings) && it.is_steered_as(steering)) {
             return Ok(planned);
         }
-        let planned = match (self.plan(catalog, settings, &types, steering), asked) {
+        let planned = match (self.plan_for_values(catalog, settings, &types, steering), asked) {
             (Err(error), Ok(asked)) if is_of_types(&error) && asked.casts(&types) => {
                 Planned { is_exact: true, ..asked }
             }
@@ -481,6 +495,29 @@ impl Prepared {
         Ok(planned)
     }
 
+    /// Plans for the types of values. An integer arrives as the smallest type that holds it, but `200 * 300`
+    /// must not overflow: where there is arithmetic, a `smallint` counts as `integer`, as its literal would.
+    fn plan_for_values(
+        &self,
+        catalog: &Arc<Catalog>,
+        settings: BindSettings,
+        types: &[SqlType],
+        steering: Option<Steering<'_>>,
+    ) -> Result<Planned> {
+        let widen = |(index, &ty): (usize, &SqlType)| match ty {
+            SqlType::Int2 if self.declared.get(index) != Some(&ty) => SqlType::Int4,
+            _ => ty,
+        };
+        let wide: Vec<SqlType> = types.iter().enumerate().map(widen).collect();
+        if wide != types && parse::has_arithmetic(self.text()) {
+            match self.plan(catalog, settings, &wide, steering) {
+                Err(error) if is_of_types(&error) => {}
+                planned => return planned,
+            }
+        }
+        self.plan(catalog, settings, types, steering)
+    }
+
     /// Whether the plan with inferred parameter types treats these values as a plan for their own types
     /// would.
     fn reads(&self, planned: &Planned, params: &Params) -> bool {
@@ -490,6 +527,10 @@ impl Prepared {
             self.declared.get(index).is_some_and(|it| *it != SqlType::Unknown)
                 || match params.type_of(index) {
                     SqlType::Unknown => true,
+                    // See `plan_for_values`.
+                    _ if ty == SqlType::Int2 && matches!(asked, ParamUse::Beside("+" | "-" | "*", _)) => {
+                        false
+                    }
                     from => {
                         let is_wider = || *asked != ParamUse::Shown && params.holds_integers(index, ty);
                         asked.takes(from, ty) || is_wider()

@@ -149,6 +149,7 @@ fn begin(cx: &Cx, state: &mut StateGuard, modes: &TransactionModes) -> Result<Ta
     if state.explicit.as_mut().is_some_and(|explicit| std::mem::take(&mut explicit.is_implicit)) {
         set_transaction(state, modes)?;
     } else if state.explicit.is_some() {
+        set_transaction(state, modes)?;
         tag.notice = Some("there is already a transaction in progress".to_owned());
     } else {
         run::begin(state, cx, modes.isolation, modes.read_only);
