@@ -159,14 +159,14 @@ pub enum Verb {
 }
 
 /// Arguments of `import`.
-#[derive(Args, Clone, Debug, PartialEq, Eq)]
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImportArguments {
     /// The database file (made if it is not there)
     #[arg(value_name = "DB")]
     pub database: String,
     /// The table
     pub table: String,
-    /// The file, gzipped or not; - is standard input. Separator, encoding, line ends and names are recognised
+    /// The file: CSV, TSV, JSON or JSON Lines, gzipped or not; - is standard input. Separator, encoding, line ends and names are recognised
     #[arg(value_name = "FILE")]
     pub file: String,
     /// A text that stands for NULL, beside the unquoted empty field
@@ -190,6 +190,33 @@ pub struct ImportArguments {
     /// The first line is a row: fields go to the columns in order
     #[arg(long)]
     pub no_header: bool,
+    /// What the file is; json is an array of objects, or JSON Lines
+    #[arg(long, value_name = "FORMAT", value_parser = ["csv", "json", "jsonl"])]
+    pub format: Option<String>,
+    /// The character around fields, or none if quotes are ordinary text
+    #[arg(long, value_name = "CHARACTER")]
+    pub quote: Option<String>,
+    /// The character before a quote inside quotes; with --quote none, before t, n and r
+    #[arg(long, value_name = "CHARACTER")]
+    pub escape: Option<String>,
+    /// Leave out lines that begin with this character
+    #[arg(long, value_name = "CHARACTER")]
+    pub comment: Option<String>,
+    /// Fill rows that have too few fields with NULL
+    #[arg(long)]
+    pub pad: bool,
+    /// Numbers are written as 1.234,5
+    #[arg(long)]
+    pub decimal_comma: bool,
+    /// The order of day, month and year in dates such as 03/04/2024
+    #[arg(long, value_name = "ORDER", value_parser = ["dmy", "mdy", "ymd"], ignore_case = true)]
+    pub date_order: Option<String>,
+    /// The type of new columns of decimals: numeric is exact
+    #[arg(long, value_name = "TYPE", value_parser = ["double", "numeric"], requires = "create")]
+    pub decimals: Option<String>,
+    /// The type of a new column, as zip=text or 'price=numeric(8,2)'; once for each column
+    #[arg(long = "type", value_name = "COLUMN=TYPE", requires = "create")]
+    pub types: Vec<String>,
 }
 
 /// A piece of SQL named on the command line.

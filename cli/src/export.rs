@@ -45,7 +45,8 @@ pub fn run(session: &mut dyn Session, to: Option<&str>) -> Result<()> {
 }
 
 fn create(path: &Path) -> Result<BufWriter<File>> {
-    let file = File::create_new(path).map_err(ShellError::io(path.display().to_string()))?;
+    let file = orrery_drivers::output_file::check(path).and_then(|()| File::create_new(path));
+    let file = file.map_err(ShellError::io(path.display().to_string()))?;
     Ok(BufWriter::with_capacity(BUFFER_BYTES, file))
 }
 

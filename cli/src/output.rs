@@ -1,5 +1,6 @@
 //! Where results go: to standard output, to a file or a program (`\o`, `\g`), or through a pager when a person could not see all of it.
 
+use orrery_drivers::output_file;
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::process::{Child, Command, Stdio};
@@ -69,7 +70,7 @@ impl<W: Write> Output<W> {
             Some((_, Some(program))) => {
                 Some(Elsewhere::Program(shell(program).stdin(Stdio::piped()).spawn()?))
             }
-            Some((path, None)) => Some(Elsewhere::File(BufWriter::new(File::create(path)?))),
+            Some((path, None)) => Some(Elsewhere::File(BufWriter::new(output_file::create(path)?))),
         };
         Ok(())
     }

@@ -22,13 +22,14 @@
 //! 4. A failed sync is reported and never repeated here (I5): the kernel may have dropped the dirty pages.
 //! 5. Large writes to the log bypass the page cache (`direct.rs`).
 //! 6. Opened to read only, it changes none of these files, takes no lock and leaves no `owner`.
-//! 7. `Remove` of a stream closes it; the user's file stays.
+//! 7. `Remove` of a stream closes it; the user's file stays. A stream is never opened to write over a database (`output_file.rs`).
 //! 8. In a forked child every request fails, and closing does nothing: files, lock and log are the parent's.
 //! 9. Whoever may not read the database may not read its log: both have the same permissions.
 
 use crate::Driver;
 use crate::direct::Direct;
-use crate::fork::Birth;
+use crate::fork::{Birth, CloseOnFork};
+use crate::output_file::{self, Protection};
 use crate::pool::Pool;
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult, FileId};
 use orrery_base::task::{SubTask, lock};
@@ -107,6 +108,9 @@ pub fn log_dir_of(database: &Path) -> PathBuf {
 pub(crate) struct FileDisk {
     data_path: PathBuf,
     log_dir: PathBuf,
+    // Dropped before `data`.
+    _close_on_fork: CloseOnFork,
+    _protection: Protection,
     data: Arc<OpenFile>,
     others: Mutex<BTreeMap<FileId, Arc<OpenFile>>>,
     next_stream: AtomicU64,
@@ -145,6 +149,7 @@ impl FileDisk {
             false => OpenOptions::new().read(true).write(true).create(create).truncate(false).open(path),
         };
         let file = file.map_err(refuse)?;
+        let close_on_fork = CloseOnFork::new(&file);
         let found = file.metadata().map_err(refuse)?;
         if found.is_dir() {
             return Err(Error::new(SqlState::IO_ERROR, format!("{} is a directory", given.display())));
@@ -162,6 +167,8 @@ impl FileDisk {
         }
         let disk = FileDisk {
             data_path: path.to_owned(),
+            _close_on_fork: close_on_fork,
+            _protection: Protection::new(&found, &log_dir),
             log_dir,
             data: Arc::new(OpenFile::new(file, true)),
             others: Mutex::default(),
@@ -388,7 +395,7 @@ impl FileDisk {
     }
 
     fn open_stream(&self, name: &str, write: bool) -> io::Result<FileId> {
-        let file = if write { File::create(name)? } else { File::open(name)? };
+        let file = if write { output_file::create(name)? } else { File::open(name)? };
         if file.metadata()?.is_dir() {
             return Err(io::ErrorKind::IsADirectory.into());
         }
@@ -410,7 +417,7 @@ impl Drop for FileDisk {
         // Best effort: what stays behind is swept or ignored by the next opener.
         let _ = std::fs::remove_file(self.log_dir.join("owner"));
         let _ = std::fs::remove_dir(&self.log_dir);
-        // A forked child has the handle, too, and would keep the lock as long as it lives.
+        // A child that is between fork and exec may still have the handle.
         let _ = self.data.file.unlock();
     }
 }
@@ -506,7 +513,7 @@ pub fn sync_dir(path: &Path) -> io::Result<()> {
 }
 
 /// Where the file is, or will be: absolute, without symbolic links.
-fn resolve(path: &Path) -> PathBuf {
+pub(crate) fn resolve(path: &Path) -> PathBuf {
     /// Links that follow each other; more are a circle, about which the system complains when the file is opened.
     const LINK_COUNT_MAX: usize = 40;
     let mut path = path.to_owned();

@@ -19,6 +19,8 @@ pub mod files;
 mod fork;
 mod huge_pages;
 pub mod memory;
+#[cfg(unix)]
+pub mod output_file;
 mod park;
 #[cfg(unix)]
 mod pool;
@@ -31,7 +33,7 @@ pub use cooperative::CooperativeDriver;
 #[cfg(unix)]
 pub use files::{FileDriver, FileOptions};
 #[cfg(unix)]
-pub use fork::Birth;
+pub use fork::{Birth, PerProcess};
 pub use huge_pages::HUGE_PAGES;
 pub use memory::MemoryDriver;
 pub use test::{Nastiness, TestDriver};

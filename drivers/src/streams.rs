@@ -47,7 +47,7 @@ mod unix {
         }
 
         fn open(&self, name: &str, write: bool) -> io::Result<DiskReply> {
-            let file = if write { File::create(name)? } else { File::open(name)? };
+            let file = if write { crate::output_file::create(name)? } else { File::open(name)? };
             if file.metadata()?.is_dir() {
                 return Err(io::ErrorKind::IsADirectory.into());
             }

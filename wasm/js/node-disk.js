@@ -247,7 +247,23 @@ class NodeDisk {
     syncFolder(kind === LOG ? this.#folder : path.dirname(this.#name));
   }
 
+  /** Whether a name leads to the database's file or into its log's folder, by whatever link. */
+  #isOwnFile(name) {
+    const stat = (file) => fs.statSync(file, { bigint: true, throwIfNoEntry: false });
+    const same = (a, b) => a !== undefined && b !== undefined && a.dev === b.dev && a.ino === b.ino;
+    const found = stat(name);
+    const logs = fs.existsSync(this.#folder) ? fs.readdirSync(this.#folder) : [];
+    return (
+      same(found, fs.fstatSync(this.#data, { bigint: true })) ||
+      same(stat(path.dirname(name)), stat(this.#folder)) ||
+      logs.some((log) => same(found, stat(path.join(this.#folder, log))))
+    );
+  }
+
   openStream(name, write) {
+    if (write && this.#isOwnFile(name)) {
+      throw Object.assign(new Error("it is a file of an open database, which writing would destroy"), { code: "EACCES" });
+    }
     const fd = fs.openSync(name, write ? "w+" : "r");
     const number = this.#nextStream++;
     this.#others.set(STREAM * 2 ** 50 + number, fd);

@@ -1,7 +1,11 @@
 //! The columns that a file's fields go to: made from its names and values, or those of a table that is there.
 
+use super::Silent;
+use super::dates::LocalDate;
 use super::infer::{ColumnType, Inference};
-use super::{Rows, Silent};
+use super::numbers::from_decimal_comma;
+use super::options::Reading;
+use super::rows::Rows;
 use crate::db::Session;
 use crate::error::{Result, ShellError, SqlError};
 use crate::format::RowSink;
@@ -18,7 +22,28 @@ pub struct Column {
     pub is_text: bool,
     /// It has neither a name nor a value: a separator stands at the end of each line.
     pub is_left_out: bool,
-    type_name: String,
+    /// In SQL; empty where it is not known.
+    pub type_name: String,
+    /// Whether its numbers have decimal commas, if a pass over the whole file has shown it.
+    pub has_decimal_commas: Option<bool>,
+}
+
+impl Column {
+    /// A column of a type, as SQL names it.
+    pub fn new(name: String, type_name: &str) -> Column {
+        let lower = type_name.to_ascii_lowercase();
+        let is_text = lower.is_empty()
+            || ["text", "char", "varchar", "name", "bytea", "\"char\""]
+                .iter()
+                .any(|text| lower.starts_with(text));
+        Column {
+            name,
+            is_text,
+            is_left_out: false,
+            type_name: type_name.to_string(),
+            has_decimal_commas: None,
+        }
+    }
 }
 
 /// Where the fields go, in the file's order.
@@ -35,12 +60,25 @@ impl Target {
     pub fn new(
         names: Vec<String>,
         unnamed: &[bool],
-        inference: &Inference,
+        mut inference: Inference,
+        reading: &Reading,
         mut notes: Vec<String>,
     ) -> Target {
+        let commas = inference.settle_commas(reading.has_decimal_commas);
+        notes.extend(
+            names
+                .iter()
+                .enumerate()
+                .filter_map(|(index, name)| Some(format!("column {name} {}", inference.code_note(index)?))),
+        );
         notes.extend(names.iter().zip(inference.looks()).filter_map(|(name, looks)| {
             looks.map(|(what, sample)| {
-                format!("column {name} stays text, though it looks like {what} ({sample})")
+                let option = match what {
+                    "dates" if LocalDate::parse(sample).is_some() => "--date-order",
+                    "amounts" if from_decimal_comma(sample).is_some() => "--decimal-comma or --type",
+                    _ => "--type",
+                };
+                format!("column {name} stays text, though it looks like {what} ({sample}): see {option}")
             })
         }));
         notes.extend(names.iter().zip(inference.doubtful()).filter_map(|(name, doubtful)| {
@@ -52,10 +90,9 @@ impl Target {
         notes.extend(told_outliers(&names, &inference.outliers()));
         let columns =
             names.into_iter().zip(inference.types()).enumerate().map(|(index, (name, of))| Column {
-                name,
-                is_text: of == ColumnType::Text,
                 is_left_out: unnamed.get(index) == Some(&true) && inference.is_empty(index),
-                type_name: of.sql_name().to_string(),
+                has_decimal_commas: Some(commas[index]),
+                ..Column::new(name, of.sql_name())
             });
         Target { columns: columns.collect(), notes }
     }
@@ -69,7 +106,7 @@ impl Target {
         if all.is_empty() {
             // Whoever cannot tell, or a table without columns: the names must do.
             let (names, notes) = names_of(rows.take_names()?, rows.layout.width);
-            let column = |name| Column { name, is_text: true, is_left_out: false, type_name: String::new() };
+            let column = |name| Column::new(name, "");
             return Ok(Target { columns: names.into_iter().map(column).collect(), notes });
         }
         if !rows.layout.has_names && !rows.is_told {
@@ -80,27 +117,56 @@ impl Target {
                 rows.layout.notes.retain(|note| !note.starts_with("the first line looks like data"));
                 return Ok(Target { columns, notes: vec![] });
             }
-            rows.give_back(names);
+            rows.give_back();
             return positional(all, rows);
         }
         match rows.take_names()? {
             None => positional(all, rows),
-            Some(names) => {
-                let columns = names.iter().map(|name| {
-                    find(&all, name).cloned().ok_or_else(|| {
-                        let message = format!("column \"{name}\" of relation {table} does not exist");
-                        let have: Vec<&str> = all.iter().map(|column| column.name.as_str()).collect();
-                        let hint = format!(
-                            "It has {}. --no-header takes the first line for a row.",
-                            have.join(", ")
-                        );
-                        SqlError { code: "42703".into(), message, hint: Some(hint), ..SqlError::default() }
-                            .into()
-                    })
-                });
-                Ok(Target { columns: columns.collect::<Result<_>>()?, notes: vec![] })
+            Some(mut names) => {
+                // A separator at the end of the line names no column.
+                while names.len() > 1 && names.last().is_some_and(String::is_empty) {
+                    names.pop();
+                }
+                named(&all, table, &names, " --no-header takes the first line for a row.")
             }
         }
+    }
+
+    /// The columns of a table that have these names.
+    ///
+    /// # Errors
+    /// As [`Target::existing`].
+    pub fn existing_named(session: &mut dyn Session, table: &str, names: &[String]) -> Result<Target> {
+        named(&columns_of(session, table)?, table, names, "")
+    }
+
+    /// Gives new columns the types that the user asks for.
+    ///
+    /// # Errors
+    /// A name that is no column.
+    pub fn with_told_types(mut self, reading: &Reading) -> Result<Target> {
+        let double = ColumnType::Double.sql_name();
+        for column in self.columns.iter_mut().filter(|column| reading.is_exact && column.type_name == double)
+        {
+            column.type_name = ColumnType::Numeric.sql_name().to_string();
+        }
+        for (given, type_name) in &reading.types {
+            let Some(name) = find(&self.columns, given).map(|column| column.name.clone()) else {
+                return Err(ShellError::Usage(format!(
+                    "--type {given}={type_name}: the file has the columns {}",
+                    listed(&self.columns)
+                )));
+            };
+            for column in self.columns.iter_mut().filter(|column| column.name == name) {
+                *column = Column {
+                    has_decimal_commas: column.has_decimal_commas.filter(|&has| has),
+                    ..Column::new(name.clone(), type_name)
+                };
+            }
+            // What was said of the inferred type no longer holds.
+            self.notes.retain(|note| !note.starts_with(&format!("column {name} ")));
+        }
+        Ok(self)
     }
 
     /// CREATE TABLE.
@@ -111,6 +177,21 @@ impl Target {
             self.columns.iter().filter(|it| !it.is_left_out).map(column).collect::<Vec<_>>().join(", ")
         )
     }
+}
+
+fn named(all: &[Column], table: &str, names: &[String], advice: &str) -> Result<Target> {
+    let column = |name: &String| {
+        find(all, name).cloned().ok_or_else(|| {
+            let message = format!("column \"{name}\" of relation {table} does not exist");
+            let hint = Some(format!("It has {}.{advice}", listed(all)));
+            SqlError { code: "42703".into(), message, hint, ..SqlError::default() }.into()
+        })
+    };
+    Ok(Target { columns: names.iter().map(column).collect::<Result<_>>()?, notes: vec![] })
+}
+
+fn listed(columns: &[Column]) -> String {
+    columns.iter().map(|column| column.name.as_str()).collect::<Vec<_>>().join(", ")
 }
 
 /// Which texts make columns ones of texts. A line with several of them has units, or a sum.
@@ -125,7 +206,7 @@ fn told_outliers(names: &[String], outliers: &[Option<(u64, &str)>]) -> Vec<Stri
     }
     let told = |(line, columns): (u64, Vec<(&str, &str)>)| match columns[..] {
         [(name, value)] => format!(
-            "column {name} is text because of \"{value}\" in line {line} (--null says what stands for nothing)"
+            "column {name} is text because of \"{value}\" in line {line} (--null says what stands for nothing, --type another type)"
         ),
         _ => {
             let all: Vec<String> =
@@ -157,7 +238,8 @@ fn find<'c>(all: &'c [Column], name: &str) -> Option<&'c Column> {
 fn columns_of(session: &mut dyn Session, table: &str) -> Result<Vec<Column>> {
     let literal = table.replace('\'', "''");
     let sql = format!(
-        "SELECT attname, format_type(atttypid, atttypmod) FROM pg_attribute \
+        "SELECT attname, CASE typtype WHEN 'd' THEN format_type(typbasetype, typtypmod) ELSE format_type(atttypid, atttypmod) END \
+         FROM pg_attribute LEFT JOIN pg_type ON pg_type.oid = atttypid \
          WHERE attrelid = '{literal}'::regclass AND attnum > 0 AND NOT attisdropped AND attgenerated = '' ORDER BY attnum"
     );
     let mut found = Found::default();
@@ -171,10 +253,7 @@ struct Found(Vec<Column>);
 impl RowSink for Found {
     fn row(&mut self, cells: &[Option<&str>]) -> std::io::Result<()> {
         if let [Some(name), Some(of)] = cells {
-            let is_text =
-                ["text", "character", "name", "bytea", "\"char\""].iter().any(|text| of.starts_with(text));
-            let (name, type_name) = ((*name).to_string(), (*of).to_string());
-            self.0.push(Column { name, is_text, is_left_out: false, type_name });
+            self.0.push(Column::new((*name).to_string(), of));
         }
         Ok(())
     }

@@ -16,11 +16,27 @@ pub struct Dialect {
     pub line_end: u8,
     /// A blank follows every delimiter, and belongs to it.
     pub has_blanks: bool,
+    /// Around a field; `None`: quotes are text.
+    pub quote: Option<u8>,
+    /// Before a quote inside quotes. Where quotes are text: before a delimiter, and `t`, `n` and `r` for control characters.
+    pub escape: Option<u8>,
+    /// Begins a line that is no record.
+    pub comment: Option<u8>,
+    /// Quotes may be text, so a quoted field that swallows whole rows is an error.
+    pub doubts_quotes: bool,
 }
 
 impl Default for Dialect {
     fn default() -> Self {
-        Dialect { delimiter: b',', line_end: b'\n', has_blanks: false }
+        Dialect {
+            delimiter: b',',
+            line_end: b'\n',
+            has_blanks: false,
+            quote: Some(b'"'),
+            escape: None,
+            comment: None,
+            doubts_quotes: false,
+        }
     }
 }
 
@@ -49,6 +65,8 @@ pub struct Reader<R> {
     line_number: u64,
     /// Number of the line on which the last record began.
     record_line: u64,
+    /// Blank lines before a record; those at the end do not count.
+    blank_count: u64,
     /// For messages.
     name: String,
 }
@@ -56,12 +74,25 @@ pub struct Reader<R> {
 impl<R: BufRead> Reader<R> {
     /// A reader of `input`, which messages call `name`.
     pub fn new(input: R, name: &str, dialect: Dialect) -> Self {
-        Reader { input, dialect, line: Vec::new(), line_number: 0, record_line: 0, name: name.to_string() }
+        Reader {
+            input,
+            dialect,
+            line: Vec::new(),
+            line_number: 0,
+            record_line: 0,
+            blank_count: 0,
+            name: name.to_string(),
+        }
     }
 
     /// Number of the line on which the last record began.
     pub fn record_line(&self) -> u64 {
         self.record_line
+    }
+
+    /// How many blank lines were skipped between records.
+    pub fn blank_count(&self) -> u64 {
+        self.blank_count
     }
 
     /// Leaves lines out. Errors: the input's.
@@ -78,15 +109,19 @@ impl<R: BufRead> Reader<R> {
     /// # Errors
     /// The input fails, is not in its encoding, has a zero byte, or ends inside a quoted field.
     pub fn next_record(&mut self) -> Result<Option<Vec<Field>>> {
+        let mut blank_count = 0;
         loop {
             self.line.clear();
             if !self.append_line()? {
                 return Ok(None);
             }
-            if self.trim_end(&self.line).iter().any(|byte| *byte != b' ') {
+            if self.trim_end(&self.line).iter().all(|byte| *byte == b' ') {
+                blank_count += u64::from(self.record_line > 0);
+            } else if self.line.first().copied() != self.dialect.comment {
                 break;
             }
         }
+        self.blank_count += blank_count;
         self.record_line = self.line_number;
         let mut fields = Vec::new();
         let mut at = 0;
@@ -94,16 +129,56 @@ impl<R: BufRead> Reader<R> {
             if self.dialect.has_blanks && at > 0 {
                 at += usize::from(self.line.get(at) == Some(&b' '));
             }
-            let (field, next) = match self.line.get(at) {
-                Some(b'"') => self.quoted_field(at + 1)?,
+            let (field, next) = match (self.dialect.quote, self.dialect.escape) {
+                (Some(quote), _) if self.line.get(at) == Some(&quote) => self.quoted_field(at + 1, quote)?,
+                (None, Some(escape)) => self.escaped_field(at, escape)?,
                 _ => self.plain_field(at)?,
             };
             fields.push(field);
             match self.line.get(next) {
                 Some(byte) if *byte == self.dialect.delimiter => at = next + 1,
-                _ => return Ok(Some(fields)),
+                _ => return self.check_lines(fields.len()).map(|()| Some(fields)),
             }
         }
+    }
+
+    /// Errors: a record of several lines, each of which would be a record if quotes were text.
+    fn check_lines(&self, field_count: usize) -> Result<()> {
+        if !self.dialect.doubts_quotes || self.line_number == self.record_line || field_count < 2 {
+            return Ok(());
+        }
+        let mut lines = self
+            .line
+            .split(|byte| *byte == self.dialect.line_end)
+            .filter(|line| !matches!(line, [] | [b'\r']));
+        if lines.all(|line| line.split(|byte| *byte == self.dialect.delimiter).count() == field_count) {
+            let what = format!(
+                "a quote makes one field of the lines up to {}, which look like rows",
+                self.line_number
+            );
+            return Err(self.misquoted(self.record_line, &what));
+        }
+        Ok(())
+    }
+
+    /// A field as database dumps write it. `\N` stays, to be the text for NULL.
+    fn escaped_field(&mut self, start: usize, escape: u8) -> Result<(Field, usize)> {
+        let (mut bytes, mut at) = (Vec::new(), start);
+        while let Some(&byte) =
+            self.trim_end(&self.line).get(at).filter(|byte| **byte != self.dialect.delimiter)
+        {
+            let escaped = match self.line.get(at + 1).copied().filter(|_| byte == escape) {
+                Some(b't') => Some(b'\t'),
+                Some(b'n') => Some(b'\n'),
+                Some(b'r') => Some(b'\r'),
+                Some(next) if next == self.dialect.line_end => self.append_line()?.then_some(next),
+                next => next.filter(|next| [escape, self.dialect.delimiter].contains(next)),
+            };
+            bytes.push(escaped.unwrap_or(byte));
+            at += 1 + usize::from(escaped.is_some());
+        }
+        // An escaped `\\N` is a text.
+        Ok((Field { text: self.text(&bytes)?, is_quoted: bytes.len() < at - start }, at))
     }
 
     fn append_line(&mut self) -> Result<bool> {
@@ -142,28 +217,31 @@ impl<R: BufRead> Reader<R> {
     }
 
     /// `start` is after the opening quote. May read more lines. The answer's index is after the closing quote.
-    fn quoted_field(&mut self, start: usize) -> Result<(Field, usize)> {
+    fn quoted_field(&mut self, start: usize, quote: u8) -> Result<(Field, usize)> {
         let (mut bytes, mut at) = (Vec::new(), start);
         let first_line = self.line_number;
         loop {
             match self.line.get(at).copied() {
-                Some(b'"') if self.line.get(at + 1) == Some(&b'"') => {
-                    bytes.push(b'"');
+                Some(byte)
+                    if (byte == quote || Some(byte) == self.dialect.escape)
+                        && self.line.get(at + 1).is_some_and(|next| [quote, byte].contains(next)) =>
+                {
+                    bytes.push(self.line[at + 1]);
                     at += 2;
                 }
-                Some(b'"') => break,
+                Some(byte) if byte == quote => break,
                 Some(byte) => {
                     bytes.push(byte);
                     at += 1;
                 }
                 None if self.append_line()? => {}
-                None => return Err(self.broken(first_line, "a quoted field has no end")),
+                None => return Err(self.misquoted(first_line, "a quoted field has no end")),
             }
         }
         let rest = self.trim_end(&self.line[at + 1..]);
         let blanks = rest.iter().take_while(|byte| **byte == b' ').count();
         if rest.get(blanks).is_some_and(|byte| *byte != self.dialect.delimiter) {
-            return Err(self.broken(self.line_number, "text after a closing quote"));
+            return Err(self.misquoted(self.line_number, "text after a closing quote"));
         }
         Ok((Field { text: self.text(&bytes)?, is_quoted: true }, at + 1 + blanks))
     }
@@ -179,6 +257,12 @@ impl<R: BufRead> Reader<R> {
     fn broken(&self, line: u64, what: &str) -> ShellError {
         let message = format!("{}, line {line}: {what}", self.name);
         SqlError { code: "22P04".into(), message, ..SqlError::default() }.into()
+    }
+
+    fn misquoted(&self, line: u64, what: &str) -> ShellError {
+        let message = format!("{}, line {line}: {what}", self.name);
+        let hint = "--quote none says that quotes are ordinary text, --quote '\"' that they enclose fields, --escape '\\' that \\\" is a quote inside them.";
+        SqlError { code: "22P04".into(), message, hint: Some(hint.into()), ..SqlError::default() }.into()
     }
 
     fn trim_end<'l>(&self, line: &'l [u8]) -> &'l [u8] {
@@ -226,7 +310,12 @@ mod tests {
 
     #[test]
     fn other_dialects() {
-        let with = |delimiter, line_end, has_blanks| Dialect { delimiter, line_end, has_blanks };
+        let with = |delimiter, line_end, has_blanks| Dialect {
+            delimiter,
+            line_end,
+            has_blanks,
+            ..Dialect::default()
+        };
         check_as(with(b';', b'\n', false), "a;1,5\n\"b;\";2\n", "[a|1,5]['b;'|2]");
         check_as(with(b',', b'\r', false), "a,b\r1,\"x\ry\"\r", "[a|b][1|'x\ry']");
         check_as(

@@ -10,7 +10,8 @@ use super::infer::{ColumnType, is_year};
 /// Rows that may group columns.
 const COUNT_MAX: usize = 3;
 /// What people write where there is no value: a row that has it is data.
-const NOTHING: [&str; 11] = ["na", "n/a", "n.a.", "#n/a", "nan", "null", "none", "unknown", "-", "?", "."];
+pub const NOTHING: [&str; 12] =
+    ["\\n", "na", "n/a", "n.a.", "#n/a", "nan", "null", "none", "unknown", "-", "?", "."];
 
 /// How many of the first rows group columns, and whether that is sure.
 pub fn count<'t>(rows: &[Vec<&'t str>]) -> Option<(usize, bool)> {

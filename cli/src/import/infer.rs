@@ -3,7 +3,10 @@
 //!
 //! It errs on the side of text: a value that would not come back as it was written (`007`, `+5`) keeps its column text.
 
+use super::dates::{DateOrder, LocalDate};
+use super::groups::NOTHING;
 use super::looks::{Looks, Thousands};
+use super::numbers::{Codes, from_decimal_comma, has_decimal_comma};
 
 /// A type that import creates columns with, narrow to wide where one contains another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +90,12 @@ pub struct Inference {
     looks: Vec<Looks>,
     thousands: Vec<Thousands>,
     outliers: Vec<Outliers>,
+    codes: Vec<Codes>,
+    date_order: Option<DateOrder>,
+    /// The same columns, read with decimal commas.
+    with_commas: Option<Box<Inference>>,
+    /// Which have a comma that can only be decimal.
+    sure_commas: Vec<bool>,
 }
 
 /// The few texts of a column that has another type otherwise.
@@ -97,6 +106,8 @@ struct Outliers {
     rest_count: u64,
     count: u64,
     first: Option<(u64, String)>,
+    /// The first word for a missing or infinite value, of which there may be any number.
+    marker: Option<(u64, String)>,
 }
 
 /// Texts of a column from which on it is one of texts.
@@ -108,6 +119,9 @@ impl Outliers {
             return;
         }
         match ColumnType::of(value) {
+            ColumnType::Text if is_marker(value) => {
+                self.marker.get_or_insert_with(|| (line, value.to_string()));
+            }
             ColumnType::Text => {
                 self.count += 1;
                 self.first.get_or_insert_with(|| (line, value.to_string()));
@@ -121,10 +135,21 @@ impl Outliers {
 
     /// The first of them, if they alone make the column one of texts.
     fn told(&self) -> Option<(u64, &str)> {
-        let is_few = (1..=OUTLIER_COUNT_MAX).contains(&self.count) && self.rest_count >= 2 * self.count;
+        let is_few = self.count <= OUTLIER_COUNT_MAX && self.rest_count >= 2 * self.count;
         let has_type = self.rest.is_some_and(|rest| rest != ColumnType::Text);
-        self.first.as_ref().filter(|_| is_few && has_type).map(|(line, value)| (*line, value.as_str()))
+        self.first
+            .as_ref()
+            .or(self.marker.as_ref())
+            .filter(|_| is_few && has_type)
+            .map(|(line, value)| (*line, value.as_str()))
     }
+}
+
+fn is_marker(value: &str) -> bool {
+    NOTHING
+        .iter()
+        .chain(&["inf", "-inf", "infinity", "-infinity"])
+        .any(|marker| value.eq_ignore_ascii_case(marker))
 }
 
 /// `.95`, as Oracle writes it.
@@ -133,13 +158,17 @@ fn is_bare_fraction(value: &str) -> bool {
 }
 
 impl Inference {
-    /// For so many columns.
-    pub fn new(column_count: usize) -> Self {
+    /// For so many columns. `may_have_commas`: the separator leaves commas free to be decimal.
+    pub fn new(column_count: usize, date_order: Option<DateOrder>, may_have_commas: bool) -> Self {
         Inference {
             types: vec![None; column_count],
             looks: vec![Looks::default(); column_count],
             thousands: vec![Thousands::default(); column_count],
             outliers: vec![Outliers::default(); column_count],
+            codes: vec![Codes::default(); column_count],
+            date_order,
+            with_commas: may_have_commas.then(|| Box::new(Inference::new(column_count, None, false))),
+            sure_commas: vec![false; column_count],
         }
     }
 
@@ -147,16 +176,63 @@ impl Inference {
     pub fn observe<'v>(&mut self, line: u64, row: impl IntoIterator<Item = Option<&'v str>>) {
         for (column, value) in row.into_iter().enumerate().take(self.types.len()) {
             let Some(value) = value else { continue };
-            self.looks[column].observe(value);
-            self.thousands[column].observe(value);
-            self.outliers[column].observe(line, value);
-            // Text stays text: most of a file's columns need no second look.
-            let known = &mut self.types[column];
-            if *known == Some(ColumnType::Text) {
-                continue;
+            let iso = self.date_order.and_then(|order| LocalDate::parse(value)?.to_iso(order));
+            self.observe_value(line, column, iso.as_deref().unwrap_or(value));
+            if let Some(other) =
+                self.with_commas.as_mut().filter(|it| it.types[column] != Some(ColumnType::Text))
+            {
+                match from_decimal_comma(value) {
+                    Some(number) => other.observe_value(line, column, &number),
+                    None => other.types[column] = Some(ColumnType::Text),
+                }
+                self.sure_commas[column] |= has_decimal_comma(value);
             }
-            let seen = ColumnType::of(value);
-            *known = Some(known.map_or(seen, |known| known.join(seen)));
+        }
+    }
+
+    fn observe_value(&mut self, line: u64, column: usize, value: &str) {
+        self.looks[column].observe(value);
+        self.thousands[column].observe(value);
+        self.outliers[column].observe(line, value);
+        // Text stays text: most of a file's columns need no second look.
+        let known = &mut self.types[column];
+        if *known == Some(ColumnType::Text) {
+            return;
+        }
+        let seen = ColumnType::of(value);
+        *known = Some(known.map_or(seen, |known| known.join(seen)));
+        if matches!(seen, ColumnType::Double | ColumnType::Numeric) {
+            self.codes[column].observe(value);
+        }
+    }
+
+    /// Takes the types that decimal commas give, if the user says or a column shows that the file has them. Answers which columns
+    /// are read so.
+    pub fn settle_commas(&mut self, is_told: bool) -> Vec<bool> {
+        let Some(other) = self.with_commas.take() else { return vec![false; self.types.len()] };
+        let are_numbers: Vec<bool> =
+            other.types.iter().map(|of| of.is_some_and(|of| of != ColumnType::Text)).collect();
+        if !is_told
+            && !are_numbers.iter().zip(&self.sure_commas).any(|(is_number, is_sure)| *is_number && *is_sure)
+        {
+            return vec![false; self.types.len()];
+        }
+        for column in (0..self.types.len()).filter(|&column| are_numbers[column]) {
+            self.types[column] = other.types[column];
+            self.codes[column] = other.codes[column].clone();
+            (self.looks[column], self.thousands[column], self.outliers[column]) = Default::default();
+        }
+        are_numbers
+    }
+
+    /// What is to be said of codes and versions in a column that has nothing but numbers.
+    pub fn code_note(&self, column: usize) -> Option<String> {
+        let codes = Some(&self.codes[column]).filter(|_| self.types[column] != Some(ColumnType::Text))?;
+        match codes.why_text() {
+            Some(why) => Some(format!("is text because {why} (--type says another type)")),
+            None => codes.doubtful().map(|value| {
+                format!("has {value}, which was read as a number (--type says text for a code or a version)")
+            }),
         }
     }
 
@@ -199,7 +275,7 @@ impl Inference {
     /// The types; a column of nothing but NULL is text.
     pub fn types(&self) -> Vec<ColumnType> {
         let known = |(column, known): (usize, &Option<ColumnType>)| match known {
-            Some(known) if !self.has_thousands(column) => *known,
+            Some(known) if !self.has_thousands(column) && self.codes[column].why_text().is_none() => *known,
             _ => ColumnType::Text,
         };
         self.types.iter().enumerate().map(known).collect()
@@ -256,7 +332,11 @@ fn decimal_type(value: &str) -> ColumnType {
         || [format!("{double:e}"), format!("{double:.16e}")]
             .iter()
             .any(|text| significant_digits(text) == digits);
-    if double.is_finite() && comes_back { ColumnType::Double } else { ColumnType::Numeric }
+    if double.is_finite() && (double != 0.0 || digits.is_empty()) && comes_back {
+        ColumnType::Double
+    } else {
+        ColumnType::Numeric
+    }
 }
 
 /// The digits of the mantissa without leading and trailing zeros.
@@ -399,7 +479,7 @@ mod tests {
             (&[Some("x"), Some("1")], ColumnType::Text),
             (&[None, None], ColumnType::Text),
         ] {
-            let mut inference = Inference::new(1);
+            let mut inference = Inference::new(1, None, false);
             for value in values {
                 inference.observe(1, [*value]);
             }
@@ -410,7 +490,7 @@ mod tests {
     #[test]
     fn points_before_thousands() {
         let of = |rows: &[[&str; 2]]| {
-            let mut inference = Inference::new(2);
+            let mut inference = Inference::new(2, None, false);
             rows.iter().for_each(|row| inference.observe(1, row.map(Some)));
             (inference.types()[0], inference.looks()[0].is_some(), inference.doubtful()[0].is_some())
         };

@@ -74,6 +74,20 @@ impl Source {
         Ok(Source { name: name.to_string(), progress, bytes })
     }
 
+    /// A source of the same text that can be read twice; `text` is what was read of this one, still at its beginning.
+    ///
+    /// # Errors
+    /// The system's.
+    pub fn kept(self, mut text: Text) -> Result<Source> {
+        if !matches!(self.bytes, Bytes::Once(_)) {
+            return Ok(self);
+        }
+        let mut kept = tempfile::tempfile().map_err(ShellError::io("a temporary file"))?;
+        // It is decoded already, and the mark overrides any encoding that the user names.
+        io::copy(&mut b"\xef\xbb\xbf".chain(&mut text), &mut kept).map_err(ShellError::io(&self.name))?;
+        Ok(Source { bytes: Bytes::File(kept), ..self })
+    }
+
     /// The text from its beginning, in the encoding of this label, or in the one that it seems to have.
     ///
     /// # Errors
@@ -115,6 +129,8 @@ const NO_TEXTS: &[(&[u8], &str)] = &[
         b"SQLite format 3\0",
         "an SQLite database: sqlite3 -header -csv FILE 'select * from TABLE' | orrery import DB TABLE -",
     ),
+    (b"ARROW1", "an Arrow file: hand it over through Python, with insert_arrow"),
+    (b"\xff\xff\xff\xff", "an Arrow stream: hand it over through Python, with insert_arrow"),
     (b"ORRERYDB", "an Orrery database: orrery export writes it as SQL"),
 ];
 

@@ -6,6 +6,7 @@
 use super::csv::{Dialect, Field, Reader};
 use super::groups;
 use super::infer::{ColumnType, is_year};
+use super::numbers::has_decimal_comma;
 use crate::error::{Result, ShellError};
 
 /// What the user said.
@@ -17,6 +18,10 @@ pub struct Told {
     pub skip: Option<u64>,
     /// Whether the first line after them names the columns.
     pub has_names: Option<bool>,
+    /// See [`Dialect`] for these.
+    pub quote: Option<Option<u8>>,
+    pub escape: Option<u8>,
+    pub comment: Option<u8>,
 }
 
 /// The form of a file.
@@ -88,31 +93,34 @@ pub fn judge(sample: &[u8], is_whole: bool, told: &Told, name: &str) -> Result<L
     }
     let delimiter = match delimiter {
         Some(delimiter) => delimiter,
-        None => guess_delimiter(sample, is_whole, line_end, name)?,
+        None => guess_delimiter(sample, is_whole, line_end, told, name)?,
     };
-    let dialect = Dialect { delimiter, line_end, has_blanks: has_blanks(sample, delimiter) };
+    let dialect = dialect_of(sample, is_whole, delimiter, line_end, told);
     if delimiter != b',' && told.delimiter.is_none() {
         notes.push(format!("separated by {}", shown(delimiter)));
     }
     let records = records(sample, is_whole, dialect);
+    notes.extend(quote_note(dialect, told, &records));
     let (width, _) = usual_width(&records);
-    let title_count = if told.skip.is_some() { 0 } else { title_count(&records, width) };
+    let is_told = told.skip.is_some() || told.has_names.is_some();
+    let (title_count, begins_with_row) = if is_told { (0, false) } else { titles_or_rows(&records, width) };
     let lines_before = skip;
     if let (Some(first), true) = (records.get(title_count), title_count > 0) {
         skip += first.line - 1;
         notes.push(match skip {
-            1 => "line 1 is a title".to_string(),
-            _ => format!("lines 1 to {skip} are a title"),
+            1 => "line 1 is a title (--skip 0 keeps it)".to_string(),
+            _ => format!("lines 1 to {skip} are a title (--skip 0 keeps them)"),
         });
     }
     let group_count = match told.has_names {
         Some(_) => 0,
+        None if begins_with_row => 0,
         None => group_count(&records[title_count..], lines_before, &mut notes),
     };
     let first_index = title_count + group_count;
     let has_names = told.has_names.unwrap_or_else(|| {
         let has_names = group_count > 0
-            || records.get(first_index).is_none_or(|first| !looks_like_data(first, &records[first_index + 1..]));
+            || !begins_with_row && records.get(first_index).is_none_or(|first| !looks_like_data(first, &records[first_index + 1..]));
         if !has_names {
             notes.push("the first line looks like data, so the columns have no names (--header says that it has them)".into());
         }
@@ -123,6 +131,51 @@ pub fn judge(sample: &[u8], is_whole: bool, told: &Told, name: &str) -> Result<L
     }
     let all_quoted = records.iter().all(Record::is_all_quoted);
     Ok(Layout { dialect, skip, group_count, has_names, width, all_quoted, notes })
+}
+
+/// The first rows of a file, without its names.
+pub fn sample_rows(sample: &[u8], is_whole: bool, layout: &Layout) -> Vec<Vec<String>> {
+    let sample = after_lines(sample, layout.dialect.line_end, layout.skip);
+    let (records, _) = read_records(sample, is_whole, layout.dialect, usize::MAX);
+    let rows = records.into_iter().skip(layout.group_count + usize::from(layout.has_names));
+    rows.map(|record| record.fields.into_iter().map(|field| field.text).collect()).collect()
+}
+
+/// Quotes enclose fields, as in CSV, unless the sample cannot be read so and can in another way.
+fn dialect_of(sample: &[u8], is_whole: bool, delimiter: u8, line_end: u8, told: &Told) -> Dialect {
+    let has_blanks = has_blanks(sample, delimiter);
+    // Programs that separate by these mostly do so to need no quotes.
+    let doubts_quotes = told.quote.is_none() && told.escape.is_none() && matches!(delimiter, b'\t' | b'|');
+    let (quote, escape, comment) = (told.quote.unwrap_or(Some(b'"')), told.escape, told.comment);
+    let usual = Dialect { delimiter, line_end, has_blanks, quote, escape, comment, doubts_quotes };
+    let reads = |dialect: &Dialect| read_records(sample, is_whole, *dialect, usize::MAX).1;
+    if told.quote.is_some() || told.escape.is_some() || !sample.contains(&b'"') || reads(&usual) {
+        return usual;
+    }
+    let escaped = Some(Dialect { escape: Some(b'\\'), ..usual })
+        .filter(|_| sample.windows(2).any(|pair| pair == b"\\\""));
+    let is_regular = |dialect: &Dialect| usual_width(&records(sample, is_whole, *dialect)).1 == 1000;
+    let plain = Some(Dialect { quote: None, ..usual }).filter(|plain| doubts_quotes && is_regular(plain));
+    escaped.into_iter().chain(plain).find(reads).unwrap_or(usual)
+}
+
+fn quote_note(dialect: Dialect, told: &Told, records: &[Record]) -> Option<String> {
+    let fields = || records.iter().flat_map(|record| &record.fields);
+    let is_mixed = || {
+        fields().any(|field| field.is_quoted)
+            && fields().any(|field| !field.is_quoted && field.text.contains('"'))
+    };
+    let note = match dialect {
+        Dialect { quote: None, .. } if told.quote.is_none() => {
+            "quotes are ordinary text (--quote '\"' says that they enclose fields)"
+        }
+        Dialect { escape: Some(_), .. } if told.escape.is_none() => "a backslash escapes quotes",
+        Dialect { doubts_quotes: true, .. } if is_mixed() => {
+            "quotes around fields were taken off (--quote none keeps them)"
+        }
+        _ => return None,
+    };
+    Some(note.to_string())
 }
 
 /// A delimiter for people.
@@ -183,16 +236,29 @@ fn has_blanks(sample: &[u8], delimiter: u8) -> bool {
 }
 
 fn records(sample: &[u8], is_whole: bool, dialect: Dialect) -> Vec<Record> {
-    let mut reader = Reader::new(sample, "", dialect);
-    let mut records = Vec::new();
-    // What is wrong with a record is told when it is read.
-    while let (true, Ok(Some(fields))) = (records.len() < RECORD_COUNT_MAX, reader.next_record()) {
-        records.push(Record { line: reader.record_line(), fields });
+    read_records(sample, is_whole, dialect, RECORD_COUNT_MAX).0
+}
+
+/// The first records, and whether none was broken. What is wrong with one is told when it is read.
+fn read_records(sample: &[u8], is_whole: bool, dialect: Dialect, count_max: usize) -> (Vec<Record>, bool) {
+    let mut rest = sample;
+    let mut reader = Reader::new(&mut rest, "", dialect);
+    let (mut records, mut is_sound) = (Vec::new(), true);
+    while records.len() < count_max {
+        match reader.next_record() {
+            Ok(Some(fields)) => records.push(Record { line: reader.record_line(), fields }),
+            end => {
+                is_sound = end.is_ok();
+                break;
+            }
+        }
     }
-    if !is_whole && records.len() < RECORD_COUNT_MAX && records.len() > 1 {
+    // A sample may end in the middle of a record.
+    let is_cut = !is_whole && rest.is_empty();
+    if is_cut && records.len() > 1 {
         records.pop();
     }
-    records
+    (records, is_sound || is_cut)
 }
 
 /// The number of fields that most records have, and how many of a thousand have it.
@@ -204,18 +270,15 @@ fn usual_width(records: &[Record]) -> (usize, usize) {
 }
 
 /// The separator by which most lines have the same number of fields, more than one.
-fn guess_delimiter(sample: &[u8], is_whole: bool, line_end: u8, name: &str) -> Result<u8> {
+fn guess_delimiter(sample: &[u8], is_whole: bool, line_end: u8, told: &Told, name: &str) -> Result<u8> {
     let mut found: Vec<(usize, u8)> = Vec::new();
     let mut record_count = 0;
     // A quote in the middle of a field shows that the field does not end where it should.
-    let is_sound =
-        |record: &&Record| record.fields.iter().all(|field| field.is_quoted || !field.text.contains('"'));
+    let is_sound = |record: &&Record| {
+        told.quote.is_some() || record.fields.iter().all(|field| field.is_quoted || !field.text.contains('"'))
+    };
     for delimiter in DELIMITERS {
-        let records = records(
-            sample,
-            is_whole,
-            Dialect { delimiter, line_end, has_blanks: has_blanks(sample, delimiter) },
-        );
+        let records = records(sample, is_whole, dialect_of(sample, is_whole, delimiter, line_end, told));
         let (width, share) = usual_width(&records);
         record_count = record_count.max(records.len());
         if width > 1 {
@@ -237,7 +300,70 @@ fn guess_delimiter(sample: &[u8], is_whole: bool, line_end: u8, name: &str) -> R
     }
 }
 
-/// How many records are above the names: each has little beside one text, where the others are full.
+/// How many records are a title, and whether the one after them is a row that only looks like one. Above names anything sparse is a
+/// title. Where no names follow, a record whose values fit their columns is a row.
+fn titles_or_rows(records: &[Record], width: usize) -> (usize, bool) {
+    let count = title_count(records, width);
+    let fits = |record: &Record, may_be_text: bool| {
+        let fits = |(column, field): (usize, &Field)| match (
+            ColumnType::of(field.text.trim()),
+            type_of_column(&records[count..], column),
+        ) {
+            _ if field.is_absent(true) => true,
+            (ColumnType::Text, below) => {
+                may_be_text && record.fields.len() == width && below.is_none_or(|it| it == ColumnType::Text)
+            }
+            (of, below) => below.is_none_or(|below| {
+                may_be_text && below == ColumnType::Text || below.join(of) != ColumnType::Text
+            }),
+        };
+        record.present_count() > 0 && record.fields.iter().enumerate().all(fits)
+    };
+    let Some((next, below)) = records[count..].split_first() else { return (count, false) };
+    // Without rows below it, a record cannot be compared.
+    let has_no_names = looks_like_data(next, below) || below.is_empty() && next.has_numbers();
+    let is_set_apart = |index: usize| {
+        records[index + 1].present_count() == 0 || records[index + 1].line > records[index].line + 1
+    };
+    let first_row = (0..count).find(|&index| has_no_names && fits(&records[index], !is_set_apart(index)));
+    first_row.map_or((count, false), |index| (index, true))
+}
+
+/// The type of a column's values; `None` if it has none.
+fn type_of_column(records: &[Record], column: usize) -> Option<ColumnType> {
+    let texts = records.iter().filter_map(|record| record.fields.get(column)).map(|field| field.text.trim());
+    texts.filter(|text| !text.is_empty()).map(type_of_text).reduce(ColumnType::join)
+}
+
+/// A number with a decimal comma is no name either.
+fn type_of_text(text: &str) -> ColumnType {
+    if has_decimal_comma(text) { ColumnType::Double } else { ColumnType::of(text) }
+}
+
+/// Whether a record numbers the columns, as `,0,1` of pandas or `store,1,2,3` do, where it cannot be a row like those below.
+fn numbers_columns(first: &Record, below: &[Record]) -> bool {
+    let texts: Vec<&str> = first.fields.iter().map(|field| field.text.trim()).collect();
+    let label_count = texts.iter().take_while(|text| ColumnType::of(text) == ColumnType::Text).count();
+    let counts_from = |start: usize| {
+        texts[label_count..].iter().zip(start..).all(|(text, number)| *text == number.to_string())
+    };
+    let is_unlike = |(column, text): (usize, &&str)| match type_of_column(below, column) {
+        Some(ColumnType::Text) | None => false,
+        _ if text.is_empty() => column == 0 && counts_from(0),
+        _ => column < label_count && !groups::NOTHING.contains(&text.to_ascii_lowercase().as_str()),
+    };
+    let has_no_integers = |column: usize| {
+        below.iter().all(|it| {
+            it.fields.get(column).is_some_and(|it| type_of_text(it.text.trim()) == ColumnType::Double)
+        })
+    };
+    let are_all_decimals =
+        texts.len() > label_count + 1 && below.len() > 1 && (label_count..texts.len()).all(has_no_integers);
+    (counts_from(0) || counts_from(1) && texts.len() > label_count + 1)
+        && (are_all_decimals || texts.iter().enumerate().any(is_unlike))
+}
+
+/// How many records may be above the names: each has little beside one text, where the others are full.
 fn title_count(records: &[Record], width: usize) -> usize {
     let is_title = |index: usize| {
         let (record, next) = (&records[index], records.get(index + 1));
@@ -288,22 +414,18 @@ fn group_count(records: &[Record], lines_before: u64, notes: &mut Vec<String>) -
 
 /// Whether a record has a number, a date or the like where those below have one too. Years above columns of other numbers are names.
 fn looks_like_data(first: &Record, below: &[Record]) -> bool {
-    let type_below = |column: usize| {
-        let fields = below.iter().filter_map(|record| record.fields.get(column));
-        let types = fields
-            .filter(|field| !field.text.trim().is_empty())
-            .map(|field| ColumnType::of(field.text.trim()));
-        types.reduce(ColumnType::join)
-    };
+    if numbers_columns(first, below) {
+        return false;
+    }
     let has_years_below = |column: usize| {
         let mut fields = below.iter().filter_map(|record| record.fields.get(column));
         fields.all(|field| field.text.trim().is_empty() || is_year(field.text.trim()))
     };
     first.fields.iter().enumerate().any(|(column, field)| {
         let text = field.text.trim();
-        let of = ColumnType::of(text);
+        let of = type_of_text(text);
         let fits = of != ColumnType::Text
-            && type_below(column).is_some_and(|below| below.join(of) != ColumnType::Text);
+            && type_of_column(below, column).is_some_and(|below| below.join(of) != ColumnType::Text);
         fits && (!is_year(text) || has_years_below(column))
     })
 }
@@ -365,7 +487,7 @@ mod tests {
                 (skip, group_count, true),
                 "{text}"
             );
-            assert!(layout.notes.iter().any(|note| note == said), "{layout:?}");
+            assert!(layout.notes.iter().any(|note| note.starts_with(said)), "{layout:?}");
             let told = Told { has_names: Some(true), ..Told::default() };
             assert_eq!(judge(text.as_bytes(), true, &told, "x").unwrap().group_count, 0);
         }

@@ -21,12 +21,24 @@ impl Looks {
         if *self == Looks::Nothing {
             return;
         }
-        let of = if is_local_date(value) { Some("dates") } else { is_amount(value).then_some("amounts") };
+        let of = match value {
+            "t" | "f" | "T" | "F" => Some("booleans"),
+            _ if is_local_date(value) => Some("dates"),
+            _ if is_unusual_time(value) => Some("times"),
+            _ => is_amount(value).then_some("amounts"),
+        };
+        let is_time = || {
+            matches!(
+                ColumnType::of(value),
+                ColumnType::Time | ColumnType::Timestamp | ColumnType::TimestampTz
+            )
+        };
         let is_number = of.is_none() && is_number(value);
         match (&*self, of) {
             (Looks::Unknown, Some(of)) => *self = Looks::Like(of, value.to_string()),
             (Looks::Like(known, _), Some(of)) if *known == of => {}
             (Looks::Unknown | Looks::Like("amounts", _), None) if is_number => {}
+            (Looks::Unknown | Looks::Like("times", _), None) if is_time() => {}
             _ => *self = Looks::Nothing,
         }
     }
@@ -113,6 +125,24 @@ fn is_local_date(value: &str) -> bool {
         1 => parts.len() == 3 && parts.iter().filter(|part| digits_only(part)).count() == 2,
         _ => false,
     }
+}
+
+/// A time with more than six decimals, which a column of times would round, or with the name of its zone.
+fn is_unusual_time(value: &str) -> bool {
+    if !value.contains(':') {
+        return false;
+    }
+    let mut plain =
+        value.strip_suffix(" UTC").or_else(|| value.strip_suffix(" GMT")).unwrap_or(value).to_string();
+    if let Some(point) = plain.find('.') {
+        let digit_count = plain[point + 1..].bytes().take_while(u8::is_ascii_digit).count();
+        plain.replace_range(point + 1 + digit_count.min(6)..point + 1 + digit_count, "");
+    }
+    plain != value
+        && matches!(
+            ColumnType::of(&plain),
+            ColumnType::Time | ColumnType::Timestamp | ColumnType::TimestampTz
+        )
 }
 
 const MONTHS: [&str; 12] =

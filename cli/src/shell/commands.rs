@@ -311,7 +311,7 @@ impl<W: Write, E: Write> Shell<'_, W, E> {
             if is_here {
                 return self.run_statement(&statement);
             }
-            let made = File::create(&file).map_err(ShellError::io(&file))?;
+            let made = orrery_drivers::output_file::create(&file).map_err(ShellError::io(&file))?;
             let mut sink = Bytes(BufWriter::new(made));
             let guard = self.interrupts.statement(self.session.canceller());
             let result = self.session.execute(&statement, &mut sink);

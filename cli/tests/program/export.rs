@@ -306,3 +306,25 @@ fn comments_go_and_come_back() {
     run(home, &["b.db"], &script).ok();
     assert_eq!(run(home, &["export", "b.db"], "").ok(), script);
 }
+
+#[test]
+fn output_never_goes_over_the_files_of_the_open_database() {
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    run(home, &["a.db", "-c", "CREATE TABLE t AS SELECT 1 AS n"], "").ok();
+    std::os::unix::fs::symlink("a.db", home.join("soft")).unwrap();
+    std::os::unix::fs::symlink("a.db-log/new", home.join("into")).unwrap();
+    std::fs::hard_link(home.join("a.db"), home.join("hard")).unwrap();
+    for file in ["./a.db", "soft", "hard", "a.db-log/0000000001.log", "into"] {
+        for command in [format!("COPY t TO '{file}'"), format!("\\copy t TO '{file}'"), format!("\\o {file}")]
+        {
+            let refused = run(home, &["a.db", "-c", &command], "");
+            assert!(
+                refused.status != 0 && refused.err.contains("an open database"),
+                "{command}: {refused:?}"
+            );
+        }
+    }
+    let kept = run(home, &["a.db", "-q", "--csv", "-c", "COPY t TO 'a.csv'", "-c", "TABLE t"], "").ok();
+    assert_eq!((kept.as_str(), std::fs::read(home.join("a.csv")).unwrap()), ("n\n1\n", b"1\n".to_vec()));
+}

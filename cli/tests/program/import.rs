@@ -160,7 +160,7 @@ fn what_a_spreadsheet_leaves_behind() {
     check("null.csv", error, &["--null", "#N/A"], "id,sum\n1,5\n2,\n3,6\n4,7\n", "");
 }
 
-/// Dates with the year first are dates. Others stay texts, and so do numbers with separators; each is said.
+/// Dates with the year first are dates. Others stay texts; how numbers with separators were read is said.
 #[test]
 fn dates_and_numbers_as_people_write_them() {
     let types = |rows: &str, said: &str| {
@@ -183,8 +183,8 @@ fn dates_and_numbers_as_people_write_them() {
         "text integer\n"
     );
     assert_eq!(
-        types("321;19,90\n1.204;7,5\n", "column x stays text, though it looks like amounts (1.204)"),
-        "text text\n"
+        types("321;19,90\n1.204;7,5\n", "column x has 1.204, which was read as where commas are decimal"),
+        "integer double precision\n"
     );
     assert_eq!(
         types("321;a\n1.204;b\n", "column x has 1.204, which was read with a decimal point"),
@@ -257,4 +257,159 @@ fn tables_that_are_there() {
     assert!(bad.err.contains("d.csv, line 6, column more: \"12a\""), "{bad:?}");
     let rows = run(home, &["a.db", "--csv", "-c", "SELECT * FROM \"Album\" ORDER BY 1"], "").ok();
     assert_eq!(rows, "AlbumId,title,more\n1,x,\n2,y,\n3,z,\n");
+}
+
+/// Imports into a table of these columns: the rows that it has then, or `None` if the file is refused. `said` must be among the messages.
+fn into(columns: &str, text: &str, options: &[&str], said: &str) -> Option<String> {
+    let home = tempfile::tempdir().unwrap();
+    run(home.path(), &["a.db", "-c", &format!("CREATE TABLE t ({columns})")], "").ok();
+    let done = import(home.path(), "a.txt", text.as_bytes(), options);
+    assert!(done.err.contains(said) && done.err.is_empty() == said.is_empty(), "{text}: {done:?}");
+    let rows = table(home.path()).split_once('\n').unwrap().1.to_string();
+    assert!(done.status == 0 || rows.is_empty());
+    (done.status == 0).then_some(rows)
+}
+
+#[test]
+fn sparse_first_rows_are_rows() {
+    for rows in ["7,,\n8,,\n9,a,b\n10,c,d\n", "Ann,,\nBen,1,2\nCy,3,4\n"] {
+        let expected = format!("column1,column2,column3\n{rows}");
+        check("told.csv", rows.as_bytes(), &["--no-header"], &expected, "");
+        check("found.csv", rows.as_bytes(), &[], &expected, "looks like data");
+    }
+    check("named.csv", b"name,,\nAnn,1,2\n", &["--header"], "name,column2,column3\nAnn,1,2\n", "");
+    check(
+        "title.csv",
+        b"Sales,,\n1,2,4\n5,6,7\n",
+        &[],
+        "column1,column2,column3\n1,2,4\n5,6,7\n",
+        "is a title",
+    );
+    check("pandas.csv", b",0,1\n0,5,6\n1,7,8\n", &[], "column1,0,1\n0,5,6\n1,7,8\n", "");
+}
+
+#[test]
+fn quotes_that_are_text() {
+    let open = "id\ttitle\n1\t\"Open\n2\tPlain\n3\tThe 12\"\n";
+    let rows = "id,title\n1,\"\"\"Open\"\n2,Plain\n3,\"The 12\"\"\"\n";
+    check("open.tsv", open.as_bytes(), &[], rows, "quotes are ordinary text");
+    check(
+        "told.tsv",
+        b"a\tb\n1\t\"x\"\n",
+        &["--quote", "none", "--delimiter", "tab"],
+        "a,b\n1,\"\"\"x\"\"\"\n",
+        "",
+    );
+    check("excel.tsv", b"a\tb\n1\t\"x\ny\"\n", &[], "a,b\n1,\"x\ny\"\n", "separated by tabs");
+    check(
+        "escaped.csv",
+        b"a,b\n1,\"x \\\"y\\\" \\\\\"\n",
+        &[],
+        "a,b\n1,\"x \"\"y\"\" \\\"\n",
+        "a backslash escapes",
+    );
+    check("single.csv", b"a,b\n1,'x,''y'\n", &["--quote", "'"], "a,b\n1,\"x,'y\"\n", "");
+    let dump = ["--quote", "none", "--escape", "\\", "--null", "\\N"];
+    check("dump.tsv", b"a\tb\n1\t\\N\n2\t\\\\N\n3\tx\\ny\n", &dump, "a,b\n1,\n2,\\N\n3,\"x\ny\"\n", "tabs");
+    // Beyond the part of the file by which its form is judged.
+    let late = open.replacen('\n', &format!("\n{}", format!("0\t{}\n", "x".repeat(1000)).repeat(400)), 1);
+    assert_eq!(into("id int, title text", &late, &[], "--quote none"), None);
+}
+
+#[test]
+fn codes_stay_as_they_are_written() {
+    let codes = "part,version\n12E3,1.10\n45E1,1.1\n";
+    check("codes.csv", codes.as_bytes(), &[], codes, "1.10 and 1.1 would be one number");
+    check("numbers.csv", b"a,b\n1e5,19.90\n2.5,5.05\n", &[], "a,b\n100000,19.9\n2.5,5.05\n", "");
+    check("exact.csv", b"a,b\n7,19.90\n", &["--decimals", "numeric"], "a,b\n7,19.90\n", "");
+    check(
+        "typed.csv",
+        b"A,b\n12E3,1.5\n",
+        &["--type", "A=float8", "--type", "b=numeric(5,2)"],
+        "a,b\n12000,1.50\n",
+        "",
+    );
+    for (rows, said) in [
+        ("a\nt\nf\n", "looks like booleans"),
+        ("a\n2024-01-01 10:00:00.123456789\n", "looks like times"),
+        ("a\n2024-01-01 10:00:00 UTC\n", "looks like times"),
+        ("a\n1\n\\N\n\\N\n\\N\n\\N\n", "--null"),
+    ] {
+        check("text.csv", rows.as_bytes(), &[], rows, said);
+    }
+}
+
+#[test]
+fn the_order_of_days_and_months_is_shown_or_said() {
+    let days = |rows: &str, options: &[&str], said| into("day date", &format!("day\n{rows}"), options, said);
+    assert_eq!(days("03.04.2024\n", &[], "with the day first").unwrap(), "2024-04-03\n");
+    assert_eq!(days("03/04/2024\n", &[], "with the month first").unwrap(), "2024-03-04\n");
+    assert_eq!(
+        days("03/04/2024\n25/04/2024\n", &[], "with the day first").unwrap(),
+        "2024-04-03\n2024-04-25\n"
+    );
+    assert_eq!(days("03/04/2024\n04/25/2024\n", &[], "").unwrap(), "2024-03-04\n2024-04-25\n");
+    assert_eq!(days("03/04/2024\n", &["--date-order", "dmy"], "").unwrap(), "2024-04-03\n");
+    assert_eq!(days("25/04/2024\n04/25/2024\n", &[], "line 3, column day: 04/25/2024 is no date"), None);
+    assert_eq!(days("2024-04-03 10:00\n", &[], "keeps only a part").unwrap(), "2024-04-03\n");
+    check("new.csv", b"at\n3/4/24 8:15 PM\n", &["--date-order", "dmy"], "at\n2024-04-03 20:15:00\n", "");
+}
+
+#[test]
+fn decimal_commas_are_numbers() {
+    check(
+        "new.csv",
+        b"a;b;c\n1.234,50;1,204;x, y\n-0,05;7;z\n",
+        &[],
+        "a,b,c\n1234.5,1.204,\"x, y\"\n-0.05,7,z\n",
+        "commas are decimal",
+    );
+    check("doubt.csv", b"a;b\nx;1,204\n", &[], "a,b\nx,\"1,204\"\n", "--decimal-comma");
+    check("told.csv", b"a,b\nx,\"1,204\"\n", &["--decimal-comma"], "a,b\nx,1.204\n", "");
+    let columns = "n int, price numeric(8,2)";
+    assert_eq!(into(columns, "n;price\n1.000;19,9\n", &[], "commas are decimal").unwrap(), "1000,19.90\n");
+    assert_eq!(into(columns, "n;price\n1;1,204\n", &[], "--decimal-comma"), None);
+    assert_eq!(into(columns, "n,price\n1.0,1.005\n", &[], "keeps only a part").unwrap(), "1,1.01\n");
+    assert_eq!(into(columns, "n,price\n1.000,1\n", &[], "1.000"), None);
+}
+
+#[test]
+fn comments_short_rows_and_separators_at_the_end() {
+    check("comment.csv", b"# a, b\na,b\n1,2\n# c\n3,4\n", &["--comment", "#"], "a,b\n1,2\n3,4\n", "");
+    check("short.csv", b"a,b\n1,2\n3\n", &["--pad"], "a,b\n1,2\n3,\n", "");
+    check("ends.csv", b"a,b\n1,2,\n3,4,\n", &[], "a,b\n1,2\n3,4\n", "");
+    assert_eq!(into("a int, b int", "a,b,\n1,2,\n", &[], "").unwrap(), "1,2\n");
+    assert_eq!(into("a int, b int", "a,b\n1,2,3\n", &[], "3 fields"), None);
+}
+
+#[test]
+fn json_and_json_lines() {
+    let objects = [
+        r#"{"z": 12345678901234567890, "code": "007", "tags": ["a"]}"#,
+        r#"{"code": "", "z": null, "on": "2024-01-31"}"#,
+    ];
+    let rows = "z,code,tags,on\n12345678901234567890,007,\"[\"\"a\"\"]\",\n,\"\",,2024-01-31\n";
+    check("lines.jsonl", objects.join("\r\n").as_bytes(), &[], rows, "");
+    check("array.json", format!("[\n{}\n]\n", objects.join(",\n")).as_bytes(), &[], rows, "");
+    let columns = "id int, tags text[], doc jsonb";
+    assert_eq!(
+        into(columns, r#"{"ID": 1, "tags": ["a b", null], "doc": "x"}"#, &[], "").unwrap(),
+        "1,\"{\"\"a b\"\",NULL}\",\"\"\"x\"\"\"\n"
+    );
+    assert_eq!(into(columns, "[]", &[], "").unwrap(), "");
+    for (text, said) in [
+        ("{\"id\": 1}\n{\"id\": \"x\"}", "a.txt, line 2"),
+        ("{\"id\": 1, \"id\": 2}", "a key twice"),
+        ("{\"other\": 1}", "column \"other\""),
+        ("[{\"id\": 1}", "the array has no end"),
+        ("[{\"id\": 1}, 2]", "must be an object"),
+        ("{\"id\": 01}", "invalid number"),
+    ] {
+        assert_eq!(into(columns, text, &[], said), None);
+    }
+    let home = tempfile::tempdir().unwrap();
+    for options in [&["--create"][..], &[]] {
+        let done = run(home.path(), &[&["import", "a.db", "t", "-"], options].concat(), &objects.join("\n"));
+        assert_eq!(done.ok(), "2 rows into t\n");
+    }
 }

@@ -1,0 +1,235 @@
+//! Rewrites dates and numbers as people write them into what their columns take, and says where that was a guess or loses something.
+//!
+//! A file that goes into an existing table is read once. Its beginning decides how a column is written; a later value that
+//! contradicts that is an error, never another reading.
+
+use super::columns::Column;
+use super::dates::{DateOrder, LocalDate};
+use super::infer::{ColumnType, digits_only};
+use super::numbers::{from_decimal_comma, has_decimal_comma, is_ambiguous};
+use super::options::Reading;
+use crate::error::SqlError;
+
+/// The converters of a file's columns.
+pub struct Conversion(Vec<Converter>);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Integer,
+    /// With the digits after the point that it keeps, if they are limited.
+    Number(Option<usize>),
+    Date,
+    Timestamp {
+        has_zone: bool,
+    },
+    Other,
+}
+
+struct Converter {
+    name: String,
+    kind: Kind,
+    /// `None`: commas may still turn out to be decimal.
+    has_decimal_commas: Option<bool>,
+    order: Option<DateOrder>,
+    is_order_sure: bool,
+    /// The first date whose order, or number whose point, was guessed.
+    guessed: Option<String>,
+    /// The first value of which the column keeps only a part.
+    cut: Option<String>,
+}
+
+impl Conversion {
+    /// `may_have_commas`: the separator leaves commas free to be decimal. `sample`: the first rows, one text a column.
+    pub fn new(
+        columns: &[Column],
+        reading: &Reading,
+        may_have_commas: bool,
+        sample: &[Vec<String>],
+    ) -> Conversion {
+        let kinds: Vec<Kind> = columns.iter().map(|column| Kind::of(&column.type_name)).collect();
+        let values =
+            |index: usize| sample.iter().filter_map(move |row| row.get(index)).map(|text| text.trim());
+        let order_of = |index: usize| {
+            let is_of_dates = matches!(kinds[index], Kind::Date | Kind::Timestamp { .. });
+            values(index).filter(|_| is_of_dates).find_map(|text| LocalDate::parse(text)?.evident_order())
+        };
+        let is_of_numbers = |index: &usize| matches!(kinds[*index], Kind::Integer | Kind::Number(_));
+        let file_has_commas =
+            may_have_commas && (0..kinds.len()).filter(is_of_numbers).flat_map(values).any(has_decimal_comma);
+        let file_order = (0..kinds.len()).find_map(order_of);
+        let converter = |(index, column): (usize, &Column)| {
+            let has_points =
+                values(index).any(|text| text.contains('.') && from_decimal_comma(text).is_none());
+            let found = match () {
+                () if reading.has_decimal_commas || file_has_commas && !has_points => Some(true),
+                () if may_have_commas => None,
+                () => Some(false),
+            };
+            let order = reading.date_order.or_else(|| order_of(index)).or(file_order);
+            let (name, has_decimal_commas) = (column.name.clone(), column.has_decimal_commas.or(found));
+            Converter {
+                name,
+                kind: kinds[index],
+                has_decimal_commas,
+                order,
+                is_order_sure: order.is_some(),
+                guessed: None,
+                cut: None,
+            }
+        };
+        Conversion(columns.iter().enumerate().map(converter).collect())
+    }
+
+    /// The text that column `index` is given for a value.
+    ///
+    /// # Errors
+    /// The value contradicts how the column was read so far.
+    pub fn convert(&mut self, index: usize, text: String) -> Result<String, Box<SqlError>> {
+        let converter = &mut self.0[index];
+        match converter.kind {
+            Kind::Integer | Kind::Number(_) if !text.contains([',', '.']) => Ok(text),
+            Kind::Integer | Kind::Number(_) => converter.number(&text),
+            Kind::Date | Kind::Timestamp { .. } => converter.date(&text),
+            Kind::Other => Ok(text),
+        }
+    }
+
+    /// What people should know, once all rows are converted.
+    pub fn notes(&self, reading: &Reading) -> Vec<String> {
+        let mut notes = Vec::new();
+        for Converter { name, order, is_order_sure, guessed, cut, has_decimal_commas, .. } in &self.0 {
+            match (guessed, order) {
+                (Some(value), Some(order))
+                    if LocalDate::parse(value).is_some()
+                        && (!is_order_sure || *order == DateOrder::Dmy)
+                        && reading.date_order.is_none() =>
+                {
+                    let first = order.first();
+                    notes.push(format!("column {name} has the date {value}, which was read with the {first} first (--date-order says dmy or mdy)"));
+                }
+                (Some(value), _) if *has_decimal_commas == Some(true) && !reading.has_decimal_commas => {
+                    notes.push(format!(
+                        "column {name} has {value}, which was read as where commas are decimal"
+                    ));
+                }
+                _ => {}
+            }
+            notes.extend(
+                cut.iter()
+                    .map(|value| format!("column {name} has {value}, of which its type keeps only a part")),
+            );
+        }
+        notes
+    }
+}
+
+impl Kind {
+    fn of(type_name: &str) -> Kind {
+        let name = type_name.to_ascii_lowercase();
+        let scale = || {
+            Some(
+                name.split_once('(')?
+                    .1
+                    .trim_end_matches(')')
+                    .split_once(',')
+                    .map_or(Some(0), |it| it.1.trim().parse().ok()),
+            )
+            .flatten()
+        };
+        match name.split(['(', ' ']).next().unwrap_or_default() {
+            _ if name.ends_with(']') => Kind::Other,
+            "smallint" | "integer" | "bigint" | "int" | "int2" | "int4" | "int8" => Kind::Integer,
+            "numeric" | "decimal" => Kind::Number(scale()),
+            "double" | "real" | "float" | "float4" | "float8" | "money" => Kind::Number(None),
+            "date" => Kind::Date,
+            "timestamp" | "timestamptz" => {
+                Kind::Timestamp { has_zone: name.contains("tz") || name.contains("with time") }
+            }
+            _ => Kind::Other,
+        }
+    }
+}
+
+impl Converter {
+    fn number(&mut self, text: &str) -> Result<String, Box<SqlError>> {
+        if self.has_decimal_commas.is_none() && self.guessed.is_none() && has_decimal_comma(text) {
+            self.has_decimal_commas = Some(true);
+        }
+        let plain = (self.has_decimal_commas == Some(true)).then(|| from_decimal_comma(text)).flatten();
+        if plain.is_none()
+            && self.has_decimal_commas.is_none()
+            && text.contains(',')
+            && from_decimal_comma(text).is_some()
+        {
+            let message = format!("the comma of {text} may be decimal or stand before thousands");
+            return Err(self.refuse("22P02", &message, "--decimal-comma says that it is decimal."));
+        }
+        let is_doubtful = plain.is_none() && is_ambiguous(text, '.');
+        if plain.is_some() || is_doubtful && self.has_decimal_commas.is_none() {
+            self.guessed.get_or_insert_with(|| text.to_string());
+        }
+        let mut number = plain.unwrap_or_else(|| text.to_string());
+        let Some((whole, fraction)) = number.split_once('.').filter(|(_, fraction)| digits_only(fraction))
+        else {
+            return Ok(number);
+        };
+        match (self.kind, fraction.trim_end_matches('0').len()) {
+            // pandas writes integers so in a column that has a NULL; but 1.000 may be a thousand.
+            (Kind::Integer, 0) if !is_doubtful => number.truncate(whole.len()),
+            (Kind::Number(Some(scale)), digit_count) if digit_count > scale => {
+                self.cut.get_or_insert_with(|| text.to_string());
+            }
+            _ => {}
+        }
+        Ok(number)
+    }
+
+    fn date(&mut self, text: &str) -> Result<String, Box<SqlError>> {
+        let iso = match LocalDate::parse(text) {
+            None => text.to_string(),
+            Some(date) => {
+                let evident = date.evident_order();
+                if !self.is_order_sure
+                    && evident.is_some()
+                    && (self.guessed.is_none() || self.order == evident)
+                {
+                    (self.order, self.is_order_sure) = (evident, true);
+                }
+                if date.is_ambiguous() {
+                    self.guessed.get_or_insert_with(|| text.to_string());
+                }
+                let order = *self.order.get_or_insert(date.usual_order());
+                let message =
+                    || format!("{text} is no date with the {} first, as the column was read", order.first());
+                date.to_iso(order)
+                    .ok_or_else(|| self.refuse("22008", &message(), "--date-order says dmy, mdy or ymd."))?
+            }
+        };
+        if self.cut.is_none() && iso.len() > "2024-01-01".len() && self.cuts(&iso) {
+            self.cut = Some(text.to_string());
+        }
+        Ok(iso)
+    }
+
+    /// Whether the column drops a time of day, or a zone.
+    fn cuts(&self, iso: &str) -> bool {
+        let is_not_zero = |part: &str| part.contains(|c| matches!(c, '1'..='9'));
+        let time = iso.get("2024-01-01".len()..).unwrap_or_default();
+        match self.kind {
+            Kind::Date => {
+                matches!(ColumnType::of(iso), ColumnType::Timestamp | ColumnType::TimestampTz)
+                    && is_not_zero(time)
+            }
+            Kind::Timestamp { has_zone: false } => {
+                time.split_once(['+', '-']).is_some_and(|(_, zone)| is_not_zero(zone))
+                    && ColumnType::of(iso) == ColumnType::TimestampTz
+            }
+            _ => false,
+        }
+    }
+
+    fn refuse(&self, code: &str, message: &str, hint: &str) -> Box<SqlError> {
+        let message = format!("column {}: {message}", self.name);
+        Box::new(SqlError { code: code.into(), message, hint: Some(hint.into()), ..SqlError::default() })
+    }
+}
