@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 /// A result as Arrow's own reader: a schema, then record batches as they come. `Send`.
 pub struct ArrowReader {
-    rows: RowStream,
+    pub(crate) rows: RowStream,
     schema: SchemaRef,
     /// Whoever reads it knows no infinite times.
     is_foreign: bool,
@@ -90,7 +90,7 @@ impl RecordBatchReader for ArrowReader {
 }
 
 /// Errors: 22008.
-fn refuse_infinity((column, field): (&ArrayRef, &Field)) -> Result<()> {
+pub(crate) fn refuse_infinity((column, field): (&ArrayRef, &Field)) -> Result<()> {
     let is_infinite = match field.ty.to_engine().base() {
         SqlType::Date => {
             let days = column.as_primitive_opt::<Date32Type>();
@@ -110,7 +110,7 @@ fn refuse_infinity((column, field): (&ArrayRef, &Field)) -> Result<()> {
     Ok(())
 }
 
-fn schema_of(fields: &[Field]) -> SchemaRef {
+pub(crate) fn schema_of(fields: &[Field]) -> SchemaRef {
     let field = |field: &Field| {
         let arrow = ArrowField::new(&field.name, type_of(field.ty.to_engine()), true);
         match field.ty.to_engine() {
@@ -148,7 +148,7 @@ fn record_batch(batch: &Batch, fields: &[Field], schema: &SchemaRef) -> Result<R
         .map_err(|error| Error::internal(error.to_string()))
 }
 
-fn column_out(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
+pub(crate) fn column_out(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
     let values = || (0..column.len()).map(|row| datum_at(&**column, ty, row));
     Ok(match ty {
         SqlType::Numeric | SqlType::Unknown | SqlType::Array(_) => {

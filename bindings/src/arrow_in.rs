@@ -1,82 +1,23 @@
-//! Arrow record batches into tables: the columns go to the executor as they are, without a row or a text between.
+//! Arrow columns as parameters: they go to the executor as they are, without a row or a text between.
 
-use crate::connection::{Connection, quote_name};
+use crate::arrow_json;
 use arrow_array::cast::AsArray;
 use arrow_array::types as arrow;
-use arrow_array::{Array, ArrayRef, PrimitiveArray, RecordBatch, RecordBatchReader, UInt32Array};
+use arrow_array::{Array, ArrayRef, PrimitiveArray, UInt32Array};
 use arrow_schema::{DataType, Field as ArrowField, IntervalUnit, TimeUnit};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
-use orrery_types::columns::Batch;
 use orrery_types::columns::{ColumnBuilder, datum_at, nulls_of};
 use orrery_types::datum::{Datum, Interval};
 use orrery_types::kernels;
 use std::sync::Arc;
 
-impl Connection {
-    /// Inserts the rows of `reader` into a table, by column name, in one transaction (the open one, if one is); answers how
-    /// many. Columns that the reader lacks get their defaults. Errors: 42703 for a column that the table lacks, 0A000 for a
-    /// type that has no counterpart, those of INSERT; nothing is inserted then.
-    pub fn insert_arrow(&mut self, table: &str, reader: impl RecordBatchReader) -> Result<u64> {
-        let schema = reader.schema();
-        let names: Vec<_> = schema.fields().iter().map(|field| quote_name(field.name())).collect();
-        let places: Vec<_> = (1..=names.len()).map(|number| format!("${number}")).collect();
-        let table = quote_name(table);
-        let sql = format!("insert into {table} ({}) values ({})", names.join(", "), places.join(", "));
-        let statement = self.prepare(&sql)?;
-        let types = schema.fields().iter().map(|field| sql_type(field)).collect::<Result<Vec<_>>>()?;
-        self.in_transaction(|connection| {
-            let mut row_count = 0;
-            for batch in reader {
-                let batch = batch.map_err(unreadable)?;
-                row_count += connection.execute_columns(&statement, &types, columns_in(&batch, &types)?)?;
-            }
-            Ok(row_count)
-        })
-    }
-
-    /// Makes a table of the reader's columns and fills it, in one transaction; answers how many rows. Errors: 42P07 when there
-    /// is one of that name, those of [`Connection::insert_arrow`].
-    pub fn create_from_arrow(&mut self, table: &str, reader: impl RecordBatchReader) -> Result<u64> {
-        let schema = reader.schema();
-        let column = |field: &Arc<ArrowField>| {
-            let ty = match (self.own_type(field), sql_type(field)?) {
-                (Some(own), _) => own.to_owned(),
-                // What Arrow does not know the type of holds only NULLs.
-                (None, SqlType::Unknown) => SqlType::Text.name(),
-                (None, ty) => ty.name(),
-            };
-            Ok(format!("{} {ty}", quote_name(field.name())))
-        };
-        let columns = schema.fields().iter().map(column).collect::<Result<Vec<_>>>()?;
-        self.in_transaction(|connection| {
-            connection
-                .execute(&format!("create table {} ({})", quote_name(table), columns.join(", ")), &[])?;
-            connection.insert_arrow(table, reader)
-        })
-    }
-}
-
-impl Connection {
-    /// The type that one of our results says a column of texts to be of.
-    fn own_type<'f>(&self, field: &'f ArrowField) -> Option<&'f str> {
-        let name = field.metadata().get("orrery.type")?;
-        let is_word =
-            |c: char| c.is_ascii_alphanumeric() || matches!(c, ' ' | '_' | '(' | ')' | ',' | '[' | ']');
-        let is_type = || self.prepare(&format!("select null::{name}")).is_ok();
-        (field.data_type() == &DataType::Utf8 && name.chars().all(is_word) && is_type()).then_some(name)
-    }
-}
-
-fn unreadable(error: arrow_schema::ArrowError) -> Error {
-    Error::new(SqlState::DATA_EXCEPTION, format!("the Arrow stream gave an error: {error}"))
-}
-
 /// The SQL type that takes a field's values.
-fn sql_type(field: &ArrowField) -> Result<SqlType> {
+pub(crate) fn sql_type(field: &ArrowField) -> Result<SqlType> {
     let is_uuid = field.metadata().get("ARROW:extension:name").is_some_and(|name| name == "arrow.uuid");
     Ok(match field.data_type() {
+        nested if arrow_json::is_nested(nested) => SqlType::Jsonb,
         DataType::Null => SqlType::Unknown,
         DataType::Boolean => SqlType::Bool,
         DataType::Int8 | DataType::UInt8 | DataType::Int16 => SqlType::Int2,
@@ -85,7 +26,11 @@ fn sql_type(field: &ArrowField) -> Result<SqlType> {
         DataType::UInt64 => SqlType::Decimal { precision: 20, scale: 0 },
         DataType::Float32 => SqlType::Float4,
         DataType::Float64 => SqlType::Float8,
-        DataType::Decimal128(precision, scale) if *scale >= 0 && scale.unsigned_abs() <= *precision => {
+        DataType::Decimal32(precision, scale)
+        | DataType::Decimal64(precision, scale)
+        | DataType::Decimal128(precision, scale)
+            if *scale >= 0 && scale.unsigned_abs() <= *precision =>
+        {
             SqlType::Decimal { precision: *precision, scale: scale.unsigned_abs() }
         }
         DataType::Utf8 | DataType::LargeUtf8 | DataType::Utf8View => SqlType::Text,
@@ -117,14 +62,17 @@ fn unsupported(field: &ArrowField) -> Error {
     Error::unsupported(format!("column \"{}\" of Arrow type {}", field.name(), field.data_type()))
 }
 
-fn columns_in(batch: &RecordBatch, types: &[SqlType]) -> Result<Batch> {
-    let columns = batch.columns().iter().zip(types).map(|(column, &ty)| column_in(column, ty));
-    Ok(Batch { columns: columns.collect::<Result<_>>()?, row_count: batch.num_rows() })
-}
-
-fn column_in(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
+pub(crate) fn column_in(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
+    if arrow_json::is_nested(column.data_type())
+        || ty == SqlType::Jsonb && arrow_json::item_of(column.data_type()).is_some()
+    {
+        return arrow_json::texts(column, ty);
+    }
     if column.data_type() == &ty.arrow() {
         return Ok(column.clone());
+    }
+    if column.data_type() == &DataType::Null {
+        return nulls_of(ty, column.len());
     }
     if let DataType::Timestamp(TimeUnit::Microsecond, Some(_)) = column.data_type() {
         let plain = column.as_primitive::<arrow::TimestampMicrosecondType>().clone();
@@ -165,10 +113,12 @@ fn reader(column: &ArrayRef) -> Result<ValueAt<'_>> {
         DataType::UInt8 => each!(column.as_primitive::<arrow::UInt8Type>(), it => Datum::Int2(it.into())),
         DataType::UInt16 => each!(column.as_primitive::<arrow::UInt16Type>(), it => Datum::Int4(it.into())),
         DataType::UInt32 => each!(column.as_primitive::<arrow::UInt32Type>(), it => Datum::Int8(it.into())),
-        DataType::UInt64 => {
-            let wide =
-                |value: u64| Datum::Numeric(orrery_types::numeric::Numeric::from_decimal128(value.into(), 0));
-            each!(column.as_primitive::<arrow::UInt64Type>(), it => wide(it))
+        DataType::UInt64 => each!(column.as_primitive::<arrow::UInt64Type>(), it => decimal(it.into(), 0)),
+        &DataType::Decimal32(_, scale) => {
+            each!(column.as_primitive::<arrow::Decimal32Type>(), it => decimal(it.into(), scale))
+        }
+        &DataType::Decimal64(_, scale) => {
+            each!(column.as_primitive::<arrow::Decimal64Type>(), it => decimal(it.into(), scale))
         }
         DataType::LargeUtf8 => each!(column.as_string::<i64>(), it => Datum::Text(it.into())),
         DataType::Utf8View => each!(column.as_string_view(), it => Datum::Text(it.into())),
@@ -206,6 +156,10 @@ fn reader(column: &ArrayRef) -> Result<ValueAt<'_>> {
         }
         other => return Err(Error::internal(format!("an Arrow column of {other} was not expected"))),
     })
+}
+
+fn decimal(coefficient: i128, scale: i8) -> Datum {
+    Datum::Numeric(orrery_types::numeric::Numeric::from_decimal128(coefficient, scale.unsigned_abs().into()))
 }
 
 /// Lists as arrays of one dimension; lists of NULLs only as the text of one.

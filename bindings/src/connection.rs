@@ -162,7 +162,8 @@ impl Connection {
             let mut open = stream::lock(&open);
             if statement.0.is_rollback() { open.end() } else { open.read_ahead(&self.link) }
         }
-        if !self.autocommit && !statement.0.is_control() && self.transaction_status().is_none() {
+        if !self.autocommit && self.transaction_status().is_none() && statement.0.starts_manual_transaction()
+        {
             let begin = self.prepare("begin")?;
             self.session.execute(&self.link, &begin.0, Vec::new())?;
         }
@@ -229,11 +230,13 @@ impl Connection {
 
     /// Parses one statement, or finds it in the cache. Errors: 42601, 0A000.
     pub fn prepare(&self, sql: &str) -> Result<Statement> {
+        self.link.shared.check_process()?;
         self.session.prepare(sql).map(Statement)
     }
 
     /// Parses a text of any number of statements.
     pub fn parse(&self, sql: &str) -> Result<Vec<Statement>> {
+        self.link.shared.check_process()?;
         Ok(self.session.parse(sql)?.into_iter().map(Statement).collect())
     }
 
@@ -283,6 +286,11 @@ impl Connection {
     /// # }
     /// ```
     pub fn describe_statement(&self, statement: &Statement) -> Result<StatementDescription> {
+        self.link.shared.check_process()?;
+        // Reading the catalog moves the block's snapshot, as a statement does.
+        if let Some(open) = self.open.upgrade() {
+            stream::lock(&open).read_ahead(&self.link);
+        }
         self.session.describe_statement(&self.link, &statement.0).map(StatementDescription::from_engine)
     }
 
@@ -292,6 +300,7 @@ impl Connection {
             let statement = self.prepare(sql)?;
             return self.execute_prepared(&statement, params);
         }
+        self.link.shared.check_process()?;
         let ForText { prepared, params, places } = self.session.prepare_text(sql)?;
         self.execute_datums(&Statement(prepared), &params).map_err(|error| places.restore(error))
     }
@@ -321,6 +330,7 @@ impl Connection {
             let statement = self.prepare(sql)?;
             return self.query_prepared(&statement, params);
         }
+        self.link.shared.check_process()?;
         let ForText { prepared, params, places } = self.session.prepare_text(sql)?;
         match self.answer_datums(&Statement(prepared), &params) {
             Ok(Answer::Rows(stream)) => Ok(Rows::new(stream.with_places(places))),
@@ -514,6 +524,15 @@ impl Connection {
     /// Whether a transaction block is open, and whether it has failed: `None`, `Some(false)`, `Some(true)`.
     pub fn transaction_status(&self) -> Option<bool> {
         self.session.transaction_status()
+    }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        if self.link.shared.is_inherited() {
+            // Ending the session takes locks that a thread of the parent may have held when it forked.
+            let _kept = std::mem::ManuallyDrop::new(self.session.embedded().cloned());
+        }
     }
 }
 

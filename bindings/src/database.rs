@@ -11,9 +11,9 @@ use crate::machine;
 use crate::slot::FileSlot;
 use crate::stream::OpenResults;
 use orrery_base::{Cx, Error, Result, SqlState};
-use orrery_drivers::{CooperativeDriver, Driver, MemoryDriver};
 #[cfg(unix)]
-use orrery_drivers::{FileDriver, FileOptions};
+use orrery_drivers::{Birth, FileDriver, FileOptions};
+use orrery_drivers::{CooperativeDriver, Driver, MemoryDriver};
 use orrery_engine::{DatabaseOptions, Task};
 use orrery_store::{CheckFinding, CheckSummary, StoreOptions, StoreStats};
 use std::path::Path;
@@ -167,13 +167,16 @@ pub(crate) struct Shared {
     pub(crate) engine: Engine,
     pub(crate) driver: Arc<dyn Driver>,
     housekeeping: Housekeeping,
-    is_closed: AtomicBool,
+    pub(crate) is_closed: AtomicBool,
     is_read_only: bool,
     /// Results whose rows are still to be read.
     pub(crate) results: OpenResults,
     /// The files, where the driver is ours.
     #[cfg(unix)]
-    files: OnceLock<Arc<FileSlot>>,
+    pub(crate) files: OnceLock<Arc<FileSlot>>,
+    /// A driver in memory knows nothing of forks, but the housekeeping thread stays in the parent.
+    #[cfg(unix)]
+    birth: Birth,
 }
 
 /// Where statements run.
@@ -270,6 +273,8 @@ impl Database {
             results: OpenResults::default(),
             #[cfg(unix)]
             files: OnceLock::new(),
+            #[cfg(unix)]
+            birth: Birth::here(),
         })))
     }
 
@@ -293,6 +298,7 @@ impl Database {
 
     /// Folds what is in memory into the file's trees.
     pub fn checkpoint(&self) -> Result<()> {
+        self.0.check_process()?;
         match self.0.embedded() {
             Some(engine) => orrery_drivers::run(&*self.0.driver, engine.checkpoint()),
             None => self.connect().run("checkpoint"),
@@ -336,15 +342,25 @@ impl Shared {
         }
     }
 
-    /// The same, for something that needs it here. Errors: 0A000.
+    /// The same, for something that needs it here. Errors: 0A000, 55000.
     pub(crate) fn engine(&self, for_what: &str) -> Result<&orrery_engine::Database> {
+        self.check_process()?;
         self.embedded().ok_or_else(|| not_through_server(for_what))
     }
 
     /// Errors: 55000 in a process that was forked from the one that opened the database.
     #[inline]
     pub(crate) fn check_process(&self) -> Result<()> {
-        if self.driver.is_inherited() { Err(inherited()) } else { Ok(()) }
+        if self.is_inherited() { Err(inherited()) } else { Ok(()) }
+    }
+
+    #[inline]
+    pub(crate) fn is_inherited(&self) -> bool {
+        #[cfg(unix)]
+        if self.birth.is_inherited() && matches!(self.housekeeping, Housekeeping::Thread(_)) {
+            return true;
+        }
+        self.driver.is_inherited()
     }
 
     /// Runs something on the caller's thread.
@@ -352,7 +368,6 @@ impl Shared {
     where
         F: Future<Output = Result<T>> + Send + 'static,
     {
-        self.check_process()?;
         orrery_drivers::run(
             &*self.driver,
             Task::new(self.engine("the key-value interface")?.hooks().clone(), body),
@@ -441,6 +456,7 @@ pub(crate) fn attach(path: &Path, options: &Options) -> Result<Option<Database>>
         is_read_only: false,
         results: OpenResults::default(),
         files: OnceLock::new(),
+        birth: Birth::here(),
     }))))
 }
 
@@ -481,9 +497,12 @@ pub(crate) fn inherited() -> Error {
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        if self.driver.is_inherited() {
+        if self.is_inherited() {
             // Threads of the parent may have held locks in here when it forked: nothing is touched, nor freed.
             let _kept = std::mem::ManuallyDrop::new((self.embedded().cloned(), self.driver.clone()));
+            // The handle names a thread that is not here; its number may be that of one of the child's.
+            let parents = std::mem::replace(&mut self.housekeeping, Housekeeping::Thread(Mutex::new(None)));
+            let _kept = std::mem::ManuallyDrop::new(parents);
             return;
         }
         // Nobody is left to hear of an error; recovery takes care of what was not folded.

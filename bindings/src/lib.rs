@@ -25,6 +25,8 @@
 
 mod arrow;
 mod arrow_in;
+mod arrow_json;
+mod arrow_table;
 #[cfg(unix)]
 mod attached;
 #[cfg(unix)]
@@ -36,8 +38,11 @@ mod database;
 mod directory;
 pub mod disk;
 mod driver;
+mod frame;
 mod key_value;
 pub mod kv;
+#[cfg(unix)]
+mod lease;
 mod lists;
 mod long_value;
 mod machine;
@@ -61,8 +66,11 @@ pub use connection::{
     Answer, Connection, CopyIn, CopyOut, Interrupt, Outcome, Progress, Statement, Transaction,
 };
 pub use database::{Database, Durability, Options};
+pub use frame::MonthIntervals;
 pub use key_value::{KeyValue, Reader, ValueVersion};
-pub use lists::list_value;
+#[cfg(unix)]
+pub use lease::Lease;
+pub use lists::{json_value, list_value};
 pub use long_value::{ValueReader, ValueWriter};
 pub use row_ref::RowRef;
 pub use rows::{FromValue, Row, Rows, format_value, value_at};
@@ -90,6 +98,13 @@ pub use orrery_store::{CheckFinding, CheckSummary};
 pub use orrery_types::columns::Batch;
 pub use orrery_types::datum::Interval;
 pub use orrery_types::numeric::Numeric;
+
+// For the bindings of other languages. No part of the interface.
+#[cfg(unix)]
+#[doc(hidden)]
+pub use orrery_drivers::Birth;
+#[doc(hidden)]
+pub use orrery_engine::{number_named_placeholders, number_percent_placeholders};
 
 /// The ten-minute page, followed literally.
 #[cfg(doctest)]

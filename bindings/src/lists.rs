@@ -1,4 +1,4 @@
-//! Arrays from the lists of languages that say nothing of their elements' type.
+//! Arrays and JSON from the lists and maps of languages that say nothing of their elements' type.
 
 use crate::types::{Value, datums};
 use orrery_base::{Error, Result, SqlState};
@@ -46,6 +46,11 @@ pub fn list_value(lengths: &[usize], items: Vec<Value>) -> Result<Value> {
     let mut text = String::new();
     array.format_into(&mut text, Default::default());
     Ok(text.into())
+}
+
+/// The `jsonb` value of a JSON text. Errors: 22P02, 22P05.
+pub fn json_value(text: &str) -> Result<Value> {
+    orrery_types::json::normalize(text).map(|text| Value::Jsonb(text.into()))
 }
 
 /// Numbers by what they hold.

@@ -130,12 +130,27 @@ impl Connection {
         Ok(tag.row_count.unwrap_or(0))
     }
 
-    /// Runs `body` in the open block, or in a transaction of its own that an error undoes.
+    /// Runs `body` in the open block, or in a transaction of its own; an error leaves nothing of it. One of the database fails the
+    /// block, as any statement's does. One of the rows' source, which the database has not seen, undoes only `body`.
     pub(crate) fn in_transaction<T>(&mut self, body: impl FnOnce(&mut Connection) -> Result<T>) -> Result<T> {
-        if self.transaction_status().is_some() || !self.autocommit() {
-            return body(self);
+        let was_open = self.transaction_status().is_some();
+        if !was_open && self.autocommit() {
+            return self.transaction(|transaction| body(transaction));
         }
-        self.transaction(|transaction| body(transaction))
+        if was_open {
+            self.execute("savepoint orrery_load", &[])?;
+        }
+        let done = body(self);
+        if self.transaction_status() != Some(false) {
+            return done;
+        }
+        match (&done, was_open) {
+            (Ok(_), false) => {}
+            (Ok(_), true) => self.execute("release orrery_load", &[]).map(drop)?,
+            (Err(_), false) => self.rollback()?,
+            (Err(_), true) => self.run("rollback to orrery_load; release orrery_load")?,
+        }
+        done
     }
 }
 

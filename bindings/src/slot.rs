@@ -4,28 +4,39 @@
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskResult};
 use orrery_base::task::{IoRequest, SubTask};
 use orrery_drivers::{Birth, Driver, FileDriver};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
 /// A driver that can be taken away from under its users.
 pub(crate) struct FileSlot {
     driver: RwLock<Option<Arc<FileDriver>>>,
     birth: Birth,
+    is_closed: AtomicBool,
 }
 
 impl FileSlot {
     pub(crate) fn new(driver: FileDriver) -> FileSlot {
-        FileSlot { driver: RwLock::new(Some(Arc::new(driver))), birth: Birth::here() }
+        FileSlot {
+            driver: RwLock::new(Some(Arc::new(driver))),
+            birth: Birth::here(),
+            is_closed: false.into(),
+        }
     }
 
     /// For a database whose files another process has.
     pub(crate) fn empty() -> FileSlot {
-        FileSlot { driver: RwLock::new(None), birth: Birth::here() }
+        FileSlot { driver: RwLock::new(None), birth: Birth::here(), is_closed: false.into() }
     }
 
     /// Closes the files, once the requests under way are done.
     pub(crate) fn close(&self) {
         let driver = self.driver.write().unwrap_or_else(PoisonError::into_inner).take();
         drop(driver);
+        self.is_closed.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.is_closed.load(Ordering::Acquire)
     }
 
     fn driver(&self) -> Option<Arc<FileDriver>> {

@@ -186,6 +186,28 @@ impl RowStream {
         Ok(())
     }
 
+    /// The next rows, `row_count` at most, without taking them. Errors: what the query meets; taking the rows meets it again.
+    pub fn peek(&mut self, row_count: usize) -> Result<Vec<Row>> {
+        let mut rows = Vec::new();
+        let add = |rows: &mut Vec<Row>, batch: Arc<Batch>, first: usize| {
+            let wanted = (first..batch.row_count).take(row_count - rows.len());
+            rows.extend(wanted.map(|row| Row::new(self.fields.clone(), batch.clone(), row, self.format)));
+        };
+        if let Some(batch) = &self.batch {
+            add(&mut rows, batch.clone(), self.next);
+        }
+        let (mut state, mut index) = (lock(&self.state), 0);
+        while rows.len() < row_count {
+            state.read_ahead_by(&self.link, index + 1);
+            let Some(batch) = state.ahead.get(index) else {
+                return state.error.clone().map_or(Ok(rows), Err);
+            };
+            add(&mut rows, Arc::new(batch.clone()), 0);
+            index += 1;
+        }
+        Ok(rows)
+    }
+
     /// A result of at most one row, which was read already.
     pub(crate) fn of_row(
         link: Link,
@@ -284,6 +306,11 @@ impl RowStream {
 
 impl Drop for RowStream {
     fn drop(&mut self) {
+        if self.link.shared.is_inherited() {
+            // The query is the parent's, and so are the locks that ending it would take.
+            let _kept = std::mem::ManuallyDrop::new(self.state.clone());
+            return;
+        }
         // A sort or join that was not read to its end leaves files behind.
         lock(&self.state).rows = None;
         if let Some(task) = self.link.shared.embedded().and_then(orrery_engine::Database::tidy) {

@@ -416,3 +416,20 @@ fn copies_out_in_pieces_and_back_in() {
     let text = String::from_utf8(copy.read().unwrap().unwrap()).unwrap();
     assert_eq!(text.lines().count(), 10);
 }
+
+#[test]
+fn a_load_whose_source_fails_leaves_nothing_in_an_open_transaction() {
+    let db = Database::in_memory().unwrap();
+    let mut connection = db.connect();
+    connection.run("create table t (n integer); begin; insert into t values (0)").unwrap();
+    let insert = connection.prepare("insert into t values ($1)").unwrap();
+    let mut numbers = 1..5000;
+    let failed = connection.execute_many(&insert, &mut |row| {
+        let cut = || orrerydb::Error::new(orrerydb::SqlState::DATA_EXCEPTION, "the file is cut");
+        row.push(numbers.next().ok_or_else(cut)?.into());
+        Ok(true)
+    });
+    assert_eq!(failed.unwrap_err().message(), "the file is cut");
+    connection.commit().unwrap();
+    assert_eq!(connection.execute("select from t", &[]).unwrap(), 1);
+}

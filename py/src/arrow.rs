@@ -5,8 +5,8 @@
 use crate::cursor::Cursor;
 use crate::error;
 use arrow_array::ffi_stream::{FFI_ArrowArrayStream, RecordBatchStreamReader};
-use arrow_array::{RecordBatch, RecordBatchReader};
-use arrow_schema::{ArrowError, SchemaRef};
+use arrow_array::{RecordBatch, RecordBatchIterator, RecordBatchReader};
+use arrow_schema::{ArrowError, Field, Schema, SchemaRef};
 use orrerydb::ArrowReader;
 use pyo3::ffi;
 use pyo3::prelude::*;
@@ -21,11 +21,52 @@ pub(crate) fn export(py: Python<'_>, reader: ArrowReader) -> PyResult<Bound<'_, 
     PyCapsule::new_with_value(py, stream, STREAM_NAME)
 }
 
+/// A whole result, for pandas and polars to take.
+#[pyclass(frozen, module = "orrerydb")]
+pub(crate) struct Frame {
+    pub(crate) schema: SchemaRef,
+    pub(crate) batches: Vec<RecordBatch>,
+}
+
+#[pymethods]
+impl Frame {
+    #[pyo3(signature = (requested_schema=None))]
+    fn __arrow_c_stream__<'py>(
+        &self,
+        py: Python<'py>,
+        requested_schema: Option<Bound<'py, PyAny>>,
+    ) -> PyResult<Bound<'py, PyCapsule>> {
+        drop(requested_schema);
+        let reader = RecordBatchIterator::new(self.batches.clone().into_iter().map(Ok), self.schema.clone());
+        PyCapsule::new_with_value(py, FFI_ArrowArrayStream::new(Box::new(reader)), STREAM_NAME)
+    }
+}
+
+impl Frame {
+    /// Gives the second column named `a` the name `a_1`, and so on: polars refuses equal names.
+    pub(crate) fn with_unique_names(mut self) -> Frame {
+        let mut fields: Vec<Field> = Vec::new();
+        for field in self.schema.fields() {
+            let is_free = |name: &String| fields.iter().all(|it| it.name() != name);
+            let numbered = (1..)
+                .map(|number| format!("{}_{number}", field.name()))
+                .filter(|name| self.schema.index_of(name).is_err());
+            let name =
+                std::iter::once(field.name().clone()).chain(numbered).find(is_free).unwrap_or_default();
+            fields.push(Field::clone(field).with_name(name));
+        }
+        // The C interface takes names from the stream's schema alone.
+        self.schema = Schema::new(fields).into();
+        self
+    }
+}
+
 /// Whatever has the protocol as a reader; our own results as they are, infinite times too.
 pub(crate) fn import(data: &Bound<'_, PyAny>) -> PyResult<Box<dyn RecordBatchReader + Send>> {
     if let Ok(cursor) = data.cast::<Cursor>() {
         return Ok(Box::new(cursor.get().rest(data.py())?));
     }
+    let data = &data.py().import("orrerydb._frames")?.call_method1("as_stream", (data,))?;
     let Ok(method) = data.getattr("__arrow_c_stream__") else {
         let message =
             format!("a {} is no Arrow stream: it has no __arrow_c_stream__", data.get_type().name()?);

@@ -3,8 +3,9 @@
 use crate::cursor::Cursor;
 use crate::error;
 use crate::key_value::KeyValue;
-use crate::{arrow, value};
-use orrerydb::{Database, Options, SqlState, Statement, Value};
+use crate::params::{Placeholders, Prepared};
+use crate::{arrow, copy};
+use orrerydb::{Birth, Lease, Options, SqlState, Value};
 use pyo3::prelude::*;
 use pyo3::sync::MutexExt;
 use pyo3::types::{PyDict, PyString};
@@ -18,8 +19,6 @@ use std::time::Duration;
 const SIGNAL_CHECK_MILLIS: u64 = 50;
 /// Texts whose statements a connection keeps at hand.
 const STATEMENT_COUNT_MAX: usize = 64;
-/// Rows of parameters taken from Python at once.
-const CHUNK_ROW_COUNT: usize = 1024;
 
 /// What a signal handler raised while a statement ran.
 pub(crate) type Raised = Arc<Mutex<Option<PyErr>>>;
@@ -37,6 +36,7 @@ pub(crate) struct Connection {
     user: AtomicUsize,
     interrupt: orrerydb::Interrupt,
     raised: Raised,
+    birth: Birth,
 }
 
 pub(crate) struct Inner {
@@ -47,9 +47,11 @@ pub(crate) struct Inner {
 /// What `close` takes away.
 pub(crate) struct Open {
     pub(crate) connection: orrerydb::Connection,
-    database: Database,
-    owns_database: bool,
-    statements: Vec<(Py<PyString>, Statement)>,
+    lease: Arc<Lease>,
+    /// Whether `connect` made it, so that closing it gives the lease up.
+    owns_lease: bool,
+    is_read_only: bool,
+    statements: Vec<(Py<PyString>, Placeholders, Prepared)>,
     next: usize,
     pub(crate) params: Vec<Value>,
 }
@@ -58,16 +60,20 @@ pub(crate) struct Open {
 ///
 /// `autocommit`: each statement commits by itself. Off, as DB-API wants it, the first statement begins a transaction, which
 /// `commit` or `rollback` ends. `memory`: bytes that the database may count on, or a text such as "512MB". `seed` and `now` (microseconds since 1970) make a run that comes out the same everywhere.
+/// `read_only`: nothing can be changed, and another process may have the file open.
+///
+/// A file that this process has open already is shared, with the options of its first connection.
 ///
 /// >>> con = orrerydb.connect("shop.orrery")    # doctest: +SKIP
 #[pyfunction]
-#[pyo3(signature = (database=None, *, autocommit=false, create=true, durability="full", memory=None, seed=None, now=None))]
+#[pyo3(signature = (database=None, *, autocommit=false, create=true, read_only=false, durability="full", memory=None, seed=None, now=None))]
 #[allow(clippy::too_many_arguments, reason = "they are named in Python")]
 pub(crate) fn connect(
     py: Python<'_>,
     database: Option<PathBuf>,
     autocommit: bool,
     create: bool,
+    read_only: bool,
     durability: &str,
     memory: Option<&Bound<'_, PyAny>>,
     seed: Option<u64>,
@@ -84,15 +90,26 @@ pub(crate) fn connect(
     }
     let opened = py.detach(|| {
         let options: Options = words.parse()?;
-        Database::open_with(path, &Options { create, seed, now, ..options })
+        orrerydb::Database::open_shared(path, &Options { create, read_only, seed, now, ..options })
     });
-    let database = opened.map_err(|error| error::raise(py, &error))?;
-    Ok(Connection::new(database, autocommit, true))
+    let lease = opened.map_err(|error| error::raise(py, &error))?;
+    Connection::new(py, Arc::new(lease), autocommit, true, read_only)
 }
 
 impl Connection {
-    fn new(database: Database, autocommit: bool, owns_database: bool) -> Connection {
-        let mut connection = database.connect();
+    fn new(
+        py: Python<'_>,
+        lease: Arc<Lease>,
+        autocommit: bool,
+        owns_lease: bool,
+        is_read_only: bool,
+    ) -> PyResult<Connection> {
+        let mut connection = lease.database().connect();
+        if is_read_only {
+            // The database may be shared with connections that write.
+            py.detach(|| connection.set("default_transaction_read_only", "on"))
+                .map_err(|error| error::raise(py, &error))?;
+        }
         connection.set_autocommit(autocommit);
         let raised = Raised::default();
         let watch = raised.clone();
@@ -107,15 +124,31 @@ impl Connection {
         };
         connection.on_progress(Duration::from_millis(SIGNAL_CHECK_MILLIS), Some(Arc::new(look)));
         let interrupt = connection.interrupt_handle();
-        let open =
-            Open { connection, database, owns_database, statements: Vec::new(), next: 0, params: Vec::new() };
+        let open = Open {
+            connection,
+            lease,
+            owns_lease,
+            is_read_only,
+            statements: Vec::new(),
+            next: 0,
+            params: Vec::new(),
+        };
         let inner = Mutex::new(Inner { open: Some(open), row_factory: None });
-        Connection { inner, user: AtomicUsize::new(0), interrupt, raised }
+        Ok(Connection { inner, user: AtomicUsize::new(0), interrupt, raised, birth: Birth::here() })
     }
 
     /// The inside; others' calls are waited for with the interpreter let go (Y2). Errors: 55006 within a call of the same thread,
     /// as from a generator that gives its rows: that would wait for itself.
     pub(crate) fn lock(&self, py: Python<'_>) -> PyResult<Locked<'_>> {
+        // A thread of the parent may have had it.
+        if self.birth.is_inherited() {
+            let message = "the connection belongs to the process that this one was forked from";
+            let error = orrerydb::Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message);
+            return Err(error::raise(
+                py,
+                &error.with_hint("Connect after the fork, in one of the processes."),
+            ));
+        }
         let thread = this_thread();
         if self.user.load(Ordering::Relaxed) == thread {
             let message = "the connection is in use: what gives parameters cannot run statements on it";
@@ -136,7 +169,7 @@ impl Connection {
     }
 
     /// Runs something with the interpreter let go.
-    fn run<T: Send>(
+    pub(crate) fn run<T: Send>(
         &self,
         py: Python<'_>,
         work: impl FnOnce(&mut orrerydb::Connection) -> orrerydb::Result<T> + Send,
@@ -192,23 +225,25 @@ impl Inner {
 }
 
 impl Open {
-    /// The statement of a text; texts used lately are known by their object.
-    pub(crate) fn statement(&mut self, sql: &Bound<'_, PyString>) -> PyResult<orrerydb::Result<Statement>> {
-        if let Some((_, statement)) = self.statements.iter().find(|(text, _)| text.is(sql)) {
-            return Ok(Ok(statement.clone()));
+    /// The statement of a text, for parameters such as these; texts used lately are known by their object.
+    pub(crate) fn statement(
+        &mut self,
+        sql: &Bound<'_, PyString>,
+        params: Option<&Bound<'_, PyAny>>,
+    ) -> PyResult<Prepared> {
+        let style = Placeholders::for_params(params);
+        if let Some((.., prepared)) = self.statements.iter().find(|it| it.0.is(sql) && it.1 == style) {
+            return Ok(prepared.clone());
         }
-        let statement = match self.connection.prepare(sql.to_str()?) {
-            Ok(statement) => statement,
-            Err(error) => return Ok(Err(error)),
-        };
-        let entry = (sql.clone().unbind(), statement.clone());
+        let prepared = Prepared::new(&self.connection, sql, params)?;
+        let entry = (sql.clone().unbind(), style, prepared.clone());
         if self.statements.len() < STATEMENT_COUNT_MAX {
             self.statements.push(entry);
         } else {
             self.statements[self.next] = entry;
             self.next = (self.next + 1) % STATEMENT_COUNT_MAX;
         }
-        Ok(Ok(statement))
+        Ok(prepared)
     }
 }
 
@@ -230,6 +265,16 @@ impl Connection {
         let cursor = Cursor::new(slf.unbind());
         cursor.run(py, operation, parameters)?;
         Ok(cursor)
+    }
+
+    /// The same as `execute`, under the name that DuckDB has for it. Printing the cursor shows its first rows.
+    #[pyo3(signature = (query, params=None))]
+    fn sql<'py>(
+        slf: Bound<'py, Self>,
+        query: &Bound<'py, PyString>,
+        params: Option<&Bound<'py, PyAny>>,
+    ) -> PyResult<Cursor> {
+        Connection::execute(slf, query, params)
     }
 
     /// Runs a statement once for each row of parameters, as one transaction; gives the cursor.
@@ -264,14 +309,18 @@ impl Connection {
         self.run(py, orrerydb::Connection::rollback)
     }
 
-    /// Closes it; an open transaction is rolled back. The first connection of a database closes the database.
+    /// Closes it; an open transaction is rolled back. The database closes with the last connection that `orrerydb.connect` made.
+    /// In a forked child it does nothing.
     fn close(&self, py: Python<'_>) -> PyResult<()> {
+        if self.birth.is_inherited() {
+            return Ok(());
+        }
         let Some(open) = self.lock(py)?.open.take() else { return Ok(()) };
         let closed = py.detach(|| {
-            let Open { mut connection, database, owns_database, .. } = open;
+            let Open { mut connection, lease, owns_lease, .. } = open;
             connection.rollback()?;
             drop(connection);
-            if owns_database { database.close() } else { Ok(()) }
+            if owns_lease { lease.close() } else { Ok(()) }
         });
         closed.map_err(|error| self.raise(py, &error))
     }
@@ -282,7 +331,19 @@ impl Connection {
         let mut inner = self.lock(py)?;
         let open = inner.open(py)?;
         let autocommit = autocommit.unwrap_or_else(|| open.connection.autocommit());
-        Ok(Connection::new(open.database.clone(), autocommit, false))
+        Connection::new(py, open.lease.clone(), autocommit, false, open.is_read_only)
+    }
+
+    /// Whether it was made with `read_only`.
+    #[getter]
+    fn read_only(&self, py: Python<'_>) -> PyResult<bool> {
+        Ok(self.lock(py)?.open(py)?.is_read_only)
+    }
+
+    /// Whether it was closed.
+    #[getter]
+    fn closed(&self, py: Python<'_>) -> PyResult<bool> {
+        Ok(self.birth.is_inherited() || self.lock(py)?.open.is_none())
     }
 
     /// Cancels the statement that runs (57014), from any thread.
@@ -352,9 +413,31 @@ impl Connection {
     }
 
     /// Makes a table `name` of the columns of anything with the Arrow stream protocol, and fills it; answers how many rows.
+    /// A table that `register` made before is replaced.
     fn register(&self, py: Python<'_>, name: &str, data: &Bound<'_, PyAny>) -> PyResult<u64> {
         let reader = arrow::import(data)?;
-        self.run(py, |connection| connection.create_from_arrow(name, reader))
+        self.run(py, |connection| connection.register_arrow(name, reader))
+    }
+
+    /// Drops a table if `register` made it; answers whether it did.
+    fn unregister(&self, py: Python<'_>, name: &str) -> PyResult<bool> {
+        self.run(py, |connection| connection.unregister_arrow(name))
+    }
+
+    /// Runs `COPY … FROM STDIN` with a text, bytes or an open file; answers how many rows came.
+    fn copy_from(&self, py: Python<'_>, operation: &str, source: &Bound<'_, PyAny>) -> PyResult<u64> {
+        copy::from_source(self, py, operation, source)
+    }
+
+    /// Runs `COPY … TO STDOUT` into an open file, of text or of bytes; answers how many rows went.
+    fn copy_to(&self, py: Python<'_>, operation: &str, file: &Bound<'_, PyAny>) -> PyResult<u64> {
+        copy::to_file(self, py, operation, file)
+    }
+
+    /// Copies what is committed into a new database file, while others go on.
+    fn backup(&self, py: Python<'_>, target: PathBuf) -> PyResult<()> {
+        let lease = self.lock(py)?.open(py)?.lease.clone();
+        py.detach(|| lease.database().backup(target)).map(drop).map_err(|error| self.raise(py, &error))
     }
 
     /// The tables by name: for each, its columns as (name, type, may be null, default or None, is in the primary key).
@@ -373,7 +456,9 @@ impl Connection {
 
     /// The key-value interface of the same database.
     fn key_value(&self, py: Python<'_>) -> PyResult<KeyValue> {
-        Ok(KeyValue::new(self.lock(py)?.open(py)?.database.key_value()))
+        let mut inner = self.lock(py)?;
+        let open = inner.open(py)?;
+        Ok(KeyValue::new(open.lease.database().key_value(), open.is_read_only))
     }
 
     /// Folds what is in memory into the file.
@@ -383,7 +468,7 @@ impl Connection {
 
     /// A hash of the database's logical state: keys and values in order. Reads everything.
     fn state_hash(&self, py: Python<'_>) -> PyResult<u64> {
-        let database = self.lock(py)?.open(py)?.database.clone();
+        let database = self.lock(py)?.open(py)?.lease.database().clone();
         py.detach(|| database.state_hash()).map_err(|error| self.raise(py, &error))
     }
 
@@ -405,68 +490,5 @@ impl Connection {
             self.rollback(py)?
         }
         Ok(false)
-    }
-}
-
-/// Runs a statement over the rows of an iterable, taken a chunk at a time.
-pub(crate) fn execute_many(
-    connection: &Connection,
-    py: Python<'_>,
-    sql: &Bound<'_, PyString>,
-    rows: &Bound<'_, PyAny>,
-) -> PyResult<u64> {
-    let rows = rows.try_iter()?.unbind();
-    let mut inner = connection.lock(py)?;
-    let open = inner.open(py)?;
-    let statement = open.statement(sql)?.map_err(|error| connection.raise(py, &error))?;
-    let mut failed = None;
-    let mut chunk = Chunk { rows: rows.into_any(), values: Vec::new(), lengths: Vec::new(), next: 0, at: 0 };
-    let done = py.detach(|| {
-        open.connection.execute_many(&statement, &mut |row| {
-            chunk.next_row(row).map_err(|error| {
-                failed = Some(error);
-                orrerydb::Error::new(SqlState::DATA_EXCEPTION, "a row of parameters could not be read")
-            })
-        })
-    });
-    done.map_err(|error| failed.unwrap_or_else(|| connection.raise(py, &error)))
-}
-
-/// Rows of parameters on their way.
-struct Chunk {
-    rows: Py<PyAny>,
-    values: Vec<Value>,
-    lengths: Vec<usize>,
-    /// Which row is next.
-    next: usize,
-    /// Where its values begin.
-    at: usize,
-}
-
-impl Chunk {
-    fn next_row(&mut self, row: &mut Vec<Value>) -> PyResult<bool> {
-        if self.next == self.lengths.len() {
-            Python::attach(|py| self.fill(py))?;
-        }
-        let Some(&length) = self.lengths.get(self.next) else { return Ok(false) };
-        let values = &mut self.values[self.at..self.at + length];
-        row.extend(values.iter_mut().map(|value| std::mem::replace(value, Value::Null)));
-        self.at += length;
-        self.next += 1;
-        Ok(true)
-    }
-
-    fn fill(&mut self, py: Python<'_>) -> PyResult<()> {
-        self.values.clear();
-        self.lengths.clear();
-        (self.next, self.at) = (0, 0);
-        let mut rows = self.rows.bind(py).try_iter()?;
-        while self.lengths.len() < CHUNK_ROW_COUNT {
-            let Some(row) = rows.next() else { break };
-            let before = self.values.len();
-            value::push_params(&row?, &mut self.values)?;
-            self.lengths.push(self.values.len() - before);
-        }
-        py.check_signals()
     }
 }

@@ -1,10 +1,11 @@
 //! Cursors: running a statement and taking its rows.
 
-use crate::connection::{Connection, execute_many, raised};
+use crate::connection::{Connection, raised};
 use crate::error;
+use crate::many::execute_many;
 use crate::rows::Columns;
-use crate::{arrow, value};
-use orrerydb::{Answer, ArrowReader, Field, RowStream, SqlState, Statement, Value, ValueRef};
+use crate::{arrow, params, value};
+use orrerydb::{Answer, ArrowReader, Field, MonthIntervals, RowStream, SqlState, Statement, Value, ValueRef};
 use pyo3::prelude::*;
 use pyo3::types::{PyCapsule, PyList, PyString, PyTuple};
 use pyo3::{PyTraverseError, PyVisit};
@@ -142,11 +143,15 @@ impl Inner {
             self.row_factory = inner.row_factory.as_ref().map(|factory| factory.clone_ref(py));
         }
         let open = inner.open(py)?;
-        let statement = open.statement(sql)?.map_err(|error| shared.raise(py, &error))?;
+        let prepared = open.statement(sql, params)?;
         open.params.clear();
         if let Some(params) = params {
-            value::push_params(params, &mut open.params)?;
+            let mut places = None;
+            let find_places = || params::json_places(py, &open.connection, &prepared.statement);
+            let is_json = &mut |index| places.get_or_insert_with(find_places).get(index) == Some(&true);
+            prepared.push_params(params, is_json, &mut open.params)?;
         }
+        let statement = prepared.statement;
         let mut found = Ok(None);
         let point = open.connection.try_point(&statement, &open.params, &mut |row| {
             found = row.values().map(Some);
@@ -228,6 +233,25 @@ impl Inner {
     }
 
     fn arrow_reader(&mut self, py: Python<'_>, shared: &Connection) -> PyResult<ArrowReader> {
+        self.take_stream(py, shared).map(RowStream::into_arrow)
+    }
+
+    /// The next rows as texts, which stay to be fetched.
+    fn peek(
+        &mut self,
+        py: Python<'_>,
+        shared: &Connection,
+        row_count: usize,
+    ) -> PyResult<Vec<Vec<Option<String>>>> {
+        let mut rows = self.take_stream(py, shared)?;
+        let texts = |row: orrerydb::Row| (0..row.len()).map(|column| row.text(column)).collect();
+        let peeked =
+            py.detach(|| rows.peek(row_count)?.into_iter().map(texts).collect::<orrerydb::Result<_>>());
+        self.result = Outcome::Stream(Box::new(Stream { rows, columns: Columns::none(), next: 0 }));
+        peeked.map_err(|error| shared.raise(py, &error))
+    }
+
+    fn take_stream(&mut self, py: Python<'_>, shared: &Connection) -> PyResult<RowStream> {
         match std::mem::replace(&mut self.result, Outcome::Nothing) {
             Outcome::Nothing => Err(self.no_rows(py)),
             Outcome::Stream(stream) => {
@@ -235,15 +259,13 @@ impl Inner {
                 if let Some(left) = columns.into_rest(next) {
                     rows.put_back(left);
                 }
-                Ok(rows.into_arrow())
+                Ok(rows)
             }
             Outcome::Point(row) => {
-                let (Some(row), Some(statement)) = (row, self.statement.clone()) else {
-                    return Err(self.no_rows(py));
-                };
+                let Some(statement) = self.statement.clone() else { return Err(self.no_rows(py)) };
                 let mut inner = shared.lock(py)?;
-                let rows = inner.open(py)?.connection.stream_of_row(&statement, Some(&row));
-                Ok(rows.map_err(|error| shared.raise(py, &error))?.into_arrow())
+                let rows = inner.open(py)?.connection.stream_of_row(&statement, row.as_deref());
+                rows.map_err(|error| shared.raise(py, &error))
             }
         }
     }
@@ -251,7 +273,7 @@ impl Inner {
 
 #[pymethods]
 impl Cursor {
-    /// Runs a statement; gives the cursor itself. Parameters are written `?`, `:1` or `$1`.
+    /// Runs a statement; gives the cursor itself. Parameters are written `?`, `:1`, `$1` or `%s`; with a mapping, `:name` or `%(name)s`.
     #[pyo3(signature = (operation, parameters=None))]
     fn execute<'py>(
         slf: Bound<'py, Self>,
@@ -354,12 +376,41 @@ impl Cursor {
 
     /// The rows that are left as a pandas.DataFrame (through pyarrow).
     fn df<'py>(slf: &Bound<'py, Self>) -> PyResult<Bound<'py, PyAny>> {
-        Cursor::fetch_arrow_table(slf)?.call_method0("to_pandas")
+        let frame = slf.get().frame(slf.py(), MonthIntervals::Native)?;
+        slf.py().import("orrerydb._frames")?.call_method1("to_pandas", (frame,))
     }
 
     /// The rows that are left as a polars.DataFrame.
     fn pl<'py>(slf: &Bound<'py, Self>) -> PyResult<Bound<'py, PyAny>> {
-        Cursor::through(slf, "polars", "DataFrame")
+        let polars = slf.py().import("polars")?;
+        polars.call_method1(
+            "DataFrame",
+            (slf.get().frame(slf.py(), MonthIntervals::Struct)?.with_unique_names(),),
+        )
+    }
+
+    /// Prints the next rows, `max_rows` at most, without taking them.
+    #[pyo3(signature = (max_rows=20))]
+    fn show(slf: &Bound<'_, Self>, max_rows: usize) -> PyResult<()> {
+        slf.py().import("orrerydb._display")?.call_method1("show", (slf, max_rows)).map(drop)
+    }
+
+    fn __repr__<'py>(slf: &Bound<'py, Self>) -> PyResult<Bound<'py, PyAny>> {
+        slf.py().import("orrerydb._display")?.call_method1("as_text", (slf,))
+    }
+
+    fn _repr_html_<'py>(slf: &Bound<'py, Self>) -> PyResult<Bound<'py, PyAny>> {
+        slf.py().import("orrerydb._display")?.call_method1("as_html", (slf,))
+    }
+
+    fn _peek(&self, py: Python<'_>, row_count: usize) -> PyResult<Vec<Vec<Option<String>>>> {
+        self.lock(py)?.peek(py, self.connection.get(), row_count)
+    }
+
+    /// Always None, as DB-API wants it of a database without row ids: use `INSERT … RETURNING id`.
+    #[getter]
+    fn lastrowid(&self) -> Option<i64> {
+        None
     }
 
     /// Ends it: its rows are gone.
@@ -438,6 +489,13 @@ impl Cursor {
 }
 
 impl Cursor {
+    fn frame(&self, py: Python<'_>, months: MonthIntervals) -> PyResult<arrow::Frame> {
+        let reader = self.rest(py)?;
+        let read = py.detach(|| reader.into_frame(months));
+        let (schema, batches) = read.map_err(|error| self.connection.get().raise(py, &error))?;
+        Ok(arrow::Frame { schema, batches })
+    }
+
     /// `module.function(self)`; a signal handler's exception comes before what that says.
     fn through<'py>(slf: &Bound<'py, Self>, module: &str, function: &str) -> PyResult<Bound<'py, PyAny>> {
         let py = slf.py();

@@ -12,11 +12,22 @@ use pyo3::types::{PyBytes, PyList, PyTuple};
 /// >>> kv.get(b"user:1")
 /// b'Ada'
 #[pyclass(frozen, module = "orrerydb")]
-pub(crate) struct KeyValue(orrerydb::KeyValue);
+pub(crate) struct KeyValue {
+    pairs: orrerydb::KeyValue,
+    is_read_only: bool,
+}
 
 impl KeyValue {
-    pub(crate) fn new(pairs: orrerydb::KeyValue) -> KeyValue {
-        KeyValue(pairs)
+    pub(crate) fn new(pairs: orrerydb::KeyValue, is_read_only: bool) -> KeyValue {
+        KeyValue { pairs, is_read_only }
+    }
+
+    /// Errors: 25006.
+    fn writable(&self, py: Python<'_>) -> PyResult<&Self> {
+        let refused = || {
+            error::misuse(py, orrerydb::SqlState::READ_ONLY_SQL_TRANSACTION, "the connection is read-only")
+        };
+        if self.is_read_only { Err(refused()) } else { Ok(self) }
     }
 
     fn run<T: Send>(
@@ -24,7 +35,7 @@ impl KeyValue {
         py: Python<'_>,
         work: impl FnOnce(&orrerydb::KeyValue) -> orrerydb::Result<T> + Send,
     ) -> PyResult<T> {
-        py.detach(|| work(&self.0)).map_err(|error| error::raise(py, &error))
+        py.detach(|| work(&self.pairs)).map_err(|error| error::raise(py, &error))
     }
 }
 
@@ -38,19 +49,19 @@ impl KeyValue {
 
     /// Sets a key.
     fn set(&self, py: Python<'_>, key: &[u8], value: &[u8]) -> PyResult<()> {
-        self.run(py, |pairs| pairs.set(key, value))
+        self.writable(py)?.run(py, |pairs| pairs.set(key, value))
     }
 
     /// Sets many keys, pairs of an iterable, in one transaction.
     fn set_all(&self, py: Python<'_>, pairs: &Bound<'_, PyAny>) -> PyResult<()> {
         let all =
             pairs.try_iter()?.map(|pair| pair?.extract()).collect::<PyResult<Vec<(Vec<u8>, Vec<u8>)>>>()?;
-        self.run(py, |pairs| pairs.set_all(all.into_iter()))
+        self.writable(py)?.run(py, |pairs| pairs.set_all(all.into_iter()))
     }
 
     /// Removes a key; whether it was there.
     fn delete(&self, py: Python<'_>, key: &[u8]) -> PyResult<bool> {
-        self.run(py, |pairs| pairs.delete(key))
+        self.writable(py)?.run(py, |pairs| pairs.delete(key))
     }
 
     /// Whether a key is there.

@@ -6,9 +6,12 @@
 
 mod arrow;
 mod connection;
+mod copy;
 mod cursor;
 mod error;
 mod key_value;
+mod many;
+mod params;
 mod rows;
 mod value;
 

@@ -5,9 +5,7 @@ use orrerydb::{Interval, Numeric, SqlState, Value, ValueRef};
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::{
-    PyBool, PyByteArray, PyBytes, PyDict, PyFloat, PyInt, PyList, PyMemoryView, PyString, PyTuple,
-};
+use pyo3::types::{PyBool, PyByteArray, PyBytes, PyDict, PyFloat, PyInt, PyList, PyMemoryView, PyString};
 
 /// What is imported.
 struct Classes {
@@ -18,6 +16,8 @@ struct Classes {
     timedelta: Py<PyAny>,
     uuid: Py<PyAny>,
     interval: Py<PyAny>,
+    json: Py<PyAny>,
+    to_json: Py<PyAny>,
     epoch: Py<PyAny>,
     epoch_utc: Py<PyAny>,
 }
@@ -42,6 +42,8 @@ fn classes(py: Python<'_>) -> PyResult<&'static Classes> {
             timedelta: times.getattr("timedelta")?.unbind(),
             uuid: py.import("uuid")?.getattr("UUID")?.unbind(),
             interval: py.import("orrerydb._types")?.getattr("Interval")?.unbind(),
+            json: py.import("orrerydb._json")?.getattr("Json")?.unbind(),
+            to_json: py.import("orrerydb._json")?.getattr("to_json")?.unbind(),
             epoch: datetime.call1((1970, 1, 1))?.unbind(),
             epoch_utc: datetime.call1((1970, 1, 1, 0, 0, 0, 0, utc))?.unbind(),
             datetime: datetime.unbind(),
@@ -64,13 +66,7 @@ pub(crate) fn from_python(object: &Bound<'_, PyAny>) -> PyResult<Value> {
     } else if let Ok(bytes) = object.cast_exact::<PyBytes>() {
         Ok(Value::Bytea(bytes.as_bytes().into()))
     } else {
-        let py = object.py();
-        // What the object's own methods raise is about a value that does not fit.
-        other(object).map_err(|error| match error.is_instance_of::<PyException>(py) {
-            false => error,
-            true if error.is_instance_of::<Error>(py) => error,
-            true => error::misuse(py, SqlState::INVALID_PARAMETER_VALUE, &error.value(py).to_string()),
-        })
+        other(object).map_err(|error| unfit(object.py(), error))
     }
 }
 
@@ -137,6 +133,9 @@ fn other(object: &Bound<'_, PyAny>) -> PyResult<Value> {
         let part = |name| object.getattr(name)?.extract::<i64>();
         let seconds = (part("hour")? * 60 + part("minute")?) * 60 + part("second")?;
         return Ok(Value::Time(seconds * 1_000_000 + part("microsecond")?));
+    }
+    if object.is_instance_of::<PyDict>() || is(&classes.json)? {
+        return json(object);
     }
     if let Ok(list) = object.cast::<PyList>() {
         return list_of(list);
@@ -227,23 +226,19 @@ fn micros_of(delta: &Bound<'_, PyAny>) -> PyResult<i64> {
     Ok(part("days")? * DAY_MICROS + part("seconds")? * 1_000_000 + part("microseconds")?)
 }
 
-/// Appends the parameters of one execution.
-pub(crate) fn push_params(params: &Bound<'_, PyAny>, into: &mut Vec<Value>) -> PyResult<()> {
-    if let Ok(tuple) = params.cast_exact::<PyTuple>() {
-        for value in tuple.iter_borrowed() {
-            into.push(from_python(&value)?);
-        }
-        return Ok(());
+/// A dictionary, a list or any other value that `json.dumps` takes, as `jsonb`. Errors: 22023.
+pub(crate) fn json(object: &Bound<'_, PyAny>) -> PyResult<Value> {
+    let py = object.py();
+    let text = classes(py)?.to_json.bind(py).call1((object,)).map_err(|error| unfit(py, error))?;
+    orrerydb::json_value(text.extract()?).map_err(|error| error::raise(py, &error))
+}
+
+/// What an object's own methods raise is about a value that does not fit.
+fn unfit(py: Python<'_>, error: PyErr) -> PyErr {
+    match error.is_instance_of::<PyException>(py) && !error.is_instance_of::<Error>(py) {
+        true => error::misuse(py, SqlState::INVALID_PARAMETER_VALUE, &error.value(py).to_string()),
+        false => error,
     }
-    let is_one = params.is_instance_of::<PyDict>() || params.is_instance_of::<PyString>();
-    let values = (!is_one).then(|| params.try_iter().ok()).flatten().ok_or_else(|| {
-        let message = "parameters are a sequence: a tuple or a list, one value for each ? or $1";
-        error::misuse(params.py(), SqlState::UNDEFINED_PARAMETER, message)
-    })?;
-    for value in values {
-        into.push(from_python(&value?)?);
-    }
-    Ok(())
 }
 
 /// A value as Python has it.

@@ -358,9 +358,8 @@ class Transactions(unittest.TestCase):
             con.close()
             con = orrerydb.connect(path)
             self.assertEqual(con.execute("select a from t").fetchall(), [(2,)], "close rolls back")
-            with self.assertRaises(orrerydb.OperationalError) as caught:
-                orrerydb.connect(path)
-            self.assertEqual(caught.exception.sqlstate, "55006")
+            second = subprocess.run([sys.executable, "-c", "import orrerydb; orrerydb.connect(%r)" % path], capture_output=True)
+            self.assertIn(b"is in use by process", second.stderr)
             con.close()
             with self.assertRaises(orrerydb.Error):
                 con.execute("select 1")
@@ -645,7 +644,7 @@ class Arrow(unittest.TestCase):
         row = ([1, None], [datetime.date(2024, 1, 1)], time_of_day, time_of_day)
         self.assertEqual(con.execute("select * from lists").fetchone(), row)
         with self.assertRaises(orrerydb.NotSupportedError):
-            con.register("maps", pyarrow.table({"m": [{"a": 1}]}))
+            con.register("halves", pyarrow.table({"h": pyarrow.nulls(1, pyarrow.float16())}))
 
     def test_results_come_back_as_they_were(self):
         con = orrerydb.connect(autocommit=True)

@@ -11,6 +11,21 @@ const TESTS: &str = "tests/clients";
 const NODE_TESTS: &str = "tests/clients/node";
 const LINT_CONFIG: &str = "tests/clients/pyproject.toml";
 
+/// The annotated parts of the Python module, and their tests.
+const MODULE_SOURCES: [&str; 5] = [
+    "py/python/orrerydb/_display.py",
+    "py/python/orrerydb/_frames.py",
+    "py/python/orrerydb/_json.py",
+    "py/python/orrerydb/_row.py",
+    "py/python/orrerydb/sqlalchemy",
+];
+const MODULE_TESTS: [&str; 4] = [
+    "py/tests/test_connections.py",
+    "py/tests/test_frames.py",
+    "py/tests/test_sqlalchemy.py",
+    "py/tests/sqlalchemy_suite",
+];
+
 /// Debian's packages, each with a file that says it is there.
 const PACKAGES: &[(&str, &str)] = &[
     ("default-jdk-headless", "/usr/bin/javac"),
@@ -35,6 +50,13 @@ pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         let cache = target_folder().join("bindings/mypy");
         module("mypy").args(["--config-file", LINT_CONFIG, path]).env("MYPY_CACHE_DIR", cache).run()?;
     }
+    module("ruff")
+        .args(["check", "--no-cache", "--config", LINT_CONFIG])
+        .args(MODULE_SOURCES)
+        .args(MODULE_TESTS)
+        .run()?;
+    let types = module("mypy").args(["--config-file", LINT_CONFIG]).args(MODULE_SOURCES);
+    types.env("MYPY_CACHE_DIR", target_folder().join("bindings/mypy-module")).run()?;
     copy_files(NODE_TESTS, &node)?;
     copy(Path::new("server/page/page.js"), &node.join("page.js"))?;
     copy(Path::new("wasm/cluster/cluster.js"), &node.join("cluster.js"))?;

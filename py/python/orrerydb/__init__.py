@@ -14,6 +14,7 @@ or hand the cursor to anything that takes an Arrow stream.
 
 import datetime as _datetime
 
+from ._json import Json
 from ._orrerydb import (
     Connection,
     Cursor,
@@ -31,6 +32,7 @@ from ._orrerydb import (
     __version__,
     connect,
 )
+from ._row import Row
 from ._types import BINARY, DATETIME, NUMBER, ROWID, STRING, Interval
 
 apilevel = "2.0"
@@ -76,12 +78,14 @@ __all__ = [
     "InterfaceError",
     "InternalError",
     "Interval",
+    "Json",
     "KeyValue",
     "NUMBER",
     "NotSupportedError",
     "OperationalError",
     "ProgrammingError",
     "ROWID",
+    "Row",
     "STRING",
     "Time",
     "TimeFromTicks",

@@ -1,10 +1,13 @@
 //! The Python module: a wheel, installed into an empty virtual environment, walked there.
 
 use super::{STEPS, compare, folder, hold, served, target_folder};
-use crate::command::{Failure, Outcome, Program, program, repository_root};
+use crate::command::{Failure, Outcome, Program, program, repository_root, run_side_by_side};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
+
+const PYTEST_FILES: [&str; 3] =
+    ["py/tests/test_connections.py", "py/tests/test_frames.py", "py/tests/test_sqlalchemy.py"];
 
 /// Builds and walks it.
 pub fn run() -> Result<Outcome, Failure> {
@@ -18,10 +21,24 @@ pub fn run() -> Result<Outcome, Failure> {
     let released = run(&["py/tests/release_0_1.py"]).output()?;
     hold("Python, a program of release 0.1", &released, "py/tests/release_0_1.txt")?;
     run(&["py/tests/test_orrerydb.py"]).run()?;
+    run(&["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"]).args(PYTEST_FILES).run()?;
     served::with_database(|file| run(&["py/tests/joined.py", file]).run())?;
     let root = repository_root();
     let page = run(&[]).args([root.join("py/tests/follow.py"), root.join("docs/python.md")]);
     page.folder(folder("python-page")?).run()
+}
+
+/// Runs SQLAlchemy's compliance suite through both dialects.
+pub fn sqlalchemy_suite() -> Result<Outcome, Failure> {
+    let python = match installed()? {
+        Ok(python) => python,
+        Err(missing) => return Ok(Outcome::Skipped(missing)),
+    };
+    pip(&python, &["-r", "py/tests/requirements.txt"])?;
+    let suite = |scheme| {
+        program(&python.to_string_lossy()).args(["-B", "py/tests/sqlalchemy_suite/run.py", scheme, "-q"])
+    };
+    run_side_by_side(["orrery", "orrery+asyncio"].map(suite))
 }
 
 /// The interpreter of an environment that has nothing but the module, made once a run of ours; or what is missing here.

@@ -30,6 +30,7 @@ pub const SLICES: &[Step] = &[
         ignored(&[Need::Flights, Need::PythonSqlite], &["the_whole_year", "all_flights"])
     }),
     Step::optional("npm-package", bindings::javascript::run),
+    Step::optional("sqlalchemy", bindings::python::sqlalchemy_suite),
     Step::required("threads", || Checked::build("orrery-threads", &[])?.program("orrery-threads").run()),
     Step::optional("coverage", coverage::run),
 ];

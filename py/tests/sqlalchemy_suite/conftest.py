@@ -1,0 +1,7 @@
+"""Sets up SQLAlchemy's compliance suite for dialects."""
+
+import pytest
+
+pytest.register_assert_rewrite("sqlalchemy.testing.assertions")
+
+from sqlalchemy.testing.plugin.pytestplugin import *  # noqa: E402, F403
