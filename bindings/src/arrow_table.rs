@@ -144,7 +144,7 @@ impl Connection {
     }
 }
 
-/// The fields with their places, without the unnamed index that pandas adds to a filtered or sorted frame.
+/// The fields with their places, without the row numbers that pandas adds to a filtered or sorted frame.
 fn data_fields<'s>(
     schema: &'s Schema,
     columns: &'s [Field],
@@ -157,7 +157,7 @@ fn data_fields<'s>(
         .iter()
         .map(|field| &**field)
         .enumerate()
-        .filter(move |(_, field)| !is_row_label(field.name()))
+        .filter(move |(_, field)| !(field.data_type().is_integer() && is_row_label(field.name())))
 }
 
 fn column_named<'c>(columns: &'c [Field], name: &str) -> Option<&'c Field> {

@@ -12,7 +12,7 @@ use crate::arrow::{ArrowReader, column_out, refuse_infinity, schema_of};
 use crate::types::Field;
 use arrow_array::{
     ArrayRef, Decimal128Array, DurationMicrosecondArray, Float64Array, Int32Array, Int64Array,
-    LargeListArray, RecordBatch, RecordBatchOptions, StructArray,
+    LargeListArray, RecordBatch, RecordBatchOptions, StringArray, StructArray,
 };
 use arrow_buffer::{NullBuffer, OffsetBuffer};
 use arrow_schema::{ArrowError, Field as ArrowField, Schema, SchemaRef};
@@ -169,6 +169,13 @@ fn lists(
     let items: Vec<Datum> = arrays().flatten().flat_map(|it| it.items.iter().cloned()).collect();
     let mut column = match typed(field, &items, element, months)? {
         Some(column) => column,
+        // pandas has no lists of Arrow's type for them.
+        None if element == SqlType::Uuid => {
+            let text = |it: &Datum| {
+                (!it.is_null()).then(|| orrery_types::text::format(it, element, Default::default()))
+            };
+            Arc::new(items.iter().map(text).collect::<StringArray>())
+        }
         None => {
             let column = array_of(&items, element)?;
             refuse_infinity((

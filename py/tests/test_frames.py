@@ -35,6 +35,7 @@ def column(con, *values):
         (["array[['a', 'b'], ['c', 'd']]", "'{}'"], [[["a", "b"], ["c", "d"]], []]),
         (["array[1.5, 2]"], [[1.5, 2.0]]),
         (["array[date '2024-01-31']"], [[datetime.date(2024, 1, 31)]]),
+        ([f"array['{'0' * 32}'::uuid]"], [["00000000-0000-0000-0000-000000000000"]]),
         (["array[1]", "array[[1]]"], ["{1}", "{{1}}"]),
     ],
 )
@@ -76,6 +77,18 @@ def test_ordinary_frames_go_in(con):
     assert len(unfinished.fetchall()) == 5000
     con.register("no.schema", frame)
     assert con.insert_arrow("no.schema", frame) == 3 and "no.schema" in con.describe()
+
+
+def test_no_value_of_a_pandas_frame_is_lost_or_changed(con):
+    def loaded(frame):
+        con.register("f", frame)
+        return con.execute("table f").fetchall()
+
+    frame = pandas.DataFrame({"doc": [{"a": 1}, {"b": [2.5]}, None], "month": pandas.period_range("2024-01", periods=3, freq="M")})
+    assert loaded(frame.rename_axis("id")) == [('{"a": 1}', "2024-01", 0), ('{"b": [2.5]}', "2024-02", 1), (None, "2024-03", 2)]
+    assert con.execute("select doc -> 'a' from f").fetchone() == ("1",) and frame.doc[0] == {"a": 1}
+    assert loaded(pandas.Series([7], index=["x"])) == [(7, "x")]
+    assert loaded(polars.Series("n", [7], dtype=polars.Int128)) == [(7,)]
 
 
 def test_structs_and_nested_lists(con):

@@ -136,6 +136,16 @@ const tests = {
     await db.close();
   },
 
+  async "COPY TO refuses the database's own files"() {
+    const file = fileOf("own.orrery");
+    const db = await open(file);
+    fs.symlinkSync(file, fileOf("own.link"));
+    for (const target of [file, fileOf("own.link"), `${file}-log/new`]) {
+      await assert.rejects(db.query(`copy (select 1) to '${target}'`), /an open database/);
+    }
+    await db.close();
+  },
+
   async "large results, cursors, many rows, COPY"() {
     const db = await open("memory");
     await db.exec("create table t (id integer primary key, a text)");

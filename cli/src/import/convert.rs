@@ -105,7 +105,7 @@ impl Conversion {
                         && reading.date_order.is_none() =>
                 {
                     let first = order.first();
-                    notes.push(format!("column {name} has the date {value}, which was read with the {first} first (--date-order says dmy or mdy)"));
+                    notes.push(format!("column {name} has the date {value}, which was read with the {first} first (--date-order says dmy, mdy or ymd)"));
                 }
                 (Some(value), _) if *has_decimal_commas == Some(true) && !reading.has_decimal_commas => {
                     notes.push(format!(

@@ -69,9 +69,12 @@ impl<'t> LocalDate<'t> {
         }
     }
 
-    /// Whether day first and month first give different dates.
+    /// Whether another order gives another date: `24-04-03` may have the year first.
     pub fn is_ambiguous(&self) -> bool {
-        self.evident_order().is_none() && self.numbers[0] != self.numbers[1]
+        match self.evident_order() {
+            None => self.numbers[0] != self.numbers[1],
+            Some(order) => order == DateOrder::Dmy && !self.has_century,
+        }
     }
 
     /// The order of those who write dates with its separator.

@@ -1,6 +1,6 @@
 //! Reads JSON: an array of objects, or objects one after another (JSON Lines). Each object is a row, and its keys name the columns.
 //!
-//! One object at a time is in memory. Numbers keep their digits, and a string is never taken for a number.
+//! One object at a time is in memory. Numbers keep their digits, and no string but `"NaN"` and `"Infinity"` is taken for a number.
 
 use super::columns::{Column, Target};
 use super::infer::{ColumnType, Inference};
@@ -92,6 +92,7 @@ impl<R: BufRead> Objects<R> {
                 b'{' | b'[' => depth += 1,
                 b'}' | b']' => depth -= 1,
                 b':' if depth == 1 => key_count += 1,
+                b'N' | b'y' => quote_non_finite(&mut bytes),
                 _ => {}
             }
         }
@@ -143,6 +144,17 @@ impl<R: BufRead> Objects<R> {
     }
 }
 
+/// Numbers that JSON lacks. `to_json` writes them as strings.
+const NON_FINITE: [&str; 3] = ["NaN", "-Infinity", "Infinity"];
+
+/// Makes a string of such a number at the end of `bytes`: Python writes them bare.
+fn quote_non_finite(bytes: &mut Vec<u8>) {
+    if let Some(word) = NON_FINITE.iter().find(|word| bytes.ends_with(word.as_bytes())) {
+        bytes.insert(bytes.len() - word.len(), b'"');
+        bytes.push(b'"');
+    }
+}
+
 /// No array has more, so a deeper list is an element.
 const DIMENSION_COUNT_MAX: usize = 6;
 
@@ -171,6 +183,7 @@ struct Kinds {
     strings: Inference,
     others: Option<ColumnType>,
     is_nested: bool,
+    has_non_finite: bool,
 }
 
 /// A table has no more, and a file that has is keyed by its data.
@@ -191,6 +204,7 @@ impl Survey {
                         strings: Inference::new(1, reading.date_order, false),
                         others: None,
                         is_nested: false,
+                        has_non_finite: false,
                     });
                     survey.keys.len() - 1
                 });
@@ -212,6 +226,8 @@ impl Survey {
             let strings = (!kinds.strings.is_empty(0)).then(|| kinds.strings.types()[0]);
             let of = match (strings, kinds.others) {
                 _ if kinds.is_nested => return Column::new(name, "jsonb"),
+                (None, Some(of)) if kinds.has_non_finite => of.join(ColumnType::Double),
+                _ if kinds.has_non_finite => ColumnType::Text,
                 (None, Some(of)) if of != ColumnType::Text => of,
                 (
                     Some(
@@ -241,6 +257,7 @@ impl Kinds {
         match value.as_bytes().first() {
             Some(b'n') => {}
             Some(b'{' | b'[') => self.is_nested = true,
+            Some(b'"') if NON_FINITE.contains(&value.trim_matches('"')) => self.has_non_finite = true,
             Some(b'"') => {
                 let text: String = serde_json::from_str(value).unwrap_or_default();
                 self.strings.observe(line, [Some(text.as_str()).filter(|&text| Some(text) != null)]);

@@ -351,6 +351,7 @@ fn the_order_of_days_and_months_is_shown_or_said() {
     assert_eq!(days("03/04/2024\n04/25/2024\n", &[], "").unwrap(), "2024-03-04\n2024-04-25\n");
     assert_eq!(days("03/04/2024\n", &["--date-order", "dmy"], "").unwrap(), "2024-04-03\n");
     assert_eq!(days("25/04/2024\n04/25/2024\n", &[], "line 3, column day: 04/25/2024 is no date"), None);
+    assert_eq!(days("24-04-03\n", &[], "with the day first").unwrap(), "2003-04-24\n");
     assert_eq!(days("2024-04-03 10:00\n", &[], "keeps only a part").unwrap(), "2024-04-03\n");
     check("new.csv", b"at\n3/4/24 8:15 PM\n", &["--date-order", "dmy"], "at\n2024-04-03 20:15:00\n", "");
 }
@@ -391,6 +392,7 @@ fn json_and_json_lines() {
     let rows = "z,code,tags,on\n12345678901234567890,007,\"[\"\"a\"\"]\",\n,\"\",,2024-01-31\n";
     check("lines.jsonl", objects.join("\r\n").as_bytes(), &[], rows, "");
     check("array.json", format!("[\n{}\n]\n", objects.join(",\n")).as_bytes(), &[], rows, "");
+    check("python.jsonl", b"{\"x\": NaN}{\"x\": -Infinity}{\"x\": 1}", &[], "x\nNaN\n-Infinity\n1\n", "");
     let columns = "id int, tags text[], doc jsonb";
     assert_eq!(
         into(columns, r#"{"ID": 1, "tags": ["a b", null], "doc": "x"}"#, &[], "").unwrap(),

@@ -3,8 +3,13 @@
 import sys
 from typing import Any
 
+from ._json import to_json
+
 # Up to here a float holds every integer.
 FLOAT_INTEGER_MAX = 2**53
+
+# Values of a column of objects that are searched for a dictionary.
+DICTIONARY_SAMPLE_COUNT = 1000
 
 
 def to_pandas(result: Any) -> Any:
@@ -26,20 +31,55 @@ def to_pandas(result: Any) -> Any:
 
 def as_stream(data: Any) -> Any:
     """Returns `data` in a form whose Arrow stream can be read."""
-    polars = sys.modules.get("polars")
-    if polars is None or not isinstance(data, (polars.DataFrame, polars.LazyFrame)):
-        return data
-    frame = data.collect() if isinstance(data, polars.LazyFrame) else data
-    casts = {name: typed for name, dtype in frame.schema.items() if (typed := _without_null(polars, dtype)) != dtype}
-    return frame.cast(casts) if casts else frame
+    pandas, polars = sys.modules.get("pandas"), sys.modules.get("polars")
+    if pandas is not None and isinstance(data, (pandas.DataFrame, pandas.Series)):
+        return _from_pandas(pandas, pandas.DataFrame(data))
+    if polars is not None and isinstance(data, (polars.DataFrame, polars.LazyFrame, polars.Series)):
+        frame = data.collect() if isinstance(data, polars.LazyFrame) else polars.DataFrame(data)
+        casts = {name: typed for name, dtype in frame.schema.items() if (typed := _readable(polars, dtype)) != dtype}
+        return frame.cast(casts) if casts else frame
+    return data
 
 
-def _without_null(polars: Any, dtype: Any) -> Any:
-    """polars exports its Null type with a buffer that Arrow's specification forbids. NULL texts fit any column, too."""
+def _from_pandas(pandas: Any, frame: Any) -> Any:
+    import pyarrow
+
+    frame = frame.copy(deep=False)
+    json_places = []
+    for index, dtype in enumerate(frame.dtypes):
+        column = frame.iloc[:, index]
+        values = getattr(dtype, "categories", column)
+        if isinstance(values.dtype, (pandas.PeriodDtype, pandas.IntervalDtype)):
+            # Arrow would give the numbers by which pandas stores them.
+            frame.isetitem(index, column.astype("string"))
+        elif dtype == "float16":
+            frame.isetitem(index, column.astype("float32"))
+        elif dtype == "object" and _has_dictionary(column.dropna().head(DICTIONARY_SAMPLE_COUNT).to_list()):
+            # As Arrow's structs, each dictionary would get the keys and types of all the others.
+            frame.isetitem(index, column.map(to_json, na_action="ignore"))
+            json_places.append(index)
+    # pyarrow would leave a named index out if it happens to be a range.
+    is_named = any(name is not None for name in frame.index.names)
+    table = pyarrow.Table.from_pandas(frame, preserve_index=True if is_named else None)
+    for index in json_places:
+        field = pyarrow.field(table.field(index).name, pyarrow.string(), metadata={"orrery.type": "jsonb"})
+        table = table.set_column(index, field, table.column(index).cast(pyarrow.string()))
+    return table
+
+
+def _has_dictionary(values: list[Any]) -> bool:
+    return any(isinstance(value, dict) or (isinstance(value, list) and _has_dictionary(value)) for value in values)
+
+
+def _readable(polars: Any, dtype: Any) -> Any:
+    """Replaces the types that polars exports in forms outside of Arrow's specification."""
     if dtype == polars.Null:
+        # NULL texts fit any column, too.
         return polars.String
+    if str(dtype) in ("Int128", "UInt128"):
+        return polars.Decimal(38, 0)
     if isinstance(dtype, polars.List):
-        return polars.List(_without_null(polars, dtype.inner))
+        return polars.List(_readable(polars, dtype.inner))
     if isinstance(dtype, polars.Struct):
-        return polars.Struct({field.name: _without_null(polars, field.dtype) for field in dtype.fields})
+        return polars.Struct({field.name: _readable(polars, field.dtype) for field in dtype.fields})
     return dtype

@@ -28,7 +28,8 @@ class OrreryDDLCompiler(PGDDLCompiler):
 
 def _inherit_options(item: Any) -> None:
     """The base class reads only `postgresql_where` and the like; `orrery_where` means the same."""
-    for name, value in list(item.dialect_kwargs.items()):
+    given = dict(item.dialect_kwargs.items())
+    for name, value in given.items():
         inherited = name.replace("orrery_", "postgresql_", 1)
-        if inherited not in item.dialect_kwargs:
+        if inherited not in given:
             item.dialect_kwargs[inherited] = value
