@@ -63,6 +63,11 @@ pub trait Signals: Send + Sync {
 
 /// What the database tells of itself while it runs.
 pub trait SystemViews: Send + Sync {
+    /// Whether `session_replication_role` is `replica`. Errors: 42501 if it is, for a user who may not skip foreign keys.
+    fn is_replica(&self) -> Result<bool> {
+        Ok(false)
+    }
+
     /// Rows of a relation of the running database, part by part, from part 0 on; `None` after the last. Columns that are not
     /// `wanted` may be NULL. Suspends. Errors: those of whoever knows them.
     fn system_view_rows<'a>(

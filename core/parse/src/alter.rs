@@ -54,6 +54,15 @@ impl Parser<'_> {
             if self.accept_all(&["attach", "partition"])? {
                 return Ok(Statement::AttachIndex { name, part: self.table_name()? });
             }
+            let is_set = self.is_word("set")?;
+            if (is_set || self.is_word("reset")?) && self.peek_at(1)?.kind == Kind::Punct(b'(') {
+                self.take()?;
+                return Ok(Statement::IndexOptions {
+                    name,
+                    if_exists,
+                    changes: self.storage_parameters(is_set)?,
+                });
+            }
             if !self.accept_all(&["rename", "to"])? {
                 return self.refuse("ALTER INDEX");
             }
@@ -164,6 +173,7 @@ impl Parser<'_> {
             likes: Vec::new(),
             inheritance: InheritanceClauses::default(),
             on_commit: OnCommit::default(),
+            declared: Default::default(),
         };
         let is_column = self.accept("column")?;
         let if_not_exists = self.accept_all(&["if", "not", "exists"])?;
@@ -192,10 +202,12 @@ impl Parser<'_> {
             return Ok(action);
         }
         if self.accept("type")? || self.accept_all(&["set", "data", "type"])? {
+            let start = self.peek()?.start;
             let ty = self.any_type_name()?;
-            self.accept_collation()?;
+            let mut declared = self.declared_since(start);
+            self.accept_collation(&mut declared.collation)?;
             let using = if self.accept("using")? { Some(self.expr()?) } else { None };
-            return Ok(AlterAction::SetType { name, ty, using });
+            return Ok(AlterAction::SetType { name, ty, using, declared });
         }
         if self.accept_all(&["set", "default"])? {
             let default = Some(self.expr_with_text()?);

@@ -111,9 +111,18 @@ pub enum Statement {
         if_exists: bool,
         to: Name,
     },
+    /// ALTER INDEX … SET (…) or RESET (…)
+    IndexOptions {
+        name: Name,
+        if_exists: bool,
+        changes: orrery_types::catalog::declared::OptionChanges,
+    },
+    Extension(ExtensionStatement),
     CreateIndex(CreateIndex),
     DropIndex {
         names: Vec<Name>,
+        /// CASCADE: foreign keys that need them go, too.
+        cascade: bool,
         if_exists: bool,
     },
     Truncate {
@@ -646,10 +655,19 @@ pub struct ExplainOptions {
     pub verbose: bool,
     /// BUFFERS: print pages read, and written to temporary files.
     pub buffers: bool,
-    /// FORMAT JSON
-    pub json: bool,
+    pub format: ExplainFormat,
     /// WHY: print the plans that lost, and what mattered.
     pub why: bool,
+}
+
+/// EXPLAIN's option FORMAT.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ExplainFormat {
+    #[default]
+    Text,
+    Json,
+    Xml,
+    Yaml,
 }
 
 /// LOCK TABLE

@@ -57,6 +57,7 @@ impl Parser<'_> {
                 self.take()?;
                 CopyValue::Word(self.slice(next).to_ascii_lowercase())
             }
+            Kind::Quoted => CopyValue::Word(self.label()?.text),
             Kind::Punct(b'(') => CopyValue::Names(self.name_list()?),
             Kind::Operator if self.slice(next) == "*" => {
                 self.take()?;

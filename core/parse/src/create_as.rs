@@ -1,9 +1,12 @@
 //! Tables made of queries: CREATE TABLE AS and SELECT INTO; and VACUUM.
 
+use super::ast::CopyValue;
 use super::ast::{CreateTableAs, Name, OnCommit, Statement};
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::catalog::declared::DeclaredTable;
+use orrery_types::text::parse_bool;
 
 /// INTO in a SELECT list.
 pub(super) struct Into {
@@ -23,6 +26,7 @@ impl Parser<'_> {
         name: &Name,
         if_not_exists: bool,
         temporary: bool,
+        mut declared: DeclaredTable,
     ) -> Result<Option<CreateTableAs>> {
         let mut columns = Vec::new();
         if self.is_punct(b'(')? {
@@ -34,9 +38,9 @@ impl Parser<'_> {
         }
         let mut on_commit = OnCommit::default();
         if !self.is_punct(b'(')? {
-            self.storage()?;
+            self.storage(&mut declared.options)?;
             on_commit = self.on_commit(temporary)?;
-            self.storage()?;
+            self.storage(&mut declared.options)?;
         }
         if columns.is_empty() && !self.is_word("as")? {
             return Ok(None);
@@ -56,6 +60,7 @@ impl Parser<'_> {
             with_data,
             materialized,
             on_commit,
+            declared,
         }))
     }
 
@@ -64,7 +69,8 @@ impl Parser<'_> {
         let if_not_exists = self.accept_all(&["if", "not", "exists"])?;
         let name = self.table_name()?;
         let columns = if self.is_punct(b'(')? { self.name_list()? } else { Vec::new() };
-        self.storage()?;
+        let mut declared = DeclaredTable::default();
+        self.storage(&mut declared.options)?;
         self.expect("as")?;
         let start = self.peek()?.start;
         let query = Box::new(self.query()?);
@@ -79,6 +85,7 @@ impl Parser<'_> {
             with_data,
             materialized,
             on_commit,
+            declared,
         };
         Ok(Statement::CreateTableAs(create))
     }
@@ -141,6 +148,7 @@ impl Parser<'_> {
                     with_data,
                     materialized,
                     on_commit,
+                    declared: DeclaredTable::default(),
                 };
                 Ok(Statement::CreateTableAs(create))
             }
@@ -151,22 +159,23 @@ impl Parser<'_> {
     /// What follows VACUUM. There is nothing to reclaim (a checkpoint keeps what somebody may read, and nothing else), so
     /// only ANALYZE is of meaning.
     pub(super) fn vacuum(&mut self) -> Result<Statement> {
-        let mut analyze = false;
-        if self.accept_punct(b'(')? {
-            for option in self.list(|parser| parser.label())? {
-                match option.text.as_str() {
-                    "analyze" => analyze = true,
-                    "full" | "freeze" | "verbose" | "disable_page_skipping" => {}
-                    _ => return Err(Error::unsupported(format!("VACUUM {}", option.text)).at(option.at)),
-                }
-            }
-            self.expect_punct(b')')?;
-        } else {
-            for word in ["full", "freeze", "verbose"] {
-                self.accept(word)?;
-            }
-            analyze = self.accept("analyze")? || self.accept("analyse")?;
+        const OPTIONS: [&str; 10] = [
+            "analyze",
+            "disable_page_skipping",
+            "freeze",
+            "full",
+            "index_cleanup",
+            "parallel",
+            "process_toast",
+            "skip_locked",
+            "truncate",
+            "verbose",
+        ];
+        let mut analyze = self.maintenance_options("VACUUM", &OPTIONS)?.iter().any(|it| it == "analyze");
+        for word in ["full", "freeze", "verbose"] {
+            self.accept(word)?;
         }
+        analyze |= self.accept("analyze")? || self.accept("analyse")?;
         let next = self.peek()?;
         let tables = match next.kind {
             Kind::End | Kind::Punct(b';') => Vec::new(),
@@ -176,6 +185,26 @@ impl Parser<'_> {
             return self.refuse("VACUUM of single columns");
         }
         Ok(Statement::Vacuum { analyze, tables })
+    }
+
+    /// Options in parentheses, if there are any; returns those that are not switched off. Errors: 42601 for one that is not `known`.
+    pub(super) fn maintenance_options(&mut self, command: &str, known: &[&str]) -> Result<Vec<String>> {
+        let mut chosen = Vec::new();
+        if !self.accept_punct(b'(')? {
+            return Ok(chosen);
+        }
+        for (name, value) in self.list(|parser| parser.copy_option())? {
+            if !known.contains(&name.text.as_str()) {
+                let message = format!("unrecognized {command} option \"{}\"", name.text);
+                return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(name.at));
+            }
+            match value {
+                CopyValue::Word(word) | CopyValue::String(word) if parse_bool(&word) == Some(false) => {}
+                _ => chosen.push(name.text),
+            }
+        }
+        self.expect_punct(b')')?;
+        Ok(chosen)
     }
 }
 

@@ -9,17 +9,20 @@ use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::Action;
+use orrery_types::catalog::declared::{DeclaredTable, StorageOptions};
 use orrery_types::keywords;
 
 impl Parser<'_> {
     /// What follows CREATE.
     pub(super) fn create(&mut self, at: u32) -> Result<Statement> {
         // What is not to be logged is logged all the same: it is there after a crash, too.
-        if self.is_word("unlogged")? && (self.is_word_at(1, "table")? || self.is_word_at(1, "sequence")?) {
+        let is_unlogged =
+            self.is_word("unlogged")? && (self.is_word_at(1, "table")? || self.is_word_at(1, "sequence")?);
+        if is_unlogged {
             self.take()?;
         }
         if self.accept("table")? {
-            return self.create_table(false);
+            return self.create_table(false, is_unlogged);
         }
         if let Some(words) = self.temporary_words()?
             && self.is_word_at(words, "table")?
@@ -27,7 +30,7 @@ impl Parser<'_> {
             for _ in 0..=words {
                 self.take()?;
             }
-            return self.create_table(true);
+            return self.create_table(true, false);
         }
         let or_replace = self.accept_all(&["or", "replace"])?;
         let temporary = self.temporary_view_or_sequence()?;
@@ -104,9 +107,7 @@ impl Parser<'_> {
         }
         let if_exists = self.accept_all(&["if", "exists"])?;
         let names = self.list(|parser| parser.table_name())?;
-        if !table && !view && !sequence {
-            self.refuse_word("cascade", "CASCADE")?;
-        }
+
         let cascade = self.accept("cascade")?;
         if !cascade {
             self.accept("restrict")?;
@@ -118,7 +119,7 @@ impl Parser<'_> {
         } else if sequence {
             Statement::DropSequence { names, if_exists, cascade }
         } else {
-            Statement::DropIndex { names, if_exists }
+            Statement::DropIndex { names, if_exists, cascade }
         })
     }
 
@@ -143,10 +144,11 @@ impl Parser<'_> {
         Ok(is_temporary.then_some(first + 1))
     }
 
-    fn create_table(&mut self, temporary: bool) -> Result<Statement> {
+    fn create_table(&mut self, temporary: bool, is_unlogged: bool) -> Result<Statement> {
         let if_not_exists = self.accept_all(&["if", "not", "exists"])?;
         let name = self.table_name()?;
-        if let Some(create) = self.table_of_query(&name, if_not_exists, temporary)? {
+        let declared = DeclaredTable { is_unlogged, ..DeclaredTable::default() };
+        if let Some(create) = self.table_of_query(&name, if_not_exists, temporary, declared.clone())? {
             return Ok(Statement::CreateTableAs(create));
         }
         let (columns, constraints) = (Vec::new(), Vec::new());
@@ -161,6 +163,7 @@ impl Parser<'_> {
             likes,
             inheritance,
             on_commit,
+            declared,
         };
         self.refuse_word("of", "CREATE TABLE OF")?;
         if !self.partition_of(&mut table)? {
@@ -176,9 +179,9 @@ impl Parser<'_> {
             }
         }
         table.inheritance.partition_by = self.partition_by()?;
-        self.storage()?;
+        self.storage(&mut table.declared.options)?;
         table.on_commit = self.on_commit(temporary)?;
-        self.storage()?;
+        self.storage(&mut table.declared.options)?;
         Ok(Statement::CreateTable(table))
     }
 
@@ -186,9 +189,7 @@ impl Parser<'_> {
         let at = self.at()?;
         let name = if self.accept("constraint")? { Some(self.name()?) } else { None };
         if let Some(kind) = self.table_constraint()? {
-            let no_inherit = self.no_inherit(&kind)?;
-            let (deferrable, not_valid) = self.constraint_end(&kind)?;
-            table.constraints.push(Constraint { name, kind, deferrable, not_valid, no_inherit, at });
+            table.constraints.push(self.constraint_end(name, kind, at)?);
             return Ok(());
         }
         self.refuse_word("exclude", "EXCLUDE")?;
@@ -242,7 +243,9 @@ impl Parser<'_> {
             if let Some(index) = self.using_index()? {
                 return Ok(Some(ConstraintKind::UsingIndex(index, true)));
             }
-            return Ok(Some(ConstraintKind::PrimaryKey(self.name_list()?)));
+            let columns = self.name_list()?;
+            let include = if self.accept("include")? { self.name_list()? } else { Vec::new() };
+            return Ok(Some(ConstraintKind::PrimaryKey(columns, include)));
         }
         if self.accept("unique")? {
             if let Some(index) = self.using_index()? {
@@ -299,18 +302,18 @@ impl Parser<'_> {
         Ok((self.since(start).to_owned(), expr))
     }
 
-    /// What may follow a constraint: whether it is deferrable, and deferred at first.
-    fn constraint_end(&mut self, kind: &ConstraintKind) -> Result<((bool, bool), bool)> {
-        let is_key = matches!(kind, ConstraintKind::PrimaryKey(_) | ConstraintKind::Unique(_));
-        if is_key {
-            self.refuse_word("include", "INCLUDE in a primary key")?;
-            self.index_storage()?;
+    /// A constraint with what may follow it.
+    fn constraint_end(&mut self, name: Option<Name>, kind: ConstraintKind, at: u32) -> Result<Constraint> {
+        let (no_inherit, mut options) = (self.no_inherit(&kind)?, StorageOptions::default());
+        if matches!(kind, ConstraintKind::PrimaryKey(..) | ConstraintKind::Unique(_)) {
+            self.index_storage(&mut options)?;
         }
         let may_wait = matches!(
             kind,
             ConstraintKind::ForeignKey(_) | ConstraintKind::Unique(_) | ConstraintKind::UsingIndex(_, false)
         );
-        self.timing(may_wait)
+        let (deferrable, not_valid) = self.timing(may_wait)?;
+        Ok(Constraint { name, kind, deferrable, not_valid, no_inherit, options, at })
     }
 
     /// Whether a constraint is deferrable and deferred at first; whether it says NOT VALID.
@@ -406,6 +409,7 @@ impl Parser<'_> {
 
     pub(super) fn column(&mut self, table: &mut CreateTable) -> Result<()> {
         let name = self.name()?;
+        let start = self.peek()?.start;
         let ty = self.column_type()?;
         let column = ColumnDef {
             name,
@@ -416,6 +420,7 @@ impl Parser<'_> {
             default: None,
             identity: None,
             generated: None,
+            declared: self.declared_since(start),
         };
         self.column_options(table, column)
     }
@@ -445,23 +450,14 @@ impl Parser<'_> {
             } else if self.accept("generated")? {
                 self.generated(&mut column, at)?;
             } else if let Some(kind) = self.column_constraint(&column.name)? {
-                let no_inherit = self.no_inherit(&kind)?;
-                let (deferrable, not_valid) = self.constraint_end(&kind)?;
-                table.constraints.push(Constraint {
-                    name: constraint_name,
-                    kind,
-                    deferrable,
-                    not_valid,
-                    no_inherit,
-                    at,
-                });
+                table.constraints.push(self.constraint_end(constraint_name, kind, at)?);
                 continue;
             } else {
                 if constraint_name.is_some() {
                     let next = self.peek()?;
                     return Err(self.unexpected(next));
                 }
-                if self.accept_collation()? {
+                if self.accept_collation(&mut column.declared.collation)? {
                     continue;
                 }
                 if self.accept("compression")? {
@@ -489,7 +485,7 @@ impl Parser<'_> {
 
     fn column_constraint(&mut self, column: &Name) -> Result<Option<ConstraintKind>> {
         if self.accept_all(&["primary", "key"])? {
-            return Ok(Some(ConstraintKind::PrimaryKey(vec![column.clone()])));
+            return Ok(Some(ConstraintKind::PrimaryKey(vec![column.clone()], Vec::new())));
         }
         if self.accept("unique")? {
             let (nulls_equal, include) = (self.unique_nulls()?, Vec::new());
@@ -577,6 +573,7 @@ impl Parser<'_> {
             include: Vec::new(),
             predicate: None,
             hash: false,
+            options: StorageOptions::default(),
             placeholder: None,
         };
         if self.accept("using")? {
@@ -606,7 +603,7 @@ impl Parser<'_> {
             create.include = self.name_list()?;
         }
         create.nulls_equal = self.unique_nulls()?;
-        self.storage()?;
+        self.storage(&mut create.options)?;
         if self.accept("where")? {
             create.predicate = Some(self.expr_with_text()?);
         }
@@ -631,10 +628,11 @@ impl Parser<'_> {
 
     fn index_column(&mut self) -> Result<IndexItem> {
         let key = self.index_key()?;
-        self.accept_collation()?;
+        let mut collation = None;
+        self.accept_collation(&mut collation)?;
         let is_class = self.peek()?.kind == Kind::Word
             && !(self.is_word("asc")? || self.is_word("desc")? || self.is_word("nulls")?);
-        let class = if is_class { Some(self.name()?) } else { None };
+        let class = if is_class { Some(self.table_name()?.own()) } else { None };
         let descending = self.accept("desc")?;
         if !descending {
             self.accept("asc")?;
@@ -649,7 +647,7 @@ impl Parser<'_> {
         if !self.is_punct(b',')? && !self.is_punct(b')')? {
             return self.refuse("operator class options");
         }
-        Ok(IndexItem { key, descending, nulls_first, class })
+        Ok(IndexItem { key, descending, nulls_first, class, collation })
     }
 }
 

@@ -222,19 +222,16 @@ impl Parser<'_> {
                 let zone = self.expr_above(power)?;
                 call(Name { text: "timezone".to_owned(), at }, vec![zone, left], None)
             }
-            Infix::Cast if matches!(left.kind, ExprKind::String(_)) && self.is_word("regclass")? => {
+            Infix::Cast
+                if matches!(left.kind, ExprKind::String(_))
+                    && self.is_word("regclass")?
+                    && self.reg_array()?.is_none() =>
+            {
                 self.take()?;
                 let ExprKind::String(name) = left.kind else { return Err(self.unexpected(token)) };
                 return Ok(Expr { kind: ExprKind::Regclass(name), at: left.at });
             }
-            Infix::Cast => match left.kind {
-                ExprKind::String(names)
-                    if self.is_word("regtype")? && self.peek_at(1)?.kind == Kind::Punct(b'[') =>
-                {
-                    self.types_by_name(&names, at)?
-                }
-                _ => self.cast_to_type(Box::new(left))?,
-            },
+            Infix::Cast => self.cast_to_type(Box::new(left))?,
         };
         Ok(Expr { kind, at })
     }
@@ -417,9 +414,9 @@ impl Parser<'_> {
             "+" | "-" => {
                 let input = self.expr_above(power::SIGN)?;
                 match input.kind {
-                    ExprKind::Number(digits) if op == "-" && !digits.starts_with('-') => {
-                        ExprKind::Number(format!("-{digits}"))
-                    }
+                    ExprKind::Number(digits) if op == "-" => ExprKind::Number(
+                        digits.strip_prefix('-').map_or_else(|| format!("-{digits}"), str::to_owned),
+                    ),
                     kind => {
                         ExprKind::Unary { op: op.to_owned(), input: Box::new(Expr { kind, at: input.at }) }
                     }

@@ -1,31 +1,9 @@
-//! CREATE EXTENSION and SECURITY LABEL, as dumps have them. Nothing reads labels here, and what the
-//! extensions taken here bring is built in or indexes and watches only: such a statement does nothing, and says so.
+//! CREATE, ALTER and DROP EXTENSION, and SECURITY LABEL, as dumps have them. Nothing reads labels here.
 
-use super::ast::Statement;
+use super::ast::{ExtensionStatement, Statement};
 use super::lexer::Kind;
 use super::parser::Parser;
-use orrery_base::{Error, Result, SqlState};
-
-/// Extensions whose functions are there.
-const BUILT_IN: [&str; 3] = ["pgcrypto", "plpgsql", "uuid-ossp"];
-
-/// Extensions that watch a server, or bring operators for placeholder indexes here.
-const HARMLESS: [&str; 14] = [
-    "adminpack",
-    "amcheck",
-    "auto_explain",
-    "btree_gin",
-    "btree_gist",
-    "pageinspect",
-    "pg_buffercache",
-    "pg_freespacemap",
-    "pg_prewarm",
-    "pg_stat_statements",
-    "pg_visibility",
-    "pg_walinspect",
-    "pgrowlocks",
-    "pgstattuple",
-];
+use orrery_base::Result;
 
 impl Parser<'_> {
     /// A statement of this kind, whose first word is taken. `None`: it is another.
@@ -56,36 +34,22 @@ impl Parser<'_> {
 
     fn create_extension(&mut self) -> Result<Statement> {
         let if_not_exists = self.accept_all(&["if", "not", "exists"])?;
-        let name = self.label()?;
-        self.skip_statement()?;
-        let own = name.text.as_str();
-        if BUILT_IN.contains(&own) {
-            let exists = if_not_exists && own == "plpgsql";
-            let what = if exists { "already exists, skipping" } else { "is built in" };
-            return Ok(Statement::Nothing(format!("extension \"{own}\" {what}")));
+        let (name, mut schema) = (self.label()?, None);
+        while !matches!(self.peek()?.kind, Kind::End | Kind::Punct(b';')) {
+            if self.accept("schema")? {
+                schema = Some(self.name()?);
+            } else {
+                // There is one version of each, and none requires another.
+                self.take()?;
+            }
         }
-        if HARMLESS.contains(&own) {
-            return Ok(Statement::Nothing(format!("extension \"{own}\" has nothing to do here")));
-        }
-        let message = format!("extension \"{own}\" is not available");
-        Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
-            .with_hint("Leave the statement out if nothing uses what the extension brings.")
-            .at(name.at))
+        Ok(Statement::Extension(ExtensionStatement::Create { name, if_not_exists, schema }))
     }
 
     fn drop_extension(&mut self) -> Result<Statement> {
         let if_exists = self.accept_all(&["if", "exists"])?;
         let names = self.list(|parser| parser.label())?;
         self.skip_statement()?;
-        let is_there = |name: &str| BUILT_IN.contains(&name) || HARMLESS.contains(&name);
-        if let Some(name) = names.iter().find(|name| !is_there(&name.text)) {
-            let message = format!("extension \"{}\" does not exist", name.text);
-            return match if_exists {
-                true => Ok(Statement::Nothing(format!("{message}, skipping"))),
-                false => Err(Error::new(SqlState::UNDEFINED_OBJECT, message)),
-            };
-        }
-        let names: Vec<String> = names.iter().map(|name| format!("\"{}\"", name.text)).collect();
-        Ok(Statement::Nothing(format!("extension {} is built in and stays", names.join(", "))))
+        Ok(Statement::Extension(ExtensionStatement::Drop { names, if_exists }))
     }
 }

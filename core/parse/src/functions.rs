@@ -208,12 +208,11 @@ impl Parser<'_> {
                 return Ok(true);
             }
         }
-        if self.accept("cost")? || self.accept("rows")? {
-            match self.peek()?.kind {
-                Kind::Number => drop(self.take()?),
-                _ => drop(self.integer()?),
+        for word in ["cost", "rows"] {
+            if self.accept(word)? {
+                self.positive_estimate(word)?;
+                return Ok(true);
             }
-            return Ok(true);
         }
         if self.accept("parallel")? {
             self.label()?;
@@ -231,6 +230,20 @@ impl Parser<'_> {
             self.refuse_word(word, what)?;
         }
         Ok(false)
+    }
+
+    /// The number after COST or ROWS. Errors: 22023.
+    fn positive_estimate(&mut self, word: &str) -> Result<()> {
+        let is_negative = self.accept_operator("-")?;
+        let token = self.take()?;
+        match self.slice(token).parse::<f64>() {
+            Ok(number) if token.kind == Kind::Number && number > 0.0 && !is_negative => Ok(()),
+            Ok(_) if token.kind == Kind::Number => {
+                let message = format!("{} must be positive", word.to_ascii_uppercase());
+                Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message).at(token.at))
+            }
+            _ => Err(self.unexpected(token)),
+        }
     }
 
     pub(super) fn named_function(&mut self) -> Result<FunctionName> {

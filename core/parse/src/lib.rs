@@ -32,6 +32,7 @@ mod partitions;
 mod placeholder_index;
 mod placeholders;
 mod query;
+mod reg_arrays;
 mod schemas;
 mod search_cycle;
 mod sequence;
@@ -40,6 +41,7 @@ mod shape;
 mod special;
 mod statement;
 mod storage;
+mod tags;
 mod tuning;
 mod typed;
 mod types;
@@ -62,6 +64,7 @@ pub use placeholders::{has_arithmetic, number_named_placeholders, number_percent
 pub use query::unnamed_subquery;
 pub use shape::{Plain, Shape, place_with_literals, shape};
 use std::sync::Arc;
+pub use tags::written_tag;
 
 /// One statement of a text.
 #[derive(Clone, Debug)]

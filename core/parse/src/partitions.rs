@@ -40,6 +40,7 @@ impl Parser<'_> {
             default: None,
             identity: None,
             generated: None,
+            declared: Default::default(),
         };
         self.column_options(table, column)
     }
@@ -123,7 +124,7 @@ impl Parser<'_> {
         self.expect_punct(b'(')?;
         let keys = self.list(|parser| {
             let key = parser.index_key()?;
-            parser.accept_collation()?;
+            parser.accept_collation(&mut None)?;
             if !parser.is_punct(b',')? && !parser.is_punct(b')')? {
                 let name = parser.name()?;
                 if !name.text.ends_with("_ops") {

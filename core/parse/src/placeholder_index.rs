@@ -26,7 +26,7 @@ impl Parser<'_> {
         }
         let start = self.peek()?.start;
         self.expect_punct(b'(')?;
-        let keys = self.list(Self::placeholder_key)?;
+        let (keys, classes) = self.list(Self::placeholder_key)?.into_iter().unzip();
         self.expect_punct(b')')?;
         let include = if self.accept("include")? { self.name_list()? } else { Vec::new() };
         let mut options = Vec::new();
@@ -46,11 +46,11 @@ impl Parser<'_> {
             }
         }
         let text = format!("USING {method} {}", self.since(start));
-        Ok(PlaceholderDefinition { method, keys, include, options, predicate, text })
+        Ok(PlaceholderDefinition { method, keys, classes, include, options, predicate, text })
     }
 
     /// An expression is not parsed: it may use what is not built either.
-    fn placeholder_key(&mut self) -> Result<PlaceholderKey> {
+    fn placeholder_key(&mut self) -> Result<(PlaceholderKey, Option<String>)> {
         let is_name = matches!(self.peek()?.kind, Kind::Word | Kind::Quoted);
         let key = if is_name && !matches!(self.peek_at(1)?.kind, Kind::Punct(b'(' | b'.')) {
             PlaceholderKey::Column(self.name()?)
@@ -62,8 +62,14 @@ impl Parser<'_> {
             self.skip_part()?;
             PlaceholderKey::Expr(self.since(start).to_owned())
         };
+        if self.accept("collate")? {
+            self.table_name()?;
+        }
+        let has_class = self.peek()?.kind == Kind::Word
+            && !(self.is_word("asc")? || self.is_word("desc")? || self.is_word("nulls")?);
+        let class = if has_class { Some(self.table_name()?.own().text) } else { None };
         self.skip_item()?;
-        Ok(key)
+        Ok((key, class))
     }
 
     fn placeholder_option(&mut self) -> Result<String> {

@@ -69,6 +69,9 @@ impl Parser<'_> {
             again = options.max.replace(Some(self.integer()?)).is_some();
         } else if self.accept("cache")? {
             again = options.cache.replace(self.integer()?).is_some();
+        } else if self.accept("logged")? || self.accept("unlogged")? {
+            // Every sequence is logged.
+            again = false;
         } else if self.accept("cycle")? {
             again = options.cycle.replace(true).is_some();
         } else if self.accept("no")? {

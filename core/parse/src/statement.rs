@@ -2,13 +2,15 @@
 
 use super::Parsed;
 use super::ast::{
-    Assignment, CommonTable, CopyValue, Delete, Discard, ExplainOptions, Expr, ExprKind, Level, Name,
-    PartStep, Query, Select, SelectItem, SetExpr, SetValue, Statement, TransactionModes, Update,
+    Assignment, CommonTable, CopyValue, Delete, Discard, ExplainFormat, ExplainOptions, Expr, ExprKind,
+    Level, Name, PartStep, Query, Select, SelectItem, SetExpr, SetValue, Statement, TransactionModes, Update,
 };
 use super::lexer::Kind;
 use super::parser::{self, Parser};
 use super::{char_count, shift};
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::civil;
+use orrery_types::datum::Datum;
 use orrery_types::keywords;
 use std::sync::Arc;
 
@@ -395,12 +397,22 @@ impl Parser<'_> {
             self.accept("session")?;
         }
         let at = self.at()?;
+        let named = |text: &str| Name { text: text.to_owned(), at };
         let name = if self.accept_all(&["time", "zone"])? {
-            Name { text: "timezone".to_owned(), at }
+            if self.is_word("interval")? {
+                let value = SetValue::Values(vec![self.zone_interval()?]);
+                return Ok(Statement::Set { name: named("timezone"), value, local });
+            }
+            named("timezone")
+        } else if self.accept("names")? {
+            named("client_encoding")
+        } else if self.accept_all(&["xml", "option"])? {
+            named("xmloption")
         } else if self.accept("schema")? {
-            Name { text: "search_path".to_owned(), at }
+            named("search_path")
         } else {
             let name = self.setting_name()?;
+            self.refuse_word("from", "SET FROM CURRENT")?;
             let names_role = matches!(name.text.as_str(), "role" | "session_authorization");
             if !self.accept("to")? && !self.accept_operator("=")? && !names_role {
                 let next = self.peek()?;
@@ -414,6 +426,31 @@ impl Parser<'_> {
             SetValue::Values(self.list(|parser| parser.setting_value())?)
         };
         Ok(Statement::Set { name, value, local })
+    }
+
+    /// `INTERVAL '…' [HOUR [TO MINUTE]]` as a time zone: the hours east of Greenwich. Errors: 22023.
+    fn zone_interval(&mut self) -> Result<String> {
+        let at = self.take()?.at;
+        self.digits_of_seconds("INTERVAL")?;
+        let mut text = self.string()?;
+        let fields = self.interval_fields()?;
+        if let Some(fields) = fields {
+            text = civil::within_fields(&text, fields).map_err(|error| error.at(at))?;
+        }
+        match orrery_types::text::parse(&text, orrery_types::SqlType::Interval)
+            .map_err(|error| error.at(at))?
+        {
+            Datum::Interval(interval) if interval.months == 0 && interval.days == 0 => {
+                let seconds =
+                    civil::cut_interval(interval, fields.map_or(5, |it| it.last)).micros / civil::SECOND;
+                // Half a second more, so that the hours give the same whole seconds again.
+                Ok(((seconds as f64 + 0.5 * seconds.signum() as f64) / 3600.0).to_string())
+            }
+            _ => {
+                let message = format!("invalid value for parameter \"TimeZone\": \"INTERVAL '{text}'\"");
+                Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message).at(at))
+            }
+        }
     }
 
     /// What follows ALTER SYSTEM.
@@ -512,7 +549,10 @@ impl Parser<'_> {
                     ("verbose", _) => options.verbose = on,
                     ("why", _) => options.why = on,
                     ("buffers", _) => options.buffers = on,
-                    ("format", format @ ("text" | "json")) => options.json = format == "json",
+                    ("format", "text") => options.format = ExplainFormat::Text,
+                    ("format", "json") => options.format = ExplainFormat::Json,
+                    ("format", "xml") => options.format = ExplainFormat::Xml,
+                    ("format", "yaml") => options.format = ExplainFormat::Yaml,
                     // No node has a time of its own.
                     ("timing", _) => {}
                     ("wal" | "settings", _) if !on => {}
@@ -548,10 +588,8 @@ impl Parser<'_> {
     }
 
     fn analyze(&mut self) -> Result<Statement> {
-        if self.is_punct(b'(')? {
-            return self.refuse("ANALYZE options");
-        }
-        self.refuse_word("verbose", "ANALYZE VERBOSE")?;
+        self.maintenance_options("ANALYZE", &["verbose", "skip_locked"])?;
+        self.accept("verbose")?;
         let next = self.peek()?;
         if matches!(next.kind, Kind::End | Kind::Punct(b';')) {
             return Ok(Statement::Analyze(Vec::new()));

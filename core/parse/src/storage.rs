@@ -1,11 +1,12 @@
-//! What a definition says of the way PostgreSQL stores things: fill factors, tablespaces, TOAST, statistics targets. It is read and held
-//! against what there is of it; nothing here depends on it. Beside them collations, of which there is one under several names, and what
+//! What a definition says of the way PostgreSQL stores things: fill factors, tablespaces, TOAST, statistics targets. It is checked and
+//! kept for the catalog; nothing here depends on it. Beside them collations, of which there is one under several names, and what
 //! becomes of temporary tables at a commit.
 
-use super::ast::{AlterAction, Name, OnCommit};
+use super::ast::{AlterAction, Name, OnCommit, StorageChange};
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::catalog::declared::{COLLATIONS, DeclaredColumn, OptionChanges, StorageOptions};
 
 /// Numbers, with the least and the greatest that they may be.
 const NUMBERS: [(&str, i64, i64); 19] = [
@@ -42,11 +43,11 @@ const SWITCHES: [&str; 6] = [
 
 impl Parser<'_> {
     /// `WITH (…)`, `TABLESPACE …`, `USING heap`, `WITHOUT OIDS`, in any number.
-    pub(super) fn storage(&mut self) -> Result<()> {
+    pub(super) fn storage(&mut self, options: &mut StorageOptions) -> Result<()> {
         loop {
             if self.is_word("with")? && self.peek_at(1)?.kind == Kind::Punct(b'(') {
                 self.take()?;
-                self.storage_parameters(true)?;
+                options.change(&self.storage_parameters(true)?);
             } else if self.accept_all(&["without", "oids"])? {
             } else if self.accept("tablespace")? {
                 self.tablespace()?;
@@ -63,9 +64,9 @@ impl Parser<'_> {
     }
 
     /// What may follow a key's columns: `WITH (…)`, `USING INDEX TABLESPACE …`.
-    pub(super) fn index_storage(&mut self) -> Result<()> {
+    pub(super) fn index_storage(&mut self, options: &mut StorageOptions) -> Result<()> {
         if self.accept("with")? {
-            self.storage_parameters(true)?;
+            options.change(&self.storage_parameters(true)?);
         }
         if self.accept_all(&["using", "index", "tablespace"])? {
             self.tablespace()?;
@@ -84,11 +85,12 @@ impl Parser<'_> {
     }
 
     /// `(name = value, …)`; without `has_values` names alone, too. Errors: 22023.
-    fn storage_parameters(&mut self, has_values: bool) -> Result<()> {
+    pub(super) fn storage_parameters(&mut self, has_values: bool) -> Result<OptionChanges> {
         self.expect_punct(b'(')?;
-        self.list(|parser| {
+        let all = self.list(|parser| {
             let mut name = parser.label()?;
-            if parser.accept_punct(b'.')? {
+            let is_of_toast = parser.accept_punct(b'.')?;
+            if is_of_toast {
                 if name.text != "toast" {
                     let message = format!("unrecognized parameter namespace \"{}\"", name.text);
                     return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
@@ -96,9 +98,15 @@ impl Parser<'_> {
                 name = parser.label()?;
             }
             let value = if parser.accept_operator("=")? { Some(parser.storage_value()?) } else { None };
-            if value.is_none() && !has_values { Ok(()) } else { check(&name, value.as_deref()) }
+            if value.is_some() || has_values {
+                check(&name, value.as_deref())?;
+            }
+            let value = has_values.then(|| value.unwrap_or_else(|| "true".to_owned()));
+            // PostgreSQL shows neither among the table's options.
+            Ok((!is_of_toast && name.text != "oids").then_some((name.text, value)))
         })?;
-        self.expect_punct(b')')
+        self.expect_punct(b')')?;
+        Ok(all.into_iter().flatten().collect())
     }
 
     fn storage_value(&mut self) -> Result<String> {
@@ -108,7 +116,7 @@ impl Parser<'_> {
             Kind::String => self.string(),
             Kind::Number | Kind::Word | Kind::Quoted => {
                 self.take()?;
-                Ok(format!("{sign}{}", self.slice(token)))
+                Ok(format!("{sign}{}", self.slice(token).to_ascii_lowercase()))
             }
             _ => Err(self.unexpected(token)),
         }
@@ -116,42 +124,61 @@ impl Parser<'_> {
 
     /// The actions of ALTER TABLE that are about storage alone. `None`: it is another.
     pub(super) fn storage_action(&mut self) -> Result<Option<AlterAction>> {
-        let about_table = Some(AlterAction::Storage(None));
+        let of_table = |change| Ok(Some(AlterAction::Storage(None, change)));
+        for (word, is_on) in [("enable", true), ("disable", false)] {
+            if self.accept_all(&[word, "trigger"])? {
+                return self.triggers(is_on).map(Some);
+            }
+        }
         // Rows are stored in the order of the primary key, and the log has them whole.
         if self.accept_all(&["cluster", "on"])?
             || self.accept_all(&["replica", "identity", "using", "index"])?
         {
             self.name()?;
-            return Ok(about_table);
+            return of_table(StorageChange::Nothing);
         }
         for word in ["default", "full", "nothing"] {
             if self.accept_all(&["replica", "identity", word])? {
-                return Ok(about_table);
+                return of_table(StorageChange::ReplicaIdentity(
+                    (word != "default").then(|| word.to_owned()),
+                ));
             }
         }
         if self.is_word("set")? || self.is_word("reset")? {
             let is_set = self.is_word("set")?;
             if self.peek_at(1)?.kind == Kind::Punct(b'(') {
                 self.take()?;
-                self.storage_parameters(is_set)?;
-                return Ok(about_table);
+                return of_table(StorageChange::Options(self.storage_parameters(is_set)?));
             }
             for words in [["set", "logged"], ["set", "unlogged"]] {
                 if self.accept_all(&words)? {
-                    return Ok(about_table);
+                    return of_table(StorageChange::Unlogged(words[1] == "unlogged"));
                 }
             }
             if self.accept_all(&["set", "without", "oids"])?
                 || self.accept_all(&["set", "without", "cluster"])?
             {
-                return Ok(about_table);
+                return of_table(StorageChange::Nothing);
             }
             if self.accept_all(&["set", "tablespace"])? {
                 self.tablespace()?;
-                return Ok(about_table);
+                return of_table(StorageChange::Nothing);
             }
         }
         Ok(None)
+    }
+
+    /// What follows ENABLE or DISABLE TRIGGER. Errors: 42704 for a name, since users have no triggers.
+    fn triggers(&mut self, is_on: bool) -> Result<AlterAction> {
+        if self.accept("all")? {
+            return Ok(AlterAction::EnableTriggers(is_on));
+        }
+        if self.accept("user")? {
+            return Ok(AlterAction::Storage(None, StorageChange::Nothing));
+        }
+        let name = self.name()?;
+        Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("trigger \"{}\" does not exist", name.text))
+            .at(name.at))
     }
 
     /// What ALTER COLUMN says of storage and statistics. `None`: it is something else.
@@ -160,24 +187,25 @@ impl Parser<'_> {
         if !is_set && !self.is_word("reset")? {
             return Ok(None);
         }
-        let next = self.peek_at(1)?;
+        let (next, mut change) = (self.peek_at(1)?, StorageChange::Nothing);
         if next.kind == Kind::Punct(b'(') {
             self.take()?;
             self.storage_parameters(is_set)?;
         } else if self.accept_all(&["set", "statistics"])? {
-            self.integer()?;
+            change = StorageChange::Statistics(u32::try_from(self.integer()?.min(10_000)).ok());
         } else if self.accept_all(&["set", "storage"])? {
             let word = self.label()?;
             if !matches!(word.text.as_str(), "plain" | "external" | "extended" | "main") {
                 let message = format!("invalid storage type \"{}\"", word.text);
                 return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
             }
+            change = StorageChange::Storage(word.text);
         } else if self.accept_all(&["set", "compression"])? {
             self.compression()?;
         } else {
             return Ok(None);
         }
-        Ok(Some(AlterAction::Storage(Some(column.clone()))))
+        Ok(Some(AlterAction::Storage(Some(column.clone()), change)))
     }
 
     /// What follows COMPRESSION.
@@ -191,23 +219,28 @@ impl Parser<'_> {
     }
 
     /// COLLATE, if it comes next. Errors: 0A000 for a collation that orders otherwise than bytes do.
-    pub(super) fn accept_collation(&mut self) -> Result<bool> {
+    pub(super) fn accept_collation(&mut self, name: &mut Option<String>) -> Result<bool> {
         let at = self.at()?;
         let is_there = self.accept("collate")?;
         if is_there {
-            self.collation(at)?;
+            *name = self.collation(at)?;
         }
         Ok(is_there)
     }
 
-    /// What follows COLLATE: all texts have the one collation, and these are other names of it.
-    pub(super) fn collation(&mut self, at: u32) -> Result<()> {
+    /// What follows COLLATE: all texts have the one collation, and these are other names of it. `None`: the default.
+    pub(super) fn collation(&mut self, at: u32) -> Result<Option<String>> {
         let first = self.label()?;
         let name = if self.accept_punct(b'.')? { self.label()? } else { first };
-        if matches!(name.text.as_str(), "default" | "C" | "POSIX" | "ucs_basic") {
-            return Ok(());
+        if name.text == "default" || COLLATIONS.iter().any(|it| it.0 == name.text) {
+            return Ok(Some(name.text).filter(|it| it != "default"));
         }
         Err(Error::unsupported(format!("COLLATE \"{}\"", name.text)).at(at))
+    }
+
+    /// What the text of a type says beyond the type. The type began at `start` and has just been taken.
+    pub(super) fn declared_since(&self, start: usize) -> DeclaredColumn {
+        DeclaredColumn { has_full_precision: self.since(start).contains('('), ..DeclaredColumn::default() }
     }
 
     /// ON COMMIT. Errors: 42P16 for a table that is not temporary.

@@ -57,11 +57,12 @@ pub(super) fn simple(word: &str) -> Option<SqlType> {
         "bool" | "boolean" => SqlType::Bool,
         "int2" | "smallint" => SqlType::Int2,
         "int" | "int4" | "integer" => SqlType::Int4,
-        "int8" | "bigint" => SqlType::Int8,
+        // Transaction ids are plain numbers here.
+        "int8" | "bigint" | "xid" | "xid8" | "cid" => SqlType::Int8,
         "real" | "float4" => SqlType::Float4,
         "float8" => SqlType::Float8,
         "numeric" | "decimal" | "dec" => SqlType::Numeric,
-        "text" => SqlType::Text,
+        "text" | "aclitem" => SqlType::Text,
         "varchar" => SqlType::Varchar(None),
         "name" => SqlType::Name,
         "\"char\"" => SqlType::QuotedChar,
@@ -96,17 +97,6 @@ impl Parser<'_> {
         let name = self.type_word()?;
         let ty = self.type_after(&name)?;
         self.array_of(ty)
-    }
-
-    /// `'{int,text}'::regtype[]`, of which the text is taken: the types are looked for one by one.
-    pub(super) fn types_by_name(&mut self, names: &str, at: u32) -> Result<ExprKind> {
-        self.type_name()?;
-        let names = names.trim().trim_start_matches('{').trim_end_matches('}');
-        let one = |name: &str| {
-            let input = Box::new(Expr { kind: ExprKind::String(name.trim().to_owned()), at });
-            Expr { kind: ExprKind::Cast { input, ty: SqlType::Reg(Reg::Type) }, at }
-        };
-        Ok(ExprKind::Array(names.split(',').map(one).collect()))
     }
 
     /// A type name in CREATE TABLE.
@@ -175,6 +165,13 @@ impl Parser<'_> {
 
     /// A cast to the type that follows.
     pub(super) fn cast_to_type(&mut self, input: Box<Expr>) -> Result<ExprKind> {
+        // There is no type `tid`: its literal gets a meaning beside `ctid`.
+        if matches!(input.kind, ExprKind::String(_)) && self.accept("tid")? {
+            return Ok(input.kind);
+        }
+        if let Some(kind) = self.reg_array()? {
+            return self.reg_array_cast(*input, kind);
+        }
         let is_oid = self.is_word("oid")? || self.is_word("pg_catalog")? && self.is_word_at(2, "oid")?;
         let TypeName { ty, named } = self.any_type_name()?;
         let ty = if is_oid && ty.element().is_some() { SqlType::Array(Element::OID) } else { ty };

@@ -51,7 +51,7 @@ impl Parser<'_> {
                 let (text, expr) = self.expr_with_text()?;
                 self.expect_punct(b')')?;
                 checks.push(DomainCheck { name: given, text, expr });
-            } else if given.is_some() || !self.accept_collation()? {
+            } else if given.is_some() || !self.accept_collation(&mut None)? {
                 break;
             }
         }

@@ -80,6 +80,10 @@ impl fmt::Display for VirtualTable {
 pub enum SystemViewKind {
     /// What sessions do, as PostgreSQL lists them.
     Activity,
+    /// Which session waits for which.
+    Blockers,
+    /// When the database was opened, and how far its log is.
+    Process,
     /// The channels that the session listens to.
     Channels,
     /// The checkpoints of late.

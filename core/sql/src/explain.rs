@@ -5,6 +5,7 @@
 //! aggregation is a line of that node. A lookup join prints as a nested loop over an index scan. There are no widths.
 
 mod expression;
+mod formats;
 mod lines;
 mod parts;
 mod shown;
@@ -45,9 +46,9 @@ pub fn text(
         _ => statement_lines(statement, options, run, &[]),
     };
     let time = run.filter(|_| options.summary).map(|run| format!("{:.3}", run.millis));
-    if options.json {
+    if options.format != orrery_parse::ast::ExplainFormat::Text {
         let summary = time.map(|time| ("Execution Time", time)).into_iter().collect();
-        return vec![lines::json(&lines, options.costs, summary, why)];
+        return vec![lines::document(options.format, &lines, options.costs, summary, why)];
     }
     let mut text = lines::text(&lines, options.costs);
     text.extend(why);

@@ -60,12 +60,14 @@ fn table(
                 include: Vec::new(),
                 entries: Default::default(),
                 hash: false,
+                declared: Default::default(),
                 is_sparse: false,
             })
             .collect(),
         checks: Vec::new(),
         foreign_keys: Vec::new(),
         live_rows: LiveRows::default(),
+        declared: Default::default(),
         placeholder_indexes: Vec::new(),
         inheritance: Default::default(),
         statistics: Some(Arc::new(TableStatistics {

@@ -14,6 +14,7 @@
 //! What it deliberately does not do: elements are not reached without decoding those before them.
 
 use crate::SqlType;
+use crate::blanks::{TrimBlanks, is_blank};
 use crate::datum::Datum;
 use crate::encode;
 use crate::text::{self, FormatSettings};
@@ -195,10 +196,11 @@ impl ArrayValue {
 
     /// Reads an array's text. Errors: 22P02, 54000, and what an element's text gives.
     pub fn parse(text: &str, element: SqlType, settings: FormatSettings) -> Result<ArrayValue> {
-        let mut reader = Reader { text, rest: text.trim_start(), items: Vec::new(), lengths: Vec::new() };
+        let mut reader =
+            Reader { text, rest: text.trim_blanks_start(), items: Vec::new(), lengths: Vec::new() };
         let bounds = reader.bounds()?;
         reader.level(0)?;
-        if !reader.rest.trim_start().is_empty() {
+        if !reader.rest.trim_blanks_start().is_empty() {
             return Err(reader.malformed("Junk after closing right brace."));
         }
         let mut items = Vec::with_capacity(reader.items.len());
@@ -227,8 +229,7 @@ impl ArrayValue {
 
 /// An element's text, quoted where PostgreSQL quotes it.
 pub fn quote_into(into: &mut String, text: &str) {
-    let special =
-        |c: char| matches!(c, '{' | '}' | '"' | '\\' | ',') || c.is_ascii_whitespace() || c == '\u{b}';
+    let special = |c: char| matches!(c, '{' | '}' | '"' | '\\' | ',') || is_blank(c);
     if !text.is_empty() && !text.contains(special) && !text.eq_ignore_ascii_case("null") {
         into.push_str(text);
         return;
@@ -268,7 +269,7 @@ impl Reader<'_> {
     }
 
     fn accept(&mut self, c: char) -> bool {
-        match self.rest.trim_start().strip_prefix(c) {
+        match self.rest.trim_blanks_start().strip_prefix(c) {
             Some(rest) => {
                 self.rest = rest;
                 true
@@ -288,7 +289,7 @@ impl Reader<'_> {
             let end =
                 self.rest.find(']').ok_or_else(|| self.malformed("Missing \"]\" after array dimensions."))?;
             let (inner, rest) = (&self.rest[..end], &self.rest[end + 1..]);
-            let number = |text: &str| text.trim().parse::<i32>().map_err(|_| self.malformed(missing));
+            let number = |text: &str| text.trim_blanks().parse::<i32>().map_err(|_| self.malformed(missing));
             let (lower, upper) = match inner.split_once(':') {
                 Some((lower, upper)) => (number(lower)?, number(upper)?),
                 None => (1, number(inner)?),
@@ -332,7 +333,7 @@ impl Reader<'_> {
         let mut length = 0;
         if !self.accept('}') {
             loop {
-                if self.rest.trim_start().starts_with('{') {
+                if self.rest.trim_blanks_start().starts_with('{') {
                     self.level(level + 1)?;
                 } else if level + 1 < self.lengths.len() {
                     return Err(self.malformed("Unexpected array element."));
@@ -361,7 +362,7 @@ impl Reader<'_> {
     }
 
     fn item(&mut self) -> Result<()> {
-        self.rest = self.rest.trim_start();
+        self.rest = self.rest.trim_blanks_start();
         let mut value = String::new();
         let mut chars = self.rest.char_indices();
         if self.rest.starts_with('"') {
@@ -402,7 +403,7 @@ impl Reader<'_> {
                 },
                 Some((_, c)) => {
                     value.push(c);
-                    if !c.is_ascii_whitespace() {
+                    if !is_blank(c) {
                         kept = value.len();
                     }
                 }

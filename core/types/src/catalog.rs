@@ -4,6 +4,7 @@
 
 pub mod access;
 pub mod codec;
+pub mod declared;
 mod format;
 mod functions;
 mod inheritance;
@@ -50,6 +51,8 @@ pub struct Catalog {
     pub functions: SharedMap<u32, Arc<Function>>,
     /// Users' schemas by id: their names. `public` is none of them.
     pub schemas: SharedMap<u32, String>,
+    /// The extensions that were created, by name.
+    pub extensions: SharedMap<String, declared::Extension>,
     /// COMMENT ON: the texts.
     pub comments: SharedMap<Commented, String>,
     /// How many tables inherit from one, by its id.
@@ -138,6 +141,7 @@ pub struct Table {
     pub live_rows: LiveRows,
     /// Indexes of methods that are not built.
     pub placeholder_indexes: Vec<PlaceholderIndex>,
+    pub declared: declared::DeclaredTable,
 }
 
 /// An index that is only there to be fast, of a method that is not built (`gin`, `gist`, …): no entries, only what it was said to be.
@@ -268,6 +272,7 @@ pub struct Column {
     pub hidden: bool,
     /// What rows have that were written before the column was added.
     pub missing: Datum,
+    pub declared: declared::DeclaredColumn,
 }
 
 impl Catalog {
@@ -324,6 +329,7 @@ impl Column {
             generated: None,
             hidden: false,
             missing: Datum::Null,
+            declared: declared::DeclaredColumn::default(),
         }
     }
 
@@ -369,6 +375,10 @@ pub struct ForeignKey {
     pub deferred: bool,
     /// NOT VALID: rows from before were not looked at.
     pub unchecked: bool,
+    /// DISABLE TRIGGER ALL of the referencing table: its new rows are not checked.
+    pub skips_check: bool,
+    /// The same of the referenced table: nothing happens when its rows go or get other keys.
+    pub skips_actions: bool,
 }
 
 /// What a foreign key does when the referenced row goes or gets another key.
@@ -433,6 +443,7 @@ pub struct Index {
     /// Rows that do not pass the predicate have no entry. So is every partial index that is not unique, unless it is of a file from before
     /// format version 2.
     pub is_sparse: bool,
+    pub declared: declared::DeclaredIndex,
 }
 
 /// How the entries of an index were made. Versions before the mark in the catalog wrote some entries of NULLS NOT DISTINCT as if NULLs
@@ -525,6 +536,8 @@ pub struct Sequence {
     pub max: i64,
     /// How many values one reservation takes.
     pub cache: u32,
+    /// CACHE, which is kept for what it says.
+    pub declared_cache: i64,
     /// CYCLE
     pub cycle: bool,
     /// OWNED BY, or whose identity it is: the table's id and the column's ordinal.
@@ -548,6 +561,7 @@ impl Sequence {
             min,
             max,
             cache,
+            declared_cache: 1,
             cycle: false,
             owner: None,
             position: (start, false),

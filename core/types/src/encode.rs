@@ -376,6 +376,7 @@ pub fn read_key(reader: &mut KeyReader<'_>, ty: SqlType, descending: bool) -> Re
         | SqlType::Name
         | SqlType::QuotedChar
         | SqlType::Json
+        | SqlType::TextBacked(_)
         | SqlType::Enum(_) => match reader.bytes(descending)? {
             Some(bytes) => Some(Datum::Text(utf8(&bytes)?.into())),
             None => None,
@@ -427,6 +428,7 @@ mod tests {
             inheritance: Default::default(),
             statistics: None,
             live_rows: LiveRows::default(),
+            declared: Default::default(),
             placeholder_indexes: Vec::new(),
         }
     }

@@ -2,6 +2,7 @@
 
 pub mod allocation;
 pub mod array;
+pub mod blanks;
 pub mod catalog;
 pub mod civil;
 pub mod codec;

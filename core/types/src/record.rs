@@ -13,6 +13,7 @@
 //! What it deliberately does not do: know the name of its own type.
 
 use crate::SqlType;
+use crate::blanks::{TrimBlanks, is_blank};
 use crate::datum::Datum;
 use crate::encode;
 use crate::text::{self, FormatSettings};
@@ -62,7 +63,7 @@ impl RecordValue {
             if let SqlType::Array(element) = ty {
                 bytes.push(element.ty().tag());
             }
-            if let SqlType::TextBacked(own) = ty {
+            if let SqlType::TextBacked(own) = ty.element().unwrap_or(ty) {
                 bytes.push(own.code() as u8);
             }
             write_datum(&mut bytes, value);
@@ -168,8 +169,7 @@ fn take_type(bytes: &mut &[u8], arrays: bool) -> Option<SqlType> {
 }
 
 fn quote_into(into: &mut String, item: &str) {
-    let special =
-        |c: char| matches!(c, '"' | '\\' | '(' | ')' | ',') || c.is_ascii_whitespace() || c == '\u{b}';
+    let special = |c: char| matches!(c, '"' | '\\' | '(' | ')' | ',') || is_blank(c);
     if !item.is_empty() && !item.contains(special) {
         into.push_str(item);
         return;
@@ -197,7 +197,7 @@ pub fn parse(text: &str, count: usize) -> std::result::Result<Vec<Option<String>
 }
 
 fn fields_of(text: &str) -> std::result::Result<Vec<Option<String>>, &'static str> {
-    let text = text.trim();
+    let text = text.trim_blanks();
     let inner = text.strip_prefix('(').ok_or("Missing left parenthesis.")?;
     let mut chars = inner.chars().peekable();
     let mut fields = Vec::new();

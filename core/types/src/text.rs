@@ -2,6 +2,7 @@
 
 use crate::SqlType;
 use crate::array::ArrayValue;
+use crate::blanks::{TrimBlanks, is_blank};
 use crate::civil::{self, BadDateTime, DateOrder, DateStyle, IntervalStyle, ParsedDateTime, Zone};
 use crate::datum::Datum;
 use crate::json;
@@ -345,7 +346,7 @@ pub fn unpadded(text: &str) -> &str {
 
 /// `true`, `yes`, `on`, `1` and their opposites, or an unambiguous prefix of the words.
 pub fn parse_bool(text: &str) -> Option<bool> {
-    let text = text.trim().to_ascii_lowercase();
+    let text = text.trim_blanks().to_ascii_lowercase();
     let prefix = |word: &str| !text.is_empty() && word.starts_with(&text);
     match text.as_str() {
         "1" => Some(true),
@@ -357,12 +358,8 @@ pub fn parse_bool(text: &str) -> Option<bool> {
     }
 }
 
-fn is_space(c: char) -> bool {
-    c.is_ascii_whitespace() || c == '\u{b}'
-}
-
 fn parse_int(text: &str, ty: SqlType, least: i64, most: i64) -> Result<i64> {
-    let trimmed = text.trim_matches(is_space);
+    let trimmed = text.trim_blanks();
     let digits = trimmed.strip_prefix(['+', '-']).unwrap_or(trimmed);
     if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return Err(invalid(ty, text));
@@ -381,7 +378,7 @@ fn special_float(text: &str) -> Option<f64> {
         None => (false, lower.strip_prefix('+').unwrap_or(&lower)),
     };
     match word {
-        "nan" if lower == "nan" => Some(f64::NAN),
+        "nan" => Some(f64::NAN),
         "inf" | "infinity" => Some(if negative { f64::NEG_INFINITY } else { f64::INFINITY }),
         _ => None,
     }
@@ -404,7 +401,7 @@ fn float_out_of_range(text: &str, ty: SqlType) -> Error {
 }
 
 fn parse_float8(text: &str) -> Result<f64> {
-    let trimmed = text.trim_matches(is_space);
+    let trimmed = text.trim_blanks();
     if let Some(value) = special_float(trimmed) {
         return Ok(value);
     }
@@ -417,7 +414,7 @@ fn parse_float8(text: &str) -> Result<f64> {
 }
 
 fn parse_float4(text: &str) -> Result<f32> {
-    let trimmed = text.trim_matches(is_space);
+    let trimmed = text.trim_blanks();
     if let Some(value) = special_float(trimmed) {
         return Ok(value as f32);
     }
@@ -431,7 +428,7 @@ fn parse_float4(text: &str) -> Result<f32> {
 
 /// Reads an unconstrained numeric.
 pub fn parse_numeric(text: &str) -> Result<Numeric> {
-    text.trim_matches(is_space).parse::<Numeric>().map_err(|error| match error.code() {
+    text.trim_blanks().parse::<Numeric>().map_err(|error| match error.code() {
         SqlState::INVALID_TEXT_REPRESENTATION => invalid(SqlType::Numeric, text),
         _ => error,
     })
@@ -440,7 +437,7 @@ pub fn parse_numeric(text: &str) -> Result<Numeric> {
 fn parse_bytea(text: &str) -> Result<Vec<u8>> {
     if let Some(hex) = text.strip_prefix("\\x") {
         let mut digits = Vec::with_capacity(hex.len());
-        for c in hex.chars().filter(|c| !is_space(*c)) {
+        for c in hex.chars().filter(|c| !is_blank(*c)) {
             let digit = c.to_digit(16).ok_or_else(|| {
                 Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid hexadecimal digit: \"{c}\""))
             })?;

@@ -40,6 +40,8 @@ pub(crate) struct DatabaseState {
     pub(crate) hooks: Arc<SimHooks>,
     /// See `StoreOptions::seed`.
     pub(crate) seed: u64,
+    /// When it was opened.
+    pub(crate) opened: orrery_base::time::Micros,
     /// See [`crate::Database::set_members_are_current`].
     pub(crate) members_are_current: AtomicBool,
     next_session: AtomicU64,
@@ -59,6 +61,7 @@ impl DatabaseState {
         statements: Arc<StatementLog>,
         tuning: Arc<dyn TuningHooks>,
         hooks: Arc<SimHooks>,
+        opened: orrery_base::time::Micros,
     ) -> Self {
         DatabaseState {
             store,
@@ -75,6 +78,7 @@ impl DatabaseState {
             work: Arc::default(),
             hooks,
             seed,
+            opened,
             members_are_current: AtomicBool::new(false),
             next_session: AtomicU64::new(1),
             next_temp_file: AtomicU64::new(1),

@@ -88,6 +88,9 @@ impl SessionState {
 
     /// Checks that the session may give a setting this value. Errors: 42501, those of [`Identity::viewer`].
     pub(crate) fn check_setting(&self, catalog: &Catalog, name: &str, value: Option<&str>) -> Result<()> {
+        if name == Settings::REPLICATION_ROLE && value.is_some_and(|it| it.eq_ignore_ascii_case("replica")) {
+            return catalog.require_superuser("set session_replication_role to replica");
+        }
         if !matches!(name, "role" | "session_authorization") {
             return catalog.require_setting(name);
         }

@@ -24,6 +24,8 @@ use std::sync::{Arc, Mutex, OnceLock};
 
 /// A parsed statement with its latest plan.
 pub struct Prepared {
+    /// See [`Prepared::read_under`].
+    format: Option<orrery_types::text::FormatSettings>,
     pub(crate) parsed: Arc<Parsed>,
     declared: Vec<SqlType>,
     planned: Mutex<Option<Planned>>,
@@ -120,6 +122,7 @@ impl Prepared {
         let (planned, typed, logged) = (Mutex::new(None), Mutex::default(), OnceLock::new());
         let (variants, counted_as, as_of_micros, recorded_fields) = Default::default();
         Prepared {
+            format: None,
             parsed,
             declared,
             planned,
@@ -351,6 +354,11 @@ impl Prepared {
         lock(&self.planned).as_ref().is_some_and(|it| Arc::ptr_eq(&it.catalog, catalog))
     }
 
+    /// Fixes the settings under which its literals are read, as PREPARE does.
+    pub(crate) fn read_under(self, format: orrery_types::text::FormatSettings) -> Prepared {
+        Prepared { format: Some(format), ..self }
+    }
+
     /// Whether it is an INSERT.
     pub fn is_insert(&self) -> bool {
         matches!(*self.parsed.statement, ast::Statement::Insert(_))
@@ -548,8 +556,9 @@ impl Prepared {
         steering: Option<Steering<'_>>,
     ) -> Result<Planned> {
         catalog.start_memo();
+        let reading = BindSettings { format: self.format.unwrap_or(settings.format), ..settings };
         let stamp = steering.map(Steering::stamp).unwrap_or_default();
-        let bind = |guide: &Guide| bind::bind_with_uses(&self.parsed, catalog, types, settings, guide);
+        let bind = |guide: &Guide| bind::bind_with_uses(&self.parsed, catalog, types, reading, guide);
         let (bound, uses, signature) = match steering {
             Some(Steering { tuning, guided }) => tuning.plan(guided, &self.parsed.text, &bind)?,
             None => bind(&Guide::default())?,

@@ -104,6 +104,7 @@ pub(crate) struct SessionState {
     pub(crate) random: orrery_expr::functions::Randomness,
     /// See [`orrery_expr::functions::Running`].
     pub(crate) numbered_txn: Arc<AtomicU64>,
+    pub(crate) pending_settings: Arc<crate::state::settings::pending::PendingSettings>,
     /// The snapshot of the latest statement outside a transaction block.
     pub(crate) last_snapshot: Option<Timestamp>,
     /// The timestamp of the latest commit.

@@ -246,7 +246,7 @@ impl Modes {
             None => Modes {
                 level: state.settings.isolation,
                 read_only: state.settings.read_only,
-                deferrable: false,
+                deferrable: state.settings.deferrable,
             },
         };
         Modes { read_only: modes.read_only || db.store.is_following(), ..modes }

@@ -98,6 +98,7 @@ async fn run_immediate(
             change_settings(state, false, |settings| {
                 settings.isolation = modes.isolation.unwrap_or(settings.isolation);
                 settings.read_only = modes.read_only.unwrap_or(settings.read_only);
+                settings.deferrable = modes.deferrable.unwrap_or(settings.deferrable);
                 Ok(())
             })?;
             Tag::command("SET")
@@ -154,7 +155,7 @@ fn begin(cx: &Cx, state: &mut StateGuard, modes: &TransactionModes) -> Result<Ta
     } else {
         run::begin(state, cx, modes.isolation, modes.read_only);
         if let Some(explicit) = &mut state.explicit {
-            explicit.deferrable = modes.deferrable.unwrap_or(false);
+            explicit.deferrable = modes.deferrable.unwrap_or(explicit.deferrable);
         }
     }
     Ok(tag)
@@ -353,6 +354,19 @@ pub(crate) fn set_text(state: &mut StateGuard, name: &str, text: Option<&str>, l
     Ok(tag)
 }
 
+/// Applies what `set_config` changed inside the expressions of the statement before.
+pub(crate) fn apply_pending_settings(state: &mut StateGuard) {
+    for ((name, is_local), (value, txn)) in state.pending_settings.take() {
+        let is_open = state.explicit.as_ref().and_then(|it| it.txn.as_ref()).is_some_and(|it| it.id() == txn);
+        // The name was checked at the call, and a custom setting takes any value.
+        let _ = match is_open {
+            true => change_settings(state, is_local, |settings| settings.set(&name, value.as_deref())),
+            false if is_local => Ok(()),
+            false => Arc::make_mut(&mut state.settings).set(&name, value.as_deref()),
+        };
+    }
+}
+
 /// Changes settings so that the end of an open transaction can undo it.
 fn change_settings(
     state: &mut StateGuard,
@@ -425,7 +439,8 @@ pub(crate) async fn in_transaction(
         Control::Prepare { name, types, statement } => {
             // A parameter has no typmod, so numeric(5,1) means numeric.
             let types = types.iter().map(SqlType::base).collect();
-            let prepared = Arc::new(Prepared::new(statement.clone(), types));
+            let prepared =
+                Arc::new(Prepared::new(statement.clone(), types).read_under(running.scope.settings.format));
             let (db, settings) = (&running.session.db, running.scope.settings);
             let bind = |it: &Prepared| db.binding(it, &ready.catalog, || it.bind(&ready.catalog, settings));
             let description = describe::description(&prepared, &bind)
@@ -500,7 +515,14 @@ async fn vacuum(
 /// Runs CREATE TABLE AS: creates the table and fills it in the same transaction.
 async fn table_as(running: &mut Running<'_>, create: &TableAs, ready: &Ready) -> Result<Execution> {
     let made = running.ddl(&create.table, ready).await?;
-    let Some(insert) = &create.insert else { return Ok(made) };
+    let Some(insert) = &create.insert else {
+        return Ok(match made {
+            Execution::Done(tag) if tag.command == "CREATE TABLE" => {
+                Execution::Done(Tag { command: "CREATE TABLE AS", ..tag })
+            }
+            other => other,
+        });
+    };
     let insert = Arc::new(Prepared::new(insert.clone(), Vec::new()));
     // The recursion is one level deep, because the inner statement is an INSERT.
     let filled = Box::pin(running.prepared(&insert, Params::NONE)).await?;

@@ -58,7 +58,11 @@ pub(crate) fn description(
             (config.param_types.clone(), Some(config.fields.clone()))
         }
         Bound::Control(Control::Explain { options, statement }) => {
-            let ty = if options.json { SqlType::Json } else { SqlType::Text };
+            let ty = if options.format == orrery_parse::ast::ExplainFormat::Json {
+                SqlType::Json
+            } else {
+                SqlType::Text
+            };
             (parameters_of(statement)?, Some(vec![Field { name: "QUERY PLAN".to_owned(), ty }]))
         }
         Bound::Control(Control::Declare(declare)) => (parameters_of(&declare.statement)?, None),

@@ -8,12 +8,14 @@ use crate::state::described::Described;
 use crate::state::mailbox::Mailbox;
 use crate::state::notifications::Channels;
 use crate::state::settings::Settings;
+use crate::state::settings::pending::PendingSettings;
 use crate::state::statement_log::StatementRun;
 use crate::state::temp_files::TempFiles;
 use crate::state::transaction::Modes;
 use crate::state::{sequences, snapshots};
 use crate::statement::system_views;
 use orrery_base::gauge::Gauge;
+use orrery_base::kv::Transaction as _;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
 use orrery_exec::{AdvisoryLocks, SequenceSource, Signals, SystemViews, WorkSpace};
 use orrery_expr::functions::{AdvisoryCall, SequenceRange, SessionSequences, Signal};
@@ -33,6 +35,7 @@ pub(crate) struct StatementEnvironment {
     pub(crate) session: Arc<SessionSequences>,
     pub(crate) advisory: Advisory,
     pub(crate) channels: Arc<Channels>,
+    pub(crate) pending_settings: Arc<PendingSettings>,
     pub(crate) prepared: Arc<BTreeMap<String, Arc<Described>>>,
     pub(crate) cursors: Vec<Arc<Declaration>>,
     pub(crate) quota: Option<Arc<orrery_exec::MemoryQuota>>,
@@ -135,6 +138,14 @@ impl AdvisoryLocks for StatementEnvironment {
 }
 
 impl SystemViews for StatementEnvironment {
+    fn is_replica(&self) -> Result<bool> {
+        // SET checks this too, but a setting may also come with the login, or outlast its user's rights.
+        if self.settings.is_replica && !self.catalog.access.is_superuser(self.catalog.viewer.session) {
+            return Err(Error::denied("must be superuser to skip foreign keys by session_replication_role"));
+        }
+        Ok(self.settings.is_replica)
+    }
+
     fn system_view_rows<'a>(
         &'a self,
         cx: &'a Cx,
@@ -196,6 +207,13 @@ impl Signals for StatementEnvironment {
         let (id, send): (i32, fn(&Mailbox)) = match signal.clone() {
             Signal::Notify { channel, payload } => {
                 return self.channels.push(ChannelCommand::Notify { channel, payload }).map(|()| 1);
+            }
+            Signal::Set { name, value, is_local } => {
+                if !Settings::default().set_custom(&name.to_ascii_lowercase(), None)? {
+                    return Err(Error::unsupported(format!("set_config of \"{name}\" inside an expression")));
+                }
+                self.pending_settings.push(name, value, is_local, self.txn.id());
+                return Ok(1);
             }
             Signal::Cancel(id) => (id, Mailbox::cancel),
             Signal::Terminate(_) if !self.settings.is_served => {

@@ -77,7 +77,7 @@ pub(crate) async fn explain(
         running.autocommit().await?;
     }
     let rows = Rows::of_lines("QUERY PLAN", lines, "EXPLAIN", link);
-    Ok(Execution::Rows(if options.json { rows.into_json() } else { rows }))
+    Ok(Execution::Rows(if options.format == ast::ExplainFormat::Json { rows.into_json() } else { rows }))
 }
 
 async fn run_for_metrics(

@@ -138,7 +138,9 @@ pub(crate) async fn authorize(
     control: &Control,
 ) -> Result<()> {
     let action = match control {
-        Control::Set { name, value: SetValue::Values(values), .. } if DERIVED.contains(&name.as_str()) => {
+        Control::Set { name, value: SetValue::Values(values), .. }
+            if DERIVED.contains(&name.as_str()) || name == Settings::REPLICATION_ROLE =>
+        {
             let catalog = newest_catalog(session, cx, state).await?;
             return state.check_setting(&catalog, name, Some(&values.join(", ")));
         }

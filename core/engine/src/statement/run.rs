@@ -53,6 +53,7 @@ pub(crate) async fn statement(
         state.mark_succeeded();
         return Err(error);
     }
+    control::apply_pending_settings(&mut state);
     let deadline = deadline(&state, cx);
     cx.set_deadline(deadline);
     if prepared.text().len() > SHORT_TEXT_BYTES && session.db.is_served() {
@@ -74,7 +75,9 @@ pub(crate) async fn statement(
         Some(outcome) => outcome,
         None => within_transaction(session, cx, &mut state, prepared, params, deadline).await,
     };
-    if outcome.is_ok() && state.explicit.is_none() {
+    if outcome.is_err() {
+        state.pending_settings.take();
+    } else if state.explicit.is_none() {
         state.channels.commit();
     }
     if let (Err(_), Some(temporary)) = (&outcome, &state.temporary) {
@@ -328,7 +331,13 @@ impl Running<'_> {
             Bound::Dml(statement) => {
                 self.dml(statement, ready, values).await.map_err(|error| with_schema(error, &ready.catalog))
             }
-            Bound::Ddl(ddl) => self.ddl(ddl, ready).await,
+            Bound::Ddl(ddl) => self.ddl(ddl, ready).await.map(|done| match done {
+                Execution::Done(tag) if !tag.command.is_empty() => {
+                    let command = orrery_parse::written_tag(prepared.text()).unwrap_or(tag.command);
+                    Execution::Done(Tag { command, ..tag })
+                }
+                other => other,
+            }),
             Bound::Control(Control::Explain { options, statement }) => {
                 explain::explain(self, *options, statement, prepared, params).await
             }
@@ -356,6 +365,7 @@ impl Running<'_> {
             session: self.state.sequences.clone(),
             advisory: self.state.advisory.clone(),
             channels: self.state.channels.clone(),
+            pending_settings: self.state.pending_settings.clone(),
             prepared: self.state.prepared.clone(),
             cursors: self.state.cursors.declarations(),
             quota: self.state.quota.clone(),
@@ -671,7 +681,9 @@ pub(crate) fn param_types(statement: &Statement) -> &[SqlType] {
 pub(crate) fn begin(state: &mut StateGuard, cx: &Cx, level: Option<Level>, read_only: Option<bool>) {
     let level = level.unwrap_or(state.settings.isolation);
     let read_only = read_only.unwrap_or(state.settings.read_only);
-    state.explicit = Some(TransactionBlock::new(level, read_only, cx.now()));
+    let mut block = TransactionBlock::new(level, read_only, cx.now());
+    block.deferrable = state.settings.deferrable;
+    state.explicit = Some(block);
 }
 
 /// Errors: 25P02 in a failed transaction block, unless the statement ends it.

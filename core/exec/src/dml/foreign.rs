@@ -21,11 +21,14 @@ use crate::{ExecContext, Shared};
 use orrery_base::kv::{Flow, Isolation, KeyRange, Lookup, ReadMode, RowLock, RowRef, RowSink, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_expr::eval;
+use orrery_expr::functions::cast::cast_datum;
+use orrery_expr::functions::text_backed_casts;
 use orrery_plan::{Referrer, Related, Relations};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Action, Catalog, ForeignKey, Table};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
+use orrery_types::text::FormatSettings;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -147,6 +150,18 @@ impl<'a> Referential<'a> {
         related(self.relations, table)
     }
 
+    /// Whether DISABLE TRIGGER ALL or `session_replication_role` has switched the event's foreign key off. Errors: 42501.
+    fn is_skipped(&self, context: &ExecContext, event: &Event) -> Result<bool> {
+        let is_disabled = match event {
+            Event::Refers { table, key, .. } => self.related(*table)?.table.foreign_keys[*key].skips_check,
+            Event::Left { table, referrer, .. } => {
+                self.related(*table)?.referrers[*referrer].key.skips_actions
+            }
+            Event::Repeats { .. } => return Ok(false),
+        };
+        Ok(is_disabled || context.environment.is_replica()?)
+    }
+
     /// Whether a check is left for the end of the transaction: it was taken then.
     fn waits(&self, deferred: Option<&Deferred>, event: &Event) -> Result<bool> {
         let Some(deferred) = deferred else { return Ok(false) };
@@ -249,7 +264,7 @@ impl<'a> Referential<'a> {
     pub(super) async fn work_off(&mut self, cx: &Cx, context: &ExecContext, runtime: &Shared) -> Result<()> {
         while let Some(event) = self.queue.pop_front() {
             cx.charge(256).await?;
-            if self.waits(context.deferred.as_deref(), &event)? {
+            if self.is_skipped(context, &event)? || self.waits(context.deferred.as_deref(), &event)? {
                 continue;
             }
             match event {
@@ -413,21 +428,20 @@ fn converted(
 }
 
 fn convert(value: &Datum, from: SqlType, to: SqlType) -> Option<Datum> {
-    let number = match value {
-        Datum::Text(text) => return convert_text(text, from, to).map(|it| Datum::Text(it.into())),
-        Datum::Int2(value) => i64::from(*value),
-        Datum::Int4(value) => i64::from(*value),
-        Datum::Int8(value) => *value,
-        other => return Some(other.clone()),
-    };
-    if from == to {
-        return Some(value.clone());
-    }
-    match to {
-        SqlType::Int2 => i16::try_from(number).ok().map(Datum::Int2),
-        SqlType::Int4 => i32::try_from(number).ok().map(Datum::Int4),
-        SqlType::Int8 => Some(Datum::Int8(number)),
-        _ => Some(value.clone()),
+    let settings = FormatSettings::default();
+    match (value, to) {
+        (Datum::Text(_), SqlType::TextBacked(_)) if from != to => {
+            let cast = |value, from, to| text_backed_casts::cast(value, from, to, false, settings).ok();
+            let there = cast(value, from, to)?;
+            (cast(&there, to, from)? == *value).then(|| there.clone())
+        }
+        (Datum::Text(text), _) => convert_text(text, from, to).map(|it| Datum::Text(it.into())),
+        _ if from == to || value.is_null() => Some(value.clone()),
+        // Only a value that comes back as it was equals one of the other type.
+        _ => {
+            let there = cast_datum(value, to, false, settings).ok()?;
+            cast_datum(&there, from.base(), false, settings).ok()?.order(value).is_eq().then_some(there)
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::arithmetic::{division_by_zero, float_overflow};
 use super::kernel::{Row, datums};
+use super::units::unit;
 use super::{Eval, EvalContext, ResultType, Scalar, Value, Volatility, scalar};
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result, SqlState};
@@ -158,14 +159,14 @@ fn timestamp_field(field: &str, local: i64, utc: i64, ty: SqlType, zone: i32) ->
     let date = civil::civil_from_days(days);
     let is_date = ty == SqlType::Date;
     Ok(match field {
-        "year" | "years" | "y" => whole(shown_year(date.year)),
-        "month" | "months" | "mon" | "mons" => whole(date.month.into()),
-        "day" | "days" | "d" => whole(date.day.into()),
+        "year" => whole(shown_year(date.year)),
+        "month" => whole(date.month.into()),
+        "day" => whole(date.day.into()),
         "quarter" => whole((i64::from(date.month) - 1) / 3 + 1),
-        "decade" | "decades" => whole(date.year.div_euclid(10)),
-        "century" | "centuries" => whole(century(date.year, 100)),
-        "millennium" | "millennia" => whole(century(date.year, 1000)),
-        "week" | "weeks" | "w" => whole(iso_week(days).1),
+        "decade" => whole(date.year.div_euclid(10)),
+        "century" => whole(century(date.year, 100)),
+        "millennium" => whole(century(date.year, 1000)),
+        "week" => whole(iso_week(days).1),
         "isoyear" => whole(shown_year(iso_week(days).0)),
         "dow" => whole((days + 4).rem_euclid(7)),
         "isodow" => whole((days + 3).rem_euclid(7) + 1),
@@ -177,16 +178,16 @@ fn timestamp_field(field: &str, local: i64, utc: i64, ty: SqlType, zone: i32) ->
         }
         "epoch" if is_date => whole(days * 86_400),
         "epoch" => micros_as(utc, 6),
-        "hour" | "hours" | "h" if !is_date => whole(time / HOUR),
-        "minute" | "minutes" | "min" | "mins" | "m" if !is_date => whole(time / MINUTE % 60),
-        "second" | "seconds" | "sec" | "secs" | "s" if !is_date => micros_as(time % MINUTE, 6),
-        "millisecond" | "milliseconds" | "ms" | "msec" | "msecs" if !is_date => micros_as(time % MINUTE, 3),
-        "microsecond" | "microseconds" | "us" | "usec" | "usecs" if !is_date => whole(time % MINUTE),
+        "hour" if !is_date => whole(time / HOUR),
+        "minute" if !is_date => whole(time / MINUTE % 60),
+        "second" if !is_date => micros_as(time % MINUTE, 6),
+        "milliseconds" if !is_date => micros_as(time % MINUTE, 3),
+        "microseconds" if !is_date => whole(time % MINUTE),
         "timezone" if ty == SqlType::Timestamptz => whole(zone.into()),
         "timezone_hour" if ty == SqlType::Timestamptz => whole(i64::from(zone / 3600)),
         "timezone_minute" if ty == SqlType::Timestamptz => whole(i64::from(zone / 60 % 60)),
-        "hour" | "minute" | "second" | "millisecond" | "milliseconds" | "microsecond" | "microseconds"
-        | "timezone" | "timezone_hour" | "timezone_minute" => return Err(unsupported_field(field, ty)),
+        "hour" | "minute" | "second" | "milliseconds" | "microseconds" | "timezone" | "timezone_hour"
+        | "timezone_minute" => return Err(unsupported_field(field, ty)),
         _ => return Err(unknown_field(field, ty)),
     })
 }
@@ -198,18 +199,18 @@ fn century(year: i64, length: i64) -> i64 {
 fn interval_field(field: &str, interval: Interval) -> Result<Numeric> {
     let (months, time) = (i64::from(interval.months), interval.micros);
     Ok(match field {
-        "year" | "years" => whole(months / 12),
-        "month" | "months" => whole(months % 12),
-        "day" | "days" => whole(interval.days.into()),
+        "year" => whole(months / 12),
+        "month" => whole(months % 12),
+        "day" => whole(interval.days.into()),
         "quarter" => whole(months % 12 / 3 + 1),
-        "decade" | "decades" => whole(months / 120),
-        "century" | "centuries" => whole(months / 1200),
-        "millennium" | "millennia" => whole(months / 12_000),
-        "hour" | "hours" => whole(time / HOUR),
-        "minute" | "minutes" => whole(time / MINUTE % 60),
-        "second" | "seconds" => micros_as(time % MINUTE, 6),
-        "millisecond" | "milliseconds" => micros_as(time % MINUTE, 3),
-        "microsecond" | "microseconds" => whole(time % MINUTE),
+        "decade" => whole(months / 120),
+        "century" => whole(months / 1200),
+        "millennium" => whole(months / 12_000),
+        "hour" => whole(time / HOUR),
+        "minute" => whole(time / MINUTE % 60),
+        "second" => micros_as(time % MINUTE, 6),
+        "milliseconds" => micros_as(time % MINUTE, 3),
+        "microseconds" => whole(time % MINUTE),
         // A year is 365.25 days here, a month 30.
         "epoch" => {
             let days = months / 12 * 1461 * 6 + (months % 12 * 30 + i64::from(interval.days)) * 24;
@@ -231,7 +232,7 @@ fn infinite_field(field: &str, above: bool) -> Option<Numeric> {
 }
 
 fn extract(context: &EvalContext<'_>, row: &Row<'_>, ty: SqlType) -> Result<Option<Numeric>> {
-    let field = row.text(0)?.to_ascii_lowercase();
+    let field = unit(row.text(0)?);
     if ty == SqlType::Interval {
         return interval_field(&field, row.interval(1)?).map(Some);
     }
@@ -281,19 +282,19 @@ fn truncate(field: &str, local: i64, ty: SqlType) -> Result<i64> {
     };
     let cut = |unit: i64| Ok(local - time % unit);
     match field {
-        "microsecond" | "microseconds" => Ok(local),
-        "millisecond" | "milliseconds" => cut(1000),
-        "second" | "seconds" => cut(SECOND),
-        "minute" | "minutes" => cut(MINUTE),
-        "hour" | "hours" => cut(HOUR),
-        "day" | "days" => Ok(local - time),
-        "week" | "weeks" => civil::timestamp_from(days - (days + 3).rem_euclid(7), 0),
-        "month" | "months" => start(date.year, date.month),
+        "microseconds" => Ok(local),
+        "milliseconds" => cut(1000),
+        "second" => cut(SECOND),
+        "minute" => cut(MINUTE),
+        "hour" => cut(HOUR),
+        "day" => Ok(local - time),
+        "week" => civil::timestamp_from(days - (days + 3).rem_euclid(7), 0),
+        "month" => start(date.year, date.month),
         "quarter" => start(date.year, (date.month - 1) / 3 * 3 + 1),
-        "year" | "years" => start(date.year, 1),
-        "decade" | "decades" => start(date.year.div_euclid(10) * 10, 1),
-        "century" | "centuries" => start((date.year - 1).div_euclid(100) * 100 + 1, 1),
-        "millennium" | "millennia" => start((date.year - 1).div_euclid(1000) * 1000 + 1, 1),
+        "year" => start(date.year, 1),
+        "decade" => start(date.year.div_euclid(10) * 10, 1),
+        "century" => start((date.year - 1).div_euclid(100) * 100 + 1, 1),
+        "millennium" => start((date.year - 1).div_euclid(1000) * 1000 + 1, 1),
         _ => Err(unknown_field(field, ty)),
     }
 }
@@ -301,19 +302,7 @@ fn truncate(field: &str, local: i64, ty: SqlType) -> Result<i64> {
 /// `date_trunc` of a timestamp in a zone. What is at most an hour keeps its offset: it may be in an hour there is twice.
 fn truncate_in(field: &str, micros: i64, zone: Zone, ty: SqlType) -> Result<i64> {
     let cut = truncate(field, zone.to_local(micros)?, ty)?;
-    let is_short = matches!(
-        field,
-        "microsecond"
-            | "microseconds"
-            | "millisecond"
-            | "milliseconds"
-            | "second"
-            | "seconds"
-            | "minute"
-            | "minutes"
-            | "hour"
-            | "hours"
-    );
+    let is_short = matches!(field, "microseconds" | "milliseconds" | "second" | "minute" | "hour");
     if is_short { shift(cut, -zone.offset_at(micros)) } else { zone.to_utc(cut) }
 }
 
@@ -321,19 +310,19 @@ fn truncate_interval(field: &str, value: Interval) -> Result<Interval> {
     let months = |unit: i32| Interval { months: value.months / unit * unit, ..Interval::default() };
     let time = |unit: i64| Interval { micros: value.micros - value.micros % unit, ..value };
     Ok(match field {
-        "microsecond" | "microseconds" => value,
-        "millisecond" | "milliseconds" => time(1000),
-        "second" | "seconds" => time(SECOND),
-        "minute" | "minutes" => time(MINUTE),
-        "hour" | "hours" => time(HOUR),
-        "day" | "days" => Interval { micros: 0, ..value },
-        "month" | "months" => months(1),
+        "microseconds" => value,
+        "milliseconds" => time(1000),
+        "second" => time(SECOND),
+        "minute" => time(MINUTE),
+        "hour" => time(HOUR),
+        "day" => Interval { micros: 0, ..value },
+        "month" => months(1),
         "quarter" => months(3),
-        "year" | "years" => months(12),
-        "decade" | "decades" => months(120),
-        "century" | "centuries" => months(1200),
-        "millennium" | "millennia" => months(12_000),
-        "week" | "weeks" => {
+        "year" => months(12),
+        "decade" => months(120),
+        "century" => months(1200),
+        "millennium" => months(12_000),
+        "week" => {
             return Err(unsupported_field(field, SqlType::Interval)
                 .with_detail("Months usually have fractional weeks."));
         }
@@ -343,7 +332,7 @@ fn truncate_interval(field: &str, value: Interval) -> Result<Interval> {
 
 fn date_trunc(context: &EvalContext<'_>, args: &[Value], rows: usize, ty: SqlType) -> Result<Value> {
     datums(args, rows, ty, |row| {
-        let field = row.text(0)?.to_ascii_lowercase();
+        let field = unit(row.text(0)?);
         if ty == SqlType::Interval {
             return truncate_interval(&field, row.interval(1)?).map(Datum::Interval);
         }
@@ -589,7 +578,7 @@ static FUNCTIONS: &[Scalar] = &[
     }),
     op!("date_trunc", [Text, Timestamp] => Timestamp, |row| {
         let micros = row.i64(1)?;
-        let field = row.text(0)?.to_ascii_lowercase();
+        let field = unit(row.text(0)?);
         let cut = if is_infinite(micros) { micros } else { truncate(&field, micros, SqlType::Timestamp)? };
         Ok(Datum::Timestamp(cut))
     }),
@@ -600,7 +589,7 @@ static FUNCTIONS: &[Scalar] = &[
         |context, args, rows| date_trunc(context, args, rows, SqlType::Timestamptz),
     ),
     op!("date_trunc", [Text, Timestamptz, Text] => Timestamptz, |row| {
-        let (field, zone) = (row.text(0)?.to_ascii_lowercase(), zone_of(row.text(2)?)?);
+        let (field, zone) = (unit(row.text(0)?), zone_of(row.text(2)?)?);
         let micros = row.i64(1)?;
         let cut = if is_infinite(micros) { micros } else { truncate_in(&field, micros, zone, SqlType::Timestamptz)? };
         Ok(Datum::Timestamptz(cut))

@@ -4,6 +4,7 @@
 
 use super::datetime_pattern::{DAYS, Field, MONTHS, Node, ROMAN, parse};
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::blanks::{TrimBlanks, is_blank};
 use orrery_types::civil::{self, Civil, HOUR, MINUTE, SECOND};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, Typmod};
@@ -61,7 +62,7 @@ impl Field {
 
 impl Input<'_> {
     fn skip_blanks(&mut self) -> usize {
-        let trimmed = self.rest.trim_start_matches(|c: char| c.is_ascii_whitespace());
+        let trimmed = self.rest.trim_start_matches(is_blank);
         let count = self.rest.len() - trimmed.len();
         self.rest = trimmed;
         count
@@ -119,7 +120,7 @@ impl Input<'_> {
                 return Ok(index);
             }
         }
-        let word: String = self.rest.chars().take_while(|c| !c.is_whitespace()).collect();
+        let word: String = self.rest.chars().take_while(|c| !is_blank(*c)).collect();
         let message = format!("invalid value \"{word}\" for \"{}\"", field.shown());
         Err(wrong(message, "The given value did not match any of the allowed values for this field."))
     }
@@ -168,7 +169,8 @@ fn read_year(input: &mut Input<'_>, field: &Field, open: bool, found: &mut Parse
     if key.contains(',') {
         let (thousands, rest) = input.rest.split_once(',').unwrap_or(("", ""));
         let end = rest.bytes().take(3).take_while(u8::is_ascii_digit).count();
-        let (Ok(thousands), Ok(year)) = (thousands.trim().parse::<i32>(), rest[..end].parse::<i64>()) else {
+        let (Ok(thousands), Ok(year)) = (thousands.trim_blanks().parse::<i32>(), rest[..end].parse::<i64>())
+        else {
             let message = format!("invalid input string for \"{}\"", field.key);
             return Err(Error::new(SqlState::INVALID_DATETIME_FORMAT, message));
         };

@@ -14,6 +14,7 @@ use SqlType::{Bool, Int4, Text, Unknown};
 /// What is compared in place of a value with enums in it. The second argument says by what:
 ///
 /// - An array of labels: a label's place among them, of an array those of its elements.
+/// - The [`SqlType::code`] of a text-backed type: the value's key. Inside an array or a row it does not know its own type.
 /// - A row of such orders, NULL where a field is as it is: the row with its fields so, of an array each.
 /// - [`UNKNOWN_ROW`]: the row as it is, as long as no enum is in it. Errors: 0A000.
 pub static RANK: Scalar = typed_entry("enum rank", &[Unknown, Unknown], Int4, true, |call| {
@@ -53,7 +54,7 @@ fn rank(value: &Datum, order: &Datum) -> Result<Datum> {
         (Datum::Null, _) | (_, Datum::Null) => value.clone(),
         (Datum::Array(array), order) => {
             let items = array.items.iter().map(|item| rank(item, order)).collect::<Result<_>>()?;
-            let element = if matches!(order, Datum::Array(_)) { Int4 } else { array.element };
+            let element = rank_type(order).unwrap_or(array.element);
             Datum::Array(ArrayValue { element, dimensions: array.dimensions.clone(), items }.into())
         }
         (Datum::Record(row), Datum::Record(orders)) => {
@@ -69,6 +70,10 @@ fn rank(value: &Datum, order: &Datum) -> Result<Datum> {
             });
             Datum::Record(RecordValue { fields: fields.collect::<Result<_>>()? }.into())
         }
+        (Datum::Text(text), Datum::Int8(code)) => match SqlType::of_code(*code) {
+            SqlType::TextBacked(own) => Datum::Bytea(own.key(text).as_ref().into()),
+            _ => value.clone(),
+        },
         (label, labels) => {
             let label = text_of(label)?;
             let is_it = |it: &Datum| matches!(it, Datum::Text(text) if **text == *label);
@@ -77,11 +82,19 @@ fn rank(value: &Datum, order: &Datum) -> Result<Datum> {
     })
 }
 
+/// The type of a single value's rank; `None` for a row.
+pub fn rank_type(order: &Datum) -> Option<SqlType> {
+    match order {
+        Datum::Array(_) => Some(Int4),
+        Datum::Int8(_) => Some(SqlType::Bytea),
+        _ => None,
+    }
+}
+
 fn rank_field(field: &Field, order: &Datum) -> Result<Field> {
-    let ty = match order {
-        Datum::Array(_) if field.ty.element().is_some() => Int4.array().unwrap_or(Int4),
-        Datum::Array(_) => Int4,
-        _ => field.ty,
+    let ty = match rank_type(order) {
+        Some(ty) if field.ty.element().is_some() => ty.array().unwrap_or(ty),
+        ty => ty.unwrap_or(field.ty),
     };
     Ok(Field { name: field.name.clone(), ty, value: rank(&field.value, order)? })
 }

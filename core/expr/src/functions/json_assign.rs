@@ -5,6 +5,7 @@ use super::arrays::{special, text_of};
 use super::jsons::{bad, source};
 use super::{Scalar, TypedCall, Value};
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::blanks::TrimBlanks;
 use orrery_types::datum::Datum;
 use orrery_types::json::{self, Node, Value as Json};
 
@@ -47,7 +48,7 @@ fn put(node: &mut Node, path: &[&str], depth: usize, new: Node) -> Result<()> {
             }
         },
         Json::Array(items) => {
-            let Ok(place) = key.trim().parse::<i32>() else {
+            let Ok(place) = key.trim_blanks_start().parse::<i32>() else {
                 let message = format!("path element at position {depth} is not an integer: \"{key}\"");
                 return Err(Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message));
             };
@@ -72,7 +73,7 @@ fn put(node: &mut Node, path: &[&str], depth: usize, new: Node) -> Result<()> {
 fn made(path: &[&str], new: Node) -> Result<Node> {
     let Some((key, rest)) = path.split_first() else { return Ok(new) };
     let inner = made(rest, new)?;
-    let Ok(place) = key.trim().parse::<i32>() else {
+    let Ok(place) = key.trim_blanks_start().parse::<i32>() else {
         return Ok(Json::Object(vec![((*key).to_owned(), inner)]).into());
     };
     let place = usize::try_from(place).unwrap_or(0);

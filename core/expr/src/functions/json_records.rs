@@ -89,14 +89,25 @@ fn array_field(call: &TypedCall<'_>, of_json: bool) -> Result<Value> {
             let mut out = String::new();
             match &node.value {
                 Json::String(literal) => out.push_str(literal),
-                _ => array_text(&mut out, text, node, of_json),
+                _ => array_text(&mut out, text, node, dimension_count(node), of_json),
             }
             Ok(Datum::Text(out.into()))
         })
     })
 }
 
-fn array_text(out: &mut String, text: &str, node: &Node, of_json: bool) {
+/// As in PostgreSQL, the first value that is no list says how many dimensions there are. Lists further down are elements.
+fn dimension_count(mut node: &Node) -> usize {
+    let mut count = 0;
+    while let Json::Array(items) = &node.value {
+        count += 1;
+        let Some(first) = items.first() else { break };
+        node = first;
+    }
+    count
+}
+
+fn array_text(out: &mut String, text: &str, node: &Node, dimension_count: usize, of_json: bool) {
     let mut quoted = |item: &str| {
         out.push('"');
         for c in item.chars() {
@@ -108,13 +119,13 @@ fn array_text(out: &mut String, text: &str, node: &Node, of_json: bool) {
         out.push('"');
     };
     match &node.value {
-        Json::Array(items) => {
+        Json::Array(items) if dimension_count > 0 => {
             out.push('{');
             for (index, item) in items.iter().enumerate() {
                 if index > 0 {
                     out.push(',');
                 }
-                array_text(out, text, item, of_json);
+                array_text(out, text, item, dimension_count - 1, of_json);
             }
             out.push('}');
         }

@@ -5,6 +5,7 @@ use super::arrays::{array_of, int4_of, text_of};
 use super::json_build::{array_to_json, build_array, build_object, object_of_texts, to_json};
 use super::{Scalar, TypedCall, Value, Volatility, typed_entry as entry};
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::blanks::TrimBlanks;
 use orrery_types::datum::Datum;
 use orrery_types::json::{self, Node, Value as Json};
 use orrery_types::{Element, SqlType};
@@ -83,7 +84,7 @@ fn path_of(value: &Datum) -> Result<Option<Vec<&str>>> {
 fn step<'a>(node: &'a Node, name: &str) -> Option<&'a Node> {
     match &node.value {
         Json::Object(_) => node.member(name),
-        Json::Array(_) => node.element(name.trim().parse().ok()?),
+        Json::Array(_) => node.element(name.trim_blanks_start().parse().ok()?),
         _ => None,
     }
 }
@@ -259,7 +260,7 @@ fn change_at(node: &mut Node, path: &[&str], depth: usize, change: Change, new: 
             Ok(())
         }
         Json::Array(items) => {
-            let index: i32 = name.trim().parse().map_err(|_| {
+            let index: i32 = name.trim_blanks_start().parse().map_err(|_| {
                 let message = format!("path element at position {} is not an integer: \"{name}\"", depth + 1);
                 Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message)
             })?;

@@ -27,6 +27,7 @@ pub mod enums;
 pub mod extras;
 pub mod extremes;
 mod format;
+mod hashes;
 pub mod json_assign;
 mod json_build;
 mod json_records;
@@ -58,6 +59,7 @@ mod strings;
 pub mod text_backed_casts;
 mod times;
 pub mod unbuilt;
+mod units;
 
 pub use advisory::{AdvisoryAction, AdvisoryCall, asks_advisory};
 pub use aggregates::{is_ordered_set, takes_order};
@@ -76,7 +78,7 @@ pub use sequence::{
     Effect, SequencePool, SequenceRange, SessionSequences, asks_sequence, nextval, not_yet_defined,
     sequence_function,
 };
-pub use signals::Signal;
+pub use signals::{SET_CUSTOM, Signal};
 pub use spread::{not_an_array, spread_name};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -450,6 +452,7 @@ static SCALARS: LazyLock<Index<Scalar>> = LazyLock::new(|| {
         ciphers::ENTRIES,
         armor::ENTRIES,
         digests::ENTRIES,
+        hashes::ENTRIES,
         math::MORE,
         format::ENTRIES,
         number_pattern::ENTRIES,

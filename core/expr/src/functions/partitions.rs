@@ -1,6 +1,7 @@
 //! Which partition a row belongs to: a function of the partition key, which the binder writes into plans, and PostgreSQL's hashes of values,
 //! so that rows are stored in the partitions in which they are stored there.
 
+use super::hashes;
 use super::{Scalar, TypedCall, Value, Volatility, typed_entry};
 use crate::Expr;
 use orrery_base::{Error, Result};
@@ -130,10 +131,9 @@ const EPOCH_MICROS: i64 = 946_684_800_000_000;
 const EPOCH_DAYS: i32 = 10_957;
 
 fn hash(value: &Datum, ty: SqlType) -> Result<u64> {
-    let long = |value: i64| {
-        let (low, high) = (value as u32, (value >> 32) as u32);
-        hash_u32(low ^ if value >= 0 { high } else { !high })
-    };
+    let hash_u32 = |value| hashes::of_u32(value, HASH_SEED);
+    let hash_bytes = |bytes: &[u8]| hashes::of_bytes(bytes, HASH_SEED);
+    let long = |value| hashes::of_i64(value, HASH_SEED);
     Ok(match value {
         Datum::Bool(value) => hash_u32(u32::from(*value)),
         Datum::Int2(value) => hash_u32(i32::from(*value) as u32),
@@ -151,69 +151,6 @@ fn hash(value: &Datum, ty: SqlType) -> Result<u64> {
             hash_bytes(&bytes)
         }
     })
-}
-
-/// Bob Jenkins' lookup3, as PostgreSQL has it.
-struct Lookup3(u32, u32, u32);
-
-impl Lookup3 {
-    fn new(len: usize) -> Lookup3 {
-        let start = 0x9e37_79b9_u32.wrapping_add(len as u32).wrapping_add(3_923_095);
-        let mut state = Lookup3(start, start, start);
-        state.0 = state.0.wrapping_add((HASH_SEED >> 32) as u32);
-        state.1 = state.1.wrapping_add(HASH_SEED as u32);
-        state.mix();
-        state
-    }
-
-    fn mix(&mut self) {
-        let Lookup3(a, b, c) = self;
-        for (turn_a, turn_b, turn_c) in [(4, 6, 8), (16, 19, 4)] {
-            *a = a.wrapping_sub(*c) ^ c.rotate_left(turn_a);
-            *c = c.wrapping_add(*b);
-            *b = b.wrapping_sub(*a) ^ a.rotate_left(turn_b);
-            *a = a.wrapping_add(*c);
-            *c = c.wrapping_sub(*b) ^ b.rotate_left(turn_c);
-            *b = b.wrapping_add(*a);
-        }
-    }
-
-    fn end(self) -> u64 {
-        let Lookup3(mut a, mut b, mut c) = self;
-        c = (c ^ b).wrapping_sub(b.rotate_left(14));
-        a = (a ^ c).wrapping_sub(c.rotate_left(11));
-        b = (b ^ a).wrapping_sub(a.rotate_left(25));
-        c = (c ^ b).wrapping_sub(b.rotate_left(16));
-        a = (a ^ c).wrapping_sub(c.rotate_left(4));
-        b = (b ^ a).wrapping_sub(a.rotate_left(14));
-        c = (c ^ b).wrapping_sub(b.rotate_left(24));
-        u64::from(b) << 32 | u64::from(c)
-    }
-}
-
-fn hash_u32(value: u32) -> u64 {
-    let mut state = Lookup3::new(4);
-    state.0 = state.0.wrapping_add(value);
-    state.end()
-}
-
-fn hash_bytes(bytes: &[u8]) -> u64 {
-    let mut state = Lookup3::new(bytes.len());
-    let word = |bytes: &[u8]| bytes.iter().rev().fold(0, |word, byte| word << 8 | u32::from(*byte));
-    let mut rest = bytes;
-    while rest.len() >= 12 {
-        state.0 = state.0.wrapping_add(word(&rest[..4]));
-        state.1 = state.1.wrapping_add(word(&rest[4..8]));
-        state.2 = state.2.wrapping_add(word(&rest[8..12]));
-        state.mix();
-        rest = &rest[12..];
-    }
-    let part = |from: usize, to: usize| word(&rest[from.min(rest.len())..to.min(rest.len())]);
-    state.0 = state.0.wrapping_add(part(0, 4));
-    state.1 = state.1.wrapping_add(part(4, 8));
-    // The lowest byte of the last word is the length's.
-    state.2 = state.2.wrapping_add(part(8, 11) << 8);
-    state.end()
 }
 
 /// Whether the volatile part of an expression forbids it as a partition key.

@@ -77,7 +77,7 @@ pub(super) static ENTRIES: &[Scalar] = &[
         )?;
         one(&Datum::Text(text.into()), SqlType::Text)
     }),
-    function("pg_is_in_recovery", SqlType::Bool, Volatile, |context, _, _| {
+    function("pg_is_in_recovery", SqlType::Bool, Stable, |context, _, _| {
         one(&Datum::Bool(running(context)?.followed_until.is_some()), SqlType::Bool)
     }),
     function("follower_read", SqlType::Timestamptz, Volatile, |context, _, _| {

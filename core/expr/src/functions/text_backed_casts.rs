@@ -88,7 +88,11 @@ pub fn cast(
             }
             _ => inner.to_string(),
         },
-        (Datum::Text(inner), _) => own.parse(inner, settings)?,
+        (Datum::Text(inner), _) => match own {
+            TextBacked::Bit(length) if explicit => bits::cut(&bits::parse(inner)?, length, true),
+            TextBacked::Varbit(length) if explicit => bits::cut(&bits::parse(inner)?, length, false),
+            _ => own.parse(inner, settings)?,
+        },
         (Datum::Int4(value), _) if matches!(own, TextBacked::Bit(_)) => integer_bits((*value).into(), own),
         (Datum::Int8(value), _) if matches!(own, TextBacked::Bit(_)) => integer_bits(*value, own),
         (Datum::Int4(_) | Datum::Int8(_) | Datum::Numeric(_), _) => {

@@ -1,6 +1,7 @@
 //! Functions and operators of `time`, and `make_time`, `make_timestamp`, `make_timestamptz`, `make_interval`, `date_bin`.
 
 use super::kernel::{Row, datums};
+use super::units::unit;
 use super::{ResultType, Scalar, Volatility, dates, scalar};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
@@ -49,11 +50,11 @@ fn time_plus(time: i64, interval: Interval) -> Datum {
 pub(super) fn time_field(field: &str, micros: i64) -> Result<Numeric> {
     let scaled = |micros: i64, scale: u16| Numeric::from_decimal128(micros.into(), scale);
     Ok(match field {
-        "microsecond" | "microseconds" => Numeric::from_i64(micros % MINUTE),
-        "millisecond" | "milliseconds" => scaled(micros % MINUTE, 3),
-        "second" | "seconds" => scaled(micros % MINUTE, 6),
-        "minute" | "minutes" => Numeric::from_i64(micros / MINUTE % 60),
-        "hour" | "hours" => Numeric::from_i64(micros / HOUR),
+        "microseconds" => Numeric::from_i64(micros % MINUTE),
+        "milliseconds" => scaled(micros % MINUTE, 3),
+        "second" => scaled(micros % MINUTE, 6),
+        "minute" => Numeric::from_i64(micros / MINUTE % 60),
+        "hour" => Numeric::from_i64(micros / HOUR),
         "epoch" => scaled(micros, 6),
         _ => {
             let known = [
@@ -184,10 +185,10 @@ pub(super) static ENTRIES: &[Scalar] = &[
     op!("+", [Date, Time] => Timestamp, |row| date_time(row.i32(0)?, row.i64(1)?)),
     op!("+", [Time, Date] => Timestamp, |row| date_time(row.i32(1)?, row.i64(0)?)),
     op!("extract", [Text, Time] => Numeric, |row| {
-        time_field(&row.text(0)?.to_ascii_lowercase(), row.i64(1)?).map(Datum::Numeric)
+        time_field(&unit(row.text(0)?), row.i64(1)?).map(Datum::Numeric)
     }),
     op!("date_part", [Text, Time] => Float8, |row| {
-        let field = time_field(&row.text(0)?.to_ascii_lowercase(), row.i64(1)?)?;
+        let field = time_field(&unit(row.text(0)?), row.i64(1)?)?;
         Ok(Datum::Float8(field.to_f64()))
     }),
     op!("make_time", [Int4, Int4, Float8] => Time, |row| {

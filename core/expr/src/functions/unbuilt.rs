@@ -1,5 +1,5 @@
 //! Names of PostgreSQL's functions that are not built: a call of one is 0A000, not an unknown name. A few work in one place only,
-//! where the binder takes them first: `json_to_record` and the like in FROM, `set_config` of constants.
+//! where the binder takes them first: `json_to_record` and the like in FROM.
 
 /// Sorted.
 const NAMES: &[&str] = &[
@@ -11,9 +11,6 @@ const NAMES: &[&str] = &[
     "erfc",
     "float4send",
     "float8send",
-    "hashint4",
-    "hashint8",
-    "hashtext",
     "inet_client_addr",
     "json_to_record",
     "json_to_recordset",
@@ -27,7 +24,6 @@ const NAMES: &[&str] = &[
     "numnode",
     "path",
     "pg_current_snapshot",
-    "pg_lsn",
     "pg_snapshot_xip",
     "pg_snapshot_xmax",
     "pg_snapshot_xmin",
@@ -42,7 +38,6 @@ const NAMES: &[&str] = &[
     "plainto_tsquery",
     "point",
     "polygon",
-    "set_config",
     "setweight",
     "to_ascii",
     "to_tsquery",
@@ -70,10 +65,7 @@ pub fn is_known(name: &str) -> bool {
 pub fn is_known_aggregate(name: &str, first_type: &str) -> bool {
     matches!(
         (name, first_type),
-        ("min" | "max", "inet" | "cidr")
-            | ("bit_and" | "bit_or" | "bit_xor", "bit" | "bit varying")
-            | ("string_agg", "bytea")
-            | ("percentile_cont" | "percentile_disc", "double precision[]" | "numeric[]")
+        ("string_agg", "bytea") | ("percentile_cont" | "percentile_disc", "double precision[]" | "numeric[]")
     )
 }
 

@@ -2,6 +2,7 @@
 
 use super::{Expr, InheritanceClauses, Name, PartitionBound, Query};
 use orrery_types::SqlType;
+use orrery_types::catalog::declared::{DeclaredColumn, DeclaredTable, OptionChanges, StorageOptions};
 use orrery_types::catalog::{Action, CheckOption};
 
 /// CREATE VIEW
@@ -40,6 +41,8 @@ pub struct CreateTable {
     pub inheritance: InheritanceClauses,
     /// ON COMMIT
     pub on_commit: OnCommit,
+    /// UNLOGGED, WITH
+    pub declared: DeclaredTable,
 }
 
 /// What becomes of a temporary table when a transaction commits.
@@ -79,6 +82,8 @@ pub struct CreateTableAs {
     pub materialized: Option<String>,
     /// ON COMMIT
     pub on_commit: OnCommit,
+    /// UNLOGGED, WITH
+    pub declared: DeclaredTable,
 }
 
 /// A column of CREATE TABLE.
@@ -98,6 +103,7 @@ pub struct ColumnDef {
     pub identity: Option<IdentityDef>,
     /// GENERATED ALWAYS AS (expression) STORED: its text and tree.
     pub generated: Option<(String, Expr)>,
+    pub declared: DeclaredColumn,
 }
 
 /// An identity column.
@@ -125,7 +131,7 @@ pub struct SequenceOptions {
     pub start: Option<i64>,
     /// RESTART
     pub restart: Option<Option<i64>>,
-    /// CACHE: checked; the engine chooses how many values it reserves at once.
+    /// CACHE: checked and kept; the engine chooses how many values it reserves at once.
     pub cache: Option<i64>,
     /// CYCLE
     pub cycle: Option<bool>,
@@ -183,6 +189,8 @@ pub struct Constraint {
     pub not_valid: bool,
     /// NO INHERIT
     pub no_inherit: bool,
+    /// WITH of a key.
+    pub options: StorageOptions,
     /// Where it stands.
     pub at: u32,
 }
@@ -190,7 +198,7 @@ pub struct Constraint {
 impl Constraint {
     /// Whether it makes an index.
     pub fn is_key(&self) -> bool {
-        matches!(self.kind, ConstraintKind::PrimaryKey(_) | ConstraintKind::Unique(_))
+        matches!(self.kind, ConstraintKind::PrimaryKey(..) | ConstraintKind::Unique(_))
     }
 }
 
@@ -222,6 +230,7 @@ pub enum AlterAction {
         name: Name,
         ty: super::TypeName,
         using: Option<Expr>,
+        declared: DeclaredColumn,
     },
     /// `None`: DROP DEFAULT
     SetDefault {
@@ -269,8 +278,10 @@ pub enum AlterAction {
         name: Name,
         if_exists: bool,
     },
-    /// How PostgreSQL stores the table, or a column of it: nothing here.
-    Storage(Option<Name>),
+    /// How PostgreSQL stores the table, or a column of it.
+    Storage(Option<Name>, StorageChange),
+    /// ENABLE or DISABLE TRIGGER ALL. Foreign keys are the only triggers here.
+    EnableTriggers(bool),
     /// OWNER TO, ROW LEVEL SECURITY
     Access(super::TableAccess),
     /// INHERIT, NO INHERIT
@@ -279,6 +290,30 @@ pub enum AlterAction {
     Attach(Name, PartitionBound),
     /// DETACH PARTITION
     Detach(Name),
+}
+
+/// What changes of [`orrery_types::catalog::declared`].
+#[derive(Clone, Debug)]
+pub enum StorageChange {
+    /// Something that is not kept.
+    Nothing,
+    /// SET (…), RESET (…)
+    Options(OptionChanges),
+    /// The same of the index with this stored name.
+    IndexOptions(String, OptionChanges),
+    Unlogged(bool),
+    ReplicaIdentity(Option<String>),
+    /// SET STORAGE
+    Storage(String),
+    /// SET STATISTICS
+    Statistics(Option<u32>),
+}
+
+/// CREATE, DROP EXTENSION
+#[derive(Clone, Debug)]
+pub enum ExtensionStatement {
+    Create { name: Name, if_not_exists: bool, schema: Option<Name> },
+    Drop { names: Vec<Name>, if_exists: bool },
 }
 
 /// FOREIGN KEY … REFERENCES
@@ -303,8 +338,8 @@ pub struct References {
 /// Constraints.
 #[derive(Clone, Debug)]
 pub enum ConstraintKind {
-    /// PRIMARY KEY
-    PrimaryKey(Vec<Name>),
+    /// PRIMARY KEY, and its INCLUDE.
+    PrimaryKey(Vec<Name>, Vec<Name>),
     /// UNIQUE
     Unique(UniqueKey),
     /// CHECK: its text and tree.
@@ -326,6 +361,8 @@ pub struct IndexItem {
     pub nulls_first: bool,
     /// The operator class, if it is named.
     pub class: Option<Name>,
+    /// COLLATE, unless it names the default.
+    pub collation: Option<String>,
 }
 
 /// UNIQUE (…)
@@ -361,6 +398,8 @@ pub struct CreateIndex {
     pub predicate: Option<(String, Expr)>,
     /// USING hash
     pub hash: bool,
+    /// WITH
+    pub options: StorageOptions,
     /// It is of a method that is not built.
     pub placeholder: Option<PlaceholderDefinition>,
 }
@@ -370,6 +409,8 @@ pub struct CreateIndex {
 pub struct PlaceholderDefinition {
     pub method: String,
     pub keys: Vec<PlaceholderKey>,
+    /// For each key, the operator class that it names.
+    pub classes: Vec<Option<String>>,
     /// INCLUDE
     pub include: Vec<Name>,
     /// WITH, each as `name=value`.

@@ -42,7 +42,7 @@ pub use access::{qualified_condition, refuse_old_rights};
 pub(crate) use definitions::alter::{Alter, null};
 pub use definitions::ddl::{derived_name, first_free, free_name};
 pub(crate) use definitions::foreign_key::ITSELF;
-pub(crate) use definitions::foreign_key::comparable;
+pub(crate) use definitions::foreign_key::{comparable, is_of_one_family};
 pub(crate) use definitions::index::as_made;
 pub(crate) use definitions::inheritance::{check_persistence, index_name, index_words, is_alike, same_type};
 pub(crate) use definitions::partitions::{check_bound, check_keys};

@@ -1,12 +1,15 @@
 //! `SELECT set_config(name, value, is_local), …`: SET as a query, which clients and dumps use since its arguments may be parameters.
 //! The call is an item of the statement's own SELECT: the only one, or any of a SELECT without clauses, whose items are evaluated from
-//! left to right. In any other place the function is refused (0A000).
+//! left to right. In any other place it is a function with an effect, which changes only custom settings, when the statement ends.
 
 use crate::bind::binder::Binder;
+use crate::bind::expressions::expr::Located;
 use crate::bind::expressions::names::output_name;
+use crate::bind::expressions::resolve::no_function;
 use crate::bind::state::Level;
-use orrery_base::Result;
+use orrery_base::{Error, Result};
 use orrery_expr::Expr;
+use orrery_expr::functions::SET_CUSTOM;
 use orrery_parse::ast::{self, ExprKind, Select, SelectItem, SetExpr};
 use orrery_plan::Field;
 use orrery_types::{CastContext, SqlType};
@@ -16,6 +19,13 @@ use std::sync::Arc;
 const NAME: &str = "set_config";
 /// The setting's name, its value (NULL: the default), and whether it is for this transaction alone.
 const ARGUMENT_TYPES: [SqlType; 3] = [SqlType::Text, SqlType::Text, SqlType::Bool];
+
+/// What a statement's expressions do with settings.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum SettingUse {
+    Reads,
+    Changes,
+}
 
 /// A query that changes settings.
 #[derive(Clone, Debug)]
@@ -74,6 +84,31 @@ impl Binder<'_> {
         }
         self.shared.parameters.check_params()?;
         Ok(Some(SetConfig { items, fields, param_types: self.shared.parameters.types.clone() }))
+    }
+
+    /// A call inside an expression. Errors: 42883; 0A000 for a volatile argument, which an effect would evaluate again.
+    pub(super) fn nested_set_config(&mut self, args: Vec<Located>, at: u32) -> Result<Expr> {
+        if args.len() != ARGUMENT_TYPES.len() {
+            return Err(no_function(NAME, &args.iter().map(|it| it.0.ty()).collect::<Vec<_>>(), at));
+        }
+        if args.iter().any(|it| it.0.is_volatile()) {
+            return Err(Error::unsupported("set_config of a volatile value inside an expression").at(at));
+        }
+        self.use_settings(SettingUse::Changes, at)?;
+        let args = args.into_iter().zip(ARGUMENT_TYPES);
+        let args = args.map(|((arg, at), ty)| self.coerce(arg, ty, CastContext::Implicit, at));
+        let args = args.collect::<Result<_>>()?;
+        Ok(Expr::Call { function: &SET_CUSTOM, args, ty: SqlType::Text, position: at })
+    }
+
+    /// Errors: 0A000 if the statement would read a setting that it changes, since it would get the old value.
+    pub(super) fn use_settings(&mut self, how: SettingUse, at: u32) -> Result<()> {
+        match self.shared.with.uses.settings.replace(Some(how)) {
+            Some(before) if before != how => {
+                Err(Error::unsupported("set_config inside an expression beside current_setting").at(at))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// `None`: it takes a query to compute them.

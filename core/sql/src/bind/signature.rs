@@ -134,7 +134,7 @@ impl Binder<'_> {
             && let table = &self.shared.statement.tables[occurrence]
             && let Some(column) = table.columns.get(ordinal)
         {
-            attribute = Some((oids::of(table.id.0) as u32, ordinal as u16 + 1));
+            attribute = Some((oids::of(table.id.0) as u32, table.column_number(ordinal) as u16));
             declared = column.assigned();
         }
         let text_of = match (expr, expr.ty()) {

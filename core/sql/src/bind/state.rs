@@ -157,6 +157,8 @@ pub(super) struct CteUses {
     counts: RefCell<Vec<(Arc<ast::Query>, usize)>>,
     /// Those of the statement's own WITH that are volatile and used twice: they run once, apart, and the statement is bound anew.
     repeated: RefCell<Vec<Arc<ast::Query>>>,
+    /// It is here because all parts of a statement share this, its changes in WITH too.
+    pub(super) settings: std::cell::Cell<Option<super::set_config::SettingUse>>,
 }
 
 impl CteUses {
@@ -180,7 +182,7 @@ impl CteUses {
     /// Before the statement is bound anew.
     pub(super) fn anew(self: Rc<Self>) -> Rc<Self> {
         let repeated = RefCell::new(self.repeated.borrow().clone());
-        Rc::new(CteUses { counts: RefCell::default(), repeated })
+        Rc::new(CteUses { repeated, ..CteUses::default() })
     }
 
     /// Counts a use; how many there are now.
@@ -239,6 +241,8 @@ pub(super) struct Level {
     /// Arguments of ordered-set aggregates that depend on the group, and whether one is being bound.
     pub(super) directs: Vec<(ColumnId, Expr)>,
     pub(super) in_direct: bool,
+    /// Where expressions are matched with each other (GROUP BY, DISTINCT): the subqueries so far, each with its form.
+    pub(super) written_subqueries: Option<Vec<(String, Expr)>>,
     /// Windows, each with what is computed over it.
     pub(super) windows: Vec<crate::bind::expressions::window::Bound>,
     /// The WINDOW clause.

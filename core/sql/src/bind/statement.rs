@@ -261,7 +261,13 @@ fn bind_definition(mut ddl: DdlBinder<'_, '_>, statement: &ast::Statement) -> Re
         ast::Statement::AttachIndex { name, part } => ddl.attach_index(name, part),
         ast::Statement::RenameIndex { name, if_exists, to } => ddl.rename_index(name, *if_exists, to),
         ast::Statement::CreateIndex(create) => ddl.create_index(create),
-        ast::Statement::DropIndex { names, if_exists } => ddl.drop_index(names, *if_exists),
+        ast::Statement::IndexOptions { name, if_exists, changes } => {
+            ddl.index_options(name, *if_exists, changes)
+        }
+        ast::Statement::DropIndex { names, if_exists, cascade } => {
+            ddl.drop_index(names, *if_exists, *cascade)
+        }
+        ast::Statement::Extension(statement) => ddl.extension(statement),
         ast::Statement::DropView { names, if_exists, cascade } => ddl.drop_view(names, *if_exists, *cascade),
         ast::Statement::Schema(statement) => ddl.schema_statement(statement),
         ast::Statement::Database(command) => {

@@ -16,6 +16,7 @@ use orrery_plan::Field;
 use orrery_plan::catalog_rows::CatalogRows;
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::virtual_table::VirtualTable;
+use orrery_types::blanks::TrimBlanks;
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType, names};
@@ -23,7 +24,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The functions of [`Binder::catalog_call`].
-pub(super) const FUNCTIONS: [&str; 30] = [
+pub(super) const FUNCTIONS: [&str; 34] = [
     "col_description",
     "current_setting",
     "format_type",
@@ -52,6 +53,10 @@ pub(super) const FUNCTIONS: [&str; 30] = [
     "shobj_description",
     PARTITION_ANCESTORS,
     "to_regclass",
+    "to_regnamespace",
+    "to_regproc",
+    "to_regprocedure",
+    "to_regrole",
     "to_regtype",
     "version",
 ];
@@ -89,6 +94,10 @@ impl ExprBinder<'_, '_> {
     pub(super) fn system_call(&mut self, name: &Name, args: &[ast::Expr], at: u32) -> Result<Option<Expr>> {
         if name.text == "pg_partition_ancestors" {
             return self.series_call("unnest", &ancestors(args, at)?, at).map(Some);
+        }
+        if name.text == "set_config" {
+            let bound = self.located(args)?;
+            return self.binder.nested_set_config(bound, at).map(Some);
         }
         if let Some(size) = self.size_call(name, args, at)? {
             return Ok(Some(size));
@@ -134,7 +143,7 @@ impl NameResolver<'_> {
     /// A text as the number of an object. Errors: 42P01, 42704, 3F000, 42602.
     pub(super) fn reg_literal(&self, text: &str, kind: Reg, at: u32) -> Result<Expr> {
         let literal = |number| Expr::Literal { value: Datum::Int8(number), ty: SqlType::Reg(kind) };
-        if kind == Reg::Oid || text.trim().parse::<i64>().is_ok() {
+        if kind == Reg::Oid || text.trim_blanks().parse::<i64>().is_ok() {
             let value =
                 orrery_types::text::parse(text, SqlType::Reg(Reg::Oid)).map_err(|error| error.at(at))?;
             return Ok(Expr::Literal { value, ty: SqlType::Reg(kind) });
@@ -154,7 +163,19 @@ impl NameResolver<'_> {
                 "pg_catalog" => Some(oids::PG_CATALOG),
                 "information_schema" => Some(oids::INFORMATION_SCHEMA),
                 system::SYSTEM_VIEW_SCHEMA => Some(oids::SYSTEM_VIEWS_SCHEMA),
-                name => self.catalog.schema(name).map(oids::of),
+                name => {
+                    let parsed = orrery_parse::relation_name(name, self.catalog.database_name()).ok();
+                    let of_parsed = || {
+                        parsed.and_then(|it| {
+                            if it == "public" {
+                                Some(oids::PUBLIC)
+                            } else {
+                                self.catalog.schema(&it).map(oids::of)
+                            }
+                        })
+                    };
+                    self.catalog.schema(name).map(oids::of).or_else(of_parsed)
+                }
             },
             Reg::Proc | Reg::Procedure | Reg::Role => {
                 let all = system::known_names(self.catalog, kind);
@@ -188,6 +209,9 @@ impl NameResolver<'_> {
 
     /// Errors: 42704, 42601.
     fn type_number(&self, text: &str, at: u32) -> Result<i64> {
+        if let Some(number) = system::pseudo_type(text) {
+            return Ok(number);
+        }
         let cast = orrery_parse::expression(&format!("NULL::{text}")).map_err(|error| error.at(at))?;
         let place = |error: Error| Error::new(error.code(), error.message()).at(at);
         match &cast.kind {
@@ -374,23 +398,10 @@ impl Binder<'_> {
                 let args = vec![number, modifier, known];
                 return Ok(call(&functions::FORMAT_TYPE, args, SqlType::Text, at));
             }
-            ("to_regclass" | "to_regtype", 0) => {
-                let kind = if name.text == "to_regclass" { Reg::Class } else { Reg::Type };
-                let missing =
-                    [SqlState::UNDEFINED_TABLE, SqlState::UNDEFINED_OBJECT, SqlState::UNDEFINED_SCHEMA];
-                let is_text =
-                    first.ty().base() == SqlType::Text || self.shared.parameters.untyped(&first).is_some();
-                if is_text && !matches!(first, Expr::Literal { .. }) {
-                    return self.number_of_text(first, kind, true, at);
-                }
-                return match self.coerce_reg(first, kind, at) {
-                    Err(error) if missing.contains(&error.code()) => Ok(null(SqlType::Reg(kind))),
-                    // Programs probe for a type with this function, so one that is not built is a missing one.
-                    Err(error) if kind == Reg::Type && error.code() == SqlState::FEATURE_NOT_SUPPORTED => {
-                        Ok(null(SqlType::Reg(kind)))
-                    }
-                    found => found,
-                };
+            (function, 0)
+                if let Some(kind) = function.strip_prefix("to_").and_then(functions::kind_named) =>
+            {
+                return self.to_reg(first, kind, at);
             }
             ("pg_get_serial_sequence", 1) => {
                 let column = rest.into_iter().next().ok_or_else(wrong)?.0;
@@ -420,8 +431,32 @@ impl Binder<'_> {
         })
     }
 
+    /// `to_regclass` and the like: NULL for a name that means nothing.
+    fn to_reg(&mut self, name: Expr, kind: Reg, at: u32) -> Result<Expr> {
+        let is_text = name.ty().base() == SqlType::Text || self.shared.parameters.untyped(&name).is_some();
+        if is_text && !matches!(name, Expr::Literal { .. }) {
+            return self.number_of_text(name, kind, true, at);
+        }
+        let missing = [
+            SqlState::UNDEFINED_TABLE,
+            SqlState::UNDEFINED_OBJECT,
+            SqlState::UNDEFINED_SCHEMA,
+            SqlState::UNDEFINED_FUNCTION,
+            SqlState::AMBIGUOUS_FUNCTION,
+        ];
+        match self.coerce_reg(name, kind, at) {
+            Err(error) if missing.contains(&error.code()) => Ok(null(SqlType::Reg(kind))),
+            // Programs probe for a type with this function, so one that is not built is a missing one.
+            Err(error) if kind == Reg::Type && error.code() == SqlState::FEATURE_NOT_SUPPORTED => {
+                Ok(null(SqlType::Reg(kind)))
+            }
+            found => found,
+        }
+    }
+
     /// `current_setting(name, missing_ok)`: what SHOW gives when the statement runs. Errors: 0A000 for names out of columns.
     fn current_setting(&mut self, name: Located, rest: Vec<Located>, at: u32) -> Result<Expr> {
+        self.use_settings(super::set_config::SettingUse::Reads, at)?;
         let is_lax = match rest.first() {
             None => false,
             Some((Expr::Literal { value: Datum::Bool(value), .. }, _)) => *value,

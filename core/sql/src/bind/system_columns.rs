@@ -4,9 +4,10 @@ use crate::bind::expressions::expr::ExprBinder;
 use crate::bind::queries::scope::StoredTable;
 use crate::bind::state::KeyRequests;
 use crate::system::oids;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Result, SqlState, limits};
 use orrery_expr::Expr;
 use orrery_parse::ast::Name;
+use orrery_types::blanks::TrimBlanks;
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType, encode};
 
@@ -50,15 +51,20 @@ impl KeyRequests {
         if text.starts_with("\\x") {
             return Ok(literal);
         }
-        let parts = text.trim().strip_prefix('(').and_then(|it| it.strip_suffix(')'));
+        let parts = text.trim_blanks().strip_prefix('(').and_then(|it| it.strip_suffix(')'));
         let parts = parts.and_then(|it| it.split_once(','));
         let place = parts.and_then(|(block, place)| {
-            Some((block.trim().parse::<u32>().ok()?, place.trim().parse::<u16>().ok()?))
+            Some((block.trim_blanks().parse::<u32>().ok()?, place.trim_blanks().parse::<u16>().ok()?))
         });
         let Some((block, place)) = place else {
             let message = format!("invalid input syntax for type tid: \"{text}\"");
             return Err(Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message).at(at));
         };
+        // Programs read a whole table as the range of all places.
+        if let (0, 0) | (u32::MAX, _) = (block, place) {
+            let key = vec![u8::MAX; if block == 0 { 0 } else { limits::KEY_BYTES_MAX + 1 }];
+            return Ok(Expr::Literal { value: Datum::Bytea(key.into()), ty: SqlType::Bytea });
+        }
         if !is_counted {
             return Err(Error::unsupported("a place as ctid of a table with a primary key").at(at));
         }
@@ -83,6 +89,13 @@ impl ExprBinder<'_, '_> {
         let Some(found) = meant.next() else { return Ok(None) };
         if let Some(value) = found.changed_by.as_ref().filter(|_| name.text == "xmax") {
             return Ok(Some(value.clone()));
+        }
+        // A row of the catalog has no version of its own, so it shows the catalog's.
+        if name.text == "xmin" && found.id == 0 {
+            return Ok(Some(Expr::Literal {
+                value: Datum::Int8(self.binder.catalog.version as i64),
+                ty: SqlType::Int8,
+            }));
         }
         let key = found.key.filter(|_| name.text == "ctid");
         if name.text != NAMES[0] && key.is_none() {

@@ -34,6 +34,17 @@ impl<'a> Binder<'a> {
 }
 
 impl TableBinder<'_, '_> {
+    /// The WHERE of a conflict target, over the table's columns by ordinal. Unlike an index's it may have parameters.
+    pub(crate) fn conflict_filter(&mut self, tree: &ast::Expr) -> Result<Expr> {
+        let scope = TableScope::new(self.binder, self.table, &self.table.name);
+        let mut level = Level::forbidding("index predicates");
+        let bound = self.binder.at_level(&mut level).condition(&scope.scope, tree, "WHERE")?;
+        if bound.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
+            return Err(Error::unsupported("subquery in an index predicate").at(tree.at));
+        }
+        Ok(scope.by_ordinal(without_positions(bound), self.table))
+    }
+
     /// An expression of an index over the table's columns by ordinal; `clause`: a condition. Errors: 42P17 unless it is immutable,
     /// 0A000 for subqueries and generated columns.
     pub(crate) fn index_expr(&mut self, tree: &ast::Expr, clause: Option<&str>) -> Result<Expr> {

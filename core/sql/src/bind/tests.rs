@@ -29,6 +29,7 @@ pub(crate) fn catalog() -> Catalog {
         inheritance: Default::default(),
         statistics: None,
         live_rows: LiveRows::default(),
+        declared: Default::default(),
         placeholder_indexes: Vec::new(),
     };
     let mut t = table(
@@ -56,6 +57,7 @@ pub(crate) fn catalog() -> Catalog {
         include: Vec::new(),
         entries: Default::default(),
         hash: false,
+        declared: Default::default(),
         is_sparse: false,
     });
     t.checks.push(Check {

@@ -75,7 +75,7 @@ impl Binder<'_> {
     }
 
     /// A call of one of them, whatever it is called as.
-    pub(super) fn written_call(&mut self, name: &str, args: Vec<Located>, at: u32) -> Result<Expr> {
+    pub(crate) fn written_call(&mut self, name: &str, args: Vec<Located>, at: u32) -> Result<Expr> {
         let name = Name { text: name.to_owned(), at };
         let all = self.names().written_functions(&name.text);
         let call = self.chosen(&name, &all, args, &[], (false, false), at)?;

@@ -15,6 +15,7 @@ use orrery_exec::ExecContext;
 use orrery_expr::Expr;
 use orrery_parse::ast::{AlterAction, AlterTable, ColumnDef, Constraint, IdentityDef, Name, SequenceOptions};
 use orrery_types::SqlType;
+use orrery_types::catalog::declared::DeclaredColumn;
 use orrery_types::catalog::{Column, Identity, Index, Sequence, Table, View};
 use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
@@ -53,7 +54,8 @@ fn pass(action: &AlterAction) -> u8 {
         | AlterAction::Attach(..)
         | AlterAction::Detach(_)
         | AlterAction::Access(_)
-        | AlterAction::Storage(_) => 6,
+        | AlterAction::EnableTriggers(_)
+        | AlterAction::Storage(..) => 6,
     }
 }
 
@@ -127,6 +129,7 @@ impl Change {
                 for (&from, &to) in key.columns.iter().zip(&key.target_columns) {
                     comparable(&key.name, &table.columns[from], &target.columns[to])?;
                 }
+                self.check_key_types(table.id.0)?;
                 if std::mem::take(&mut is_first) {
                     self.txn.begin_statement()?;
                 }
@@ -197,8 +200,9 @@ impl Change {
             AlterAction::Inherit(parent, inherits) => self.set_parent(table, parent, *inherits),
             AlterAction::Attach(name, bound) => self.attach(at, table, name, bound).await,
             AlterAction::Detach(name) => self.detach(at, table, name).await,
-            AlterAction::Access(_) | AlterAction::Storage(None) => Ok(()),
-            AlterAction::Storage(Some(column)) => Alter::new(&self.catalog, table).column(column).map(drop),
+            AlterAction::Access(_) => Ok(()),
+            AlterAction::Storage(column, change) => self.change_storage(table, column.as_ref(), change),
+            AlterAction::EnableTriggers(is_on) => self.enable_triggers(table, *is_on),
         }
     }
 
@@ -403,7 +407,15 @@ impl Change {
             return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).with_detail(detail));
         }
         let shown = format!("column {} of table {}", name.text, table.name);
-        self.drop_referring_keys(table, &[table.id], &|columns| columns.contains(&ordinal), &shown, cascade)?;
+        // A key of the table's own that has the column on both sides goes without asking.
+        let mut rest = (**table).clone();
+        rest.foreign_keys.retain(|key| !key.columns.contains(&ordinal));
+        self.put_table(rest)?;
+        let is_in_key = table.primary_key.contains(&ordinal) || table.declared.key_include.contains(&ordinal);
+        if let Some(key) = table.primary_key_name.as_ref().filter(|_| is_in_key) {
+            self.drop_keys_over(table, key, &shown, cascade)?;
+        }
+        self.drop_referring_keys(table, &[], &|columns| columns.contains(&ordinal), &shown, cascade)?;
         let table = &self.catalog.table_by_id(table.id.0).cloned().unwrap_or_else(|| table.clone());
         let mut new = (**table).clone();
         let checks = Alter::new(&self.catalog, table).checks()?;
@@ -412,7 +424,7 @@ impl Change {
             found.is_some_and(|check| !check.1.columns_all(|column| column != ordinal))
         };
         new.checks.retain(|check| !uses(&check.name));
-        new.foreign_keys.retain(|key| !key.columns.contains(&ordinal));
+
         new.placeholder_indexes.retain(|placeholder| !orrery_parse::has_name(&placeholder.text, &name.text));
         let (gone, kept): (Vec<Index>, Vec<Index>) =
             new.indexes.into_iter().partition(|index| indexes_column(index, ordinal));
@@ -424,7 +436,7 @@ impl Change {
         let owned = self.owned_sequences(table, Some(ordinal));
         let column = &mut new.columns[ordinal];
         *column = dropped_column(ordinal, column.ty);
-        if new.primary_key.contains(&ordinal) {
+        if is_in_key {
             // The trees of the indexes that are gone are dropped already; what is left is made anew.
             let mut old = (**table).clone();
             old.indexes.retain(|index| !indexes_column(index, ordinal));
@@ -448,7 +460,7 @@ impl Change {
         let mut fills = keep_all(table);
         let (mut keeps_all, mut changed) = (true, Vec::with_capacity(actions.len()));
         for action in actions {
-            let AlterAction::SetType { name, ty, using } = action else {
+            let AlterAction::SetType { name, ty, using, declared } = action else {
                 return Err(Error::internal("another action among changes of types"));
             };
             let alter = Alter::new(&self.catalog, table).under(at.ctx.format);
@@ -466,6 +478,13 @@ impl Change {
             }
             keeps_all &= using.is_none() && keeps_bytes(new.columns[ordinal].ty, ty);
             new.columns[ordinal].set_type(ty, domain);
+            let statistics_target = table.columns[ordinal].declared.statistics_target;
+            new.columns[ordinal].declared = DeclaredColumn { statistics_target, ..declared.of_type(ty) };
+            if ty.base() != table.columns[ordinal].ty.base() {
+                // Their operator classes and collations were those of the old type.
+                let over = new.indexes.iter_mut().filter(|it| indexes_column(it, ordinal));
+                over.for_each(|index| index.declared.keys.clear());
+            }
             fills[ordinal] = Fill::Expr(value);
             if let Some(identity) = new.columns[ordinal].identity {
                 let mut sequence = self.sequence(identity.sequence)?;
@@ -643,7 +662,8 @@ pub(super) fn drop_hidden(table: &mut Table, index: &Index) -> bool {
     let hidden: Vec<usize> =
         index.columns.iter().map(|it| it.ordinal).filter(|&ordinal| table.columns[ordinal].hidden).collect();
     for &ordinal in &hidden {
-        table.columns[ordinal] = dropped_column(ordinal, table.columns[ordinal].ty);
+        let name = format!("{}{ordinal}", Column::OF_DROPPED_INDEX);
+        table.columns[ordinal] = Column { name, ..dropped_column(ordinal, table.columns[ordinal].ty) };
     }
     !hidden.is_empty()
 }

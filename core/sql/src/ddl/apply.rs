@@ -11,6 +11,7 @@ use crate::bind::{ITSELF, serial_default};
 use orrery_base::kv::{Isolation, ReadMode, RowLock, TableLock, Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::ExecContext;
+use orrery_types::catalog::Commented;
 use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::{
     Catalog, CatalogFormat, Entries, Identity, Index, IndexColumn, LiveRows, PlaceholderIndex, Sequence,
@@ -62,6 +63,7 @@ pub async fn execute(
         Ddl::CreateView(new) => change.create_view(new)?,
         Ddl::AlterView(changed, security) => change.alter_view(changed, security)?,
         Ddl::DropView { views, cascade } => change.drop_views(&views, cascade)?,
+        Ddl::Extension(it) => change.change_extension(it)?,
         Ddl::Schema(it) => change.change_schema(it)?,
         Ddl::Function(it) => change.change_function(it)?,
         Ddl::Access { statement, tables, .. } => change.change_access(At { cx, ctx }, &statement, &tables)?,
@@ -78,7 +80,8 @@ pub async fn execute(
                 change.rebuild_index(cx, ctx, &table, &name, keeps_repeated).await?;
             }
         }
-        Ddl::DropIndex(indexes) => indexes.iter().try_for_each(|it| change.drop_index(&it.0, &it.1))?,
+        Ddl::DropIndex(indexes) => change.drop_indexes(&indexes, false)?,
+        Ddl::DropIndexCascade(indexes) => change.drop_indexes(&indexes, true)?,
         Ddl::Truncate { tables, restart_identity, refreshes } => {
             for table in tables {
                 change.truncate(cx, ctx, &table, restart_identity).await?;
@@ -137,7 +140,7 @@ async fn take_locks(cx: &Cx, ctx: &ExecContext, ddl: &Ddl) -> Result<()> {
         | Ddl::Schema(SchemaChange::Drop { tables, .. }) => {
             (TableLock::AccessExclusive, tables.iter().collect())
         }
-        Ddl::Schema(_) | Ddl::Comment(..) => (TableLock::AccessShare, Vec::new()),
+        Ddl::Schema(_) | Ddl::Extension(_) | Ddl::Comment(..) => (TableLock::AccessShare, Vec::new()),
         // Hidden columns are written into all rows.
         Ddl::CreateIndex(indexes) => {
             let has_hidden = indexes.iter().any(|it| !it.1.hidden.is_empty());
@@ -147,7 +150,9 @@ async fn take_locks(cx: &Cx, ctx: &ExecContext, ddl: &Ddl) -> Result<()> {
         Ddl::Reindex { indexes, .. } => {
             (TableLock::AccessExclusive, indexes.iter().map(|it| &it.0).collect())
         }
-        Ddl::DropIndex(indexes) => (TableLock::AccessExclusive, indexes.iter().map(|it| &it.0).collect()),
+        Ddl::DropIndex(indexes) | Ddl::DropIndexCascade(indexes) => {
+            (TableLock::AccessExclusive, indexes.iter().map(|it| &it.0).collect())
+        }
     };
     for table in tables {
         ctx.txn.lock_table(cx, table.id, mode, Wait::Block).await?;
@@ -219,6 +224,7 @@ impl Change {
 
     fn finish(mut self) -> Result<Catalog> {
         self.keep_comments()?;
+        self.keep_extensions()?;
         self.keep_access()?;
         self.catalog.version += 1;
         self.txn.put(STATE, STATE_KEY, &encode_state(&self.catalog))?;
@@ -254,7 +260,17 @@ impl Change {
         Ok(())
     }
 
-    pub(super) fn put_table(&mut self, table: Table) -> Result<()> {
+    pub(super) fn put_table(&mut self, mut table: Table) -> Result<()> {
+        if !table.declared.key_include.is_empty() {
+            self.catalog.format.require_v4("INCLUDE in a primary key")?;
+        }
+        if self.catalog.format < CatalogFormat::V4 {
+            table.forget_declarations();
+        }
+        // PostgreSQL refuses these, so a dump with them would not load.
+        if table.is_partitioned() {
+            (table.declared.options, table.declared.is_unlogged) = Default::default();
+        }
         self.txn.put(TABLES, &table.id.0.to_be_bytes(), &codec::encode_table(&table))?;
         insert(&mut self.catalog, table);
         Ok(())
@@ -277,6 +293,9 @@ impl Change {
             materialized,
             // The session's affair.
             on_commit: _,
+            declared,
+            placeholders,
+            comments,
         } = new;
         self.check_free(&name)?;
         if let Some(key_name) = &primary_key_name {
@@ -308,6 +327,15 @@ impl Change {
                 key.target = id.0;
             }
         }
+        let mut placeholder_indexes = Vec::with_capacity(placeholders.len());
+        for NewIndex { name, placeholder, .. } in placeholders {
+            self.check_free(&name)?;
+            placeholder_indexes.push(PlaceholderIndex {
+                id: self.next_id()?,
+                name,
+                text: placeholder.unwrap_or_default(),
+            });
+        }
         let targets: Vec<u32> = foreign_keys.iter().map(|key| key.target).collect();
         self.put_table(Table {
             id,
@@ -324,8 +352,13 @@ impl Change {
             inheritance,
             statistics: None,
             live_rows: LiveRows::default(),
-            placeholder_indexes: Vec::new(),
+            placeholder_indexes,
+            declared,
         })?;
+        self.check_key_types(id.0)?;
+        for (part, text) in comments {
+            self.change_comment(&Commented { object: id.0, part }, Some(text))?;
+        }
         self.joined_parents(At { cx, ctx }, &parents, id.0, is_partition).await?;
         if let Some((view, populated)) = materialized {
             self.create_materialized(id.0, view, populated)?;
@@ -430,6 +463,16 @@ impl Change {
         orrery_exec::build_index(cx, ctx, &table, &index).await?;
         table.indexes.push(index);
         if has_hidden { self.put_altered(table) } else { self.put_table(table) }
+    }
+
+    /// Errors: 2BP01 without CASCADE if a foreign key needs one.
+    fn drop_indexes(&mut self, indexes: &[(Arc<Table>, String)], cascade: bool) -> Result<()> {
+        for (table, name) in indexes {
+            let shown = format!("index {}", orrery_types::names::last(name));
+            self.drop_keys_over(&self.current(table)?, name, &shown, cascade)?;
+            self.drop_index(table, name)?;
+        }
+        Ok(())
     }
 
     pub(super) fn drop_index(&mut self, table: &Table, name: &str) -> Result<()> {

@@ -8,7 +8,7 @@ use super::rewrite::{keep_all, validate};
 use crate::bind::{Alter, columns_read, still_used};
 use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_parse::ast::{Constraint, ConstraintKind, Name};
-use orrery_types::catalog::{Check, ForeignKey, Sequence, Table};
+use orrery_types::catalog::{CatalogFormat, Check, ForeignKey, Sequence, Table};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -40,11 +40,12 @@ impl Change {
         if let ConstraintKind::UsingIndex(index, is_primary) = &constraint.kind {
             return self.use_index(at, table, constraint, index, *is_primary).await;
         }
-        let NewTable { primary_key, primary_key_name, indexes, checks, foreign_keys, .. } =
+        let NewTable { primary_key, primary_key_name, indexes, checks, foreign_keys, declared, .. } =
             Alter::new(&self.catalog, table).under(at.ctx.format).with_constraint(constraint)?;
         let mut new = (**table).clone();
         if primary_key != table.primary_key {
-            return self.add_primary_key(at, table, primary_key, primary_key_name).await;
+            new.declared = declared;
+            return self.add_primary_key(at, &Arc::new(new), primary_key, primary_key_name).await;
         }
         if let Some(made) = indexes.into_iter().nth(table.indexes.len()) {
             self.check_free(&made.name)?;
@@ -70,7 +71,8 @@ impl Change {
                 self.touch_referred(target)?;
             }
         }
-        self.put_altered(new)
+        self.put_altered(new)?;
+        self.check_key_types(table.id.0)
     }
 
     /// Holds the rows of a table against one of its CHECK constraints. Errors: 23514.
@@ -182,6 +184,7 @@ impl Change {
         }
         let index = new.indexes.remove(place);
         self.txn.drop_tree(index.tree)?;
+        new.declared.key_options = index.declared.options.clone();
         self.put_altered(new)?;
         let table = self.catalog.table_by_id(table.id.0).cloned();
         let table = table.ok_or_else(|| Error::internal("an altered table is gone"))?;
@@ -227,27 +230,13 @@ impl Change {
         let mut new = (**table).clone();
         let shown = format!("constraint {name} on table {}", table.name);
         if table.primary_key_name.as_deref() == Some(name) {
-            let key = table.primary_key.clone();
-            self.drop_referring_keys(
-                table,
-                &[table.id],
-                &|columns| same_columns(columns, &key),
-                &shown,
-                cascade,
-            )?;
+            self.drop_keys_over(table, name, &shown, cascade)?;
             let table = &self.catalog.table_by_id(table.id.0).cloned().unwrap_or_else(|| table.clone());
             self.drop_primary_key(at, table, (**table).clone()).await?;
             return self.drop_views_by_key(table, &shown, cascade);
         }
         if let Some(place) = table.indexes.iter().position(|it| it.is_constraint && it.name == name) {
-            let columns: Vec<usize> = table.indexes[place].columns.iter().map(|it| it.ordinal).collect();
-            self.drop_referring_keys(
-                table,
-                &[table.id],
-                &|other| same_columns(other, &columns),
-                &shown,
-                cascade,
-            )?;
+            self.drop_keys_over(table, name, &shown, cascade)?;
             new = self.catalog.table_by_id(table.id.0).map_or(new, |table| (**table).clone());
             let index = new.indexes.remove(place);
             self.txn.drop_tree(index.tree)?;
@@ -277,6 +266,41 @@ impl Change {
         }
     }
 
+    /// Drops the foreign keys that need the key or index of this name: no other has their columns. Errors: 2BP01 without CASCADE.
+    pub(super) fn drop_keys_over(
+        &mut self,
+        table: &Table,
+        name: &str,
+        shown: &str,
+        cascade: bool,
+    ) -> Result<()> {
+        let unique = table.indexes.iter().filter(|it| it.is_always_unique() && it.predicate.is_none());
+        let unique = unique.map(|it| (&it.name, it.columns.iter().map(|it| it.ordinal).collect()));
+        let primary = table.primary_key_name.iter().map(|name| (name, table.primary_key.clone()));
+        let keys: Vec<(&String, Vec<usize>)> = primary.chain(unique).collect();
+        let needs_it = |columns: &[usize]| {
+            let mut fitting = keys.iter().filter(|key| same_columns(columns, &key.1));
+            fitting.next().is_some_and(|key| key.0 == name) && fitting.next().is_none()
+        };
+        self.drop_referring_keys(table, &[], &needs_it, shown, cascade)
+    }
+
+    /// Errors: 55000 for a foreign key between types that an older member of the cluster would not convert.
+    pub(super) fn check_key_types(&self, table: u32) -> Result<()> {
+        let is_old = self.catalog.format < CatalogFormat::V4;
+        let Some(table) = is_old.then(|| self.catalog.table_by_id(table)).flatten() else { return Ok(()) };
+        for key in &table.foreign_keys {
+            let Some(target) = self.catalog.table_by_id(key.target) else { continue };
+            let mut pairs = key.columns.iter().zip(&key.target_columns);
+            if pairs.any(|(&from, &to)| {
+                !crate::bind::is_of_one_family(table.columns[from].ty, target.columns[to].ty)
+            }) {
+                self.catalog.format.require_v4("a foreign key between different types")?;
+            }
+        }
+        Ok(())
+    }
+
     /// Drops the foreign keys that refer to some columns of a table. Errors: 2BP01 without CASCADE.
     pub(super) fn drop_referring_keys(
         &mut self,
@@ -300,7 +324,7 @@ impl Change {
             if gone.is_empty() {
                 continue;
             }
-            // The table's own keys, and those of tables that go with it, are not asked for.
+            // The keys of tables that go with it are not asked for.
             if !going.contains(&other.id) {
                 for key in gone {
                     let what = format!("constraint {} on table {}", key.name, other.name);
@@ -350,6 +374,7 @@ impl Change {
     pub(super) async fn drop_primary_key(&mut self, at: At<'_>, old: &Table, mut new: Table) -> Result<()> {
         new.primary_key = Vec::new();
         new.primary_key_name = None;
+        (new.declared.key_include, new.declared.key_options) = Default::default();
         let (mut new, row_count) = self.rewrite(at, old, new, &mut keep_all(old)).await?;
         let mut row_ids = Sequence::new(0, 1, 1, ROW_ID_CACHE);
         if row_count > 0 {

@@ -173,6 +173,7 @@ impl Change {
             }
             // It came to the table from another parent before.
             AlterAction::RenameColumn { from, .. } if child.column(&from.text).is_none() => None,
+            AlterAction::EnableTriggers(_) if is_partition => Some(action.clone()),
             AlterAction::SetType { .. }
             | AlterAction::SetDefault { .. }
             | AlterAction::SetNotNull { .. }

@@ -8,7 +8,7 @@ use orrery_base::kv;
 use orrery_base::kv::{KeyRange, ReadMode, Transaction};
 use orrery_base::{Cx, Error, Result, TreeId};
 use orrery_types::catalog::access::Access;
-use orrery_types::catalog::trees::{ROLES, SECURITY};
+use orrery_types::catalog::trees::{EXTENSIONS, ROLES, SECURITY};
 use orrery_types::catalog::{Catalog, CatalogFormat, Table, TableStatistics};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -78,6 +78,10 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
     }
     for (key, value) in rows(cx, txn, COMMENTS, mode).await? {
         catalog.comments.insert(codec::decode_commented(&key)?, codec::decode_comment(&value)?);
+    }
+    for (_, value) in rows(cx, txn, EXTENSIONS, mode).await? {
+        let extension = codec::decode_extension(&value)?;
+        catalog.extensions.insert(extension.name.clone(), extension);
     }
     catalog.access = load_access(cx, txn, mode).await?;
     Ok(catalog)

@@ -1,6 +1,6 @@
 //! What a schema change means to those around it: its tag, the tables it changes, the locks it takes.
 
-use super::{Ddl, FunctionChange, SchemaChange, locks_of_new};
+use super::{Ddl, ExtensionChange, FunctionChange, SchemaChange, locks_of_new};
 use orrery_base::TreeId;
 use orrery_base::kv::TableLock;
 use orrery_types::catalog::{Table, UserTypeKind};
@@ -17,6 +17,8 @@ impl Ddl {
             Ddl::Schema(SchemaChange::Rename(..)) => "ALTER SCHEMA",
             Ddl::Schema(SchemaChange::Drop { .. }) => "DROP SCHEMA",
             Ddl::Comment(..) => "COMMENT",
+            Ddl::Extension(ExtensionChange::Create { .. }) => "CREATE EXTENSION",
+            Ddl::Extension(ExtensionChange::Drop(_)) => "DROP EXTENSION",
             Ddl::Access { statement, .. } => statement.tag(),
             Ddl::CreateType(new) if matches!(new.kind, UserTypeKind::Domain(_)) => "CREATE DOMAIN",
             Ddl::CreateType(_) => "CREATE TYPE",
@@ -44,7 +46,7 @@ impl Ddl {
             Ddl::DropSequence { .. } => "DROP SEQUENCE",
             Ddl::CreateIndex { .. } => "CREATE INDEX",
             Ddl::Reindex { .. } => "REINDEX",
-            Ddl::DropIndex(_) => "DROP INDEX",
+            Ddl::DropIndex(_) | Ddl::DropIndexCascade(_) => "DROP INDEX",
             Ddl::Truncate { refreshes: Some(_), .. } => "REFRESH MATERIALIZED VIEW",
             Ddl::Truncate { .. } => "TRUNCATE TABLE",
             Ddl::Nothing(_) => "",
@@ -77,7 +79,7 @@ impl Ddl {
                 let mode = if is_plain { TableLock::Share } else { TableLock::AccessExclusive };
                 locks.extend(indexes.iter().map(|(table, _)| (table.id, mode)));
             }
-            Ddl::DropIndex(indexes) | Ddl::Reindex { indexes, .. } => {
+            Ddl::DropIndex(indexes) | Ddl::DropIndexCascade(indexes) | Ddl::Reindex { indexes, .. } => {
                 locks.extend(indexes.iter().map(|(table, _)| (table.id, TableLock::AccessExclusive)));
             }
             Ddl::AlterSequence(change, table) => {
@@ -108,6 +110,7 @@ impl Ddl {
             | Ddl::Schema(_)
             | Ddl::Function(_)
             | Ddl::Comment(..)
+            | Ddl::Extension(_)
             | Ddl::CreateType(_)
             | Ddl::AlterType(_)
             | Ddl::Nothing(_) => {}
@@ -123,7 +126,7 @@ impl Ddl {
             | Ddl::Truncate { tables, .. }
             | Ddl::Schema(SchemaChange::Drop { tables, .. }) => tables.iter().collect(),
             Ddl::CreateIndex(indexes) => indexes.iter().map(|it| &it.0).collect(),
-            Ddl::DropIndex(indexes) | Ddl::Reindex { indexes, .. } => {
+            Ddl::DropIndex(indexes) | Ddl::DropIndexCascade(indexes) | Ddl::Reindex { indexes, .. } => {
                 indexes.iter().map(|(table, _)| table).collect()
             }
             Ddl::AlterTable { table, others, parts, .. } => {
@@ -140,6 +143,7 @@ impl Ddl {
             | Ddl::Schema(_)
             | Ddl::Function(_)
             | Ddl::Comment(..)
+            | Ddl::Extension(_)
             | Ddl::CreateType(_)
             | Ddl::AlterType(_)
             | Ddl::DropSequence { .. }

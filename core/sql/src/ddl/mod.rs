@@ -14,6 +14,7 @@
 //! | 19 functions | function id, u32 big-endian | the user's function |
 //! | 20 roles | role id, u32 big-endian | the role |
 //! | 21 security | object id, u32 big-endian | its owner, privileges and policies |
+//! | 25 extensions | the name | the extension |
 //!
 //! Invariants:
 //! 1. Whoever changes the catalog holds the lock on the state row until the end of the transaction: changes are serial, and
@@ -33,6 +34,7 @@ mod comments;
 mod meaning;
 pub(crate) use comments::has_constraint;
 mod constraints;
+mod declared;
 mod functions;
 mod index_expressions;
 mod inheritance;
@@ -53,7 +55,9 @@ pub use sequences::{apply_options, names_sequence};
 use orrery_parse::ast::{
     AccessStatement, AlterTable, FunctionSecurity, OnCommit, SequenceOptions, ViewSecurity,
 };
+use orrery_types::catalog::CommentedPart;
 use orrery_types::catalog::access::RoleId;
+use orrery_types::catalog::declared::{DeclaredIndex, DeclaredTable};
 use orrery_types::catalog::{
     Check, CheckOption, Column, Commented, ForeignKey, Function, IndexColumn, Inheritance, Sequence, Table,
     UserType, View, ViewColumn,
@@ -97,6 +101,17 @@ pub enum SchemaChange {
     },
 }
 
+/// A change of the extensions that are recorded.
+#[derive(Clone, Debug)]
+pub enum ExtensionChange {
+    /// `schema`: the id of a user's schema; `None`: `public`.
+    Create {
+        name: String,
+        schema: Option<u32>,
+    },
+    Drop(Vec<String>),
+}
+
 /// A bound schema change.
 #[derive(Clone, Debug)]
 pub enum Ddl {
@@ -120,6 +135,8 @@ pub enum Ddl {
     },
     /// CREATE, ALTER, DROP SCHEMA
     Schema(SchemaChange),
+    /// CREATE, DROP EXTENSION
+    Extension(ExtensionChange),
     /// CREATE, ALTER, DROP FUNCTION
     Function(FunctionChange),
     /// Roles, owners, privileges and policies.
@@ -186,6 +203,8 @@ pub enum Ddl {
     },
     /// DROP INDEX: tables and index names.
     DropIndex(Vec<(Arc<Table>, String)>),
+    /// The same with CASCADE: foreign keys that need them go, too.
+    DropIndexCascade(Vec<(Arc<Table>, String)>),
     /// TRUNCATE
     Truncate {
         tables: Vec<Arc<Table>>,
@@ -242,6 +261,11 @@ pub struct NewTable {
     pub materialized: Option<(NewView, bool)>,
     /// What becomes of it at a commit.
     pub on_commit: OnCommit,
+    pub declared: DeclaredTable,
+    /// Placeholder indexes that LIKE copies.
+    pub placeholders: Vec<NewIndex>,
+    /// Comments that LIKE copies.
+    pub comments: Vec<(CommentedPart, String)>,
 }
 
 impl NewTable {
@@ -262,6 +286,9 @@ impl NewTable {
             referred: Vec::new(),
             materialized: None,
             on_commit,
+            declared: DeclaredTable::default(),
+            placeholders: Vec::new(),
+            comments: Vec::new(),
         }
     }
 
@@ -336,6 +363,7 @@ pub struct NewIndex {
     pub hash: bool,
     /// It is a placeholder index: see [`orrery_types::catalog::PlaceholderIndex`].
     pub placeholder: Option<String>,
+    pub declared: DeclaredIndex,
 }
 
 impl NewIndex {
@@ -353,6 +381,7 @@ impl NewIndex {
             hidden: _,
             hash,
             placeholder: _,
+            declared,
         } = self;
         orrery_types::catalog::Index {
             tree,
@@ -367,6 +396,7 @@ impl NewIndex {
             include,
             entries: orrery_types::catalog::Entries::Sound,
             hash,
+            declared,
         }
     }
 
@@ -384,6 +414,7 @@ impl NewIndex {
             hidden: Vec::new(),
             hash: false,
             placeholder: None,
+            declared: DeclaredIndex::default(),
         }
     }
 }

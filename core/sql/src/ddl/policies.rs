@@ -46,6 +46,8 @@ impl Ddl {
             | Ddl::CreateSequence(_)
             | Ddl::CreateIndex(_)
             | Ddl::DropIndex(_)
+            | Ddl::DropIndexCascade(_)
+            | Ddl::Extension(_)
             | Ddl::AlterDomain { .. }
             | Ddl::Comment(..)
             | Ddl::Reindex { .. }

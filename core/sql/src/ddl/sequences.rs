@@ -7,7 +7,7 @@ use orrery_exec::ExecContext;
 use orrery_parse::ast::SequenceOptions;
 use orrery_types::SqlType;
 use orrery_types::catalog::access::{ObjectKind, schema_id};
-use orrery_types::catalog::{Sequence, Table};
+use orrery_types::catalog::{CatalogFormat, Sequence, Table};
 use orrery_types::names::stored_name;
 use std::collections::BTreeSet;
 
@@ -79,6 +79,7 @@ pub fn apply_options(sequence: &mut Sequence, options: &SequenceOptions, is_new:
     {
         return bad(format!("CACHE ({cache}) must be greater than zero"));
     }
+    sequence.declared_cache = cache.unwrap_or(sequence.declared_cache);
     Ok(())
 }
 
@@ -121,7 +122,10 @@ impl Change {
         Ok(id)
     }
 
-    pub(super) fn put_sequence(&mut self, sequence: Sequence) -> Result<()> {
+    pub(super) fn put_sequence(&mut self, mut sequence: Sequence) -> Result<()> {
+        if self.catalog.format < CatalogFormat::V4 {
+            sequence.declared_cache = 1;
+        }
         self.txn.put(SEQUENCES, &sequence.id.to_be_bytes(), &codec::encode_sequence(&sequence))?;
         self.catalog.sequences.insert(sequence.id, sequence);
         Ok(())

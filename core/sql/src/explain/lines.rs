@@ -1,5 +1,6 @@
 //! What EXPLAIN prints, before it is a text or JSON: nodes, their details, and what subplans are for.
 
+use orrery_parse::ast::ExplainFormat;
 use orrery_types::json::{self, Node, Value};
 use std::iter::Peekable;
 
@@ -75,8 +76,9 @@ impl Figures {
     }
 }
 
-/// As PostgreSQL's JSON: a list of one object. `summary`: members beside the plan.
-pub(super) fn json(
+/// As one of PostgreSQL's structured formats. `summary`: members beside the plan.
+pub(super) fn document(
+    format: ExplainFormat,
     lines: &[Line],
     with_costs: bool,
     summary: Vec<(&str, String)>,
@@ -89,9 +91,16 @@ pub(super) fn json(
         members.push(("Why".to_owned(), Value::Array(lines).into()));
     }
     members.extend(summary.into_iter().map(|(key, value)| (key.to_owned(), Value::Number(value).into())));
-    let mut text = String::new();
-    json::write_pretty(&mut text, &Value::Array(vec![Value::Object(members).into()]).into(), 0);
-    text
+    let query = Value::Object(members).into();
+    match format {
+        ExplainFormat::Xml => super::formats::xml(&query),
+        ExplainFormat::Yaml => super::formats::yaml(&query),
+        ExplainFormat::Json | ExplainFormat::Text => {
+            let mut text = String::new();
+            json::write_pretty(&mut text, &Value::Array(vec![query]).into(), 0);
+            text
+        }
+    }
 }
 
 /// The node that comes next, with all below it.

@@ -173,5 +173,7 @@ pub(super) static VIEWS: &[SystemView] = &[
     view(SystemViewKind::Cursors, "pg_cursors", CURSORS),
     view(SystemViewKind::Channels, "pg_listening_channels", &[("name", TEXT)]),
     view(SystemViewKind::Encryption, "pg_stat_ssl", ENCRYPTION),
+    view(SystemViewKind::Blockers, "pg_blockers", &[("pid", INT4), ("blocker", INT4)]),
+    view(SystemViewKind::Process, "pg_process", &[("opened", TIMESTAMP), ("log_position", INT8)]),
     view(SystemViewKind::TimeZones, "pg_timezone_names", ZONES),
 ];

@@ -30,7 +30,7 @@ CREATE VIEW pg_catalog.pg_partitioned_table AS SELECT partrelid, partstrat, part
 CREATE VIEW pg_catalog.pg_proc AS SELECT oid, proname, pronamespace, proowner, CASE WHEN oid::bigint < 2000000000 THEN 14 ELSE 12 END::oid
     AS prolang, CASE WHEN oid::bigint < 2000000000 THEN 100 ELSE 1 END::real AS procost, CASE WHEN proretset THEN 1000 ELSE 0 END::real
     AS prorows, 0::oid AS provariadic, 0::regproc AS prosupport, prokind, prosecdef, proleakproof, proisstrict, proretset, provolatile,
-    proparallel, pronargs, pronargdefaults, prorettype, proargtypes, proallargtypes, proargmodes, proargnames, NULL::text AS proargdefaults,
+    proparallel, pronargs, pronargdefaults, prorettype, proargtypes, proallargtypes, proargmodes, proargnames, proargdefaults,
     NULL::bigint[] AS protrftypes, prosrc, NULL::text AS probin, NULL::text AS prosqlbody, proconfig, proacl FROM pg_catalog.pg_proc;
 CREATE VIEW pg_catalog.pg_range AS SELECT rngtypid, rngsubtype, rngmultitypid, rngcollation, rngsubtype::bigint + 2147483648 AS rngsubopc,
     0::regproc AS rngcanonical, 0::regproc AS rngsubdiff FROM pg_catalog.pg_range;
@@ -54,19 +54,24 @@ CREATE VIEW pg_catalog.pg_amop AS SELECT (c.opcintype::bigint * 8 + s.number)::o
     c.opcintype AS amoplefttype, c.opcintype AS amoprighttype, s.number::smallint AS amopstrategy, 's' AS amoppurpose, o.oid AS amopopr,
     c.opcmethod AS amopmethod, 0::oid AS amopsortfamily
     FROM pg_catalog.pg_opclass c CROSS JOIN (VALUES (1, '<'), (2, '<='), (3, '='), (4, '>='), (5, '>')) AS s (number, name)
-        JOIN pg_catalog.pg_operator o ON o.oprname = s.name AND o.oprleft = c.opcintype AND o.oprright = c.opcintype;
+        JOIN pg_catalog.pg_operator o ON o.oprname = s.name AND o.oprleft = c.opcintype AND o.oprright = c.opcintype
+    WHERE c.opcmethod = 403 AND c.opcdefault;
 CREATE VIEW pg_catalog.pg_authid AS SELECT oid, rolname, rolsuper, rolinherit, rolcreaterole, rolcreatedb, rolcanlogin, rolreplication,
     rolbypassrls, rolconnlimit, rolpassword, rolvaliduntil FROM pg_catalog.pg_authid;
+CREATE VIEW pg_catalog.pg_available_extension_versions AS SELECT name, default_version AS version,
+    installed_version IS NOT NULL AS installed, false AS superuser, true AS trusted, true AS relocatable, NULL::name AS schema,
+    NULL::text[] AS requires, comment FROM pg_catalog.pg_available_extensions;
+
+CREATE VIEW pg_catalog.pg_extension AS SELECT oid, extname, 10::oid AS extowner, extnamespace, true AS extrelocatable, extversion,
+    NULL::bigint[] AS extconfig, NULL::text[] AS extcondition FROM pg_catalog.pg_extension;
+
 CREATE VIEW pg_catalog.pg_group AS SELECT rolname AS groname, oid AS grosysid, ARRAY(SELECT member::bigint
     FROM pg_catalog.pg_auth_members WHERE roleid = r.oid) AS grolist FROM pg_catalog.pg_roles r WHERE NOT rolcanlogin;
 CREATE VIEW pg_catalog.pg_language AS SELECT oid::oid, lanname::name, 10::oid AS lanowner, false AS lanispl, oid = 14 AS lanpltrusted,
     0::oid AS lanplcallfoid, 0::oid AS laninline, 0::oid AS lanvalidator, NULL::text[] AS lanacl
     FROM (VALUES (12, 'internal'), (14, 'sql')) AS t (oid, lanname);
-CREATE VIEW pg_catalog.pg_opclass AS SELECT (oid::bigint + 2147483648)::oid AS oid, 403::oid AS opcmethod,
-    (typname::text || '_ops')::name AS opcname, 11::oid AS opcnamespace, 10::oid AS opcowner,
-    (oid::bigint + 2147483648)::oid AS opcfamily, oid AS opcintype, true AS opcdefault, 0::oid AS opckeytype
-    FROM pg_catalog.pg_type WHERE typtype IN ('b', 'r', 'm') AND typnamespace = 11 AND typcategory NOT IN ('A', 'G')
-        AND typname NOT IN ('json', 'xml');
+CREATE VIEW pg_catalog.pg_opclass AS SELECT oid, opcmethod, opcname, 11::oid AS opcnamespace, 10::oid AS opcowner, oid AS opcfamily,
+    opcintype, opcdefault, 0::oid AS opckeytype FROM pg_catalog.pg_opclass;
 CREATE VIEW pg_catalog.pg_opfamily AS SELECT opcfamily AS oid, opcmethod AS opfmethod, opcname AS opfname, opcnamespace AS opfnamespace,
     opcowner AS opfowner FROM pg_catalog.pg_opclass;
 CREATE VIEW pg_catalog.pg_rewrite AS SELECT (oid::bigint + 4)::oid AS oid, '_RETURN'::name AS rulename, oid AS ev_class, '1' AS ev_type,
@@ -94,14 +99,9 @@ CREATE VIEW pg_catalog.pg_user AS SELECT rolname AS usename, oid AS usesysid, ro
     FROM pg_catalog.pg_roles WHERE rolcanlogin;
 
 CREATE TABLE pg_catalog.pg_amproc (oid oid, amprocfamily oid, amproclefttype oid, amprocrighttype oid, amprocnum smallint, amproc regproc);
-CREATE TABLE pg_catalog.pg_available_extension_versions (name name, version text, installed boolean, superuser boolean, trusted boolean,
-    relocatable boolean, schema name, requires text[], comment text);
-CREATE TABLE pg_catalog.pg_available_extensions (name name, default_version text, installed_version text, comment text);
 CREATE TABLE pg_catalog.pg_conversion (oid oid, conname name, connamespace oid, conowner oid, conforencoding integer, contoencoding integer,
     conproc regproc, condefault boolean);
 CREATE TABLE pg_catalog.pg_event_trigger (oid oid, evtname name, evtevent name, evtowner oid, evtfoid oid, evtenabled text, evttags text[]);
-CREATE TABLE pg_catalog.pg_extension (oid oid, extname name, extowner oid, extnamespace oid, extrelocatable boolean, extversion text,
-    extconfig bigint[], extcondition text[]);
 CREATE TABLE pg_catalog.pg_foreign_data_wrapper (oid oid, fdwname name, fdwowner oid, fdwhandler oid, fdwvalidator oid, fdwacl text[],
     fdwoptions text[]);
 CREATE TABLE pg_catalog.pg_foreign_server (oid oid, srvname name, srvowner oid, srvfdw oid, srvtype text, srvversion text, srvacl text[],
@@ -187,8 +187,9 @@ CREATE VIEW information_schema.column_udt_usage AS SELECT udt_catalog, udt_schem
 CREATE VIEW information_schema.columns AS SELECT table_catalog, table_schema, table_name, column_name, ordinal_position, column_default,
     is_nullable, data_type, character_maximum_length, character_octet_length, numeric_precision, numeric_precision_radix, numeric_scale,
     datetime_precision, NULL::text AS interval_type, NULL::integer AS interval_precision, NULL::name AS character_set_catalog,
-    NULL::name AS character_set_schema, NULL::name AS character_set_name, NULL::name AS collation_catalog, NULL::name AS collation_schema,
-    NULL::name AS collation_name, domain_catalog, domain_schema, domain_name, table_catalog AS udt_catalog, udt_schema, udt_name,
+    NULL::name AS character_set_schema, NULL::name AS character_set_name, CASE WHEN collation_name IS NOT NULL THEN table_catalog END
+    AS collation_catalog, CASE WHEN collation_name IS NOT NULL THEN 'pg_catalog'::name END AS collation_schema,
+    collation_name, domain_catalog, domain_schema, domain_name, table_catalog AS udt_catalog, udt_schema, udt_name,
     NULL::name AS scope_catalog, NULL::name AS scope_schema, NULL::name AS scope_name, NULL::integer AS maximum_cardinality,
     ordinal_position::text::name AS dtd_identifier, 'NO' AS is_self_referencing, is_identity, identity_generation, identity_start,
     identity_increment, identity_maximum, identity_minimum, identity_cycle, is_generated, generation_expression, is_updatable
@@ -370,3 +371,24 @@ CREATE FUNCTION pg_catalog.pg_ts_template_is_visible(bigint) RETURNS boolean LAN
 CREATE FUNCTION pg_catalog.row_security_active(regclass) RETURNS boolean LANGUAGE sql STABLE STRICT
     AS $$SELECT relrowsecurity AND NOT (rolsuper OR rolbypassrls) AND (relforcerowsecurity OR NOT pg_has_role(relowner, 'USAGE'))
     FROM pg_catalog.pg_class c, pg_catalog.pg_roles WHERE c.oid = $1 AND rolname = current_user$$;
+
+CREATE FUNCTION pg_catalog.aclexplode(text[], OUT grantor oid, OUT grantee oid, OUT privilege_type text, OUT is_grantable boolean)
+    RETURNS SETOF record LANGUAGE sql STABLE STRICT
+    AS $$SELECT coalesce(to_regrole(m[3])::oid, 0), CASE m[1] WHEN '' THEN 0 ELSE to_regrole(m[1])::oid END, p.name, strpos(m[2], p.letter || '*') > 0
+        FROM unnest($1) WITH ORDINALITY AS a (item, place),
+            regexp_match(regexp_replace(regexp_replace(item, '^(\w+)=', '"\1"='), '/(\w+)$', '/"\1"'), '^((?:"[^"]*")*)=([a-zA-Z*]*)/(.*)$') AS m,
+            (VALUES (1, 'a', 'INSERT'), (2, 'r', 'SELECT'), (3, 'w', 'UPDATE'), (4, 'd', 'DELETE'), (5, 'D', 'TRUNCATE'), (6, 'x', 'REFERENCES'),
+                (7, 't', 'TRIGGER'), (8, 'X', 'EXECUTE'), (9, 'U', 'USAGE'), (10, 'C', 'CREATE'), (11, 'T', 'TEMPORARY'), (12, 'c', 'CONNECT'))
+                AS p (place, letter, name)
+        WHERE strpos(m[2], p.letter) > 0 ORDER BY a.place, p.place$$;
+
+CREATE FUNCTION pg_catalog.pg_relation_is_updatable(regclass, boolean) RETURNS integer LANGUAGE sql STABLE STRICT
+    AS $$SELECT coalesce((SELECT 28 FROM pg_catalog.pg_class c WHERE oid = $1 AND (relkind IN ('r', 'p') OR relkind = 'v' AND EXISTS (
+        SELECT FROM information_schema.views WHERE table_name = relname AND to_regnamespace(quote_ident(table_schema)) = relnamespace
+            AND is_updatable = 'YES'))), 0)$$;
+
+CREATE FUNCTION information_schema._pg_truetypid(pg_attribute record, pg_type record) RETURNS oid LANGUAGE sql IMMUTABLE
+    AS $$SELECT CASE WHEN ($2).typtype = 'd' THEN ($2).typbasetype ELSE ($1).atttypid END$$;
+
+CREATE FUNCTION information_schema._pg_truetypmod(pg_attribute record, pg_type record) RETURNS integer LANGUAGE sql IMMUTABLE
+    AS $$SELECT CASE WHEN ($2).typtype = 'd' THEN ($2).typtypmod ELSE ($1).atttypmod END$$;

@@ -30,7 +30,18 @@ pub fn all(catalog: &Catalog) -> Vec<Description<'_>> {
         let (object, class, column) = place(catalog, on)?;
         Some(Description { object, class, column, text })
     };
-    catalog.comments.iter().map(|(on, text)| (on, text.as_str())).filter_map(with_place).collect()
+    let mut all: Vec<_> =
+        catalog.comments.iter().map(|(on, text)| (on, text.as_str())).filter_map(with_place).collect();
+    // pg_dump takes any other comment on it, or none, for the user's.
+    if all.iter().all(|it| it.object != oids::PUBLIC) {
+        all.push(Description {
+            object: oids::PUBLIC,
+            class: NAMESPACE,
+            column: 0,
+            text: "standard public schema",
+        });
+    }
+    all
 }
 
 fn place(catalog: &Catalog, on: &Commented) -> Option<(i64, i64, i64)> {
@@ -46,7 +57,9 @@ fn place(catalog: &Catalog, on: &Commented) -> Option<(i64, i64, i64)> {
         CommentedPart::Column(ordinal) => {
             let relation =
                 if catalog.types.contains_key(object) { oids::row_type(*object) } else { oids::of(*object) };
-            (relation, CLASS, *ordinal as i64 + 1)
+            let number =
+                super::tables_by_id(catalog).get(object).map_or(ordinal + 1, |it| it.column_number(*ordinal));
+            (relation, CLASS, number as i64)
         }
         CommentedPart::Index(name) => {
             let table = catalog.table_by_id(*object)?;

@@ -113,8 +113,11 @@ fn constraint_rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 Datum::Bool(is_local),
                 int4(parent_count as i64),
                 Datum::Bool(kind != "c" || table.checks.iter().any(|it| it.name == name && it.no_inherit)),
-                numbers(columns.iter().map(|it| it + 1)),
-                key.map_or(Datum::Null, |it| numbers(it.target_columns.iter().map(|it| it + 1))),
+                numbers(columns.iter().map(|it| table.column_number(*it))),
+                key.and_then(|it| Some((it, catalog.table_by_id(it.target)?)))
+                    .map_or(Datum::Null, |(key, target)| {
+                        numbers(key.target_columns.iter().map(|it| target.column_number(*it)))
+                    }),
                 super::opt_text(check),
             ]);
         }
@@ -166,7 +169,12 @@ fn defaults(catalog: &Catalog) -> Vec<Vec<Datum>> {
             let default = column.default.as_deref().map(|it| catalog.shown_default(it));
             if let Some(shown) = column.generated.clone().or(default) {
                 let number = oids::default(table, ordinal);
-                rows.push(vec![oid(number), oid(oids::of(table.id.0)), int2(ordinal + 1), text(shown)]);
+                rows.push(vec![
+                    oid(number),
+                    oid(oids::of(table.id.0)),
+                    int2(table.column_number(ordinal)),
+                    text(shown),
+                ]);
             }
         }
     }
@@ -237,7 +245,7 @@ fn dependencies(catalog: &Catalog) -> Vec<Vec<Datum>> {
             int4(0),
             oid(1259),
             oid(oids::of(table)),
-            int4(ordinal as i64 + 1),
+            int4(catalog.table_by_id(table).map_or(0, |it| it.column_number(ordinal)) as i64),
             text(if is_identity { "i" } else { "a" }),
         ]);
     }

@@ -154,7 +154,7 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
 
 /// The texts of the columns and expressions of a table's indexes, by the number of the index and their place in it.
 fn add_index_parts(table: &Table, all: &mut BTreeMap<i64, String>) {
-    for (place, &ordinal) in table.primary_key.iter().enumerate() {
+    for (place, &ordinal) in table.primary_key.iter().chain(&table.declared.key_include).enumerate() {
         let name = quoted(&table.columns[ordinal].name);
         all.insert(oids::primary_key(table) * PARTS + place as i64 + 1, name);
     }
@@ -163,7 +163,7 @@ fn add_index_parts(table: &Table, all: &mut BTreeMap<i64, String>) {
         let keys = key_columns(index).iter().map(|it| key_text(table, it));
         let included = index.include.iter().map(|&it| quoted(&table.columns[it].name));
         for (place, text) in keys.chain(included).enumerate() {
-            all.insert(number + place as i64 + 1, text.trim_end_matches(" DESC").to_owned());
+            all.insert(number + place as i64 + 1, text);
         }
     }
     for placeholder in super::placeholder_indexes::of(table) {
@@ -185,14 +185,20 @@ pub const COLUMNS: i64 = 1 << 16;
 pub const SYSTEM_RELATIONS: &[(i64, &str)] = &[
     (826, "pg_default_acl"),
     (1213, "pg_tablespace"),
+    (1214, "pg_shdepend"),
     (1247, "pg_type"),
     (1249, "pg_attribute"),
     (1255, "pg_proc"),
     (1259, "pg_class"),
     (1260, "pg_authid"),
+    (1261, "pg_auth_members"),
     (1262, "pg_database"),
     (1417, "pg_foreign_server"),
+    (1418, "pg_user_mapping"),
+    (2224, "pg_sequence"),
     (2328, "pg_foreign_data_wrapper"),
+    (2396, "pg_shdescription"),
+    (2600, "pg_aggregate"),
     (2601, "pg_am"),
     (2602, "pg_amop"),
     (2603, "pg_amproc"),
@@ -203,6 +209,7 @@ pub const SYSTEM_RELATIONS: &[(i64, &str)] = &[
     (2608, "pg_depend"),
     (2609, "pg_description"),
     (2610, "pg_index"),
+    (2611, "pg_inherits"),
     (2612, "pg_language"),
     (2613, "pg_largeobject"),
     (2615, "pg_namespace"),
@@ -212,11 +219,14 @@ pub const SYSTEM_RELATIONS: &[(i64, &str)] = &[
     (2620, "pg_trigger"),
     (2753, "pg_opfamily"),
     (3079, "pg_extension"),
+    (3118, "pg_foreign_table"),
     (3256, "pg_policy"),
+    (3350, "pg_partitioned_table"),
     (3381, "pg_statistic_ext"),
     (3456, "pg_collation"),
     (3466, "pg_event_trigger"),
     (3501, "pg_enum"),
+    (3541, "pg_range"),
     (3576, "pg_transform"),
     (3600, "pg_ts_dict"),
     (3601, "pg_ts_parser"),
@@ -264,21 +274,24 @@ pub fn index_texts(catalog: &Catalog, table: &Table) -> Vec<(i64, String, String
     };
     let mut all = Vec::new();
     if let Some(name) = &table.primary_key_name {
-        let keys = column_list(table, &table.primary_key);
+        let (keys, options) = (primary_key_columns(table), table.declared.key_options.clause());
         all.push((
             oids::primary_key(table),
             name.clone(),
-            text(name, true, &format!("USING btree ({keys})")),
+            text(name, true, &format!("USING btree {keys}{options}")),
         ));
     }
     for index in &table.indexes {
-        let keys: Vec<String> = key_columns(index).iter().map(|it| key_text(table, it)).collect();
+        let keys = key_columns(index).iter().enumerate();
+        let keys: Vec<String> =
+            keys.map(|(place, it)| key_text(table, it) + &index.key_words(place)).collect();
         let method = if index.hash { "hash" } else { "btree" };
         let mut shown = text(&index.name, index.unique, &format!("USING {method} ({})", keys.join(", ")));
         if !index.include.is_empty() {
             shown.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include)));
         }
         shown.push_str(index.nulls_words());
+        shown.push_str(&index.declared.options.clause());
         if let Some(predicate) = &index.predicate {
             shown.push_str(&format!(" WHERE {}", parenthesised(predicate)));
         }
@@ -301,12 +314,11 @@ pub fn index_texts(catalog: &Catalog, table: &Table) -> Vec<(i64, String, String
 /// One key column of an index.
 pub fn key_text(table: &Table, column: &IndexColumn) -> String {
     let of = &table.columns[column.ordinal];
-    let text = match &of.generated {
+    match &of.generated {
         Some(expression) if of.hidden && is_call(expression) => expression.clone(),
         Some(expression) if of.hidden => format!("({expression})"),
         _ => quoted(&of.name),
-    };
-    text + column.order_words()
+    }
 }
 
 /// Whether an expression is a call of a function and nothing else, which needs no parentheses.
@@ -323,6 +335,13 @@ fn is_call(text: &str) -> bool {
         }
     }
     false
+}
+
+/// The columns of the primary key in parentheses, and its INCLUDE.
+pub fn primary_key_columns(table: &Table) -> String {
+    let (keys, include) =
+        (column_list(table, &table.primary_key), column_list(table, &table.declared.key_include));
+    if include.is_empty() { format!("({keys})") } else { format!("({keys}) INCLUDE ({include})") }
 }
 
 /// Columns with commas between.
@@ -360,7 +379,7 @@ pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a
             kind: "p",
             index: number,
             columns: table.primary_key.clone(),
-            definition: format!("PRIMARY KEY ({})", column_list(table, &table.primary_key)),
+            definition: format!("PRIMARY KEY {}", primary_key_columns(table)),
             timing: (false, false),
             key: None,
         });

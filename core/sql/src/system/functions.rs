@@ -34,6 +34,7 @@ pub(super) const VIEWS: &[CatalogView] = &[CatalogView {
         ("proallargtypes", OIDS),
         ("proargmodes", TEXTS),
         ("proargnames", TEXTS),
+        ("proargdefaults", TEXT),
         ("prosrc", TEXT),
         ("proconfig", TEXTS),
         ("proacl", TEXTS),
@@ -79,6 +80,8 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             true => Datum::Array(ArrayValue::of(ty, function.parameters.iter().map(of).collect()).into()),
             false => Datum::Null,
         };
+        let defaults: Vec<String> =
+            inputs.iter().filter_map(|it| Some(catalog.shown_default(it.default.as_ref()?))).collect();
         let has_outputs = !function.outputs().is_empty();
         let has_names = function.parameters.iter().any(|it| it.name.is_some());
         vec![
@@ -100,6 +103,7 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             all_of(has_outputs, SqlType::Int8, &|it| oid(number_of(it.ty))),
             all_of(has_outputs, SqlType::Text, &|it| text(mode(it.mode))),
             all_of(has_names, SqlType::Text, &|it| text(it.name.as_deref().unwrap_or_default())),
+            super::opt_text((!defaults.is_empty()).then(|| defaults.join(", "))),
             text(if function.is_standard { "" } else { &function.body }),
             access::options(catalog.access.of(function.id), None),
             access::acl(catalog, function.id),
@@ -188,6 +192,7 @@ fn system_rows() -> impl Iterator<Item = Vec<Datum>> {
             int2(0),
             oid(number_of(it.result)),
             oid_vector(it.args.iter().map(|ty| number_of(*ty))),
+            Datum::Null,
             Datum::Null,
             Datum::Null,
             Datum::Null,

@@ -10,6 +10,7 @@ use orrery_types::catalog::{
 };
 use orrery_types::datum::Datum;
 use orrery_types::names;
+use orrery_types::text_backed::TextBacked;
 use std::sync::Arc;
 
 const INFO: &str = "information_schema";
@@ -67,6 +68,7 @@ pub(super) const VIEWS: &[CatalogView] = &[
             ("numeric_precision_radix", INT4),
             ("numeric_scale", INT4),
             ("datetime_precision", INT4),
+            ("collation_name", NAME),
             ("domain_catalog", NAME),
             ("domain_schema", NAME),
             ("domain_name", NAME),
@@ -234,14 +236,19 @@ fn columns(catalog: &Catalog) -> Vec<Vec<Datum>> {
     for table in seen(catalog) {
         for (ordinal, column) in table.visible().filter(|it| is_shown(catalog, table.id.0, Some(it.0))) {
             let ty = column.assigned();
-            rows.push(column_row(catalog, &table.name, (ordinal, &column.name, ty), Some(column)));
+            rows.push(column_row(
+                catalog,
+                &table.name,
+                (table.column_number(ordinal), &column.name, ty),
+                Some(column),
+            ));
         }
     }
     for view in relations::seen_views(catalog) {
         for (ordinal, column) in
             view.columns.iter().enumerate().filter(|it| is_shown(catalog, view.id, Some(it.0)))
         {
-            rows.push(column_row(catalog, &view.name, (ordinal, &column.name, column.ty), None));
+            rows.push(column_row(catalog, &view.name, (ordinal + 1, &column.name, column.ty), None));
         }
     }
     rows
@@ -250,12 +257,16 @@ fn columns(catalog: &Catalog) -> Vec<Vec<Datum>> {
 fn column_row(
     catalog: &Catalog,
     relation: &str,
-    (ordinal, name, ty): (usize, &str, SqlType),
+    (position, name, ty): (usize, &str, SqlType),
     column: Option<&Column>,
 ) -> Vec<Datum> {
     let limit = match ty {
         SqlType::Varchar(limit) => limit.map(i64::from),
         SqlType::Char(limit) => limit.map(i64::from),
+        _ => None,
+    };
+    let bit_count = match ty {
+        SqlType::TextBacked(TextBacked::Bit(count) | TextBacked::Varbit(count)) => count.map(i64::from),
         _ => None,
     };
     let octets = limit.map(|it| it * 4);
@@ -279,6 +290,7 @@ fn column_row(
     };
     let datetime_precision = match ty.layout() {
         SqlType::Date => Some(0),
+        SqlType::TextBacked(TextBacked::Timetz(digits)) => Some(digits.map_or(6, i64::from)),
         SqlType::Time | SqlType::Timestamp | SqlType::Timestamptz | SqlType::Interval => {
             // An interval has its fields above the digits.
             let digits = types::modifier(ty) & 0xffff;
@@ -296,16 +308,17 @@ fn column_row(
     let mut row = full(catalog, relation);
     row.extend([
         text(name),
-        int4(ordinal as i64 + 1),
+        int4(position as i64),
         opt_text(default),
         yes_no(!column.is_some_and(|it| it.not_null)),
         text(data_type),
-        number(limit),
+        number(limit.or(bit_count)),
         number(octets),
         number(precision),
         number(radix),
         number(scale),
         number(datetime_precision),
+        opt_text(column.and_then(|it| it.declared.collation.as_ref())),
     ]);
     let domain = column.and_then(|it| catalog.types.get(&it.domain?));
     row.extend(domain.map_or_else(|| vec![Datum::Null; 3], |it| full(catalog, &it.name)));
@@ -334,7 +347,7 @@ fn type_words(catalog: &Catalog, ty: SqlType) -> (&'static str, String, String) 
             (catalog.schema_name(it).to_owned(), names::last(it).to_owned())
         })
     };
-    let own = |ty: SqlType| ("pg_catalog".to_owned(), types::describe(ty).name().to_owned());
+    let own = |ty: SqlType| ("pg_catalog".to_owned(), types::short_name(ty).to_owned());
     match ty {
         SqlType::Array(element) if !ty.is_vector() => {
             let (schema, name) = match element.ty() {
@@ -409,8 +422,8 @@ fn table_constraints(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 "f" => "FOREIGN KEY",
                 _ => "CHECK",
             }),
-            yes_no(constraint.key.is_some_and(|it| it.deferrable)),
-            yes_no(constraint.key.is_some_and(|it| it.deferred)),
+            yes_no(constraint.timing.0),
+            yes_no(constraint.timing.1),
             yes_no(true),
         ]);
         rows.push(row);
@@ -452,7 +465,7 @@ fn check_constraints(catalog: &Catalog) -> Vec<Vec<Datum>> {
 
 fn not_null_name(catalog: &Catalog, table: &Table, ordinal: usize) -> String {
     let schema = super::oids::schema(catalog, &table.name);
-    format!("{schema}_{}_{}_not_null", super::oids::of(table.id.0), ordinal + 1)
+    format!("{schema}_{}_{}_not_null", super::oids::of(table.id.0), table.column_number(ordinal))
 }
 
 /// NOT NULL counts as a check there, under a name of numbers.

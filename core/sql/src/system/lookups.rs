@@ -4,6 +4,7 @@ use super::dictionary;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::arrays::text_of;
 use orrery_expr::functions::{Scalar, typed_entry};
+use orrery_types::blanks::TrimBlanks;
 use orrery_types::datum::Datum;
 use orrery_types::text::oid;
 use orrery_types::{Reg, SqlType};
@@ -59,7 +60,7 @@ pub static NUMBER: Scalar =
             let [Datum::Text(name), Datum::Text(ty), Datum::Bool(is_lax), numbers, database] = values else {
                 return Err(Error::internal("a name that is none"));
             };
-            if let Ok(number) = name.trim().parse::<i64>() {
+            if let Ok(number) = name.trim_blanks().parse::<i64>() {
                 return Ok(Datum::Int8(number));
             }
             let Some((kind, _, word, code)) = KINDS.iter().find(|it| it.1 == &**ty) else {
@@ -93,6 +94,11 @@ const KINDS: [(Reg, &str, &str, SqlState); 6] = [
 pub fn kind(kind: Reg) -> (&'static str, &'static str, SqlState) {
     let found = KINDS.iter().find(|it| it.0 == kind);
     found.map_or(("oid", "oid", SqlState::UNDEFINED_OBJECT), |it| (it.1, it.2, it.3))
+}
+
+/// The kind whose numbers have the type of this name.
+pub fn kind_named(name: &str) -> Option<Reg> {
+    KINDS.iter().find(|it| it.1 == name).map(|it| it.0)
 }
 
 /// The sequence of a column: the table's name, the column's, the sequences by both, the database's name. NULL for others.

@@ -2,7 +2,7 @@
 //! snapshot has, and a plan that has them is as old as its catalog.
 //!
 //! Numbers of objects (oids) are `bigint` here. They are made of the ids of the catalog ([`oids`]), so they stay as long as the object.
-//! What can be said in SQL over the rest is said in `catalog.sql`, and so is what this database has none of (extensions, triggers,
+//! What can be said in SQL over the rest is said in `catalog.sql`, and so is what this database has none of (triggers,
 //! publications): it is there without rows, because programs ask for it.
 
 mod access;
@@ -11,11 +11,13 @@ mod comments;
 mod constraints;
 mod definitions;
 pub mod dictionary;
+pub mod extensions;
 mod functions;
 mod info;
 pub mod lookups;
 mod named;
 pub mod oids;
+pub mod operator_classes;
 mod operators;
 mod partition_rules;
 mod partitions;
@@ -29,11 +31,11 @@ mod tuning;
 mod types;
 
 pub use access::AUTHID;
-pub use definitions::{COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, lookup};
+pub use definitions::{COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, lookup, primary_key_columns};
 pub use named::{key, known_names, named};
 pub use orrery_plan::{SystemView, SystemViewKind};
 use orrery_types::array::ArrayValue;
-use orrery_types::catalog::Catalog;
+use orrery_types::catalog::{Catalog, Table};
 pub use orrery_types::catalog::{full_name, is_visible, visible_name};
 use orrery_types::datum::Datum;
 pub use orrery_types::names::{ROLE_NAME, quoted};
@@ -41,10 +43,14 @@ use orrery_types::{Element, SqlType};
 pub use partition_rules::constraint_text;
 pub use partitions::{bound_text, edges, key_definition};
 pub use routines::{function_definition, path, type_text};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 pub use system_views::{SEQUENCE_POSITIONS, SYSTEM_VIEW_SCHEMA, system_view, system_views};
 pub use texts::{Written, is_written, written_functions, written_relation};
-pub use types::{VOID_OID, format_type, modifier as type_modifier, type_length, type_of_oid, type_oid};
+pub use types::{
+    VOID_OID, column_modifier, format_type, modifier as type_modifier, pseudo_type, type_length, type_of_oid,
+    type_oid,
+};
 
 /// A relation of a system schema.
 pub struct CatalogView {
@@ -71,6 +77,8 @@ fn all() -> impl Iterator<Item = &'static CatalogView> {
         info::VIEWS,
         KEYWORDS,
         operators::VIEWS,
+        operator_classes::VIEWS,
+        extensions::VIEWS,
         statistics::VIEWS,
     ];
     all.into_iter().flatten()
@@ -132,6 +140,12 @@ fn vector(items: impl IntoIterator<Item = usize>) -> Datum {
 /// An `oidvector`.
 fn oid_vector(items: impl IntoIterator<Item = i64>) -> Datum {
     Datum::Array(ArrayValue::vector(SqlType::Int8, items.into_iter().map(oid).collect()).into())
+}
+
+/// For whoever looks up a table for each of many objects: [`Catalog::table_by_id`] searches.
+pub(crate) fn tables_by_id(catalog: &Catalog) -> Arc<BTreeMap<u32, Arc<Table>>> {
+    let all = || Ok(Arc::new(catalog.tables.values().map(|it| (it.id.0, it.clone())).collect()));
+    catalog.memoized("tables by id", all).unwrap_or_default()
 }
 
 /// Numbers and names of schemas.

@@ -3,6 +3,7 @@
 use super::{SYSTEM_RELATIONS, oids, routines, types};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::ExprKind;
+use orrery_types::blanks::TrimBlanks;
 use orrery_types::catalog::Catalog;
 use orrery_types::names;
 use orrery_types::{Reg, SqlType};
@@ -101,14 +102,18 @@ pub fn key(kind: Reg, text: &str, database: &str) -> Result<String> {
         Reg::Type => match orrery_parse::relation_name(text, database) {
             Ok(name) => return Ok(name),
             // `character varying`, `integer[]`
-            Err(_) => return Ok(text.trim().to_ascii_lowercase()),
+            Err(_) => return Ok(text.trim_blanks().to_ascii_lowercase()),
         },
         Reg::Procedure => {
             let Some((name, types)) = text.split_once('(') else {
                 return orrery_parse::relation_name(text, database);
             };
-            let types =
-                types.trim_end().trim_end_matches(')').split(',').map(str::trim).filter(|it| !it.is_empty());
+            let types = types
+                .trim_blanks_end()
+                .trim_end_matches(')')
+                .split(',')
+                .map(str::trim_blanks)
+                .filter(|it| !it.is_empty());
             let types: Vec<String> = types.map(type_key).collect();
             return Ok(format!("{}({})", orrery_parse::relation_name(name, database)?, types.join(",")));
         }

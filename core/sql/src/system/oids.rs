@@ -46,9 +46,14 @@ pub const DATABASE: i64 = 5;
 pub const BTREE: i64 = 403;
 /// That of hash indexes.
 pub const HASH: i64 = 405;
+/// Those of placeholder indexes.
+pub const GIST: i64 = 783;
+pub const GIN: i64 = 2_742;
+pub const BRIN: i64 = 3_580;
+pub const SPGIST: i64 = 4_000;
 /// All of indexes, with their names.
 pub const INDEX_METHODS: [(i64, &str); 6] =
-    [(BTREE, "btree"), (HASH, "hash"), (783, "gist"), (2_742, "gin"), (3_580, "brin"), (4_000, "spgist")];
+    [(BTREE, "btree"), (HASH, "hash"), (GIST, "gist"), (GIN, "gin"), (BRIN, "brin"), (SPGIST, "spgist")];
 /// That of tables.
 pub const HEAP: i64 = 2;
 

@@ -95,7 +95,7 @@ fn partitioned(catalog: &Catalog) -> Vec<Vec<Datum>> {
             text(strategy),
             int2(partitioning.keys.len()),
             oid(default),
-            vector(partitioning.keys.iter().map(|key| number(key).map_or(0, |at| at + 1))),
+            vector(partitioning.keys.iter().map(|key| number(key).map_or(0, |at| table.column_number(at)))),
             if exprs.is_empty() { Datum::Null } else { text(exprs.join(", ")) },
         ]);
     }

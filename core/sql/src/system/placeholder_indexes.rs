@@ -1,7 +1,8 @@
 //! Placeholder indexes (`gin`, `gist`, …), as the catalogue shows them: like others, so that tools find and dump them.
 
-use super::{int2, oid, oid_vector, oids, opt_text, types, vector};
+use super::{int2, oid, oid_vector, oids, operator_classes, opt_text, types, vector};
 use orrery_parse::ast::{PlaceholderDefinition, PlaceholderKey};
+use orrery_types::SqlType;
 use orrery_types::catalog::{PlaceholderIndex, Table};
 use orrery_types::datum::Datum;
 use orrery_types::names::quoted;
@@ -50,10 +51,12 @@ impl ParsedPlaceholder<'_> {
             [false, false, false, false, true, false, true, false, true, true, false].map(Datum::Bool),
         );
         row.extend([
-            vector(self.parts.iter().map(|it| it.0.map_or(0, |ordinal| ordinal + 1))),
+            vector(self.parts.iter().map(|it| it.0.map_or(0, |ordinal| table.column_number(ordinal)))),
             oid_vector(keys.iter().map(|it| it.0.map_or(0, collation))),
-            // No operator class of these methods is listed.
-            oid_vector(keys.iter().map(|_| 0)),
+            oid_vector(keys.iter().zip(&self.index.classes).map(|(key, class)| {
+                let ty = key.0.map_or(SqlType::Unknown, |ordinal| table.columns[ordinal].ty);
+                operator_classes::number(self.method(), class.as_deref(), ty)
+            })),
             vector(keys.iter().map(|_| 0)),
             opt_text((!exprs.is_empty()).then(|| exprs.join(", "))),
             opt_text(self.index.predicate.as_deref()),

@@ -2,13 +2,15 @@
 
 use super::{
     BOOL, CatalogView, INT2, INT2_VECTOR, INT4, NAME, OID, OID_VECTOR, TEXT, TEXTS, access, definitions,
-    int2, int4, oid, oid_vector, oids, opt_text, partitions, placeholder_indexes, text, types, vector,
+    int2, int4, oid, oid_vector, oids, operator_classes, opt_text, partitions, placeholder_indexes, text,
+    types, vector,
 };
 use orrery_types::SqlType;
 use orrery_types::catalog::access::{PUBLIC_SCHEMA, Security};
 use orrery_types::catalog::{Catalog, Column, Index, IndexColumn, Table, View, is_temporary};
 use orrery_types::datum::Datum;
 use orrery_types::names;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 const PG: &str = "pg_catalog";
@@ -267,8 +269,10 @@ struct Class<'a> {
     is_partition: bool,
     /// FOR VALUES
     bound: Option<String>,
-    /// WITH, of an index.
+    /// WITH
     options: Vec<String>,
+    is_unlogged: bool,
+    replica_identity: Option<&'a str>,
 }
 
 fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum> {
@@ -287,9 +291,17 @@ fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum
         is_partition,
         ref bound,
         ref options,
+        is_unlogged,
+        replica_identity,
     } = *class;
     let no = || Datum::Bool(false);
-    let persistence = if is_temporary(name) { "t" } else { "p" };
+    let persistence = if is_temporary(name) {
+        "t"
+    } else if is_unlogged {
+        "u"
+    } else {
+        "p"
+    };
     vec![
         oid(number),
         text(names::last(name)),
@@ -322,7 +334,11 @@ fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum
                     .values()
                     .any(|it| oids::of(it.id) == number && it.materialized == Some(true)),
         ),
-        text(if matches!(kind, "r" | "m" | "p") { "d" } else { "n" }),
+        text(match replica_identity {
+            Some("full") => "f",
+            None if matches!(kind, "r" | "m" | "p") => "d",
+            _ => "n",
+        }),
         Datum::Bool(is_partition),
         access::items(catalog, security.acl.as_ref().filter(|_| kind != "c")),
         match options.is_empty() {
@@ -336,7 +352,7 @@ fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum
 fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
     let referred =
-        |id: u32| catalog.tables.values().flat_map(|it| &it.foreign_keys).any(|key| key.target == id);
+        BTreeSet::from_iter(catalog.tables.values().flat_map(|it| &it.foreign_keys).map(|key| key.target));
     for table in catalog.tables.values().filter(|it| is_seen(catalog, &it.name)) {
         let security = catalog.access.of(table.id.0);
         rows.push(class(
@@ -352,15 +368,17 @@ fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 },
                 row_type: oids::row_type(table.id.0),
                 method: if table.is_partitioned() { 0 } else { oids::HEAP },
-                column_count: table.columns.len(),
+                column_count: table.column_number(table.columns.len()) - 1,
                 check_count: table.checks.len(),
                 tuples: table.statistics.as_ref().map(|it| it.row_count),
                 has_index: has_indexes(table),
-                has_triggers: !table.foreign_keys.is_empty() || referred(table.id.0),
+                has_triggers: !table.foreign_keys.is_empty() || referred.contains(&table.id.0),
                 has_children: catalog.has_children(table),
                 is_partition: table.inheritance.bound.is_some(),
                 bound: super::bound_text(catalog, table),
-                options: Vec::new(),
+                options: table.declared.options.0.clone(),
+                is_unlogged: table.declared.is_unlogged,
+                replica_identity: table.declared.replica_identity.as_deref(),
             },
         ));
         rows.extend(index_classes(catalog, table));
@@ -378,7 +396,23 @@ fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
     }
     for sequence in catalog.sequences.values() {
         if let Some(name) = sequence.name.as_deref().filter(|name| is_seen(catalog, name)) {
-            rows.push(plain(sequence.id, name, "S", 0, 3));
+            // That of an identity column is as logged as its table.
+            let is_unlogged = sequence
+                .owner
+                .and_then(|(table, ordinal)| Some((catalog.table_by_id(table)?, ordinal)))
+                .is_some_and(|(table, ordinal)| {
+                    table.declared.is_unlogged
+                        && table.columns.get(ordinal).is_some_and(|it| it.identity.is_some())
+                });
+            let own = Class {
+                number: oids::of(sequence.id),
+                name,
+                kind: "S",
+                column_count: 3,
+                is_unlogged,
+                ..Class::default()
+            };
+            rows.push(class(catalog, catalog.access.of(sequence.id), &own));
         }
     }
     for ty in catalog.types.values() {
@@ -402,16 +436,27 @@ fn index_classes(catalog: &Catalog, table: &Table) -> Vec<Vec<Datum>> {
         let is_partition = tied.iter().any(|it| it.number == number && it.parent.is_some());
         let has_children = table.is_partitioned() && catalog.has_children(table);
         let own = Class { number, name, kind, method, column_count, tuples, options, ..Class::default() };
-        class(catalog, &security, &Class { is_partition, has_children, ..own })
+        class(
+            catalog,
+            &security,
+            &Class { is_partition, has_children, is_unlogged: table.declared.is_unlogged, ..own },
+        )
     };
     let mut rows = Vec::new();
     if let Some(name) = &table.primary_key_name {
-        rows.push(index(oids::primary_key(table), name, table.primary_key.len(), oids::BTREE, Vec::new()));
+        let column_count = table.primary_key.len() + table.declared.key_include.len();
+        rows.push(index(
+            oids::primary_key(table),
+            name,
+            column_count,
+            oids::BTREE,
+            table.declared.key_options.0.clone(),
+        ));
     }
     for it in &table.indexes {
         let column_count = definitions::key_columns(it).len() + it.include.len();
         let method = if it.hash { oids::HASH } else { oids::BTREE };
-        rows.push(index(oids::of(it.tree.0), &it.name, column_count, method, Vec::new()));
+        rows.push(index(oids::of(it.tree.0), &it.name, column_count, method, it.declared.options.0.clone()));
     }
     for placeholder in placeholder_indexes::of(table) {
         rows.push(index(
@@ -428,7 +473,7 @@ fn index_classes(catalog: &Catalog, table: &Table) -> Vec<Vec<Datum>> {
 fn attribute(relation: i64, number: usize, name: &str, ty: SqlType, column: Option<&Column>) -> Vec<Datum> {
     let no = || Datum::Bool(false);
     let dropped = column.is_some_and(|it| it.hidden);
-    let kind = types::describe(ty);
+    let (length, declared) = (types::type_length(ty), column.map(|it| &it.declared));
     let has_default = column.is_some_and(|it| it.default.is_some() || it.generated.is_some());
     let identity = column.and_then(|it| it.identity).map_or("", |it| if it.always { "a" } else { "d" });
     vec![
@@ -439,13 +484,23 @@ fn attribute(relation: i64, number: usize, name: &str, ty: SqlType, column: Opti
             Some(domain) => oids::of(domain),
             None => types::type_oid(ty),
         }),
-        int4(-1),
-        Datum::Int2(if matches!(ty, SqlType::Enum(_)) { 4 } else { kind.length }),
+        int4(declared.and_then(|it| it.statistics_target).map_or(-1, i64::from)),
+        Datum::Int2(length),
         int2(number),
         int4(i64::from(matches!(ty, SqlType::Array(_)))),
-        int4(if column.is_some_and(|it| it.domain.is_some()) { -1 } else { types::modifier(ty) }),
-        Datum::Bool(kind.length > 0 && kind.length <= 8),
-        text(if kind.length > 0 { "p" } else { "x" }),
+        int4(match column {
+            Some(column) if column.domain.is_some() => -1,
+            Some(column) => types::column_modifier(column),
+            None => types::modifier(ty),
+        }),
+        Datum::Bool(length > 0 && length <= 8),
+        // pg_dump writes SET STORAGE where this is not the type's `typstorage`.
+        text(match declared.and_then(|it| it.storage.as_deref()) {
+            Some("extended") => "x",
+            Some(word) => word.get(..1).unwrap_or("x"),
+            None if length > 0 => "p",
+            None => "x",
+        }),
         text(""),
         text("i"),
         Datum::Bool(column.is_some_and(|it| it.not_null)),
@@ -456,7 +511,7 @@ fn attribute(relation: i64, number: usize, name: &str, ty: SqlType, column: Opti
         Datum::Bool(dropped),
         Datum::Bool(true),
         int4(0),
-        oid(types::collation(ty)),
+        oid(types::collation_of(declared.and_then(|it| it.collation.as_ref()), ty)),
         Datum::Null,
         Datum::Null,
         Datum::Null,
@@ -471,21 +526,19 @@ const ACL: usize = 21;
 fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
     for table in catalog.tables.values().filter(|it| is_seen(catalog, &it.name)) {
-        for (ordinal, column) in table.columns.iter().enumerate() {
-            // The columns of indexed expressions are nobody's.
-            if !(column.hidden && column.generated.is_some()) {
-                let (number, ty) = (oids::of(table.id.0), column.assigned());
-                let mut row = attribute(number, ordinal + 1, &column.name, ty, Some(column));
-                row[ACL] = access::items(catalog, catalog.access.of(table.id.0).columns.get(&ordinal));
-                if !table.inheritance.parents.is_empty() {
-                    let parents = table.inheritance.parents.iter().filter_map(|id| catalog.table_by_id(*id));
-                    let count = parents.filter(|it| it.column(&column.name).is_some()).count();
-                    let is_local = table.inheritance.local_columns.contains(&ordinal) || count == 0;
-                    row[IS_LOCAL] = Datum::Bool(is_local && table.inheritance.bound.is_none());
-                    row[IS_LOCAL + 1] = int4(count as i64);
-                }
-                rows.push(row);
+        let numbered = table.columns.iter().enumerate().filter(|it| !it.1.is_of_index()).zip(1..);
+        for ((ordinal, column), place) in numbered {
+            let (number, ty) = (oids::of(table.id.0), column.assigned());
+            let mut row = attribute(number, place, &column.name, ty, Some(column));
+            row[ACL] = access::items(catalog, catalog.access.of(table.id.0).columns.get(&ordinal));
+            if !table.inheritance.parents.is_empty() {
+                let parents = table.inheritance.parents.iter().filter_map(|id| catalog.table_by_id(*id));
+                let count = parents.filter(|it| it.column(&column.name).is_some()).count();
+                let is_local = table.inheritance.local_columns.contains(&ordinal) || count == 0;
+                row[IS_LOCAL] = Datum::Bool(is_local && table.inheritance.bound.is_none());
+                row[IS_LOCAL + 1] = int4(count as i64);
             }
+            rows.push(row);
         }
         let of_index = |number: i64, ordinals: &[usize], rows: &mut Vec<Vec<Datum>>| {
             for (place, &ordinal) in ordinals.iter().enumerate() {
@@ -494,7 +547,11 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
             }
         };
         if table.primary_key_name.is_some() {
-            of_index(oids::primary_key(table), &table.primary_key, &mut rows);
+            of_index(
+                oids::primary_key(table),
+                &[&table.primary_key[..], &table.declared.key_include].concat(),
+                &mut rows,
+            );
         }
         for index in &table.indexes {
             let keys = definitions::key_columns(index).iter().map(|it| it.ordinal);
@@ -529,44 +586,56 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
 fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
     for table in catalog.tables.values().filter(|it| is_seen(catalog, &it.name)) {
-        let mut add =
-            |number: i64, of: Option<&Index>, keys: &[IndexColumn]| {
-                let (unique, predicate) =
-                    of.map_or((true, None), |index| (index.unique, index.predicate.as_deref()));
-                let include: &[usize] = of.map_or(&[], |index| &index.include);
-                // A column that is an expression's has no number.
-                let shown = |ordinal: usize| if table.columns[ordinal].hidden { 0 } else { ordinal + 1 };
-                let ty = |it: &IndexColumn| table.columns[it.ordinal].ty;
-                let exprs = keys.iter().map(|it| &table.columns[it.ordinal]).filter(|it| it.hidden);
-                let exprs: Vec<&str> = exprs.filter_map(|it| it.generated.as_deref()).collect();
-                let (yes, no) = (|| Datum::Bool(true), || Datum::Bool(false));
-                rows.push(vec![
-                    oid(number),
-                    oid(oids::of(table.id.0)),
-                    int2(keys.len() + include.len()),
-                    int2(keys.len()),
-                    Datum::Bool(unique),
-                    Datum::Bool(of.is_some_and(|index| index.nulls_equal)),
-                    Datum::Bool(of.is_none()),
-                    no(),
-                    Datum::Bool(of.is_none_or(|index| !index.timing.0)),
-                    no(),
-                    Datum::Bool(catalog.is_complete(table, of)),
-                    no(),
-                    yes(),
-                    yes(),
-                    no(),
-                    vector(keys.iter().map(|it| shown(it.ordinal)).chain(include.iter().map(|&it| it + 1))),
-                    oid_vector(keys.iter().map(|it| types::collation(ty(it)))),
-                    oid_vector(keys.iter().map(|it| oids::CLASSES + types::type_oid(ty(it)))),
-                    // Descending; NULLs first.
-                    vector(keys.iter().map(|it| {
+        let mut add = |number: i64, of: Option<&Index>, keys: &[IndexColumn]| {
+            let (unique, predicate) =
+                of.map_or((true, None), |index| (index.unique, index.predicate.as_deref()));
+            let include: &[usize] = of.map_or(&table.declared.key_include, |index| &index.include);
+            // A column that is an expression's has no number.
+            let shown =
+                |ordinal: usize| if table.columns[ordinal].hidden { 0 } else { table.column_number(ordinal) };
+            let method = if of.is_some_and(|index| index.hash) { oids::HASH } else { oids::BTREE };
+            let parts = keys.iter().enumerate().map(|(place, it)| {
+                (&table.columns[it.ordinal], of.and_then(|index| index.declared.keys.get(place)))
+            });
+            let exprs = keys.iter().map(|it| &table.columns[it.ordinal]).filter(|it| it.hidden);
+            let exprs: Vec<&str> = exprs.filter_map(|it| it.generated.as_deref()).collect();
+            let (yes, no) = (|| Datum::Bool(true), || Datum::Bool(false));
+            rows.push(vec![
+                oid(number),
+                oid(oids::of(table.id.0)),
+                int2(keys.len() + include.len()),
+                int2(keys.len()),
+                Datum::Bool(unique),
+                Datum::Bool(of.is_some_and(|index| index.nulls_equal)),
+                Datum::Bool(of.is_none()),
+                no(),
+                Datum::Bool(of.is_none_or(|index| !index.timing.0)),
+                no(),
+                Datum::Bool(catalog.is_complete(table, of)),
+                no(),
+                yes(),
+                yes(),
+                no(),
+                vector(keys.iter().map(|it| shown(it.ordinal)).chain(include.iter().map(|&it| shown(it)))),
+                oid_vector(parts.clone().map(|(column, key)| {
+                    types::collation_of(
+                        key.and_then(|it| it.collation.as_ref()).or(column.declared.collation.as_ref()),
+                        column.ty,
+                    )
+                })),
+                oid_vector(parts.map(|(column, key)| {
+                    operator_classes::number(method, key.and_then(|it| it.class.as_deref()), column.ty)
+                })),
+                // Descending; NULLs first.
+                vector(
+                    keys.iter().map(|it| {
                         usize::from(it.descending) + 2 * usize::from(it.descending != it.other_nulls)
-                    })),
-                    opt_text((!exprs.is_empty()).then(|| exprs.join(", "))),
-                    opt_text(predicate),
-                ]);
-            };
+                    }),
+                ),
+                opt_text((!exprs.is_empty()).then(|| exprs.join(", "))),
+                opt_text(predicate),
+            ]);
+        };
         if table.primary_key_name.is_some() {
             let keys: Vec<IndexColumn> = table.primary_key.iter().copied().map(IndexColumn::new).collect();
             add(oids::primary_key(table), None, &keys);
@@ -591,7 +660,7 @@ fn sequences(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 Datum::Int8(it.increment),
                 Datum::Int8(it.max),
                 Datum::Int8(it.min),
-                Datum::Int8(1),
+                Datum::Int8(it.declared_cache),
                 Datum::Bool(it.cycle),
             ]
         })

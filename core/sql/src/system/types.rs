@@ -3,7 +3,8 @@
 use super::{BOOL, CatalogView, INT2, INT4, NAME, OID, TEXT, int4, oid, oids, text};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::access::RoleId;
-use orrery_types::catalog::{Catalog, UserTypeKind};
+use orrery_types::catalog::declared::COLLATIONS;
+use orrery_types::catalog::{Catalog, Column, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::names;
 use orrery_types::text_backed::{ABOUT, About, Span, TextBacked};
@@ -19,12 +20,6 @@ pub(super) struct Builtin {
     /// Bytes of a value; -1: as many as it takes.
     pub(super) length: i16,
     category: &'static str,
-}
-
-impl Builtin {
-    pub(super) fn name(&self) -> &'static str {
-        self.name
-    }
 }
 
 const fn builtin(
@@ -73,6 +68,36 @@ const BUILTIN: &[Builtin] = &[
 
 /// The number of `void`, whose one value is an empty text here.
 pub const VOID_OID: i64 = 2278;
+
+/// Types that no value has here, with their lengths. Signatures have some, and programs compare with the numbers of others.
+const PSEUDO: [(i64, &str, i16); 20] = [
+    (705, "unknown", -2),
+    (2275, "cstring", -2),
+    (2276, "any", 4),
+    (2277, "anyarray", -1),
+    (VOID_OID, "void", 4),
+    (2279, "trigger", 4),
+    (2280, "language_handler", 4),
+    (2281, "internal", 8),
+    (2283, "anyelement", 4),
+    (2776, "anynonarray", 4),
+    (3115, "fdw_handler", 4),
+    (3500, "anyenum", 4),
+    (3831, "anyrange", -1),
+    (3838, "event_trigger", 4),
+    (4537, "anymultirange", -1),
+    (4538, "anycompatiblemultirange", -1),
+    (5077, "anycompatible", 4),
+    (5078, "anycompatiblearray", -1),
+    (5079, "anycompatiblenonarray", 4),
+    (5080, "anycompatiblerange", -1),
+];
+
+/// The number of the pseudo-type that a text names.
+pub fn pseudo_type(text: &str) -> Option<i64> {
+    let name = text.strip_prefix("pg_catalog.").unwrap_or(text).trim_matches('"');
+    PSEUDO.iter().find(|it| it.1.eq_ignore_ascii_case(name)).map(|it| it.0)
+}
 
 /// Where `text` is among them.
 const TEXT_PLACE: usize = 9;
@@ -124,7 +149,7 @@ pub(super) const VIEWS: &[CatalogView] = &[
         columns: &[("oid", OID), ("collname", NAME), ("collnamespace", OID)],
         rows: |_| {
             let row = |number, name: &str| vec![oid(number), text(name), oid(oids::PG_CATALOG)];
-            vec![row(100, "default"), row(950, "C"), row(951, "POSIX")]
+            [("default", 100)].into_iter().chain(COLLATIONS).map(|(name, number)| row(number, name)).collect()
         },
     },
 ];
@@ -133,6 +158,11 @@ pub(super) const VIEWS: &[CatalogView] = &[
 pub(super) fn describe(ty: SqlType) -> &'static Builtin {
     let plain = plain(ty);
     BUILTIN.iter().find(|it| it.ty == plain).unwrap_or(&BUILTIN[TEXT_PLACE])
+}
+
+/// `typname` of a built-in type.
+pub(super) fn short_name(ty: SqlType) -> &'static str {
+    if let SqlType::TextBacked(own) = ty { own.about().short } else { describe(ty).name }
 }
 
 /// The type without its modifier.
@@ -234,6 +264,24 @@ pub fn modifier(ty: SqlType) -> i64 {
     }
 }
 
+/// `atttypmod` of a column.
+pub fn column_modifier(column: &Column) -> i64 {
+    let (plain, ty) = (modifier(column.assigned()), column.ty.element().unwrap_or(column.ty));
+    match (column.declared.has_full_precision, ty) {
+        (false, _) => plain,
+        (true, SqlType::Interval) => plain & 0x7fff_0000 | 6,
+        (true, _) => 6,
+    }
+}
+
+/// The number of the collation that was declared, or else of the type's.
+pub(super) fn collation_of(declared: Option<&String>, ty: SqlType) -> i64 {
+    COLLATIONS
+        .iter()
+        .find(|it| declared.is_some_and(|name| name == it.0))
+        .map_or_else(|| collation(ty), |it| it.1)
+}
+
 /// The collation of a type; 0: it has none.
 pub(super) fn collation(ty: SqlType) -> i64 {
     match ty.element().unwrap_or(ty) {
@@ -255,21 +303,29 @@ pub(super) fn type_names(catalog: &Catalog) -> BTreeMap<i64, String> {
         all.insert(it.oid, it.name.to_owned());
         all.insert(it.array_oid, it.array_name.to_owned());
     }
-    for (number, name) in
-        [(18, "\"char\""), (705, "unknown"), (2249, "record"), (2287, "record[]"), (VOID_OID, "void")]
-    {
+    all.extend(PSEUDO.map(|(number, name, _)| (number, name.to_owned())));
+    for (number, name) in [(18, "\"char\""), (2249, "record"), (2287, "record[]"), (2276, "\"any\"")] {
         all.insert(number, name.to_owned());
     }
     for ty in catalog.types.values() {
-        let name = orrery_types::catalog::visible_name(catalog, &ty.name);
+        let name = shown_name(catalog, &ty.name);
         all.insert(oids::array_type(ty.id), format!("{name}[]"));
         all.insert(oids::of(ty.id), name);
     }
     let relations = catalog.tables.values().map(|it| (it.id.0, &it.name));
     for (id, name) in relations.chain(catalog.views.values().map(|it| (it.id, &it.name))) {
-        all.insert(oids::row_type(id), orrery_types::catalog::visible_name(catalog, name));
+        all.insert(oids::row_type(id), shown_name(catalog, name));
     }
     all
+}
+
+/// A user's type by its stored name. It needs its schema if a built-in type hides it.
+fn shown_name(catalog: &Catalog, stored: &str) -> String {
+    let own = names::last(stored);
+    match BUILTIN.iter().any(|it| it.name == own) || TextBacked::named(own).is_some() {
+        true => super::full_name(catalog, stored),
+        false => super::visible_name(catalog, stored),
+    }
 }
 
 /// The types that are there from the start, without arrays and ranges.
@@ -350,7 +406,8 @@ pub fn format_type(number: i64, name: &str, modifier: Option<i64>) -> String {
             let (first, last) = ((0..6).find(has).unwrap_or(0), (0..6).rfind(has).unwrap_or(5));
             let digits = if modifier & 0xffff == 0xffff { 6 } else { modifier as u8 };
             let name = SqlType::Typmod(Typmod::interval(first, last, digits)).name();
-            format!("{name}{array}")
+            let precision = if modifier & 0xffff == 6 { "(6)" } else { "" };
+            format!("{name}{precision}{array}")
         }
         1186 | 1187 | 1560..=1563 => format!("{plain}({modifier}){array}"),
         _ => name.to_owned(),
@@ -458,7 +515,7 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
     };
     rows.push(row(Row { array: 2287, ..pseudo(2249, "record") }));
     rows.push(row(Row { element: 2249, ..pseudo(2287, "_record") }));
-    rows.push(row(Row { length: 4, ..pseudo(VOID_OID, "void") }));
+    rows.extend(PSEUDO.map(|(number, name, length)| row(Row { length, ..pseudo(number, name) })));
     for ty in catalog.types.values() {
         let (number, schema) = (oids::of(ty.id), oids::schema(catalog, &ty.name));
         let name = names::last(&ty.name);
@@ -474,7 +531,7 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 Row { kind: "c", category: "C", relation: oids::row_type(ty.id), ..own }
             }
             UserTypeKind::Domain(domain) => Row {
-                length: describe(domain.base).length,
+                length: type_length(domain.base),
                 kind: "d",
                 category: describe(domain.base).category,
                 not_null: domain.not_null,

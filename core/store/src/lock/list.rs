@@ -25,6 +25,19 @@ pub enum LockMode {
     Advisory(AdvisoryKey, u8),
 }
 
+impl LockMode {
+    /// Whether both are of one lock, in modes that exclude each other.
+    pub fn conflicts_with(self, other: LockMode) -> bool {
+        let parts = |mode| match mode {
+            LockMode::Table(table, mode) => (LockId::Table(table), mode),
+            LockMode::Row(hash, mode) => (LockId::Row(hash), mode),
+            LockMode::Advisory(key, mode) => (LockId::Advisory(key), mode),
+        };
+        let ((id, mode), (other_id, other_mode)) = (parts(self), parts(other));
+        id == other_id && id.conflicts(mode) & (1 << other_mode) != 0
+    }
+}
+
 /// A lock that is held or waited for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockInfo {

@@ -10,7 +10,13 @@
 //!             opt str primary key name, opt u32 row-id sequence, list index, list check; version 1 ends here;
 //!             list column more, list index more, list foreign key; version 2 ends here, version 3 has: list u32 parents,
 //!             opt bound, opt (u8 strategy: 0 list, 1 range, 2 hash, list (str text, bool is column, type)), list u32 local columns;
-//!             version 3 ends here, version 4 has: list (u32 id, str name, str text) of indexes without entries
+//!             version 3 ends here, version 4 has: list (u32 id, str name, str text) of indexes without entries;
+//!             version 4 ends here, version 5 has: list str options, bool unlogged, opt str replica identity, list u32 columns that
+//!             the primary key includes, list str its options, then a declared column, a declared index and the bits "skips the
+//!             check" and "skips actions" for each column, index and foreign key
+//! decl. col.  opt str collation, bool precision 6, opt str storage, opt u32 statistics target
+//! decl. index list (opt str collation, opt str operator class), list str options
+//! extension   u8 version = 1, u32 id, str name, opt u32 schema
 //! bound       u8 0 default; or u8 1, list datum; or u8 2, list edge from, list edge to; or u8 3, u32 modulus, u32 remainder
 //! edge        u8 0 MINVALUE, 2 MAXVALUE; or u8 1, datum
 //! column      str name, type, bool not null, opt str default, opt (bool always, u32 sequence)
@@ -24,7 +30,8 @@
 //!             update (0 no action, 1 restrict, 2 cascade, 3 set null, 4 set default), list u32 columns set on delete,
 //!             bool deferrable, bool initially deferred
 //! sequence    u8 version = 2, u32 id, i64 start, i64 increment, u32 cache; version 1 ends here; u32 value id, opt str name,
-//!             type, i64 min, i64 max, bool cycle, opt (u32 owning table, u32 column), i64 last value, bool is called
+//!             type, i64 min, i64 max, bool cycle, opt (u32 owning table, u32 column), i64 last value, bool is called;
+//!             i64 CACHE if that is not 1
 //! view        u8 version = 2 of a materialized one, else 1, u32 id, str name, list (str name, str inner name, type), str text,
 //!             list u32 depends; version 1 ends here; bool populated
 //! user's type u8 version = 1, u32 id, str name, u8 kind: 0 enum + list str labels; 1 composite + list (str name, type, opt u32
@@ -54,6 +61,7 @@ use orrery_base::{Error, Result, TreeId};
 mod access;
 mod comments;
 mod constraints;
+mod declared;
 mod functions;
 mod inheritance;
 mod sequences;
@@ -62,6 +70,7 @@ mod types;
 
 pub use access::{decode_role, decode_security, encode_role, encode_security};
 pub use comments::{decode_comment, decode_commented, encode_comment, encode_commented};
+pub use declared::{decode_extension, encode_extension};
 pub use functions::{decode_function, encode_function};
 pub use sequences::{decode_sequence, encode_sequence};
 pub use statistics::{decode_statistics, encode_statistics};
@@ -74,6 +83,8 @@ const VERSION_2: u8 = 2;
 const VERSION_3: u8 = 3;
 /// Of tables with indexes of methods that are not built.
 const VERSION_4: u8 = 4;
+/// Of tables with declarations that change nothing, or with foreign keys that are switched off.
+const VERSION_5: u8 = 5;
 
 /// Encodes a table. Its statistics are stored in a row of their own.
 pub fn encode_table(table: &Table) -> Vec<u8> {
@@ -93,13 +104,15 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
         statistics: _,
         live_rows: _,
         placeholder_indexes,
+        declared: _,
     } = table;
-    let is_alone = *inheritance == Inheritance::default() && placeholder_indexes.is_empty();
-    let mut out = Writer(vec![match (is_alone, placeholder_indexes.is_empty()) {
-        (true, _) => VERSION_2,
-        (false, true) => VERSION_3,
-        (false, false) => VERSION_4,
-    }]);
+    let version = match () {
+        () if declared::is_needed(table) => VERSION_5,
+        () if !placeholder_indexes.is_empty() => VERSION_4,
+        () if *inheritance != Inheritance::default() => VERSION_3,
+        () => VERSION_2,
+    };
+    let mut out = Writer(vec![version]);
     out.u32(id.0);
     out.u32(tree.0);
     out.str(name);
@@ -116,6 +129,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
             generated: _,
             hidden: _,
             missing: _,
+            declared: _,
         } = column;
         out.str(name);
         out.ty(column.assigned());
@@ -140,15 +154,18 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
         out.str(expression);
     });
     constraints::encode(&mut out, columns, indexes, foreign_keys);
-    if !is_alone {
+    if version >= VERSION_3 {
         inheritance::encode(&mut out, inheritance);
     }
-    if !placeholder_indexes.is_empty() {
+    if version >= VERSION_4 {
         out.list(placeholder_indexes, |out, placeholder| {
             out.u32(placeholder.id);
             out.str(&placeholder.name);
             out.str(&placeholder.text);
         });
+    }
+    if version >= VERSION_5 {
+        declared::encode(&mut out, table);
     }
     out.0
 }
@@ -167,6 +184,7 @@ fn encode_index(out: &mut Writer, index: &Index) {
         entries,
         hash,
         is_sparse,
+        declared: _,
     } = index;
     out.u32(tree.0);
     out.str(name);
@@ -185,7 +203,7 @@ fn encode_index(out: &mut Writer, index: &Index) {
 /// The other way round; XX001 for bytes that are no table.
 pub fn decode_table(bytes: &[u8]) -> Result<Table> {
     let (mut input, version) = match bytes.split_first() {
-        Some((&version @ (VERSION_3 | VERSION_4), rest)) => (Reader(rest), version),
+        Some((&version @ (VERSION_3..=VERSION_5), rest)) => (Reader(rest), version),
         _ => Reader::versioned(bytes)?,
     };
     let mut table = Table {
@@ -234,6 +252,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
                 entries,
                 hash,
                 is_sparse,
+                declared: Default::default(),
             })
         })?,
         checks: input.list(|input| {
@@ -255,6 +274,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
         statistics: None,
         live_rows: LiveRows::default(),
         placeholder_indexes: Vec::new(),
+        declared: Default::default(),
     };
     if version >= VERSION_2 {
         constraints::decode(&mut input, &mut table)?;
@@ -262,10 +282,13 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
     if version >= VERSION_3 {
         table.inheritance = inheritance::decode(&mut input)?;
     }
-    if version == VERSION_4 {
+    if version >= VERSION_4 {
         table.placeholder_indexes = input.list(|input| {
             Ok(PlaceholderIndex { id: input.u32()?, name: input.str()?, text: input.str()? })
         })?;
+    }
+    if version >= VERSION_5 {
+        declared::decode(&mut input, &mut table)?;
     }
     input.end()?;
     if table.primary_key.is_empty() {

@@ -34,6 +34,21 @@ pub const TUNING: TreeId = TreeId(22);
 /// One row at [`STATE_KEY`], by which a server knows the file. Backups leave it out.
 pub const SERVER_MARK: TreeId = TreeId(30);
 
+/// The extensions that were created, by their names.
+pub const EXTENSIONS: TreeId = TreeId(25);
+
 /// The catalogue's trees that are part of a database's logical state (statistics are not: they are derived).
-pub const STATE_TREES: [TreeId; 11] =
-    [TABLES, SEQUENCES, STATE, SEQUENCE_VALUES, VIEWS, TYPES, SCHEMAS, COMMENTS, FUNCTIONS, ROLES, SECURITY];
+pub const STATE_TREES: [TreeId; 12] = [
+    TABLES,
+    SEQUENCES,
+    STATE,
+    SEQUENCE_VALUES,
+    VIEWS,
+    TYPES,
+    SCHEMAS,
+    COMMENTS,
+    FUNCTIONS,
+    ROLES,
+    SECURITY,
+    EXTENSIONS,
+];

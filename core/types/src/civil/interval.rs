@@ -2,6 +2,7 @@
 
 use super::datetime_input::{BadDateTime, number, seconds_micros};
 use super::{DAY, HOUR, IntervalStyle, MINUTE, SECOND};
+use crate::blanks::TrimBlanks;
 use crate::datum::Interval;
 use orrery_base::{Error, SqlState};
 
@@ -153,7 +154,7 @@ pub fn parse_interval(text: &str, style: IntervalStyle) -> Result<Interval, BadD
 
 /// The same with a unit for a bare number at the end.
 fn parse_with_unit(text: &str, style: IntervalStyle, bare: Unit) -> Result<Interval, BadDateTime> {
-    let mut lower = text.trim().to_ascii_lowercase();
+    let mut lower = text.trim_blanks().to_ascii_lowercase();
     // A sign may stand apart from its number.
     for sign in ["- ", "+ "] {
         while lower.contains(sign) {

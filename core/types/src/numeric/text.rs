@@ -1,6 +1,7 @@
 //! Text in and out of `numeric`, as PostgreSQL's `numeric_in` and `numeric_out`.
 
 use super::{Coefficient, INTEGER_DIGIT_COUNT_MAX, Numeric, SCALE_MAX, pow10_big};
+use crate::blanks::TrimBlanks;
 use num_bigint::BigInt;
 use orrery_base::{Error, SqlState};
 use std::fmt;
@@ -17,7 +18,7 @@ impl FromStr for Numeric {
                 format!("invalid input syntax for type numeric: \"{text}\""),
             )
         };
-        let trimmed = text.trim_matches(|c: char| c.is_ascii_whitespace());
+        let trimmed = text.trim_blanks();
         match trimmed.to_ascii_lowercase().as_str() {
             "nan" => return Ok(Numeric::NaN),
             "infinity" | "+infinity" | "inf" | "+inf" => return Ok(Numeric::PositiveInfinity),

@@ -1,5 +1,6 @@
 //! `money`: cents in 64 bits, as `$1,234.56`.
 
+use crate::blanks::TrimBlanks;
 use crate::numeric::Numeric;
 use orrery_base::{Error, Result, SqlState};
 
@@ -19,9 +20,9 @@ fn read(text: &str) -> Result<i64> {
         let message = format!("invalid input syntax for type money: \"{text}\"");
         Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message)
     };
-    let mut rest = text.trim();
+    let mut rest = text.trim_blanks();
     let mut negative = false;
-    rest = rest.strip_prefix('$').unwrap_or(rest).trim_start();
+    rest = rest.strip_prefix('$').unwrap_or(rest).trim_blanks_start();
     if let Some(after) = rest.strip_prefix('-') {
         (negative, rest) = (true, after);
     } else if let Some(after) = rest.strip_prefix('(') {
@@ -29,8 +30,8 @@ fn read(text: &str) -> Result<i64> {
     } else if let Some(after) = rest.strip_prefix('+') {
         rest = after;
     }
-    rest = rest.trim_start();
-    rest = rest.strip_prefix('$').unwrap_or(rest).trim_start();
+    rest = rest.trim_blanks_start();
+    rest = rest.strip_prefix('$').unwrap_or(rest).trim_blanks_start();
     let (mut cents, mut decimals, mut seen_point) = (0i128, 0, false);
     let mut end = rest.len();
     for (at, c) in rest.char_indices() {
@@ -59,9 +60,11 @@ fn read(text: &str) -> Result<i64> {
         cents *= 10;
         decimals += 1;
     }
-    let tail = rest[end..].trim();
+    let tail = rest[end..].trim_blanks();
     let is_closed = matches!(tail, "" | ")" | "$" | "-");
-    if !is_closed || rest.is_empty() && text.trim().is_empty() || !rest.contains(|c: char| c.is_ascii_digit())
+    if !is_closed
+        || rest.is_empty() && text.trim_blanks().is_empty()
+        || !rest.contains(|c: char| c.is_ascii_digit())
     {
         return Err(invalid());
     }
@@ -170,7 +173,7 @@ pub fn words(cents: i64) -> String {
     } else if dollars % 1000 > 0 {
         out.push_str(&below_thousand(dollars % 1000));
     }
-    let out = out.trim_end();
+    let out = out.trim_blanks_end();
     let (dollar, cent) =
         (if dollars == 1 { "dollar" } else { "dollars" }, if rest == 1 { "cent" } else { "cents" });
     let mut text = format!("{out} {dollar} and {} {cent}", below_thousand(rest));

@@ -1,5 +1,6 @@
 //! Network addresses: `inet` and `cidr` with their prefixes, `macaddr`.
 
+use crate::blanks::TrimBlanks;
 use core::net::Ipv6Addr;
 use orrery_base::{Error, Result, SqlState};
 use std::fmt::Write as _;
@@ -89,7 +90,11 @@ impl Address {
                 128.. => 16,
                 _ => 8,
             };
-            let implied = if is_network && is_short { class.max(8 * parts.len() as u8) } else { 32 };
+            let implied = match parts.len() {
+                1 if is_network && bits >> 24 == 224 => 4,
+                count if is_network && is_short => class.max(8 * count as u8),
+                _ => 32,
+            };
             Address { is_six: false, bits, prefix: prefix.unwrap_or(implied) }
         };
         if address.prefix > address.width() {
@@ -153,7 +158,7 @@ pub fn parse_mac(text: &str) -> Result<String> {
         let message = format!("invalid input syntax for type macaddr: \"{text}\"");
         Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message)
     };
-    let trimmed = text.trim();
+    let trimmed = text.trim_blanks();
     let separator = trimmed.chars().find(|c| !c.is_ascii_hexdigit());
     let groups: Vec<&str> = match separator {
         Some(c) if ":-.".contains(c) => trimmed.split(c).collect(),
@@ -161,8 +166,8 @@ pub fn parse_mac(text: &str) -> Result<String> {
         None => vec![trimmed],
     };
     let is_form = match groups.len() {
-        6 => groups.iter().all(|it| (1..=2).contains(&it.len())),
-        3 => groups.iter().all(|it| it.len() == 4),
+        6 => groups.iter().all(|it| !it.is_empty() && it.bytes().all(|it| it.is_ascii_hexdigit())),
+        3 => separator != Some(':') && groups.iter().all(|it| it.len() == 4),
         2 => groups.iter().all(|it| it.len() == 6),
         1 => trimmed.len() == 12,
         _ => false,
@@ -170,10 +175,14 @@ pub fn parse_mac(text: &str) -> Result<String> {
     if !is_form || separator == Some('.') && groups.len() != 3 {
         return Err(invalid());
     }
-    let digits: String = groups
-        .iter()
-        .map(|it| if groups.len() == 6 { format!("{it:0>2}") } else { (*it).to_owned() })
-        .collect();
+    let octet = |digits: &&str| u8::from_str_radix(digits, 16).map(|octet| format!("{octet:02x}"));
+    let digits = match groups.len() {
+        6 => groups.iter().map(octet).collect::<core::result::Result<String, _>>().map_err(|_| {
+            let message = format!("invalid octet value in \"macaddr\" value: \"{text}\"");
+            Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, message)
+        })?,
+        _ => groups.concat(),
+    };
     let value = u64::from_str_radix(&digits, 16).map_err(|_| invalid())?;
     Ok(mac_text(value))
 }

@@ -2,6 +2,7 @@
 //! in them and end before one that is not.
 
 use super::Span;
+use crate::blanks::{TrimBlanks, is_blank};
 use crate::datum::Datum;
 use crate::encode::push_key;
 use crate::text::{self, FormatSettings};
@@ -70,9 +71,9 @@ fn following(value: &Datum) -> Result<Option<Datum>> {
 
 /// Reads a text. Errors: 22P02, and those of the bounds.
 pub fn parse(text: &str, span: Span, settings: FormatSettings) -> Result<Range> {
-    let mut rest = text.trim_start();
+    let mut rest = text.trim_blanks_start();
     let range = read(text, &mut rest, span, settings)?;
-    match rest.trim_start().is_empty() {
+    match rest.trim_blanks_start().is_empty() {
         true => Ok(range),
         false => Err(malformed(text, "Junk after right parenthesis or bracket.")),
     }
@@ -146,7 +147,7 @@ pub fn text(range: &Range, settings: Option<FormatSettings>) -> String {
     for (bound, end) in [(lower, ","), (upper, if upper.inclusive { "]" } else { ")" })] {
         if let Some(value) = &bound.value {
             let text = text::format(value, value.natural_type(), settings.unwrap_or_default());
-            let is_special = |c: char| "\"\\()[],".contains(c) || c.is_ascii_whitespace();
+            let is_special = |c: char| "\"\\()[],".contains(c) || is_blank(c);
             if text.is_empty() || text.contains(is_special) {
                 out.push_str(&format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\"")));
             } else {
@@ -184,23 +185,23 @@ pub fn parse_many(text: &str, span: Span, settings: FormatSettings) -> Result<Ve
         Error::new(SqlState::INVALID_TEXT_REPRESENTATION, format!("malformed multirange literal: \"{text}\""))
             .with_detail(detail.to_owned())
     };
-    let mut rest = text.trim();
-    rest = rest.strip_prefix('{').ok_or_else(|| malformed("Missing left brace."))?.trim_start();
+    let mut rest = text.trim_blanks();
+    rest = rest.strip_prefix('{').ok_or_else(|| malformed("Missing left brace."))?.trim_blanks_start();
     let mut all = Vec::new();
     while !rest.starts_with('}') {
         if !all.is_empty() {
             rest = rest
                 .strip_prefix(',')
                 .ok_or_else(|| malformed("Expected comma or end of multirange."))?
-                .trim_start();
+                .trim_blanks_start();
         }
         if !rest.starts_with(['[', '(']) && !rest.to_ascii_lowercase().starts_with("empty") {
             return Err(malformed("Expected range start."));
         }
         all.push(read(text, &mut rest, span, settings)?);
-        rest = rest.trim_start();
+        rest = rest.trim_blanks_start();
     }
-    match rest[1..].trim().is_empty() {
+    match rest[1..].trim_blanks().is_empty() {
         true => Ok(joined(all)),
         false => Err(malformed("Junk after closing right brace.")),
     }

@@ -1,6 +1,7 @@
 //! A session's settings. [`Settings`] holds the values, and [`table`] has one row per setting, from which
 //! SET, RESET, SHOW, ALTER SYSTEM and `pg_settings` work.
 
+pub(crate) mod pending;
 pub(crate) mod setting;
 pub(crate) mod table;
 #[cfg(test)]
@@ -30,6 +31,10 @@ pub struct Settings {
     pub isolation: Level,
     /// `default_transaction_read_only`
     pub read_only: bool,
+    /// `default_transaction_deferrable`
+    pub(crate) deferrable: bool,
+    /// `session_replication_role` is `replica`.
+    pub(crate) is_replica: bool,
     /// `statement_timeout` in milliseconds; 0 is none.
     pub statement_timeout_ms: u64,
     /// `lock_timeout` in milliseconds; 0 is none.
@@ -86,6 +91,8 @@ impl Default for Settings {
         Settings {
             isolation: Level::ReadCommitted,
             read_only: false,
+            deferrable: false,
+            is_replica: false,
             statement_timeout_ms: 0,
             lock_timeout_ms: 0,
             deadlock_timeout_ms: 1000,
@@ -157,7 +164,7 @@ impl Settings {
 
     /// Sets a custom setting; `None` makes it empty. Returns `false` if the name has no dot or a reserved
     /// prefix. Errors: 42602.
-    fn set_custom(&mut self, folded: &str, value: Option<&str>) -> Result<bool> {
+    pub(crate) fn set_custom(&mut self, folded: &str, value: Option<&str>) -> Result<bool> {
         let Some((prefix, _)) = folded.split_once('.') else { return Ok(false) };
         if matches!(prefix, "orrery" | "memory") {
             return Ok(false);
@@ -238,6 +245,9 @@ impl Settings {
 
     /// On a cluster node, a transaction sees all that was committed so long before it began (*preview*).
     pub const MAX_STALENESS: &str = "orrery.max_staleness";
+
+    /// Only superusers may make it `replica`.
+    pub(crate) const REPLICATION_ROLE: &str = "session_replication_role";
 
     /// What plans depend on.
     pub(crate) fn bind_settings(&self) -> BindSettings {

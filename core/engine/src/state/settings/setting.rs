@@ -6,6 +6,8 @@ use super::values::{self, MEMORY_UNITS, TIME_UNITS, in_units, invalid, on_off, u
 use crate::state::database::DatabaseState;
 use orrery_base::{Error, Result, SqlState};
 use orrery_store::Store;
+use orrery_types::blanks::TrimBlanks;
+use orrery_types::text::parse_bool;
 
 /// One setting. SET, RESET, SHOW, ALTER SYSTEM and `pg_settings` all work from this row.
 #[derive(Clone, Copy)]
@@ -20,6 +22,8 @@ pub(crate) struct Setting {
     pub(crate) description: &'static str,
     /// How ALTER SYSTEM changes it; `None` if it cannot.
     pub(crate) system: Option<System>,
+    /// The least and the greatest value of an [`ignored`](Setting::ignored) number, in the unit of its kind.
+    pub(crate) range: Option<(f64, f64)>,
     pub(super) set: Set,
     pub(super) show: Show,
 }
@@ -32,6 +36,7 @@ type Show = fn(Reading<'_>) -> Option<Value>;
 pub(crate) enum Kind {
     Bool,
     Integer,
+    Real,
     Milliseconds,
     Kilobytes,
     Text,
@@ -110,6 +115,7 @@ impl Kind {
         match self {
             Kind::Bool => "bool",
             Kind::Integer | Kind::Milliseconds | Kind::Kilobytes => "integer",
+            Kind::Real => "real",
             Kind::Text => "string",
             Kind::Enum(_) => "enum",
         }
@@ -120,7 +126,7 @@ impl Kind {
         match self {
             Kind::Milliseconds => Some("ms"),
             Kind::Kilobytes => Some("kB"),
-            Kind::Bool | Kind::Integer | Kind::Text | Kind::Enum(_) => None,
+            Kind::Bool | Kind::Integer | Kind::Real | Kind::Text | Kind::Enum(_) => None,
         }
     }
 }
@@ -159,6 +165,7 @@ impl Setting {
             category: "",
             description: "",
             system: None,
+            range: None,
             set: |_, to| Err(unknown(to.name)),
             show: stored_text,
         }
@@ -176,6 +183,23 @@ impl Setting {
         let kind = if matches!(default.as_bytes(), b"on" | b"off") { Kind::Bool } else { Kind::Text };
         let row = Setting::new(name, default, kind).set(set_ignored);
         row.about(PLANNER, "Accepted for compatibility with PostgreSQL; it has no effect.")
+    }
+
+    /// An [`ignored`](Setting::ignored) number with PostgreSQL's bounds.
+    pub(super) const fn number(
+        name: &'static str,
+        default: &'static str,
+        kind: Kind,
+        range: (f64, f64),
+    ) -> Setting {
+        Setting { kind, range: Some(range), ..Setting::ignored(name, default).show(show_number) }
+    }
+
+    /// A fact about the program or the database. Unlike a [`fixed`](Setting::fixed) setting it cannot be reset either.
+    pub(super) const fn preset(name: &'static str, value: &'static str) -> Setting {
+        Setting::fixed(name, value).set(|settings, to| {
+            if to.given.is_some() { set_fixed(settings, to) } else { Err(unchangeable(to)) }
+        })
     }
 
     /// A setting that clients and dumps give as one of `words`, the first of which is the default. It is
@@ -247,9 +271,31 @@ pub(super) fn set_fixed(_: &mut Settings, to: Assignment<'_>) -> Result<()> {
     if plain(to.value()) == plain(to.setting.default) {
         return Ok(());
     }
-    let message = format!("parameter \"{}\" cannot be changed", to.name);
-    let detail = format!("It is {}.", to.setting.default);
-    Err(Error::new(SqlState::CANT_CHANGE_RUNTIME_PARAM, message).with_detail(detail))
+    Err(unchangeable(to).with_detail(format!("It is {}.", to.setting.default)))
+}
+
+pub(super) fn unchangeable(to: Assignment<'_>) -> Error {
+    Error::new(SqlState::CANT_CHANGE_RUNTIME_PARAM, format!("parameter \"{}\" cannot be changed", to.name))
+}
+
+/// A number in the unit of its kind, and as it is shown. Errors: 22023.
+fn number(setting: &Setting, text: &str) -> Result<(f64, Value)> {
+    let name = setting.name;
+    let plain = || {
+        text.trim_blanks().parse::<f64>().ok().filter(|it| it.is_finite()).ok_or_else(|| invalid(name, text))
+    };
+    Ok(match setting.kind {
+        Kind::Milliseconds => {
+            values::milliseconds(name, text).map(|it| (it as f64, Value::Milliseconds(it)))?
+        }
+        Kind::Kilobytes => values::any_bytes(name, text).map(|it| ((it >> 10) as f64, Value::Bytes(it)))?,
+        Kind::Integer => plain().map(f64::round_ties_even).map(|it| (it, Value::Text(it.to_string())))?,
+        _ => plain().map(|it| (it, Value::Text(it.to_string())))?,
+    })
+}
+
+fn show_number(it: Reading<'_>) -> Option<Value> {
+    number(it.setting, &stored_text(it)?.shown()).ok().map(|it| it.1)
 }
 
 /// Stores a Boolean, or a number with an optional unit. Errors: 22023.
@@ -257,8 +303,16 @@ pub(super) fn set_ignored(settings: &mut Settings, to: Assignment<'_>) -> Result
     let (name, value) = (to.setting.name, to.value());
     let shown = if matches!(to.setting.kind, Kind::Bool) {
         on_off(values::boolean(name, value)?)
+    } else if let Some((least, most)) = to.setting.range {
+        let (number, shown) = number(to.setting, value)?;
+        if !(least..=most).contains(&number) {
+            let message =
+                format!("{number} is outside the valid range for parameter \"{name}\" ({least} .. {most:e})");
+            return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
+        }
+        shown.shown()
     } else {
-        let number = value.trim_end_matches(|c: char| c.is_ascii_alphabetic()).trim_end();
+        let number = value.trim_end_matches(|c: char| c.is_ascii_alphabetic()).trim_blanks_end();
         number.parse::<f64>().map_err(|_| invalid(name, value))?;
         value.to_owned()
     };
@@ -267,9 +321,11 @@ pub(super) fn set_ignored(settings: &mut Settings, to: Assignment<'_>) -> Result
 }
 
 /// Errors: 22023 for a value that is not one of the setting's words.
-fn set_word(settings: &mut Settings, to: Assignment<'_>) -> Result<()> {
-    let word = to.value().to_ascii_lowercase();
-    if !matches!(to.setting.kind, Kind::Enum(words) if words.contains(&word.as_str())) {
+pub(super) fn set_word(settings: &mut Settings, to: Assignment<'_>) -> Result<()> {
+    let has = |word: &str| matches!(to.setting.kind, Kind::Enum(words) if words.contains(&word));
+    let word =
+        parse_bool(to.value()).filter(|_| has("off")).map_or_else(|| to.value().to_ascii_lowercase(), on_off);
+    if !has(&word) {
         return Err(invalid(to.setting.name, to.value()));
     }
     settings.store_text(to.setting, word);

@@ -3,9 +3,10 @@
 
 use super::Settings;
 use super::setting::Context::{Session, Unlisted};
-use super::setting::Kind::{Bool, Enum, Integer, Kilobytes, Milliseconds, Text};
+use super::setting::Kind::{Bool, Enum, Integer, Kilobytes, Milliseconds, Real, Text};
 use super::setting::{
-    Assignment, CLIENT, PLANNER, PRESET, Setting, Value, set_fixed, set_ignored, stored_text, switch, text,
+    Assignment, CLIENT, PLANNER, PRESET, Setting, Value, set_fixed, set_ignored, set_word, stored_text,
+    switch, text,
 };
 use super::tuning::{Feature, MODES, TuningSetting};
 use super::values::{self, boolean, bytes, invalid, milliseconds};
@@ -38,6 +39,8 @@ const INTERVAL_STYLES: &[&str] = &["postgres", "postgres_verbose", "sql_standard
 const MESSAGE_LEVELS: &[&str] =
     &["notice", "debug5", "debug4", "debug3", "debug2", "debug1", "debug", "log", "info", "warning", "error"];
 
+const INT_MAX: f64 = i32::MAX as f64;
+
 /// The default of `search_path`.
 pub(super) const SEARCH_PATH: &str = "\"$user\", public";
 
@@ -55,6 +58,13 @@ pub(super) static TABLE: &[Setting] = &[
         .about(CLIENT, "Whether new transactions are read-only.")
         .set(|s, to| to.parse(boolean).map(|on| s.read_only = on))
         .show(|it| switch(it.session.read_only)),
+    Setting::new("default_transaction_deferrable", "off", Bool)
+        .about(CLIENT, "Whether new transaction blocks are deferrable.")
+        .set(|s, to| to.parse(boolean).map(|on| s.deferrable = on))
+        .show(|it| switch(it.session.deferrable)),
+    Setting::word(Settings::REPLICATION_ROLE, &["origin", "replica", "local"])
+        .about(CLIENT, "With replica, a superuser's changes skip foreign keys.")
+        .set(|s, to| set_word(s, to).map(|()| s.is_replica = to.value().eq_ignore_ascii_case("replica"))),
     Setting::new("statement_timeout", "0", Milliseconds)
         .about(CLIENT, "How long a statement may run; 0: no limit.")
         .set(|s, to| to.parse(milliseconds).map(|ms| s.statement_timeout_ms = ms))
@@ -221,30 +231,27 @@ pub(super) static TABLE: &[Setting] = &[
         .show(
             |it| if it.db.is_some_and(|db| db.store.is_following()) { switch(true) } else { stored_text(it) },
         ),
-    Setting::fixed("integer_datetimes", "on").kind(Bool).about(PRESET, "Timestamps are stored as integers."),
-    Setting::fixed("server_encoding", "UTF8").about(PRESET, "The database's encoding."),
-    Setting::fixed("server_version", "15.0 (Orrery 0.1.0)").about(PRESET, "The version."),
-    Setting::fixed("server_version_num", "150000").kind(Integer).about(PRESET, "The version as a number."),
+    Setting::preset("integer_datetimes", "on").kind(Bool).about(PRESET, "Timestamps are stored as integers."),
+    Setting::preset("server_encoding", "UTF8").about(PRESET, "The database's encoding."),
+    Setting::preset("server_version", "15.0 (Orrery 0.1.0)").about(PRESET, "The version."),
+    Setting::preset("server_version_num", "150000").kind(Integer).about(PRESET, "The version as a number."),
     Setting::fixed("standard_conforming_strings", "on")
         .kind(Bool)
         .context(Session)
         .about(VERSIONS, "Backslashes in string literals are ordinary characters."),
-    Setting::fixed("default_transaction_deferrable", "off"),
     Setting::fixed("is_superuser", "on"),
-    Setting::fixed("lc_collate", "C"),
-    Setting::fixed("lc_ctype", "C"),
+    Setting::preset("lc_collate", "C"),
+    Setting::preset("lc_ctype", "C"),
     Setting::fixed("lc_messages", "C"),
     Setting::fixed("lc_monetary", "C"),
     Setting::fixed("lc_numeric", "C"),
     Setting::fixed("lc_time", "C"),
     Setting::fixed("lo_compat_privileges", "off"),
-    Setting::fixed("max_function_args", "100"),
-    Setting::fixed("max_identifier_length", "63"),
-    Setting::fixed("max_index_keys", "32"),
-    Setting::fixed("max_prepared_transactions", "0"),
+    Setting::preset("max_function_args", "100"),
+    Setting::preset("max_identifier_length", "63"),
+    Setting::preset("max_index_keys", "32"),
+    Setting::preset("max_prepared_transactions", "0"),
     Setting::fixed("password_encryption", "scram-sha-256"),
-    // Constraints are always enforced.
-    Setting::fixed("session_replication_role", "origin"),
     Setting::fixed("transform_null_equals", "off"),
     // Dumps of PostgreSQL 17 set it.
     Setting::fixed("transaction_timeout", "0"),
@@ -258,13 +265,13 @@ pub(super) static TABLE: &[Setting] = &[
     // The database's option `durability` decides when a commit returns.
     Setting::word("synchronous_commit", &["on", "off", "local", "remote_write", "remote_apply"]),
     Setting::word("xmloption", &["content", "document"]),
-    Setting::ignored("cpu_index_tuple_cost", "0.005"),
-    Setting::ignored("cpu_operator_cost", "0.0025"),
-    Setting::ignored("cpu_tuple_cost", "0.01"),
-    Setting::ignored("cursor_tuple_fraction", "0.1"),
-    Setting::ignored("default_statistics_target", "100"),
-    Setting::ignored("effective_cache_size", "4GB"),
-    Setting::ignored("effective_io_concurrency", "1"),
+    Setting::number("cpu_index_tuple_cost", "0.005", Real, (0.0, f64::MAX)),
+    Setting::number("cpu_operator_cost", "0.0025", Real, (0.0, f64::MAX)),
+    Setting::number("cpu_tuple_cost", "0.01", Real, (0.0, f64::MAX)),
+    Setting::number("cursor_tuple_fraction", "0.1", Real, (0.0, 1.0)),
+    Setting::number("default_statistics_target", "100", Integer, (1.0, 10000.0)),
+    Setting::number("effective_cache_size", "4GB", Kilobytes, (8.0, f64::MAX)),
+    Setting::number("effective_io_concurrency", "1", Integer, (0.0, 1000.0)),
     Setting::ignored("enable_bitmapscan", "on"),
     Setting::ignored("enable_gathermerge", "on"),
     Setting::ignored("enable_incremental_sort", "on"),
@@ -279,29 +286,29 @@ pub(super) static TABLE: &[Setting] = &[
     Setting::ignored("enable_tidscan", "on"),
     Setting::ignored("escape_string_warning", "on"),
     Setting::ignored("force_parallel_mode", "off"),
-    Setting::ignored("from_collapse_limit", "8"),
+    Setting::number("from_collapse_limit", "8", Integer, (1.0, INT_MAX)),
     Setting::ignored("geqo", "on"),
-    Setting::ignored("geqo_threshold", "12"),
-    Setting::ignored("hash_mem_multiplier", "2"),
+    Setting::number("geqo_threshold", "12", Integer, (2.0, INT_MAX)),
+    Setting::number("hash_mem_multiplier", "2", Real, (1.0, 1000.0)),
     Setting::ignored("jit", "on"),
-    Setting::ignored("jit_above_cost", "100000"),
-    Setting::ignored("join_collapse_limit", "8"),
+    Setting::number("jit_above_cost", "100000", Real, (-1.0, f64::MAX)),
+    Setting::number("join_collapse_limit", "8", Integer, (1.0, INT_MAX)),
     Setting::ignored("log_duration", "off"),
     Setting::ignored("log_lock_waits", "off"),
-    Setting::ignored("maintenance_work_mem", "64MB"),
-    Setting::ignored("max_parallel_workers", "8"),
-    Setting::ignored("max_parallel_workers_per_gather", "2"),
-    Setting::ignored("max_stack_depth", "2MB"),
-    Setting::ignored("min_parallel_index_scan_size", "512kB"),
-    Setting::ignored("min_parallel_table_scan_size", "8MB"),
+    Setting::number("maintenance_work_mem", "64MB", Kilobytes, (1024.0, INT_MAX)),
+    Setting::number("max_parallel_workers", "8", Integer, (0.0, 1024.0)),
+    Setting::number("max_parallel_workers_per_gather", "2", Integer, (0.0, 1024.0)),
+    Setting::number("max_stack_depth", "2MB", Kilobytes, (100.0, INT_MAX)),
+    Setting::number("min_parallel_index_scan_size", "512kB", Kilobytes, (0.0, f64::MAX)),
+    Setting::number("min_parallel_table_scan_size", "8MB", Kilobytes, (0.0, f64::MAX)),
     Setting::ignored("parallel_leader_participation", "on"),
-    Setting::ignored("parallel_setup_cost", "1000"),
-    Setting::ignored("parallel_tuple_cost", "0.1"),
-    Setting::ignored("random_page_cost", "4"),
-    Setting::ignored("seq_page_cost", "1"),
+    Setting::number("parallel_setup_cost", "1000", Real, (0.0, f64::MAX)),
+    Setting::number("parallel_tuple_cost", "0.1", Real, (0.0, f64::MAX)),
+    Setting::number("random_page_cost", "4", Real, (0.0, f64::MAX)),
+    Setting::number("seq_page_cost", "1", Real, (0.0, f64::MAX)),
     Setting::ignored("synchronize_seqscans", "on"),
-    Setting::ignored("temp_buffers", "8MB"),
-    Setting::ignored("vacuum_cost_delay", "0"),
+    Setting::number("temp_buffers", "8MB", Kilobytes, (100.0, f64::MAX)),
+    Setting::number("vacuum_cost_delay", "0", Milliseconds, (0.0, 100.0)),
 ];
 
 fn set_search_path(settings: &mut Settings, to: Assignment<'_>) -> Result<()> {

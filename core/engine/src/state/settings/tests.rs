@@ -62,7 +62,10 @@ fn a_rows_default_is_the_initial_value_and_what_reset_restores() {
             assert_eq!(initial.show(setting.name).unwrap(), setting.default, "{}", setting.name);
             if setting.name != "transaction_isolation" {
                 let mut reset = initial.clone();
-                reset.set(setting.name, None).unwrap();
+                // A fact about the program cannot be reset.
+                if let Err(error) = reset.set(setting.name, None) {
+                    assert_eq!(error.code(), SqlState::CANT_CHANGE_RUNTIME_PARAM, "{}", setting.name);
+                }
                 assert_eq!(reset, initial, "{}", setting.name);
             }
         }

@@ -3,13 +3,14 @@
 
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::Level;
+use orrery_types::blanks::TrimBlanks;
 use orrery_types::civil::{DateOrder, DateStyle, IntervalStyle, Zone, posix_zone};
 use orrery_types::text::FormatSettings;
 
 /// A list of identifiers with commas between; `None` when it is none.
 pub(crate) fn identifiers(text: &str) -> Option<Vec<String>> {
     let mut names = Vec::new();
-    let mut rest = text.trim();
+    let mut rest = text.trim_blanks();
     if rest.is_empty() {
         return Some(names);
     }
@@ -30,12 +31,12 @@ pub(crate) fn identifiers(text: &str) -> Option<Vec<String>> {
                         None => break,
                     }
                 }
-                rest = parts.trim_start();
+                rest = parts.trim_blanks_start();
                 name
             }
             None => {
                 let end = rest.find(',').unwrap_or(rest.len());
-                let name = rest[..end].trim_end().to_ascii_lowercase();
+                let name = rest[..end].trim_blanks_end().to_ascii_lowercase();
                 rest = &rest[end..];
                 if name.is_empty() || name.contains(['"', ' ']) {
                     return None;
@@ -45,7 +46,7 @@ pub(crate) fn identifiers(text: &str) -> Option<Vec<String>> {
         };
         names.push(name);
         match rest.strip_prefix(',') {
-            Some(more) => rest = more.trim_start(),
+            Some(more) => rest = more.trim_blanks_start(),
             None => return rest.is_empty().then_some(names),
         }
     }
@@ -117,10 +118,11 @@ pub(crate) fn boolean(name: &str, value: &str) -> Result<bool> {
 
 /// `1.5s` as a whole number of the unit whose factor is 1. Errors: 22023.
 fn quantity(name: &str, value: &str, factors: &[(&str, f64)]) -> Result<u64> {
-    let number = value.trim().trim_end_matches(|it: char| it.is_ascii_alphabetic());
-    let unit = &value.trim()[number.len()..];
+    let number = value.trim_blanks().trim_end_matches(|it: char| it.is_ascii_alphabetic());
+    let unit = &value.trim_blanks()[number.len()..];
     let factor = factors.iter().find(|it| it.0 == unit).map(|it| it.1);
-    let quantity = number.trim().parse::<f64>().ok().zip(factor).map(|(number, factor)| number * factor);
+    let quantity =
+        number.trim_blanks().parse::<f64>().ok().zip(factor).map(|(number, factor)| number * factor);
     let whole = quantity.map(f64::round_ties_even).filter(|it| (0.0..=u64::MAX as f64).contains(it));
     whole.map(|it| it as u64).ok_or_else(|| invalid(name, value))
 }
@@ -133,10 +135,17 @@ pub(crate) fn milliseconds(name: &str, value: &str) -> Result<u64> {
     )
 }
 
-pub(crate) fn bytes(name: &str, value: &str) -> Result<usize> {
+pub(crate) fn any_bytes(name: &str, value: &str) -> Result<u64> {
     let shifts = [("B", 0), ("", 10), ("kB", 10), ("MB", 20), ("GB", 30), ("TB", 40)];
-    let bytes = quantity(name, value, &shifts.map(|(unit, shift)| (unit, (1_u64 << shift) as f64)))?;
-    usize::try_from(bytes).ok().filter(|&bytes| bytes >= 64 << 10).ok_or_else(|| invalid(name, value))
+    quantity(name, value, &shifts.map(|(unit, shift)| (unit, (1_u64 << shift) as f64)))
+}
+
+/// A memory budget: at least 64 kB.
+pub(crate) fn bytes(name: &str, value: &str) -> Result<usize> {
+    usize::try_from(any_bytes(name, value)?)
+        .ok()
+        .filter(|&bytes| bytes >= 64 << 10)
+        .ok_or_else(|| invalid(name, value))
 }
 
 const INTERVAL_STYLES: [(&str, IntervalStyle); 4] = [
@@ -198,7 +207,7 @@ pub(crate) fn date_style(format: &mut FormatSettings, given: &str) -> Result<()>
 }
 
 pub(crate) fn float_digits(name: &str, value: &str) -> Result<i8> {
-    let digits: i8 = value.trim().parse().map_err(|_| invalid(name, value))?;
+    let digits: i8 = value.trim_blanks().parse().map_err(|_| invalid(name, value))?;
     if (-15..=3).contains(&digits) {
         return Ok(digits);
     }
@@ -217,7 +226,7 @@ pub(crate) fn bytea_escapes(name: &str, value: &str) -> Result<bool> {
 /// Parses a zone name, or hours east of UTC (`+02`, `10.5`). With minutes (`-05:30`) it is a POSIX offset,
 /// which counts west.
 pub(crate) fn time_zone(name: &str, value: &str) -> Result<Zone> {
-    let trimmed = value.trim();
+    let trimmed = value.trim_blanks();
     if trimmed.eq_ignore_ascii_case("local") || trimmed.eq_ignore_ascii_case("default") {
         return Ok(Zone::default());
     }

@@ -3,6 +3,7 @@
 
 mod activity;
 mod cluster;
+mod process;
 mod session;
 pub(crate) mod sessions;
 mod settings;
@@ -97,6 +98,8 @@ pub(crate) async fn rows(
         SystemViewKind::TableActivity => activity::tables(environment),
         SystemViewKind::IndexActivity => activity::indexes(environment),
         SystemViewKind::DatabaseActivity => sessions::databases(environment),
+        SystemViewKind::Blockers => process::blockers(environment),
+        SystemViewKind::Process => process::rows(environment),
         SystemViewKind::Channels => session::channels(environment),
         SystemViewKind::Cursors => session::cursors(environment),
         SystemViewKind::Encryption => sessions::encryption(environment),
@@ -155,7 +158,7 @@ async fn sequence_rows(
                 Datum::Int8(sequence.max),
                 Datum::Int8(sequence.increment),
                 Datum::Bool(sequence.cycle),
-                int(1),
+                Datum::Int8(sequence.declared_cache),
                 if is_called && is_readable { Datum::Int8(value) } else { Datum::Null },
             ]
         });

@@ -53,8 +53,10 @@ pub(crate) fn setting_rows(environment: &StatementEnvironment) -> ViewRows {
             }),
             text(setting.kind.type_name()),
             text(source),
-            Datum::Null,
-            Datum::Null,
+            opt(setting.range.map(|it| it.0.to_string())),
+            opt(setting
+                .range
+                .map(|it| if it.1 < f64::MAX { it.1.to_string() } else { "1.79769e+308".to_owned() })),
             choices,
             text(&default),
             text(&default),

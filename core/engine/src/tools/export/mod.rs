@@ -14,6 +14,7 @@
 mod access;
 mod children;
 mod comments;
+mod declared;
 mod relations;
 mod roles;
 mod routines;
@@ -81,10 +82,13 @@ async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
     };
     script.out.before = roles::statements(&catalog.access);
     script.schemas();
+    script.out.before.extend(declared::extensions(&catalog));
     script.sequences();
     script.types_and_functions()?;
     script.tables();
     script.after_the_rows();
+    let alterations = declared::alterations(&catalog, &script.lasting_tables());
+    script.out.after.extend(alterations);
     script.views()?;
     script.out.after.extend(comments::statements(&catalog));
     script.positions(&positions);

@@ -3,7 +3,8 @@
 use super::syntax::{self, list, name, own, path, stored, type_name};
 use super::{Script, TableRows, children};
 use orrery_sql::bind::free_name;
-use orrery_sql::system::bound_text;
+use orrery_sql::system::{bound_text, column_modifier, format_type, primary_key_columns, type_oid};
+use orrery_types::catalog::declared::collate_clause;
 use orrery_types::catalog::{
     Action, Catalog, Check, Column, ForeignKey, Index, PartitionKey, Partitioning, Table, timing_words,
 };
@@ -40,7 +41,8 @@ impl Script<'_> {
             table.visible().filter(is_own).map(|(_, it)| column(self.catalog, it)).collect();
         if !table.primary_key.is_empty() {
             let constraint = constraint(table.primary_key_name.as_deref());
-            parts.push(format!("{constraint}PRIMARY KEY ({})", columns(table, &table.primary_key)));
+            let (key, options) = (primary_key_columns(table), table.declared.key_options.clause());
+            parts.push(format!("{constraint}PRIMARY KEY {key}{options}"));
         }
         let is_early = |it: &&Check| !it.unchecked && (child.is_none() || !it.inherited);
         parts.extend(table.checks.iter().filter(is_early).map(check));
@@ -51,7 +53,11 @@ impl Script<'_> {
         let by = partitioning.map(partition_by).unwrap_or_default();
         let inherits = child.as_ref().map(|it| it.clause()).unwrap_or_default();
         let parts = parts.join(",\n    ");
-        self.out.before.push(format!("CREATE TABLE {shown} {open}{parts}{close}{inherits}{by}"));
+        let (kind, options) = (
+            if table.declared.is_unlogged { "UNLOGGED TABLE" } else { "TABLE" },
+            table.declared.options.clause(),
+        );
+        self.out.before.push(format!("CREATE {kind} {shown} {open}{parts}{close}{inherits}{by}{options}"));
         self.out.before.extend(child.iter().flat_map(|it| it.changes()));
         self.made.insert(table.name.clone());
         self.identities(table);
@@ -171,8 +177,12 @@ fn partition_by(partitioning: &Partitioning) -> String {
 
 fn column(catalog: &Catalog, column: &Column) -> String {
     let domain = column.domain.and_then(|id| catalog.types.get(&id));
-    let ty = domain.map_or_else(|| type_name(catalog, column.assigned()), |it| path(catalog, &it.name));
-    let mut text = format!("{} {ty}", name(&column.name));
+    let mut ty = domain.map_or_else(|| type_name(catalog, column.assigned()), |it| path(catalog, &it.name));
+    if column.declared.has_full_precision && domain.is_none() {
+        ty = format_type(type_oid(column.ty), &type_name(catalog, column.ty), Some(column_modifier(column)));
+    }
+    let mut text =
+        format!("{} {ty}{}", name(&column.name), collate_clause(column.declared.collation.as_deref()));
     if let Some(expression) = &column.generated {
         text.push_str(&format!(" GENERATED ALWAYS AS ({expression}) STORED"));
     } else if let Some(identity) = column.identity {
@@ -212,19 +222,19 @@ fn unique(catalog: &Catalog, table: &Table, index: &Index) -> String {
     if !index.include.is_empty() {
         text.push_str(&format!(" INCLUDE ({})", columns(table, &index.include)));
     }
-    text + timing_words(index.timing)
+    text + &index.declared.options.clause() + timing_words(index.timing)
 }
 
 pub(crate) fn create_index(catalog: &Catalog, table: &Table, index: &Index) -> String {
     // The predicate's own column stands last.
     let key_count = index.columns.len() - usize::from(index.predicate.is_some());
-    let keys = index.columns[..key_count].iter().map(|it| {
+    let keys = index.columns[..key_count].iter().enumerate().map(|(place, it)| {
         let column = &table.columns[it.ordinal];
         let key = match (&column.generated, column.hidden) {
             (Some(expression), true) => format!("({expression})"),
             _ => name(&column.name),
         };
-        key + it.order_words()
+        key + &index.key_words(place)
     });
     let unique = if index.unique { "UNIQUE " } else { "" };
     let (shown, on) = (own(&index.name), path(catalog, &table.name));
@@ -234,6 +244,7 @@ pub(crate) fn create_index(catalog: &Catalog, table: &Table, index: &Index) -> S
         text.push_str(&format!(" INCLUDE ({})", columns(table, &index.include)));
     }
     text.push_str(index.nulls_words());
+    text.push_str(&index.declared.options.clause());
     if let Some(predicate) = &index.predicate {
         text.push_str(&format!(" WHERE {predicate}"));
     }

@@ -41,9 +41,10 @@ pub(super) fn stored(catalog: &Catalog, text: &str) -> String {
 
 /// What CREATE SEQUENCE and an identity say.
 pub(super) fn sequence_options(sequence: &Sequence) -> String {
-    let Sequence { start, increment, min, max, cycle, .. } = sequence;
+    let Sequence { start, increment, min, max, cycle, declared_cache, .. } = sequence;
+    let cache = if *declared_cache == 1 { String::new() } else { format!(" CACHE {declared_cache}") };
     let cycle = if *cycle { " CYCLE" } else { "" };
-    format!("START WITH {start} INCREMENT BY {increment} MINVALUE {min} MAXVALUE {max}{cycle}")
+    format!("START WITH {start} INCREMENT BY {increment} MINVALUE {min} MAXVALUE {max}{cache}{cycle}")
 }
 
 /// CREATE VIEW. Errors: what binding its text gives.

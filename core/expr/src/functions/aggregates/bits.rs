@@ -1,10 +1,11 @@
-//! `bit_and`, `bit_or`, `bit_xor` of integers, and the aggregates of two variables: `corr`, `covar_*`, `regr_*`.
+//! `bit_and`, `bit_or`, `bit_xor` of integers and bit strings, and the aggregates of two variables: `corr`, `covar_*`, `regr_*`.
 
-use super::{State, float, integer, take};
+use super::{State, float, integer, take, wrong_argument};
 use crate::functions::kernel::Arg;
-use orrery_base::Result;
+use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
+use orrery_types::value_bytes::{read_datum, write_datum};
 
 /// Which of the bit aggregates, and over which type.
 #[derive(Clone, Copy)]
@@ -59,6 +60,64 @@ impl State for Bits {
             (Some(value), SqlType::Int4) => Datum::Int4(value as i32),
             (Some(value), _) => Datum::Int8(value),
         })
+    }
+}
+
+/// The same of bit strings, which are texts of `0` and `1`.
+#[derive(Clone, Default)]
+pub(super) struct BitString(Option<Vec<u8>>);
+
+impl BitString {
+    /// Errors: 22026.
+    fn offer(&mut self, kind: BitKind, digits: &[u8]) -> Result<()> {
+        let Some(known) = &mut self.0 else {
+            self.0 = Some(digits.to_vec());
+            return Ok(());
+        };
+        if known.len() != digits.len() {
+            let message = "cannot combine bit strings of different sizes";
+            return Err(Error::new(SqlState::STRING_DATA_LENGTH_MISMATCH, message));
+        }
+        for (known, digit) in known.iter_mut().zip(digits) {
+            *known = match kind {
+                BitKind::And => *known & digit,
+                BitKind::Or => *known | digit,
+                BitKind::Xor => *known ^ digit | b'0',
+            };
+        }
+        Ok(())
+    }
+
+    fn value(&self) -> Datum {
+        self.0.as_ref().map_or(Datum::Null, |digits| Datum::Text(String::from_utf8_lossy(digits).into()))
+    }
+}
+
+impl State for BitString {
+    type Config = BitKind;
+
+    fn add(&mut self, kind: &BitKind, args: &[Arg<'_>], row: usize) -> Result<()> {
+        let Arg::Text(values, _) = &args[0] else { return Err(wrong_argument()) };
+        self.offer(*kind, values.value(row).as_bytes())
+    }
+
+    fn write(&self, into: &mut Vec<u8>) {
+        write_datum(into, &self.value());
+    }
+
+    fn merge(&mut self, kind: &BitKind, bytes: &mut &[u8]) -> Option<Result<()>> {
+        Some(match read_datum(bytes, SqlType::Text)? {
+            Datum::Text(digits) => self.offer(*kind, digits.as_bytes()),
+            _ => Ok(()),
+        })
+    }
+
+    fn finish(&self, _: &BitKind) -> Result<Datum> {
+        Ok(self.value())
+    }
+
+    fn extra_bytes(&self) -> usize {
+        self.0.as_ref().map_or(0, Vec::len)
     }
 }
 

@@ -46,11 +46,14 @@ pub(super) fn datum(arg: &Arg<'_>, row: usize, ty: SqlType) -> Result<Datum> {
 }
 
 impl Extreme {
-    fn offer(&mut self, value: Datum, greatest: bool) {
+    fn offer(&mut self, value: Datum, &ExtremeConfig { ty, greatest }: &ExtremeConfig) {
         let better = match &self.0 {
             None => true,
             Some(best) => {
-                let order = value.order(best);
+                let order = match (ty, &value, best) {
+                    (SqlType::TextBacked(own), Datum::Text(a), Datum::Text(b)) => own.key(a).cmp(&own.key(b)),
+                    _ => value.order(best),
+                };
                 if greatest { order.is_gt() } else { order.is_lt() }
             }
         };
@@ -64,13 +67,15 @@ impl State for Extreme {
     type Config = ExtremeConfig;
     fn add(&mut self, config: &ExtremeConfig, args: &[Arg<'_>], row: usize) -> Result<()> {
         // Text is compared in place: most rows do not win, and need no copy.
-        if let (Some(Datum::Text(best)), Arg::Text(array, _)) = (&self.0, &args[0]) {
+        if let (Some(Datum::Text(best)), Arg::Text(array, _)) = (&self.0, &args[0])
+            && !matches!(config.ty, SqlType::TextBacked(_))
+        {
             let order = array.value(row).as_bytes().cmp(best.as_bytes());
             if !(if config.greatest { order.is_gt() } else { order.is_lt() }) {
                 return Ok(());
             }
         }
-        self.offer(datum(&args[0], row, config.ty)?, config.greatest);
+        self.offer(datum(&args[0], row, config.ty)?, config);
         Ok(())
     }
     fn write(&self, into: &mut Vec<u8>) {
@@ -79,7 +84,7 @@ impl State for Extreme {
     fn merge(&mut self, config: &ExtremeConfig, bytes: &mut &[u8]) -> Option<Result<()>> {
         match orrery_types::value_bytes::read_datum(bytes, config.ty)? {
             Datum::Null => {}
-            value => self.offer(value, config.greatest),
+            value => self.offer(value, config),
         }
         Some(Ok(()))
     }

@@ -29,6 +29,7 @@ use orrery_base::{Error, Result};
 use orrery_types::SqlType;
 use orrery_types::columns::ColumnBuilder;
 use orrery_types::datum::Datum;
+use orrery_types::text_backed::TextBacked;
 
 /// The state of one group.
 trait State: Default + Clone + Send + 'static {
@@ -432,6 +433,7 @@ macro_rules! bit_aggregates {
         entry($name, &[SqlType::Int4], SqlType::Int4, |_| bits(BitKind::$kind, SqlType::Int4)),
         entry($name, &[SqlType::Int8], SqlType::Int8, |_| bits(BitKind::$kind, SqlType::Int8)),
         entry($name, &[SqlType::Int2], SqlType::Int2, |_| bits(BitKind::$kind, SqlType::Int2)),
+        entry($name, &[BIT], BIT, |_| boxed::<bits::BitString>(BitKind::$kind, BIT)),
     )*] };
 }
 
@@ -439,7 +441,9 @@ fn bits(kind: BitKind, ty: SqlType) -> Box<dyn GroupedAccumulator> {
     boxed::<Bits>(BitConfig { kind, ty }, ty)
 }
 
-static BITS: [Aggregate; 9] = bit_aggregates!("bit_and" And, "bit_or" Or, "bit_xor" Xor);
+const BIT: SqlType = SqlType::TextBacked(TextBacked::Bit(None));
+
+static BITS: [Aggregate; 12] = bit_aggregates!("bit_and" And, "bit_or" Or, "bit_xor" Xor);
 
 macro_rules! pair_aggregates {
     ($($name:literal $kind:ident $result:ident),*) => { [$(
@@ -464,7 +468,11 @@ static PAIRS: [Aggregate; 12] = pair_aggregates!(
     "regr_syy" Syy Float8
 );
 
-static KEYED: [Aggregate; 4] = [
+static KEYED: [Aggregate; 8] = [
+    keyed_extreme("min", &[SqlType::TextBacked(TextBacked::Inet)], |args| extreme(args, false)),
+    keyed_extreme("max", &[SqlType::TextBacked(TextBacked::Inet)], |args| extreme(args, true)),
+    keyed_extreme("min", &[SqlType::TextBacked(TextBacked::Timetz(None))], |args| extreme(args, false)),
+    keyed_extreme("max", &[SqlType::TextBacked(TextBacked::Timetz(None))], |args| extreme(args, true)),
     keyed_extreme("min", &[SqlType::Char(None)], |args| extreme(args, false)),
     keyed_extreme("max", &[SqlType::Char(None)], |args| extreme(args, true)),
     keyed_extreme("min", &[SqlType::ANY_ARRAY], |args| extreme(args, false)),

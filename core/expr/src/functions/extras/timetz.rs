@@ -30,7 +30,7 @@ fn in_zone(time: &Datum, east: i32) -> Result<Datum> {
 }
 
 fn field(values: &[Datum]) -> Result<Number> {
-    let name = text_of(&values[0])?.to_ascii_lowercase();
+    let name = crate::functions::units::unit(text_of(&values[0])?);
     let (micros, east) = parts(&values[1])?;
     Ok(match name.as_str() {
         "timezone" => Number::from_i64(east.into()),

@@ -159,10 +159,12 @@ impl Binder<'_> {
         let mut known = Vec::new();
         for object in self.catalog.objects() {
             let columns = self.catalog.columns_of(&object).into_iter();
-            known.extend(
-                columns
-                    .map(|(ordinal, name)| (format!("{} {name}", oids::of(object.id)), ordinal as i64 + 1)),
-            );
+            known.extend(columns.map(|(ordinal, name)| {
+                (
+                    format!("{} {name}", oids::of(object.id)),
+                    column_number(self.catalog, object.id, ordinal) as i64,
+                )
+            }));
         }
         self.number_by_name((given, at), relation.clone(), "column", known)
     }
@@ -241,7 +243,7 @@ impl Subject {
                 for (ordinal, _) in catalog.columns_of(&object) {
                     add(
                         number,
-                        if self == Subject::Column { ordinal + 1 } else { 0 },
+                        if self == Subject::Column { column_number(catalog, object.id, ordinal) } else { 0 },
                         access.of(object.id).columns.get(&ordinal),
                     );
                 }
@@ -249,6 +251,13 @@ impl Subject {
         }
         rows
     }
+}
+
+/// `attnum` of a column of a table or a view.
+fn column_number(catalog: &Catalog, relation: u32, ordinal: usize) -> usize {
+    crate::system::tables_by_id(catalog)
+        .get(&relation)
+        .map_or(ordinal + 1, |table| table.column_number(ordinal))
 }
 
 /// What a role is to each of its groups, as grants on those.

@@ -153,6 +153,7 @@ impl Authorizer<'_> {
                 catalog.require_superuser("comment on a built-in function")
             }
             Ddl::Comment(on, _) => own(on.object),
+            Ddl::Extension(_) => may_make_schema(),
             Ddl::DropTable { tables, .. } => topmost(tables).try_for_each(may_drop),
             Ddl::DropView { views, .. } => views.iter().try_for_each(|it| may_drop(it.id)),
             Ddl::DropTypes { types, .. } => types.iter().try_for_each(|it| may_drop(it.id)),
@@ -162,7 +163,7 @@ impl Authorizer<'_> {
             Ddl::DropSequence { ids, .. } | Ddl::Schema(SchemaChange::Drop { ids, .. }) => {
                 ids.iter().copied().try_for_each(may_drop)
             }
-            Ddl::DropIndex(indexes) | Ddl::Reindex { indexes, .. } => {
+            Ddl::DropIndex(indexes) | Ddl::DropIndexCascade(indexes) | Ddl::Reindex { indexes, .. } => {
                 indexes.iter().try_for_each(|it| may_drop(it.0.id.0))
             }
             Ddl::Truncate { tables, refreshes: Some(_), .. } => topmost(tables).try_for_each(own),

@@ -75,7 +75,8 @@ impl<'a> Alter<'a> {
             touched: Vec::new(),
             referred: Vec::new(),
             materialized: None,
-            on_commit: ast::OnCommit::default(),
+            declared: table.declared.clone(),
+            ..NewTable::named("", ast::OnCommit::default())
         }
     }
 
@@ -84,7 +85,8 @@ impl<'a> Alter<'a> {
         let plain = NewIndex::plain(index.name.clone(), Vec::new(), index.unique, index.is_constraint);
         let (predicate, include) = (index.predicate.clone(), index.include.clone());
         let (nulls_equal, timing) = (index.nulls_equal, index.timing);
-        let mut new = NewIndex { nulls_equal, timing, predicate, include, ..plain };
+        let (hash, declared) = (index.hash, index.declared.clone());
+        let mut new = NewIndex { nulls_equal, timing, predicate, include, hash, declared, ..plain };
         for column in &index.columns {
             let known = &before.columns[column.ordinal];
             let Some(generated) = known.generated.as_ref().filter(|_| known.hidden) else {

@@ -23,6 +23,7 @@ impl DdlBinder<'_, '_> {
             with_data,
             materialized,
             on_commit,
+            declared,
         } = create;
         let name = &self.names.temporary_name_if(*temporary, name)?;
         if parsed.param_count > 0 {
@@ -43,7 +44,7 @@ impl DdlBinder<'_, '_> {
             let message = format!("tables can have at most {} columns", limits::COLUMN_COUNT_MAX);
             return Err(Error::new(SqlState::TOO_MANY_COLUMNS, message).at(name.at));
         }
-        let mut table = NewTable::named(&name.text, *on_commit);
+        let mut table = NewTable { declared: declared.clone(), ..NewTable::named(&name.text, *on_commit) };
         for (ordinal, field) in fields.iter().enumerate() {
             let given = columns.get(ordinal);
             let column = given.map_or(field.name.as_str(), |name| name.text.as_str());

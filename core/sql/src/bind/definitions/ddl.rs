@@ -2,11 +2,13 @@
 
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::inheritance::is_merged_check;
+use crate::bind::definitions::key_order::in_order;
 use crate::bind::definitions::schemas::is_schema;
 use crate::bind::definitions::temporary::refuse_temporary;
 use crate::ddl::{Ddl, NewColumnSequence, NewIndex, NewTable};
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_parse::ast::{self, ConstraintKind, Name, Reindexed};
+use orrery_types::catalog::declared::OptionChanges;
 use orrery_types::catalog::{Catalog, Check, Column, Index, IndexColumn, Table};
 use orrery_types::names;
 use std::sync::Arc;
@@ -22,6 +24,7 @@ impl DdlBinder<'_, '_> {
             likes: _,
             inheritance,
             on_commit,
+            declared,
         } = create;
         if let Some(notice) = self.check_new_name(name, *if_not_exists)? {
             return Ok(notice);
@@ -30,7 +33,7 @@ impl DdlBinder<'_, '_> {
             let message = format!("tables can have at most {} columns", limits::COLUMN_COUNT_MAX);
             return Err(Error::new(SqlState::TOO_MANY_COLUMNS, message).at(name.at));
         }
-        let mut table = NewTable::named(&name.text, *on_commit);
+        let mut table = NewTable { declared: declared.clone(), ..NewTable::named(&name.text, *on_commit) };
         self.inherit(&mut table, create)?;
         let inherited_count = table.columns.len();
         let mut places = Vec::with_capacity(columns.len());
@@ -62,7 +65,7 @@ impl DdlBinder<'_, '_> {
             let name = free_name(&table.name, &[column.as_str()], "seq", taken);
             table.sequences[index].sequence.name = Some(name);
         }
-        for constraint in constraints {
+        for constraint in &in_order(constraints) {
             if !is_merged_check(&mut table, constraint)? {
                 self.constraint(&mut table, constraint)?;
             }
@@ -94,7 +97,8 @@ impl DdlBinder<'_, '_> {
     }
 
     pub(crate) fn new_column(&mut self, table: &mut NewTable, definition: &ast::ColumnDef) -> Result<()> {
-        let ast::ColumnDef { name, ty, not_null, serial, null: _, default, identity, generated } = definition;
+        let ast::ColumnDef { name, ty, not_null, serial, null: _, default, identity, generated, declared } =
+            definition;
         if table.columns.iter().any(|column| column.name == name.text) {
             let message = format!("column \"{}\" specified more than once", name.text);
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, message).at(name.at));
@@ -112,7 +116,8 @@ impl DdlBinder<'_, '_> {
             let identity = Some(*always);
             table.sequences.push(NewColumnSequence { column: table.columns.len(), identity, sequence });
         }
-        let mut column = Column { not_null: *not_null, ..Column::new(&name.text, *ty) };
+        let mut column =
+            Column { not_null: *not_null, declared: declared.of_type(*ty), ..Column::new(&name.text, *ty) };
         if let Some((text, tree)) = default {
             self.validate_default(&column, tree)?;
             column.default = Some(self.stored_default(text)?);
@@ -124,16 +129,18 @@ impl DdlBinder<'_, '_> {
     }
 
     pub(crate) fn constraint(&mut self, table: &mut NewTable, constraint: &ast::Constraint) -> Result<()> {
-        let ast::Constraint { name, kind, deferrable, not_valid: _, no_inherit, at } = constraint;
+        let ast::Constraint { name, kind, deferrable, not_valid: _, no_inherit, options, at } = constraint;
         let given = name.as_ref().map(|name| name.text.clone());
         match kind {
-            ConstraintKind::PrimaryKey(columns) => {
+            ConstraintKind::PrimaryKey(columns, include) => {
                 if table.primary_key_name.is_some() {
                     let message =
                         format!("multiple primary keys for table \"{}\" are not allowed", table.name);
                     return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message).at(*at));
                 }
                 table.primary_key = key_columns(table, columns, "primary key")?;
+                table.declared.key_include = key_columns(table, include, "primary key")?;
+                table.declared.key_options = options.clone();
                 table.primary_key_name = Some(self.relation_name(table, given, &[], "pkey", *at)?);
             }
             ConstraintKind::Unique(ast::UniqueKey { columns, nulls_equal, include }) => {
@@ -146,7 +153,8 @@ impl DdlBinder<'_, '_> {
                 if nulls_equal && deferrable.0 {
                     return Err(Error::unsupported("NULLS NOT DISTINCT of a deferrable constraint").at(*at));
                 }
-                let index = NewIndex::plain(name, columns, true, true);
+                let mut index = NewIndex::plain(name, columns, true, true);
+                index.declared.options = options.clone();
                 table.indexes.push(NewIndex { nulls_equal, include, timing: *deferrable, ..index });
             }
             ConstraintKind::Check(text, tree) => {
@@ -207,7 +215,7 @@ impl DdlBinder<'_, '_> {
         let stored = self.names.stored(&name.text).into_owned();
         let renames = |it: &ast::AlterAction| {
             use ast::AlterAction::{Access, RenameColumn, RenameTo, SetSchema, Storage};
-            matches!(it, RenameTo(_) | RenameColumn { .. } | SetSchema(_) | Storage(None))
+            matches!(it, RenameTo(_) | RenameColumn { .. } | SetSchema(_) | Storage(None, _))
                 || matches!(it, Access(ast::TableAccess::Owner(_)))
         };
         if self.catalog.table(&stored).is_some_and(|it| self.catalog.materialized.contains_key(&it.id.0))
@@ -244,7 +252,7 @@ impl DdlBinder<'_, '_> {
                 if let [ast::AlterAction::Access(ast::TableAccess::Owner(to))] = actions.as_slice() {
                     return self.relation_owner(name, to);
                 }
-                if actions.iter().all(|it| matches!(it, ast::AlterAction::Storage(None))) {
+                if actions.iter().all(|it| matches!(it, ast::AlterAction::Storage(None, _))) {
                     return Ok(Ddl::Nothing(format!("\"{}\" stays as it is stored", names::last(&stored))));
                 }
                 return Err(Error::unsupported("ALTER TABLE of anything but a table").at(name.at));
@@ -329,9 +337,32 @@ impl DdlBinder<'_, '_> {
     }
 
     pub(crate) fn rename_index(&mut self, name: &Name, if_exists: bool, to: &Name) -> Result<Ddl> {
-        let tables = self.catalog.tables.values();
         let stored = self.names.stored(&name.text);
         refuse_temporary(&stored, "renaming an index of a temporary table", name.at)?;
+        let from = Name { text: stored.to_string(), at: name.at };
+        let to = Name { text: format!("{}{}", names::prefix_of(&stored), to.text), at: to.at };
+        self.alter_index(name, if_exists, ast::AlterAction::RenameConstraint { from, to })
+    }
+
+    pub(crate) fn index_options(
+        &mut self,
+        name: &Name,
+        if_exists: bool,
+        changes: &OptionChanges,
+    ) -> Result<Ddl> {
+        let stored = self.names.stored(&name.text).into_owned();
+        let owner = self.catalog.index_owner.get(&stored).and_then(|owner| self.catalog.table(owner));
+        if owner.is_some_and(|table| table.placeholder_indexes.iter().any(|it| it.name == stored)) {
+            return Err(Error::unsupported("ALTER INDEX of a placeholder index's options").at(name.at));
+        }
+        let change = ast::StorageChange::IndexOptions(stored, changes.clone());
+        self.alter_index(name, if_exists, ast::AlterAction::Storage(None, change))
+    }
+
+    /// An action on the table that has the index.
+    fn alter_index(&self, name: &Name, if_exists: bool, action: ast::AlterAction) -> Result<Ddl> {
+        let tables = self.catalog.tables.values();
+        let stored = self.names.stored(&name.text);
         let is_primary = |table: &&Arc<Table>| table.primary_key_name.as_deref() == Some(&*stored);
         let owner = self.catalog.index_owner.get(&*stored).and_then(|owner| self.catalog.table(owner));
         let Some(table) = owner.or_else(|| tables.clone().find(is_primary)).cloned() else {
@@ -344,9 +375,7 @@ impl DdlBinder<'_, '_> {
             }
             return Err(crate::bind::queries::scope::no_table(name));
         };
-        let from = Name { text: stored.to_string(), at: name.at };
-        let to = Name { text: format!("{}{}", names::prefix_of(&stored), to.text), at: to.at };
-        let actions = vec![ast::AlterAction::RenameConstraint { from, to }];
+        let actions = vec![action];
         let name = Name { text: table.name.clone(), at: 0 };
         let alter = Arc::new(ast::AlterTable { name, only: true, if_exists: false, actions });
         Ok(Ddl::AlterTable { table, alter, others: Vec::new(), parts: Vec::new(), notices: Vec::new() })
@@ -387,7 +416,7 @@ impl DdlBinder<'_, '_> {
         })
     }
 
-    pub(crate) fn drop_index(&mut self, names: &[Name], if_exists: bool) -> Result<Ddl> {
+    pub(crate) fn drop_index(&mut self, names: &[Name], if_exists: bool, cascade: bool) -> Result<Ddl> {
         let mut indexes: Vec<(Arc<Table>, String)> = Vec::with_capacity(names.len());
         let mut notice = None;
         for name in names {
@@ -418,6 +447,7 @@ impl DdlBinder<'_, '_> {
         }
         Ok(match notice {
             Some(notice) if indexes.is_empty() => Ddl::Nothing(notice),
+            _ if cascade => Ddl::DropIndexCascade(indexes),
             _ => Ddl::DropIndex(indexes),
         })
     }

@@ -6,6 +6,7 @@ use crate::bind::definitions::materialized::is_materialized;
 use crate::bind::queries::scope::no_table;
 use crate::ddl::NewTable;
 use orrery_base::{Error, Result, SqlState};
+use orrery_expr::functions::extras;
 use orrery_parse::ast::{Name, References};
 use orrery_types::catalog::{Action, Catalog, Column, ForeignKey, Index, Table, is_temporary};
 use orrery_types::{SqlType, names};
@@ -152,6 +153,8 @@ impl DdlBinder<'_, '_> {
             deferrable,
             deferred,
             unchecked: false,
+            skips_check: false,
+            skips_actions: false,
         });
         Ok(())
     }
@@ -273,27 +276,37 @@ fn key(
     Ok(wanted)
 }
 
-/// Whether values of the two columns can be looked up for each other.
+/// Whether both are integers, both texts, or of one type.
+pub(crate) fn is_of_one_family(a: SqlType, b: SqlType) -> bool {
+    let is_integer = |ty| matches!(ty, SqlType::Int2 | SqlType::Int4 | SqlType::Int8);
+    let is_text = |ty: SqlType| matches!(ty.base(), SqlType::Text | SqlType::Char(_));
+    a == b || is_integer(a) && is_integer(b) || is_text(a) && is_text(b)
+}
+
+/// Errors: 42804 unless values of the two columns can be compared; 0A000 if one value may equal several of the other column, or if
+/// the time zone has a say.
 pub(crate) fn comparable(constraint: &str, from: &Column, to: &Column) -> Result<()> {
-    let family = |ty: SqlType| match ty {
-        SqlType::Int2 | SqlType::Int4 | SqlType::Int8 => SqlType::Int8,
-        SqlType::Text | SqlType::Varchar(_) | SqlType::Name | SqlType::QuotedChar => SqlType::Text,
-        other => other,
+    use SqlType::{Date, Float4, Float8, Int2, Int4, Int8, Numeric, Timestamp, Timestamptz};
+    let is_exact = match (from.ty.base(), to.ty.base()) {
+        _ if is_of_one_family(from.ty, to.ty) => Some(true),
+        (Int2 | Int4 | Int8 | Numeric, Numeric)
+        | (Int2 | Float4 | Float8, Float4 | Float8)
+        | (Int4, Float8)
+        | (Date, Timestamp)
+        | (Timestamp, Date) => Some(true),
+        (SqlType::TextBacked(a), SqlType::TextBacked(b)) => extras::common(a, b).map(|_| true),
+        (Int4 | Int8 | Numeric, Float4 | Float8)
+        | (Date | Timestamp, Timestamptz)
+        | (Timestamptz, Date | Timestamp) => Some(false),
+        (a, b) if a == b => Some(false),
+        _ => None,
     };
-    let is_text = |ty: SqlType| matches!(family(ty), SqlType::Text | SqlType::Char(_));
-    if family(from.ty) == family(to.ty) || is_text(from.ty) && is_text(to.ty) {
-        return Ok(());
-    }
-    if from.ty.base() == to.ty.base() {
-        return Err(Error::unsupported("a foreign key between different types"));
-    }
-    let is_number = |ty: SqlType| {
-        let is_float = matches!(ty, SqlType::Float4 | SqlType::Float8);
-        is_float || matches!(family(ty), SqlType::Int8) || ty.base() == SqlType::Numeric
-    };
-    let is_datetime = |ty: SqlType| matches!(ty, SqlType::Date | SqlType::Timestamp | SqlType::Timestamptz);
-    if is_number(from.ty) && is_number(to.ty) || is_datetime(from.ty) && is_datetime(to.ty) {
-        return Err(Error::unsupported("a foreign key between different types"));
+    match is_exact {
+        Some(true) => return Ok(()),
+        Some(false) => {
+            return Err(Error::unsupported(format!("a foreign key from {} to {}", from.ty, to.ty)));
+        }
+        None => {}
     }
     let detail = format!(
         "Key columns \"{}\" and \"{}\" are of incompatible types: {} and {}.",

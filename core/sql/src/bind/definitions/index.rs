@@ -6,9 +6,11 @@ use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::is_taken;
 use crate::bind::expressions::names;
 use crate::ddl::{Ddl, NewIndex};
-use orrery_base::{Error, Result, SqlState};
+use crate::system::{oids, operator_classes};
+use orrery_base::{Error, Result};
 use orrery_parse::ast::{self, IndexKey};
 use orrery_types::SqlType;
+use orrery_types::catalog::declared::DeclaredKey;
 use orrery_types::catalog::{Column, Index, IndexColumn, Table};
 use std::sync::Arc;
 
@@ -99,7 +101,7 @@ impl DdlBinder<'_, '_> {
         let plain = NewIndex::plain(String::new(), Vec::with_capacity(columns.len()), *unique, false);
         let mut index = NewIndex { nulls_equal: *nulls_equal, hash: create.hash, ..plain };
         let mut names = Vec::with_capacity(columns.len());
-        for ast::IndexItem { key, descending, nulls_first, class } in columns {
+        for ast::IndexItem { key, descending, nulls_first, class, collation } in columns {
             let ordinal = match key {
                 IndexKey::Column(column) => {
                     names.push(column.text.clone());
@@ -120,10 +122,23 @@ impl DdlBinder<'_, '_> {
             }
             let own = table.columns.get(ordinal);
             let column = own.unwrap_or_else(|| &index.hidden[ordinal - table.columns.len()]);
-            class.as_ref().map_or(Ok(()), |class| check_class(class, column.ty))?;
+            let method = if create.hash { oids::HASH } else { oids::BTREE };
+            let class = class
+                .as_ref()
+                .map(|class| operator_classes::declared(method, class, column.ty))
+                .transpose()?;
+            let collation = collation.clone().filter(|name| {
+                matches!(column.ty.base(), SqlType::Text | SqlType::Char(_))
+                    && column.declared.collation.as_ref() != Some(name)
+            });
+            index.declared.keys.push(DeclaredKey { collation, class: class.flatten() });
             let (descending, other_nulls) = (*descending, descending != nulls_first);
             index.columns.push(IndexColumn { ordinal, descending, other_nulls });
         }
+        if index.declared.keys.iter().all(|key| *key == DeclaredKey::default()) {
+            index.declared.keys.clear();
+        }
+        index.declared.options = create.options.clone();
         for column in include {
             let ordinal = table.column(&column.text);
             index.include.push(ordinal.ok_or_else(|| crate::bind::queries::scope::no_column(None, column))?);
@@ -169,39 +184,4 @@ fn key_at(key: &IndexKey) -> u32 {
         IndexKey::Column(name) => name.at,
         IndexKey::Expr(_, tree) => tree.at,
     }
-}
-
-/// Errors: 42704 for an operator class that is not built, 42804 for one of another type. Those that are there order as the type does
-/// anyway: in the locale C that holds for patterns, too.
-fn check_class(class: &ast::Name, ty: SqlType) -> Result<()> {
-    let of = class.text.strip_suffix("_ops").map(|it| it.strip_suffix("_pattern").unwrap_or(it));
-    let wanted = match of {
-        Some("text" | "varchar" | "name" | "char") => SqlType::Text,
-        Some("bpchar") => SqlType::Char(None),
-        Some("bool") => SqlType::Bool,
-        Some("bytea") => SqlType::Bytea,
-        Some("date") => SqlType::Date,
-        Some("float4") => SqlType::Float4,
-        Some("float8") => SqlType::Float8,
-        Some("int2") => SqlType::Int2,
-        Some("int4") => SqlType::Int4,
-        Some("int8") => SqlType::Int8,
-        Some("interval") => SqlType::Interval,
-        Some("jsonb") => SqlType::Jsonb,
-        Some("numeric") => SqlType::Numeric,
-        Some("time") => SqlType::Time,
-        Some("timestamp") => SqlType::Timestamp,
-        Some("timestamptz") => SqlType::Timestamptz,
-        Some("uuid") => SqlType::Uuid,
-        _ => {
-            let message =
-                format!("operator class \"{}\" does not exist for access method \"btree\"", class.text);
-            return Err(Error::new(SqlState::UNDEFINED_OBJECT, message));
-        }
-    };
-    if ty.base() == wanted {
-        return Ok(());
-    }
-    let message = format!("operator class \"{}\" does not accept data type {ty}", class.text);
-    Err(Error::new(SqlState::DATATYPE_MISMATCH, message))
 }

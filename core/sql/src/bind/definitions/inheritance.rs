@@ -85,7 +85,8 @@ impl DdlBinder<'_, '_> {
         definition: &ast::ColumnDef,
         inherited_count: usize,
     ) -> Result<bool> {
-        let ast::ColumnDef { name, ty, not_null, serial, null, default, identity, generated } = definition;
+        let ast::ColumnDef { name, ty, not_null, serial, null, default, identity, generated, declared } =
+            definition;
         let is_partition = table.inheritance.bound.is_some();
         let inherited = &table.columns[..inherited_count];
         let Some(place) = inherited.iter().position(|column| column.name == name.text) else {
@@ -109,6 +110,7 @@ impl DdlBinder<'_, '_> {
             let meant = self.names.meant(ty)?;
             let own = Column { domain: meant.domain.map(|it| it.id), ..Column::new(&name.text, meant.ty) };
             same_type(&table.columns[place], &own, "column")?;
+            table.columns[place].declared = declared.of_type(meant.ty);
         }
         if *null && table.columns[place].not_null && is_partition {
             let message = format!("conflicting NULL/NOT NULL declarations for column \"{}\"", name.text);
@@ -153,6 +155,7 @@ impl DdlBinder<'_, '_> {
                     table.columns[ordinal].not_null = true;
                 }
                 table.primary_key = key;
+                table.declared.key_include = placed(&parent.declared.key_include)?;
             }
         }
         for index in &parent.indexes {
@@ -173,6 +176,8 @@ impl DdlBinder<'_, '_> {
                 nulls_equal: index.nulls_equal,
                 timing: index.timing,
                 predicate: index.predicate.clone(),
+                hash: index.hash,
+                declared: index.declared.clone(),
                 include,
                 ..NewIndex::plain(name, columns, index.unique, index.is_constraint)
             });
@@ -249,7 +254,7 @@ impl DdlBinder<'_, '_> {
 
     /// Errors: 42P16 where a partition's column may be NULL that the table's primary key is to have.
     fn check_only_key(&self, table: &Arc<Table>, constraint: &ast::Constraint) -> Result<()> {
-        let ConstraintKind::PrimaryKey(key) = &constraint.kind else { return Ok(()) };
+        let ConstraintKind::PrimaryKey(key, _) = &constraint.kind else { return Ok(()) };
         let may_be_null = |part: &Arc<Table>| {
             let columns = key.iter().filter_map(|name| part.column(&name.text));
             columns.into_iter().any(|ordinal| !part.columns[ordinal].not_null)

@@ -12,14 +12,14 @@ impl DdlBinder<'_, '_> {
     /// CREATE TABLE with its names as they are stored: those of what belongs to the table begin as its own does. Errors: 42939
     /// for a name that only a temporary table may have, 3F000.
     pub(crate) fn new_table(&mut self, create: &ast::CreateTable) -> Result<Ddl> {
-        let written;
-        let create = match create.likes.is_empty() {
-            true => create,
-            false => {
-                written = self.without_likes(create)?;
-                &written
+        if !create.likes.is_empty() {
+            let mut ddl = self.new_table(&self.without_likes(create)?)?;
+            if let Ddl::CreateTable(new) = &mut ddl {
+                create.likes.iter().try_for_each(|like| self.finish_like(new, like))?;
+                new.inheritance.partitioning.iter().try_for_each(|it| crate::bind::check_keys(new, it))?;
             }
-        };
+            return Ok(ddl);
+        }
         let name = self.names.temporary_name_if(create.temporary, &create.name)?;
         if name.text == create.name.text {
             return self.create_table(create);

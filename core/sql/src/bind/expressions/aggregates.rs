@@ -63,10 +63,11 @@ impl ExprBinder<'_, '_> {
             return Err(Error::new(SqlState::GROUPING_ERROR, message).at(at));
         }
         let back = if is_ordered_set { None } else { self.binder.as_ordered(&name.text, &mut bound)? };
+        let written: Vec<Expr> = bound.iter().filter(|_| *distinct).map(|it| it.0.clone()).collect();
         let (aggregate, mut args, ty) = self.binder.aggregate(&name.text, bound, at)?;
         let mut order_by = match within_order {
             Some(order) => vec![order],
-            None => argument_order(&name.text, &mut args, keys, *distinct)?,
+            None => argument_order(&name.text, &mut args, keys, &written)?,
         };
         for key in &mut order_by {
             let ranked = self.binder.ranked(args[key.arg].clone())?;
@@ -208,19 +209,24 @@ impl Binder<'_> {
 }
 
 /// The order in which `string_agg` joins; no other aggregate minds one. With DISTINCT and no order of its own it goes by the
-/// arguments. Keys that are no arguments are put after those. Errors: 42P10.
+/// arguments. Keys that are no arguments are put after those. `distinct`: with DISTINCT, the arguments as they were before their casts. Errors: 42P10.
 fn argument_order(
     name: &str,
     args: &mut Vec<Expr>,
-    keys: Vec<(Expr, u32, bool, bool)>,
-    distinct: bool,
+    mut keys: Vec<(Expr, u32, bool, bool)>,
+    distinct: &[Expr],
 ) -> Result<Vec<ArgumentOrder>> {
     let own = args.len();
+    if keys.is_empty() && name.starts_with("json") {
+        // The arguments have become JSON, which has another order.
+        let typed = distinct.iter().filter(|it| it.ty() != SqlType::Unknown);
+        keys.extend(typed.map(|it| (it.clone(), 0, false, false)));
+    }
     let mut order = Vec::with_capacity(keys.len());
     for (key, at, descending, nulls_first) in keys {
         let arg = match args.iter().position(|arg| arg.same(&key)) {
             Some(arg) => arg,
-            None if distinct => {
+            None if !distinct.is_empty() && !distinct.iter().any(|arg| arg.same(&key)) => {
                 let message =
                     "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list";
                 return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(at));
@@ -236,7 +242,7 @@ fn argument_order(
         args.truncate(own);
         return Ok(Vec::new());
     }
-    if distinct && order.is_empty() {
+    if !distinct.is_empty() && order.is_empty() {
         order = (0..own).map(|arg| ArgumentOrder { arg, descending: false, nulls_first: false }).collect();
     }
     Ok(order)

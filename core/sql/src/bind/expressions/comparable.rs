@@ -37,9 +37,12 @@ fn check(columns: &[ColumnInfo], root: &Logical) -> Result<()> {
             groups.iter().try_for_each(|(_, group)| equal(group.ty()))?;
             for (_, call) in aggregates {
                 if call.distinct {
-                    call.args
-                        .iter()
-                        .try_for_each(|arg| equal(arg.ty()).map_err(|it| it.at(call.position)))?;
+                    // What was made JSON for the aggregate is compared as it was written, which follows the arguments.
+                    let is_converted =
+                        call.function.name.starts_with("json") && call.args.len() > call.function.args.len();
+                    let mut compared =
+                        call.args.iter().skip(if is_converted { call.function.args.len() } else { 0 });
+                    compared.try_for_each(|arg| equal(arg.ty()).map_err(|it| it.at(call.position)))?;
                 }
             }
         }

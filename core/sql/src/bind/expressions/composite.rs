@@ -190,7 +190,11 @@ impl Binder<'_> {
         let value = Datum::Array(ArrayValue::of(SqlType::Text, names).into());
         let mut args = vec![Expr::Literal { value, ty }];
         // A value does not say which enum its fields are of: where one is among them, the call stays.
-        let is_plain = !values.iter().any(|it| is_enum(it.ty()) || matches!(it, Expr::Call { .. }));
+        let is_plain = !values.iter().any(|it| {
+            is_enum(it.ty())
+                || matches!(it.ty().element().unwrap_or(it.ty()), SqlType::TextBacked(_))
+                || matches!(it, Expr::Call { .. })
+        });
         args.extend(values);
         let row = Expr::Call { function: &records::ROW, args, ty: SqlType::Record(id), position: at };
         if is_plain { self.fold(row) } else { Ok(row) }
@@ -283,7 +287,7 @@ impl Binder<'_> {
     /// What is known of a row value's fields.
     pub(crate) fn shape_of(&self, expr: &Expr) -> Option<Shape> {
         match expr {
-            Expr::Literal { value: Datum::Record(record), .. } => {
+            Expr::Literal { value: Datum::Record(record), ty } if !matches!(ty, SqlType::Record(1..)) => {
                 return Some(record.fields.iter().map(|it| (it.name.to_string(), it.ty)).collect());
             }
             Expr::Call { function, args, .. } if std::ptr::eq(*function, &records::ROW) => {
@@ -299,6 +303,12 @@ impl Binder<'_> {
             Expr::Column { id, .. } => {
                 if let Some(known) = self.shared.rows.shapes.iter().find(|it| it.0 == *id) {
                     return Some(known.1.clone());
+                }
+            }
+            Expr::Param { index, .. } => {
+                let mut captures = self.outer.iter().flat_map(|it| &it.captures);
+                if let Some((_, value @ Expr::Column { .. }, _)) = captures.find(|it| it.0 == *index) {
+                    return self.shape_of(value);
                 }
             }
             _ => {}

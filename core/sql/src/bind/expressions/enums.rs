@@ -69,11 +69,10 @@ impl Binder<'_> {
     /// What sorts and comparisons look at: of enums the labels' places, in arrays and rows, too. Anything else as it is.
     pub(crate) fn ranked(&self, expr: Expr) -> Result<Expr> {
         let value = self.order_of(&expr)?;
-        let ranks = match (&value, expr.ty()) {
-            (Datum::Null, _) => return Ok(expr),
-            (Datum::Array(_), _) => SqlType::Int4,
-            _ => SqlType::Record(0),
-        };
+        if value.is_null() || matches!(expr.ty(), SqlType::TextBacked(_)) {
+            return Ok(expr);
+        }
+        let ranks = enums::rank_type(&value).unwrap_or(SqlType::Record(0));
         let ty = if expr.ty().element().is_some() { ranks.array().unwrap_or(ranks) } else { ranks };
         let order = Expr::Literal { ty: value.natural_type(), value };
         Ok(Expr::Call { function: &enums::RANK, args: vec![expr, order], ty, position: 0 })
@@ -103,8 +102,8 @@ impl Binder<'_> {
     /// Keeps the order of a row value that becomes a column, where its type does not tell it.
     pub(crate) fn record_row_order(&mut self, column: ColumnId, value: &Expr) {
         if value.ty() == SqlType::Record(0)
-            && has_enums(self.catalog)
             && let Ok(order) = self.order_of(value)
+            && (!order.is_null() || has_enums(self.catalog))
         {
             self.shared.rows.orders.push((column, order));
         }
@@ -120,6 +119,7 @@ impl Binder<'_> {
                 return Ok(Some(SqlType::Array(Element::OID)));
             }
             ("min" | "max", ty) if is_enum(ty) => self.ranked(arg.clone())?,
+
             ("min" | "max" | "sum", _) if is_money => {
                 self.coerce(arg.clone(), SqlType::Numeric, CastContext::Explicit, *at)?
             }
@@ -151,11 +151,15 @@ impl Binder<'_> {
             let is_other = sides.iter().zip(args).any(|(ranked, given)| !ranked.0.same(&given.0));
             return if is_other { self.operator(op, sides, at).map(Some) } else { Ok(None) };
         }
+        let is_ordered = matches!(op, "<" | "<=" | ">" | ">=");
+        let has_keys = |ty: SqlType| matches!(ty.element(), Some(SqlType::TextBacked(own)) if own.is_keyed());
         let ty = match (a.ty(), b.ty()) {
+            (ty, SqlType::Unknown) | (SqlType::Unknown, ty) if has_keys(ty) && is_ordered => ty,
+            (ty, other) if ty == other && has_keys(ty) && is_ordered => ty,
             (ty, SqlType::Unknown) | (SqlType::Unknown, ty) if is_enum(ty) => ty,
             (ty @ SqlType::Enum(_), other) if ty == other => ty,
             // Arrays are equal as those of texts are.
-            (ty, other) if ty == other && is_enum(ty) && matches!(op, "<" | "<=" | ">" | ">=") => ty,
+            (ty, other) if ty == other && is_enum(ty) && is_ordered => ty,
             (ty @ SqlType::Enum(_), _) if self.shared.parameters.is_read_as(b, ty) => ty,
             (_, ty @ SqlType::Enum(_)) if self.shared.parameters.is_read_as(a, ty) => ty,
             _ => return Ok(None),
@@ -250,6 +254,7 @@ fn order_of_type(catalog: &Catalog, ty: SqlType) -> Result<Datum> {
             Expr::Literal { value, .. } => value,
             _ => return Err(Error::internal("labels that are no literal")),
         },
+        ty @ SqlType::TextBacked(own) if own.is_keyed() => Datum::Int8(ty.code()),
         SqlType::Record(id) => match shape_by_id(catalog, id) {
             Some(shape) => order_of_fields(catalog, &shape)?,
             None if has_enums(catalog) => enums::UNKNOWN_ROW,

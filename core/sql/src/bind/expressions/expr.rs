@@ -121,13 +121,17 @@ impl ExprBinder<'_, '_> {
                 Some(parts) => self.row_in_list(parts, list, *negated, at),
                 None => self.in_list(input, list, *negated, at),
             },
-            ExprKind::InSubquery { input, query, negated } => self.in_subquery(input, query, *negated, at),
-            ExprKind::Quantified { input, op, all, query } => self.quantified(input, (op, *all), query, at),
+            ExprKind::InSubquery { input, query, negated } => {
+                self.bound_once(expr, |it| it.in_subquery(input, query, *negated, at))
+            }
+            ExprKind::Quantified { input, op, all, query } => {
+                self.bound_once(expr, |it| it.quantified(input, (op, *all), query, at))
+            }
             ExprKind::QuantifiedArray { input, op, all, array } => {
                 self.quantified_array(input, (op, *all), array, at)
             }
             ExprKind::Array(items) => self.array_constructor(items, None, at),
-            ExprKind::ArrayQuery(query) => self.array_query(query, at),
+            ExprKind::ArrayQuery(query) => self.bound_once(expr, |it| it.array_query(query, at)),
             ExprKind::Subscript { input, subscripts } => self.subscript(input, subscripts, at),
             ExprKind::Row(parts) => self.row_value(parts, at),
             ExprKind::Field { input, name } => self.field(input, name),
@@ -152,8 +156,8 @@ impl ExprBinder<'_, '_> {
             }
             ExprKind::NullIf(a, b) => self.null_if(a, b, at),
             ExprKind::Extreme { greatest, args } => self.extreme(*greatest, args, at),
-            ExprKind::Exists(query) => self.exists(query, at),
-            ExprKind::Subquery(query) => self.scalar_subquery(query, None, at),
+            ExprKind::Exists(query) => self.bound_once(expr, |it| it.exists(query, at)),
+            ExprKind::Subquery(query) => self.bound_once(expr, |it| it.scalar_subquery(query, None, at)),
             ExprKind::SubqueryPart { query, part, width } => {
                 self.scalar_subquery(query, Some((*part, *width)), at)
             }
@@ -204,7 +208,19 @@ impl ExprBinder<'_, '_> {
             } else if matches!(value.ty(), SqlType::Reg(Reg::Type | Reg::Oid)) {
                 other = self.binder.type_as_number(right, other)?;
             }
-            value = self.binder.operator(op, vec![(value, begin), (other, location(right))], at)?;
+            let sides = vec![(value, begin), (other, location(right))];
+            // A position in the log is a text, so only the function that gives it tells what the difference is.
+            value = match &first.kind {
+                ExprKind::Function(call)
+                    if place == 0
+                        && op == "-"
+                        && call.name.text.starts_with("pg_")
+                        && call.name.text.ends_with("_lsn") =>
+                {
+                    self.binder.written_call("pg_wal_lsn_diff", sides, at)?
+                }
+                _ => self.binder.operator(op, sides, at)?,
+            };
         }
         Ok(value)
     }

@@ -96,6 +96,9 @@ impl Binder<'_> {
         {
             *arg = self.coerce(arg.clone(), SqlType::Text, CastContext::Explicit, *at)?;
         }
+        if name.text == "age" && types == [SqlType::Int8] {
+            return self.written_call("pg_xid_age", bound, at);
+        }
         if name.text == "overlaps" && bound.len() == 4 {
             // A length in place of an end.
             for start in [0, 2] {

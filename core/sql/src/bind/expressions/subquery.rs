@@ -5,6 +5,7 @@ use crate::bind::binder::Binder;
 use crate::bind::expressions::coerce::{common_type, type_name};
 use crate::bind::expressions::expr::{ExprBinder, location, negate, negate_if};
 use crate::bind::queries::from::is_volatile;
+use crate::bind::state::Level;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::{self, CastContext};
 use orrery_expr::{Expr, SubqueryUse};
@@ -39,6 +40,33 @@ impl ExprBinder<'_, '_> {
             args.push((index, value));
         }
         Ok((bound, args))
+    }
+
+    /// A subquery that is written twice where expressions are matched with each other is bound once, so that both are the same.
+    pub(crate) fn bound_once(
+        &mut self,
+        expr: &ast::Expr,
+        bind: impl FnOnce(&mut Self) -> Result<Expr>,
+    ) -> Result<Expr> {
+        let level = &self.binder.level;
+        let Some(written) = level.written_subqueries.as_ref().filter(|_| !level.in_aggregate) else {
+            return bind(self);
+        };
+        let form = form_of(expr);
+        if let Some((_, known)) = written.iter().find(|it| it.0 == form) {
+            return Ok(known.clone());
+        }
+        let counts = |level: &Level| (level.aggregates.len(), level.windows.len(), level.series.len());
+        let (first, before) = (self.binder.shared.statement.subqueries.len(), counts(level));
+        let bound = bind(self)?;
+        // One that adds a call to its level is checked anew for each clause.
+        let is_repeatable = !bound.is_volatile()
+            && before == counts(self.binder.level)
+            && !self.binder.shared.statement.subqueries[first..].iter().any(|it| is_volatile(&it.root));
+        if is_repeatable && let Some(written) = &mut self.binder.level.written_subqueries {
+            written.push((form, bound.clone()));
+        }
+        Ok(bound)
     }
 
     pub(crate) fn exists(&mut self, query: &ast::Query, at: u32) -> Result<Expr> {
@@ -210,4 +238,19 @@ pub(crate) fn compared_type(a: SqlType, b: SqlType) -> Option<SqlType> {
         _ => None,
     };
     in_order(a, b).or_else(|| in_order(b, a))
+}
+
+/// A tree as a text without its positions.
+fn form_of(expr: &ast::Expr) -> String {
+    let all = format!("{expr:?}");
+    let mut form = String::with_capacity(all.len());
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    for letter in all.chars() {
+        is_quoted ^= letter == '"' && !is_escaped;
+        is_escaped = letter == '\\' && !is_escaped;
+        if is_quoted || !letter.is_ascii_digit() || !form.ends_with(" at: ") {
+            form.push(letter);
+        }
+    }
+    form
 }

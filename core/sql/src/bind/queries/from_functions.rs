@@ -198,9 +198,7 @@ impl Binder<'_> {
         let bound = self.in_clause("functions in FROM", |binder| binder.expr(&Rc::default(), value));
         let own = Name { text: crate::bind::expressions::names::output_name(value), at };
         let value = self.known(bound?, at)?;
-        if value.is_volatile() && !self.outer.is_empty() {
-            return Err(Error::unsupported(format!("function {} in FROM here", own.text)).at(at));
-        }
+
         let label = alias.map_or(&own.text, |alias| &alias.name.text);
         let shape = self.shape_of(&value);
         let is_composite = matches!(value.ty(), SqlType::Record(_));

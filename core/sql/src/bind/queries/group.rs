@@ -55,7 +55,7 @@ impl Grouping {
         if let &mut Expr::Column { id, ty } = expr {
             let is_aggregate = binder.level.aggregates.iter().any(|call| call.0 == id);
             let mut windows = binder.level.windows.iter().flat_map(|window| &window.calls);
-            let is_series = binder.level.series.iter().any(|call| call.column == id);
+            let is_series = binder.level.series.iter().any(|call| call.gives(id));
             if is_aggregate || is_series || windows.any(|call| call.0 == id) {
                 return;
             }

@@ -58,11 +58,15 @@ impl Binder<'_> {
             root = self.filtered(root, &scope, filter.as_ref())?;
         }
         self.level.define_windows(windows)?;
+        let matches_expressions = *distinct || !distinct_on.is_empty() || !group_by.is_empty();
+        self.level.written_subqueries = matches_expressions.then(Vec::new);
         self.level.allows_series = true;
         let mut outputs = self.select_items(&scope, items)?;
         self.level.allows_series = false;
         if !is_filter_first {
+            let written = self.level.written_subqueries.take();
             root = self.filtered(root, &scope, filter.as_ref())?;
+            self.level.written_subqueries = written;
         }
         if !distinct {
             for (output, (column, ty)) in outputs.iter_mut().zip(&targets) {
@@ -123,7 +127,6 @@ impl Binder<'_> {
         } else {
             root = self.place_windows(root, None)?.0;
         }
-        root = self.expand_series(root)?;
         Ok((self.finish_select(root, outputs, keys, *distinct, on)?, scope))
     }
 
@@ -304,13 +307,7 @@ impl Binder<'_> {
                 sort.push(LogicalKey { column, descending, nulls_first });
             }
         }
-        let mut root = root;
-        if !exprs.is_empty() {
-            root = Logical::Extend { input: Box::new(root), exprs };
-        }
-        if !once.is_empty() {
-            root = self.first_of_each(root, once, &sort)?;
-        }
+        let mut root = self.output_rows(root, exprs, once, &sort)?;
         if distinct {
             let mut columns = output.clone();
             columns.sort();
@@ -321,6 +318,36 @@ impl Binder<'_> {
             root = Logical::Sort { input: Box::new(root), keys: sort };
         }
         Ok(Query { root, output, fields })
+    }
+
+    /// Set-returning functions, the output's expressions, and DISTINCT ON. As in PostgreSQL, functions that nothing sorts by give their
+    /// rows after DISTINCT ON if there is an ORDER BY.
+    fn output_rows(
+        &mut self,
+        mut root: Logical,
+        mut exprs: Vec<(ColumnId, Expr)>,
+        mut once: Vec<ColumnId>,
+        sort: &[LogicalKey],
+    ) -> Result<Logical> {
+        let extended = |root, exprs: Vec<(ColumnId, Expr)>| match exprs.is_empty() {
+            true => root,
+            false => Logical::Extend { input: Box::new(root), exprs },
+        };
+        let is_series = |id| self.level.series.iter().any(|call| call.gives(id));
+        let is_key = |id| once.contains(&id) || sort.iter().any(|key| key.column == id);
+        let needs_series =
+            |id| is_series(id) || exprs.iter().any(|it| it.0 == id && !it.1.columns_all(|id| !is_series(id)));
+        let is_late = !self.level.series.is_empty()
+            && !once.is_empty()
+            && !sort.is_empty()
+            && !once.iter().copied().chain(sort.iter().map(|key| key.column)).any(needs_series);
+        if is_late {
+            let keys;
+            (keys, exprs) = exprs.into_iter().partition(|it| is_key(it.0));
+            root = self.first_of_each(extended(root, keys), std::mem::take(&mut once), sort)?;
+        }
+        root = extended(self.expand_series(root)?, exprs);
+        if once.is_empty() { Ok(root) } else { self.first_of_each(root, once, sort) }
     }
 
     /// DISTINCT ON: of the rows that are equal in `once` the first in the order wanted.
@@ -348,12 +375,20 @@ impl Binder<'_> {
                     self.in_scope(scope).expand_fields(input, &mut outputs)?;
                 }
                 SelectItem::Expr { expr, alias } => {
-                    let name = alias.as_ref().map_or_else(|| output_name(expr), |alias| alias.text.clone());
+                    let value = self.expr(scope, expr)?;
+                    let name = match (alias, &expr.kind, &value) {
+                        (Some(alias), ..) => alias.text.clone(),
+                        // Only the bound query knows what its `*` stands for.
+                        (None, ExprKind::Subquery(_), Expr::Subquery { index, .. }) => {
+                            self.shared.statement.subqueries[*index].fields[0].name.clone()
+                        }
+                        _ => output_name(expr),
+                    };
                     let cast = match &expr.kind {
                         ExprKind::Cast { ty, .. } => Some(*ty),
                         _ => None,
                     };
-                    outputs.push(Output { expr: self.expr(scope, expr)?, name, at: location(expr), cast });
+                    outputs.push(Output { expr: value, name, at: location(expr), cast });
                 }
             }
         }
@@ -482,7 +517,7 @@ impl Binder<'_> {
         outputs: &[Output],
     ) -> Result<Vec<(Expr, Option<usize>)>> {
         let references = std::mem::take(&mut self.level.references);
-        self.level.forbidden = Some("GROUP BY");
+        (self.level.forbidden, self.level.allows_series) = (Some("GROUP BY"), true);
         let mut groups: Vec<(Expr, Option<usize>)> = Vec::new();
         for expr in group_by {
             // A name is an input column first, an output column second.
@@ -512,7 +547,7 @@ impl Binder<'_> {
             let output = index.or_else(|| outputs.iter().position(|output| output.expr.same(&bound)));
             groups.push((bound, output));
         }
-        self.level.forbidden = None;
+        (self.level.forbidden, self.level.allows_series) = (None, false);
         self.level.references = references;
         Ok(groups)
     }

@@ -13,6 +13,7 @@ use orrery_parse::ast;
 use orrery_plan::JoinKind;
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_types::SqlType;
+use orrery_types::datum::Datum;
 
 /// A call in the SELECT list, and the column of its values.
 pub(crate) struct SetReturningCall {
@@ -24,8 +25,17 @@ pub(crate) struct SetReturningCall {
     is_part: bool,
     /// Whether the expression made of it has CASE of its own.
     has_case: bool,
+    /// With the last part of a row: the column of the whole row, and its value in terms of the parts.
+    row: Option<(ColumnId, Expr)>,
     /// A user's function, whose rows are its body's.
     users: Option<Call>,
+}
+
+impl SetReturningCall {
+    /// Whether the column's values come from this call.
+    pub(crate) fn gives(&self, id: ColumnId) -> bool {
+        self.column == id || self.row.as_ref().is_some_and(|row| row.0 == id)
+    }
 }
 
 /// One column of a call.
@@ -66,7 +76,7 @@ impl Level {
             let message = "window function calls cannot contain set-returning function calls";
             return Err(Error::unsupported(message).at(at));
         }
-        if let Some(clause) = self.forbidden.or(self.no_windows) {
+        if let Some(clause) = self.forbidden.or(self.no_windows).filter(|it| *it != "GROUP BY") {
             return refuse(clause);
         }
         if !self.allows_series {
@@ -111,9 +121,26 @@ impl Binder<'_> {
             at,
             is_part: false,
             has_case: false,
+            row: None,
             users: Some(call),
         });
         Ok(Expr::Column { id: column, ty })
+    }
+
+    /// The parts that were just added to the level's calls, as one row. It is NULL where the function has ended before another, which
+    /// its first part tells.
+    fn row_of_parts(&mut self, names: Vec<String>, values: Vec<Expr>, at: u32) -> Result<Expr> {
+        let has_ended = Expr::IsNull(Box::new(values[0].clone()));
+        let row = self.make_row(names, values, 0, at)?;
+        let (id, ty) = (self.column_of(&row), row.ty());
+        if let Some(shape) = self.shape_of(&row) {
+            self.shared.rows.shapes.push((id, shape));
+        }
+        let branches = vec![(has_ended, Expr::Literal { value: Datum::Null, ty })];
+        if let Some(last) = self.level.series.last_mut() {
+            last.row = Some((id, Expr::Case { branches, otherwise: Box::new(row), ty }));
+        }
+        Ok(Expr::Column { id, ty })
     }
 
     /// The rows of a user's function in one column.
@@ -141,6 +168,7 @@ impl Binder<'_> {
             at,
             is_part: true,
             has_case: true,
+            row: None,
             users: None,
         });
         self.populated(base, (Expr::Column { id: column, ty }, at), &fields, id, at)
@@ -150,9 +178,10 @@ impl Binder<'_> {
     pub(crate) fn expand_grouped_series(&mut self, root: Logical, grouping: &Grouping) -> Result<Logical> {
         let calls = std::mem::take(&mut self.level.series);
         let is_group = |call: &SetReturningCall| {
-            grouping.groups.iter().any(|(_, group)| !group.columns_all(|id| id != call.column))
+            grouping.groups.iter().any(|(_, group)| !group.columns_all(|id| !call.gives(id)))
         };
-        let (early, late): (Vec<_>, Vec<_>) = calls.into_iter().partition(is_group);
+        let grouped: Vec<u32> = calls.iter().filter(|call| is_group(call)).map(|call| call.at).collect();
+        let (early, late): (Vec<_>, Vec<_>) = calls.into_iter().partition(|call| grouped.contains(&call.at));
         self.level.series = early;
         let root = self.expand_series(root)?;
         self.level.series = late;
@@ -192,7 +221,8 @@ impl Binder<'_> {
         let mut calls = std::mem::take(&mut self.level.series);
         // One that is an argument of another comes first.
         while !calls.is_empty() {
-            let waiting: Vec<ColumnId> = calls.iter().map(|call| call.column).collect();
+            let rows = calls.iter().filter_map(|call| Some(call.row.as_ref()?.0));
+            let waiting: Vec<ColumnId> = calls.iter().map(|call| call.column).chain(rows).collect();
             let is_ready = |call: &SetReturningCall| {
                 call.args.iter().all(|arg| arg.columns_all(|id| !waiting.contains(&id)))
             };
@@ -209,7 +239,7 @@ impl Binder<'_> {
     /// Calls side by side.
     fn expand_together(&mut self, mut root: Logical, calls: Vec<SetReturningCall>) -> Result<Logical> {
         // Where one ends before another its row is NULL, not a row of NULLs.
-        if let Some(call) = calls.iter().find(|call| call.is_part && calls.iter().any(|it| it.at != call.at))
+        if let Some(call) = calls.iter().find(|call| call.has_case && calls.iter().any(|it| it.at != call.at))
         {
             let message = "a function of several columns beside another set-returning function";
             return Err(Error::unsupported(message).at(call.at));
@@ -217,7 +247,9 @@ impl Binder<'_> {
         let mut exprs = Vec::new();
         let mut params: Vec<(usize, Expr)> = Vec::new();
         let mut parts = Vec::with_capacity(calls.len());
-        for SetReturningCall { column, function, args, at, users, .. } in calls {
+        let mut rows = Vec::new();
+        for SetReturningCall { column, function, args, at, users, row, .. } in calls {
+            rows.extend(row);
             let mut inner = Vec::with_capacity(args.len());
             for arg in args {
                 let ty = arg.ty();
@@ -253,7 +285,7 @@ impl Binder<'_> {
         } else {
             Logical::Apply { left, right, kind: JoinKind::Inner, on: Vec::new(), args: params }
         };
-        Ok(root)
+        Ok(if rows.is_empty() { root } else { Logical::Extend { input: Box::new(root), exprs: rows } })
     }
 
     /// The columns of a call of a set-returning function.
@@ -347,6 +379,7 @@ impl ExprBinder<'_, '_> {
                 at,
                 is_part,
                 has_case: false,
+                row: None,
                 users: None,
             });
             names.push(label.to_owned());
@@ -356,7 +389,7 @@ impl ExprBinder<'_, '_> {
             Some(value) if values.is_empty() => Ok(value),
             Some(value) => {
                 values.push(value);
-                self.binder.make_row(names, values, 0, at)
+                self.binder.row_of_parts(names, values, at)
             }
             None => Err(Error::internal("a set-returning function without columns")),
         }

@@ -6,21 +6,25 @@ use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::TableScope;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_expr::functions::{Scalar, typed_entry};
 use orrery_parse::ast::{self, ConflictTarget, IndexKey};
+use orrery_plan::logical::Logical;
 use orrery_plan::{Arbiters, ConflictUpdate};
 use orrery_types::catalog::access::Privileges;
 use orrery_types::catalog::{Index, Table};
+use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
 use std::rc::Rc;
 use std::sync::Arc;
 
 impl DmlBinder<'_, '_> {
-    /// The keys it is about, and what DO UPDATE does. `scope`: the table's columns as the statement names them.
+    /// The keys it is about, and what DO UPDATE does. `scope`: the table's columns as the statement names them. `source`: the rows to insert, which get a check if the keys depend on the values of parameters.
     pub(crate) fn on_conflict(
         &mut self,
         table: &Arc<Table>,
         scope: &TableScope,
         on_conflict: &ast::OnConflict,
+        source: &mut Logical,
     ) -> Result<(Option<Arbiters>, Option<ConflictUpdate>)> {
         let ast::OnConflict { target, update, at } = on_conflict;
         if matches!((target, update), (ConflictTarget::All, Some(_))) {
@@ -29,7 +33,15 @@ impl DmlBinder<'_, '_> {
                 .with_hint("For example, ON CONFLICT (column_name).")
                 .at(*at));
         }
-        let arbiters = self.arbiters(table, target)?;
+        let mut guards = Vec::new();
+        let arbiters = self.arbiters(table, target, &mut guards)?;
+        for (given, wanted) in guards {
+            let args = vec![Expr::IsNotDistinct(Box::new(given), Box::new(wanted))];
+            let predicates =
+                vec![Expr::Call { function: &MATCHES_INDEX, args, ty: SqlType::Bool, position: *at }];
+            let input = Box::new(std::mem::replace(source, Logical::one_row()));
+            *source = Logical::Filter { input, predicates };
+        }
         key_columns(table, &arbiters)
             .into_iter()
             .try_for_each(|ordinal| self.binder.read_column(scope.ids[ordinal]))?;
@@ -70,7 +82,12 @@ impl DmlBinder<'_, '_> {
     }
 
     /// The unique keys that ON CONFLICT is about. Errors: 42703, 42P10, 42704.
-    fn arbiters(&mut self, table: &Arc<Table>, target: &ConflictTarget) -> Result<Arbiters> {
+    fn arbiters(
+        &mut self,
+        table: &Arc<Table>,
+        target: &ConflictTarget,
+        guards: &mut Vec<(Expr, Expr)>,
+    ) -> Result<Arbiters> {
         match target {
             ConflictTarget::All if table.indexes.iter().any(|index| index.timing.0) => {
                 Err(deferrable_arbiter())
@@ -95,7 +112,9 @@ impl DmlBinder<'_, '_> {
                 }
                 Ok(Arbiters::Some { primary, indexes })
             }
-            ConflictTarget::Keys { keys, filter, at } => self.inferred(table, keys, filter.as_ref(), *at),
+            ConflictTarget::Keys { keys, filter, at } => {
+                self.inferred(table, keys, filter.as_ref(), *at, guards)
+            }
         }
     }
 
@@ -106,11 +125,9 @@ impl DmlBinder<'_, '_> {
         keys: &[IndexKey],
         filter: Option<&ast::Expr>,
         at: u32,
+        guards: &mut Vec<(Expr, Expr)>,
     ) -> Result<Arbiters> {
-        let none = || {
-            let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
-            Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(at)
-        };
+        let none = || no_arbiter().at(at);
         let hidden = self.binder.for_table(table).hidden_exprs()?;
         let mut wanted = Vec::with_capacity(keys.len());
         for key in keys {
@@ -124,7 +141,7 @@ impl DmlBinder<'_, '_> {
         }
         let mut said = Vec::new();
         if let Some(filter) = filter {
-            self.binder.for_table(table).index_expr(filter, Some("WHERE"))?.into_conjuncts(&mut said);
+            self.binder.for_table(table).conflict_filter(filter)?.into_conjuncts(&mut said);
         }
         wanted.sort();
         wanted.dedup();
@@ -137,6 +154,7 @@ impl DmlBinder<'_, '_> {
         let is_usable = |index: &&Index| index.unique && self.catalog.is_complete(table, Some(index));
         for index in table.indexes.iter().filter(is_usable).collect::<Vec<_>>() {
             let mut ordinals: Vec<usize> = index.columns.iter().map(|column| column.ordinal).collect();
+            let mut values = Vec::new();
             if let Some(text) = &index.predicate {
                 ordinals.pop();
                 let tree = orrery_parse::expression(text)?;
@@ -146,11 +164,11 @@ impl DmlBinder<'_, '_> {
                     .for_table(table)
                     .index_expr(&tree, Some("WHERE"))?
                     .into_conjuncts(&mut needed);
-                if !needed.iter().all(|part| said.iter().any(|it| it.same(part))) {
-                    continue;
-                }
+                let Some(needs) = parameters_needed(&needed, &said) else { continue };
+                values = needs;
             }
             if same(ordinals) {
+                guards.extend(values);
                 waits |= index.timing.0;
                 indexes.push(index.tree);
             }
@@ -177,4 +195,43 @@ fn deferrable_arbiter() -> Error {
     let message =
         "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
     Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
+}
+
+/// True if the parameters have the values with which the target's WHERE is that of the index. Errors: 42P10.
+static MATCHES_INDEX: Scalar =
+    typed_entry("conflict target matches", &[SqlType::Bool], SqlType::Bool, true, |call| {
+        call.rows(true, |values| {
+            if values[0] == Datum::Bool(true) { Ok(Datum::Bool(true)) } else { Err(no_arbiter()) }
+        })
+    });
+
+fn no_arbiter() -> Error {
+    let message = "there is no unique or exclusion constraint matching the ON CONFLICT specification";
+    Error::new(SqlState::INVALID_COLUMN_REFERENCE, message)
+}
+
+/// The values that parameters must have for each `needed` condition to be among those `said`; `None`: no values will do.
+fn parameters_needed(needed: &[Expr], said: &[Expr]) -> Option<Vec<(Expr, Expr)>> {
+    let mut all = Vec::new();
+    for part in needed.iter().filter(|part| !said.iter().any(|it| it.same(part))) {
+        all.extend(said.iter().find_map(|it| {
+            let (mut with_values, mut pairs) = (it.clone(), Vec::new());
+            put_values(&mut with_values, &mut part.clone(), &mut pairs);
+            with_values.same(part).then_some(pairs)
+        })?);
+    }
+    Some(all)
+}
+
+/// Replaces each part of `said` that only parameters decide by the literal that `needed` has in its place, and notes the two.
+fn put_values(said: &mut Expr, needed: &mut Expr, pairs: &mut Vec<(Expr, Expr)>) {
+    let is_given = !said.has_columns() && said.any(&mut |it| matches!(it, Expr::Param { .. }));
+    if is_given && matches!(needed, Expr::Literal { .. }) && said.ty().base() == needed.ty().base() {
+        pairs.push((std::mem::replace(said, needed.clone()), needed.clone()));
+        return;
+    }
+    let mut others = Vec::new();
+    needed.children_mut(|child| others.push(child.clone()));
+    let mut others = others.iter_mut();
+    said.children_mut(|child| others.next().into_iter().for_each(|other| put_values(child, other, pairs)));
 }

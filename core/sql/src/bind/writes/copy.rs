@@ -114,6 +114,10 @@ impl DmlBinder<'_, '_> {
                     ast::Statement::Delete(it) => Some(&it.returning),
                     _ => None,
                 };
+                // A client would read the key's bytes as a `tid`, and then change other rows than it means.
+                if format.binary && selects_ctid(statement) {
+                    return Err(Error::unsupported("ctid in a binary COPY"));
+                }
                 if matches!(**statement, ast::Statement::Merge(_)) {
                     return Err(Error::unsupported("MERGE in COPY"));
                 }
@@ -367,4 +371,15 @@ fn check_characters(format: &CopyFormat) -> Result<()> {
         return refused("CSV quote character must not appear in the NULL specification");
     }
     Ok(())
+}
+
+fn selects_ctid(statement: &ast::Statement) -> bool {
+    let ast::Statement::Query(query) = statement else { return false };
+    let ast::SetExpr::Select(select) = &query.body else { return false };
+    select.items.iter().any(|item| match item {
+        ast::SelectItem::Expr { expr, .. } => {
+            matches!(&expr.kind, ast::ExprKind::Column { name, .. } if name.text == "ctid")
+        }
+        _ => false,
+    })
 }

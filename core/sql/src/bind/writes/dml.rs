@@ -97,7 +97,7 @@ impl DmlBinder<'_, '_> {
             Privileges::INSERT,
             targets.ordinals.iter().copied().take(source_width(source)),
         )?;
-        let source = match source {
+        let mut source = match source {
             InsertSource::Materialized => {
                 let rows = self.materialized_query(&table, name)?;
                 self.insert_rows(&table, &targets, rows, (*overriding, true, name.at))?
@@ -128,7 +128,7 @@ impl DmlBinder<'_, '_> {
         let on_conflict = below.as_ref().or(on_conflict.as_ref());
         let (mut skip, mut conflict_update) = (None, None);
         if let Some(on_conflict) = on_conflict {
-            (skip, conflict_update) = self.on_conflict(&table, &scope, on_conflict)?;
+            (skip, conflict_update) = self.on_conflict(&table, &scope, on_conflict, &mut source.root)?;
         }
         let is_several = scope.is_of_several(&table);
         let scope = scope.with_changed_by(&table, conflict_update.is_some());

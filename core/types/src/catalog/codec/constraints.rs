@@ -29,6 +29,8 @@ pub fn encode(out: &mut Writer, columns: &[Column], indexes: &[Index], foreign_k
             deferrable,
             deferred,
             unchecked,
+            skips_check: _,
+            skips_actions: _,
         } = key;
         out.str(name);
         out.ordinals(columns);
@@ -79,6 +81,8 @@ pub fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
             deferrable: input.bool()?,
             deferred: false,
             unchecked: false,
+            skips_check: false,
+            skips_actions: false,
         };
         let when = input.u8()?;
         if when > 3 {

@@ -16,6 +16,7 @@ pub fn encode_sequence(sequence: &Sequence) -> Vec<u8> {
         min,
         max,
         cache,
+        declared_cache,
         cycle,
         owner,
         position: (value, is_called),
@@ -37,6 +38,9 @@ pub fn encode_sequence(sequence: &Sequence) -> Vec<u8> {
     });
     out.i64(*value);
     out.bool(*is_called);
+    if *declared_cache != 1 {
+        out.i64(*declared_cache);
+    }
     out.0
 }
 
@@ -54,6 +58,9 @@ pub fn decode_sequence(bytes: &[u8]) -> Result<Sequence> {
         sequence.cycle = input.bool()?;
         sequence.owner = input.opt(|input| Ok((input.u32()?, input.u32()? as usize)))?;
         sequence.position = (input.i64()?, input.bool()?);
+        if !input.0.is_empty() {
+            sequence.declared_cache = input.i64()?;
+        }
     }
     input.end()?;
     Ok(sequence)
@@ -73,6 +80,7 @@ mod tests {
             min: -9,
             max: 9,
             cycle: true,
+            declared_cache: 20,
             owner: Some((1000, 2)),
             position: (4, true),
             ..Sequence::new(1001, -5, -1, 32)

@@ -45,6 +45,7 @@ fn table() -> Table {
             include: vec![3],
             entries: Entries::Repeated,
             hash: true,
+            declared: Default::default(),
             is_sparse: false,
         }],
         checks: vec![Check {
@@ -62,6 +63,8 @@ fn table() -> Table {
             match_full: true,
             on_delete: Action::SetNull,
             on_update: Action::Cascade,
+            skips_check: false,
+            skips_actions: false,
             delete_columns: vec![1],
             deferrable: true,
             deferred: true,
@@ -78,6 +81,7 @@ fn table() -> Table {
         },
         statistics: None,
         live_rows: LiveRows::default(),
+        declared: Default::default(),
         placeholder_indexes: vec![PlaceholderIndex {
             id: 1009,
             name: "g".into(),

@@ -1,0 +1,27 @@
+//! The rows behind `pg_blocking_pids`, `pg_postmaster_start_time` and `pg_current_wal_lsn`.
+
+use crate::statement::environment::StatementEnvironment;
+use crate::statement::system_views::{ViewRows, int, timestamp};
+use orrery_store::LockInfo;
+use orrery_types::datum::Datum;
+use std::collections::BTreeSet;
+
+/// Each waiting session with those that hold what it wants, or wait for it in front of it.
+pub(super) fn blockers(environment: &StatementEnvironment) -> ViewRows {
+    let all = (0..).map_while(|part| environment.db.store.locks(part)).flatten();
+    let contended: Vec<LockInfo> = all.filter(|it| it.waiter_count > 0).collect();
+    let owners = environment.db.sessions.owners();
+    let process = |lock: &LockInfo| i32::try_from(owners.get(&lock.owner.0)?.session).ok();
+    let mut pairs = BTreeSet::new();
+    // A lock's holders are listed first, then its waiters in order.
+    for (place, waiter) in contended.iter().enumerate().filter(|it| !it.1.is_granted) {
+        let ahead = contended[..place].iter().filter(|it| it.mode.conflicts_with(waiter.mode));
+        pairs.extend(ahead.filter_map(|it| process(waiter).zip(process(it))).filter(|it| it.0 != it.1));
+    }
+    pairs.into_iter().map(|(waiter, blocker)| vec![Datum::Int4(waiter), Datum::Int4(blocker)]).collect()
+}
+
+/// The log has no byte positions that outlast a checkpoint, so the time of the newest commit stands for its end.
+pub(super) fn rows(environment: &StatementEnvironment) -> ViewRows {
+    vec![vec![timestamp(environment.db.opened), int(environment.db.store.published().micros())]]
+}

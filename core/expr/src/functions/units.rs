@@ -1,0 +1,29 @@
+//! The spellings of units in `extract`, `date_part` and `date_trunc`.
+
+/// Each unit's name, then PostgreSQL's other spellings of it.
+const SPELLINGS: [&[&str]; 14] = [
+    &["century", "c", "cent", "centuries"],
+    &["day", "d", "days"],
+    &["decade", "dec", "decs", "decades"],
+    &["hour", "h", "hr", "hrs", "hours"],
+    &["julian", "j", "jd"],
+    &["microseconds", "us", "usec", "usecs", "usecond", "useconds", "microsecond"],
+    &["millennium", "mil", "mils", "millennia", "millenniums"],
+    &["milliseconds", "ms", "msec", "msecs", "msecond", "mseconds", "millisecond"],
+    &["minute", "m", "min", "mins", "minutes"],
+    &["month", "mon", "mons", "months"],
+    &["quarter", "qtr"],
+    &["second", "s", "sec", "secs", "seconds"],
+    &["week", "w", "weeks"],
+    &["year", "y", "yr", "yrs", "years"],
+];
+
+/// The name of the unit that a text spells; any other text in lower case.
+pub(super) fn unit(text: &str) -> String {
+    // The usual spelling needs no search.
+    if matches!(text, "year" | "month" | "day" | "hour" | "minute" | "second" | "epoch") {
+        return text.to_owned();
+    }
+    let lower = text.to_ascii_lowercase();
+    SPELLINGS.iter().find(|it| it.contains(&lower.as_str())).map_or(lower, |it| it[0].to_owned())
+}

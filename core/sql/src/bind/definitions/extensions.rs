@@ -1,0 +1,77 @@
+//! CREATE and DROP EXTENSION. What an extension brings is built in and works without it, so the catalog only records the name. A
+//! statement that cannot be recorded gives a notice and lets a dump go on.
+
+use crate::bind::definitions::DdlBinder;
+use crate::bind::definitions::schemas::{is_schema, no_schema};
+use crate::ddl::{Ddl, ExtensionChange};
+use crate::system::extensions::AVAILABLE;
+use orrery_base::{Error, Result, SqlState};
+use orrery_parse::ast::{ExtensionStatement, Name};
+use orrery_types::catalog::access::{DATABASE, ObjectKind, Privileges};
+
+/// Dumps and frameworks ask for these, but they are not there to be listed.
+const NEVER_RECORDED: [&str; 2] = ["auto_explain", "plpgsql"];
+
+fn is_known(name: &str) -> bool {
+    NEVER_RECORDED.contains(&name) || AVAILABLE.iter().any(|it| it.0 == name)
+}
+
+impl DdlBinder<'_, '_> {
+    /// Errors: 42710, 42704, 3F000; 0A000 for an extension that is not built.
+    pub(crate) fn extension(&self, statement: &ExtensionStatement) -> Result<Ddl> {
+        match statement {
+            ExtensionStatement::Create { name, if_not_exists, schema } => {
+                self.create_extension(name, *if_not_exists, schema.as_ref())
+            }
+            ExtensionStatement::Drop { names, if_exists } => self.drop_extensions(names, *if_exists),
+        }
+    }
+
+    fn may_record_extensions(&self) -> bool {
+        let user = self.catalog.viewer.current;
+        self.catalog.require(user, DATABASE, ObjectKind::Database, Privileges::CREATE).is_ok()
+    }
+
+    fn create_extension(&self, name: &Name, if_not_exists: bool, schema: Option<&Name>) -> Result<Ddl> {
+        let own = name.text.as_str();
+        if !is_known(own) {
+            let message = format!("extension \"{own}\" is not available");
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message)
+                .with_hint("Leave the statement out if nothing uses what the extension brings.")
+                .at(name.at));
+        }
+        let (exists, message) =
+            (self.catalog.extensions.contains_key(own), format!("extension \"{own}\" already exists"));
+        if if_not_exists && (exists || own == "plpgsql") {
+            return Ok(Ddl::Nothing(format!("{message}, skipping")));
+        }
+        if exists {
+            return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
+        }
+        if NEVER_RECORDED.contains(&own) || !self.may_record_extensions() {
+            return Ok(Ddl::Nothing(format!(
+                "extension \"{own}\" is not recorded: what there is of it is built in"
+            )));
+        }
+        let schema = match schema {
+            Some(name) if !is_schema(self.catalog, &name.text) => return Err(no_schema(&name.text, name.at)),
+            Some(name) => self.catalog.schema(&name.text),
+            None => self.names.path().and_then(|path| *path.first()?),
+        };
+        Ok(Ddl::Extension(ExtensionChange::Create { name: name.text.clone(), schema }))
+    }
+
+    fn drop_extensions(&self, names: &[Name], if_exists: bool) -> Result<Ddl> {
+        let missing = |name: &Name| format!("extension \"{}\" does not exist", name.text);
+        // An older release recorded none, so a known one may have been created all the same.
+        if let Some(name) = names.iter().find(|name| !is_known(&name.text) && !if_exists) {
+            return Err(Error::new(SqlState::UNDEFINED_OBJECT, missing(name)));
+        }
+        let recorded = names.iter().filter(|name| self.catalog.extensions.contains_key(&name.text));
+        let recorded: Vec<String> = recorded.map(|name| name.text.clone()).collect();
+        match names.first() {
+            Some(name) if recorded.is_empty() => Ok(Ddl::Nothing(format!("{}, skipping", missing(name)))),
+            _ => Ok(Ddl::Extension(ExtensionChange::Drop(recorded))),
+        }
+    }
+}

@@ -1,0 +1,145 @@
+//! Operator classes. Whichever an index names, its entries are in the order of the type: in the locale C that holds for patterns, too.
+
+use super::{BOOL, CatalogView, NAME, OID, oid, oids, text, types};
+use orrery_base::{Error, Result, SqlState};
+use orrery_parse::ast::Name;
+use orrery_types::datum::Datum;
+use orrery_types::text_backed::TextBacked;
+use orrery_types::{Reg, SqlType};
+use std::sync::LazyLock;
+
+pub(super) const VIEWS: &[CatalogView] = &[CatalogView {
+    schema: "pg_catalog",
+    name: "pg_opclass",
+    columns: &[("oid", OID), ("opcmethod", OID), ("opcname", NAME), ("opcintype", OID), ("opcdefault", BOOL)],
+    rows: |_| {
+        let row = |it: &Class| {
+            vec![oid(it.number), oid(it.method), text(&it.name), oid(it.input), Datum::Bool(it.is_default)]
+        };
+        ALL.iter().map(row).collect()
+    },
+}];
+
+struct Class {
+    number: i64,
+    method: i64,
+    name: String,
+    /// The number of the type that it takes.
+    input: i64,
+    is_default: bool,
+}
+
+const ANY_ARRAY: i64 = 2277;
+const ANY_ENUM: i64 = 3500;
+const ANY_RANGE: i64 = 3831;
+const ANY_MULTIRANGE: i64 = 4537;
+const RECORD: i64 = 2249;
+const TEXT: i64 = 25;
+const BPCHAR: i64 = 1042;
+const INET: i64 = 869;
+const JSONB: i64 = 3802;
+
+/// Those of `btree` and `hash` that are not the default of a type with their name: what the name begins with, the input, and whether
+/// it is the default.
+const ORDERED: [(&str, i64, bool); 10] = [
+    ("array", ANY_ARRAY, true),
+    ("enum", ANY_ENUM, true),
+    ("range", ANY_RANGE, true),
+    ("multirange", ANY_MULTIRANGE, true),
+    ("record", RECORD, true),
+    ("varchar", TEXT, false),
+    ("cidr", INET, false),
+    ("text_pattern", TEXT, false),
+    ("varchar_pattern", TEXT, false),
+    ("bpchar_pattern", BPCHAR, false),
+];
+
+/// Likewise of the methods whose indexes are placeholders.
+const OTHERS: [(i64, &str, i64, bool); 11] = [
+    (oids::GIN, "array", ANY_ARRAY, true),
+    (oids::GIN, "jsonb", JSONB, true),
+    (oids::GIN, "jsonb_path", JSONB, false),
+    (oids::GIST, "range", ANY_RANGE, true),
+    (oids::GIST, "multirange", ANY_MULTIRANGE, true),
+    (oids::GIST, "inet", INET, false),
+    (oids::SPGIST, "range", ANY_RANGE, true),
+    (oids::SPGIST, "text", TEXT, true),
+    (oids::SPGIST, "inet", INET, true),
+    (oids::BRIN, "range_inclusion", ANY_RANGE, true),
+    (oids::BRIN, "inet_inclusion", INET, true),
+];
+
+static ALL: LazyLock<Vec<Class>> = LazyLock::new(|| {
+    let mut all: Vec<Class> = Vec::new();
+    let mut add = |method, stem: &str, input, is_default| {
+        // `pg_range` finds the default class of a type by the type's number.
+        let place = if method == oids::BTREE && is_default { input } else { 100_000 + all.len() as i64 };
+        all.push(Class {
+            number: oids::CLASSES + place,
+            method,
+            name: format!("{stem}_ops"),
+            input,
+            is_default,
+        });
+    };
+    for (number, ty) in types::plain_types() {
+        if input_of(ty) != number || matches!(ty, SqlType::Json | SqlType::TextBacked(TextBacked::JsonPath)) {
+            continue;
+        }
+        let name = types::short_name(ty);
+        add(oids::BTREE, name, number, true);
+        add(oids::HASH, name, number, true);
+        if !matches!(ty, SqlType::Bool | SqlType::Jsonb) {
+            add(oids::BRIN, &format!("{name}_minmax"), number, number != INET);
+            add(oids::BRIN, &format!("{name}_minmax_multi"), number, false);
+            add(oids::BRIN, &format!("{name}_bloom"), number, false);
+        }
+    }
+    for (stem, input, is_default) in ORDERED {
+        add(oids::BTREE, stem, input, is_default);
+        add(oids::HASH, stem, input, is_default);
+    }
+    OTHERS.into_iter().for_each(|(method, stem, input, is_default)| add(method, stem, input, is_default));
+    all
+});
+
+/// The input of the default class for a column of this type.
+fn input_of(ty: SqlType) -> i64 {
+    match ty {
+        SqlType::Array(_) => ANY_ARRAY,
+        SqlType::Enum(_) => ANY_ENUM,
+        SqlType::Record(_) => RECORD,
+        SqlType::TextBacked(TextBacked::Range(_)) => ANY_RANGE,
+        SqlType::TextBacked(TextBacked::Multirange(_)) => ANY_MULTIRANGE,
+        SqlType::TextBacked(TextBacked::Cidr) => INET,
+        SqlType::Varchar(_) => TEXT,
+        SqlType::Reg(_) => types::type_oid(SqlType::Reg(Reg::Oid)),
+        other => types::type_oid(other),
+    }
+}
+
+/// The number of the class with this name, or of the type's default one; 0 if there is none.
+pub(super) fn number(method: i64, name: Option<&str>, ty: SqlType) -> i64 {
+    let input = input_of(ty);
+    let is_it = |it: &&Class| name.map_or(it.is_default && it.input == input, |name| it.name == name);
+    ALL.iter().filter(|it| it.method == method).find(is_it).map_or(0, |it| it.number)
+}
+
+/// The name of a class as the catalog keeps it: `None` for the type's default. Errors: 42704; 42804 for a class of another type.
+pub fn declared(method: i64, name: &Name, ty: SqlType) -> Result<Option<String>> {
+    let Some(class) = ALL.iter().find(|it| it.method == method && it.name == name.text) else {
+        let method = if method == oids::HASH { "hash" } else { "btree" };
+        let message =
+            format!("operator class \"{}\" does not exist for access method \"{method}\"", name.text);
+        return Err(Error::new(SqlState::UNDEFINED_OBJECT, message));
+    };
+    if class.input == input_of(ty) {
+        return Ok((!class.is_default).then(|| class.name.clone()));
+    }
+    // `name`, `"char"` and `text` have the same bytes here, but PostgreSQL would not take the class.
+    if ty.base() == SqlType::Text && matches!(class.input, 18 | 19 | TEXT) {
+        return Ok(None);
+    }
+    let message = format!("operator class \"{}\" does not accept data type {ty}", name.text);
+    Err(Error::new(SqlState::DATATYPE_MISMATCH, message))
+}

@@ -1,0 +1,155 @@
+//! What a definition says that changes nothing here: precision 6, collations that order by bytes, operator classes, storage options.
+//! The catalog keeps it, so that a tool which compares a model with the database finds no difference, and a dump loses nothing.
+
+use super::{Column, Index, Table};
+use crate::SqlType;
+use crate::names::quoted;
+use crate::text_backed::TextBacked;
+
+/// The collations other than the default, with their numbers. All order by bytes.
+pub const COLLATIONS: [(&str, i64); 3] = [("C", 950), ("POSIX", 951), ("ucs_basic", 962)];
+
+/// `WITH (…)`: each as `name=value`, as `reloptions` has them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StorageOptions(pub Vec<String>);
+
+/// Options to set; one without a value is reset.
+pub type OptionChanges = Vec<(String, Option<String>)>;
+
+impl StorageOptions {
+    pub fn change(&mut self, changes: &[(String, Option<String>)]) {
+        for (name, value) in changes {
+            self.0.retain(|option| option.split('=').next() != Some(name));
+            self.0.extend(value.iter().map(|value| format!("{name}={value}")));
+        }
+    }
+
+    /// The clause with a blank before it, or nothing.
+    pub fn clause(&self) -> String {
+        let shown = |option: &String| match option.split_once('=') {
+            Some((name, value)) if quoted(value) != value => format!("{name}='{value}'"),
+            _ => option.clone(),
+        };
+        let all: Vec<String> = self.0.iter().map(shown).collect();
+        if all.is_empty() { String::new() } else { format!(" WITH ({})", all.join(", ")) }
+    }
+}
+
+/// Of a column.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DeclaredColumn {
+    /// One of [`COLLATIONS`].
+    pub collation: Option<String>,
+    /// Its type of time says `(6)`, which rounds nothing and so is no [`crate::Typmod`].
+    pub has_full_precision: bool,
+    /// SET STORAGE: `plain`, `external`, `extended` or `main`.
+    pub storage: Option<String>,
+    /// SET STATISTICS
+    pub statistics_target: Option<u32>,
+}
+
+impl DeclaredColumn {
+    /// What of it makes sense for a column of this type.
+    #[must_use]
+    pub fn of_type(&self, ty: SqlType) -> DeclaredColumn {
+        let ty = ty.element().unwrap_or(ty);
+        let is_text = matches!(ty, SqlType::Text | SqlType::Varchar(_) | SqlType::Char(_));
+        let keeps_all_digits = match ty {
+            SqlType::Time | SqlType::Timestamp | SqlType::Timestamptz | SqlType::Interval => true,
+            SqlType::TextBacked(own) => own == TextBacked::Timetz(None),
+            SqlType::Typmod(typmod) => typmod.interval_fields().is_some() && typmod.digits().is_none(),
+            _ => false,
+        };
+        DeclaredColumn {
+            collation: self.collation.clone().filter(|_| is_text),
+            has_full_precision: self.has_full_precision && keeps_all_digits,
+            ..self.clone()
+        }
+    }
+}
+
+/// Of one key of an index, as far as it is not the default.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DeclaredKey {
+    /// One of [`COLLATIONS`].
+    pub collation: Option<String>,
+    /// The operator class.
+    pub class: Option<String>,
+}
+
+/// Of an index.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DeclaredIndex {
+    /// Its keys in order; empty if none says anything.
+    pub keys: Vec<DeclaredKey>,
+    pub options: StorageOptions,
+}
+
+/// Of a table.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DeclaredTable {
+    pub options: StorageOptions,
+    /// UNLOGGED. It is logged all the same.
+    pub is_unlogged: bool,
+    /// REPLICA IDENTITY: `full` or `nothing`.
+    pub replica_identity: Option<String>,
+    /// INCLUDE of its primary key: ordinals.
+    pub key_include: Vec<usize>,
+    /// WITH of its primary key.
+    pub key_options: StorageOptions,
+}
+
+/// An extension that was created. What it brings is built in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Extension {
+    pub id: u32,
+    pub name: String,
+    /// The id of a user's schema; `None`: `public`.
+    pub schema: Option<u32>,
+}
+
+/// ` COLLATE "name"`, or nothing.
+pub fn collate_clause(collation: Option<&str>) -> String {
+    collation.map(|name| format!(" COLLATE {}", quoted(name))).unwrap_or_default()
+}
+
+impl Index {
+    /// What its definition says after the key in this place: collation, operator class and order.
+    pub fn key_words(&self, place: usize) -> String {
+        let key = self.declared.keys.get(place);
+        let collation = collate_clause(key.and_then(|it| it.collation.as_deref()));
+        let class = key.and_then(|it| it.class.as_ref()).map(|name| format!(" {name}")).unwrap_or_default();
+        format!("{collation}{class}{}", self.columns[place].order_words())
+    }
+}
+
+impl Column {
+    /// What the name of a column begins with that held the values of an index that is gone.
+    pub const OF_DROPPED_INDEX: &str = "........index.";
+
+    /// Whether an index added it. Unlike a dropped column it has no number in the catalog.
+    pub fn is_of_index(&self) -> bool {
+        self.hidden && (self.generated.is_some() || self.name.starts_with(Column::OF_DROPPED_INDEX))
+    }
+}
+
+impl Table {
+    /// `attnum` of the column with this ordinal.
+    pub fn column_number(&self, ordinal: usize) -> usize {
+        1 + self.columns.iter().take(ordinal).filter(|column| !column.is_of_index()).count()
+    }
+
+    /// Whether anything of this file is said of it, of its columns or of its indexes.
+    pub fn has_declarations(&self) -> bool {
+        self.declared != DeclaredTable::default()
+            || self.columns.iter().any(|it| it.declared != DeclaredColumn::default())
+            || self.indexes.iter().any(|it| it.declared != DeclaredIndex::default())
+    }
+
+    /// Makes it a table that catalog format 3 can hold.
+    pub fn forget_declarations(&mut self) {
+        self.declared = DeclaredTable::default();
+        self.columns.iter_mut().for_each(|it| it.declared = DeclaredColumn::default());
+        self.indexes.iter_mut().for_each(|it| it.declared = DeclaredIndex::default());
+    }
+}
