@@ -66,7 +66,7 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-wasm", &["orrerydb"]),
     ("orrery-wasm-bind", &[]),
     ("orrery-workload", &["orrery-base"]),
-    ("orrery-cli", &["orrerydb", "orrery-server", "orrery-sim", "orrery-workload"]),
+    ("orrery-cli", &["orrerydb", "orrery-drivers", "orrery-server", "orrery-sim", "orrery-workload"]),
     ("orrery-tests", &["orrerydb", "orrery-drivers", "orrery-engine", "orrery-sim", "orrery-workload"]),
     (
         "orrery-bench",
