@@ -4,6 +4,7 @@ mod common;
 mod export;
 mod import;
 mod log;
+mod old_definitions;
 mod released;
 mod scripts;
 mod server;

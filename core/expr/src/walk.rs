@@ -184,7 +184,7 @@ impl Expr {
             (
                 Expr::Cast { input: a, ty: s, explicit: e, .. },
                 Expr::Cast { input: b, ty: t, explicit: f, .. },
-            ) => s == t && e == f && a.same(b),
+            ) => s == t && (e == f || *s == s.base_of_value()) && a.same(b),
             (Expr::And(a), Expr::And(b)) | (Expr::Or(a), Expr::Or(b)) => all(a, b),
             (Expr::Not(a), Expr::Not(b)) | (Expr::IsNull(a), Expr::IsNull(b)) => a.same(b),
             (Expr::IsNotDistinct(a, b), Expr::IsNotDistinct(c, d)) => a.same(c) && b.same(d),

@@ -640,6 +640,16 @@ pub enum JoinCondition {
     Using(Vec<Name>, Option<Name>),
     /// NATURAL
     Natural,
+    /// USING or NATURAL in a stored definition, and the name by which the merged columns are found.
+    Merged(Vec<MergedColumn>, Name),
+}
+
+/// A column that a join merges: its name, and the column of each side.
+#[derive(Clone, Debug)]
+pub struct MergedColumn {
+    pub name: Name,
+    pub left: Expr,
+    pub right: Expr,
 }
 
 /// The options of EXPLAIN.

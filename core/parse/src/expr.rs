@@ -1,9 +1,9 @@
 //! Expressions, by precedence climbing over PostgreSQL's table (documentation, 4.1.6).
 
 use super::array::positional;
-use super::ast::{Expr, ExprKind, FunctionCall, Name, Over, Query};
+use super::ast::{Callee, Expr, ExprKind, FunctionCall, Name, Over, Query};
 use super::lexer::{Kind, Token};
-use super::parser::Parser;
+use super::parser::{Dialect, Parser};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::text_backed::TextBacked;
@@ -72,6 +72,10 @@ impl Parser<'_> {
                     return Err(parser.unexpected(next));
                 }
                 compared = power == power::COMPARE;
+                if infix == Infix::Cast && parser.peek_at(1)?.kind == Kind::Punct(b'\\') {
+                    left = parser.implicit_cast(left)?;
+                    continue;
+                }
                 let at = parser.at()?;
                 left = parser.infix_expr(left, infix, power, negated)?;
                 match infix {
@@ -82,6 +86,17 @@ impl Parser<'_> {
                 }
             }
             Ok(left)
+        })
+    }
+
+    /// `::\ type` in a stored definition.
+    fn implicit_cast(&mut self, input: Expr) -> Result<Expr> {
+        let at = self.take()?.at;
+        self.take()?;
+        let ty = self.any_type_name()?;
+        Ok(match self.dialect {
+            Dialect::Annotated => Expr { kind: ExprKind::Coerced { input: Box::new(input), ty }, at },
+            Dialect::Stored | Dialect::User => input,
         })
     }
 
@@ -236,14 +251,18 @@ impl Parser<'_> {
         Ok(Expr { kind, at })
     }
 
-    /// `OPERATOR(pg_catalog.op)`, of which the word is taken.
+    /// `OPERATOR(op)` or `OPERATOR(pg_catalog.op)`, of which the word is taken.
     fn operator_call(&mut self, left: Expr) -> Result<ExprKind> {
         self.expect_punct(b'(')?;
-        let schema = self.label()?;
-        if schema.text != "pg_catalog" {
-            return Err(Error::unsupported(format!("operator of schema \"{}\"", schema.text)).at(schema.at));
+        if self.peek()?.kind != Kind::Operator {
+            let schema = self.label()?;
+            if schema.text != "pg_catalog" {
+                return Err(
+                    Error::unsupported(format!("operator of schema \"{}\"", schema.text)).at(schema.at)
+                );
+            }
+            self.expect_punct(b'.')?;
         }
-        self.expect_punct(b'.')?;
         let token = self.peek()?;
         if token.kind != Kind::Operator {
             return Err(self.unexpected(token));
@@ -513,7 +532,8 @@ impl Parser<'_> {
         let at = token.at;
         if self.peek_at(1)?.kind == Kind::Punct(b'(') {
             let name = self.function_name()?;
-            return self.function(name);
+            let is_built_in = self.dialect != Dialect::User && !name.text.starts_with('\0');
+            return self.function(name, if is_built_in { Callee::BuiltIn } else { Callee::Any });
         }
         let name = self.name()?;
         if !self.accept_punct(b'.')? {
@@ -525,11 +545,11 @@ impl Parser<'_> {
         }
         let column = self.label()?;
         if self.is_punct(b'(')? {
-            let text = match name.text.as_str() {
-                "pg_catalog" => column.text,
-                schema => orrery_types::names::written(schema, &column.text),
+            let (text, callee) = match name.text.as_str() {
+                "pg_catalog" => (column.text, Callee::BuiltIn),
+                schema => (orrery_types::names::written(schema, &column.text), Callee::Any),
             };
-            return self.function(Name { at, text });
+            return self.function(Name { at, text }, callee);
         }
         // A schema before the table only says which table of that name is meant, and there is one in FROM.
         if self.accept_punct(b'.')? {
@@ -539,13 +559,13 @@ impl Parser<'_> {
         Ok(Expr { kind: ExprKind::Column { table: Some(name), name: column }, at })
     }
 
-    fn function(&mut self, name: Name) -> Result<Expr> {
+    fn function(&mut self, name: Name, callee: Callee) -> Result<Expr> {
         let at = name.at;
         self.expect_punct(b'(')?;
         if let Some(called) = &mut self.called {
             called.push(name.text.clone());
         }
-        let mut function = FunctionCall::plain(name, Vec::new());
+        let mut function = FunctionCall { callee, ..FunctionCall::plain(name, Vec::new()) };
         if self.accept_operator("*")? {
             function.star = true;
         } else if !self.is_punct(b')')? {
@@ -621,13 +641,17 @@ impl Parser<'_> {
     }
 }
 
-/// A call of a function.
+/// A call of a built-in function.
 pub fn plain_call(name: Name, args: Vec<Expr>) -> ExprKind {
-    call(name, args, None)
+    ExprKind::Function(Box::new(FunctionCall { callee: Callee::BuiltIn, ..FunctionCall::plain(name, args) }))
 }
 
 pub(super) fn call(name: Name, args: Vec<Expr>, label: Option<&'static str>) -> ExprKind {
-    ExprKind::Function(Box::new(FunctionCall { label, ..FunctionCall::plain(name, args) }))
+    ExprKind::Function(Box::new(FunctionCall {
+        label,
+        callee: Callee::Syntax,
+        ..FunctionCall::plain(name, args)
+    }))
 }
 
 fn flatten_and(left: Expr, right: Expr) -> ExprKind {

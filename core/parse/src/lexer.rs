@@ -48,6 +48,8 @@ pub(super) struct Lexer<'a> {
     pos: usize,
     /// Position in characters of `pos`, 1-based.
     at: u32,
+    /// The text is a resolved definition, whose references begin with a backslash.
+    is_stored: bool,
 }
 
 /// Length of the blanks and comments a text begins with.
@@ -89,7 +91,11 @@ fn lexical(at: u32, message: impl Into<String>) -> Error {
 
 impl<'a> Lexer<'a> {
     pub(super) fn new(text: &'a str) -> Self {
-        Lexer { text, pos: 0, at: 1 }
+        Lexer::of(text, false)
+    }
+
+    pub(super) fn of(text: &'a str, is_stored: bool) -> Self {
+        Lexer { text, pos: 0, at: 1, is_stored }
     }
 
     /// Where the next token is looked for, in bytes.
@@ -183,6 +189,7 @@ impl<'a> Lexer<'a> {
             b':' if self.byte(1) == b'=' => (Kind::Operator, start + 2),
             b':' if self.is_numeric_param(start) => self.dollar(start)?,
             b',' | b'(' | b')' | b'[' | b']' | b';' | b'.' | b':' => (Kind::Punct(first), start + 1),
+            b'\\' if self.is_stored => self.reference(start),
             _ if is_word_start(first) => {
                 let len = bytes[start..].iter().position(|&byte| !is_word_part(byte));
                 (Kind::Word, len.map_or(bytes.len(), |len| start + len))
@@ -195,6 +202,20 @@ impl<'a> Lexer<'a> {
         };
         self.move_to(end);
         Ok(token(kind, end))
+    }
+
+    /// A token of [`orrery_types::catalog::Definition`].
+    fn reference(&self, start: usize) -> (Kind, usize) {
+        let bytes = self.text.as_bytes();
+        let end = start
+            + 1
+            + bytes[start + 1..].iter().take_while(|it| it.is_ascii() && is_word_part(**it)).count();
+        match (end == start + 1, self.byte(1), bytes.get(end)) {
+            (true, ..) => (Kind::Punct(b'\\'), end),
+            (_, b'n', _) => (Kind::String, end),
+            (_, _, Some(b'"')) => (Kind::Quoted, orrery_types::catalog::quoted_end(bytes, end)),
+            _ => (Kind::Quoted, end),
+        }
     }
 
     /// The end of a string whose quote is at `quote`; strings that follow on a later line belong to it.
@@ -226,6 +247,8 @@ impl<'a> Lexer<'a> {
                     return Err(lexical(self.at, "zero-length delimited identifier"));
                 }
                 Some(b'"') => return Ok(pos + 1),
+                // A NUL separates the parts of a name inside.
+                Some(0) => return Err(lexical(self.at, "NUL character in a quoted identifier")),
                 Some(_) => pos += 1,
             }
         }

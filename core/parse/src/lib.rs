@@ -41,12 +41,14 @@ mod shape;
 mod special;
 mod statement;
 mod storage;
+pub mod stored;
 mod tags;
 mod tuning;
 mod typed;
 mod types;
 mod user_types;
 mod views;
+pub mod walk;
 mod window;
 
 #[cfg(test)]
@@ -56,7 +58,7 @@ pub use access::without_password;
 pub use as_of::AsOf;
 pub use expr::plain_call as call;
 pub use generic::generic_text;
-pub use normal::{normal_text, same_tokens};
+pub use normal::normal_text;
 use orrery_base::{Error, Result, SqlState, limits};
 pub use orrery_types::keywords::{is_keyword, keywords};
 pub use placeholder_index::placeholder_index;
@@ -102,6 +104,10 @@ pub struct Called {
 /// Parses all statements of a text; empty ones are left out. A syntax error's position counts from the start of the
 /// whole text.
 pub fn statements(text: &str) -> Result<Vec<Parsed>> {
+    statements_in(text, parser::Dialect::User)
+}
+
+fn statements_in(text: &str, dialect: parser::Dialect) -> Result<Vec<Parsed>> {
     if text.len() > limits::STATEMENT_BYTES_MAX {
         let message = format!("statement text is longer than {} bytes", limits::STATEMENT_BYTES_MAX);
         return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
@@ -124,7 +130,7 @@ pub fn statements(text: &str) -> Result<Vec<Parsed>> {
             offset_bytes += 1;
             continue;
         }
-        let first = parser::statement(rest).map_err(|error| shift(error, offset_chars))?;
+        let first = parser::statement(rest, dialect).map_err(|error| shift(error, offset_chars))?;
         let len = first.len;
         all.push(first.parsed(rest, offset_chars, offset_bytes));
         offset_chars += char_count(&rest[..len]);
@@ -133,9 +139,14 @@ pub fn statements(text: &str) -> Result<Vec<Parsed>> {
     }
 }
 
-/// Parses one expression on its own: a stored DEFAULT or CHECK.
+/// Parses one expression on its own.
 pub fn expression(text: &str) -> Result<ast::Expr> {
-    parser::expression(text)
+    parser::expression(text, parser::Dialect::User)
+}
+
+/// Whether a name means a type of the system, whatever users have defined.
+pub fn is_built_in_type(name: &str) -> bool {
+    types::simple(name).is_some()
 }
 
 /// The relation that a string names, as `regclass` reads it. Errors: 42602, and those of [`expression`].
@@ -143,36 +154,9 @@ pub fn relation_name(text: &str, database: &str) -> Result<String> {
     parser::relation_name(text, database)
 }
 
-/// The text with some of its strings replaced: `with` is given the place of each (1-based, in characters).
-pub fn replace_strings(text: &str, with: impl Fn(u32) -> Option<String>) -> Result<String> {
-    replace(text, &[lexer::Kind::String, lexer::Kind::EscapeString, lexer::Kind::DollarString], with)
-}
-
 /// The text with some of its names replaced: `with` is given the place of each (1-based, in characters).
-pub fn replace_names(text: &str, with: impl FnMut(u32) -> Option<String>) -> Result<String> {
+fn replace_names(text: &str, with: impl FnMut(u32) -> Option<String>) -> Result<String> {
     replace(text, &[lexer::Kind::Word, lexer::Kind::Quoted], with)
-}
-
-/// The text with some of its parts replaced: `with` is given the place of each token (1-based, in characters) and says how many tokens from
-/// there go, and what comes instead.
-pub fn replace_tokens(text: &str, mut with: impl FnMut(u32) -> Option<(usize, String)>) -> Result<String> {
-    let mut lexer = lexer::Lexer::new(text);
-    let (mut out, mut copied) = (String::with_capacity(text.len()), 0);
-    loop {
-        let mut token = lexer.next()?;
-        if token.kind == lexer::Kind::End {
-            out.push_str(&text[copied..]);
-            return Ok(out);
-        }
-        if let Some((count, replacement)) = with(token.at) {
-            out.push_str(&text[copied..token.start]);
-            out.push_str(&replacement);
-            for _ in 1..count {
-                token = lexer.next()?;
-            }
-            copied = token.end;
-        }
-    }
 }
 
 /// The names of the functions that a statement calls, as they are written; not of those that have a syntax of their own.
@@ -203,7 +187,11 @@ pub fn calls_function(text: &str, name: &str) -> bool {
 
 /// Whether a name stands in a text, whatever it names there.
 pub fn has_name(text: &str, name: &str) -> bool {
-    let mut lexer = lexer::Lexer::new(text);
+    has_name_in(text, false, name)
+}
+
+fn has_name_in(text: &str, is_stored: bool, name: &str) -> bool {
+    let mut lexer = lexer::Lexer::of(text, is_stored);
     while let Ok(token) = lexer.next() {
         let is_it = match token.kind {
             lexer::Kind::End => return false,

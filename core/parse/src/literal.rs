@@ -23,6 +23,11 @@ pub(super) fn string(text: &str, token: Token) -> Result<String> {
 /// The name of a quoted identifier. Errors: 42601 for bad Unicode escapes.
 pub(super) fn quoted(text: &str, token: Token) -> Result<String> {
     let raw = &text[token.start..token.end];
+    if let Some(reference) = raw.strip_prefix('\\') {
+        let Some((code, label)) = reference.split_once('"') else { return Ok(format!("\0{reference}")) };
+        let label = label.strip_suffix('"').unwrap_or(label).replace("\"\"", "\"");
+        return Ok(if code == "k" { label } else { format!("\0{code}\0{label}") });
+    }
     if !raw.starts_with('"') {
         let (inner, escape) = unicode_parts(raw, '"', token.at)?;
         return unicode(&inner.replace("\"\"", "\""), escape, token.at);

@@ -47,23 +47,6 @@ pub fn normal_text(text: &str, bytes_max: usize) -> String {
     out
 }
 
-/// Whether two texts are made of the same tokens: blanks, comments and the case of unquoted words aside.
-pub fn same_tokens(one: &str, other: &str) -> bool {
-    let (mut ones, mut others) = (Lexer::new(one), Lexer::new(other));
-    loop {
-        let (Ok(a), Ok(b)) = (ones.next(), others.next()) else { return false };
-        let (a_text, b_text) = (&one[a.start..a.end], &other[b.start..b.end]);
-        let is_same =
-            if a.kind == Kind::Word { a_text.eq_ignore_ascii_case(b_text) } else { a_text == b_text };
-        if a.kind != b.kind || !is_same {
-            return false;
-        }
-        if a.kind == Kind::End {
-            return true;
-        }
-    }
-}
-
 /// The literals just written: where the first of them is.
 #[derive(Clone, Copy)]
 enum Literals {

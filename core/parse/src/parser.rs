@@ -19,8 +19,19 @@ use std::sync::Arc;
 /// over them later has small frames.
 const LEVEL_HEIGHT: usize = limits::CHAIN_LENGTH_MAX / limits::NESTING_DEPTH_MAX;
 
+/// Who wrote the text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Dialect {
+    User,
+    /// See [`super::stored`]. Implicit casts are left out.
+    Stored,
+    /// The same with the implicit casts.
+    Annotated,
+}
+
 /// A parser over one statement.
 pub(super) struct Parser<'a> {
+    pub(super) dialect: Dialect,
     pub(super) text: &'a str,
     lexer: Lexer<'a>,
     /// The next tokens; the first `ahead_count` are there.
@@ -78,8 +89,8 @@ impl First {
 }
 
 /// Parses the statement at the start of `text`.
-pub(super) fn statement(text: &str) -> Result<First> {
-    let mut parser = Parser::new(text);
+pub(super) fn statement(text: &str, dialect: Dialect) -> Result<First> {
+    let mut parser = Parser::of(text, dialect);
     let statement = parser.statement()?;
     let as_of = parser.with_as_of(&statement)?;
     let statement = parser.with_into(statement)?;
@@ -92,8 +103,8 @@ pub(super) fn statement(text: &str) -> Result<First> {
 }
 
 /// Parses a text that is one expression.
-pub(super) fn expression(text: &str) -> Result<Expr> {
-    let mut parser = Parser::new(text);
+pub(super) fn expression(text: &str, dialect: Dialect) -> Result<Expr> {
+    let mut parser = Parser::of(text, dialect);
     let expr = parser.expr()?;
     let next = parser.peek()?;
     if next.kind != Kind::End {
@@ -124,10 +135,15 @@ pub(super) fn relation_name(text: &str, database: &str) -> Result<String> {
 
 impl<'a> Parser<'a> {
     pub(super) fn new(text: &'a str) -> Self {
+        Parser::of(text, Dialect::User)
+    }
+
+    fn of(text: &'a str, dialect: Dialect) -> Self {
         let blank = Token { kind: Kind::End, start: 0, end: 0, at: 1 };
         Parser {
+            dialect,
             text,
-            lexer: Lexer::new(text),
+            lexer: Lexer::of(text, dialect != Dialect::User),
             ahead: [blank; 5],
             ahead_count: 0,
             last_end: 0,
@@ -331,7 +347,7 @@ impl<'a> Parser<'a> {
             }
             _ => return Ok(None),
         };
-        if text.len() > limits::IDENTIFIER_BYTES_MAX {
+        if text.len() > limits::IDENTIFIER_BYTES_MAX && !text.starts_with('\0') {
             let cut = names::cut(&text, limits::IDENTIFIER_BYTES_MAX).to_owned();
             self.notices.push(format!("identifier \"{text}\" will be truncated to \"{cut}\""));
             text = cut;
@@ -429,7 +445,10 @@ impl<'a> Parser<'a> {
             return Err(self.unexpected(token));
         }
         self.take()?;
-        literal::string(self.text, token)
+        match self.slice(token).strip_prefix("\\n") {
+            Some(id) => Ok(format!("\0o{id}")),
+            None => literal::string(self.text, token),
+        }
     }
 
     /// A whole number that fits, with an optional sign.

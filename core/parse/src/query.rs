@@ -1,8 +1,8 @@
 //! SELECT and what it is made of.
 
 use super::ast::{
-    Alias, CommonTable, Expr, ExprKind, FunctionCall, JoinCondition, JoinKind, Locking, Name, OrderItem,
-    Query, Sample, Select, SelectItem, SetExpr, SetKind, TableExpr,
+    Alias, CommonTable, Expr, ExprKind, FunctionCall, JoinCondition, JoinKind, Locking, MergedColumn, Name,
+    OrderItem, Query, Sample, Select, SelectItem, SetExpr, SetKind, TableExpr,
 };
 use super::lexer::Kind;
 use super::parser::Parser;
@@ -434,6 +434,9 @@ impl Parser<'_> {
 
     fn join_condition(&mut self) -> Result<JoinCondition> {
         if self.accept("using")? {
+            if self.accept_punct(b'\\')? {
+                return self.merged_columns();
+            }
             let names = self.name_list()?;
             let is_named = !self.is_as_of()? && self.accept("as")?;
             let alias = if is_named { Some(self.name()?) } else { None };
@@ -441,6 +444,19 @@ impl Parser<'_> {
         }
         self.expect("on")?;
         Ok(JoinCondition::On(self.expr()?))
+    }
+
+    fn merged_columns(&mut self) -> Result<JoinCondition> {
+        self.expect_punct(b'(')?;
+        let columns = self.list(|parser| {
+            let name = parser.name()?;
+            parser.expect_punct(b',')?;
+            let left = parser.expr()?;
+            parser.expect_punct(b',')?;
+            Ok(MergedColumn { name, left, right: parser.expr()? })
+        })?;
+        self.expect_punct(b')')?;
+        Ok(JoinCondition::Merged(columns, self.name()?))
     }
 
     /// The words of a join, if one is next: its kind and whether it is NATURAL.

@@ -56,7 +56,7 @@ impl Parser<'_> {
 /// The cast of an array of names that is known only when the statement runs.
 fn each_of(names: Expr, kind: Reg) -> Result<ExprKind> {
     let text = format!("ARRAY(SELECT n::{} FROM unnest(NULL::text[]) AS n)", SqlType::Reg(kind));
-    let mut all = parser::expression(&text)?.kind;
+    let mut all = parser::expression(&text, parser::Dialect::Stored)?.kind;
     if let ExprKind::ArrayQuery(query) = &mut all
         && let SetExpr::Select(select) = &mut query.body
         && let [SelectItem::Expr { expr, .. }] = select.items.as_mut_slice()

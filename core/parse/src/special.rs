@@ -1,7 +1,7 @@
 //! Calls with a grammar of their own: EXTRACT, SUBSTRING, OVERLAY, TRIM and the like.
 
 use super::ast::{Expr, ExprKind, Name};
-use super::expr::{call, power};
+use super::expr::{call, plain_call, power};
 use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::Result;
@@ -157,6 +157,7 @@ impl Parser<'_> {
         let mut args = vec![self.expr()?];
         if self.accept_punct(b',')? {
             args.extend(self.list(|parser| parser.expr())?);
+            return Ok(plain_call(Name { text: "substring".to_owned(), at }, args));
         } else {
             let one = |at| Expr { kind: ExprKind::Number("1".to_owned()), at };
             if self.accept("similar")? {
@@ -185,6 +186,7 @@ impl Parser<'_> {
         let mut args = vec![self.expr()?];
         if self.accept_punct(b',')? {
             args.extend(self.list(|parser| parser.expr())?);
+            return Ok(plain_call(Name { text: "overlay".to_owned(), at }, args));
         } else {
             self.expect("placing")?;
             args.push(self.expr()?);

@@ -579,7 +579,9 @@ impl Parser<'_> {
         let start = self.peek()?;
         let offset_chars = char_count(&self.text[..start.start]);
         let rest = &self.text[start.start..];
-        let first = self.nested(|_| parser::statement(rest).map_err(|error| shift(error, offset_chars)))?;
+        let first = self.nested(|_| {
+            parser::statement(rest, parser::Dialect::User).map_err(|error| shift(error, offset_chars))
+        })?;
         if matches!(first.statement, Statement::Explain { .. } | Statement::Prepare { .. }) {
             return Err(self.unexpected(start));
         }

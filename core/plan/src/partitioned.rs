@@ -61,6 +61,8 @@ pub struct Router {
 pub struct RouterNode {
     pub table: Arc<Table>,
     pub key: Vec<Expr>,
+    /// The key as errors show it.
+    pub shown_key: String,
     /// The id of the partition.
     pub partition: Expr,
     /// What that is.

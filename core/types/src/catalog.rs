@@ -5,6 +5,8 @@
 pub mod access;
 pub mod codec;
 pub mod declared;
+mod definition;
+mod dependencies;
 mod format;
 mod functions;
 mod inheritance;
@@ -16,6 +18,8 @@ mod visible;
 use crate::datum::Datum;
 use crate::shared_map::SharedMap;
 use crate::{SqlType, Typmod};
+pub use definition::{Definition, Ref, Use, quoted_end};
+pub use dependencies::{Cascade, Dependency, Node};
 pub use format::CatalogFormat;
 pub use functions::{
     Function, FunctionParameter, PSEUDO_TYPES, ParameterMode, Pseudo, ValueType, Volatility,
@@ -53,6 +57,8 @@ pub struct Catalog {
     pub schemas: SharedMap<u32, String>,
     /// The extensions that were created, by name.
     pub extensions: SharedMap<String, declared::Extension>,
+    /// The schema `public` was dropped, or has another name now.
+    pub lacks_public: bool,
     /// COMMENT ON: the texts.
     pub comments: SharedMap<Commented, String>,
     /// How many tables inherit from one, by its id.
@@ -129,7 +135,7 @@ pub struct Table {
     pub row_id_sequence: Option<u32>,
     /// Its secondary indexes.
     pub indexes: Vec<Index>,
-    /// CHECK constraints: name and expression text (bound again when the table is loaded).
+    /// CHECK constraints.
     pub checks: Vec<Check>,
     /// FOREIGN KEY constraints of this table.
     pub foreign_keys: Vec<ForeignKey>,
@@ -210,21 +216,20 @@ pub struct Domain {
     pub parent: Option<u32>,
     /// NOT NULL
     pub not_null: bool,
-    /// DEFAULT, as SQL text.
-    pub default: Option<String>,
-    /// CHECK: names and texts, in which the value is called `value`.
-    pub checks: Vec<(String, String)>,
+    /// DEFAULT
+    pub default: Option<Definition>,
+    /// CHECK constraints, in which the value is called `value`.
+    pub checks: Vec<Check>,
 }
 
-/// A view: a query under a name. Its text is bound anew wherever it is used.
+/// A view: a query under a name.
 #[derive(Clone, Debug, PartialEq)]
 pub struct View {
     pub id: u32,
     pub name: String,
     pub columns: Vec<ViewColumn>,
-    /// Its query, as SQL text.
-    pub text: String,
-    /// Ids of the tables and views that its query names.
+    pub query: Definition,
+    /// Ids of the objects that its query names.
     pub depends: Vec<u32>,
     /// A materialized one, whose rows are stored in the table of the same id; whether they are there.
     pub materialized: Option<bool>,
@@ -261,12 +266,12 @@ pub struct Column {
     pub domain: Option<u32>,
     /// NOT NULL (primary key columns too).
     pub not_null: bool,
-    /// DEFAULT, as SQL text.
-    pub default: Option<String>,
+    /// DEFAULT
+    pub default: Option<Definition>,
     /// GENERATED … AS IDENTITY.
     pub identity: Option<Identity>,
-    /// GENERATED ALWAYS AS … STORED: its expression, as SQL text.
-    pub generated: Option<String>,
+    /// GENERATED ALWAYS AS … STORED: its expression.
+    pub generated: Option<Definition>,
     /// Users do not see it: it was dropped (then rows written since have NULL there), or holds the values of an
     /// expression that is indexed.
     pub hidden: bool,
@@ -290,9 +295,9 @@ impl Catalog {
     }
 
     /// What a column gets where nothing is given: its own default, or its domain's.
-    pub fn default_of<'a>(&'a self, column: &'a Column) -> Option<&'a str> {
-        let of_domain = || self.domains(column.domain?).pop()?.default.as_deref();
-        column.default.as_deref().or_else(of_domain)
+    pub fn default_of<'a>(&'a self, column: &'a Column) -> Option<&'a Definition> {
+        let of_domain = || self.domains(column.domain?).pop()?.default.as_ref();
+        column.default.as_ref().or_else(of_domain)
     }
 
     /// The columns of tables that are of a domain, or of one over it: tables, and ordinals in each.
@@ -402,17 +407,23 @@ pub struct Identity {
 }
 
 /// A CHECK constraint.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Check {
     pub name: String,
-    /// Its expression, as SQL text.
-    pub expression: String,
+    pub expression: Definition,
     /// NOT VALID: rows from before were not looked at.
     pub unchecked: bool,
     /// NO INHERIT: of this table alone.
     pub no_inherit: bool,
     /// The table has it of a parent only.
     pub inherited: bool,
+}
+
+impl Check {
+    /// One that holds for all rows, and that nobody inherited.
+    pub fn new(name: String, expression: Definition) -> Check {
+        Check { name, expression, unchecked: false, no_inherit: false, inherited: false }
+    }
 }
 
 /// A secondary index: a tree whose keys are the indexed columns followed, unless the index is unique and none of them is
@@ -432,8 +443,8 @@ pub struct Index {
     pub timing: (bool, bool),
     /// Whether it belongs to a UNIQUE constraint (then it cannot be dropped alone).
     pub is_constraint: bool,
-    /// WHERE, as SQL text: the index is about the rows that pass.
-    pub predicate: Option<String>,
+    /// WHERE: the index is about the rows that pass.
+    pub predicate: Option<Definition>,
     /// INCLUDE: ordinals of columns that are no part of the key. Kept for what it says; entries do not hold them.
     pub include: Vec<usize>,
     /// How its entries were made.
@@ -453,10 +464,10 @@ pub enum Entries {
     /// All by [`crate::encode::entry_key`].
     #[default]
     Sound,
-    /// Maybe by such a version: nobody reads the index. Opening a database to write rebuilds it.
+    /// Maybe by such a version, or with another function than its expression means now: nobody reads the index. Opening a database to write rebuilds it.
     Unchecked,
     /// Rows are equal that should not be: until REINDEX finds them gone, NULLs differ in the entries, and no further row with a NULL in
-    /// the key comes in.
+    /// the key comes in. An index in which NULLs differ has the entries of a deferrable one until then.
     Repeated,
 }
 
@@ -624,18 +635,6 @@ impl Catalog {
         self.sequences.values().find(|it| it.name.as_deref() == Some(name))
     }
 
-    /// A stored DEFAULT as users wrote it: sequences are named, not numbered.
-    pub fn shown_default(&self, text: &str) -> String {
-        let mut shown = text.to_owned();
-        for sequence in self.sequences.values().filter(|_| text.contains("'#")) {
-            if let Some(name) = &sequence.name {
-                let name = visible_name(self, name).replace('\'', "''");
-                shown = shown.replace(&crate::names::stored_name(sequence.id), &format!("'{name}'"));
-            }
-        }
-        shown
-    }
-
     /// The stored name of a table, a view or a sequence.
     pub fn relation_name(&self, id: u32) -> Option<&str> {
         let table = self.table_by_id(id).map(|it| it.name.as_str());
@@ -700,7 +699,10 @@ impl Table {
 
     /// The ordinal of the column of this name.
     pub fn column(&self, name: &str) -> Option<usize> {
-        self.columns.iter().position(|column| !column.hidden && column.name == name)
+        match Ref::of(name) {
+            Some(Ref::Attribute { place, .. }) => Some(place as usize).filter(|it| *it < self.columns.len()),
+            _ => self.columns.iter().position(|column| !column.hidden && column.name == name),
+        }
     }
 
     /// The columns that users see, with their ordinals.

@@ -19,6 +19,7 @@ mod input;
 mod join_order;
 mod locks;
 mod mixed;
+mod queries_as_views;
 mod roles;
 mod salvage;
 mod schema_changes;

@@ -5,9 +5,10 @@ use crate::state::session::SessionHandle;
 use crate::statement::bind;
 use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Result};
+use orrery_sql::bind::print::{self, Style};
 use orrery_sql::system::{self, SYSTEM_VIEW_SCHEMA};
 use orrery_types::SqlType;
-use orrery_types::catalog::{Catalog, Column, Index, Table, View, is_temporary};
+use orrery_types::catalog::{Catalog, Column, Definition, Index, Table, View, is_temporary};
 
 /// A table or a view.
 #[derive(Clone, Debug, PartialEq)]
@@ -132,7 +133,7 @@ fn describe(txn: &dyn Transaction, catalog: &Catalog, table: &Table) -> TableDes
         predicate: None,
         byte_estimate,
     });
-    let others = table.indexes.iter().map(|it| index(txn, table, it));
+    let others = table.indexes.iter().map(|it| index(txn, catalog, table, it));
     TableDescription {
         name: catalog.shown_name(&table.name),
         columns: table.visible().map(|(_, it)| column(catalog, it)).collect(),
@@ -140,7 +141,10 @@ fn describe(txn: &dyn Transaction, catalog: &Catalog, table: &Table) -> TableDes
         checks: table
             .checks
             .iter()
-            .map(|check| CheckDescription { name: own(&check.name), expression: check.expression.clone() })
+            .map(|check| CheckDescription {
+                name: own(&check.name),
+                expression: sql(catalog, &check.expression),
+            })
             .collect(),
         row_estimate: txn.estimated_row_count(table.tree),
         byte_estimate,
@@ -160,13 +164,17 @@ fn inheritance(catalog: &Catalog, table: &Table) -> Vec<String> {
         None => {}
     }
     let children = catalog.children(table).len();
-    if let Some(partitioning) = &table.inheritance.partitioning {
-        lines.push(format!("Partition key: {}", system::key_definition(partitioning)));
+    if let Some(key) = system::key_definition(catalog, table, Style::Catalog) {
+        lines.push(format!("Partition key: {key}"));
         lines.push(format!("Number of partitions: {children}"));
     } else if children > 0 {
         lines.push(format!("Number of child tables: {children}"));
     }
     lines
+}
+
+fn sql(catalog: &Catalog, definition: &Definition) -> String {
+    print::expression(catalog, definition, Style::Script)
 }
 
 /// A name without its schema.
@@ -190,7 +198,7 @@ fn view(catalog: &Catalog, view: &View) -> TableDescription {
         row_estimate: 0,
         byte_estimate: 0,
         analyzed_row_count: None,
-        view: Some(view.text.clone()),
+        view: Some(print::view(catalog, view, Style::Script)),
         inheritance: Vec::new(),
     }
 }
@@ -209,14 +217,14 @@ fn column(catalog: &Catalog, column: &Column) -> ColumnDescription {
         ty: column.ty,
         not_null: column.not_null,
         default: match &column.generated {
-            Some(text) => Some(format!("generated always as ({text}) stored")),
-            None => column.default.as_deref().map(|text| catalog.shown_default(text)),
+            Some(it) => Some(format!("generated always as ({}) stored", sql(catalog, it))),
+            None => column.default.as_ref().map(|it| sql(catalog, it)),
         },
         identity,
     }
 }
 
-fn index(txn: &dyn Transaction, table: &Table, index: &Index) -> IndexDescription {
+fn index(txn: &dyn Transaction, catalog: &Catalog, table: &Table, index: &Index) -> IndexDescription {
     let column =
         |it: &orrery_types::catalog::IndexColumn| (table.columns[it.ordinal].name.clone(), it.descending);
     // The predicate's own column stands last.
@@ -224,7 +232,7 @@ fn index(txn: &dyn Transaction, table: &Table, index: &Index) -> IndexDescriptio
     IndexDescription {
         name: own(&index.name),
         columns: index.columns[..shown_count].iter().map(column).collect(),
-        predicate: index.predicate.clone(),
+        predicate: index.predicate.as_ref().map(|it| sql(catalog, it)),
         unique: index.unique,
         is_primary: false,
         is_constraint: index.is_constraint,

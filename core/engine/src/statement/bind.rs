@@ -31,15 +31,17 @@ pub(crate) async fn prepare_to_run(
     prepared: &Prepared,
     params: &Params,
 ) -> Result<Ready> {
-    let mut held = Vec::new();
+    let (mut held, mut settings) = (Vec::new(), scope.settings);
+    if orrery_sql::bind::defines(&prepared.parsed.statement) {
+        settings.format.now = Some(scope.start as i64);
+    }
     for _ in 0..ROUND_COUNT_MAX {
         scope.txn.begin_statement()?;
         let base = catalog(db, cx, scope).await?;
         let catalog = privileges::current(db, cx, scope, &base).await?;
         let steering = scope.guided.as_ref().map(|guided| Steering { tuning: &*db.tuning, guided });
-        let bind = || {
-            db.binding(prepared, &catalog, || prepared.bind_for(&catalog, scope.settings, params, steering))
-        };
+        let bind =
+            || db.binding(prepared, &catalog, || prepared.bind_for(&catalog, settings, params, steering));
         let mut planned = bind()?;
         if planned.has_stale_sizes(&*scope.txn) {
             prepared.forget_plans();

@@ -129,6 +129,14 @@ impl TableCheck<'_> {
             let message = format!("{} {}", error.message(), error.hint().unwrap_or_default());
             self.wrong(place(self.table, index), message);
         }
+        for index in
+            self.table.indexes.iter().filter(|it| it.entries == Entries::Unchecked && !it.nulls_equal)
+        {
+            let name = orrery_types::names::last(&index.name);
+            let message =
+                format!("its expression may have meant another function. Run REINDEX INDEX {name}.");
+            self.wrong(place(self.table, index), message);
+        }
         let (layout, old) = (encode::layout(self.table), encode::OldRows::of(self.table));
         let mut scan = self.txn.scan(self.table.tree, KeyRange::all(), ReadMode::Snapshot, false)?;
         loop {

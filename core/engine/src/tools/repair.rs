@@ -5,6 +5,9 @@
 //! once, and the catalog then marks it as sound. Existing duplicates stay; new ones are refused with a hint
 //! until REINDEX succeeds.
 //!
+//! An index whose expression may have meant another function is rebuilt in the same way. If the expression now
+//! fails for a row, the index stays unread, and `orrery check` reports it.
+//!
 //! A full disk does not prevent opening: reads avoid such indexes, writes that would change them are refused,
 //! and the next open tries again.
 
@@ -22,6 +25,12 @@ use std::sync::Arc;
 pub(crate) async fn indexes(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
     match rebuild(db, cx).await {
         Err(error) if error.code() == SqlState::DISK_FULL => Ok(()),
+        // Data exceptions, violated constraints and errors of binding come from an index's expression.
+        Err(error)
+            if ["22", "23", "42", "0A"].iter().any(|class| error.code().as_str().starts_with(class)) =>
+        {
+            Ok(())
+        }
         outcome => outcome,
     }
 }

@@ -27,7 +27,6 @@ use orrery_plan::{
     Insert, Member, Merge, MergeAction, Next, PartitionedChange, Plan, Relations, Returning, Router,
     RouterNode,
 };
-use orrery_types::catalog::Partitioning;
 use orrery_types::catalog::Table;
 use orrery_types::columns::{array_of, datum_at};
 use orrery_types::datum::Datum;
@@ -605,10 +604,9 @@ fn no_partition(node: &RouterNode, columns: &[ArrayRef], row: usize, context: &E
             value => text::format(&value, key.ty(), FormatSettings::default()),
         });
     }
-    let key = node.table.inheritance.partitioning.as_ref().map(Partitioning::key_text);
     error.with_detail(format!(
         "Partition key of the failing row contains ({}) = ({}).",
-        key.unwrap_or_default(),
+        node.shown_key,
         values.join(", ")
     ))
 }

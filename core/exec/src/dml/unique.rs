@@ -86,7 +86,9 @@ impl Target<'_> {
 
     /// Errors: 23505 for a row with a NULL in the key of an index in which NULLs are equal, while equal rows are there.
     fn refuse_repeated(&self, entry: &Entry, row: &[Datum]) -> Result<()> {
-        let is_it = |index: &&Index| index.tree == entry.tree && index.entries == Entries::Repeated;
+        let is_it = |index: &&Index| {
+            index.tree == entry.tree && index.entries == Entries::Repeated && index.nulls_equal
+        };
         let Some(index) = self.table.indexes.iter().find(is_it) else { return Ok(()) };
         let key = &index.columns[..index.key_column_count()];
         let is_whole = key.iter().all(|column| !row[column.ordinal].is_null());
@@ -96,7 +98,9 @@ impl Target<'_> {
 
     /// Errors: 53100 for an index that opening the database could not make anew: it cannot say which rows are equal.
     fn refuse_unchecked(&self, entry: &Entry) -> Result<()> {
-        let is_it = |index: &&Index| index.tree == entry.tree && index.entries == Entries::Unchecked;
+        let is_it = |index: &&Index| {
+            index.tree == entry.tree && index.entries == Entries::Unchecked && index.nulls_equal
+        };
         let Some(index) = self.table.indexes.iter().find(is_it) else { return Ok(()) };
         let name = names::last(&index.name);
         let message = format!(
@@ -137,8 +141,9 @@ pub fn repeated(table: &Table, index: &Index) -> Error {
     let message = format!("rows of table \"{}\" are equal in the unique index \"{name}\"", table.name);
     Error::new(SqlState::UNIQUE_VIOLATION, message)
         .with_detail(format!(
-            "An earlier version let rows in that are equal in ({}), NULLs included.",
-            key.join(", ")
+            "An earlier version let rows in that are equal in ({}){}.",
+            key.join(", "),
+            if index.nulls_equal { ", NULLs included" } else { "" }
         ))
         .with_hint(format!("Change or delete all but one of each, then run REINDEX INDEX {name}."))
 }

@@ -1,6 +1,6 @@
 //! Expressions.
 
-use super::{Name, NamedType, OrderItem, Over, Query};
+use super::{Name, NamedType, OrderItem, Over, Query, TypeName};
 use orrery_types::SqlType;
 use std::sync::Arc;
 
@@ -128,6 +128,11 @@ pub enum ExprKind {
         input: Box<Expr>,
         ty: SqlType,
     },
+    /// An implicit cast in a stored definition. It is only printed: the binder makes its own casts.
+    Coerced {
+        input: Box<Expr>,
+        ty: TypeName,
+    },
     Function(Box<FunctionCall>),
     Coalesce(Vec<Expr>),
     NullIf(Box<Expr>, Box<Expr>),
@@ -167,10 +172,22 @@ pub struct Subscript {
     pub slice: bool,
 }
 
+/// Which functions a call may mean.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Callee {
+    /// Those that the name finds, users' too.
+    Any,
+    /// Only a built-in one: `pg_catalog.name`.
+    BuiltIn,
+    /// A built-in one that was called in a grammar of its own, such as `EXTRACT(… FROM …)`.
+    Syntax,
+}
+
 /// A function call.
 #[derive(Clone, Debug)]
 pub struct FunctionCall {
     pub name: Name,
+    pub callee: Callee,
     pub args: Vec<Expr>,
     /// Their names, where one has a name.
     pub names: Vec<Option<Name>>,
@@ -197,6 +214,7 @@ impl FunctionCall {
     pub fn plain(name: Name, args: Vec<Expr>) -> FunctionCall {
         FunctionCall {
             name,
+            callee: Callee::Any,
             args,
             names: Vec::new(),
             variadic: false,

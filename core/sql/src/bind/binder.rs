@@ -327,19 +327,10 @@ impl<'a> Binder<'a> {
         }
     }
 
-    /// A literal's value. Errors: 22P02 and the like; 0A000 in a definition for one that reads otherwise under the default
-    /// settings, which is how definitions are read when they are used.
-    pub(super) fn literal(&self, literal: &str, ty: SqlType) -> Result<Datum> {
-        let reading = self.literal_format();
-        let value = text::parse_with(literal, ty, reading)?;
-        if self.reading.defines
-            && reading != FormatSettings::default()
-            && !text::parse(literal, ty).is_ok_and(|plain| plain.identical(&value))
-        {
-            let message = format!("{ty} \"{literal}\" in a definition under these settings");
-            return Err(Error::unsupported(message)
-                .with_hint("Write dates as year-month-day, and timestamps with their zone's offset."));
-        }
+    /// A literal's value. Errors: 22P02 and the like.
+    pub(super) fn literal(&self, literal: &str, ty: SqlType, at: u32) -> Result<Datum> {
+        let value = text::parse_with(literal, ty, self.literal_format())?;
+        self.record(at, |recorder| recorder.fix(at, literal, &value, ty));
         Ok(value)
     }
 }

@@ -11,6 +11,7 @@
 //! | `Binder` (`binder`, `queries`) | queries, coercions, calls | the statement's columns and parameters, the enclosing scopes |
 //! | `FromBinder`, `ExprBinder` | a FROM clause, an expression | the LATERAL items, the scope of column names |
 //! | `TableBinder`, `PolicyBinder` | a table's stored rules and policies | the table |
+//! | `stored` | nothing: it resolves and prints the definitions that the catalog keeps | what a binder recorded |
 //! | `NameResolver` (`names`) | names of catalog objects | catalog and search path |
 //! | `AccessChecker`, `Authorizer` (`access`) | nothing: they check privileges | catalog and role |
 
@@ -27,6 +28,7 @@ mod set_config;
 mod signature;
 mod state;
 mod statement;
+mod stored;
 mod system;
 mod system_columns;
 mod table;
@@ -37,20 +39,16 @@ mod written;
 mod tests;
 
 use crate::ddl::Ddl;
-pub(crate) use access::{Edit, Meaning};
-pub use access::{qualified_condition, refuse_old_rights};
+pub(crate) use access::Edit;
+pub use access::refuse_old_rights;
 pub(crate) use definitions::alter::{Alter, null};
 pub use definitions::ddl::{derived_name, first_free, free_name};
 pub(crate) use definitions::foreign_key::ITSELF;
 pub(crate) use definitions::foreign_key::{comparable, is_of_one_family};
 pub(crate) use definitions::index::as_made;
-pub(crate) use definitions::inheritance::{check_persistence, index_name, index_words, is_alike, same_type};
+pub(crate) use definitions::inheritance::{check_persistence, index_name, index_words, same_type};
 pub(crate) use definitions::partitions::{check_bound, check_keys};
-pub(crate) use definitions::sequence::serial_default;
-pub(crate) use definitions::view_names::{
-    columns_read, still_reads, still_used, text_with_schemas, with_renamed_column, with_renamed_relation,
-};
-pub use definitions::view_names::{qualified_text, reads_relations};
+pub use definitions::views::view_error;
 pub use effects::may_write;
 pub use expressions::params::ParamUse;
 use orrery_base::kv::TableLock;
@@ -68,9 +66,11 @@ pub use procedures::Run;
 pub use queries::row_marks::KEY_OF;
 pub use set_config::{SetConfig, SetConfigItem};
 pub use signature::{ColumnSource, Signature, TextOf, is_passed_as_text};
-pub use statement::{bind, bind_with_uses, execute_arguments};
+pub use statement::{bind, bind_with_uses, defines, execute_arguments};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+pub use stored::print;
+pub(crate) use stored::{as_format_3, resolve_old_texts};
 pub(crate) use system_columns::refuse_name as refuse_system_name;
 pub(crate) use writes::dml::without_positions;
 pub(crate) use writes::updatable::is_updatable;

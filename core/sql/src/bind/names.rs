@@ -1,8 +1,8 @@
 //! Resolves the names of relations, types and functions in the catalog, and says under which name a new object is stored
 //! ([`orrery_types::names`]).
 //!
-//! A view's text means the relations that it depends on, whatever `search_path` says now. Other stored texts (defaults, checks)
-//! look in `public`; a name that would be found elsewhere is refused when the text is defined.
+//! A stored definition names objects by id. In a text from a file of formats 0 to 3, a view's or a policy's names mean the objects
+//! that it lists, and other names are in `public`.
 
 use crate::bind::access::{AccessChecker, Actor};
 use crate::bind::definitions::schemas::no_schema;
@@ -11,9 +11,11 @@ use crate::bind::definitions::user_types::{Meant, undefined};
 use crate::bind::queries::scope::no_table;
 use crate::bind::state::Reading;
 use orrery_base::{Error, Result, SqlState};
-use orrery_parse::ast::{self, Name, NamedType, TypeName};
+use orrery_parse::ast::{self, Callee, Name, NamedType, TypeName};
 use orrery_types::catalog::access::{DATABASE, ObjectKind, Privileges};
-use orrery_types::catalog::{Catalog, Function, PSEUDO_TYPES, Table, UserTypeKind, ValueType, is_temporary};
+use orrery_types::catalog::{
+    Catalog, Function, PSEUDO_TYPES, Ref, Table, UserTypeKind, ValueType, is_temporary,
+};
 use orrery_types::{SqlType, names};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -38,11 +40,23 @@ impl<'a> NameResolver<'a> {
 }
 
 impl NameResolver<'_> {
-    /// The users' functions that a name may mean: where two take the same, that of the schema that comes first.
+    /// The functions that a call may mean, but for those that the system has in Rust.
+    pub(crate) fn functions_of_call(&self, call: &ast::FunctionCall) -> Vec<Arc<Function>> {
+        match call.callee {
+            Callee::Any => self.users_functions(&call.name.text),
+            Callee::BuiltIn | Callee::Syntax => self.written_functions(&call.name.text),
+        }
+    }
+
+    /// The functions written in SQL that a name may mean, the system's first: where two take the same, that of the schema that
+    /// comes first.
     pub(crate) fn users_functions(&self, name: &str) -> Vec<Arc<Function>> {
-        let written = self.written_functions(name);
-        if self.catalog.functions.is_empty() || !written.is_empty() {
-            return written;
+        if let Some(Ref::Object(id)) = Ref::of(name) {
+            return self.catalog.functions.get(&id).cloned().into_iter().collect();
+        }
+        let mut found = self.written_functions(name);
+        if self.catalog.functions.is_empty() {
+            return found;
         }
         let in_schema = |schema: &Option<u32>| match schema {
             Some(id) => names::stored_in(*id, name),
@@ -59,8 +73,11 @@ impl NameResolver<'_> {
                 None => self.path().unwrap_or_else(|| vec![None]).iter().map(in_schema).collect(),
             },
         };
-        let mut found: Vec<Arc<Function>> = Vec::new();
-        for function in stored.iter().flat_map(|stored| self.catalog.functions_named(stored)) {
+        // The text of a view from an old file means the overloads that the view lists.
+        let listed =
+            self.views.last().filter(|_| !name.contains('\0')).map(|view| self.catalog.depends_of(*view));
+        let named = stored.iter().flat_map(|stored| self.catalog.functions_named(stored));
+        for function in named.filter(|it| listed.is_none_or(|ids| ids.contains(&it.id))) {
             let args: Vec<ValueType> = function.inputs().iter().map(|it| it.ty).collect();
             if !found.iter().any(|known| known.takes_the_same(&args)) {
                 found.push(function.clone());
@@ -94,6 +111,9 @@ impl NameResolver<'_> {
     pub(crate) fn function_to_change(&mut self, function: &ast::FunctionName) -> Result<Arc<Function>> {
         let ast::FunctionName { name, args, procedure } = function;
         let mut all = self.users_functions(&name.text);
+        if all.iter().any(|it| !crate::system::is_written(it.id)) {
+            all.retain(|it| !crate::system::is_written(it.id));
+        }
         all.retain(|it| procedure.is_none_or(|procedure| it.is_procedure == procedure));
         let kind = match procedure {
             Some(true) => "procedure",
@@ -150,6 +170,9 @@ impl NameResolver<'_> {
     /// The name under which the catalog has what a statement names, if it has it: the session's own temporary relation before
     /// any other, then what the schemas of `search_path` have.
     pub(crate) fn stored<'n>(&self, name: &'n str) -> Cow<'n, str> {
+        if let Some(Ref::Object(id)) = Ref::of(name) {
+            return self.catalog.name_by_id(id).map_or(Cow::Borrowed(name), |it| Cow::Owned(it.to_owned()));
+        }
         if name.starts_with('\0') || is_temporary(name) {
             return Cow::Borrowed(name);
         }
@@ -211,15 +234,6 @@ impl NameResolver<'_> {
         Cow::Borrowed(name)
     }
 
-    /// Errors: 0A000 for a type outside of `public` that a stored text names without its schema.
-    pub(crate) fn refuse_unqualified(&self, name: &Name, stored: &str) -> Result<()> {
-        if self.reading.defines && !name.text.contains('\0') && *stored != *name.text {
-            let what = format!("type \"{}\" without its schema in a definition", name.text);
-            return Err(Error::unsupported(what).with_hint("Write the schema's name before it.").at(name.at));
-        }
-        Ok(())
-    }
-
     /// What something of this stored name is called in another schema. Errors: 3F000, 42501.
     pub(crate) fn name_in(&self, schema: &Name, stored: &str) -> Result<String> {
         let there = names::written(&schema.text, names::last(stored));
@@ -235,7 +249,7 @@ impl NameResolver<'_> {
     fn placed_name(&self, name: &Name) -> Result<Name> {
         let stored = |text: String| Name { text, at: name.at };
         match names::split_written(&name.text) {
-            Some(("public", _)) => {}
+            Some(("public", _)) if !self.catalog.lacks_public => {}
             Some(("pg_temp", _)) => return self.temporary_name(&name.own()),
             Some((schema @ ("pg_catalog" | "information_schema" | crate::system::SYSTEM_VIEW_SCHEMA), _)) => {
                 let message = format!("permission denied for schema {schema}");
@@ -297,7 +311,6 @@ impl NameResolver<'_> {
             return Ok(Meant { ty, domain: None });
         }
         let stored = self.stored(&name.text);
-        self.refuse_unqualified(name, &stored)?;
         let (ty, domain) = match self.catalog.user_type(&stored) {
             Some(found) => match &found.kind {
                 UserTypeKind::Enum(_) => (SqlType::Enum(found.id), None),
@@ -305,8 +318,13 @@ impl NameResolver<'_> {
                 UserTypeKind::Domain(domain) => (domain.base, Some(found.clone())),
             },
             None if name.text == "record" => (SqlType::Record(0), None),
-            None => match self.catalog.table(&self.stored(&name.text)) {
-                Some(table) => (SqlType::Record(table.id.0), None),
+            None => match self
+                .catalog
+                .table(&stored)
+                .map(|it| it.id.0)
+                .or(self.catalog.view(&stored).map(|it| it.id))
+            {
+                Some(relation) => (SqlType::Record(relation), None),
                 None if orrery_expr::functions::unbuilt::is_known_type(&name.text) => {
                     return Err(Error::unsupported(format!("type {}", name.text)).at(name.at));
                 }

@@ -6,7 +6,9 @@
 
 use crate::bind::binder::{BindContext, Binder};
 use crate::bind::expressions::bodies::{Call, result_fields};
+use crate::bind::expressions::composite::field_use;
 use crate::bind::state::Level;
+use crate::bind::stored::record::Meaning;
 use crate::bind::{BindSettings, Bound, Control};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
@@ -46,7 +48,7 @@ pub struct Run {
 /// Whether calls of a function are run.
 pub(super) fn is_run(function: &Function) -> bool {
     let reads = |query: &ast::Query| query.with.iter().all(|it| it.change.is_none());
-    let is_query = || match orrery_parse::statements(&function.body) {
+    let is_query = || match parsed_body(function) {
         Ok(parsed) => {
             matches!(parsed.as_slice(), [one] if matches!(&*one.statement, Statement::Query(query) if reads(query)))
         }
@@ -55,14 +57,21 @@ pub(super) fn is_run(function: &Function) -> bool {
     function.is_procedure || function.value_type() == ValueType::Pseudo(Pseudo::Void) || !is_query()
 }
 
-/// The statements of a body, which may name the function's parameters.
-fn statements(function: &Function, text: &str) -> Result<Vec<Parsed>> {
+/// The statements of a function's body.
+pub(super) fn parsed_body(function: &Function) -> Result<Vec<Parsed>> {
+    match crate::system::is_written(function.id) {
+        true => orrery_parse::stored::system_statements(function.body.code()),
+        false => orrery_parse::stored::statements(&function.body),
+    }
+}
+
+/// Lets statements name the function's parameters.
+fn statements(function: &Function, mut all: Vec<Parsed>) -> Vec<Parsed> {
     let parameters = function.inputs().iter().map(|it| it.name.clone()).collect();
     let called = Called { function: orrery_types::names::last(&function.name).to_owned(), parameters };
     let called = Arc::new(called);
-    let mut all = orrery_parse::statements(text)?;
     all.iter_mut().for_each(|parsed| parsed.of = Some(called.clone()));
-    Ok(all)
+    all
 }
 
 /// The call that a SELECT consists of or reads from, if it may be one that is run.
@@ -144,7 +153,7 @@ pub(super) fn run_of<'c>(
     let mut context = new();
     let binder = &mut context.binder();
     let is_call = matches!(statement, Statement::Call(_));
-    let all = binder.names().users_functions(&call.name.text);
+    let all = binder.names().functions_of_call(call);
     if !is_call && !all.iter().any(|it| is_run(it)) {
         return Ok(None);
     }
@@ -153,11 +162,10 @@ pub(super) fn run_of<'c>(
     let bound = binder.in_scope(&Rc::default()).located(&call.args)?;
     let has_subquery = bound.iter().any(|it| it.0.any(&mut |it| matches!(it, Expr::Subquery { .. })));
     let types: Vec<SqlType> = bound.iter().map(|it| it.0.ty().base()).collect();
-    let is_built_in = !is_call && !functions::scalars(&call.name.text).is_empty();
     if all.is_empty() {
         return Err(undefined(call, &types));
     }
-    let found = binder.chosen(&call.name, &all, bound, &call.names, (call.variadic, is_built_in), at);
+    let found = binder.chosen(call, &all, bound, at);
     let found = found.map_err(|error| match error.code() {
         SqlState::UNDEFINED_FUNCTION if is_call => undefined(call, &types),
         _ => error,
@@ -224,12 +232,12 @@ impl Binder<'_> {
             )
             .at(call.at));
         }
-        let mut parsed = statements(&function, &function.body)?;
+        let mut parsed = statements(&function, parsed_body(&function)?);
         let is_void = function.value_type() == ValueType::Pseudo(Pseudo::Void);
         let gives_rows = !function.is_procedure || !is_void;
         let mut if_null = None;
         if gives_rows {
-            let model = statements(&function, "SELECT")?.remove(0);
+            let model = statements(&function, orrery_parse::statements("SELECT")?).remove(0);
             let last = if is_void { None } else { parsed.pop().map(|it| it.statement) };
             let made = |last| -> Result<Parsed> {
                 let query = result(&call, last, statement)?;
@@ -266,19 +274,30 @@ impl Binder<'_> {
             index,
             ty: binder.shared.parameters.types[index],
         };
-        let row = match table {
-            None => return Ok(place(name).map(|index| parameter(self, index))),
-            Some(table) if table.text == called.function && place(name).is_some() => {
-                return Ok(place(name).map(|index| parameter(self, index)));
-            }
-            Some(table) => place(table).map(|index| parameter(self, index)),
-        };
-        let Some(row) = row else { return Ok(None) };
-        let shape = self.shape_of(&row).unwrap_or_default();
-        match shape.iter().position(|it| it.0 == name.text) {
-            Some(place) => self.field_at(row, &shape, place, name.at).map(Some),
-            None => Ok(None),
+        if let Some(index) = place(name).filter(|_| table.is_none_or(|it| it.text == called.function)) {
+            self.record_meaning(name.at, || Meaning::Parameter(index, None));
+            return Ok(Some(parameter(self, index)));
         }
+        let Some(index) = table.and_then(place) else { return Ok(None) };
+        let row = parameter(self, index);
+        let shape = self.shape_of(&row).unwrap_or_default();
+        let Some(place) = shape.iter().position(|it| it.0 == name.text) else { return Ok(None) };
+        self.record_meaning(name.at, || {
+            Meaning::Parameter(index, Some(field_use(self.catalog, row.ty(), &name.text)))
+        });
+        self.field_at(row, &shape, place, name.at).map(Some)
+    }
+
+    /// Binds one statement of a function that is run, for what this binder records.
+    pub(super) fn bind_run_statement(&self, function: &Function, parsed: Parsed) -> Result<()> {
+        let types = function
+            .inputs()
+            .iter()
+            .map(|it| it.ty.plain().unwrap_or(SqlType::Record(0)))
+            .collect::<Vec<_>>();
+        let (catalog, parsed) = (self.access().catalog_for_validation(), statements(function, vec![parsed]));
+        let settings = BindSettings { format: self.reading.format, ..BindSettings::default() };
+        super::statement::bind_recorded(&parsed[0], &catalog, &types, settings, self.shared.recorder.clone())
     }
 
     /// Binds the statements of a function that is run, to find their errors. `moved` puts them where they stand in the definition.
@@ -290,7 +309,7 @@ impl Binder<'_> {
         moved: &dyn Fn(Error) -> Error,
     ) -> Result<()> {
         let types: Option<Vec<SqlType>> = function.inputs().iter().map(|it| it.ty.plain()).collect();
-        let parsed = statements(function, text).map_err(moved)?;
+        let parsed = statements(function, orrery_parse::statements(text).map_err(moved)?);
         let Some(types) = types else { return Ok(()) };
         let declared = self.catalog.shown_type(function.value_type());
         let mismatch = |detail: String| {

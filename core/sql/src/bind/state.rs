@@ -17,7 +17,8 @@ pub(super) struct Shared {
     pub(super) statement: orrery_plan::logical::Statement,
     pub(super) parameters: Parameters,
     pub(super) with: With,
-    pub(super) resolved: ResolvedNames,
+    /// Set while a definition is resolved.
+    pub(super) recorder: Option<Rc<RefCell<super::stored::record::Recorder>>>,
     pub(super) literals: Literals,
     pub(super) rows: crate::bind::expressions::composite::RowColumns,
     pub(super) keys: KeyRequests,
@@ -43,7 +44,7 @@ pub(super) struct Reading {
     /// See [`super::BindSettings::keeps_types`].
     pub(super) keeps_types: bool,
 
-    /// The statement defines something that is bound again later: a literal may not depend on the settings.
+    /// The statement defines something, and reads no rows.
     pub(super) defines: bool,
     /// What is being bound was stored: its literals are read under the default settings.
     pub(super) is_stored: bool,
@@ -98,21 +99,6 @@ pub(super) struct With {
     pub(super) changes: Vec<crate::bind::logical::LogicalChange>,
     /// What they are called and give.
     pub(super) change_names: Vec<crate::bind::writes::changes::ChangeName>,
-}
-
-/// What the names in the text resolved to, for callers that store or rewrite it. A field that is `None` is not collected.
-#[derive(Default)]
-pub(super) struct ResolvedNames {
-    /// Tables and views that the statement itself names: id and name.
-    pub(super) relations: Vec<(u32, String)>,
-    /// Columns.
-    pub(super) columns: Option<Vec<Name>>,
-    /// Where a `*` of a SELECT list stands, and its columns with their tables.
-    pub(super) stars: Option<Vec<crate::bind::definitions::view_names::Star>>,
-    /// Tables in FROM.
-    pub(super) in_from: Option<Vec<crate::bind::definitions::view_names::NamedRelation>>,
-    /// Strings that named a sequence: where they stand, and which.
-    pub(super) sequences: Vec<(u32, u32)>,
 }
 
 /// Output columns whose type is not settled by their expression.
@@ -242,7 +228,7 @@ pub(super) struct Level {
     pub(super) directs: Vec<(ColumnId, Expr)>,
     pub(super) in_direct: bool,
     /// Where expressions are matched with each other (GROUP BY, DISTINCT): the subqueries so far, each with its form.
-    pub(super) written_subqueries: Option<Vec<(String, Expr)>>,
+    pub(super) written_subqueries: Option<Vec<(String, orrery_parse::ast::Expr, Expr)>>,
     /// Windows, each with what is computed over it.
     pub(super) windows: Vec<crate::bind::expressions::window::Bound>,
     /// The WINDOW clause.

@@ -8,6 +8,7 @@ use crate::bind::expressions::params::{ParamUse, ParamUses};
 use crate::bind::logical::{Action, LogicalPlan};
 use crate::bind::queries::scope;
 use crate::bind::state::CteUses;
+use crate::bind::stored::record::Recorder;
 use crate::bind::writes::DmlBinder;
 use crate::bind::{
     BindSettings, Bound, Control, Signature, access, is_passed_as_text, procedures, system_columns,
@@ -44,12 +45,39 @@ pub fn bind_with_uses(
 ) -> Result<(Bound, Vec<ParamUse>, Signature)> {
     access::admit(catalog, parsed)?;
     let mut attempt = Attempt::default();
+    let bound = match bind_in_attempts(parsed, catalog, param_types, settings, &mut attempt)? {
+        Unoptimized::Rows(plan) => Bound::Dml(plan.optimize(settings.methods, guide.clone())?),
+        Unoptimized::Other(bound) => access::authorize(catalog, &parsed.statement, bound)?,
+    };
+    Ok((bound, attempt.param_uses.all(parsed.param_count as usize), attempt.signature.take()))
+}
+
+/// Binds a statement of a definition, only for what the recorder learns of it.
+pub(super) fn bind_recorded(
+    parsed: &Parsed,
+    catalog: &Catalog,
+    param_types: &[SqlType],
+    settings: BindSettings,
+    recorder: Option<Rc<RefCell<Recorder>>>,
+) -> Result<()> {
+    bind_in_attempts(parsed, catalog, param_types, settings, &mut Attempt { recorder, ..Attempt::default() })
+        .map(drop)
+}
+
+#[inline]
+fn bind_in_attempts(
+    parsed: &Parsed,
+    catalog: &Catalog,
+    param_types: &[SqlType],
+    settings: BindSettings,
+    attempt: &mut Attempt,
+) -> Result<Unoptimized> {
     let mut first_error = None;
-    let unoptimized = loop {
+    loop {
         let known = attempt.cte_uses.repeated_count();
         let error =
             match bind_once(parsed, catalog, || attempt.context(parsed, catalog, param_types, settings)) {
-                Ok(unoptimized) => break unoptimized,
+                Ok(unoptimized) => return Ok(unoptimized),
                 Err(error) => error,
             };
         let param_uses = if attempt.cte_uses.repeated_count() > known {
@@ -60,17 +88,10 @@ pub fn bind_with_uses(
         } else {
             return Err(first_error.unwrap_or(error));
         };
-        attempt = Attempt {
-            cte_uses: attempt.cte_uses.anew(),
-            param_uses: Rc::new(param_uses),
-            signature: Rc::default(),
-        };
-    };
-    let bound = match unoptimized {
-        Unoptimized::Rows(plan) => Bound::Dml(plan.optimize(settings.methods, guide.clone())?),
-        Unoptimized::Other(bound) => access::authorize(catalog, &parsed.statement, bound)?,
-    };
-    Ok((bound, attempt.param_uses.all(parsed.param_count as usize), attempt.signature.take()))
+        attempt.cte_uses = attempt.cte_uses.clone().anew();
+        attempt.param_uses = Rc::new(param_uses);
+        attempt.signature = Rc::default();
+    }
 }
 
 /// The binder's result.
@@ -92,6 +113,7 @@ struct Attempt {
     cte_uses: Rc<CteUses>,
     param_uses: Rc<ParamUses>,
     signature: Rc<RefCell<Signature>>,
+    recorder: Option<Rc<RefCell<Recorder>>>,
 }
 
 impl Attempt {
@@ -115,6 +137,7 @@ impl Attempt {
             shared.parameters.take_as_texts(is_passed_as_text);
         }
         shared.called = parsed.of.clone();
+        shared.recorder = self.recorder.clone();
         shared.keys.marks.is_cursor = parsed.is_cursor;
         shared.with.uses = self.cte_uses.clone();
         shared.parameters.uses = self.param_uses.clone();
@@ -133,7 +156,7 @@ fn bind_once<'c>(
     }
     let mut context = new();
     context.shared.with.allows_changes = true;
-    context.reading.defines = defines(&parsed.statement);
+    context.reading.defines = defines(&parsed.statement) || context.shared.recorder.is_some();
     let binder = &mut context.binder();
     let plan = match &*parsed.statement {
         ast::Statement::Query(query) => match binder.set_config(query)? {
@@ -303,8 +326,8 @@ fn setting(name: &ast::Name) -> String {
     name.text.to_ascii_lowercase()
 }
 
-/// Whether the statement's texts are stored, to be bound anew under other settings.
-fn defines(statement: &ast::Statement) -> bool {
+/// Whether the statement stores expressions or queries. It is then bound with the transaction's time, which `'now'` in them means.
+pub fn defines(statement: &ast::Statement) -> bool {
     matches!(
         statement,
         ast::Statement::CreateTable(_)
@@ -312,6 +335,8 @@ fn defines(statement: &ast::Statement) -> bool {
             | ast::Statement::CreateIndex(_)
             | ast::Statement::AlterTable(_)
             | ast::Statement::CreateType(_)
+            | ast::Statement::AlterType(_)
+            | ast::Statement::CreateFunction(_)
     ) || matches!(statement, ast::Statement::CreateTableAs(create) if create.materialized.is_some())
 }
 

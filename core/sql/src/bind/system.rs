@@ -7,6 +7,7 @@ use crate::bind::expressions::resolve::no_function;
 use crate::bind::names::NameResolver;
 use crate::bind::queries::from::named;
 use crate::bind::queries::scope::{Scope, no_table};
+use crate::bind::stored::record::Meaning;
 use crate::system::{self, CatalogView, Lookup, SystemView, dictionary, lookups as functions, oids};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::{CastContext, Scalar};
@@ -17,7 +18,7 @@ use orrery_plan::catalog_rows::CatalogRows;
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::virtual_table::VirtualTable;
 use orrery_types::blanks::TrimBlanks;
-use orrery_types::catalog::Catalog;
+use orrery_types::catalog::{Catalog, Ref};
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType, names};
 use std::collections::BTreeMap;
@@ -143,6 +144,9 @@ impl NameResolver<'_> {
     /// A text as the number of an object. Errors: 42P01, 42704, 3F000, 42602.
     pub(super) fn reg_literal(&self, text: &str, kind: Reg, at: u32) -> Result<Expr> {
         let literal = |number| Expr::Literal { value: Datum::Int8(number), ty: SqlType::Reg(kind) };
+        if let Some(Ref::Object(id)) = Ref::of(text) {
+            return Ok(literal(oids::of(id)));
+        }
         if kind == Reg::Oid || text.trim_blanks().parse::<i64>().is_ok() {
             let value =
                 orrery_types::text::parse(text, SqlType::Reg(Reg::Oid)).map_err(|error| error.at(at))?;
@@ -159,7 +163,7 @@ impl NameResolver<'_> {
             }
             Reg::Type => return self.type_number(text, at).map(literal),
             Reg::Namespace => match text {
-                "public" => Some(oids::PUBLIC),
+                "public" if !self.catalog.lacks_public => Some(oids::PUBLIC),
                 "pg_catalog" => Some(oids::PG_CATALOG),
                 "information_schema" => Some(oids::INFORMATION_SCHEMA),
                 system::SYSTEM_VIEW_SCHEMA => Some(oids::SYSTEM_VIEWS_SCHEMA),
@@ -280,12 +284,25 @@ impl Binder<'_> {
         Ok((Logical::VirtualScan { source: VirtualTable::Catalog(rows), columns: ids }, scope))
     }
 
+    /// See [`NameResolver::reg_literal`]. In a definition the constant stays with its object, whatever that is called later.
+    pub(super) fn reg_constant(&self, text: &str, kind: Reg, at: u32) -> Result<Expr> {
+        let constant = self.names().reg_literal(text, kind, at)?;
+        self.record(at, |recorder| {
+            if let Expr::Literal { value: Datum::Int8(number), .. } = constant
+                && let Some(id) = super::stored::named_object(self.catalog, kind, number)
+            {
+                recorder.meanings.insert(at, Meaning::Object(id));
+            }
+        });
+        Ok(constant)
+    }
+
     /// A value as the number of an object. Errors: 42846; 0A000 for texts that are not known when the statement is bound.
     pub(super) fn coerce_reg(&mut self, expr: Expr, kind: Reg, at: u32) -> Result<Expr> {
         let ty = SqlType::Reg(kind);
         match expr {
             Expr::Literal { value: Datum::Null, .. } => Ok(null(ty)),
-            Expr::Literal { value: Datum::Text(text), .. } => self.names().reg_literal(&text, kind, at),
+            Expr::Literal { value: Datum::Text(text), .. } => self.reg_constant(&text, kind, at),
             expr => {
                 let from = expr.ty();
                 // A parameter of no type may be a name as well as digits.
@@ -363,6 +380,11 @@ impl Binder<'_> {
                 Lookup::PrettyConstraint
             }
             ("pg_get_constraintdef", 0 | 1) => Lookup::Constraint,
+            ("pg_get_viewdef", 1)
+                if !matches!(rest[0].0, Expr::Literal { value: Datum::Bool(false), .. }) =>
+            {
+                Lookup::PrettyView
+            }
             ("pg_get_viewdef", 0 | 1) => Lookup::View,
             ("pg_get_partkeydef", 0) => Lookup::PartitionKey,
             ("pg_get_partition_constraintdef", 0) => Lookup::PartitionConstraint,
@@ -378,7 +400,14 @@ impl Binder<'_> {
             ("pg_type_is_visible", 0) => Lookup::VisibleType,
             ("current_setting", 0 | 1) => return self.current_setting((first, at_first), rest, at),
             ("pg_get_expr", 1 | 2) => {
-                return self.coerce(first, SqlType::Text, CastContext::Implicit, at_first);
+                let text = self.coerce(first, SqlType::Text, CastContext::Implicit, at_first)?;
+                let is_pretty =
+                    matches!(rest.get(1), Some((Expr::Literal { value: Datum::Bool(true), .. }, _)));
+                return Ok(if is_pretty {
+                    call(&system::PRETTY_EXPRESSION, vec![text], SqlType::Text, at)
+                } else {
+                    text
+                });
             }
             ("pg_get_statisticsobjdef_columns" | "pg_get_triggerdef", 0 | 1) | ("shobj_description", 1) => {
                 return Ok(null(SqlType::Text));
@@ -417,7 +446,9 @@ impl Binder<'_> {
         };
         let number = match first {
             // A view may be named.
-            Expr::Literal { value: Datum::Text(_), .. } if looked_up == Lookup::View => {
+            Expr::Literal { value: Datum::Text(_), .. }
+                if matches!(looked_up, Lookup::View | Lookup::PrettyView) =>
+            {
                 self.coerce_reg(first, Reg::Class, at_first)?
             }
             first => self.coerce(first, SqlType::Int8, CastContext::Implicit, at_first)?,

@@ -3,6 +3,7 @@
 use crate::bind::expressions::expr::ExprBinder;
 use crate::bind::queries::scope::StoredTable;
 use crate::bind::state::KeyRequests;
+use crate::bind::stored::record::Meaning;
 use crate::system::oids;
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_expr::Expr;
@@ -87,6 +88,7 @@ impl ExprBinder<'_, '_> {
         };
         let mut meant = scope.stored.iter().filter(is_meant);
         let Some(found) = meant.next() else { return Ok(None) };
+        self.binder.record_meaning(name.at, || Meaning::SystemColumn(scope.range(&found.name)));
         if let Some(value) = found.changed_by.as_ref().filter(|_| name.text == "xmax") {
             return Ok(Some(value.clone()));
         }

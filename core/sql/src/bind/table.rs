@@ -1,9 +1,9 @@
 //! The expressions that the catalog stores with a table: defaults, generated columns, checks, index expressions and partition keys.
-//! They are stored as texts, and bound again by each statement that needs them.
+//! They are stored resolved, and bound by each statement that needs them.
 
 use crate::bind::binder::Binder;
 use crate::bind::definitions::partitions::is_partition;
-use crate::bind::definitions::sequence::{next_value, serial_sequence};
+use crate::bind::definitions::sequence::next_value;
 use crate::bind::expressions::expr::location;
 use crate::bind::queries::scope::Scope;
 use crate::bind::state::Level;
@@ -15,7 +15,7 @@ use orrery_parse::ast;
 use orrery_plan::Rule;
 use orrery_plan::logical::ColumnId;
 use orrery_types::catalog::access::{ObjectKind, Privileges};
-use orrery_types::catalog::{Bound, Column, PartitionKey, Partitioning, Table, Volatility};
+use orrery_types::catalog::{Bound, Check, Column, PartitionKey, Partitioning, Table, Volatility};
 use orrery_types::datum::Datum;
 use orrery_types::names;
 use std::rc::Rc;
@@ -135,8 +135,8 @@ impl TableBinder<'_, '_> {
             checks.push((rule, scope.by_ordinal(is_there, table)));
         }
         for domain in domains {
-            for (name, check) in &domain.checks {
-                let tree = orrery_parse::expression(check)?;
+            for Check { name, expression: check, .. } in &domain.checks {
+                let tree = orrery_parse::stored::expression(check)?;
                 let bound = self.binder.for_stored_text().domain_check(domain, &tree, &value)?;
                 let bound = scope.by_ordinal(crate::bind::without_positions(bound), table);
                 let rule = Rule::Domain { domain: shown.clone(), constraint: Some(name.clone()) };
@@ -152,7 +152,7 @@ impl TableBinder<'_, '_> {
         let mut generated = Vec::new();
         for (ordinal, column) in table.columns.iter().enumerate() {
             let Some(text) = &column.generated else { continue };
-            let tree = orrery_parse::expression(text)?;
+            let tree = orrery_parse::stored::expression(text)?;
             let child = &mut self.binder.for_stored_text();
             let value = without_positions(child.expr(&scope.own, &tree)?);
             let value = child.coerce_assignment(value, &column.name, column.assigned(), 0)?;
@@ -177,7 +177,7 @@ impl TableBinder<'_, '_> {
             checks.extend(self.binder.for_table(table).domain_checks(scope, ordinal)?);
         }
         for check in &table.checks {
-            let tree = orrery_parse::expression(&check.expression)?;
+            let tree = orrery_parse::stored::expression(&check.expression)?;
             let predicate = self.binder.for_stored_text().condition(&scope.own, &tree, "CHECK")?;
             let predicate = without_positions(predicate);
             checks.push((Rule::Check(check.name.clone()), scope.by_ordinal(predicate, table)));
@@ -196,8 +196,8 @@ impl Binder<'_> {
         let mut level = Level::default();
         let child = &mut self.at_level(&mut level);
         let mut key = Vec::with_capacity(partitioning.keys.len());
-        for PartitionKey { text, .. } in &partitioning.keys {
-            let tree = orrery_parse::expression(text)?;
+        for PartitionKey { expression: text, .. } in &partitioning.keys {
+            let tree = orrery_parse::stored::expression(text)?;
             key.push(without_positions(child.for_stored_text().expr(&scope.own, &tree)?));
         }
         Ok(key)
@@ -225,7 +225,7 @@ impl Binder<'_> {
         match self.catalog.default_of(column) {
             None => Ok(Expr::Literal { value: Datum::Null, ty: column.ty }),
             Some(text) => {
-                if let Some(sequence) = serial_sequence(self.catalog, text) {
+                if let Some(sequence) = text.serial_sequence() {
                     self.access().require(
                         sequence,
                         ObjectKind::Sequence,
@@ -234,7 +234,7 @@ impl Binder<'_> {
                     let next = next_value(self.catalog, sequence)?;
                     return self.coerce(next, column.ty, CastContext::Assignment, 0);
                 }
-                let tree = orrery_parse::expression(text)?;
+                let tree = orrery_parse::stored::expression(text)?;
                 let mut level = Level::forbidding("DEFAULT expressions");
                 let child = &mut Binder { level: &mut level, ..self.for_stored_text() };
                 let value = child.expr(&Rc::new(Scope::default()), &tree)?;

@@ -13,7 +13,7 @@ use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, Volatility};
 use orrery_parse::ast::{self, Name};
 use orrery_plan::logical::{ColumnId, Logical};
-use orrery_types::catalog::{Catalog, Function, FunctionParameter, Pseudo, ValueType};
+use orrery_types::catalog::{Catalog, Definition, Function, FunctionParameter, Pseudo, ValueType};
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType, names};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ impl Binder<'_> {
             return self.without_rows(found, shown, renamed).map(Some);
         };
         let parse = || {
-            orrery_parse::statements(query)?
+            orrery_parse::stored::system_statements(query)?
                 .pop()
                 .ok_or_else(|| Error::internal("a relation without a query"))
         };
@@ -76,9 +76,9 @@ impl Binder<'_> {
 
     /// A call of one of them, whatever it is called as.
     pub(crate) fn written_call(&mut self, name: &str, args: Vec<Located>, at: u32) -> Result<Expr> {
-        let name = Name { text: name.to_owned(), at };
-        let all = self.names().written_functions(&name.text);
-        let call = self.chosen(&name, &all, args, &[], (false, false), at)?;
+        let all = self.names().written_functions(name);
+        let call = ast::FunctionCall::plain(Name { text: name.to_owned(), at }, Vec::new());
+        let call = self.chosen(&call, &all, args, at)?;
         self.scalar_body(&call.ok_or_else(|| Error::internal("no such function of the system"))?)
     }
 
@@ -129,7 +129,7 @@ impl NameResolver<'_> {
             parameters: create.parameters.iter().map(parameter).collect::<Result<_>>()?,
             result: returns.unwrap_or(ValueType::Pseudo(Pseudo::Record)),
             is_set: create.is_set,
-            body: create.body.as_ref().map(|it| it.text.clone()).unwrap_or_default(),
+            body: Definition::text(create.body.as_ref().map_or("", |it| &it.text)),
             is_standard: false,
             is_procedure: false,
             volatility: create.options.volatility.unwrap_or(Volatility::Volatile),

@@ -21,17 +21,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Change {
-    /// `locked`: the tables that DROP OWNED was bound with.
-    pub(super) fn change_access(
-        &mut self,
-        at: At<'_>,
-        statement: &AccessStatement,
-        locked: &[Arc<Table>],
-    ) -> Result<()> {
-        let mut edit = Edit::new(&self.catalog, at.ctx.format);
-        edit.random = Some(&at.ctx.random);
-        edit.apply(statement)?;
-        let Edit { access, takes_id, dropped, merged, .. } = edit;
+    pub(super) async fn change_access(&mut self, at: At<'_>, statement: &AccessStatement) -> Result<()> {
+        let (access, takes_id, dropped, merged) = {
+            let mut edit = Edit::new(&self.catalog, at.ctx.format);
+            edit.random = Some(&at.ctx.random);
+            edit.apply(statement)?;
+            (edit.access, edit.takes_id, edit.dropped, edit.merged)
+        };
         self.catalog.access = access;
         if let Some(role) = merged {
             // It changes the server's list itself, so there is no difference left to record.
@@ -42,7 +38,7 @@ impl Change {
             self.next_id()?;
         }
         match statement {
-            AccessStatement::DropOwned { cascade, .. } => self.drop_objects(&dropped, locked, *cascade),
+            AccessStatement::DropOwned { cascade, .. } => self.drop_ids(at, dropped, *cascade).await,
             _ => Ok(()),
         }
     }
@@ -108,57 +104,6 @@ impl Change {
                 access.update(table.id.0, |it| it.columns.retain(|ordinal, _| is_there(ordinal)));
             }
         }
-    }
-
-    /// Errors: 2BP01 without CASCADE where something else goes with them; 40001 when a table came to them since.
-    fn drop_objects(&mut self, ids: &[u32], locked: &[Arc<Table>], cascade: bool) -> Result<()> {
-        if self
-            .catalog
-            .tables
-            .values()
-            .any(|it| ids.contains(&it.id.0) && locked.iter().all(|known| known.id != it.id))
-        {
-            let message = "could not serialize access due to a concurrent schema change";
-            return Err(Error::new(SqlState::SERIALIZATION_FAILURE, message));
-        }
-        // They may depend on each other in any order, so each kind cascades, and what else went is looked at afterwards.
-        let views: Vec<_> = self.catalog.views.values().filter(|it| ids.contains(&it.id)).cloned().collect();
-        self.drop_views(&views, true)?;
-        let tables: Vec<_> =
-            self.catalog.tables.values().filter(|it| ids.contains(&it.id.0)).cloned().collect();
-        self.drop_tables(&tables, true)?;
-        let sequences: Vec<_> =
-            ids.iter().copied().filter(|id| self.catalog.sequences.contains_key(id)).collect();
-        self.drop_sequences(&sequences, cascade)?;
-        for id in ids.iter().rev() {
-            self.drop_functions(self.catalog.functions.get(id).cloned().as_slice(), true)?;
-        }
-        let types: Vec<_> = ids.iter().filter_map(|id| self.catalog.types.get(id)).cloned().collect();
-        self.drop_types(&types, false, true)?;
-        let schemas: Vec<_> =
-            ids.iter().copied().filter(|id| self.catalog.schemas.contains_key(id)).collect();
-        self.drop_schemas(&schemas, locked, cascade)?;
-        if cascade { Ok(()) } else { self.refuse_other_losses(ids) }
-    }
-
-    fn refuse_other_losses(&self, ids: &[u32]) -> Result<()> {
-        let left = BTreeSet::from_iter(self.catalog.objects().map(|it| it.id).chain(ids.iter().copied()));
-        let parts =
-            |it: &Table| it.foreign_keys.len() + it.columns.iter().filter(|it| it.default.is_some()).count();
-        let lost_part = |name| {
-            self.catalog
-                .table(name)
-                .zip(self.before.table(name))
-                .is_some_and(|(now, then)| parts(now) < parts(then))
-        };
-        let Some(other) = self.before.objects().find(|it| !left.contains(&it.id) || lost_part(it.name))
-        else {
-            return Ok(());
-        };
-        let message = "cannot drop desired object(s) because other objects depend on them";
-        Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message)
-            .with_detail(format!("{} depends on them", self.before.described(other.id)))
-            .with_hint("Use DROP ... CASCADE to drop the dependent objects too."))
     }
 }
 

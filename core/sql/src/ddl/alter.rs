@@ -8,18 +8,17 @@
 
 use super::NewColumnSequence;
 use super::apply::Change;
-use super::rewrite::{Fill, constant, has_rows, indexes_column, keep_all, rewrite, validate};
-use crate::bind::{Alter, columns_read, comparable, serial_default, still_used};
+use super::rewrite::{Fill, constant, has_rows, keep_all, rewrite, validate};
+use crate::bind::{Alter, comparable};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId, limits};
 use orrery_exec::ExecContext;
 use orrery_expr::Expr;
 use orrery_parse::ast::{AlterAction, AlterTable, ColumnDef, Constraint, IdentityDef, Name, SequenceOptions};
 use orrery_types::SqlType;
 use orrery_types::catalog::declared::DeclaredColumn;
-use orrery_types::catalog::{Column, Identity, Index, Sequence, Table, View};
+use orrery_types::catalog::{Column, Definition, Identity, Index, Node, Sequence, Table};
 use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The statement's context and task.
@@ -237,38 +236,6 @@ impl Change {
         Ok((new, row_count))
     }
 
-    /// The views that name the table; with a column, those that read it.
-    pub(super) fn views_of(&self, table: &Table, ordinal: Option<usize>) -> Result<Vec<Arc<View>>> {
-        let mut found = Vec::new();
-        for view in self.catalog.views.values().chain(self.catalog.materialized.values()) {
-            let names_it = view.depends.contains(&table.id.0);
-            let reads_it = |ordinal: usize| Ok(columns_read(&self.catalog, view, table)?.contains(&ordinal));
-            if names_it && ordinal.map_or(Ok::<_, Error>(true), reads_it)? {
-                found.push(view.clone());
-            }
-        }
-        Ok(found)
-    }
-
-    /// Drops the views that read a column. Errors: 2BP01 without CASCADE.
-    fn drop_views_of(&mut self, table: &Table, ordinal: usize, cascade: bool) -> Result<()> {
-        let users = self.views_of(table, Some(ordinal))?;
-        let Some(first) = users.first() else { return Ok(()) };
-        if !cascade {
-            let (column, of) = (&table.columns[ordinal].name, orrery_types::names::last(&table.name));
-            return Err(still_used(&format!("column {column} of table {of}"), first));
-        }
-        self.drop_all(&users)
-    }
-
-    /// Drops views with all that use them.
-    pub(super) fn drop_all(&mut self, users: &[Arc<View>]) -> Result<()> {
-        let what: Vec<(u32, String)> = users.iter().map(|view| (view.id, view.name.clone())).collect();
-        let mut going = BTreeSet::from_iter(what.iter().map(|it| it.0));
-        going.extend(self.dependents(&what, &going, true)?);
-        self.remove_views(&going)
-    }
-
     /// The table with hidden columns more, its rows written anew.
     pub(super) async fn with_hidden(
         &mut self,
@@ -372,7 +339,7 @@ impl Change {
         let column = &mut table.columns[ordinal];
         match made.identity {
             Some(always) => column.identity = Some(Identity { always, sequence: id }),
-            None => column.default = Some(serial_default(id)),
+            None => column.default = Some(Definition::next_value(id)),
         }
         Ok(())
     }
@@ -388,63 +355,25 @@ impl Change {
         let Some(ordinal) = table.column(&name.text) else {
             return if if_exists { Ok(()) } else { Alter::new(&self.catalog, table).column(name).map(drop) };
         };
-        self.drop_views_of(table, ordinal, cascade)?;
-        let table = &self.drop_indexes_over(table, &[ordinal])?.0;
-        let generated = Alter::new(&self.catalog, table).generated()?;
-        let uses = |it: &&(usize, Expr)| it.0 != ordinal && !it.1.columns_all(|column| column != ordinal);
-        if let Some((user, _)) = generated.iter().find(uses) {
-            if cascade {
-                return Err(Error::unsupported("DROP COLUMN CASCADE to a generated column"));
-            }
-            let message = format!(
-                "cannot drop column {} of table {} because other objects depend on it",
-                name.text, table.name
-            );
-            let detail = format!(
-                "column {} of table {} depends on column {} of table {}",
-                table.columns[*user].name, table.name, name.text, table.name
-            );
-            return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message).with_detail(detail));
-        }
-        let shown = format!("column {} of table {}", name.text, table.name);
-        // A key of the table's own that has the column on both sides goes without asking.
-        let mut rest = (**table).clone();
-        rest.foreign_keys.retain(|key| !key.columns.contains(&ordinal));
-        self.put_table(rest)?;
-        let is_in_key = table.primary_key.contains(&ordinal) || table.declared.key_include.contains(&ordinal);
-        if let Some(key) = table.primary_key_name.as_ref().filter(|_| is_in_key) {
-            self.drop_keys_over(table, key, &shown, cascade)?;
-        }
-        self.drop_referring_keys(table, &[], &|columns| columns.contains(&ordinal), &shown, cascade)?;
-        let table = &self.catalog.table_by_id(table.id.0).cloned().unwrap_or_else(|| table.clone());
-        let mut new = (**table).clone();
-        let checks = Alter::new(&self.catalog, table).checks()?;
-        let uses = |name: &str| {
-            let found = checks.iter().find(|check| check.0.is_check(name));
-            found.is_some_and(|check| !check.1.columns_all(|column| column != ordinal))
-        };
-        new.checks.retain(|check| !uses(&check.name));
+        self.drop_nodes(at, &[Node::Column(table.id.0, ordinal)], cascade).await
+    }
 
-        new.placeholder_indexes.retain(|placeholder| !orrery_parse::has_name(&placeholder.text, &name.text));
-        let (gone, kept): (Vec<Index>, Vec<Index>) =
-            new.indexes.into_iter().partition(|index| indexes_column(index, ordinal));
-        new.indexes = kept;
-        for index in gone {
-            self.txn.drop_tree(index.tree)?;
-            drop_hidden(&mut new, &index);
+    /// Nothing depends on the column any more.
+    pub(super) async fn remove_column(
+        &mut self,
+        at: At<'_>,
+        table: &Arc<Table>,
+        ordinal: usize,
+    ) -> Result<()> {
+        let mut new = (**table).clone();
+        let Column { name, ty, .. } = &table.columns[ordinal];
+        new.placeholder_indexes.retain(|placeholder| !orrery_parse::has_name(&placeholder.text, name));
+        new.columns[ordinal] = dropped_column(ordinal, *ty);
+        if !new.primary_key.contains(&ordinal) && !new.declared.key_include.contains(&ordinal) {
+            return self.put_altered(new);
         }
-        let owned = self.owned_sequences(table, Some(ordinal));
-        let column = &mut new.columns[ordinal];
-        *column = dropped_column(ordinal, column.ty);
-        if is_in_key {
-            // The trees of the indexes that are gone are dropped already; what is left is made anew.
-            let mut old = (**table).clone();
-            old.indexes.retain(|index| !indexes_column(index, ordinal));
-            self.drop_primary_key(at, &old, new).await?;
-        } else {
-            self.put_altered(new)?;
-        }
-        self.drop_sequences(&owned, cascade)
+        self.drop_primary_key(at, table, new).await?;
+        self.txn.begin_statement()
     }
 
     /// ALTER COLUMN TYPE, of all columns at once.
@@ -482,7 +411,8 @@ impl Change {
             new.columns[ordinal].declared = DeclaredColumn { statistics_target, ..declared.of_type(ty) };
             if ty.base() != table.columns[ordinal].ty.base() {
                 // Their operator classes and collations were those of the old type.
-                let over = new.indexes.iter_mut().filter(|it| indexes_column(it, ordinal));
+                let over =
+                    new.indexes.iter_mut().filter(|it| it.columns.iter().any(|key| key.ordinal == ordinal));
                 over.for_each(|index| index.declared.keys.clear());
             }
             fills[ordinal] = Fill::Expr(value);
@@ -494,6 +424,7 @@ impl Change {
                 self.move_value(at.cx, at.ctx, sequence).await?;
             }
         }
+        self.follow_types(&mut new, &changed)?;
         new.statistics = None;
         self.txn.delete(super::STATISTICS, &table.id.0.to_be_bytes())?;
         let retyped = Arc::new(new.clone());
@@ -511,22 +442,37 @@ impl Change {
 
     /// Errors: 0A000 for a column whose type other things rely on.
     fn check_retyped(&self, table: &Arc<Table>, ordinal: usize) -> Result<()> {
-        if let Some(view) = self.views_of(table, Some(ordinal))?.first() {
-            let message = "cannot alter type of a column used by a view or rule";
-            let detail = format!("view {} depends on column \"{}\"", view.name, table.columns[ordinal].name);
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_detail(detail));
-        }
-        if table.columns[ordinal].generated.is_some() {
+        let column = &table.columns[ordinal];
+        if column.generated.is_some() {
             return Err(Error::unsupported("ALTER COLUMN TYPE of a generated column"));
         }
-        let generated = Alter::new(&self.catalog, table).generated()?;
-        if let Some((user, _)) = generated.iter().find(|it| !it.1.columns_all(|column| column != ordinal)) {
-            let message = "cannot alter type of a column used by a generated column";
-            let detail = format!(
-                "Column \"{}\" is used by generated column \"{}\".",
-                table.columns[ordinal].name, table.columns[*user].name
-            );
+        for user in self.dependents(&Node::Column(table.id.0, ordinal)) {
+            let how = match &user {
+                Node::Object(id) if self.catalog.functions.contains_key(id) => "by a function or procedure",
+                Node::Object(id) if self.catalog.view_by_id(*id).is_some() => "by a view or rule",
+                Node::Policy(..) => "in a policy definition",
+                Node::Column(..) => "by a generated column",
+                _ => continue,
+            };
+            let detail =
+                format!("{} depends on column \"{}\"", self.catalog.describe_node(&user), column.name);
+            let message = format!("cannot alter type of a column used {how}");
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_detail(detail));
+        }
+        Ok(())
+    }
+
+    /// The defaults and checks of a table with the implicit casts that the new types of some columns need.
+    fn follow_types(&self, table: &mut Table, changed: &[usize]) -> Result<()> {
+        let retyped = Arc::new(table.clone());
+        let alter = Alter::new(&self.catalog, &retyped);
+        for &ordinal in changed {
+            let column = &mut table.columns[ordinal];
+            let again = |it: &Definition| alter.resolved_again(it, Some(column.assigned()));
+            column.default = column.default.as_ref().map(again).transpose()?;
+            for check in table.checks.iter_mut().filter(|it| it.expression.reads(&column.name)) {
+                check.expression = alter.resolved_again(&check.expression, None)?;
+            }
         }
         Ok(())
     }

@@ -2,20 +2,19 @@
 
 use super::alter::{At, drop_hidden};
 use super::inheritance::locks_of_new;
-use super::load::{State, encode_state, insert, load, read_state, remove};
+use super::load::{State, encode_state, insert, load, read_state};
 use super::{
-    Ddl, NewColumnSequence, NewIndex, NewTable, STATE, STATE_KEY, STATISTICS, SchemaChange, TABLES, VIEWS,
-    codec,
+    Ddl, NewColumnSequence, NewIndex, NewTable, STATE, STATE_KEY, STATISTICS, SchemaChange, TABLES, codec,
 };
-use crate::bind::{ITSELF, serial_default};
+use crate::bind::ITSELF;
 use orrery_base::kv::{Isolation, ReadMode, RowLock, TableLock, Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::ExecContext;
 use orrery_types::catalog::Commented;
 use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::{
-    Catalog, CatalogFormat, Entries, Identity, Index, IndexColumn, LiveRows, PlaceholderIndex, Sequence,
-    Table, TableStatistics,
+    Catalog, CatalogFormat, Definition, Entries, Identity, Index, IndexColumn, LiveRows, PlaceholderIndex,
+    Sequence, Table, TableStatistics,
 };
 use std::sync::Arc;
 
@@ -41,34 +40,35 @@ pub async fn execute(
     take_locks(cx, ctx, &ddl).await?;
     let mut change = Change::begin(cx, ctx, catalog).await?;
     change.catalog.format = change.catalog.format.max(newest);
-    let cascades = ddl.cascades();
+    let at = At { cx, ctx };
     match ddl {
         Ddl::Nothing(_) => {}
         Ddl::CreateTable(new) => change.create_table(cx, ctx, *new).await?,
         Ddl::AlterTable { table, alter, .. } => change.alter_table(cx, ctx, &table, &alter).await?,
         Ddl::CreateSequence(new) => drop(change.create_sequence(cx, ctx, new).await?),
         Ddl::AlterSequence(alter, _) => change.alter_sequence(cx, ctx, *alter).await?,
-        Ddl::DropSequence { ids, cascade } => change.drop_sequences(&ids, cascade)?,
+        Ddl::DropSequence { ids, cascade } => change.drop_sequences(at, ids, cascade).await?,
         Ddl::CreateType(new) => change.create_type(new)?,
         Ddl::AlterType(changed) => change.alter_type(changed)?,
         Ddl::AlterDomain { domain, columns, checks } => {
-            change.alter_domain(At { cx, ctx }, domain, &columns, &checks).await?;
+            change.alter_domain(at, domain, &columns, &checks).await?;
         }
-        Ddl::DropTypes { types, domain, cascade } => {
-            if let Some(tables) = &cascade {
-                change.drop_users(At { cx, ctx }, &types, tables).await?;
-            }
-            change.drop_types(&types, domain, cascade.is_some())?;
+        Ddl::DropTypes { types, cascade, .. } => {
+            change.drop_ids(at, types.iter().map(|it| it.id).collect(), cascade).await?
         }
         Ddl::CreateView(new) => change.create_view(new)?,
         Ddl::AlterView(changed, security) => change.alter_view(changed, security)?,
-        Ddl::DropView { views, cascade } => change.drop_views(&views, cascade)?,
+        Ddl::DropView { views, cascade } => {
+            change.drop_ids(at, views.iter().map(|it| it.id).collect(), cascade).await?
+        }
+        Ddl::Schema(it) => change.change_schema(at, it).await?,
+        Ddl::Function(it) => change.change_function(at, it).await?,
+        Ddl::Access { statement, .. } => change.change_access(at, &statement).await?,
         Ddl::Extension(it) => change.change_extension(it)?,
-        Ddl::Schema(it) => change.change_schema(it)?,
-        Ddl::Function(it) => change.change_function(it)?,
-        Ddl::Access { statement, tables, .. } => change.change_access(At { cx, ctx }, &statement, &tables)?,
         Ddl::Comment(on, text) => change.change_comment(&on, text)?,
-        Ddl::DropTable { tables, cascade } => change.drop_tables(&tables, cascade)?,
+        Ddl::DropTable { tables, cascade } => {
+            change.drop_ids(at, tables.iter().map(|it| it.id.0).collect(), cascade).await?
+        }
         Ddl::CreateIndex(indexes) => {
             for (table, index) in indexes {
                 change.create_index(cx, ctx, &table, index).await?;
@@ -77,7 +77,7 @@ pub async fn execute(
         }
         Ddl::Reindex { indexes, keeps_repeated } => {
             for (table, name) in indexes {
-                change.rebuild_index(cx, ctx, &table, &name, keeps_repeated).await?;
+                change.rebuild_index(at, &table, &name, keeps_repeated).await?;
             }
         }
         Ddl::DropIndex(indexes) => change.drop_indexes(&indexes, false)?,
@@ -91,9 +91,13 @@ pub async fn execute(
             }
         }
     }
-    if let Some(cascade) = cascades {
-        change.keep_policies(cascade)?;
+    if change.before.version != catalog.version {
+        change.check_references()?;
     }
+    change.keep_comments()?;
+    change.keep_extensions()?;
+    change.keep_access()?;
+    change.store_old_definitions()?;
     change.finish()
 }
 
@@ -119,8 +123,8 @@ async fn take_locks(cx: &Cx, ctx: &ExecContext, ddl: &Ddl) -> Result<()> {
         | Ddl::CreateSequence(_)
         | Ddl::CreateType(_)
         | Ddl::AlterType(_)
+        | Ddl::DropTypes { .. }
         | Ddl::Function(_) => (TableLock::AccessShare, Vec::new()),
-        Ddl::DropTypes { cascade, .. } => (TableLock::AccessExclusive, cascade.iter().flatten().collect()),
         Ddl::AlterDomain { columns, .. } => {
             (TableLock::ShareRowExclusive, columns.iter().map(|it| &it.0).collect())
         }
@@ -223,9 +227,6 @@ impl Change {
     }
 
     fn finish(mut self) -> Result<Catalog> {
-        self.keep_comments()?;
-        self.keep_extensions()?;
-        self.keep_access()?;
         self.catalog.version += 1;
         self.txn.put(STATE, STATE_KEY, &encode_state(&self.catalog))?;
         Ok(self.catalog)
@@ -309,7 +310,7 @@ impl Change {
             let sequence = self.create_sequence(cx, ctx, sequence).await?;
             match identity {
                 Some(always) => columns[column].identity = Some(Identity { always, sequence }),
-                None => columns[column].default = Some(serial_default(sequence)),
+                None => columns[column].default = Some(Definition::next_value(sequence)),
             }
         }
         let mut row_id_sequence = None;
@@ -382,54 +383,8 @@ impl Change {
         self.put_table(table)
     }
 
-    /// Drops the foreign keys of other tables that refer to tables about to go. Errors: 2BP01 without CASCADE.
-    fn drop_keys_to(&mut self, tables: &[Arc<Table>], cascade: bool) -> Result<()> {
-        for table in tables {
-            let shown = format!("table {}", table.name);
-            let going: Vec<TreeId> = tables.iter().map(|table| table.id).collect();
-            self.drop_referring_keys(table, &going, &|_| true, &shown, cascade)?;
-        }
-        Ok(())
-    }
-
     pub(super) fn new_index(&mut self, new: NewIndex) -> Result<Index> {
         Ok(new.into_index(TreeId(self.next_id()?)))
-    }
-
-    /// Errors: 42P01; 2BP01 without CASCADE.
-    pub(super) fn drop_tables(&mut self, tables: &[Arc<Table>], cascade: bool) -> Result<()> {
-        // The binder has named those that go with them, but for what ON COMMIT drops.
-        let mut all = tables.to_vec();
-        for table in tables {
-            let going = self.catalog.descendants(table);
-            all.extend(going.into_iter().filter(|it| cascade || it.inheritance.bound.is_some()));
-        }
-        let mut known = std::collections::BTreeSet::new();
-        all.retain(|table| known.insert(table.id));
-        let tables = &all;
-        let going: Vec<(u32, &str)> = tables.iter().map(|it| (it.id.0, it.name.as_str())).collect();
-        self.drop_functions_of("table", &going, cascade)?;
-        self.drop_dependents(tables, cascade)?;
-        self.drop_keys_to(tables, cascade)?;
-        tables.iter().try_for_each(|table| self.drop_table(table, cascade))?;
-        self.left_parents(tables)
-    }
-
-    pub(super) fn drop_table(&mut self, table: &Table, cascade: bool) -> Result<()> {
-        let table = self.current(table)?;
-        let key = table.id.0.to_be_bytes();
-        if self.catalog.materialized.remove(&table.id.0).is_some() {
-            self.txn.delete(VIEWS, &key)?;
-        }
-        self.txn.delete(TABLES, &key)?;
-        self.txn.delete(STATISTICS, &key)?;
-        self.drop_trees(&table)?;
-        remove(&mut self.catalog, &table.name);
-        if let Some(row_ids) = table.row_id_sequence {
-            self.drop_sequence(row_ids)?;
-        }
-        let owned = self.owned_sequences(&table, None);
-        self.drop_sequences(&owned, cascade)
     }
 
     pub(super) fn drop_trees(&self, table: &Table) -> Result<()> {
@@ -490,36 +445,6 @@ impl Change {
         if drop_hidden(&mut table, &index) { self.put_altered(table) } else { self.put_table(table) }
     }
 
-    /// Fills an index anew, in another tree. Errors: 23505 where rows are equal, unless those are kept.
-    async fn rebuild_index(
-        &mut self,
-        cx: &Cx,
-        ctx: &ExecContext,
-        table: &Table,
-        name: &str,
-        keeps_repeated: bool,
-    ) -> Result<()> {
-        let mut table = self.current(table)?;
-        let position = table.indexes.iter().position(|index| index.name == name);
-        let position = position.ok_or_else(|| no_index(name))?;
-        self.txn.drop_tree(table.indexes[position].tree)?;
-        for entries in [Entries::Sound, Entries::Repeated] {
-            let tree = TreeId(self.next_id()?);
-            let index = Index { tree, entries, ..table.indexes[position].clone() };
-            match orrery_exec::build_index(cx, ctx, &table, &index).await {
-                Err(error) if keeps_repeated && error.code() == SqlState::UNIQUE_VIOLATION => {
-                    self.txn.drop_tree(tree)?;
-                }
-                outcome => {
-                    outcome?;
-                    table.indexes[position] = index;
-                    break;
-                }
-            }
-        }
-        self.put_altered(table)
-    }
-
     /// New, empty trees in place of the old ones.
     async fn truncate(
         &mut self,
@@ -546,6 +471,6 @@ impl Change {
     }
 }
 
-fn no_index(name: &str) -> Error {
+pub(super) fn no_index(name: &str) -> Error {
     Error::new(SqlState::UNDEFINED_OBJECT, format!("index \"{name}\" does not exist"))
 }

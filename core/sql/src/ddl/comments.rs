@@ -130,7 +130,9 @@ fn is_there(catalog: &Catalog, on: &Commented) -> bool {
         CommentedPart::Index(name) => table.is_some_and(|it| has_index(it, name)),
         CommentedPart::Constraint(name) => match table {
             Some(table) => has_constraint(table, name),
-            None => catalog.domains(*object).pop().is_some_and(|it| it.checks.iter().any(|it| it.0 == *name)),
+            None => {
+                catalog.domains(*object).pop().is_some_and(|it| it.checks.iter().any(|it| it.name == *name))
+            }
         },
     }
 }

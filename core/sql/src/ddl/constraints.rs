@@ -5,10 +5,10 @@ use super::alter::At;
 use super::apply::{Change, ROW_ID_CACHE};
 use super::comments::has_constraint;
 use super::rewrite::{keep_all, validate};
-use crate::bind::{Alter, columns_read, still_used};
+use crate::bind::{Alter, view_error};
 use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_parse::ast::{Constraint, ConstraintKind, Name};
-use orrery_types::catalog::{CatalogFormat, Check, ForeignKey, Sequence, Table};
+use orrery_types::catalog::{CatalogFormat, Check, ForeignKey, Node, Sequence, Table};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -19,13 +19,15 @@ impl Change {
         table: &Arc<Table>,
         constraint: &Constraint,
     ) -> Result<()> {
-        if let ConstraintKind::Check(text, _) = &constraint.kind
+        if let ConstraintKind::Check(_, tree) = &constraint.kind
             && let Some(name) = &constraint.name
             && let Some(place) = table.checks.iter().position(|check| check.name == name.text)
             && self.is_inherited
         {
             // The table has it already: from now on of its parent, too.
-            if !crate::bind::is_alike(&table.checks[place].expression, text) {
+            if table.checks[place].expression
+                != Alter::new(&self.catalog, table).under(at.ctx.format).check(tree)?
+            {
                 let message = format!(
                     "constraint \"{}\" for relation \"{}\" already exists",
                     orrery_types::names::last(&name.text),
@@ -233,7 +235,7 @@ impl Change {
             self.drop_keys_over(table, name, &shown, cascade)?;
             let table = &self.catalog.table_by_id(table.id.0).cloned().unwrap_or_else(|| table.clone());
             self.drop_primary_key(at, table, (**table).clone()).await?;
-            return self.drop_views_by_key(table, &shown, cascade);
+            return self.drop_views_by_key(at, table, &shown, cascade).await;
         }
         if let Some(place) = table.indexes.iter().position(|it| it.is_constraint && it.name == name) {
             self.drop_keys_over(table, name, &shown, cascade)?;
@@ -255,14 +257,27 @@ impl Change {
     }
 
     /// Drops the views that group by the primary key that is gone and show other columns. Errors: 2BP01 without CASCADE.
-    fn drop_views_by_key(&mut self, table: &Table, shown: &str, cascade: bool) -> Result<()> {
-        let mut users = self.views_of(table, None)?;
-        let is_whole = |error: Error| error.code() != SqlState::GROUPING_ERROR;
-        users.retain(|view| !columns_read(&self.catalog, view, table).map_or_else(is_whole, |_| true));
+    async fn drop_views_by_key(
+        &mut self,
+        at: At<'_>,
+        table: &Table,
+        shown: &str,
+        cascade: bool,
+    ) -> Result<()> {
+        let mut users = self.dependents(&Node::Object(table.id.0));
+        users.dedup();
+        users.retain(|user| {
+            let error = self.catalog.view_by_id(user.object()).and_then(|it| view_error(&self.catalog, it));
+            error.is_some_and(|it| it.code() == SqlState::GROUPING_ERROR)
+        });
         match users.first() {
-            None => Ok(()),
-            Some(first) if !cascade => Err(still_used(shown, first)),
-            Some(_) => self.drop_all(&users),
+            Some(first) if !cascade => {
+                let message = format!("cannot drop {shown} because other objects depend on it");
+                Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message)
+                    .with_detail(format!("{} depends on {shown}", self.catalog.describe_node(first)))
+                    .with_hint("Use DROP ... CASCADE to drop the dependent objects too."))
+            }
+            _ => self.drop_nodes(at, &users, true).await,
         }
     }
 

@@ -1,10 +1,11 @@
-//! Indexes with expressions over a column that goes or gets another type: they go with the column, or are made anew after it.
+//! Indexes that are made anew: after a column in their expressions got another type, and by REINDEX.
 
 use super::alter::At;
-use super::apply::Change;
+use super::apply::{Change, no_index};
+use super::rewrite::{Fill, keep_all};
 use crate::bind::Alter;
-use orrery_base::Result;
-use orrery_types::catalog::{Index, Table};
+use orrery_base::{Result, SqlState, TreeId};
+use orrery_types::catalog::{Entries, Index, Table};
 use std::sync::Arc;
 
 impl Change {
@@ -30,6 +31,53 @@ impl Change {
             return Ok((table.clone(), gone));
         }
         Ok((self.newest(table.id.0)?, gone))
+    }
+
+    /// Fills an index anew, in another tree. Errors: 23505 where rows are equal, unless those are kept.
+    pub(super) async fn rebuild_index(
+        &mut self,
+        at: At<'_>,
+        table: &Table,
+        name: &str,
+        keeps_repeated: bool,
+    ) -> Result<()> {
+        let mut table = self.current(table)?;
+        let position =
+            table.indexes.iter().position(|index| index.name == name).ok_or_else(|| no_index(name))?;
+        let mut index = table.indexes.remove(position);
+        self.txn.drop_tree(index.tree)?;
+        if index.columns.iter().any(|it| table.columns[it.ordinal].hidden) {
+            table = self.with_expressions_computed(at, table, &index).await?;
+            self.txn.begin_statement()?;
+        }
+        index.timing.0 &= index.is_constraint;
+        (index.tree, index.entries) = (TreeId(self.next_id()?), Entries::Sound);
+        match orrery_exec::build_index(at.cx, at.ctx, &table, &index).await {
+            Err(error) if keeps_repeated && error.code() == SqlState::UNIQUE_VIOLATION => {
+                self.txn.drop_tree(index.tree)?;
+                (index.tree, index.entries) = (TreeId(self.next_id()?), Entries::Repeated);
+                // The entries of a deferrable index may be equal, and new ones are checked all the same.
+                index.timing.0 |= index.columns.iter().any(|it| table.columns[it.ordinal].hidden);
+                let built = Index { unique: index.is_always_unique(), ..index.clone() };
+                orrery_exec::build_index(at.cx, at.ctx, &table, &built).await?;
+            }
+            outcome => outcome?,
+        }
+        table.indexes.insert(position, index);
+        self.put_altered(table)
+    }
+
+    /// Writes the rows anew, with the values that the index's expressions have now.
+    async fn with_expressions_computed(&mut self, at: At<'_>, old: Table, index: &Index) -> Result<Table> {
+        let (old, mut fills) = (Arc::new(old.clone()), keep_all(&old));
+        let mut new = (*old).clone();
+        for column in index.columns.iter().filter(|it| old.columns[it.ordinal].hidden) {
+            let Some(expression) = &old.columns[column.ordinal].generated else { continue };
+            let value = Alter::new(&self.catalog, &old).index_value(expression)?;
+            new.columns[column.ordinal].set_type(value.ty(), None);
+            fills[column.ordinal] = Fill::Expr(value);
+        }
+        Ok(self.rewrite(at, &old, new, &mut fills).await?.0)
     }
 
     /// Makes indexes of the table as it was before once more.

@@ -227,11 +227,18 @@ impl Change {
             return None;
         }
         let name = match (&constraint.name, &constraint.kind) {
-            (None, ConstraintKind::Check(text, _)) => {
+            (None, ConstraintKind::Check(_, tree)) => {
                 // The parent has chosen it by now.
                 let parent = self.catalog.table_by_id(before.id.0)?;
-                let mut added = parent.checks.iter().skip(before.checks.len());
-                added.find(|it| crate::bind::is_alike(&it.expression, text))?.name.as_str()
+                let added = parent.checks.iter().filter(|it| before.checks.iter().all(|old| old != *it));
+                let wanted = Alter::new(&self.catalog, parent).check(tree).ok();
+                // One with a constant that the session's settings decide is not found by its form.
+                added
+                    .clone()
+                    .find(|it| Some(&it.expression) == wanted.as_ref())
+                    .or(added.last())?
+                    .name
+                    .as_str()
             }
             (name, _) => name.as_ref()?.text.as_str(),
         };
@@ -357,8 +364,7 @@ impl Change {
             _ => return Ok(()),
         };
         for key in &partitioning.keys {
-            let changed = Alter::new(&self.catalog, table).renamed(&key.text, &name.text, "\u{1}")?;
-            if changed != key.text {
+            if key.expression.reads(&name.text) {
                 let message = format!(
                     "cannot {what} column \"{}\" because it is part of the partition key of relation \"{}\"",
                     name.text,

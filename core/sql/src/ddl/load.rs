@@ -3,11 +3,11 @@
 use super::{
     COMMENTS, FUNCTIONS, SCHEMAS, SEQUENCES, STATE, STATE_KEY, STATISTICS, TABLES, TYPES, VIEWS, codec,
 };
-use crate::bind::free_name;
+use crate::bind::{free_name, resolve_old_texts};
 use orrery_base::kv;
 use orrery_base::kv::{KeyRange, ReadMode, Transaction};
 use orrery_base::{Cx, Error, Result, TreeId};
-use orrery_types::catalog::access::Access;
+use orrery_types::catalog::access::{Access, PUBLIC_SCHEMA};
 use orrery_types::catalog::trees::{EXTENSIONS, ROLES, SECURITY};
 use orrery_types::catalog::{Catalog, CatalogFormat, Table, TableStatistics};
 use std::collections::BTreeMap;
@@ -59,7 +59,10 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
         if key != id.to_be_bytes() {
             return Err(Error::corrupt(format!("schema \"{name}\" is stored under another schema's key")));
         }
-        catalog.schemas.insert(id, name);
+        match id {
+            PUBLIC_SCHEMA => catalog.lacks_public = true,
+            id => drop(catalog.schemas.insert(id, name)),
+        }
     }
     for (key, value) in rows(cx, txn, TYPES, mode).await? {
         let ty = codec::decode_type(&value)?;
@@ -84,6 +87,9 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
         catalog.extensions.insert(extension.name.clone(), extension);
     }
     catalog.access = load_access(cx, txn, mode).await?;
+    if format == CatalogFormat::V3 {
+        resolve_old_texts(&mut catalog);
+    }
     Ok(catalog)
 }
 

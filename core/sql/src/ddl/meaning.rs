@@ -94,9 +94,6 @@ impl Ddl {
                 locks.extend(changed.map(|table| (table.id, TableLock::AccessExclusive)));
                 locks.extend(others.iter().map(|other| (other.id, TableLock::ShareRowExclusive)));
             }
-            Ddl::DropTypes { cascade, .. } => {
-                locks.extend(cascade.iter().flatten().map(|table| (table.id, TableLock::AccessExclusive)));
-            }
             Ddl::AlterDomain { columns, .. } => {
                 locks.extend(columns.iter().map(|(table, _)| (table.id, TableLock::ShareRowExclusive)));
             }
@@ -113,6 +110,7 @@ impl Ddl {
             | Ddl::Extension(_)
             | Ddl::CreateType(_)
             | Ddl::AlterType(_)
+            | Ddl::DropTypes { .. }
             | Ddl::Nothing(_) => {}
         }
         locks
@@ -133,7 +131,6 @@ impl Ddl {
                 std::iter::once(table).chain(others).chain(parts).collect()
             }
             Ddl::AlterSequence(_, table) => table.iter().collect(),
-            Ddl::DropTypes { cascade, .. } => cascade.iter().flatten().collect(),
             Ddl::AlterDomain { columns, .. } => columns.iter().map(|it| &it.0).collect(),
             Ddl::CreateTable(new) => new.touched.iter().collect(),
             Ddl::CreateView(_)
@@ -146,6 +143,7 @@ impl Ddl {
             | Ddl::Extension(_)
             | Ddl::CreateType(_)
             | Ddl::AlterType(_)
+            | Ddl::DropTypes { .. }
             | Ddl::DropSequence { .. }
             | Ddl::Nothing(_) => Vec::new(),
         }

@@ -9,7 +9,7 @@
 //! | 14 sequence values | value id, u32 big-endian | i64 the last value reserved and u8 1; or i64 the next one (and u8 0) |
 //! | 15 views | view id, u32 big-endian | the view |
 //! | 16 types | type id, u32 big-endian | the user's type |
-//! | 17 schemas | schema id, u32 big-endian | the user's schema |
+//! | 17 schemas | schema id, u32 big-endian | the user's schema; a row for id 0 says that `public` is gone |
 //! | 18 comments | object id, u32 big-endian; u8 kind of part; a column's ordinal (u32 big-endian) or a name | the text |
 //! | 19 functions | function id, u32 big-endian | the user's function |
 //! | 20 roles | role id, u32 big-endian | the role |
@@ -35,22 +35,23 @@ mod meaning;
 pub(crate) use comments::has_constraint;
 mod constraints;
 mod declared;
+mod drop;
 mod functions;
 mod index_expressions;
 mod inheritance;
 mod load;
-mod policies;
 mod rename;
 mod rewrite;
 mod schemas;
 mod sequences;
+mod upgrade;
 mod user_types;
 mod views;
 
 pub use apply::{execute, set_statistics};
 pub use inheritance::locks_of_new;
 pub use load::load_catalog;
-pub use sequences::{apply_options, names_sequence};
+pub use sequences::apply_options;
 
 use orrery_parse::ast::{
     AccessStatement, AlterTable, FunctionSecurity, OnCommit, SequenceOptions, ViewSecurity,
@@ -59,8 +60,8 @@ use orrery_types::catalog::CommentedPart;
 use orrery_types::catalog::access::RoleId;
 use orrery_types::catalog::declared::{DeclaredIndex, DeclaredTable};
 use orrery_types::catalog::{
-    Check, CheckOption, Column, Commented, ForeignKey, Function, IndexColumn, Inheritance, Sequence, Table,
-    UserType, View, ViewColumn,
+    Check, CheckOption, Column, Commented, Definition, ForeignKey, Function, IndexColumn, Inheritance,
+    Sequence, Table, UserType, View, ViewColumn,
 };
 use std::sync::Arc;
 
@@ -77,11 +78,7 @@ pub enum FunctionChange {
     /// What it is now.
     Alter(Function, FunctionSecurity),
     /// DROP FUNCTION
-    Drop {
-        functions: Vec<Arc<Function>>,
-        /// CASCADE: views that use them go, too.
-        cascade: bool,
-    },
+    Drop { functions: Vec<Arc<Function>>, cascade: bool },
 }
 
 /// A change of schemas in the sense of SQL's CREATE SCHEMA.
@@ -118,21 +115,13 @@ pub enum Ddl {
     /// CREATE TABLE
     CreateTable(Box<NewTable>),
     /// DROP TABLE
-    DropTable {
-        tables: Vec<Arc<Table>>,
-        /// CASCADE: views that use them go, too.
-        cascade: bool,
-    },
+    DropTable { tables: Vec<Arc<Table>>, cascade: bool },
     /// CREATE VIEW
     CreateView(NewView),
     /// ALTER VIEW: what it is now.
     AlterView(View, ViewSecurity),
     /// DROP VIEW
-    DropView {
-        views: Vec<Arc<View>>,
-        /// CASCADE: views that use them go, too.
-        cascade: bool,
-    },
+    DropView { views: Vec<Arc<View>>, cascade: bool },
     /// CREATE, ALTER, DROP SCHEMA
     Schema(SchemaChange),
     /// CREATE, DROP EXTENSION
@@ -168,19 +157,14 @@ pub enum Ddl {
         types: Vec<Arc<UserType>>,
         /// DROP DOMAIN
         domain: bool,
-        /// CASCADE: the tables with columns of them.
-        cascade: Option<Vec<Arc<Table>>>,
+        cascade: bool,
     },
     /// CREATE SEQUENCE: its ids are handed out by [`execute`].
     CreateSequence(Sequence),
     /// ALTER SEQUENCE, and the table that owns it.
     AlterSequence(Box<SequenceChange>, Option<Arc<Table>>),
     /// DROP SEQUENCE
-    DropSequence {
-        ids: Vec<u32>,
-        /// CASCADE: defaults that use them go, too.
-        cascade: bool,
-    },
+    DropSequence { ids: Vec<u32>, cascade: bool },
     /// ALTER TABLE
     AlterTable {
         table: Arc<Table>,
@@ -329,10 +313,7 @@ pub struct SequenceChange {
 pub struct NewView {
     pub name: String,
     pub columns: Vec<ViewColumn>,
-    /// Its query's text.
-    pub text: String,
-    /// The tables and views its query names: id and name.
-    pub depends: Vec<(u32, String)>,
+    pub query: Definition,
     /// OR REPLACE
     pub replace: bool,
     /// WITH CHECK OPTION
@@ -353,8 +334,8 @@ pub struct NewIndex {
     pub timing: (bool, bool),
     /// Belongs to a constraint.
     pub is_constraint: bool,
-    /// WHERE, as SQL text; its value is the last of `columns`.
-    pub predicate: Option<String>,
+    /// WHERE; its value is the last of `columns`.
+    pub predicate: Option<Definition>,
     /// INCLUDE: ordinals.
     pub include: Vec<usize>,
     /// Hidden columns that its expressions need beside those of the table: their ordinals follow the table's.

@@ -1,10 +1,10 @@
-//! ALTER TABLE … RENAME and SET SCHEMA: names change, and in the texts that have them.
+//! ALTER TABLE … RENAME and SET SCHEMA: only names change, since definitions name objects by id.
 
 use super::apply::Change;
-use crate::bind::{Alter, still_reads, with_renamed_column, with_renamed_relation};
+use crate::bind::print;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::Name;
-use orrery_types::catalog::{Sequence, Table, View};
+use orrery_types::catalog::{Sequence, Table};
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -19,61 +19,23 @@ impl Change {
             let message = format!("column \"{}\" of relation \"{}\" already exists", to.text, table.name);
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, message));
         }
-        if self.views_of(table, None)?.iter().any(|view| view.text.to_ascii_lowercase().contains("natural")) {
-            return Err(Error::unsupported("RENAME COLUMN of a table that a view joins naturally"));
-        }
-        let renamed = |view: &Arc<View>| with_renamed_column(&self.catalog, view, &from.text, &to.text);
-        let views = self.views_of(table, Some(ordinal))?.iter().map(renamed).collect::<Result<Vec<_>>>()?;
-        let alter = Alter::new(&self.catalog, table);
         let mut new = (**table).clone();
-        for check in &mut new.checks {
-            check.expression = alter.renamed(&check.expression, &from.text, &to.text)?;
-        }
-        for column in &mut new.columns {
-            if let Some(text) = &mut column.generated {
-                *text = alter.renamed(text, &from.text, &to.text)?;
-            }
-        }
-        for index in &mut new.indexes {
-            if let Some(text) = &mut index.predicate {
-                *text = alter.renamed(text, &from.text, &to.text)?;
+        new.definitions_mut().for_each(|it| it.rename_column(&from.text, &to.text));
+        for column in new.columns.iter_mut().filter(|it| it.hidden) {
+            if let Some(expression) = &column.generated {
+                column.name = print::expression(&self.catalog, expression, print::Style::Script);
             }
         }
         for placeholder in &mut new.placeholder_indexes {
             placeholder.text = orrery_parse::renamed(&placeholder.text, &from.text, &to.text)?;
         }
-        for key in new.inheritance.partitioning.iter_mut().flat_map(|it| &mut it.keys) {
-            key.text = alter.renamed(&key.text, &from.text, &to.text)?;
-        }
         new.columns[ordinal].name.clone_from(&to.text);
-        self.put_altered(new)?;
-        views.into_iter().try_for_each(|view| self.put_view(view))
+        self.put_altered(new)
     }
 
     pub(super) fn rename_table(&mut self, table: &Arc<Table>, to: &Name) -> Result<()> {
         self.check_free(&to.text)?;
-        let renamed = |view: &Arc<View>| {
-            with_renamed_relation(&self.catalog, view, (table.id.0, &table.name), &to.text)
-        };
-        let views = self.views_of(table, None)?.iter().map(renamed).collect::<Result<Vec<_>>>()?;
-        let mut new = (**table).clone();
-        new.name.clone_from(&to.text);
-        self.put_altered(new)?;
-        self.put_renamed(views)
-    }
-
-    /// Views whose texts have another name now. Errors: 0A000 for one that names the relation also in another way.
-    pub(super) fn put_renamed(&mut self, views: Vec<View>) -> Result<()> {
-        for view in views {
-            // A column named with the relation's schema is not found any more.
-            if still_reads(&self.catalog, &view).is_err() {
-                let what =
-                    format!("another name for what the view \"{}\" names this way", names::last(&view.name));
-                return Err(Error::unsupported(what));
-            }
-            self.put_view(view)?;
-        }
-        Ok(())
+        self.put_altered(Table { name: to.text.clone(), ..(**table).clone() })
     }
 
     /// Gives a table, its indexes and the sequences of its columns the names that they have in another schema.
@@ -81,10 +43,6 @@ impl Change {
         if to.text == table.name {
             return Ok(());
         }
-        let renamed = |view: &Arc<View>| {
-            with_renamed_relation(&self.catalog, view, (table.id.0, &table.name), &to.text)
-        };
-        let views = self.views_of(table, None)?.iter().map(renamed).collect::<Result<Vec<_>>>()?;
         let prefix = names::prefix_of(&to.text);
         let moved = |name: &str| format!("{prefix}{}", names::last(name));
         let mut new = (**table).clone();
@@ -104,6 +62,6 @@ impl Change {
             sequence.name = Some(name);
             self.put_sequence(sequence)?;
         }
-        self.put_renamed(views)
+        Ok(())
     }
 }

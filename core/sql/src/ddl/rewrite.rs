@@ -10,7 +10,7 @@ use orrery_expr::Expr;
 use orrery_expr::eval;
 use orrery_plan::{Plan, Rule};
 use orrery_types::SqlType;
-use orrery_types::catalog::{Index, Table};
+use orrery_types::catalog::Table;
 use orrery_types::columns::{array_of, datum_at};
 use orrery_types::datum::Datum;
 use orrery_types::encode::{self, OldRows};
@@ -270,9 +270,4 @@ pub(super) fn keep_all(table: &Table) -> Vec<Fill> {
         if is_gone { Fill::Expr(bind::null(column.ty)) } else { Fill::Keep(ordinal) }
     };
     table.columns.iter().enumerate().map(keep).collect()
-}
-
-/// Whether an index has this column.
-pub(super) fn indexes_column(index: &Index, ordinal: usize) -> bool {
-    index.columns.iter().any(|column| column.ordinal == ordinal) || index.include.contains(&ordinal)
 }

@@ -1,48 +1,67 @@
-//! Schemas as catalog rows; what is in one goes with it.
+//! Schemas as catalog rows.
+//!
+//! A stored name holds its schema's id, so a new name for a schema changes nothing in it. But `public` has no id: renaming it, or
+//! another schema to it, moves every object.
 
+use super::alter::At;
 use super::apply::Change;
 use super::{SCHEMAS, SchemaChange, codec};
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::catalog::Table;
-use orrery_types::catalog::access::ObjectKind;
+use orrery_parse::ast::Name;
+use orrery_types::catalog::access::{ObjectKind, PUBLIC_SCHEMA, schema_id};
+use orrery_types::catalog::{Commented, CommentedPart, Function, Sequence, UserType, View};
 use orrery_types::names;
-use std::collections::BTreeSet;
-use std::sync::Arc;
 
 impl Change {
-    pub(super) fn change_schema(&mut self, change: SchemaChange) -> Result<()> {
+    pub(super) async fn change_schema(&mut self, at: At<'_>, change: SchemaChange) -> Result<()> {
         match change {
             SchemaChange::Create(name, owner) => {
-                self.check_new_schema(&name)?;
-                let id = self.next_id()?;
-                self.give(id, ObjectKind::Schema, None, owner)?;
-                self.put_schema(id, name)
+                let id = self.add_schema(name)?;
+                self.give(id, ObjectKind::Schema, None, owner)
+            }
+            SchemaChange::Rename(id, name) if id == PUBLIC_SCHEMA || name == "public" => {
+                let to = self.add_schema(name)?;
+                self.move_schema(id, to)?;
+                self.remove_schema(id)
             }
             SchemaChange::Rename(id, name) => {
                 self.check_new_schema(&name)?;
                 self.check_schema(&names::stored_in(id, ""))?;
                 self.put_schema(id, name)
             }
-            SchemaChange::Drop { ids, tables, cascade } => self.drop_schemas(&ids, &tables, cascade),
+            SchemaChange::Drop { ids, cascade, tables: _ } => self.drop_ids(at, ids, cascade).await,
         }
     }
 
     /// Errors: 3F000 when the schema of a stored name is gone.
     pub(super) fn check_schema(&self, stored: &str) -> Result<()> {
-        match names::schema_of(stored) {
-            Some(id) if !self.catalog.schemas.contains_key(&id) => {
-                Err(Error::new(SqlState::UNDEFINED_SCHEMA, "the schema does not exist any more"))
-            }
-            _ => Ok(()),
+        let is_gone = match schema_id(stored) {
+            Some(PUBLIC_SCHEMA) => self.catalog.lacks_public,
+            Some(id) => !self.catalog.schemas.contains_key(&id),
+            None => false,
+        };
+        match is_gone {
+            true => Err(Error::new(SqlState::UNDEFINED_SCHEMA, "the schema does not exist any more")),
+            false => Ok(()),
         }
     }
 
     fn check_new_schema(&self, name: &str) -> Result<()> {
-        if self.catalog.schema(name).is_some() {
+        if self.catalog.schema(name).is_some() || name == "public" && !self.catalog.lacks_public {
             let message = format!("schema \"{name}\" already exists");
             return Err(Error::new(SqlState::DUPLICATE_SCHEMA, message));
         }
         Ok(())
+    }
+
+    fn add_schema(&mut self, name: String) -> Result<u32> {
+        self.check_new_schema(&name)?;
+        if name == "public" {
+            self.catalog.lacks_public = false;
+            return self.txn.delete(SCHEMAS, &PUBLIC_SCHEMA.to_be_bytes()).map(|()| PUBLIC_SCHEMA);
+        }
+        let id = self.next_id()?;
+        self.put_schema(id, name).map(|()| id)
     }
 
     fn put_schema(&mut self, id: u32, name: String) -> Result<()> {
@@ -51,54 +70,57 @@ impl Change {
         Ok(())
     }
 
-    /// `locked`: the tables in them that binding found. Errors: 2BP01 without CASCADE, and when something outside is of a type in
-    /// one; 40001 when a table came into one since.
-    pub(super) fn drop_schemas(&mut self, ids: &[u32], locked: &[Arc<Table>], cascade: bool) -> Result<()> {
-        let is_in = |name: &str| names::schema_of(name).is_some_and(|id| ids.contains(&id));
-        let catalog = &self.catalog;
-        let tables: Vec<Arc<Table>> = catalog.tables.values().filter(|it| is_in(&it.name)).cloned().collect();
-        let views: Vec<_> = catalog.views.values().filter(|it| is_in(&it.name)).cloned().collect();
-        let types: Vec<_> = catalog.types.values().filter(|it| is_in(&it.name)).cloned().collect();
-        let functions: Vec<_> = catalog.functions.values().filter(|it| is_in(&it.name)).cloned().collect();
-        let sequences = catalog.sequences.values();
-        let sequences: Vec<_> = sequences.filter(|it| it.name.as_deref().is_some_and(is_in)).collect();
-        if let (false, Some(first)) = (cascade, ids.first()) {
-            let lines = tables.iter().map(|it| format!("table {}", it.name));
-            let lines = lines.chain(views.iter().map(|it| format!("view {}", it.name)));
-            let lines = lines.chain(types.iter().map(|it| format!("type {}", it.name)));
-            let lines = lines.chain(functions.iter().map(|it| format!("function {}", catalog.signature(it))));
-            let name = |it: &&orrery_types::catalog::Sequence| {
-                format!("sequence {}", it.name.as_deref().unwrap_or(""))
-            };
-            let free = sequences.iter().copied().filter(|it| it.owner.is_none());
-            let schema = catalog.schemas.get(first).map_or("", String::as_str);
-            let lines: Vec<String> = lines.chain(free.map(|it| name(&it))).collect();
-            if !lines.is_empty() {
-                let message = format!("cannot drop schema {schema} because other objects depend on it");
-                let detail = lines.into_iter().map(|it| format!("{it} depends on schema {schema}"));
-                return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message)
-                    .with_detail(detail.collect::<Vec<_>>().join("\n"))
-                    .with_hint("Use DROP ... CASCADE to drop the dependent objects too."));
-            }
+    /// The schema is empty by now. Errors: 55000 for `public` in a cluster with an older member.
+    pub(super) fn remove_schema(&mut self, id: u32) -> Result<()> {
+        if id != PUBLIC_SCHEMA {
+            self.catalog.schemas.remove(&id);
+            return self.txn.delete(SCHEMAS, &id.to_be_bytes());
         }
-        if tables.iter().any(|table| locked.iter().all(|known| known.id != table.id)) {
-            let message = "could not serialize access due to a concurrent schema change";
-            return Err(Error::new(SqlState::SERIALIZATION_FAILURE, message));
-        }
-        let going = BTreeSet::from_iter(views.iter().map(|it| it.id));
-        let sequences: Vec<u32> = sequences.iter().map(|it| it.id).collect();
-        self.drop_views(&views, true)?;
-        debug_assert!(self.catalog.views.values().all(|it| !going.contains(&it.id)));
-        self.drop_tables(&tables, true)?;
-        let left: Vec<u32> =
-            sequences.into_iter().filter(|id| self.catalog.sequences.contains_key(id)).collect();
-        self.drop_sequences(&left, true)?;
-        self.drop_functions(&functions, true)?;
-        self.drop_types(&types, false, true)?;
-        for id in ids {
-            self.txn.delete(SCHEMAS, &id.to_be_bytes())?;
-            self.catalog.schemas.remove(id);
-        }
-        Ok(())
+        self.catalog.format.require_v4("dropping or renaming the schema public")?;
+        self.change_comment(&whole(id), None)?;
+        self.catalog.lacks_public = true;
+        self.catalog.access.objects.remove(&id);
+        self.catalog.access.update_roles(|role| role.default_acls.retain(|it| it.schema != Some(id)));
+        self.txn.put(SCHEMAS, &id.to_be_bytes(), &codec::encode_schema(id, ""))
     }
+
+    /// Gives the empty schema `to` all that `from` has: its objects, owner, privileges and comment.
+    fn move_schema(&mut self, from: u32, to: u32) -> Result<()> {
+        let moved = |stored: &str| {
+            let own = Some(names::last(stored)).filter(|_| schema_id(stored) == Some(from))?;
+            Some(if to == PUBLIC_SCHEMA { own.to_owned() } else { names::stored_in(to, own) })
+        };
+        let old = self.catalog.clone();
+        for (table, text) in old.tables.values().filter_map(|it| Some((it, moved(&it.name)?))) {
+            self.move_table(table, &Name { text, at: 0 })?;
+            self.follow_table(table.id.0)?;
+        }
+        for (view, name) in old.views.values().filter_map(|it| Some((it, moved(&it.name)?))) {
+            self.catalog.views.remove(&view.name);
+            self.put_view(View { name, ..(**view).clone() })?;
+        }
+        for (sequence, name) in old.sequences.values().filter_map(|it| Some((it, moved(it.name.as_ref()?)?)))
+        {
+            self.put_sequence(Sequence { name: Some(name), ..sequence.clone() })?;
+        }
+        for (ty, name) in old.types.values().filter_map(|it| Some((it, moved(&it.name)?))) {
+            self.put_type(UserType { name, ..(**ty).clone() })?;
+        }
+        for (function, name) in old.functions.values().filter_map(|it| Some((it, moved(&it.name)?))) {
+            self.put_function(Function { name, ..(**function).clone() })?;
+        }
+        let (owner, acl) = (old.access.of(from).owner, old.access.of(from).acl_of(ObjectKind::Schema));
+        self.catalog.access.update(to, |it| (it.owner, it.acl) = (owner, Some(acl)));
+        self.catalog.access.update_roles(|role| {
+            role.default_acls
+                .iter_mut()
+                .filter(|it| it.schema == Some(from))
+                .for_each(|it| it.schema = Some(to));
+        });
+        self.change_comment(&whole(to), old.comments.get(&whole(from)).cloned())
+    }
+}
+
+fn whole(object: u32) -> Commented {
+    Commented { object, part: CommentedPart::Whole }
 }

@@ -1,5 +1,6 @@
 //! Sequences as catalog rows.
 
+use super::alter::At;
 use super::apply::Change;
 use super::{SEQUENCE_VALUES, SEQUENCES, SequenceChange, codec};
 use orrery_base::{Cx, Error, Result, SqlState};
@@ -8,8 +9,6 @@ use orrery_parse::ast::SequenceOptions;
 use orrery_types::SqlType;
 use orrery_types::catalog::access::{ObjectKind, schema_id};
 use orrery_types::catalog::{CatalogFormat, Sequence, Table};
-use orrery_types::names::stored_name;
-use std::collections::BTreeSet;
 
 /// Values of a sequence that one reservation takes: what a crash may leave out.
 const SEQUENCE_CACHE: u32 = 32;
@@ -184,47 +183,17 @@ impl Change {
         self.move_value(cx, ctx, sequence).await
     }
 
-    /// Errors: 2BP01 when a column needs one of them.
-    pub(super) fn drop_sequences(&mut self, ids: &[u32], cascade: bool) -> Result<()> {
-        let shown = |id: u32| Ok((id, format!("sequence {}", self.sequence(id)?.name.unwrap_or_default())));
-        let what = ids.iter().map(|&id| shown(id)).collect::<Result<Vec<_>>>()?;
-        let views = self.dependents(&what, &BTreeSet::new(), cascade)?;
-        self.remove_views(&views)?;
-        for &id in ids {
-            let sequence = self.sequence(id)?;
-            let name = sequence.name.clone().unwrap_or_default();
-            let mut lines = Vec::new();
-            let mut changed: Vec<Table> = Vec::new();
-            for table in self.catalog.tables.values() {
-                let mut next = (**table).clone();
-                for column in &mut next.columns {
-                    if column.identity.is_some_and(|identity| identity.sequence == id) {
-                        return Err(needed_by_identity(&name, &column.name, &table.name));
-                    }
-                    if column.default.as_ref().is_some_and(|text| names_sequence(text, id)) {
-                        lines.push(format!(
-                            "default value for column {} of table {} depends on sequence {name}",
-                            column.name, table.name
-                        ));
-                        column.default = None;
-                    }
-                }
-                if next.columns.iter().zip(&table.columns).any(|(new, old)| new.default != old.default) {
-                    changed.push(next);
+    /// Errors: 2BP01 for an identity's, and as [`Change::drop_nodes`].
+    pub(super) async fn drop_sequences(&mut self, at: At<'_>, ids: Vec<u32>, cascade: bool) -> Result<()> {
+        for table in self.catalog.tables.values() {
+            for column in &table.columns {
+                if let Some(identity) = column.identity.filter(|it| ids.contains(&it.sequence)) {
+                    let name = self.sequence(identity.sequence)?.name.unwrap_or_default();
+                    return Err(needed_by_identity(&name, &column.name, &table.name));
                 }
             }
-            if !lines.is_empty() && !cascade {
-                let message = format!("cannot drop sequence {name} because other objects depend on it");
-                return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message)
-                    .with_detail(lines.join("\n"))
-                    .with_hint("Use DROP ... CASCADE to drop the dependent objects too."));
-            }
-            for table in changed {
-                self.put_table(table)?;
-            }
-            self.drop_sequence(id)?;
         }
-        Ok(())
+        self.drop_ids(at, ids, cascade).await
     }
 
     /// The sequences that go with a table, or with one of its columns.
@@ -239,9 +208,4 @@ fn needed_by_identity(name: &str, column: &str, table: &str) -> Error {
     let message = format!("cannot drop sequence {name} because column {column} of table {table} requires it");
     Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message)
         .with_hint(format!("You can drop column {column} of table {table} instead."))
-}
-
-/// Whether a stored DEFAULT names the sequence.
-pub fn names_sequence(text: &str, id: u32) -> bool {
-    text.contains(&stored_name(id))
 }

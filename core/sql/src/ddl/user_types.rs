@@ -1,4 +1,4 @@
-//! Users' types as catalog rows, and what keeps them from being dropped.
+//! Users' types as catalog rows.
 
 use super::alter::At;
 use super::apply::Change;
@@ -6,13 +6,10 @@ use super::rewrite::validate;
 use super::{TYPES, codec};
 use crate::bind::Alter;
 use orrery_base::{Error, Result, SqlState};
-use orrery_parse::ast::Name;
 use orrery_plan::Rule;
-use orrery_types::SqlType;
 use orrery_types::catalog::access::ObjectKind;
-use orrery_types::catalog::{Table, UserType, UserTypeKind};
+use orrery_types::catalog::{Definition, Node, Table, Use, UserType, UserTypeKind};
 use orrery_types::names;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Change {
@@ -43,8 +40,7 @@ impl Change {
             }
             _ => true,
         };
-        let is_renamed = old.name != changed.name;
-        if let Some(user) = self.user_of(&old, keeps_values).filter(|_| is_renamed || !keeps_values) {
+        if !keeps_values && let Some(user) = self.user_of(&old, &changed) {
             let shown = names::last(&old.name);
             let message = format!("cannot alter type \"{shown}\" because {user} uses it");
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
@@ -83,95 +79,34 @@ impl Change {
         Ok(())
     }
 
-    fn put_type(&mut self, ty: UserType) -> Result<()> {
+    pub(super) fn put_type(&mut self, ty: UserType) -> Result<()> {
         self.txn.put(TYPES, &ty.id.to_be_bytes(), &codec::encode_type(&ty))?;
         self.catalog.types.insert(ty.id, Arc::new(ty));
         Ok(())
     }
 
-    /// Drops the views and columns with values of types about to go.
-    pub(super) async fn drop_users(
-        &mut self,
-        at: At<'_>,
-        types: &[Arc<UserType>],
-        tables: &[Arc<Table>],
-    ) -> Result<()> {
-        let is_one = |ty: SqlType, domain: Option<u32>| types.iter().any(|it| it.is_of(ty, domain));
-        let views = self.catalog.views.values().chain(self.catalog.materialized.values());
-        let users = views.filter(|view| view.columns.iter().any(|column| is_one(column.ty, None)));
-        let what: Vec<(u32, String)> = users.map(|view| (view.id, view.name.clone())).collect();
-        let mut going = BTreeSet::from_iter(what.iter().map(|it| it.0));
-        going.extend(self.dependents(&what, &going, true)?);
-        self.remove_views(&going)?;
-        let mut is_first = true;
-        for table in tables.iter().filter(|table| !going.contains(&table.id.0)) {
-            for (_, column) in table.visible().filter(|(_, column)| is_one(column.ty, column.domain)) {
-                if !std::mem::take(&mut is_first) {
-                    self.txn.begin_statement()?;
-                }
-                let table = Arc::new(self.current(table)?);
-                let name = Name { text: column.name.clone(), at: 0 };
-                self.drop_column(at, &table, &name, true, true).await?;
+    /// What holds values of the type, or names them.
+    fn user_of(&self, ty: &UserType, changed: &UserType) -> Option<String> {
+        let lost = match (&ty.kind, &changed.kind) {
+            (UserTypeKind::Enum(before), UserTypeKind::Enum(now)) => {
+                before.iter().find(|it| !now.contains(it))
             }
-        }
-        Ok(())
-    }
-
-    /// Errors: 2BP01 when something is of one of them; with CASCADE, what is no column, view or function.
-    pub(super) fn drop_types(&mut self, types: &[Arc<UserType>], domain: bool, cascade: bool) -> Result<()> {
-        let word = if domain { "domain" } else { "type" };
-        let going: Vec<(u32, &str)> = types.iter().map(|it| (it.id, it.name.as_str())).collect();
-        self.drop_functions_of(word, &going, cascade)?;
-        // They may be of each other.
-        types.iter().for_each(|ty| drop(self.catalog.types.remove(&ty.id)));
-        for ty in types {
-            if let Some(user) = self.user_of(ty, false) {
-                let message = format!("cannot drop type {} because other objects depend on it", ty.name);
-                return Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message)
-                    .with_detail(format!("{user} depends on {word} {}", ty.name))
-                    .with_hint("Use DROP ... CASCADE to drop the dependent objects too."));
-            }
-            self.txn.delete(TYPES, &ty.id.to_be_bytes())?;
-        }
-        Ok(())
-    }
-
-    /// What is of this type, or, `by_name`, names it. Views are asked by their texts: a cast in one names the type.
-    fn user_of(&self, ty: &UserType, by_name: bool) -> Option<String> {
-        let is_it = |it: SqlType| !by_name && ty.is_of(it, None);
-        let names_it = |text: &str| orrery_parse::has_name(text, names::last(&ty.name));
-        for table in self.catalog.tables.values() {
-            for (_, column) in table.visible() {
-                let in_text =
-                    [&column.default, &column.generated].into_iter().flatten().any(|it| names_it(it));
-                if is_it(column.ty) || in_text || !by_name && column.domain == Some(ty.id) {
-                    return Some(format!("column {} of table {}", column.name, table.name));
-                }
-            }
-            let check = table.checks.iter().find(|it| names_it(&it.expression));
-            if check.is_some()
-                || table.indexes.iter().any(|it| it.predicate.as_ref().is_some_and(|it| names_it(it)))
-            {
-                return Some(format!("table {}", table.name));
-            }
-        }
-        for view in self.catalog.views.values() {
-            if names_it(&view.text) || view.columns.iter().any(|column| is_it(column.ty)) {
-                return Some(format!("view {}", view.name));
-            }
-        }
-        let uses = |other: &&Arc<UserType>| match &other.kind {
-            UserTypeKind::Composite(fields) => {
-                fields.iter().any(|(_, it, domain)| is_it(*it) || !by_name && *domain == Some(ty.id))
-            }
-            UserTypeKind::Domain(domain) => {
-                let is_over = !by_name && domain.parent == Some(ty.id);
-                is_it(domain.base) || is_over || domain.checks.iter().any(|it| names_it(&it.1))
-            }
-            UserTypeKind::Enum(_) => false,
+            _ => None,
         };
-        let others = self.catalog.types.values().filter(|it| it.id != ty.id);
-        others.into_iter().find(uses).map(|it| format!("type {}", it.name))
+        let holds = |definition: &Definition| {
+            lost.is_some_and(|label| {
+                definition.is_resolved() && definition.code().contains(&label.replace('\'', "''"))
+            }) || definition.uses().any(|it| matches!(it, Use::Attribute { of, .. } if of == ty.id))
+        };
+        // A function whose signature has the type holds none.
+        let is_user = |node: &Node| match self.catalog.functions.get(&node.object()) {
+            Some(function) => {
+                function.parameters.iter().flat_map(|it| &it.default).chain([&function.body]).any(holds)
+            }
+            None => node.object() != ty.id,
+        };
+        let user = self.dependents(&Node::Object(ty.id)).into_iter().find(is_user)?;
+        Some(self.catalog.describe_node(&user))
     }
 }
 

@@ -1,44 +1,47 @@
-//! Views as catalog rows, and what depends on what.
+//! Views as catalog rows.
 
 use super::apply::Change;
 use super::{NewView, VIEWS, codec};
-use crate::bind::with_renamed_relation;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::ViewSecurity;
 use orrery_types::catalog::access::ObjectKind;
-use orrery_types::catalog::{Column, Table, View, ViewColumn};
-use std::collections::BTreeSet;
+use orrery_types::catalog::{Column, Node, View, ViewColumn};
 use std::sync::Arc;
 
 impl Change {
     /// Errors: 42P07, 42P01; 42P16 when a replaced view would lose or change a column.
     pub(super) fn create_view(&mut self, new: NewView) -> Result<()> {
-        let NewView { name, columns, text, depends, replace, check_option, security } = new;
+        let NewView { name, columns, query, replace, check_option, security } = new;
         let old = self.catalog.views.get(&name).filter(|_| replace).cloned();
         if old.is_none() {
             self.check_free(&name)?;
         }
-        self.check_depends(&depends)?;
         let id = match &old {
             None => self.new_object(ObjectKind::Table, &name)?,
             Some(old) => {
                 self.catalog.require_owner(old.id)?;
                 keeps_columns(old, &columns)?;
+                let is_column = |it: &Node| matches!(it, Node::Column(..));
+                if columns.len() > old.columns.len()
+                    && self.dependents(&Node::Object(old.id)).iter().any(is_column)
+                {
+                    return Err(Error::unsupported("adding columns to a view whose row type a column has"));
+                }
                 old.id
             }
         };
-        let depends = depends.into_iter().map(|it| it.0).collect();
+        let depends = query.objects();
         self.catalog.access.update(id, |it| {
             it.is_invoker = security.invoker == Some(true);
             it.is_barrier = security.barrier == Some(true);
         });
-        let view = View { id, name: name.clone(), columns, text, depends, materialized: None, check_option };
+        let view = View { id, name: name.clone(), columns, query, depends, materialized: None, check_option };
         self.txn.put(VIEWS, &id.to_be_bytes(), &codec::encode_view(&view))?;
         self.catalog.views.insert(name, Arc::new(view));
         Ok(())
     }
 
-    /// Errors: 42P01, 42P07; 0A000 where another view names what is called otherwise now.
+    /// Errors: 42P01, 42P07.
     pub(super) fn alter_view(&mut self, changed: View, security: ViewSecurity) -> Result<()> {
         self.catalog.access.update(changed.id, |it| {
             it.is_invoker = security.invoker.unwrap_or(it.is_invoker);
@@ -52,24 +55,8 @@ impl Change {
         if old.name != changed.name {
             self.check_free(&changed.name)?;
         }
-        let all = self.catalog.views.values().chain(self.catalog.materialized.values());
-        let users: Vec<Arc<View>> = all.filter(|view| view.depends.contains(&old.id)).cloned().collect();
-        if let Some(user) = users.first().filter(|_| old.columns != changed.columns) {
-            let detail = format!("View {} uses view {}.", user.name, old.name);
-            return Err(
-                Error::unsupported("renaming a column of a view that a view uses").with_detail(detail)
-            );
-        }
-        let follow =
-            |user: &Arc<View>| with_renamed_relation(&self.catalog, user, (old.id, &old.name), &changed.name);
-        let users = match old.name == changed.name {
-            true => Vec::new(),
-            false => users.iter().map(follow).collect::<Result<Vec<_>>>()?,
-        };
-        self.txn.put(VIEWS, &changed.id.to_be_bytes(), &codec::encode_view(&changed))?;
         self.catalog.views.remove(&old.name);
-        self.catalog.views.insert(changed.name.clone(), Arc::new(changed));
-        self.put_renamed(users)
+        self.put_view(changed)
     }
 
     /// Gives a materialized view the names that its table has by now.
@@ -85,28 +72,12 @@ impl Change {
         self.put_materialized(view)
     }
 
-    /// Errors: 42P01.
-    fn check_depends(&self, depends: &[(u32, String)]) -> Result<()> {
-        for (id, used) in depends {
-            let is_there = self.catalog.tables.values().any(|table| table.id.0 == *id)
-                || self.catalog.views.values().any(|view| view.id == *id)
-                || self.catalog.functions.contains_key(id)
-                || self.catalog.sequences.contains_key(id);
-            if !is_there {
-                let message = format!("relation \"{used}\" does not exist");
-                return Err(Error::new(SqlState::UNDEFINED_TABLE, message));
-            }
-        }
-        Ok(())
-    }
-
-    /// What makes a table the rows of a materialized view. Errors: 42P01.
+    /// What makes a table the rows of a materialized view.
     pub(super) fn create_materialized(&mut self, id: u32, new: NewView, populated: bool) -> Result<()> {
-        let NewView { name, columns, text, depends, replace: _, check_option, security: _ } = new;
-        self.check_depends(&depends)?;
-        let depends = depends.into_iter().map(|it| it.0).collect();
+        let NewView { name, columns, query, replace: _, check_option, security: _ } = new;
+        let depends = query.objects();
         let materialized = Some(populated);
-        self.put_materialized(View { id, name, columns, text, depends, materialized, check_option })
+        self.put_materialized(View { id, name, columns, query, depends, materialized, check_option })
     }
 
     /// Whether a materialized view has its rows, from now on.
@@ -134,80 +105,6 @@ impl Change {
     fn put_materialized(&mut self, view: View) -> Result<()> {
         self.txn.put(VIEWS, &view.id.to_be_bytes(), &codec::encode_view(&view))?;
         self.catalog.materialized.insert(view.id, Arc::new(view));
-        Ok(())
-    }
-
-    /// Errors: 42P01; 2BP01 when another view uses one of them and CASCADE was not said.
-    pub(super) fn drop_views(&mut self, views: &[Arc<View>], cascade: bool) -> Result<()> {
-        let mut going = BTreeSet::new();
-        for view in views {
-            match self.catalog.views.get(&view.name) {
-                Some(current) if current.id == view.id => going.insert(view.id),
-                _ => {
-                    let message = format!("view \"{}\" does not exist", view.name);
-                    return Err(Error::new(SqlState::UNDEFINED_TABLE, message));
-                }
-            };
-        }
-        let what: Vec<(u32, String)> =
-            views.iter().map(|view| (view.id, format!("view {}", view.name))).collect();
-        let dependents = self.dependents(&what, &going, cascade)?;
-        going.extend(dependents);
-        self.remove_views(&going)
-    }
-
-    fn shown_table(&self, table: &Table) -> String {
-        let is_materialized = self.catalog.materialized.contains_key(&table.id.0);
-        format!("{} {}", if is_materialized { "materialized view" } else { "table" }, table.name)
-    }
-
-    /// Drops the views that use tables which are about to go. Errors: 2BP01 without CASCADE.
-    pub(super) fn drop_dependents(&mut self, tables: &[Arc<Table>], cascade: bool) -> Result<()> {
-        let what: Vec<(u32, String)> =
-            tables.iter().map(|table| (table.id.0, self.shown_table(table))).collect();
-        let own = BTreeSet::from_iter(tables.iter().map(|table| table.id.0));
-        let going = self.dependents(&what, &own, cascade)?;
-        self.remove_views(&going)
-    }
-
-    /// The views that use any of `what`, directly or not, `going` left out.
-    pub(super) fn dependents(
-        &self,
-        what: &[(u32, String)],
-        going: &BTreeSet<u32>,
-        cascade: bool,
-    ) -> Result<BTreeSet<u32>> {
-        let mut found: BTreeSet<u32> = BTreeSet::new();
-        let mut open: Vec<(u32, String)> = what.to_vec();
-        let mut lines: Vec<String> = Vec::new();
-        let first = what.first().map_or("", |it| it.1.as_str());
-        while let Some((id, shown)) = open.pop() {
-            for view in self.catalog.views.values().chain(self.catalog.materialized.values()) {
-                if view.depends.contains(&id) && !going.contains(&view.id) && found.insert(view.id) {
-                    let kind = if view.materialized.is_some() { "materialized view" } else { "view" };
-                    lines.push(format!("{kind} {} depends on {shown}", view.name));
-                    open.push((view.id, format!("{kind} {}", view.name)));
-                }
-            }
-        }
-        if found.is_empty() || cascade {
-            return Ok(found);
-        }
-        let message = format!("cannot drop {first} because other objects depend on it");
-        Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message)
-            .with_detail(lines.join("\n"))
-            .with_hint("Use DROP ... CASCADE to drop the dependent objects too."))
-    }
-
-    pub(super) fn remove_views(&mut self, ids: &BTreeSet<u32>) -> Result<()> {
-        for id in ids {
-            match self.catalog.table_by_id(*id).cloned() {
-                // A materialized one.
-                Some(table) => self.drop_table(&table, true)?,
-                None => self.txn.delete(VIEWS, &id.to_be_bytes())?,
-            }
-        }
-        self.catalog.views.retain(|_, view| !ids.contains(&view.id));
         Ok(())
     }
 }

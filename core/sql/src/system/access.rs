@@ -3,6 +3,7 @@
 use super::{
     BOOL, CatalogView, INT4, NAME, OID, OIDS, TEXT, TEXTS, int4, oid, oids, opt_text, quoted, relations, text,
 };
+use crate::bind::print::{self, Style};
 use orrery_types::array::ArrayValue;
 use orrery_types::catalog::Catalog;
 use orrery_types::catalog::CheckOption;
@@ -207,9 +208,8 @@ fn default_acls(catalog: &Catalog) -> Rows {
 }
 
 fn policies(catalog: &Catalog) -> Rows {
-    // PostgreSQL shows all but a single word in parentheses.
-    let shown = |it: &String| if it.contains(' ') { format!("({})", bare(it)) } else { it.clone() };
     let row = |(table, policy): (u32, &Policy)| {
+        let shown = |it| Some(print::policy(catalog, catalog.table_by_id(table)?, it, Style::Catalog));
         let roles = policy.roles.iter().map(|it| oid(oids::role(*it))).collect();
         vec![
             oid(oids::of(policy.id)),
@@ -218,17 +218,11 @@ fn policies(catalog: &Catalog) -> Rows {
             text(policy.command.map_or('*', Privileges::letter).to_string()),
             Datum::Bool(policy.is_permissive),
             Datum::Array(ArrayValue::of(SqlType::Int8, roles).into()),
-            opt_text(policy.using.as_ref().map(shown)),
-            opt_text(policy.check.as_ref().map(shown)),
+            opt_text(policy.using.as_ref().and_then(shown)),
+            opt_text(policy.check.as_ref().and_then(shown)),
         ]
     };
     catalog.access.policies().map(row).collect()
-}
-
-/// A condition without the parentheses around all of it.
-fn bare(text: &str) -> &str {
-    let inside = text.strip_prefix('(').and_then(|it| it.strip_suffix(')'));
-    inside.filter(|it| orrery_parse::expression(it).is_ok()).unwrap_or(text)
 }
 
 /// One row for each privilege that the current user has given or got.

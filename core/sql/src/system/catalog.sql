@@ -329,7 +329,7 @@ CREATE FUNCTION pg_catalog.pg_describe_object(classid bigint, objid bigint, objs
         WHEN 2615 THEN ''schema '' || objid::regnamespace::text
         WHEN 2618 THEN ''rule _RETURN on view '' || (SELECT ev_class::regclass::text FROM pg_catalog.pg_rewrite WHERE oid = objid) END';
 CREATE FUNCTION pg_catalog.pg_get_function_sqlbody(bigint) RETURNS text LANGUAGE sql STABLE STRICT
-    AS $$ SELECT substring(pg_get_functiondef(oid) FROM '\n(BEGIN ATOMIC\n.*END)') FROM pg_catalog.pg_proc WHERE oid = $1 AND prosrc = '' $$;
+    AS $$ SELECT substring(pg_get_functiondef(oid) FROM '\n((?:BEGIN ATOMIC\n|RETURN ).*)\n') FROM pg_catalog.pg_proc WHERE oid = $1 AND prosrc = '' $$;
 CREATE FUNCTION pg_catalog.pg_get_keywords(OUT word text, OUT catcode text, OUT barelabel boolean, OUT catdesc text, OUT baredesc text)
     RETURNS SETOF record LANGUAGE sql STABLE AS 'SELECT * FROM pg_catalog.keywords';
 CREATE FUNCTION pg_catalog.pg_get_ruledef(bigint) RETURNS text LANGUAGE sql STABLE STRICT

@@ -70,7 +70,7 @@ fn place(catalog: &Catalog, on: &Commented) -> Option<(i64, i64, i64)> {
         }
         CommentedPart::Constraint(name) => {
             let Some(table) = catalog.table_by_id(*object) else {
-                let place = catalog.domains(*object).pop()?.checks.iter().position(|it| it.0 == *name)?;
+                let place = catalog.domains(*object).pop()?.checks.iter().position(|it| it.name == *name)?;
                 return Some((oids::check(*object, place), CONSTRAINT, 0));
             };
             let found = constraints(catalog, table).into_iter().find(|it| it.name == *name)?;

@@ -1,12 +1,12 @@
-//! Constraints, defaults, and what depends on what.
+//! `pg_constraint` and `pg_attrdef`.
 
 use super::definitions::{Constraint, DomainCheck, constraints, domain_checks};
 use super::{
     BOOL, CatalogView, INT2, INT4, NAME, OID, TEXT, array_of, int2, int4, numbers, oid, oids, relations, text,
 };
+use crate::bind::print::{self, Style};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Action, Catalog};
-use orrery_types::catalog::{UserTypeKind, ValueType};
 use orrery_types::datum::Datum;
 use orrery_types::names;
 
@@ -48,20 +48,6 @@ pub(super) const VIEWS: &[CatalogView] = &[
         columns: &[("oid", OID), ("adrelid", OID), ("adnum", INT2), ("adbin", TEXT)],
         rows: defaults,
     },
-    CatalogView {
-        schema: PG,
-        name: "pg_depend",
-        columns: &[
-            ("classid", OID),
-            ("objid", OID),
-            ("objsubid", INT4),
-            ("refclassid", OID),
-            ("refobjid", OID),
-            ("refobjsubid", INT4),
-            ("deptype", TEXT),
-        ],
-        rows: dependencies,
-    },
 ];
 
 fn letter(action: Action) -> &'static str {
@@ -77,7 +63,7 @@ fn letter(action: Action) -> &'static str {
 fn constraint_rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
     for table in catalog.tables.values().filter(|it| relations::is_seen(catalog, &it.name)) {
-        for Constraint { number, name, kind, index, columns, definition, timing, key } in
+        for Constraint { number, name, kind, index, columns, check, timing, key, .. } in
             constraints(catalog, table)
         {
             let is_inherited = |parent: &std::sync::Arc<orrery_types::catalog::Table>| {
@@ -92,8 +78,8 @@ fn constraint_rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
             let check_is_local =
                 table.checks.iter().find(|it| kind == "c" && it.name == name).is_none_or(|it| !it.inherited);
             let is_local = check_is_local && (kind == "c" || parent_count == 0);
-            let is_valid = !definition.ends_with(" NOT VALID");
-            let check = (kind == "c").then_some(definition);
+            let is_valid = !check.is_some_and(|it| it.unchecked) && !key.is_some_and(|it| it.unchecked);
+            let check = check.map(|it| print::expression(catalog, &it.expression, Style::Catalog));
             rows.push(vec![
                 oid(number),
                 text(names::last(&name)),
@@ -129,12 +115,12 @@ fn constraint_rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
 fn domain_row(catalog: &Catalog, check: DomainCheck<'_>) -> Vec<Datum> {
     vec![
         oid(check.number),
-        text(check.name),
+        text(&check.check.name),
         oid(oids::schema(catalog, &check.domain.name)),
         text("c"),
         Datum::Bool(false),
         Datum::Bool(false),
-        Datum::Bool(true),
+        Datum::Bool(!check.check.unchecked),
         oid(0),
         oid(oids::of(check.domain.id)),
         oid(0),
@@ -148,7 +134,7 @@ fn domain_row(catalog: &Catalog, check: DomainCheck<'_>) -> Vec<Datum> {
         Datum::Bool(false),
         Datum::Null,
         Datum::Null,
-        text(check.definition),
+        text(print::domain_check(catalog, &check.check.expression, Style::Catalog)),
     ]
 }
 
@@ -166,8 +152,8 @@ fn defaults(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
     for table in catalog.tables.values().filter(|it| relations::is_seen(catalog, &it.name)) {
         for (ordinal, column) in table.visible() {
-            let default = column.default.as_deref().map(|it| catalog.shown_default(it));
-            if let Some(shown) = column.generated.clone().or(default) {
+            if let Some(definition) = column.generated.as_ref().or(column.default.as_ref()) {
+                let shown = print::expression(catalog, definition, Style::Catalog);
                 let number = oids::default(table, ordinal);
                 rows.push(vec![
                     oid(number),
@@ -175,129 +161,6 @@ fn defaults(catalog: &Catalog) -> Vec<Vec<Datum>> {
                     int2(table.column_number(ordinal)),
                     text(shown),
                 ]);
-            }
-        }
-    }
-    rows
-}
-
-/// Sequences that belong to columns, what views read, what constraints and indexes are of: what programs ask of the dependencies.
-fn dependencies(catalog: &Catalog) -> Vec<Vec<Datum>> {
-    const CONSTRAINT: i64 = 2606;
-    const CLASS: i64 = 1259;
-    let mut rows = Vec::new();
-    for table in catalog.tables.values().filter(|it| relations::is_seen(catalog, &it.name)) {
-        let mut depends =
-            |(class, number): (i64, i64), (on_class, on): (i64, i64), column: i64, kind: &str| {
-                rows.push(vec![
-                    oid(class),
-                    oid(number),
-                    int4(0),
-                    oid(on_class),
-                    oid(on),
-                    int4(column),
-                    text(kind),
-                ]);
-            };
-        for Constraint { number, index, columns, key, .. } in constraints(catalog, table) {
-            let own = (CONSTRAINT, number);
-            for ordinal in columns {
-                depends(own, (CLASS, oids::of(table.id.0)), ordinal as i64 + 1, "a");
-            }
-            match key {
-                Some(key) => {
-                    for ordinal in &key.target_columns {
-                        depends(own, (CLASS, oids::of(key.target)), *ordinal as i64 + 1, "n");
-                    }
-                    depends(own, (CLASS, index), 0, "n");
-                }
-                None if index != 0 => depends((CLASS, index), own, 0, "i"),
-                None => {}
-            }
-        }
-        for index in table.indexes.iter().filter(|it| !it.is_constraint) {
-            for column in index.columns.iter().filter(|it| !table.columns[it.ordinal].hidden) {
-                let on = (CLASS, oids::of(table.id.0));
-                depends((CLASS, oids::of(index.tree.0)), on, column.ordinal as i64 + 1, "a");
-            }
-        }
-        for placeholder in super::placeholder_indexes::of(table) {
-            for ordinal in placeholder.parts.iter().filter_map(|it| it.0) {
-                depends((CLASS, placeholder.number), (CLASS, oids::of(table.id.0)), ordinal as i64 + 1, "a");
-            }
-        }
-    }
-    for view in relations::seen_views(catalog).chain(catalog.materialized.values()) {
-        let read = view.depends.iter().filter(|id| catalog.relation_name(**id).is_some());
-        for (id, kind) in std::iter::once((&view.id, "i")).chain(read.map(|id| (id, "n"))) {
-            let (rule, on) = (oid(oids::rule(view.id)), oid(oids::of(*id)));
-            rows.push(vec![oid(2618), rule, int4(0), oid(1259), on, int4(0), text(kind)]);
-        }
-    }
-    for sequence in catalog.sequences.values().filter(|it| it.name.is_some()) {
-        let Some((table, ordinal)) = sequence.owner else { continue };
-        let column = catalog.table_by_id(table).and_then(|it| it.columns.get(ordinal));
-        let is_identity =
-            column.and_then(|it| it.identity).is_some_and(|identity| identity.sequence == sequence.id);
-        rows.push(vec![
-            oid(1259),
-            oid(oids::of(sequence.id)),
-            int4(0),
-            oid(1259),
-            oid(oids::of(table)),
-            int4(catalog.table_by_id(table).map_or(0, |it| it.column_number(ordinal)) as i64),
-            text(if is_identity { "i" } else { "a" }),
-        ]);
-    }
-    rows.extend(order_of_creation(catalog));
-    rows
-}
-
-/// What pg_dump must write first: a type's parts, a table's parents, a default's sequence, the tables in a function's signature.
-fn order_of_creation(catalog: &Catalog) -> Vec<Vec<Datum>> {
-    const TYPE: i64 = 1247;
-    const CLASS: i64 = 1259;
-    const FUNCTION: i64 = 1255;
-    const DEFAULT: i64 = 2604;
-    let mut rows = Vec::new();
-    let mut needs = |class, number, on_class, id: u32| {
-        rows.push(vec![
-            oid(class),
-            oid(number),
-            int4(0),
-            oid(on_class),
-            oid(oids::of(id)),
-            int4(0),
-            text("n"),
-        ]);
-    };
-    let id_of = |ty: SqlType| match ty.element().unwrap_or(ty) {
-        SqlType::Enum(id) | SqlType::Record(id) => Some(id),
-        _ => None,
-    };
-    for function in catalog.functions.values() {
-        let types = function.parameters.iter().map(|it| it.ty).chain([function.result]);
-        let ids = types.filter_map(|it| if let ValueType::Plain(ty) = it { id_of(ty) } else { None });
-        for id in ids.filter(|id| catalog.relation_name(*id).is_some()) {
-            needs(FUNCTION, oids::of(function.id), CLASS, id);
-        }
-    }
-    for ty in catalog.types.values() {
-        let parts = match &ty.kind {
-            UserTypeKind::Enum(_) => Vec::new(),
-            UserTypeKind::Composite(fields) => fields.iter().filter_map(|it| it.2.or(id_of(it.1))).collect(),
-            UserTypeKind::Domain(domain) => Vec::from_iter(domain.parent.or(id_of(domain.base))),
-        };
-        parts.into_iter().for_each(|id| needs(TYPE, oids::of(ty.id), TYPE, id));
-    }
-    for table in catalog.tables.values().filter(|it| relations::is_seen(catalog, &it.name)) {
-        table.inheritance.parents.iter().for_each(|id| needs(CLASS, oids::of(table.id.0), CLASS, *id));
-        for (ordinal, column) in table.visible() {
-            let Some(default) = &column.default else { continue };
-            for sequence in
-                catalog.sequences.values().filter(|it| default.contains(&names::stored_name(it.id)))
-            {
-                needs(DEFAULT, oids::default(table, ordinal), CLASS, sequence.id);
             }
         }
     }

@@ -1,8 +1,9 @@
 //! Definitions as text, and what functions answer about an object by its number.
 
 use super::{comments, oids, routines, types};
+use crate::bind::print::{self, Style};
 use orrery_types::catalog::{
-    Action, Catalog, ForeignKey, Index, IndexColumn, Table, UserType, UserTypeKind, View, timing_words,
+    Action, Catalog, Check, ForeignKey, Index, IndexColumn, Table, UserType, UserTypeKind, View, timing_words,
 };
 use orrery_types::catalog::{full_name, is_visible, visible_name};
 use orrery_types::names::{self, quoted};
@@ -29,6 +30,8 @@ pub enum Lookup {
     PrettyConstraint,
     /// `pg_get_viewdef`
     View,
+    /// The same in its pretty form.
+    PrettyView,
     /// `pg_get_partition_constraintdef`
     PartitionConstraint,
     /// `pg_get_partkeydef`
@@ -64,6 +67,8 @@ pub enum Lookup {
 /// The answers by number.
 pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
     let tables = || catalog.tables.values();
+    let is_pretty = matches!(what, Lookup::PrettyConstraint | Lookup::PrettyView);
+    let style = if is_pretty { Style::Pretty } else { Style::Catalog };
     match what {
         Lookup::Relation => {
             let names = oids::relations(catalog).into_iter();
@@ -79,22 +84,16 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
             gathered(&mut all.map(|(number, name)| (number, quoted(&name))))
         }
         Lookup::Index => {
-            let texts = tables().flat_map(|table| index_texts(catalog, table));
+            let texts = tables().flat_map(|table| index_texts(catalog, table, Style::Catalog));
             gathered(&mut texts.map(|(number, _, text)| (number, text)))
         }
         Lookup::IndexPart => {
             let mut all = BTreeMap::new();
             for table in tables() {
                 // With the columns it is asked for in its pretty form.
-                let (full, short) = (full_name(catalog, &table.name), visible_name(catalog, &table.name));
-                for (number, _, text) in index_texts(catalog, table) {
-                    let mut text = text.replacen(&format!(" {full} USING "), &format!(" {short} USING "), 1);
-                    if let Some((before, predicate)) = text.split_once(" WHERE (") {
-                        text = format!("{before} WHERE {}", predicate.strip_suffix(')').unwrap_or(predicate));
-                    }
-                    all.insert(number * PARTS, text);
-                }
-                add_index_parts(table, &mut all);
+                let texts = index_texts(catalog, table, Style::Pretty);
+                all.extend(texts.into_iter().map(|(number, _, text)| (number * PARTS, text)));
+                add_index_parts(catalog, table, &mut all);
             }
             all
         }
@@ -107,19 +106,15 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
             gathered(&mut tables().filter_map(said))
         }
         Lookup::Constraint | Lookup::PrettyConstraint => {
-            let is_pretty = what == Lookup::PrettyConstraint;
-            let text = |kind: &str, text: String| match is_pretty && kind == "c" {
-                true => unwrapped(&text),
-                false => text,
-            };
-            let all = tables().flat_map(|table| constraints(catalog, table));
+            let own = tables().flat_map(|table| constraints(catalog, table));
+            let own = own.map(|it| (it.number, it.definition(catalog, style)));
             let of_domains =
-                domain_checks(catalog).into_iter().map(|it| (it.number, text("c", it.definition)));
-            gathered(&mut all.map(|it| (it.number, text(it.kind, it.definition))).chain(of_domains))
+                domain_checks(catalog).into_iter().map(|it| (it.number, it.definition(catalog, style)));
+            gathered(&mut own.chain(of_domains))
         }
-        Lookup::View => {
+        Lookup::View | Lookup::PrettyView => {
             let views = catalog.views.values().chain(catalog.materialized.values());
-            gathered(&mut views.map(|view| (oids::of(view.id), restorable_text(catalog, view))))
+            gathered(&mut views.map(|view| (oids::of(view.id), view_text(catalog, view, style))))
         }
         Lookup::Role => gathered(&mut super::access::role_names(catalog)),
         Lookup::Routine
@@ -153,14 +148,14 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
 }
 
 /// The texts of the columns and expressions of a table's indexes, by the number of the index and their place in it.
-fn add_index_parts(table: &Table, all: &mut BTreeMap<i64, String>) {
+fn add_index_parts(catalog: &Catalog, table: &Table, all: &mut BTreeMap<i64, String>) {
     for (place, &ordinal) in table.primary_key.iter().chain(&table.declared.key_include).enumerate() {
         let name = quoted(&table.columns[ordinal].name);
         all.insert(oids::primary_key(table) * PARTS + place as i64 + 1, name);
     }
     for index in &table.indexes {
         let number = oids::of(index.tree.0) * PARTS;
-        let keys = key_columns(index).iter().map(|it| key_text(table, it));
+        let keys = key_columns(index).iter().map(|it| key_text(catalog, table, it, Style::Pretty));
         let included = index.include.iter().map(|&it| quoted(&table.columns[it].name));
         for (place, text) in keys.chain(included).enumerate() {
             all.insert(number + place as i64 + 1, text);
@@ -239,24 +234,8 @@ pub const SYSTEM_RELATIONS: &[(i64, &str)] = &[
 ];
 
 /// A view's query.
-pub fn view_text(view: &View) -> String {
-    format!(" {};", view.text.trim())
-}
-
-/// A query that makes the same view under this `search_path`, which pg_dump leaves empty.
-fn restorable_text(catalog: &Catalog, view: &View) -> String {
-    let is_hidden = |stored: &str| !is_visible(catalog, stored);
-    if !is_hidden(&view.name) {
-        return view_text(view);
-    }
-    // A view that this role may not bind is shown as it was written.
-    let text =
-        crate::bind::text_with_schemas(catalog, view, &is_hidden).unwrap_or_else(|_| view.text.clone());
-    if view.columns.iter().all(|it| it.name == it.inner_name) {
-        return format!(" {};", text.trim());
-    }
-    let columns: Vec<String> = view.columns.iter().map(|it| quoted(&it.name)).collect();
-    format!(" SELECT * FROM ({}) AS renamed ({});", text.trim(), columns.join(", "))
+pub fn view_text(catalog: &Catalog, view: &View, style: Style) -> String {
+    format!(" {};", print::view(catalog, view, style).trim_start_matches(' '))
 }
 
 /// The columns of an index's key, without the one that its predicate is kept in.
@@ -265,10 +244,11 @@ pub fn key_columns(index: &Index) -> &[IndexColumn] {
 }
 
 /// The indexes of a table: numbers, stored names, texts.
-pub fn index_texts(catalog: &Catalog, table: &Table) -> Vec<(i64, String, String)> {
+pub fn index_texts(catalog: &Catalog, table: &Table, style: Style) -> Vec<(i64, String, String)> {
     let text = |name: &str, unique: bool, definition: &str| {
         let unique = if unique { "UNIQUE " } else { "" };
-        let (name, on) = (quoted(names::last(name)), full_name(catalog, &table.name));
+        let qualified = if style == Style::Pretty { visible_name } else { full_name };
+        let (name, on) = (quoted(names::last(name)), qualified(catalog, &table.name));
         let only = if table.is_partitioned() { "ONLY " } else { "" };
         format!("CREATE {unique}INDEX {name} ON {only}{on} {definition}")
     };
@@ -284,7 +264,7 @@ pub fn index_texts(catalog: &Catalog, table: &Table) -> Vec<(i64, String, String
     for index in &table.indexes {
         let keys = key_columns(index).iter().enumerate();
         let keys: Vec<String> =
-            keys.map(|(place, it)| key_text(table, it) + &index.key_words(place)).collect();
+            keys.map(|(place, it)| key_text(catalog, table, it, style) + &index.key_words(place)).collect();
         let method = if index.hash { "hash" } else { "btree" };
         let mut shown = text(&index.name, index.unique, &format!("USING {method} ({})", keys.join(", ")));
         if !index.include.is_empty() {
@@ -293,7 +273,7 @@ pub fn index_texts(catalog: &Catalog, table: &Table) -> Vec<(i64, String, String
         shown.push_str(index.nulls_words());
         shown.push_str(&index.declared.options.clause());
         if let Some(predicate) = &index.predicate {
-            shown.push_str(&format!(" WHERE {}", parenthesised(predicate)));
+            shown.push_str(&format!(" WHERE {}", print::expression(catalog, predicate, style)));
         }
         all.push((oids::of(index.tree.0), index.name.clone(), shown));
     }
@@ -311,30 +291,13 @@ pub fn index_texts(catalog: &Catalog, table: &Table) -> Vec<(i64, String, String
     all
 }
 
-/// One key column of an index.
-pub fn key_text(table: &Table, column: &IndexColumn) -> String {
+/// One key column of an index, without its order.
+fn key_text(catalog: &Catalog, table: &Table, column: &IndexColumn, style: Style) -> String {
     let of = &table.columns[column.ordinal];
     match &of.generated {
-        Some(expression) if of.hidden && is_call(expression) => expression.clone(),
-        Some(expression) if of.hidden => format!("({expression})"),
+        Some(expression) if of.hidden => print::key(catalog, expression, style),
         _ => quoted(&of.name),
     }
-}
-
-/// Whether an expression is a call of a function and nothing else, which needs no parentheses.
-fn is_call(text: &str) -> bool {
-    let name = text.bytes().take_while(|it| it.is_ascii_alphanumeric() || *it == b'_').count();
-    if name == 0 || !text[name..].starts_with('(') || !text.ends_with(')') {
-        return false;
-    }
-    let mut depth = 0;
-    for (place, byte) in text.bytes().enumerate() {
-        depth += i32::from(byte == b'(') - i32::from(byte == b')');
-        if depth == 0 && byte == b')' {
-            return place + 1 == text.len();
-        }
-    }
-    false
 }
 
 /// The columns of the primary key in parentheses, and its INCLUDE.
@@ -361,11 +324,28 @@ pub struct Constraint<'a> {
     pub index: i64,
     /// Its columns' ordinals.
     pub columns: Vec<usize>,
-    pub definition: String,
+    /// The definition of all but a check, which is printed only when it is asked for.
+    text: String,
+    pub check: Option<&'a Check>,
     /// DEFERRABLE, INITIALLY DEFERRED
     pub timing: (bool, bool),
     /// What it refers to.
     pub key: Option<&'a ForeignKey>,
+}
+
+impl Constraint<'_> {
+    /// `pg_get_constraintdef`
+    pub fn definition(&self, catalog: &Catalog, style: Style) -> String {
+        match self.check {
+            Some(check) => check_text(check, &print::expression(catalog, &check.expression, style)),
+            None => self.text.clone(),
+        }
+    }
+}
+
+fn check_text(check: &Check, condition: &str) -> String {
+    let no_inherit = if check.no_inherit { " NO INHERIT" } else { "" };
+    format!("CHECK ({condition}){no_inherit}{}", if check.unchecked { " NOT VALID" } else { "" })
 }
 
 /// The constraints of a table, those of columns' domains left out.
@@ -379,7 +359,8 @@ pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a
             kind: "p",
             index: number,
             columns: table.primary_key.clone(),
-            definition: format!("PRIMARY KEY {}", primary_key_columns(table)),
+            check: None,
+            text: format!("PRIMARY KEY {}", primary_key_columns(table)),
             timing: (false, false),
             key: None,
         });
@@ -392,7 +373,8 @@ pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a
             name: index.name.clone(),
             kind: "u",
             index: number,
-            definition: unique_text(table, index),
+            check: None,
+            text: unique_text(table, index),
             columns,
             timing: index.timing,
             key: None,
@@ -404,13 +386,9 @@ pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a
             name: check.name.clone(),
             kind: "c",
             index: 0,
-            columns: check_columns(table, &check.expression),
-            definition: format!(
-                "CHECK ({}){}{}",
-                parenthesised(&check.expression),
-                if check.no_inherit { " NO INHERIT" } else { "" },
-                if check.unchecked { " NOT VALID" } else { "" }
-            ),
+            columns: table.visible().filter(|it| check.expression.reads(&it.1.name)).map(|it| it.0).collect(),
+            check: Some(check),
+            text: String::new(),
             timing: (false, false),
             key: None,
         });
@@ -422,7 +400,8 @@ pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a
             kind: "f",
             index: referenced_index(catalog, key),
             columns: key.columns.clone(),
-            definition: foreign_key_text(catalog, table, key),
+            check: None,
+            text: foreign_key_text(catalog, table, key),
             timing: (key.deferrable, key.deferred),
             key: Some(key),
         });
@@ -434,9 +413,14 @@ pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a
 pub struct DomainCheck<'a> {
     pub number: i64,
     pub domain: &'a UserType,
-    pub name: &'a str,
-    /// `CHECK (…)`
-    pub definition: String,
+    pub check: &'a Check,
+}
+
+impl DomainCheck<'_> {
+    /// `pg_get_constraintdef`
+    pub fn definition(&self, catalog: &Catalog, style: Style) -> String {
+        check_text(self.check, &print::domain_check(catalog, &self.check.expression, style))
+    }
 }
 
 /// Those of all domains that the session may see.
@@ -444,9 +428,8 @@ pub fn domain_checks(catalog: &Catalog) -> Vec<DomainCheck<'_>> {
     let mut all = Vec::new();
     for domain in catalog.types.values() {
         let UserTypeKind::Domain(kind) = &domain.kind else { continue };
-        for (place, (name, text)) in kind.checks.iter().enumerate() {
-            let definition = format!("CHECK ({})", parenthesised(text));
-            all.push(DomainCheck { number: oids::check(domain.id, place), domain, name, definition });
+        for (place, check) in kind.checks.iter().enumerate() {
+            all.push(DomainCheck { number: oids::check(domain.id, place), domain, check });
         }
     }
     all
@@ -459,41 +442,6 @@ fn unique_text(table: &Table, index: &Index) -> String {
         text.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include)));
     }
     text + timing_words(index.timing)
-}
-
-/// `CHECK ((a))` as `CHECK (a)`.
-fn unwrapped(text: &str) -> String {
-    let (own, end) = text.split_at(text.rfind(')').map_or(0, |at| at + 1));
-    let inner = own.strip_prefix("CHECK ((").and_then(|it| it.strip_suffix("))"));
-    inner.map_or_else(|| text.to_owned(), |inner| format!("CHECK ({inner}){end}"))
-}
-
-/// An expression in one pair of parentheses, however many it brought.
-fn parenthesised(text: &str) -> String {
-    let (mut depth, mut quote) = (0, None);
-    let mut is_whole = text.starts_with('(') && text.ends_with(')');
-    for (at, byte) in text.bytes().enumerate() {
-        match (quote, byte) {
-            (Some(open), _) if open == byte => quote = None,
-            (Some(_), _) => {}
-            (None, b'\'' | b'"') => quote = Some(byte),
-            (None, b'(') => depth += 1,
-            (None, b')') => {
-                depth -= 1;
-                is_whole &= depth > 0 || at + 1 == text.len();
-            }
-            _ => {}
-        }
-    }
-    if is_whole { parenthesised(&text[1..text.len() - 1]) } else { format!("({text})") }
-}
-
-/// The columns that a check names.
-fn check_columns(table: &Table, text: &str) -> Vec<usize> {
-    let is_part = |it: char| names::is_alphanumeric(it) || it == '_';
-    let words: Vec<&str> = text.split(|it| !is_part(it)).collect();
-    let named = |name: &str| words.iter().any(|it| it.eq_ignore_ascii_case(name));
-    table.visible().filter(|(_, column)| named(&column.name)).map(|it| it.0).collect()
 }
 
 fn referenced_index(catalog: &Catalog, key: &ForeignKey) -> i64 {
@@ -537,20 +485,4 @@ fn foreign_key_text(catalog: &Catalog, table: &Table, key: &ForeignKey) -> Strin
         text.push_str(" NOT VALID");
     }
     text
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn one_pair_of_parentheses() {
-        for (text, shown) in [
-            ("a > 0", "(a > 0)"),
-            ("(a > 0)", "(a > 0)"),
-            ("((a > 0))", "(a > 0)"),
-            ("(a > 0) OR (b < 1)", "((a > 0) OR (b < 1))"),
-            ("(a <> ')(')", "(a <> ')(')"),
-        ] {
-            assert_eq!(super::parenthesised(text), shown);
-        }
-    }
 }

@@ -4,6 +4,7 @@ use super::{
     BOOL, CatalogView, INT2, NAME, OID, OID_VECTOR, OIDS, TEXT, TEXTS, access, int2, oid, oid_vector, oids,
     relations, text, type_oid,
 };
+use crate::bind::print::{self, Style};
 use orrery_expr::functions::{self, ResultType, Volatility};
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
@@ -80,8 +81,11 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             true => Datum::Array(ArrayValue::of(ty, function.parameters.iter().map(of).collect()).into()),
             false => Datum::Null,
         };
-        let defaults: Vec<String> =
-            inputs.iter().filter_map(|it| Some(catalog.shown_default(it.default.as_ref()?))).collect();
+        let defaults: Vec<String> = inputs
+            .iter()
+            .flat_map(|it| &it.default)
+            .map(|it| print::expression(catalog, it, Style::Catalog))
+            .collect();
         let has_outputs = !function.outputs().is_empty();
         let has_names = function.parameters.iter().any(|it| it.name.is_some());
         vec![
@@ -104,7 +108,7 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             all_of(has_outputs, SqlType::Text, &|it| text(mode(it.mode))),
             all_of(has_names, SqlType::Text, &|it| text(it.name.as_deref().unwrap_or_default())),
             super::opt_text((!defaults.is_empty()).then(|| defaults.join(", "))),
-            text(if function.is_standard { "" } else { &function.body }),
+            text(if function.is_standard { "" } else { function.body.code() }),
             access::options(catalog.access.of(function.id), None),
             access::acl(catalog, function.id),
         ]

@@ -3,6 +3,7 @@
 use super::access::is_shown;
 use super::definitions::{Constraint, constraints, domain_checks, view_text};
 use super::{CatalogView, INT4, NAME, TEXT, int4, opt_text, relations, text, types, yes_no};
+use crate::bind::print::{self, Style};
 use orrery_types::SqlType;
 use orrery_types::catalog::access::PUBLIC_SCHEMA;
 use orrery_types::catalog::{
@@ -194,7 +195,8 @@ fn full(catalog: &Catalog, stored: &str) -> Vec<Datum> {
 
 fn schemata(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let system = ["information_schema", "pg_catalog", "public"];
-    let all = system.into_iter().chain(catalog.schemas.values().map(String::as_str));
+    let system = system.into_iter().filter(|it| *it != "public" || !catalog.lacks_public);
+    let all = system.chain(catalog.schemas.values().map(String::as_str));
     let id = |name| catalog.schema(name).or((name == "public").then_some(PUBLIC_SCHEMA));
     let owner = |name| id(name).map_or(names::ROLE_NAME, |id| catalog.access.owner_name(id));
     all.map(|name| vec![text(catalog.database_name()), text(name), text(owner(name))]).collect()
@@ -225,7 +227,12 @@ fn views(catalog: &Catalog) -> Vec<Vec<Datum>> {
             Some(CheckOption::Cascaded) => "CASCADED",
         };
         let is_written = crate::bind::is_updatable(catalog, view);
-        row.extend([text(view_text(view)), text(check), yes_no(is_written), yes_no(is_written)]);
+        row.extend([
+            text(view_text(catalog, view, Style::Catalog)),
+            text(check),
+            yes_no(is_written),
+            yes_no(is_written),
+        ]);
         row
     };
     relations::seen_views(catalog).map(row).collect()
@@ -300,9 +307,10 @@ fn column_row(
     };
     let number = |value: Option<i64>| value.map_or(Datum::Null, int4);
     let (data_type, udt_schema, udt_name) = type_words(catalog, ty);
-    let default = column.and_then(|it| it.default.as_deref()).map(|it| catalog.shown_default(it));
+    let shown = |it| print::expression(catalog, it, Style::Catalog);
+    let default = column.and_then(|it| it.default.as_ref()).map(shown);
     let identity = column.and_then(|it| it.identity);
-    let generated = column.and_then(|it| it.generated.as_deref());
+    let generated = column.and_then(|it| it.generated.as_ref()).map(shown);
     let sequence = identity.and_then(|it| catalog.sequences.get(&it.sequence));
     let of_sequence = |of: fn(&Sequence) -> i64| opt_text(sequence.map(|it| of(it).to_string()));
     let mut row = full(catalog, relation);
@@ -441,7 +449,7 @@ fn check_constraints(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
     for (table, constraint) in all(catalog).filter(|it| it.1.kind == "c") {
         let mut row = named(catalog, table, &constraint.name);
-        row.push(clause(&constraint.definition));
+        row.push(clause(&constraint.definition(catalog, Style::Catalog)));
         rows.push(row);
     }
     for table in seen(catalog) {
@@ -456,8 +464,8 @@ fn check_constraints(catalog: &Catalog) -> Vec<Vec<Datum>> {
         rows.push(vec![
             text(catalog.database_name()),
             text(schema),
-            text(check.name),
-            clause(&check.definition),
+            text(&check.check.name),
+            clause(&check.definition(catalog, Style::Catalog)),
         ]);
     }
     rows

@@ -52,6 +52,11 @@ pub static FORMAT_TYPE: Scalar = typed_entry("format type", &[Int8, Int4, Bytea]
     })
 });
 
+/// `pg_get_expr` with `pretty` true. The system relations hold expressions as the text that it gives otherwise.
+pub static PRETTY_EXPRESSION: Scalar = typed_entry("pretty expression", &[Text], Text, true, |call| {
+    call.rows(true, |values| Ok(Datum::Text(crate::bind::print::pretty(text_of(&values[0])?).into())))
+});
+
 /// The number of an object by its name: the name, the type that it becomes, whether NULL comes for others, the numbers by
 /// name, the database's name. Errors: 42P01 and the like for others, 42725.
 pub static NUMBER: Scalar =

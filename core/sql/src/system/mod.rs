@@ -10,6 +10,7 @@ mod activity;
 mod comments;
 mod constraints;
 mod definitions;
+mod depend;
 pub mod dictionary;
 pub mod extensions;
 mod functions;
@@ -32,6 +33,7 @@ mod types;
 
 pub use access::AUTHID;
 pub use definitions::{COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, lookup, primary_key_columns};
+pub use lookups::PRETTY_EXPRESSION;
 pub use named::{key, known_names, named};
 pub use orrery_plan::{SystemView, SystemViewKind};
 use orrery_types::array::ArrayValue;
@@ -41,7 +43,7 @@ use orrery_types::datum::Datum;
 pub use orrery_types::names::{ROLE_NAME, quoted};
 use orrery_types::{Element, SqlType};
 pub use partition_rules::constraint_text;
-pub use partitions::{bound_text, edges, key_definition};
+pub use partitions::{bound_text, edges, key_definition, key_list};
 pub use routines::{function_definition, path, type_text};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -73,6 +75,7 @@ fn all() -> impl Iterator<Item = &'static CatalogView> {
         partitions::VIEWS,
         types::VIEWS,
         constraints::VIEWS,
+        depend::VIEWS,
         functions::VIEWS,
         info::VIEWS,
         KEYWORDS,
@@ -157,7 +160,8 @@ fn schemas(catalog: &Catalog) -> Vec<(i64, String)> {
         (oids::SYSTEM_VIEWS_SCHEMA, SYSTEM_VIEW_SCHEMA),
     ];
     let own = catalog.schemas.iter().map(|(id, name)| (oids::of(*id), name.clone()));
-    system.into_iter().map(|(number, name)| (number, name.to_owned())).chain(own).collect()
+    let system = system.into_iter().filter(|it| it.0 != oids::PUBLIC || !catalog.lacks_public);
+    system.map(|(number, name)| (number, name.to_owned())).chain(own).collect()
 }
 
 /// What `pg_get_keywords` reads.

@@ -65,6 +65,12 @@ pub fn of(id: u32) -> i64 {
     }
 }
 
+/// The other way round.
+pub fn id_of(number: i64) -> Option<u32> {
+    let offset = number.checked_sub(FIRST_USER).filter(|it| it % 8 == 0)?;
+    u32::try_from(offset / 8).ok()
+}
+
 /// The same where the id may be the database's, or that of `public`.
 pub fn object(id: u32) -> i64 {
     match id {

@@ -3,6 +3,7 @@
 
 use super::oids;
 use super::partitions::typed_value;
+use crate::bind::print::{self, Style};
 use orrery_types::catalog::{Bound, Catalog, Edge, PartitionKey, Partitioning, Table};
 
 /// The condition; `None` for what is no partition, and for one that may have any row.
@@ -14,6 +15,10 @@ pub fn constraint_text(catalog: &Catalog, table: &Table) -> Option<String> {
     }
     let all: Vec<String> = levels.into_iter().rev().flatten().collect();
     if all.is_empty() { None } else { Some(joined(all, " AND ")) }
+}
+
+fn shown(catalog: &Catalog, key: &PartitionKey) -> String {
+    print::expression(catalog, &key.expression, Style::Catalog)
 }
 
 fn joined(mut parts: Vec<String>, word: &str) -> String {
@@ -28,21 +33,22 @@ fn conditions(catalog: &Catalog, parent: &Table, partition: &Table) -> Option<Ve
     let partitioning = parent.inheritance.partitioning.as_ref()?;
     let bound = partition.inheritance.bound.as_ref()?;
     if *bound != Bound::Default {
-        return Some(of_bound(parent, partitioning, bound));
+        return Some(of_bound(catalog, parent, partitioning, bound));
     }
     let others = catalog.children(parent).into_iter().filter_map(|it| it.inheritance.bound.as_ref());
     let others = others.filter(|it| **it != Bound::Default);
-    let taken: Vec<String> = others.map(|it| joined(of_bound(parent, partitioning, it), " AND ")).collect();
+    let taken: Vec<String> =
+        others.map(|it| joined(of_bound(catalog, parent, partitioning, it), " AND ")).collect();
     Some(if taken.is_empty() { taken } else { vec![format!("(NOT {})", joined(taken, " OR "))] })
 }
 
-fn of_bound(parent: &Table, partitioning: &Partitioning, bound: &Bound) -> Vec<String> {
+fn of_bound(catalog: &Catalog, parent: &Table, partitioning: &Partitioning, bound: &Bound) -> Vec<String> {
     let keys = &partitioning.keys;
-    let is_known = |key: &PartitionKey| format!("({} IS NOT NULL)", key.definition());
+    let is_known = |key: &PartitionKey| format!("({} IS NOT NULL)", shown(catalog, key));
     match bound {
         Bound::Default => Vec::new(),
         Bound::List(values) => {
-            let (key, ty) = (keys[0].definition(), keys[0].ty);
+            let (key, ty) = (shown(catalog, &keys[0]), keys[0].ty);
             let known = values.iter().filter(|it| !it.is_null());
             let known: Vec<String> = known.map(|it| typed_value(it, ty)).collect();
             let has_null = known.len() < values.len();
@@ -57,11 +63,11 @@ fn of_bound(parent: &Table, partitioning: &Partitioning, bound: &Bound) -> Vec<S
             }
         }
         Bound::Range(from, to) => {
-            let ends = [end(keys, from, true), end(keys, to, false)];
+            let ends = [end(catalog, keys, from, true), end(catalog, keys, to, false)];
             keys.iter().map(is_known).chain(ends.into_iter().flatten()).collect()
         }
         Bound::Hash(modulus, remainder) => {
-            let keys: Vec<String> = keys.iter().map(PartitionKey::definition).collect();
+            let keys: Vec<String> = keys.iter().map(|key| shown(catalog, key)).collect();
             let parent = oids::of(parent.id.0);
             let keys = keys.join(", ");
             vec![format!("satisfies_hash_partition('{parent}'::oid, {modulus}, {remainder}, {keys})")]
@@ -70,11 +76,11 @@ fn of_bound(parent: &Table, partitioning: &Partitioning, bound: &Bound) -> Vec<S
 }
 
 /// One end of a range: `a > 1 OR a = 1 AND b >= 2`.
-fn end(keys: &[PartitionKey], edges: &[Edge], is_lower: bool) -> Option<String> {
+fn end(catalog: &Catalog, keys: &[PartitionKey], edges: &[Edge], is_lower: bool) -> Option<String> {
     let (mut arms, mut equal) = (Vec::new(), Vec::new());
     for (place, (key, edge)) in keys.iter().zip(edges).enumerate() {
         let Edge::Value(value) = edge else { break };
-        let (key, value) = (key.definition(), typed_value(value, key.ty));
+        let (key, value) = (shown(catalog, key), typed_value(value, key.ty));
         let operator = match (is_lower, edges.get(place + 1)) {
             (true, None | Some(Edge::Min)) => ">=",
             (true, _) => ">",

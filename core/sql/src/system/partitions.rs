@@ -3,6 +3,7 @@
 use super::{
     BOOL, CatalogView, INT2, INT2_VECTOR, Lookup, OID, TEXT, int2, int4, oid, oids, relations, text, vector,
 };
+use crate::bind::print::{self, Style};
 use orrery_expr::Expr;
 use orrery_types::SqlType;
 use orrery_types::catalog::{Bound, Catalog, Edge, Index, PartitionKey, Partitioning, Strategy, Table};
@@ -87,9 +88,10 @@ fn partitioned(catalog: &Catalog) -> Vec<Vec<Datum>> {
         };
         let is_default = |it: &&&std::sync::Arc<Table>| it.inheritance.bound == Some(Bound::Default);
         let default = catalog.children(table).iter().find(is_default).map_or(0, |it| oids::of(it.id.0));
-        let number = |key: &PartitionKey| table.column(&key.shown()).filter(|_| key.is_column);
+        let number = |key: &PartitionKey| table.column(&key.column()?);
+        let exprs = partitioning.keys.iter().filter(|key| !key.is_column);
         let exprs: Vec<String> =
-            partitioning.keys.iter().filter(|key| !key.is_column).map(PartitionKey::definition).collect();
+            exprs.map(|key| print::expression(catalog, &key.expression, Style::Catalog)).collect();
         rows.push(vec![
             oid(oids::of(table.id.0)),
             text(strategy),
@@ -106,7 +108,7 @@ fn partitioned(catalog: &Catalog) -> Vec<Vec<Datum>> {
 pub(super) fn text_of(catalog: &Catalog, table: &Table, what: Lookup) -> Option<String> {
     match what {
         Lookup::PartitionConstraint => super::constraint_text(catalog, table),
-        Lookup::PartitionKey => table.inheritance.partitioning.as_ref().map(key_definition),
+        Lookup::PartitionKey => key_definition(catalog, table, Style::Catalog),
         _ => {
             let is_one = table.is_partitioned() || table.inheritance.bound.is_some();
             let numbers = catalog.partition_line(table);
@@ -117,14 +119,15 @@ pub(super) fn text_of(catalog: &Catalog, table: &Table, what: Lookup) -> Option<
 }
 
 /// `pg_get_partkeydef`
-pub fn key_definition(partitioning: &Partitioning) -> String {
-    let one = |key: &PartitionKey| {
-        let text = key.definition();
-        // Once more in parentheses, as PostgreSQL has it here.
-        if text.starts_with('(') { format!("({text})") } else { text }
-    };
-    let keys: Vec<String> = partitioning.keys.iter().map(one).collect();
-    format!("{} ({})", partitioning.strategy.word(), keys.join(", "))
+pub fn key_definition(catalog: &Catalog, table: &Table, style: Style) -> Option<String> {
+    let strategy = table.inheritance.partitioning.as_ref()?.strategy;
+    Some(format!("{} ({})", strategy.word(), key_list(catalog, table, style)))
+}
+
+/// The parts of a table's partition key.
+pub fn key_list(catalog: &Catalog, table: &Table, style: Style) -> String {
+    let keys = table.inheritance.partitioning.iter().flat_map(|it| &it.keys);
+    keys.map(|key| print::key(catalog, &key.expression, style)).collect::<Vec<_>>().join(", ")
 }
 
 /// A value in an expression.

@@ -5,6 +5,7 @@ use super::{
     int2, int4, oid, oid_vector, oids, operator_classes, opt_text, partitions, placeholder_indexes, text,
     types, vector,
 };
+use crate::bind::print::{self, Style};
 use orrery_types::SqlType;
 use orrery_types::catalog::access::{PUBLIC_SCHEMA, Security};
 use orrery_types::catalog::{Catalog, Column, Index, IndexColumn, Table, View, is_temporary};
@@ -230,11 +231,9 @@ fn namespaces(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let owned = |id: u32, name: &str| {
         vec![oid(oids::object(id)), text(name), access::owner(catalog, id), access::acl(catalog, id)]
     };
-    let mut rows = vec![
-        row(oids::PG_CATALOG, PG),
-        owned(PUBLIC_SCHEMA, "public"),
-        row(oids::INFORMATION_SCHEMA, "information_schema"),
-    ];
+    let mut rows = vec![row(oids::PG_CATALOG, PG)];
+    rows.extend((!catalog.lacks_public).then(|| owned(PUBLIC_SCHEMA, "public")));
+    rows.push(row(oids::INFORMATION_SCHEMA, "information_schema"));
     if let Some(prefix) = &catalog.temporary {
         rows.push(row(13_001, prefix.trim_end_matches('.')));
     }
@@ -587,8 +586,9 @@ fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
     for table in catalog.tables.values().filter(|it| is_seen(catalog, &it.name)) {
         let mut add = |number: i64, of: Option<&Index>, keys: &[IndexColumn]| {
+            let printed = |it| print::expression(catalog, it, Style::Catalog);
             let (unique, predicate) =
-                of.map_or((true, None), |index| (index.unique, index.predicate.as_deref()));
+                of.map_or((true, None), |index| (index.unique, index.predicate.as_ref().map(printed)));
             let include: &[usize] = of.map_or(&table.declared.key_include, |index| &index.include);
             // A column that is an expression's has no number.
             let shown =
@@ -598,7 +598,7 @@ fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 (&table.columns[it.ordinal], of.and_then(|index| index.declared.keys.get(place)))
             });
             let exprs = keys.iter().map(|it| &table.columns[it.ordinal]).filter(|it| it.hidden);
-            let exprs: Vec<&str> = exprs.filter_map(|it| it.generated.as_deref()).collect();
+            let exprs: Vec<String> = exprs.filter_map(|it| it.generated.as_ref()).map(printed).collect();
             let (yes, no) = (|| Datum::Bool(true), || Datum::Bool(false));
             rows.push(vec![
                 oid(number),
@@ -678,7 +678,7 @@ fn materialized(catalog: &Catalog) -> Vec<Vec<Datum>> {
             Datum::Null,
             Datum::Bool(has_indexes(table)),
             Datum::Bool(view.materialized == Some(true)),
-            text(definitions::view_text(view)),
+            text(definitions::view_text(catalog, view, Style::Catalog)),
         ])
     };
     tables.filter_map(row).collect()
@@ -708,7 +708,7 @@ fn views(catalog: &Catalog) -> Vec<Vec<Datum>> {
             text(catalog.schema_name(&view.name)),
             text(names::last(&view.name)),
             text(catalog.access.owner_name(view.id)),
-            text(definitions::view_text(view)),
+            text(definitions::view_text(catalog, view, Style::Catalog)),
         ]
     };
     seen_views(catalog).map(row).collect()
@@ -717,7 +717,7 @@ fn views(catalog: &Catalog) -> Vec<Vec<Datum>> {
 fn index_texts(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut rows = Vec::new();
     for table in catalog.tables.values().filter(|it| is_seen(catalog, &it.name)) {
-        for (_, name, definition) in definitions::index_texts(catalog, table) {
+        for (_, name, definition) in definitions::index_texts(catalog, table, Style::Catalog) {
             rows.push(vec![
                 text(catalog.schema_name(&table.name)),
                 text(names::last(&table.name)),

@@ -3,6 +3,7 @@
 
 use super::definitions::Lookup;
 use super::oids;
+use crate::bind::print::{self, Style};
 use orrery_types::SqlType;
 use orrery_types::catalog::Volatility;
 use orrery_types::catalog::{Catalog, Function, FunctionParameter, ParameterMode, ValueType};
@@ -38,7 +39,12 @@ pub fn type_text(catalog: &Catalog, ty: ValueType) -> String {
     name + brackets
 }
 
-fn parameter(catalog: &Catalog, function: &Function, it: &FunctionParameter, with_default: bool) -> String {
+fn parameter(
+    catalog: &Catalog,
+    function: &Function,
+    it: &FunctionParameter,
+    defaults: Option<Style>,
+) -> String {
     let mode = match it.mode {
         ParameterMode::In if function.is_procedure => "IN ",
         ParameterMode::In | ParameterMode::Table => "",
@@ -47,15 +53,15 @@ fn parameter(catalog: &Catalog, function: &Function, it: &FunctionParameter, wit
         ParameterMode::Variadic => "VARIADIC ",
     };
     let name = it.name.as_ref().map(|name| quoted(name) + " ").unwrap_or_default();
-    let default = it.default.as_ref().filter(|_| with_default);
-    let default = default.map(|it| format!(" DEFAULT {}", catalog.shown_default(it))).unwrap_or_default();
+    let default = it.default.as_ref().zip(defaults).map(|(it, style)| print::expression(catalog, it, style));
+    let default = default.map(|it| format!(" DEFAULT {it}")).unwrap_or_default();
     format!("{mode}{name}{}{default}", type_text(catalog, it.ty))
 }
 
-/// What stands in parentheses after a function's name.
-fn function_arguments(catalog: &Catalog, function: &Function, with_defaults: bool) -> String {
+/// What stands in parentheses after a function's name. `defaults`: how those are written, if they are.
+fn function_arguments(catalog: &Catalog, function: &Function, defaults: Option<Style>) -> String {
     let own = function.parameters.iter().filter(|it| it.mode != ParameterMode::Table);
-    own.map(|it| parameter(catalog, function, it, with_defaults)).collect::<Vec<_>>().join(", ")
+    own.map(|it| parameter(catalog, function, it, defaults)).collect::<Vec<_>>().join(", ")
 }
 
 /// What follows RETURNS. `None`: a procedure.
@@ -64,7 +70,7 @@ fn function_result(catalog: &Catalog, function: &Function) -> Option<String> {
         return None;
     }
     let columns = function.parameters.iter().filter(|it| it.mode == ParameterMode::Table);
-    let columns: Vec<String> = columns.map(|it| parameter(catalog, function, it, false)).collect();
+    let columns: Vec<String> = columns.map(|it| parameter(catalog, function, it, None)).collect();
     if !columns.is_empty() {
         return Some(format!("TABLE({})", columns.join(", ")));
     }
@@ -77,9 +83,10 @@ fn function_result(catalog: &Catalog, function: &Function) -> Option<String> {
 }
 
 /// The statement that makes the function.
-pub fn function_definition(catalog: &Catalog, function: &Function) -> String {
+pub fn function_definition(catalog: &Catalog, function: &Function, style: Style) -> String {
     let word = if function.is_procedure { "procedure" } else { "function" };
-    let (name, arguments) = (full_name(catalog, &function.name), function_arguments(catalog, function, true));
+    let (name, arguments) =
+        (full_name(catalog, &function.name), function_arguments(catalog, function, Some(style)));
     let mut text = format!("CREATE OR REPLACE {} {name}({arguments})\n", word.to_ascii_uppercase());
     if let Some(result) = function_result(catalog, function) {
         text.push_str(&format!(" RETURNS {result}\n"));
@@ -101,13 +108,13 @@ pub fn function_definition(catalog: &Catalog, function: &Function) -> String {
         text.push_str(&format!(" SET search_path TO {}\n", schemas.join(", ")));
     }
     text.push_str(&match function.is_standard {
-        true => format!("BEGIN ATOMIC\n {};\nEND\n", function.body.trim_end_matches(';')),
+        true => print::standard_body(catalog, function, style) + "\n",
         false => {
             let mut tag = word.to_owned();
-            while function.body.contains(&format!("${tag}")) {
+            while function.body.code().contains(&format!("${tag}")) {
                 tag.push('x');
             }
-            format!("AS ${tag}${}${tag}$\n", function.body)
+            format!("AS ${tag}${}${tag}$\n", function.body.code())
         }
     });
     text
@@ -148,7 +155,7 @@ pub(super) fn all(catalog: &Catalog) -> Vec<Routine> {
                 None => names::schema_of(&function.name).is_none(),
             },
             types: inputs.iter().map(|it| type_text(catalog, it.ty)).collect::<Vec<_>>().join(","),
-            arguments: function_arguments(catalog, function, true),
+            arguments: function_arguments(catalog, function, Some(Style::Catalog)),
             result: function_result(catalog, function),
         }
     });
@@ -173,8 +180,10 @@ pub(super) fn said(catalog: &Catalog, what: Lookup) -> Vec<(i64, String)> {
         catalog.functions.values().map(|it| (oids::of(it.id), say(catalog, it))).collect()
     };
     let say: fn(Routine) -> Option<String> = match what {
-        Lookup::RoutineDefinition => return of_users(function_definition),
-        Lookup::RoutineIdentity => return of_users(|catalog, it| function_arguments(catalog, it, false)),
+        Lookup::RoutineDefinition => {
+            return of_users(|catalog, it| function_definition(catalog, it, Style::Catalog));
+        }
+        Lookup::RoutineIdentity => return of_users(|catalog, it| function_arguments(catalog, it, None)),
         Lookup::Procedure => |it| Some(format!("{}({})", it.shown(), it.types)),
         Lookup::VisibleRoutine => |it| it.is_visible.then(String::new),
         Lookup::RoutineArguments => |it| Some(it.arguments),

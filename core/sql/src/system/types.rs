@@ -1,6 +1,7 @@
 //! Types: their numbers, and `pg_type`.
 
 use super::{BOOL, CatalogView, INT2, INT4, NAME, OID, TEXT, int4, oid, oids, text};
+use crate::bind::print::{self, Style};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::access::RoleId;
 use orrery_types::catalog::declared::COLLATIONS;
@@ -428,7 +429,7 @@ struct Row<'a> {
     base: i64,
     base_modifier: i64,
     collation: i64,
-    default: Option<&'a str>,
+    default: Option<String>,
     owner: RoleId,
     acl: Datum,
 }
@@ -538,7 +539,7 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 base: domain.parent.map_or_else(|| type_oid(domain.base), oids::of),
                 base_modifier: modifier(domain.base),
                 collation: collation(domain.base),
-                default: domain.default.as_deref(),
+                default: domain.default.as_ref().map(|it| print::expression(catalog, it, Style::Catalog)),
                 ..own
             },
         }));

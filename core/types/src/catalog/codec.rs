@@ -1,6 +1,6 @@
 //! The byte format of catalog rows. All integers are little-endian; `str` is u32 length then UTF-8; `list` is
 //! u32 count then the items; `opt` is u8 0 or 1 then the item; `bool` is u8 0 or 1; `bits` are several in a u8,
-//! the first the lowest. Nothing may follow the last field.
+//! the first the lowest. Nothing may follow the last field. An expression or a query is a `str`: see [`crate::catalog::Definition`].
 //!
 //! ```text
 //! type        u8 tag: 0 unknown, 1 boolean, 2 smallint, 3 integer, 4 bigint, 5 real, 6 double, 7 numeric,
@@ -50,7 +50,7 @@
 //! ```
 
 use crate::catalog::{
-    Check, CheckOption, Column, Entries, Identity, Index, IndexColumn, Inheritance, LiveRows,
+    Check, CheckOption, Column, Definition, Entries, Identity, Index, IndexColumn, Inheritance, LiveRows,
     PlaceholderIndex, Table, View, ViewColumn,
 };
 use crate::datum::{Datum, Interval};
@@ -134,7 +134,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
         out.str(name);
         out.ty(column.assigned());
         out.bool(*not_null);
-        out.opt(default.as_ref(), |out, text| out.str(text));
+        out.opt(default.as_ref(), Writer::definition);
         out.opt(identity.as_ref(), |out, identity| {
             out.bool(identity.always);
             out.u32(identity.sequence);
@@ -144,15 +144,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
     out.opt(primary_key_name.as_ref(), |out, name| out.str(name));
     out.opt(row_id_sequence.as_ref(), |out, sequence| out.u32(*sequence));
     out.list(indexes, encode_index);
-    out.list(checks, |out, check| {
-        let Check { name, expression, unchecked, no_inherit, inherited } = check;
-        // Marks that no name begins with.
-        let marks = [(*unchecked, UNCHECKED), (*no_inherit, NO_INHERIT), (*inherited, INHERITED)];
-        let mut marked: String = marks.iter().filter(|it| it.0).map(|it| it.1).collect();
-        marked.push_str(name);
-        out.str(&marked);
-        out.str(expression);
-    });
+    out.list(checks, encode_check);
     constraints::encode(&mut out, columns, indexes, foreign_keys);
     if version >= VERSION_3 {
         inheritance::encode(&mut out, inheritance);
@@ -193,7 +185,7 @@ fn encode_index(out: &mut Writer, index: &Index) {
         out.bits(&[column.descending, column.other_nulls]);
     });
     out.bool(*unique);
-    let is_marked = *nulls_equal && *entries != Entries::Unchecked;
+    let is_marked = *nulls_equal != (*entries == Entries::Unchecked);
     let is_repeated = *entries == Entries::Repeated;
     let flags =
         [*is_constraint, *nulls_equal, *deferrable, *deferred, is_marked, is_repeated, *hash, *is_sparse];
@@ -215,7 +207,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
             let (name, ty) = (input.str()?, input.ty()?);
             Ok(Column {
                 not_null: input.bool()?,
-                default: input.opt(Reader::str)?,
+                default: input.opt(Reader::definition)?,
                 identity: input
                     .opt(|input| Ok(Identity { always: input.bool()?, sequence: input.u32()? }))?,
                 ..Column::new(&name, ty)
@@ -235,7 +227,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
             let [is_constraint, nulls_equal, deferrable, deferred, is_marked, is_repeated, hash, is_sparse] =
                 input.bits()?;
             let entries = match (nulls_equal, is_marked, is_repeated) {
-                (true, false, _) => Entries::Unchecked,
+                (true, false, _) | (false, true, _) => Entries::Unchecked,
                 (_, _, true) => Entries::Repeated,
                 _ => Entries::Sound,
             };
@@ -255,20 +247,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
                 declared: Default::default(),
             })
         })?,
-        checks: input.list(|input| {
-            let (name, expression) = (input.str()?, input.str()?);
-            let mut own = name.as_str();
-            let mut is_marked = |mark: char| match own.strip_prefix(mark) {
-                Some(rest) => {
-                    own = rest;
-                    true
-                }
-                None => false,
-            };
-            let (unchecked, no_inherit) = (is_marked(UNCHECKED), is_marked(NO_INHERIT));
-            let inherited = is_marked(INHERITED);
-            Ok(Check { name: own.to_owned(), expression, unchecked, no_inherit, inherited })
-        })?,
+        checks: input.list(decode_check)?,
         foreign_keys: Vec::new(),
         inheritance: Inheritance::default(),
         statistics: None,
@@ -293,7 +272,8 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
     input.end()?;
     if table.primary_key.is_empty() {
         // Their entries were always made in one way.
-        let unchecked = table.indexes.iter_mut().filter(|index| index.entries == Entries::Unchecked);
+        let is_of_nulls = |index: &&mut Index| index.entries == Entries::Unchecked && index.nulls_equal;
+        let unchecked = table.indexes.iter_mut().filter(is_of_nulls);
         unchecked.for_each(|index| index.entries = Entries::Sound);
     }
     let count = table.columns.len();
@@ -305,6 +285,31 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
     Ok(table)
 }
 
+fn encode_check(out: &mut Writer, check: &Check) {
+    let Check { name, expression, unchecked, no_inherit, inherited } = check;
+    // Marks that no name begins with.
+    let marks = [(*unchecked, UNCHECKED), (*no_inherit, NO_INHERIT), (*inherited, INHERITED)];
+    let mut marked: String = marks.iter().filter(|it| it.0).map(|it| it.1).collect();
+    marked.push_str(name);
+    out.str(&marked);
+    out.definition(expression);
+}
+
+fn decode_check(input: &mut Reader<'_>) -> Result<Check> {
+    let (name, expression) = (input.str()?, input.definition()?);
+    let mut own = name.as_str();
+    let mut is_marked = |mark: char| match own.strip_prefix(mark) {
+        Some(rest) => {
+            own = rest;
+            true
+        }
+        None => false,
+    };
+    let (unchecked, no_inherit) = (is_marked(UNCHECKED), is_marked(NO_INHERIT));
+    let inherited = is_marked(INHERITED);
+    Ok(Check { name: own.to_owned(), expression, unchecked, no_inherit, inherited })
+}
+
 /// What the stored name of a CHECK begins with that is NOT VALID.
 const UNCHECKED: char = '\u{3}';
 /// And, after that mark, that of a CHECK that is NO INHERIT.
@@ -314,7 +319,7 @@ const INHERITED: char = '\u{5}';
 
 /// Encodes a view.
 pub fn encode_view(view: &View) -> Vec<u8> {
-    let View { id, name, columns, text, depends, materialized, check_option } = view;
+    let View { id, name, columns, query, depends, materialized, check_option } = view;
     let is_plain = materialized.is_none() && check_option.is_none();
     let mut out = Writer(vec![if is_plain { VERSION } else { VERSION_2 }]);
     out.u32(*id);
@@ -324,7 +329,7 @@ pub fn encode_view(view: &View) -> Vec<u8> {
         out.str(&column.inner_name);
         out.ty(column.ty);
     });
-    out.str(text);
+    out.definition(query);
     out.list(depends, |out, id| out.u32(*id));
     match (materialized, check_option) {
         (Some(populated), _) => out.bool(*populated),
@@ -343,7 +348,7 @@ pub fn decode_view(bytes: &[u8]) -> Result<View> {
         name: input.str()?,
         columns: input
             .list(|input| Ok(ViewColumn { name: input.str()?, inner_name: input.str()?, ty: input.ty()? }))?,
-        text: input.str()?,
+        query: input.definition()?,
         depends: input.list(Reader::u32)?,
         materialized: None,
         check_option: None,
@@ -395,6 +400,10 @@ impl Writer {
 
     fn str(&mut self, value: &str) {
         self.bytes(value.as_bytes());
+    }
+
+    fn definition(&mut self, value: &Definition) {
+        self.str(&value.encode());
     }
 
     fn list<T>(&mut self, items: &[T], mut item: impl FnMut(&mut Self, &T)) {
@@ -578,6 +587,10 @@ impl<'a> Reader<'a> {
     fn bytes(&mut self) -> Result<&'a [u8]> {
         let len = self.u32()? as usize;
         self.take(len)
+    }
+
+    fn definition(&mut self) -> Result<Definition> {
+        Ok(Definition::decode(&self.str()?))
     }
 
     fn str(&mut self) -> Result<String> {

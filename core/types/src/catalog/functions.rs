@@ -5,7 +5,7 @@ use crate::SqlType;
 use crate::names;
 use std::sync::Arc;
 
-/// A function. Its body is a text that is bound anew wherever it is called.
+/// A function.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Function {
     pub id: u32,
@@ -17,8 +17,8 @@ pub struct Function {
     pub result: ValueType,
     /// RETURNS SETOF, RETURNS TABLE
     pub is_set: bool,
-    /// Its statements.
-    pub body: String,
+    /// Its statements. As in PostgreSQL, the names in a body that was given as a string are looked up at each call.
+    pub body: super::Definition,
     /// RETURN or BEGIN ATOMIC, not a string.
     pub is_standard: bool,
     /// A procedure: CALL runs it, and nothing else does.
@@ -37,7 +37,7 @@ pub struct FunctionParameter {
     pub mode: ParameterMode,
     pub ty: ValueType,
     /// DEFAULT, as SQL text.
-    pub default: Option<String>,
+    pub default: Option<super::Definition>,
 }
 
 /// Which way a parameter goes.

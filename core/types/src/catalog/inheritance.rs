@@ -4,7 +4,6 @@ use super::{Catalog, Table};
 use crate::SqlType;
 use crate::datum::Datum;
 use crate::encode;
-use crate::names::{self, quoted};
 use orrery_base::Result;
 use std::sync::Arc;
 
@@ -32,8 +31,8 @@ pub struct Partitioning {
 /// A part of a partition key.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PartitionKey {
-    /// SQL text over the table's columns: a name, quoted, or an expression.
-    pub text: String,
+    /// Over the table's columns.
+    pub expression: super::Definition,
     /// It is a column, not an expression.
     pub is_column: bool,
     pub ty: SqlType,
@@ -233,11 +232,11 @@ impl Catalog {
 }
 
 impl PartitionKey {
-    /// Its column's name, or its text.
-    pub fn shown(&self) -> String {
-        match self.text.strip_prefix('"').and_then(|it| it.strip_suffix('"')).filter(|_| self.is_column) {
-            Some(name) => name.replace("\"\"", "\""),
-            None => self.text.clone(),
+    /// Its column's name, if it is a column.
+    pub fn column(&self) -> Option<String> {
+        match self.expression.uses().next() {
+            Some(super::Use::OwnColumn(name)) if self.is_column => Some(name),
+            _ => None,
         }
     }
 }
@@ -246,7 +245,8 @@ impl Table {
     /// What a column is, for one that is compared with that of another table: its name, or what it holds the values of.
     fn column_sign(&self, ordinal: usize) -> (&str, bool) {
         let column = &self.columns[ordinal];
-        (column.generated.as_deref().filter(|_| column.hidden).unwrap_or(&column.name), column.hidden)
+        let expression = column.generated.as_ref().filter(|_| column.hidden);
+        (expression.map_or(&column.name, |it| it.code()), column.hidden)
     }
 
     /// The place of the index that is to a partition what `index` of `parent` is to that.
@@ -273,43 +273,5 @@ impl Table {
     /// The ordinals here of columns of another table. `None`: one is missing.
     pub fn columns_like(&self, other: &Table, ordinals: &[usize]) -> Option<Vec<usize>> {
         ordinals.iter().map(|&ordinal| self.column(&other.columns[ordinal].name)).collect()
-    }
-}
-
-impl PartitionKey {
-    /// As PostgreSQL shows it: an expression that is no call stands in parentheses.
-    pub fn definition(&self) -> String {
-        match (self.is_column, self.is_call()) {
-            (true, _) => quoted(&self.shown()),
-            (_, true) => self.text.clone(),
-            _ => format!("({})", self.text),
-        }
-    }
-
-    /// Whether the text is a name and one pair of parentheses around the rest.
-    fn is_call(&self) -> bool {
-        let Some((name, rest)) = self.text.split_once('(') else { return false };
-        let is_name =
-            !name.is_empty() && name.chars().all(|it| names::is_alphanumeric(it) || "_.\"".contains(it));
-        let (mut depth, mut quote) = (1_usize, None);
-        let end = rest.char_indices().find(|&(_, it)| {
-            match (quote, it) {
-                (Some(mark), _) if mark == it => quote = None,
-                (Some(_), _) => {}
-                (None, '\'' | '"') => quote = Some(it),
-                (None, '(') => depth += 1,
-                (None, ')') => depth -= 1,
-                _ => {}
-            }
-            depth == 0
-        });
-        is_name && end.is_some_and(|(at, _)| at + 1 == rest.len())
-    }
-}
-
-impl Partitioning {
-    /// The parts of its key.
-    pub fn key_text(&self) -> String {
-        self.keys.iter().map(PartitionKey::definition).collect::<Vec<_>>().join(", ")
     }
 }

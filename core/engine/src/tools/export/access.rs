@@ -3,21 +3,19 @@
 
 use super::roles::settings;
 use super::syntax::{list, name, path};
-use orrery_base::Result;
-use orrery_sql::bind::qualified_condition;
+use orrery_sql::bind::print::{self, Style};
 use orrery_sql::system::type_text;
 use orrery_types::catalog::access::{Access, Acl, DATABASE, Grant, Object, ObjectKind, Privileges, RoleId};
 use orrery_types::catalog::{Catalog, Table, is_temporary};
 use std::sync::Arc;
 
-/// Errors: what binding a policy's text gives.
-pub(super) fn statements(catalog: &Catalog) -> Result<Vec<String>> {
+pub(super) fn statements(catalog: &Catalog) -> Vec<String> {
     let (access, mut all) = (&catalog.access, Vec::new());
     for object in catalog.objects().filter(|it| access.objects.contains_key(&it.id) && !is_temporary(it.name))
     {
         all.extend(of_object(catalog, &object));
         if let Some(table) = catalog.table_by_id(object.id) {
-            all.extend(row_security(catalog, table)?);
+            all.extend(row_security(catalog, table));
         }
     }
     let database = format!("DATABASE {}", name(catalog.database_name()));
@@ -40,7 +38,7 @@ pub(super) fn statements(catalog: &Catalog) -> Result<Vec<String>> {
             }));
         }
     }
-    Ok(all)
+    all
 }
 
 fn of_object(catalog: &Catalog, object: &Object<'_>) -> Vec<String> {
@@ -124,7 +122,7 @@ fn grant(access: &Access, grant: &Grant, column: &str, on: &str) -> Vec<String> 
     parts.into_iter().filter(|it| !it.0.is_empty()).map(one).collect()
 }
 
-fn row_security(catalog: &Catalog, table: &Arc<Table>) -> Result<Vec<String>> {
+fn row_security(catalog: &Catalog, table: &Arc<Table>) -> Vec<String> {
     let (security, shown, mut all) = (catalog.access.of(table.id.0), path(catalog, &table.name), Vec::new());
     for (is_on, verb) in [(security.row_security, "ENABLE"), (security.forces_row_security, "FORCE")] {
         all.extend(is_on.then(|| format!("ALTER TABLE {shown} {verb} ROW LEVEL SECURITY")));
@@ -137,11 +135,10 @@ fn row_security(catalog: &Catalog, table: &Arc<Table>) -> Result<Vec<String>> {
             format!("CREATE POLICY {} ON {shown} AS {kind} FOR {command} TO {roles}", name(&policy.name));
         for (clause, text) in [("USING", &policy.using), ("WITH CHECK", &policy.check)] {
             if let Some(text) = text {
-                statement +=
-                    &format!(" {clause} ({})", qualified_condition(catalog, table, policy.id, text)?);
+                statement += &format!(" {clause} ({})", print::policy(catalog, table, text, Style::Script));
             }
         }
         all.push(statement);
     }
-    Ok(all)
+    all
 }

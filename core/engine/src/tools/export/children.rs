@@ -13,7 +13,7 @@ pub(super) struct ChildTable<'a> {
 }
 
 /// A table's parents, not counting a partitioned table.
-pub(super) fn parents(table: &Table) -> &[u32] {
+fn parents(table: &Table) -> &[u32] {
     if table.inheritance.bound.is_some() { &[] } else { &table.inheritance.parents }
 }
 

@@ -5,7 +5,7 @@
 //! 2. What rows could break while they arrive in any order (unique and foreign keys) comes after them; what
 //!    belongs to each row alone (types, checks, generated columns, primary keys) before. Indexes that keep an
 //!    expression in the rows come before them, too, so that no row is written twice.
-//! 3. What is in `public` is named without its schema, as stored texts name it; everything else with it.
+//! 3. What is in `public` is named without its schema; everything else with it.
 //! 4. Names of sequences, indexes and constraints are the old ones, also where CREATE would choose another.
 //!
 //! It knows nothing of files and formats: the caller reads the rows and writes the script. Temporary tables,
@@ -15,11 +15,12 @@ mod access;
 mod children;
 mod comments;
 mod declared;
+mod deferred;
+mod order;
 mod relations;
 mod roles;
 mod routines;
 mod syntax;
-mod views;
 
 use crate::session::Session;
 use crate::state::sequences;
@@ -27,9 +28,8 @@ use crate::state::session::SessionHandle;
 use crate::statement::bind;
 use orrery_base::task::Task;
 use orrery_base::{Cx, Result};
-use orrery_types::catalog::{Catalog, Function, Table, is_temporary};
+use orrery_types::catalog::{Catalog, Table, is_temporary};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use syntax::{literal, name, path};
 
 pub(crate) use relations::create_index;
@@ -65,7 +65,7 @@ async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
     let viewer = scope.view.of(&catalog).viewer.clone();
     let catalog = Catalog { viewer, ..(*catalog).clone() };
     catalog.require_superuser("export a database")?;
-    let catalog = catalog.without_server();
+    let mut catalog = catalog.without_server();
     let mut positions = BTreeMap::new();
     for sequence in catalog.sequences.values().filter(|it| it.name.is_some()) {
         positions.insert(sequence.id, sequences::position_of(&session.db, cx, &scope.txn, sequence).await?);
@@ -73,35 +73,42 @@ async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
     if state.explicit.is_none() {
         scope.txn.rollback();
     }
+    let broken = deferred::remove_broken_views(&mut catalog);
+    let (early, deferred) = deferred::split(&catalog);
     let mut script = Script {
-        catalog: &catalog,
-        late: Vec::new(),
+        catalog: &early,
+        prerequisites: order::prerequisites(&early),
+        visited: BTreeSet::new(),
+        deferred,
+        has_rows: false,
         refreshes: Vec::new(),
         made: BTreeSet::new(),
         out: SchemaScript::default(),
     };
-    script.out.before = roles::statements(&catalog.access);
-    script.schemas();
-    script.out.before.extend(declared::extensions(&catalog));
-    script.sequences();
-    script.types_and_functions()?;
-    script.tables();
+    script.before_the_rows();
+    script.has_rows = true;
     script.after_the_rows();
     let alterations = declared::alterations(&catalog, &script.lasting_tables());
     script.out.after.extend(alterations);
-    script.views()?;
+    script.remaining_objects();
+    script.out.after.extend(broken);
     script.out.after.extend(comments::statements(&catalog));
     script.positions(&positions);
-    script.out.after.extend(access::statements(&catalog)?);
+    script.out.after.extend(access::statements(&catalog));
     script.out.after.append(&mut script.refreshes);
     Ok(script.out)
 }
 
 /// A script under way.
 struct Script<'c> {
+    /// Without what is `deferred`.
     catalog: &'c Catalog,
-    /// Functions that read relations, and are checked when they are made: they come after those.
-    late: Vec<Arc<Function>>,
+    prerequisites: BTreeMap<u32, BTreeSet<u32>>,
+    /// The objects that were created, or are waiting for their prerequisites.
+    visited: BTreeSet<u32>,
+    deferred: Vec<deferred::Deferred>,
+    /// Whether the statements come after the rows.
+    has_rows: bool,
     /// What fills materialized views once they have their owners, who may see fewer rows than a superuser.
     refreshes: Vec<String>,
     /// The names that are taken by what was made so far.
@@ -117,7 +124,37 @@ impl Script<'_> {
         self.catalog.tables.values().map(|it| &**it).filter(is_lasting).collect()
     }
 
+    fn before_the_rows(&mut self) {
+        let catalog = self.catalog;
+        self.out.before = roles::statements(&catalog.access);
+        self.schemas();
+        self.out.before.extend(declared::extensions(catalog));
+        self.sequences();
+        if !catalog.functions.is_empty() {
+            self.out.before.push("SET check_function_bodies = off".to_owned());
+        }
+        let late = order::needing_relations(catalog);
+        let early = catalog.types.keys().chain(catalog.functions.keys()).filter(|id| !late.contains(id));
+        self.make(&Vec::from_iter(BTreeSet::from_iter(early.copied())));
+        self.make(&self.lasting_tables().iter().map(|it| it.id.0).collect::<Vec<_>>());
+    }
+
+    /// Views, and the types and functions that need a relation.
+    fn remaining_objects(&mut self) {
+        let catalog = self.catalog;
+        let views = catalog.views.values().chain(catalog.materialized.values()).map(|it| &it.id);
+        self.make(
+            &catalog.types.keys().chain(catalog.functions.keys()).chain(views).copied().collect::<Vec<_>>(),
+        );
+        if !catalog.functions.is_empty() {
+            self.out.after.push("RESET check_function_bodies".to_owned());
+        }
+    }
+
     fn schemas(&mut self) {
+        if self.catalog.lacks_public {
+            self.out.before.push("DROP SCHEMA public".to_owned());
+        }
         let names = self.catalog.schemas.values().map(|it| format!("CREATE SCHEMA {}", name(it)));
         self.out.before.extend(names);
     }

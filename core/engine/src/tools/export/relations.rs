@@ -1,36 +1,26 @@
 //! Tables as statements: columns, constraints, indexes, and how their rows are read.
 
-use super::syntax::{self, list, name, own, path, stored, type_name};
+use super::deferred::Deferred;
+use super::syntax::{self, default_text, list, name, own, path, stored, type_name};
 use super::{Script, TableRows, children};
 use orrery_sql::bind::free_name;
-use orrery_sql::system::{bound_text, column_modifier, format_type, primary_key_columns, type_oid};
-use orrery_types::catalog::declared::collate_clause;
-use orrery_types::catalog::{
-    Action, Catalog, Check, Column, ForeignKey, Index, PartitionKey, Partitioning, Table, timing_words,
+use orrery_sql::bind::print::Style;
+use orrery_sql::system::{
+    bound_text, column_modifier, format_type, key_definition, primary_key_columns, type_oid,
 };
+use orrery_types::catalog::declared::collate_clause;
+use orrery_types::catalog::{Action, Catalog, Check, Column, ForeignKey, Index, Table, timing_words};
 
 impl Script<'_> {
-    pub(super) fn tables(&mut self) {
-        let mut open: Vec<Table> = self.lasting_tables().into_iter().cloned().collect();
-        // A child table comes after its parents.
-        while !open.is_empty() {
-            let waits = |it: &Table| open.iter().any(|other| children::parents(it).contains(&other.id.0));
-            let (waiting, ready) = open.iter().cloned().partition(waits);
-            self.make(ready);
-            open = waiting;
+    /// What comes before the table's rows.
+    pub(super) fn table_and_rows(&mut self, table: &Table) {
+        self.table(table);
+        for index in table.indexes.iter().filter(|it| keeps_an_expression(table, it)) {
+            self.out.before.push(create_index(self.catalog, table, index));
+            self.made.insert(index.name.clone());
         }
-    }
-
-    fn make(&mut self, tables: Vec<Table>) {
-        for table in tables {
-            self.table(&table);
-            for index in table.indexes.iter().filter(|it| keeps_an_expression(&table, it)) {
-                self.out.before.push(create_index(self.catalog, &table, index));
-                self.made.insert(index.name.clone());
-            }
-            if !table.is_partitioned() {
-                self.out.tables.push(rows(self.catalog, &table));
-            }
+        if !table.is_partitioned() {
+            self.out.tables.push(rows(self.catalog, table));
         }
     }
 
@@ -45,12 +35,12 @@ impl Script<'_> {
             parts.push(format!("{constraint}PRIMARY KEY {key}{options}"));
         }
         let is_early = |it: &&Check| !it.unchecked && (child.is_none() || !it.inherited);
-        parts.extend(table.checks.iter().filter(is_early).map(check));
+        parts.extend(table.checks.iter().filter(is_early).map(|it| check(self.catalog, it)));
         let shown = path(self.catalog, &table.name);
         let open = if parts.is_empty() { "(" } else { "(\n    " };
         let close = if parts.is_empty() { ")" } else { "\n)" };
-        let partitioning = table.inheritance.partitioning.as_ref();
-        let by = partitioning.map(partition_by).unwrap_or_default();
+        let key = key_definition(self.catalog, table, Style::Script);
+        let by = key.map(|it| format!(" PARTITION BY {it}")).unwrap_or_default();
         let inherits = child.as_ref().map(|it| it.clause()).unwrap_or_default();
         let parts = parts.join(",\n    ");
         let (kind, options) = (
@@ -103,7 +93,10 @@ impl Script<'_> {
                 )
             }));
         }
-        self.unchecked(&tables);
+        for Deferred { needs, statement } in std::mem::take(&mut self.deferred) {
+            self.make(&needs);
+            self.out.after.push(statement);
+        }
         // A foreign key to a partitioned table finds its rows in the partitions, and partitions get their
         // foreign keys from their parent.
         let has_parts = |key: &&ForeignKey| {
@@ -135,25 +128,6 @@ impl Script<'_> {
 }
 
 impl Script<'_> {
-    /// The NOT VALID checks. Those of child tables come first, so that they stay local when the parent adds
-    /// the same check.
-    fn unchecked(&mut self, tables: &[Table]) {
-        let mut late: Vec<(usize, String)> = Vec::new();
-        for table in tables {
-            let child = children::ChildTable::new(self.catalog, table);
-            let is_own = |it: &&Check| it.unchecked && (child.is_none() || !it.inherited);
-            let depth = self.catalog.descendants(&std::sync::Arc::new(table.clone())).len();
-            late.extend(table.checks.iter().filter(is_own).map(|it| {
-                (
-                    depth,
-                    format!("ALTER TABLE {} ADD {} NOT VALID", path(self.catalog, &table.name), check(it)),
-                )
-            }));
-        }
-        late.sort_by_key(|it| it.0);
-        self.out.after.extend(late.into_iter().map(|it| it.1));
-    }
-
     /// Attaches the tables that were created alone. Partitions then find their keys and indexes in place.
     fn ties(&mut self, tables: &[Table]) {
         for table in tables {
@@ -169,12 +143,6 @@ impl Script<'_> {
     }
 }
 
-/// `pg_get_partkeydef` has more parentheses, and each round trip would add more.
-fn partition_by(partitioning: &Partitioning) -> String {
-    let key = |key: &PartitionKey| if key.is_column { key.text.clone() } else { format!("({})", key.text) };
-    format!(" PARTITION BY {} ({})", partitioning.strategy.word(), list(partitioning.keys.iter().map(key)))
-}
-
 fn column(catalog: &Catalog, column: &Column) -> String {
     let domain = column.domain.and_then(|id| catalog.types.get(&id));
     let mut ty = domain.map_or_else(|| type_name(catalog, column.assigned()), |it| path(catalog, &it.name));
@@ -184,7 +152,7 @@ fn column(catalog: &Catalog, column: &Column) -> String {
     let mut text =
         format!("{} {ty}{}", name(&column.name), collate_clause(column.declared.collation.as_deref()));
     if let Some(expression) = &column.generated {
-        text.push_str(&format!(" GENERATED ALWAYS AS ({expression}) STORED"));
+        text.push_str(&format!(" GENERATED ALWAYS AS ({}) STORED", stored(catalog, expression)));
     } else if let Some(identity) = column.identity {
         let how = if identity.always { "ALWAYS" } else { "BY DEFAULT" };
         text.push_str(&format!(" GENERATED {how} AS IDENTITY"));
@@ -192,7 +160,7 @@ fn column(catalog: &Catalog, column: &Column) -> String {
             text.push_str(&format!(" ({})", syntax::sequence_options(sequence)));
         }
     } else if let Some(default) = &column.default {
-        text.push_str(&format!(" DEFAULT {}", stored(catalog, default)));
+        text.push_str(&format!(" DEFAULT {}", default_text(catalog, default)));
     }
     text.push_str(if column.not_null { " NOT NULL" } else { "" });
     text
@@ -231,7 +199,7 @@ pub(crate) fn create_index(catalog: &Catalog, table: &Table, index: &Index) -> S
     let keys = index.columns[..key_count].iter().enumerate().map(|(place, it)| {
         let column = &table.columns[it.ordinal];
         let key = match (&column.generated, column.hidden) {
-            (Some(expression), true) => format!("({expression})"),
+            (Some(expression), true) => format!("({})", stored(catalog, expression)),
             _ => name(&column.name),
         };
         key + &index.key_words(place)
@@ -246,7 +214,7 @@ pub(crate) fn create_index(catalog: &Catalog, table: &Table, index: &Index) -> S
     text.push_str(index.nulls_words());
     text.push_str(&index.declared.options.clause());
     if let Some(predicate) = &index.predicate {
-        text.push_str(&format!(" WHERE {predicate}"));
+        text.push_str(&format!(" WHERE {}", stored(catalog, predicate)));
     }
     text
 }
@@ -286,9 +254,9 @@ fn action(action: Action) -> Option<&'static str> {
     }
 }
 
-fn check(check: &Check) -> String {
+pub(super) fn check(catalog: &Catalog, check: &Check) -> String {
     let no_inherit = if check.no_inherit { " NO INHERIT" } else { "" };
-    format!("CONSTRAINT {} CHECK ({}){no_inherit}", own(&check.name), check.expression)
+    format!("CONSTRAINT {} CHECK ({}){no_inherit}", own(&check.name), stored(catalog, &check.expression))
 }
 
 fn rows(catalog: &Catalog, table: &Table) -> TableRows {

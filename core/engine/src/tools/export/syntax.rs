@@ -1,11 +1,10 @@
-//! Names, literals, types, options and stored texts as SQL writes them.
+//! Names, literals, types, options and definitions as SQL writes them.
 
-use orrery_base::Result;
-use orrery_sql::bind::qualified_text;
+use orrery_sql::bind::print::{self, Style};
 use orrery_sql::system::type_text;
 use orrery_types::SqlType;
-use orrery_types::catalog::{Catalog, CheckOption, Sequence, ValueType, View};
-use orrery_types::names::{self, stored_name};
+use orrery_types::catalog::{Catalog, CheckOption, Definition, Sequence, ValueType, View};
+use orrery_types::names;
 
 pub(super) use orrery_sql::system::{path, quoted as name};
 
@@ -28,15 +27,14 @@ pub(super) fn type_name(catalog: &Catalog, ty: SqlType) -> String {
     type_text(catalog, ValueType::Plain(ty))
 }
 
-/// A stored DEFAULT: sequences in it by their names.
-pub(super) fn stored(catalog: &Catalog, text: &str) -> String {
-    let mut shown = text.to_owned();
-    for sequence in catalog.sequences.values().filter(|_| text.contains("'#")) {
-        if let Some(it) = &sequence.name {
-            shown = shown.replace(&stored_name(sequence.id), &literal(&path(catalog, it)));
-        }
-    }
-    shown
+/// A default, a check, a generated column, an index's key or predicate.
+pub(super) fn stored(catalog: &Catalog, definition: &Definition) -> String {
+    print::expression(catalog, definition, Style::Script)
+}
+
+/// A DEFAULT before other clauses, where the grammar takes operators that are words only in parentheses.
+pub(super) fn default_text(catalog: &Catalog, definition: &Definition) -> String {
+    print::default(catalog, definition, Style::Script)
 }
 
 /// What CREATE SEQUENCE and an identity say.
@@ -47,13 +45,13 @@ pub(super) fn sequence_options(sequence: &Sequence) -> String {
     format!("START WITH {start} INCREMENT BY {increment} MINVALUE {min} MAXVALUE {max}{cache}{cycle}")
 }
 
-/// CREATE VIEW. Errors: what binding its text gives.
-pub(super) fn view(catalog: &Catalog, view: &View) -> Result<String> {
-    let text = qualified_text(catalog, view)?;
+/// CREATE VIEW
+pub(super) fn view(catalog: &Catalog, view: &View) -> String {
+    let text = print::view(catalog, view, Style::Script);
     let shown = path(catalog, &view.name);
     let outer = list(view.columns.iter().map(|it| name(&it.name)));
     let columns = if view.columns.is_empty() { String::new() } else { format!(" ({outer})") };
-    Ok(match view.materialized {
+    match view.materialized {
         None => {
             let check = match view.check_option {
                 None => "",
@@ -63,7 +61,7 @@ pub(super) fn view(catalog: &Catalog, view: &View) -> Result<String> {
             format!("CREATE VIEW {shown}{columns} AS {text}{check}")
         }
         Some(_) => format!("CREATE MATERIALIZED VIEW {shown}{columns} AS {text} WITH NO DATA"),
-    })
+    }
 }
 
 #[cfg(test)]

@@ -16,8 +16,6 @@ mod time_travel;
 mod types;
 
 pub(crate) use edit::Edit;
-pub(crate) use policies::Meaning;
-pub use policies::qualified_condition;
 pub(crate) use rights::{AccessChecker, Actor, ColumnRights, Target};
 pub(crate) use row_security::{Secured, in_order};
 pub(crate) use statements::{admit, authorize};

@@ -4,6 +4,8 @@
 //! function's with the current user's, who is its owner under SECURITY DEFINER.
 
 use crate::bind::binder::Binder;
+use crate::bind::queries::scope::ScopeColumn;
+use crate::bind::stored::record::Meaning;
 use crate::bind::writes::DmlBinder;
 use orrery_base::Result;
 use orrery_plan::logical::ColumnId;
@@ -30,8 +32,6 @@ pub(crate) struct ColumnRights {
     forbidden: BTreeMap<ColumnId, u32>,
     /// The columns that were read, in order.
     pub(crate) read: Vec<ColumnId>,
-    /// Those of them that were called by their names, and where.
-    pub(super) named: Vec<(ColumnId, u32)>,
     /// In time travel: how many of the views and functions so far decide who sees which rows.
     pub(super) guard_count: usize,
 }
@@ -94,8 +94,10 @@ impl AccessChecker<'_> {
     pub(crate) fn actor_in_function(&self, function: &Function) -> Actor {
         let (security, actor) = (self.catalog.access.of(function.id), self.actor);
         let user = if security.is_definer { security.owner } else { actor.user };
-        // PostgreSQL binds such a body once, when it is made: its callers have no say in what its names mean.
-        let is_fixed = function.is_standard && !self.catalog.access.is_superuser(self.catalog.viewer.current);
+        // Its callers have no say in what the names of a standard body mean, also where it could not be resolved.
+        let is_fixed = function.is_standard
+            && !function.body.is_resolved()
+            && !self.catalog.access.is_superuser(self.catalog.viewer.current);
         let fixed =
             || [self.catalog.schema_name(&function.name), "public", "pg_temp"].map(str::to_owned).into();
         let path = security.path.clone().or_else(|| is_fixed.then(fixed)).or_else(|| actor.path.clone());
@@ -226,15 +228,9 @@ impl Binder<'_> {
     }
 
     /// The same, by its name.
-    pub(crate) fn read_named(&mut self, id: ColumnId, at: u32) -> Result<()> {
-        if self.shared.resolved.columns.is_some()
-            && !self.is_in_definition()
-            && self.calls.is_empty()
-            && self.views.len() < 2
-        {
-            self.shared.rights.named.push((id, at));
-        }
-        self.read_column(id)
+    pub(crate) fn read_named(&mut self, column: &ScopeColumn, at: u32) -> Result<()> {
+        self.record_meaning(at, || Meaning::Column(column.into()));
+        self.read_column(column.id)
     }
 
     /// Whether the text at hand is a table's own CHECK, default or generated column.

@@ -20,6 +20,7 @@ use orrery_plan::logical::{ColumnId, Logical};
 use orrery_plan::{Rule, Written};
 use orrery_types::catalog::Table;
 use orrery_types::catalog::access::{Policy, Privileges, RoleId};
+use orrery_types::catalog::{Definition, Ref};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, names};
 use std::sync::Arc;
@@ -97,12 +98,14 @@ impl Binder<'_> {
     }
 
     /// A policy's condition over the table's columns, with their ids. It sees nothing of the statement around it.
-    pub(super) fn policy_condition(
+    pub(crate) fn policy_condition(
         &mut self,
         table: &Arc<Table>,
         tree: &ast::Expr,
+        is_resolved: bool,
     ) -> Result<(Expr, Vec<ColumnId>)> {
-        let scope = TableScope::new(self, table, names::last(&table.name));
+        let range = Ref::Range { number: 0, alias: "" }.name();
+        let scope = TableScope::new(self, table, if is_resolved { &range } else { names::last(&table.name) });
         let mut child = Binder {
             reading: Reading { is_stored: false, ..self.reading },
             ctes: &mut Vec::new(),
@@ -226,19 +229,19 @@ impl PolicyBinder<'_, '_> {
     }
 
     /// Errors: 42P17 for a policy that needs itself; 0A000 under time travel for one that reads tables.
-    fn stored_condition(&mut self, policy: u32, text: &str) -> Result<Expr> {
+    fn stored_condition(&mut self, policy: u32, stored: &Definition) -> Result<Expr> {
         let Secured { table, ids, role, .. } = self.secured;
         if self.binder.views.contains(&policy) {
             let message = format!("infinite recursion detected in policy for relation \"{}\"", table.name);
             return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message));
         }
-        let tree = orrery_parse::expression(text)?;
+        let tree = orrery_parse::stored::expression(stored)?;
         let (first_subquery, table_count) =
             (self.binder.shared.statement.subqueries.len(), self.binder.shared.statement.tables.len());
         let (actor, views) =
             (Actor { reader: *role, ..self.binder.actor.clone() }, [self.binder.views, &[policy]].concat());
-        let (condition, own) =
-            Binder { actor: &actor, views: &views, ..self.binder.child() }.policy_condition(table, &tree)?;
+        let (condition, own) = Binder { actor: &actor, views: &views, ..self.binder.child() }
+            .policy_condition(table, &tree, stored.is_resolved())?;
         // Their rows of then would give rights that have been taken away since.
         if self.binder.catalog.viewer.is_past && self.binder.shared.statement.tables.len() > table_count + 1 {
             return Err(Error::unsupported("AS OF SYSTEM TIME under a policy that reads tables"));

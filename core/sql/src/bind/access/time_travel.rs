@@ -3,9 +3,8 @@
 
 use crate::bind::binder::Binder;
 use orrery_base::{Error, Result};
-use orrery_types::catalog::Catalog;
-use orrery_types::catalog::Table;
 use orrery_types::catalog::access::RoleId;
+use orrery_types::catalog::{Catalog, Definition, Table};
 use std::sync::Arc;
 
 /// What a text calls to learn who asks.
@@ -28,12 +27,17 @@ impl Binder<'_> {
 
     /// Called when the text of a view or a function has been bound. It is a guard if it was declared as one, depends on who asks, or
     /// uses a guard. Errors: 0A000.
-    pub(crate) fn check_old_rights(&mut self, start: &TextStart, object: u32, text: &str) -> Result<()> {
+    pub(crate) fn check_old_rights(
+        &mut self,
+        start: &TextStart,
+        object: u32,
+        text: &Definition,
+    ) -> Result<()> {
         if !self.catalog.viewer.is_past {
             return Ok(());
         }
         let security = self.catalog.access.of(object);
-        let asks_who = || IDENTITY_NAMES.iter().any(|it| orrery_parse::has_name(text, it));
+        let asks_who = || IDENTITY_NAMES.iter().any(|it| orrery_parse::stored::has_name(text, it));
         if security.is_barrier || security.is_definer || asks_who() {
             self.shared.rights.guard_count += 1;
         }

@@ -5,13 +5,14 @@ use crate::bind::definitions::DdlBinder;
 use crate::bind::expressions::expr::location;
 use crate::bind::names::NameResolver;
 use crate::bind::state::Level;
+use crate::bind::stored::Place;
 use crate::bind::writes::dml::TableScope;
 use crate::ddl::{NewColumnSequence, NewIndex, NewTable};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name, SequenceOptions};
 use orrery_plan::Rule;
-use orrery_types::catalog::{Bound, Catalog, Column, Index, IndexColumn, Table};
+use orrery_types::catalog::{Bound, Catalog, Column, Definition, Index, IndexColumn, Table};
 use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
 use orrery_types::{CastContext, SqlType};
@@ -80,28 +81,52 @@ impl<'a> Alter<'a> {
         }
     }
 
-    /// An index of the table as it was before, its expressions bound anew.
+    /// An index of the table as it was before, its expressions resolved anew.
     pub(crate) fn index_again(&self, before: &Table, index: &Index) -> Result<NewIndex> {
         let plain = NewIndex::plain(index.name.clone(), Vec::new(), index.unique, index.is_constraint);
-        let (predicate, include) = (index.predicate.clone(), index.include.clone());
-        let (nulls_equal, timing) = (index.nulls_equal, index.timing);
+        let predicate = index.predicate.as_ref().map(|it| self.resolved_again(it, None)).transpose()?;
+        let (nulls_equal, timing, include) = (index.nulls_equal, index.timing, index.include.clone());
         let (hash, declared) = (index.hash, index.declared.clone());
         let mut new = NewIndex { nulls_equal, timing, predicate, include, hash, declared, ..plain };
-        for column in &index.columns {
+        for (place, column) in index.columns.iter().enumerate() {
             let known = &before.columns[column.ordinal];
             let Some(generated) = known.generated.as_ref().filter(|_| known.hidden) else {
                 new.columns.push(*column);
                 continue;
             };
-            let tree = orrery_parse::expression(generated)?;
-            let ty = self.context().binder().for_table(self.table).index_expr(&tree, None)?.ty();
-            let mut hidden = Column::new(&known.name, ty);
-            (hidden.hidden, hidden.generated) = (true, Some(generated.clone()));
-            let ordinal = self.table.columns.len() + new.hidden.len();
-            new.hidden.push(hidden);
+            let ty = self.index_value(generated)?.ty();
+            let expression = match &new.predicate {
+                Some(predicate) if place == index.key_column_count() => predicate.true_or_null(),
+                _ => self.resolved_again(generated, None)?,
+            };
+            let ordinal = super::index::hidden(self.catalog, self.table, &mut new, expression, ty);
             new.columns.push(IndexColumn { ordinal, ..*column });
         }
         Ok(new)
+    }
+
+    /// An index's expression over the table's columns by ordinal.
+    pub(crate) fn index_value(&self, stored: &Definition) -> Result<Expr> {
+        let tree = orrery_parse::stored::expression(stored)?;
+        self.context().binder().for_stored_text().for_table(self.table).index_expr(&tree, None)
+    }
+
+    /// An expression with the implicit casts that the table's columns need now. `default_of`: the type whose default it is.
+    pub(crate) fn resolved_again(
+        &self,
+        stored: &Definition,
+        default_of: Option<SqlType>,
+    ) -> Result<Definition> {
+        let place = default_of.map_or(Place::Row(&self.table.name, &self.table.columns), Place::Default);
+        self.context()
+            .binder()
+            .for_stored_text()
+            .resolve_expression(&orrery_parse::stored::expression(stored)?, place)
+    }
+
+    /// A CHECK as it would be stored.
+    pub(crate) fn check(&self, tree: &ast::Expr) -> Result<Definition> {
+        Ok(DdlBinder::new(&mut self.context().binder()).check(&self.as_new(), tree)?.0)
     }
 
     /// The table with one constraint more.
@@ -135,8 +160,9 @@ impl<'a> Alter<'a> {
             return Err(Error::new(SqlState::DUPLICATE_COLUMN, message));
         }
         DdlBinder::new(binder).new_column(&mut new, definition)?;
-        if let Some(generated) = &definition.generated {
-            DdlBinder::new(binder).validate_generated(&new.columns, new.columns.len() - 1, generated)?;
+        if let Some((_, tree)) = &definition.generated {
+            let ordinal = new.columns.len() - 1;
+            new.columns[ordinal].generated = Some(DdlBinder::new(binder).generated(&new, ordinal, tree)?);
         }
         let mut sequence = new.sequences.pop();
         let column = new.columns.pop().ok_or_else(|| Error::internal("a column was to be added"))?;
@@ -168,11 +194,8 @@ impl<'a> Alter<'a> {
     }
 
     /// A DEFAULT as it is kept, checked.
-    pub(crate) fn default(&self, ordinal: usize, (text, tree): &(String, ast::Expr)) -> Result<String> {
-        let mut context = self.context();
-        let binder = &mut context.binder();
-        DdlBinder::new(binder).validate_default(&self.table.columns[ordinal], tree)?;
-        DdlBinder::new(binder).stored_default(text)
+    pub(crate) fn default(&self, ordinal: usize, (_, tree): &(String, ast::Expr)) -> Result<Definition> {
+        DdlBinder::new(&mut self.context().binder()).default(&self.table.columns[ordinal], tree)
     }
 
     /// FOR VALUES of a partition of the table.
@@ -277,21 +300,6 @@ impl<'a> Alter<'a> {
         let binder = &mut context.binder();
         let scope = TableScope::new(binder, self.table, &self.table.name);
         binder.for_table(self.table).checks(&scope)
-    }
-
-    /// An expression's text with a column named otherwise.
-    pub(crate) fn renamed(&self, text: &str, from: &str, to: &str) -> Result<String> {
-        let tree = orrery_parse::expression(text)?;
-        let mut context = self.context();
-        let binder = &mut context.binder();
-        let scope = TableScope::new(binder, self.table, &self.table.name);
-        binder.shared.resolved.columns = Some(Vec::new());
-        binder.expr(&scope.scope, &tree)?;
-        let found = binder.shared.resolved.columns.take().unwrap_or_default();
-        let quoted = format!("\"{}\"", to.replace('"', "\"\""));
-        orrery_parse::replace_names(text, |at| {
-            found.iter().any(|it| it.at == at && it.text == from).then(|| quoted.clone())
-        })
     }
 }
 

@@ -93,7 +93,7 @@ impl DdlBinder<'_, '_> {
             let message = format!("constraint \"{}\" of domain \"{own}\" does not exist", check.text);
             Error::new(SqlState::UNDEFINED_OBJECT, message)
         };
-        let place = |domain: &Domain, check: &Name| domain.checks.iter().position(|it| it.0 == check.text);
+        let place = |domain: &Domain, check: &Name| domain.checks.iter().position(|it| it.name == check.text);
         let mut held = Vec::new();
         match change {
             DomainChange::SetDefault(default) => {
@@ -106,6 +106,7 @@ impl DdlBinder<'_, '_> {
             }
             DomainChange::AddCheck { check, not_valid } => {
                 let given = self.add_domain_check(name, domain, check)?;
+                domain.checks.last_mut().into_iter().for_each(|it| it.unchecked = *not_valid);
                 held.extend((!not_valid).then_some(given));
             }
             DomainChange::DropCheck { name: check, if_exists } => match place(domain, check) {
@@ -122,10 +123,11 @@ impl DdlBinder<'_, '_> {
                     let message = format!("constraint \"{}\" for domain \"{own}\" already exists", to.text);
                     return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
                 }
-                domain.checks[at].0.clone_from(&to.text);
+                domain.checks[at].name.clone_from(&to.text);
             }
             DomainChange::Validate(check) => {
-                place(domain, check).ok_or_else(|| missing(check))?;
+                let at = place(domain, check).ok_or_else(|| missing(check))?;
+                domain.checks[at].unchecked = false;
                 held.push(check.text.clone());
             }
         }
@@ -173,6 +175,10 @@ impl DdlBinder<'_, '_> {
         };
         let mut changed = (*view).clone();
         match change {
+            ViewChange::RenameTo(to) if to.text == names::last(&view.name) => {
+                let message = format!("relation \"{}\" already exists", to.text);
+                return Err(Error::new(SqlState::DUPLICATE_TABLE, message));
+            }
             ViewChange::RenameTo(to) => {
                 refuse_temporary(&view.name, "this renaming of a temporary view", name.at)?;
                 changed.name = format!("{}{}", names::prefix_of(&view.name), to.text);

@@ -54,7 +54,7 @@ impl DdlBinder<'_, '_> {
                     .catalog
                     .domains(object)
                     .pop()
-                    .is_some_and(|it| it.checks.iter().any(|it| it.0 == name.text))
+                    .is_some_and(|it| it.checks.iter().any(|it| it.name == name.text))
                 {
                     let domain = names::last(&domain.text);
                     let message = format!("constraint \"{}\" for domain {domain} does not exist", name.text);

@@ -7,7 +7,7 @@ use crate::ddl::{Ddl, NewTable};
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_parse::Parsed;
 use orrery_parse::ast::{self, CreateTableAs, InsertSource, Name};
-use orrery_types::catalog::{Column, full_name};
+use orrery_types::catalog::Column;
 use orrery_types::{SqlType, names};
 use std::sync::Arc;
 
@@ -32,9 +32,7 @@ impl DdlBinder<'_, '_> {
         if let Some(notice) = self.check_new_name(name, *if_not_exists)? {
             return Ok(Control::TableAs(TableAs { table: notice, insert: None }));
         }
-        self.binder.shared.resolved.in_from = Some(Vec::new());
         let bound = self.binder.query(query)?;
-        let query = self.meant_before(parsed, query, name)?;
         let fields = &bound.fields;
         if columns.len() > fields.len() {
             let message = "too many column names were specified";
@@ -62,8 +60,8 @@ impl DdlBinder<'_, '_> {
             self.refuse_row_type(ty, name.at)?;
             table.columns.push(Column::new(column, ty));
         }
-        if let Some(text) = materialized {
-            let view = self.materialized(&table, fields, name, text)?;
+        if materialized.is_some() {
+            let view = self.materialized(&table, fields, query)?;
             table.materialized = Some((view, *with_data));
         }
         let target = match names::prefix_of(&name.text) {
@@ -78,7 +76,7 @@ impl DdlBinder<'_, '_> {
             parts: Vec::new(),
             source: match materialized {
                 Some(_) => InsertSource::Materialized,
-                None => InsertSource::Query(query),
+                None => InsertSource::Query(self.meant_before(query, name)?),
             },
             overriding: ast::Overriding::Nothing,
             on_conflict: None,
@@ -90,22 +88,15 @@ impl DdlBinder<'_, '_> {
         Ok(Control::TableAs(TableAs { table: Ddl::CreateTable(Box::new(table)), insert }))
     }
 
-    /// The query as it is to be read once the table is there: a name that would mean the new table gets its schema.
-    fn meant_before(&mut self, parsed: &Parsed, query: &ast::Query, new: &Name) -> Result<Box<ast::Query>> {
-        let named = self.binder.shared.resolved.in_from.take().unwrap_or_default();
-        let shadowed = |at: u32| {
-            let found = named.iter().find(|it| it.at == at && !it.is_qualified && !it.is_of_view)?;
-            let stored = self.catalog.relation_name(found.id)?;
-            (names::last(stored) == names::last(&new.text)).then(|| full_name(self.catalog, stored))
-        };
-        if !named.iter().any(|it| shadowed(it.at).is_some()) {
+    /// The query as it is to be read once the table is there. It is resolved now if the table's name hides another relation.
+    fn meant_before(&mut self, query: &ast::Query, new: &Name) -> Result<Box<ast::Query>> {
+        if !self.catalog.is_taken(&self.names.stored(names::last(&new.text))) {
             return Ok(Box::new(query.clone()));
         }
-        let text = orrery_parse::replace_tokens(&parsed.text, |at| shadowed(at).map(|name| (1, name)))?;
-        let again = orrery_parse::statements(&text)?.pop();
-        match again.as_ref().map(|it| &*it.statement) {
-            Some(ast::Statement::CreateTableAs(create)) => Ok(create.query.clone()),
-            _ => Err(Error::internal("CREATE TABLE AS is another statement with names of schemas")),
+        let resolved = orrery_parse::stored::statements(&self.binder.resolve_query(query)?)?.pop();
+        match resolved.as_ref().map(|it| &*it.statement) {
+            Some(ast::Statement::Query(query)) => Ok(Box::new(query.clone())),
+            _ => Err(Error::internal("a resolved query is none")),
         }
     }
 }

@@ -1,7 +1,6 @@
 //! CREATE and DROP: checked against the catalog, names chosen as PostgreSQL does.
 
 use crate::bind::definitions::DdlBinder;
-use crate::bind::definitions::inheritance::is_merged_check;
 use crate::bind::definitions::key_order::in_order;
 use crate::bind::definitions::schemas::is_schema;
 use crate::bind::definitions::temporary::refuse_temporary;
@@ -9,7 +8,7 @@ use crate::ddl::{Ddl, NewColumnSequence, NewIndex, NewTable};
 use orrery_base::{Error, Result, SqlState, limits};
 use orrery_parse::ast::{self, ConstraintKind, Name, Reindexed};
 use orrery_types::catalog::declared::OptionChanges;
-use orrery_types::catalog::{Catalog, Check, Column, Index, IndexColumn, Table};
+use orrery_types::catalog::{Catalog, Check, Column, Definition, Index, IndexColumn, Table};
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -45,8 +44,8 @@ impl DdlBinder<'_, '_> {
             places.extend(place);
         }
         for (&ordinal, definition) in places.iter().zip(columns) {
-            if let Some(generated) = &definition.generated {
-                self.validate_generated(&table.columns, ordinal, generated)?;
+            if let Some((_, tree)) = &definition.generated {
+                table.columns[ordinal].generated = Some(self.generated(&table, ordinal, tree)?);
             }
         }
         if !table.inheritance.parents.is_empty() {
@@ -66,7 +65,7 @@ impl DdlBinder<'_, '_> {
             table.sequences[index].sequence.name = Some(name);
         }
         for constraint in &in_order(constraints) {
-            if !is_merged_check(&mut table, constraint)? {
+            if !self.is_merged_check(&mut table, constraint)? {
                 self.constraint(&mut table, constraint)?;
             }
         }
@@ -118,12 +117,10 @@ impl DdlBinder<'_, '_> {
         }
         let mut column =
             Column { not_null: *not_null, declared: declared.of_type(*ty), ..Column::new(&name.text, *ty) };
-        if let Some((text, tree)) = default {
-            self.validate_default(&column, tree)?;
-            column.default = Some(self.stored_default(text)?);
-        }
+        column.default = default.as_ref().map(|(_, tree)| self.default(&column, tree)).transpose()?;
         column.domain = domain.map(|it| it.id);
-        column.generated = generated.as_ref().map(|(text, _)| text.clone());
+        // It is resolved once all columns are known.
+        column.generated = generated.as_ref().map(|(text, _)| Definition::text(text));
         table.columns.push(column);
         Ok(())
     }
@@ -157,8 +154,8 @@ impl DdlBinder<'_, '_> {
                 index.declared.options = options.clone();
                 table.indexes.push(NewIndex { nulls_equal, include, timing: *deferrable, ..index });
             }
-            ConstraintKind::Check(text, tree) => {
-                let about = self.validate_check(&table.columns, tree)?;
+            ConstraintKind::Check(_, tree) => {
+                let (expression, about) = self.check(table, tree)?;
                 let columns: Vec<&str> = about.iter().map(|&it| table.columns[it].name.as_str()).collect();
                 let taken = |name: &str| table.has_constraint(name);
                 let name = match given {
@@ -170,8 +167,7 @@ impl DdlBinder<'_, '_> {
                     Some(name) => name,
                     None => free_name(&table.name, &columns, "check", taken),
                 };
-                let (expression, no_inherit) = (text.clone(), *no_inherit);
-                table.checks.push(Check { name, expression, unchecked: false, no_inherit, inherited: false });
+                table.checks.push(Check { no_inherit: *no_inherit, ..Check::new(name, expression) });
             }
             ConstraintKind::UsingIndex(index, _) => {
                 let message = "USING INDEX is for tables that are there already";

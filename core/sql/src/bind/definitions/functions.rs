@@ -1,11 +1,12 @@
 //! CREATE, ALTER and DROP FUNCTION, and which functions a name may mean.
 
 use crate::bind::definitions::DdlBinder;
+use crate::bind::stored::Place;
 use crate::ddl::{Ddl, FunctionChange};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{self, Name};
 use orrery_types::catalog::{
-    Catalog, Function, FunctionParameter, ParameterMode, Pseudo, ValueType, Volatility,
+    Catalog, Column, Definition, Function, FunctionParameter, ParameterMode, Pseudo, ValueType, Volatility,
 };
 use orrery_types::{SqlType, names};
 use std::sync::Arc;
@@ -37,21 +38,22 @@ impl DdlBinder<'_, '_> {
             if *mode == ParameterMode::Variadic && !is_array {
                 return Err(invalid("VARIADIC parameter must be an array"));
             }
-            if let Some((_, tree)) = default {
-                if !mode.is_input() {
-                    return Err(invalid("only input parameters can have default values"));
-                }
-                let column =
-                    orrery_types::catalog::Column::new("", value.plain().unwrap_or(SqlType::Unknown));
-                if value.plain().is_some() {
-                    self.validate_default(&column, tree)?;
-                }
-            } else if mode.is_input() && all.iter().any(|it| it.mode.is_input() && it.default.is_some()) {
+            if default.is_some() && !mode.is_input() {
+                return Err(invalid("only input parameters can have default values"));
+            }
+            if default.is_none()
+                && mode.is_input()
+                && all.iter().any(|it| it.mode.is_input() && it.default.is_some())
+            {
                 return Err(invalid(
                     "input parameters after one with a default value must also have defaults",
                 ));
             }
-            let default = default.as_ref().map(|it| self.stored_default(&it.0)).transpose()?;
+            let resolved = |(_, tree): &(String, ast::Expr)| match value.plain() {
+                Some(ty) => self.default(&Column::new("", ty), tree),
+                None => self.binder.resolve_expression(tree, Place::Default(SqlType::Unknown)),
+            };
+            let default = default.as_ref().map(resolved).transpose()?;
             all.push(FunctionParameter {
                 name: name.as_ref().map(|it| it.text.clone()),
                 mode: *mode,
@@ -123,29 +125,49 @@ impl DdlBinder<'_, '_> {
             let detail = "A result of this type requires at least one input of a polymorphic type.";
             return Err(invalid("cannot determine result data type").with_detail(detail));
         }
-        let function = Function {
+        let mut function = Function {
             id: 0,
             name: stored.text,
             parameters,
             result,
             is_set: *is_set,
-            body: body.text.clone(),
+            body: Definition::text(&body.text),
             is_standard: body.is_standard,
             is_procedure: *is_procedure,
             volatility: options.volatility.unwrap_or(Volatility::Volatile),
             strict: options.strict == Some(true),
         };
         if body.is_standard || !self.binder.reading.trusts_bodies {
-            let mut actor = self.names.access.onlooker();
-            actor.path = options.security.path.clone().flatten().or(actor.path);
-            let validated = self.binder.acting_as(&actor).validate_body(&function, body);
-            validated.map_err(|error| refuse_recursion(&function, error))?;
+            function.body = self.checked_body(&function, body, options)?;
         }
         Ok(Ddl::Function(FunctionChange::Create {
             function,
             replace: *or_replace,
             security: options.security.clone(),
         }))
+    }
+
+    /// The body as it is stored. Errors: those of binding it, with their places in it.
+    fn checked_body(
+        &mut self,
+        function: &Function,
+        body: &ast::FunctionBody,
+        options: &ast::FunctionOptions,
+    ) -> Result<Definition> {
+        let mut actor = self.names.access.onlooker();
+        actor.path = options.security.path.clone().flatten().or(actor.path);
+        let binder = &mut self.binder.acting_as(&actor);
+        binder.validate_body(function, body).map_err(|error| refuse_recursion(function, error))?;
+        match body.is_standard {
+            // What calls a function that is run is bound only in part, and so cannot be resolved.
+            true => binder.resolve_body(function).or_else(|error| {
+                match crate::bind::procedures::is_run(function) {
+                    true => Ok(function.body.clone()),
+                    false => Err(error),
+                }
+            }),
+            false => Ok(function.body.clone()),
+        }
     }
 
     /// Errors: 42883, 42725, 3F000, 42723.
@@ -156,6 +178,10 @@ impl DdlBinder<'_, '_> {
         match &alter.change {
             ast::FunctionChange::Rename(to) => {
                 function.name = format!("{}{}", names::prefix_of(&function.name), to.text);
+                if function.name == found.name {
+                    let message = format!("function {} already exists", self.catalog.signature(&found));
+                    return Err(Error::new(SqlState::DUPLICATE_FUNCTION, message));
+                }
             }
             ast::FunctionChange::SetSchema(schema) => {
                 let own = names::last(&function.name).to_owned();
@@ -204,7 +230,7 @@ pub(crate) fn check_function_schema(catalog: &Catalog, name: &Name) -> Result<()
         Some(("information_schema", own)) => {
             Err(Error::unsupported(format!("function information_schema.{own}")).at(name.at))
         }
-        Some((schema, _)) if schema != "public" && catalog.schema(schema).is_none() => {
+        Some((schema, _)) if !super::schemas::is_schema(catalog, schema) => {
             let message = format!("schema \"{schema}\" does not exist");
             Err(Error::new(SqlState::UNDEFINED_SCHEMA, message).at(name.at))
         }

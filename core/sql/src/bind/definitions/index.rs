@@ -5,13 +5,14 @@
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::is_taken;
 use crate::bind::expressions::names;
+use crate::bind::stored::{Place, print};
 use crate::ddl::{Ddl, NewIndex};
 use crate::system::{oids, operator_classes};
-use orrery_base::{Error, Result};
+use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{self, IndexKey};
 use orrery_types::SqlType;
 use orrery_types::catalog::declared::DeclaredKey;
-use orrery_types::catalog::{Column, Index, IndexColumn, Table};
+use orrery_types::catalog::{Catalog, Column, Definition, Index, IndexColumn, Table};
 use std::sync::Arc;
 
 impl DdlBinder<'_, '_> {
@@ -66,6 +67,7 @@ impl DdlBinder<'_, '_> {
         {
             return Err(crate::bind::queries::scope::no_column(None, missing));
         }
+        self.check_placeholder_keys(table, placeholder)?;
         let columns: Vec<&str> = placeholder.columns().map(|column| column.text.as_str()).collect();
         let columns = if columns.is_empty() { vec!["expr"] } else { columns };
         let name = match name {
@@ -79,6 +81,50 @@ impl DdlBinder<'_, '_> {
             ..NewIndex::plain(name, Vec::new(), false, false)
         };
         Ok(Ddl::CreateIndex(vec![(table.clone(), index)]))
+    }
+
+    /// Its expressions must bind, as far as they use what is built. Errors: 42883, 42703, 42P17; 42704 for a type that GIN has no
+    /// operator class for.
+    fn check_placeholder_keys(
+        &mut self,
+        table: &Arc<Table>,
+        index: &ast::PlaceholderDefinition,
+    ) -> Result<()> {
+        for key in &index.keys {
+            let ty = match key {
+                ast::PlaceholderKey::Column(name) => table.column(&name.text).map(|it| table.columns[it].ty),
+                ast::PlaceholderKey::Expr(text) => {
+                    let tree = orrery_parse::expression(text);
+                    match tree.and_then(|it| self.binder.for_table(table).index_expr(&it, None)) {
+                        Ok(bound) => Some(bound.ty()),
+                        // It may use a function or a type of text search, or of an extension.
+                        Err(error)
+                            if matches!(
+                                error.code(),
+                                SqlState::FEATURE_NOT_SUPPORTED | SqlState::UNDEFINED_OBJECT
+                            ) =>
+                        {
+                            None
+                        }
+                        Err(error) => return Err(error.moved_to(None)),
+                    }
+                }
+            };
+            let is_scalar = |ty: &SqlType| !matches!(ty, SqlType::Array(_) | SqlType::Jsonb);
+            // `btree_gin` brings classes for other types, for indexes that have them beside an array or a document.
+            if let Some(ty) = ty.filter(is_scalar)
+                && index.method == "gin"
+                && index.keys.len() == 1
+                && !index.text.to_ascii_lowercase().contains("_ops")
+            {
+                let message = format!(
+                    "data type {} has no default operator class for access method \"gin\"",
+                    ty.base_name()
+                );
+                return Err(Error::new(SqlState::UNDEFINED_OBJECT, message));
+            }
+        }
+        Ok(())
     }
 
     /// Errors: 0A000 for a unique index without the whole partition key.
@@ -100,7 +146,7 @@ impl DdlBinder<'_, '_> {
         let ast::CreateIndex { columns, unique, nulls_equal, include, predicate, .. } = create;
         let plain = NewIndex::plain(String::new(), Vec::with_capacity(columns.len()), *unique, false);
         let mut index = NewIndex { nulls_equal: *nulls_equal, hash: create.hash, ..plain };
-        let mut names = Vec::with_capacity(columns.len());
+        let (mut names, row) = (Vec::with_capacity(columns.len()), Place::Row(&table.name, &table.columns));
         for ast::IndexItem { key, descending, nulls_first, class, collation } in columns {
             let ordinal = match key {
                 IndexKey::Column(column) => {
@@ -109,12 +155,13 @@ impl DdlBinder<'_, '_> {
                         .column(&column.text)
                         .ok_or_else(|| crate::bind::queries::scope::no_column(None, column))?
                 }
-                IndexKey::Expr(text, tree) => {
+                IndexKey::Expr(_, tree) => {
                     let taken = |name: &str| names.iter().any(|known| known == name);
                     let shown = names::index_column(tree);
                     names.push(crate::bind::definitions::ddl::first_free(&shown, taken));
                     let ty = self.binder.for_table(table).index_expr(tree, None)?.ty();
-                    hidden(table, &mut index, text.clone(), text.clone(), ty)
+                    let expression = self.binder.resolve_expression(tree, row)?;
+                    hidden(self.catalog, table, &mut index, expression, ty)
                 }
             };
             if index.columns.iter().any(|known| known.ordinal == ordinal) {
@@ -144,12 +191,12 @@ impl DdlBinder<'_, '_> {
             index.include.push(ordinal.ok_or_else(|| crate::bind::queries::scope::no_column(None, column))?);
             names.push(column.text.clone());
         }
-        if let Some((text, tree)) = predicate {
+        if let Some((_, tree)) = predicate {
             self.binder.for_table(table).index_expr(tree, Some("WHERE"))?;
-            let generated = format!("CASE WHEN ({text}) THEN true END");
-            let ordinal = hidden(table, &mut index, text.clone(), generated, SqlType::Bool);
+            let predicate = self.binder.resolve_expression(tree, row)?;
+            let ordinal = hidden(self.catalog, table, &mut index, predicate.true_or_null(), SqlType::Bool);
             index.columns.push(IndexColumn::new(ordinal));
-            index.predicate = Some(text.clone());
+            index.predicate = Some(predicate);
         }
         index.name = match name {
             Some(name) => name.text.clone(),
@@ -164,9 +211,15 @@ impl DdlBinder<'_, '_> {
     }
 }
 
-/// A hidden column more; its ordinal.
-fn hidden(table: &Table, index: &mut NewIndex, name: String, generated: String, ty: SqlType) -> usize {
-    let mut column = Column::new(&name, ty);
+/// A hidden column more; its ordinal. Errors about duplicates show its name.
+pub(crate) fn hidden(
+    catalog: &Catalog,
+    table: &Table,
+    index: &mut NewIndex,
+    generated: Definition,
+    ty: SqlType,
+) -> usize {
+    let mut column = Column::new(&print::expression(catalog, &generated, print::Style::Script), ty);
     (column.hidden, column.generated) = (true, Some(generated));
     index.hidden.push(column);
     table.columns.len() + index.hidden.len() - 1

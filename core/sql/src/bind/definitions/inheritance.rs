@@ -117,10 +117,8 @@ impl DdlBinder<'_, '_> {
             return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(name.at));
         }
         table.columns[place].not_null |= not_null;
-        if let Some((text, tree)) = default {
-            let column = table.columns[place].clone();
-            self.validate_default(&column, tree)?;
-            table.columns[place].default = Some(self.stored_default(text)?);
+        if let Some((_, tree)) = default {
+            table.columns[place].default = Some(self.default(&table.columns[place], tree)?);
         }
         Ok(true)
     }
@@ -421,7 +419,7 @@ fn take_over(table: &mut NewTable, parent: &Arc<Table>, own: &[ast::ColumnDef]) 
                 let (unchecked, inherited) = (false, true);
                 table.checks.push(Check { name, unchecked, inherited, ..check.clone() });
             }
-            Some(known) if is_alike(&known.expression, &check.expression) => {}
+            Some(known) if known.expression == check.expression => {}
             Some(_) => {
                 let message = format!(
                     "check constraint name \"{}\" appears multiple times but with different expressions",
@@ -434,22 +432,25 @@ fn take_over(table: &mut NewTable, parent: &Arc<Table>, own: &[ast::ColumnDef]) 
     Ok(())
 }
 
-/// Whether a constraint of the statement's is one that the table has of a parent. Errors: 42710 for another one of that name.
-pub(crate) fn is_merged_check(table: &mut NewTable, constraint: &ast::Constraint) -> Result<bool> {
-    let (Some(name), ConstraintKind::Check(text, _)) = (&constraint.name, &constraint.kind) else {
-        return Ok(false);
-    };
-    if table.inheritance.parents.is_empty() {
-        return Ok(false);
-    }
-    // A partition's constraints are its table's.
-    let keeps_own = table.inheritance.bound.is_none();
-    match table.checks.iter_mut().find(|check| check.name == name.text) {
-        Some(check) if is_alike(&check.expression, text) && !constraint.no_inherit => {
-            check.inherited &= !keeps_own;
-            Ok(true)
-        }
-        _ => Ok(false),
+impl DdlBinder<'_, '_> {
+    /// Whether a constraint of the statement's is one that the table has of a parent.
+    pub(crate) fn is_merged_check(
+        &mut self,
+        table: &mut NewTable,
+        constraint: &ast::Constraint,
+    ) -> Result<bool> {
+        let (Some(name), ConstraintKind::Check(_, tree)) = (&constraint.name, &constraint.kind) else {
+            return Ok(false);
+        };
+        let place = table.checks.iter().position(|check| check.name == name.text);
+        let Some(place) = place.filter(|_| !table.inheritance.parents.is_empty() && !constraint.no_inherit)
+        else {
+            return Ok(false);
+        };
+        let is_same = self.check(table, tree)?.0 == table.checks[place].expression;
+        // A partition's constraints are its table's.
+        table.checks[place].inherited &= !(is_same && table.inheritance.bound.is_none());
+        Ok(is_same)
     }
 }
 
@@ -463,9 +464,10 @@ pub(crate) fn index_words(table: &Table, index: &orrery_types::catalog::Index) -
     let key_count = index.columns.len() - usize::from(index.predicate.is_some());
     for it in &index.columns[..key_count] {
         let column = &table.columns[it.ordinal];
-        let word = match column.generated.as_ref().filter(|_| column.hidden) {
-            Some(text) => shown_names::index_column(&orrery_parse::expression(text)?),
-            None => column.name.clone(),
+        // A hidden column is called as its expression.
+        let word = match column.hidden {
+            true => shown_names::index_column(&orrery_parse::expression(&column.name)?),
+            false => column.name.clone(),
         };
         words.push(first_free(&word, |word| words.iter().any(|known| known == word)));
     }
@@ -511,9 +513,4 @@ pub(crate) fn check_persistence(child: &str, parent: &Table, as_partition: bool)
         _ => format!("cannot inherit from temporary relation \"{shown}\""),
     };
     refuse(SqlState::WRONG_OBJECT_TYPE, message)
-}
-
-/// Whether two expressions' texts say the same.
-pub(crate) fn is_alike(one: &str, other: &str) -> bool {
-    one == other || orrery_parse::same_tokens(one, other)
 }

@@ -9,6 +9,7 @@ use orrery_parse::ast::{
     ColumnDef, Constraint, ConstraintKind, CreateTable, IdentityDef, Like, Name, NamedType, SequenceOptions,
     UniqueKey,
 };
+use orrery_types::catalog::Definition;
 use orrery_types::catalog::declared::{DeclaredColumn, StorageOptions};
 use orrery_types::catalog::{
     Column, Commented, CommentedPart, Index, IndexColumn, Sequence, Table, UserTypeKind,
@@ -126,7 +127,7 @@ impl DdlBinder<'_, '_> {
         {
             let word = match &table.columns[ordinal] {
                 Column { hidden: true, generated: Some(text), .. } => {
-                    index_column(&orrery_parse::expression(text)?)
+                    index_column(&orrery_parse::stored::expression(text)?)
                 }
                 column => column.name.clone(),
             };
@@ -161,9 +162,10 @@ impl DdlBinder<'_, '_> {
 
     fn column_like(&self, column: &Column, like: &Like) -> Result<ColumnDef> {
         let at = like.table.at;
-        let parsed = |text: &Option<String>, what: &str| {
+        let parsed = |text: &Option<Definition>, what: &str| {
             let text = text.as_ref().filter(|_| includes(like, what));
-            text.map(|text| orrery_parse::expression(text).map(|tree| (text.clone(), tree))).transpose()
+            text.map(|text| orrery_parse::stored::expression(text).map(|tree| (String::new(), tree)))
+                .transpose()
         };
         let identity = column.identity.filter(|_| includes(like, "identity")).and_then(|it| {
             Some(IdentityDef {
@@ -219,8 +221,7 @@ fn constraints(table: &Table, like: &Like) -> Result<Vec<Constraint>> {
         at,
     };
     for check in table.checks.iter().filter(|_| includes(like, "constraints")) {
-        let kind =
-            ConstraintKind::Check(check.expression.clone(), orrery_parse::expression(&check.expression)?);
+        let kind = ConstraintKind::Check(String::new(), orrery_parse::stored::expression(&check.expression)?);
         let name = Some(Name { text: names::last(&check.name).to_owned(), at });
         all.push(Constraint {
             name,

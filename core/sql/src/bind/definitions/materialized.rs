@@ -7,7 +7,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_parse::Parsed;
 use orrery_parse::ast::{self, InsertSource, Name};
 use orrery_plan::Field;
-use orrery_types::catalog::{Catalog, Table, ViewColumn, is_temporary};
+use orrery_types::catalog::{Catalog, Table, ViewColumn};
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -17,20 +17,13 @@ impl DdlBinder<'_, '_> {
         &mut self,
         table: &NewTable,
         fields: &[Field],
-        name: &Name,
-        text: &str,
+        query: &ast::Query,
     ) -> Result<NewView> {
         self.binder.shared.parameters.check_params()?;
-        for (_, named) in &self.binder.shared.resolved.relations {
-            if is_temporary(named) {
-                let message = "materialized views must not use temporary tables or views";
-                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
-            }
-            let is_twin = |other: &str| other != named && names::last(other) == names::last(named);
-            if self.binder.shared.resolved.relations.iter().any(|(_, other)| is_twin(other)) {
-                // The text alone would not tell which is meant.
-                return Err(Error::unsupported("view of two relations of one name").at(name.at));
-            }
+        let query = self.binder.resolve_query(query)?;
+        if self.uses_temporary(&query) {
+            let message = "materialized views must not use temporary tables or views";
+            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         }
         let column = |(column, field): (&orrery_types::catalog::Column, &Field)| ViewColumn {
             name: column.name.clone(),
@@ -40,8 +33,7 @@ impl DdlBinder<'_, '_> {
         Ok(NewView {
             name: table.name.clone(),
             columns: table.columns.iter().zip(fields).map(column).collect(),
-            text: text.to_owned(),
-            depends: std::mem::take(&mut self.binder.shared.resolved.relations),
+            query,
             replace: false,
             check_option: None,
             security: ast::ViewSecurity::default(),

@@ -20,7 +20,6 @@ pub(crate) mod sequence;
 pub(crate) mod temporary;
 pub(crate) mod user_types;
 pub(crate) mod validate;
-pub(crate) mod view_names;
 pub(crate) mod views;
 
 use crate::bind::binder::Binder;

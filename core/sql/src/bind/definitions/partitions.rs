@@ -2,14 +2,16 @@
 
 use crate::bind::definitions::DdlBinder;
 use crate::bind::expressions::expr::location;
-use crate::bind::queries::scope::{Scope, ScopeColumn};
 use crate::bind::state::Level;
+use crate::bind::stored::{Place, print};
 use crate::ddl::NewTable;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, partitions};
 use orrery_parse::ast::{self, BoundValues, ExprKind, IndexKey, Name};
-use orrery_types::catalog::{Bound, Catalog, Column, Edge, PartitionKey, Partitioning, Strategy, Table};
+use orrery_types::catalog::{
+    Bound, Catalog, Column, Definition, Edge, PartitionKey, Partitioning, Strategy, Table,
+};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, names};
 use std::rc::Rc;
@@ -38,10 +40,10 @@ impl DdlBinder<'_, '_> {
         for (place, key) in keys.iter().enumerate() {
             let key = match key {
                 IndexKey::Column(name) => partition_column(&table.columns, name)?,
-                IndexKey::Expr(text, tree) => match &tree.kind {
+                IndexKey::Expr(_, tree) => match &tree.kind {
                     // A column in parentheses is a column.
                     ExprKind::Column { table: None, name } => partition_column(&table.columns, name)?,
-                    _ => self.partition_expr(&table.columns, text, tree, place + 1)?,
+                    _ => self.partition_expr(table, tree, place + 1)?,
                 },
             };
             if matches!(key.ty, SqlType::Enum(_) | SqlType::Record(_)) {
@@ -57,22 +59,8 @@ impl DdlBinder<'_, '_> {
         Ok(partitioning)
     }
 
-    fn partition_expr(
-        &mut self,
-        columns: &[Column],
-        text: &str,
-        tree: &ast::Expr,
-        number: usize,
-    ) -> Result<PartitionKey> {
-        let shown: Rc<str> = Rc::from("");
-        let columns = columns.iter().filter(|column| !column.hidden).map(|column| ScopeColumn {
-            table: Some(shown.clone()),
-            name: Rc::from(column.name.as_str()),
-            id: self.binder.column(column.ty),
-            ty: column.ty,
-            merged: false,
-        });
-        let scope = Rc::new(Scope { columns: columns.collect(), ..Scope::default() });
+    fn partition_expr(&mut self, table: &NewTable, tree: &ast::Expr, number: usize) -> Result<PartitionKey> {
+        let scope = self.binder.row_scope(&table.name, &table.columns);
         *self.binder.level = Level::forbidding("partition key expressions");
         let bound = self.binder.expr(&scope, tree)?;
         let refuse = |message: &str| Err(wrong(SqlState::INVALID_OBJECT_DEFINITION, message));
@@ -90,7 +78,8 @@ impl DdlBinder<'_, '_> {
         if !bound.has_columns() {
             return refuse("cannot use constant expression as partition key");
         }
-        Ok(PartitionKey { text: text.to_owned(), is_column: false, ty: bound.ty().layout() })
+        let expression = self.binder.resolve_expression(tree, Place::Row(&table.name, &table.columns))?;
+        Ok(PartitionKey { expression, is_column: false, ty: bound.ty().layout() })
     }
 
     /// FOR VALUES of a partition. Errors: 42P16, 42P17, 42804; 0A000 for what is no constant.
@@ -205,7 +194,11 @@ impl DdlBinder<'_, '_> {
                 let message = format!(
                     "specified value cannot be cast to type {} for column \"{}\"",
                     key.ty.name(),
-                    key.shown()
+                    key.column().unwrap_or_else(|| print::expression(
+                        self.catalog,
+                        &key.expression,
+                        print::Style::Pretty
+                    ))
                 );
                 wrong(SqlState::DATATYPE_MISMATCH, message).at(location(tree))
             })?;
@@ -236,8 +229,7 @@ fn partition_column(columns: &[Column], name: &Name) -> Result<PartitionKey> {
         let detail = format!("Column \"{}\" is a generated column.", column.name);
         return Err(wrong(SqlState::INVALID_OBJECT_DEFINITION, message).with_detail(detail).at(name.at));
     }
-    let text = format!("\"{}\"", column.name.replace('"', "\"\""));
-    Ok(PartitionKey { text, is_column: true, ty: column.ty })
+    Ok(PartitionKey { expression: Definition::column(&column.name), is_column: true, ty: column.ty })
 }
 
 /// Errors: 0A000 for keys that do not have all columns of the partition key: no partition alone could hold them.
@@ -256,7 +248,7 @@ pub(crate) fn check_keys(table: &NewTable, partitioning: &Partitioning) -> Resul
                     format!("{word} constraints cannot be used when partition keys include expressions.");
                 return Err(wrong(SqlState::FEATURE_NOT_SUPPORTED, message).with_detail(detail));
             }
-            let shown = key.shown();
+            let shown = key.column().unwrap_or_default();
             if !ordinals.iter().any(|&at| table.columns[at].name == shown) {
                 let message = "unique constraint on partitioned table must include all partitioning columns";
                 let detail = format!(

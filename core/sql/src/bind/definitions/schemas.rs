@@ -5,7 +5,7 @@ use crate::ddl::{Ddl, SchemaChange};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{Name, SchemaStatement};
 use orrery_types::catalog::Catalog;
-use orrery_types::names;
+use orrery_types::catalog::access::{PUBLIC_SCHEMA, schema_id};
 
 /// Names that no user's schema has.
 const RESERVED: [&str; 4] = ["public", "information_schema", "pg_catalog", crate::system::SYSTEM_VIEW_SCHEMA];
@@ -58,7 +58,7 @@ impl DdlBinder<'_, '_> {
                     }
                     ids.push(schema_to_change(self.catalog, name)?);
                 }
-                let is_in = |stored: &str| names::schema_of(stored).is_some_and(|id| ids.contains(&id));
+                let is_in = |stored: &str| schema_id(stored).is_some_and(|id| ids.contains(&id));
                 let tables = self.catalog.tables.values().filter(|it| is_in(&it.name)).cloned().collect();
                 Ok(match notice {
                     Some(notice) if ids.is_empty() => Ddl::Nothing(notice),
@@ -83,13 +83,14 @@ impl DdlBinder<'_, '_> {
 }
 
 pub(crate) fn is_schema(catalog: &Catalog, name: &str) -> bool {
-    RESERVED.contains(&name) || catalog.schema(name).is_some()
+    RESERVED.contains(&name) && !(name == "public" && catalog.lacks_public) || catalog.schema(name).is_some()
 }
 
 pub(crate) fn schema_to_change(catalog: &Catalog, name: &Name) -> Result<u32> {
     match catalog.schema(&name.text) {
         Some(id) => Ok(id),
-        None if RESERVED.contains(&name.text.as_str()) => {
+        None if name.text == "public" && !catalog.lacks_public => Ok(PUBLIC_SCHEMA),
+        None if is_schema(catalog, &name.text) => {
             Err(Error::unsupported(format!("change of schema \"{}\"", name.text)).at(name.at))
         }
         None => Err(no_schema(&name.text, 0)),

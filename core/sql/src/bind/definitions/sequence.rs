@@ -2,7 +2,7 @@
 
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::is_taken;
-use crate::bind::queries::scope::{Scope, no_table};
+use crate::bind::queries::scope::no_table;
 use crate::ddl::{Ddl, SequenceChange, apply_options};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
@@ -11,7 +11,6 @@ use orrery_parse::ast::{self, Name, SequenceOptions};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Sequence};
 use orrery_types::datum::Datum;
-use std::rc::Rc;
 
 impl DdlBinder<'_, '_> {
     pub(crate) fn create_sequence(&mut self, create: &ast::CreateSequence) -> Result<Ddl> {
@@ -117,22 +116,6 @@ impl DdlBinder<'_, '_> {
         Ok(Some(Some((table.id.0, ordinal))))
     }
 
-    /// A DEFAULT as it is kept: sequences in it are named by their ids.
-    pub(crate) fn stored_default(&mut self, text: &str) -> Result<String> {
-        let tree = orrery_parse::expression(text)?;
-        let (known, used) =
-            (self.binder.shared.resolved.sequences.len(), self.binder.shared.statement.sequences.len());
-        self.binder.expr(&Rc::new(Scope::default()), &tree)?;
-        self.binder.shared.statement.sequences.truncate(used);
-        let found = self.binder.shared.resolved.sequences.split_off(known);
-        if found.is_empty() {
-            return Ok(text.to_owned());
-        }
-        orrery_parse::replace_strings(text, |at| {
-            found.iter().find(|it| it.0 == at).map(|it| orrery_types::names::stored_name(it.1))
-        })
-    }
-
     /// The definition of an identity or serial column's sequence; its owner and name come later.
     pub(crate) fn column_sequence(
         &self,
@@ -169,12 +152,6 @@ pub(crate) fn next_value(catalog: &Catalog, sequence: u32) -> Result<Expr> {
     Ok(call(orrery_expr::functions::nextval(), args, 0))
 }
 
-/// The sequence of a serial column: its default is `nextval` of it and nothing else.
-pub(crate) fn serial_sequence(catalog: &Catalog, default: &str) -> Option<u32> {
-    let id = default.strip_prefix("nextval('#")?.strip_suffix("'::regclass)")?;
-    id.parse().ok().filter(|id| catalog.sequences.contains_key(id))
-}
-
 /// Errors: 42601 for SEQUENCE NAME of a sequence that has one already.
 fn refuse_name(options: &SequenceOptions) -> Result<()> {
     match &options.name {
@@ -184,11 +161,6 @@ fn refuse_name(options: &SequenceOptions) -> Result<()> {
         }
         None => Ok(()),
     }
-}
-
-/// The default text of a serial column.
-pub(crate) fn serial_default(sequence: u32) -> String {
-    format!("nextval({}::regclass)", orrery_types::names::stored_name(sequence))
 }
 
 pub(crate) fn call(function: &'static Scalar, args: Vec<Expr>, position: u32) -> Expr {

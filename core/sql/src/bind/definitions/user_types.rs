@@ -5,12 +5,13 @@
 
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::is_taken;
-use crate::bind::queries::scope::{Scope, ScopeColumn};
+use crate::bind::queries::scope::{Scope, ScopeColumn, Source};
+use crate::bind::stored::Place;
 use crate::ddl::Ddl;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name, NewType, TypeName};
-use orrery_types::catalog::{Column, Domain, Table, UserType, UserTypeKind};
+use orrery_types::catalog::{Check, Column, Definition, Domain, UserType, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType, names};
 use std::rc::Rc;
@@ -107,10 +108,9 @@ impl DdlBinder<'_, '_> {
         &mut self,
         name: &str,
         base: SqlType,
-        (text, tree): &(String, ast::Expr),
-    ) -> Result<String> {
-        self.validate_default(&orrery_types::catalog::Column::new(names::last(name), base), tree)?;
-        self.stored_default(text)
+        (_, tree): &(String, ast::Expr),
+    ) -> Result<Definition> {
+        self.default(&Column::new(names::last(name), base), tree)
     }
 
     /// Adds a CHECK to a domain; its name. Errors: 42710, and those of the condition.
@@ -122,7 +122,7 @@ impl DdlBinder<'_, '_> {
     ) -> Result<String> {
         let value = Expr::Literal { value: Datum::Null, ty: domain.base.layout() };
         self.binder.domain_check(domain, &check.expr, &value)?;
-        let taken = |it: &str| domain.checks.iter().any(|known| known.0 == it);
+        let taken = |it: &str| domain.checks.iter().any(|known| known.name == it);
         let (own, message) = (names::last(name), "already exists");
         let given = match &check.name {
             Some(given) if taken(&given.text) => {
@@ -132,26 +132,12 @@ impl DdlBinder<'_, '_> {
             Some(given) => given.text.clone(),
             None => crate::bind::free_name(own, &[], "check", taken),
         };
-        domain.checks.push((given.clone(), check.text.clone()));
+        let expression = self.binder.resolve_expression(&check.expr, Place::Domain(domain.base))?;
+        domain.checks.push(Check::new(given.clone(), expression));
         Ok(given)
     }
 
     /// Errors: 42704, 42809.
-    /// Adds the domains over some types, and those over these.
-    fn add_domains_over(&self, types: &mut Vec<Arc<UserType>>) {
-        let mut at = 0;
-        while let Some(below) = types.get(at).cloned() {
-            let over = self.catalog.types.values().filter(|it| match &it.kind {
-                UserTypeKind::Domain(domain) => below.is_of(domain.base, domain.parent),
-                _ => false,
-            });
-            let new: Vec<_> =
-                over.filter(|it| types.iter().all(|known| known.id != it.id)).cloned().collect();
-            types.extend(new);
-            at += 1;
-        }
-    }
-
     pub(crate) fn drop_types(
         &mut self,
         names: &[Name],
@@ -176,14 +162,7 @@ impl DdlBinder<'_, '_> {
         }
         Ok(match notice {
             Some(notice) if types.is_empty() => Ddl::Nothing(notice),
-            _ if cascade => {
-                self.add_domains_over(&mut types);
-                let is_one = |column: &Column| types.iter().any(|it| it.is_of(column.ty, column.domain));
-                let has_one = |table: &&Arc<Table>| table.visible().any(|it| is_one(it.1));
-                let tables = self.catalog.tables.values().filter(has_one).cloned().collect();
-                Ddl::DropTypes { types, domain, cascade: Some(tables) }
-            }
-            _ => Ddl::DropTypes { types, domain, cascade: None },
+            _ => Ddl::DropTypes { types, domain, cascade },
         })
     }
 }
@@ -198,6 +177,7 @@ pub(crate) fn check_label(label: &str) -> Result<()> {
 
 /// A scope in which a domain's value is called `value`.
 pub(crate) fn value_scope(id: usize, ty: SqlType) -> Rc<Scope> {
-    let column = ScopeColumn { table: None, name: Rc::from("value"), id, ty, merged: false };
+    let column =
+        ScopeColumn { table: None, name: Rc::from("value"), id, ty, merged: false, source: Source::NAMED };
     Rc::new(Scope { columns: vec![column], ..Scope::default() })
 }

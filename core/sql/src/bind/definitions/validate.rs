@@ -1,21 +1,29 @@
-//! Binds the defaults, generated columns and checks of a new table, only to report their errors.
+//! Checks and resolves the defaults, generated columns and checks of a new table.
 
+use crate::bind::binder::Binder;
 use crate::bind::definitions::DdlBinder;
 use crate::bind::expressions::expr::location;
-use crate::bind::queries::scope::{Scope, ScopeColumn, StoredTable};
+use crate::bind::queries::scope::{Scope, ScopeColumn, Source, StoredTable};
 use crate::bind::state::Level;
+use crate::bind::stored::Place;
+use crate::ddl::NewTable;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::Volatility;
 use orrery_parse::ast;
-use orrery_plan::logical::ColumnId;
-use orrery_types::SqlType;
-use orrery_types::catalog::Column;
+use orrery_types::catalog::{Column, Definition};
+use orrery_types::{SqlType, names};
 use std::rc::Rc;
 
 impl DdlBinder<'_, '_> {
+    /// A column's DEFAULT as it is stored.
+    pub(crate) fn default(&mut self, column: &Column, tree: &ast::Expr) -> Result<Definition> {
+        self.validate_default(column, tree)?;
+        self.binder.resolve_expression(tree, Place::Default(column.assigned()))
+    }
+
     /// Binds a DEFAULT to find its errors, with their places in this statement.
-    pub(crate) fn validate_default(&mut self, column: &Column, tree: &ast::Expr) -> Result<()> {
+    fn validate_default(&mut self, column: &Column, tree: &ast::Expr) -> Result<()> {
         let scope = std::rc::Rc::new(crate::bind::queries::scope::Scope::default());
         self.binder.level.forbidden = Some("DEFAULT expressions");
         let forbidden_column = |error: Error| {
@@ -47,23 +55,16 @@ impl DdlBinder<'_, '_> {
         assigned.map(drop).or_else(|error| if is_too_long(&error) { Ok(()) } else { Err(error) })
     }
 
-    /// A generated column of a table that is being made: bound to find its errors.
-    pub(crate) fn validate_generated(
+    /// A generated column of a table that is being made: as it is stored.
+    pub(crate) fn generated(
         &mut self,
-        columns: &[Column],
+        new: &NewTable,
         ordinal: usize,
-        (_, tree): &(String, ast::Expr),
-    ) -> Result<()> {
-        let shown: Rc<str> = Rc::from("");
+        tree: &ast::Expr,
+    ) -> Result<Definition> {
+        let (table, columns) = (&new.name, &new.columns);
         let first = self.binder.shared.statement.columns.len();
-        let scope_columns = columns.iter().map(|column| ScopeColumn {
-            table: Some(shown.clone()),
-            name: Rc::from(column.name.as_str()),
-            id: self.binder.column(column.ty),
-            ty: column.ty,
-            merged: false,
-        });
-        let scope = Rc::new(Scope { columns: scope_columns.collect(), ..Scope::default() });
+        let scope = self.binder.row_scope(table, columns);
         *self.binder.level = Level::forbidding("column generation expressions");
         let bound = self.binder.expr(&scope, tree)?;
         let column = &columns[ordinal];
@@ -84,35 +85,42 @@ impl DdlBinder<'_, '_> {
         if bound.any(&mut |it| !is_immutable(it)) {
             return refuse("generation expression is not immutable");
         }
-        Ok(())
+        self.binder.resolve_expression(tree, Place::Row(table, columns))
     }
 
-    /// A CHECK of a table that is being made: bound to find its errors, with the columns it may name. Gives the one column that it is
-    /// about, if there is one.
-    pub(crate) fn validate_check(&mut self, columns: &[Column], expr: &ast::Expr) -> Result<Option<usize>> {
-        let shown: Rc<str> = Rc::from("");
-        let columns = columns.iter().map(|column| ScopeColumn {
-            table: Some(shown.clone()),
-            name: Rc::from(column.name.as_str()),
-            id: self.binder.column(column.ty),
-            ty: column.ty,
-            merged: false,
-        });
-        let columns: Vec<ScopeColumn> = columns.collect();
-        let ids: Vec<ColumnId> = columns.iter().map(|column| column.id).collect();
-        // Its number is not known yet, and nobody asks for it here.
-        let stored = StoredTable { name: shown, ..StoredTable::default() };
-        let scope = Rc::new(Scope { columns, stored: vec![stored], ..Scope::default() });
+    /// A CHECK of a table that is being made, and the one column that it is about, if there is one.
+    pub(crate) fn check(
+        &mut self,
+        table: &NewTable,
+        expr: &ast::Expr,
+    ) -> Result<(Definition, Option<usize>)> {
+        let scope = self.binder.row_scope(&table.name, &table.columns);
         *self.binder.level = Level::forbidding("check constraints");
         let bound = self.binder.condition(&scope, expr, "CHECK")?;
         if bound.any(&mut |it| matches!(it, Expr::Subquery { .. })) {
             return Err(Error::unsupported("subquery in CHECK").at(expr.at));
         }
-        let mut named = ids.iter().enumerate().filter(|(_, id)| {
-            let mut is_named = false;
-            bound.each_column(&mut |it| is_named |= it == **id);
-            is_named
-        });
-        Ok(named.next().filter(|_| named.next().is_none()).map(|it| it.0))
+        let check = self.binder.resolve_expression(expr, Place::Row(&table.name, &table.columns))?;
+        let mut named =
+            table.columns.iter().enumerate().filter(|(_, it)| !it.hidden && check.reads(&it.name));
+        let about = named.next().filter(|_| named.next().is_none()).map(|it| it.0);
+        Ok((check, about))
+    }
+}
+
+impl Binder<'_> {
+    /// The columns of a table that may not be in the catalog yet. Their ids follow each other as their ordinals do.
+    pub(crate) fn row_scope(&mut self, table: &str, columns: &[Column]) -> Rc<Scope> {
+        let shown: Rc<str> = Rc::from(names::last(table));
+        // Its number is not known yet, and nobody asks for it here.
+        let stored = vec![StoredTable { name: shown.clone(), ..StoredTable::default() }];
+        let mut scope = Scope { tables: vec![shown.clone()], stored, ..Scope::default() };
+        for column in columns {
+            let (table, name, id) =
+                (Some(shown.clone()), Rc::from(column.name.as_str()), self.column(column.ty));
+            let own = ScopeColumn { table, name, id, ty: column.ty, merged: false, source: Source::NAMED };
+            scope.columns.extend((!column.hidden).then_some(own));
+        }
+        Rc::new(scope)
     }
 }

@@ -1,5 +1,6 @@
 //! CREATE and DROP VIEW.
 
+use crate::bind::binder::BindContext;
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::is_taken;
 use crate::ddl::{Ddl, NewView};
@@ -8,14 +9,14 @@ use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name};
 use orrery_plan::Field;
 use orrery_plan::logical::Logical;
-use orrery_types::catalog::{View, ViewColumn, is_temporary};
-use orrery_types::{SqlType, names};
+use orrery_types::SqlType;
+use orrery_types::catalog::{Catalog, Definition, View, ViewColumn, is_temporary};
 use std::sync::Arc;
 
 impl DdlBinder<'_, '_> {
     /// Errors: 42701, 42601, 42P07, 42P16, and those of the query.
     pub(crate) fn create_view(&mut self, create: &ast::CreateView) -> Result<Ddl> {
-        let ast::CreateView { name, temporary, or_replace, columns, query, text, check_option, security } =
+        let ast::CreateView { name, temporary, or_replace, columns, query, text: _, check_option, security } =
             create;
         if let (Some(_), Err(why)) = (check_option, crate::bind::writes::updatable::plain(query)) {
             let message = "WITH CHECK OPTION is supported only on automatically updatable views";
@@ -23,9 +24,10 @@ impl DdlBinder<'_, '_> {
                 .with_hint(format!("{why} not automatically updatable.")));
         }
         let bound = self.binder.acting_as(&self.names.access.onlooker()).query(query)?;
+        self.binder.shared.parameters.check_params()?;
+        let query = self.binder.resolve_query(query)?;
         // What reads a temporary relation is one.
-        let temporary =
-            *temporary || self.binder.shared.resolved.relations.iter().any(|(_, named)| is_temporary(named));
+        let temporary = *temporary || self.uses_temporary(&query);
         let name = &self.names.temporary_name_if(temporary, name)?;
         let is_view = self.catalog.view(&name.text).is_some();
         if is_taken(self.catalog, &name.text) && !(*or_replace && is_view) {
@@ -36,14 +38,6 @@ impl DdlBinder<'_, '_> {
             let message = format!("relation \"{}\" already exists", name.text);
             return Err(Error::new(SqlState::DUPLICATE_TABLE, message));
         }
-        for (_, named) in &self.binder.shared.resolved.relations {
-            let is_twin = |other: &str| other != named && names::last(other) == names::last(named);
-            if self.binder.shared.resolved.relations.iter().any(|(_, other)| is_twin(other)) {
-                // The text alone would not tell which is meant.
-                return Err(Error::unsupported("view of two relations of one name").at(name.at));
-            }
-        }
-        self.binder.shared.parameters.check_params()?;
         if columns.len() > bound.fields.len() {
             let message = "CREATE VIEW specifies more column names than columns";
             return Err(Error::new(SqlState::SYNTAX_ERROR, message));
@@ -60,12 +54,15 @@ impl DdlBinder<'_, '_> {
         Ok(Ddl::CreateView(NewView {
             name: name.text.clone(),
             columns: given,
-            text: text.clone(),
-            depends: std::mem::take(&mut self.binder.shared.resolved.relations),
+            query,
             replace: *or_replace,
             check_option: *check_option,
             security: *security,
         }))
+    }
+
+    pub(crate) fn uses_temporary(&self, query: &Definition) -> bool {
+        query.objects().into_iter().any(|id| self.catalog.relation_name(id).is_some_and(is_temporary))
     }
 
     pub(crate) fn drop_view(&mut self, names: &[Name], if_exists: bool, cascade: bool) -> Result<Ddl> {
@@ -95,8 +92,19 @@ impl DdlBinder<'_, '_> {
     }
 }
 
-/// Where the view's columns are among what its query gives: `*` may give more by now. Errors: 0A000 when one is not found again.
+/// Why a view cannot be read, if it cannot.
+pub fn view_error(catalog: &Catalog, view: &Arc<View>) -> Option<Error> {
+    let mut context = BindContext::unchecked(catalog);
+    context.reading.defines = true;
+    context.binder().view_query(view, &Name { text: view.name.clone(), at: 0 }).err()
+}
+
+/// Where the view's columns are among what its query gives: in a text that could not be resolved, `*` may give more by now.
+/// Errors: 0A000 when one is not found again.
 pub(crate) fn column_places(view: &View, fields: &[Field]) -> Result<Vec<usize>> {
+    if view.query.is_resolved() && fields.len() == view.columns.len() {
+        return Ok((0..fields.len()).collect());
+    }
     let mut at = 0;
     let mut places = Vec::with_capacity(view.columns.len());
     // Names of relations and types are stored as numbers, vectors as arrays.

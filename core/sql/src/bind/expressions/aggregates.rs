@@ -10,19 +10,7 @@ use orrery_types::SqlType;
 
 impl ExprBinder<'_, '_> {
     pub(crate) fn aggregate_call(&mut self, function: &FunctionCall, at: u32) -> Result<Expr> {
-        let FunctionCall {
-            name,
-            args,
-            names: _,
-            variadic: _,
-            star,
-            distinct,
-            order_by,
-            filter,
-            within,
-            over: _,
-            label: _,
-        } = function;
+        let FunctionCall { name, args, star, distinct, order_by, filter, within, .. } = function;
         if self.binder.level.in_aggregate {
             let message = "aggregate function calls cannot be nested";
             return Err(Error::new(SqlState::GROUPING_ERROR, message).at(at));

@@ -5,7 +5,9 @@
 //! `anycompatiblearray` does.
 
 use crate::bind::binder::Binder;
+use crate::bind::expressions::coerce::without_relabelling;
 use crate::bind::expressions::coerce::{common_type, common_type_of, is_implicit};
+use crate::bind::expressions::expr::negate_if;
 use crate::bind::expressions::expr::{ExprBinder, Located, location};
 use crate::bind::expressions::subquery::compared_type;
 use orrery_base::{Error, Result, SqlState};
@@ -218,7 +220,7 @@ impl ExprBinder<'_, '_> {
         at: u32,
     ) -> Result<Expr> {
         let (at_input, at_array) = (location(input), location(array));
-        let input = self.expr(input)?;
+        let input = without_relabelling(self.expr(input)?);
         let array = self.expr(array)?;
         let array = if array.ty() == SqlType::Unknown {
             let element = if input.ty() == SqlType::Unknown { SqlType::Text } else { input.ty().base() };
@@ -237,8 +239,7 @@ impl ExprBinder<'_, '_> {
             let message = "op ANY/ALL (array) requires array on right side";
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         };
-        if op == "="
-            && !all
+        if (op == "=" && !all || op == "<>" && all)
             && !element.is_keyed()
             && compared_type(input.ty(), element).is_none()
             && let Expr::Literal { value: Datum::Array(known), .. } = &array
@@ -248,7 +249,7 @@ impl ExprBinder<'_, '_> {
             if !items.is_empty()
                 && let Some(test) = self.binder.literal_list(&input, at_input, &items)?
             {
-                return Ok(test);
+                return Ok(negate_if(test, all));
             }
         }
         let (input, array, element) = match element {

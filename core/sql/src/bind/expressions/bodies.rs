@@ -9,7 +9,7 @@ use crate::bind::binder::Binder;
 use crate::bind::expressions::composite::shape_by_id;
 use crate::bind::queries::from::is_volatile;
 use crate::bind::queries::from_functions::Columns;
-use crate::bind::queries::scope::{Scope, ScopeColumn};
+use crate::bind::queries::scope::{Scope, ScopeColumn, Source, SourceColumn};
 use crate::bind::state::{Level, Outer, Reading};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::{Expr, SubqueryUse};
@@ -79,7 +79,7 @@ impl Binder<'_> {
                  SELECT f(…), SELECT … FROM f(…).",
             ));
         }
-        let parsed = orrery_parse::statements(&function.body);
+        let parsed = crate::bind::procedures::parsed_body(function);
         // Positions inside the body are not the statement's.
         let moved = |error: Error| match error.detail() {
             Some(detail) => Error::new(error.code(), error.message()).with_detail(detail.to_owned()),
@@ -121,8 +121,10 @@ impl Binder<'_> {
             }
             frame.parameters.push((id, ty));
             if let Some(name) = &parameter.name {
+                let column = SourceColumn::Parameter(frame.parameters.len() as u32 - 1);
+                let source = Source { range: Source::OWN, column };
                 let (table, name) = (Some(shown.clone()), Rc::from(name.as_str()));
-                scope.columns.push(ScopeColumn { table, name, id, ty, merged: false });
+                scope.columns.push(ScopeColumn { table, name, id, ty, merged: false, source });
             }
         }
         let ids: Vec<ColumnId> = frame.parameters.iter().map(|it| it.0).collect();
@@ -297,9 +299,30 @@ impl Binder<'_> {
             return Err(Error::internal("a body that is no query"));
         };
         let is_open = function.parameters.iter().any(|it| it.ty.is_polymorphic());
-        if is_open {
-            return Ok(());
+        if is_open { Ok(()) } else { self.validate_query(function, query, &moved) }
+    }
+
+    /// Binds one statement of a function's body, with NULL for each argument.
+    pub(crate) fn bind_statement_of(
+        &mut self,
+        function: &Function,
+        parsed: orrery_parse::Parsed,
+    ) -> Result<()> {
+        self.shared.keys.are_wanted = crate::bind::system_columns::may_ask_for_keys(&parsed.text);
+        match &*parsed.statement {
+            ast::Statement::Query(query) if !crate::bind::procedures::is_run(function) => {
+                self.validate_query(function, query, &|error| error)
+            }
+            _ => self.bind_run_statement(function, parsed),
         }
+    }
+
+    fn validate_query(
+        &mut self,
+        function: &Function,
+        query: &ast::Query,
+        moved: &dyn Fn(Error) -> Error,
+    ) -> Result<()> {
         let null = |ty: ValueType| Expr::Literal {
             value: Datum::Null,
             ty: ty.plain().unwrap_or(SqlType::Record(0)),

@@ -1,17 +1,19 @@
-//! Calls of users' functions: which one a call means (as for the built-in ones, [`crate::bind::resolve`]), its arguments in the places of
-//! the parameters, and what the polymorphic types stand for.
+//! Calls of users' functions: the arguments in the places of the parameters,
+//! and what the polymorphic types stand for.
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::bodies::{Body, Call, result_fields};
 use crate::bind::expressions::coerce::common_type;
 use crate::bind::expressions::expr::{ExprBinder, Located};
-use crate::bind::expressions::resolve::{Choice, Signature, ambiguous, choose, no_function};
+use crate::bind::expressions::overloads::{Candidate, is_built_in, range_element};
+use crate::bind::expressions::resolve::no_function;
 use crate::bind::queries::from::named;
 use crate::bind::queries::from_functions::Columns;
 use crate::bind::queries::scope::Scope;
+use crate::bind::stored::record::Meaning;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
-use orrery_expr::functions::{self, CastContext, arrays};
+use orrery_expr::functions::{CastContext, arrays};
 use orrery_parse::ast::{self, Alias, FunctionCall, Name};
 use orrery_plan::Field;
 use orrery_plan::logical::{Logical, Query};
@@ -22,24 +24,6 @@ use orrery_types::datum::Datum;
 use orrery_types::text_backed::{Span, TextBacked};
 use std::rc::Rc;
 use std::sync::Arc;
-
-/// A function as a call would use it.
-struct Candidate {
-    function: Arc<Function>,
-    /// What each argument of the call is taken as; `Unknown`: any type.
-    types: Vec<SqlType>,
-    /// To which parameter it goes.
-    places: Vec<usize>,
-}
-
-impl Signature for Candidate {
-    fn args(&self) -> &[SqlType] {
-        &self.types
-    }
-    fn variadic(&self) -> bool {
-        false
-    }
-}
 
 /// What polymorphic types stand for in a call.
 #[derive(Clone, Copy, Default)]
@@ -69,108 +53,17 @@ impl Standing {
     }
 }
 
-/// What an argument of this type is taken as by a parameter. `None`: it does not fit.
-fn taken_as(parameter: ValueType, given: SqlType) -> Option<SqlType> {
-    let same_row = |ty: SqlType| match (ty, given) {
-        (SqlType::Record(a), SqlType::Record(b)) => a == b || a == 0 || b == 0,
-        _ => true,
-    };
-    match parameter {
-        ValueType::Plain(ty) | ValueType::Domain(ty, _) => same_row(ty).then(|| ty.base()),
-        ValueType::Pseudo(pseudo) => match (pseudo, given) {
-            (Pseudo::Void, _) => None,
-            (Pseudo::Record, SqlType::Record(_) | SqlType::Unknown) => Some(SqlType::Record(0)),
-            (Pseudo::Record, _) => None,
-            (_, SqlType::Unknown) => Some(SqlType::Unknown),
-            (pseudo, given) if pseudo.range().is_some() => {
-                (range_element(given)?.0 == pseudo.range()?).then_some(given)
-            }
-            (Pseudo::AnyEnum, SqlType::Enum(_)) => Some(given),
-            (Pseudo::AnyEnum, _) => None,
-            (Pseudo::AnyNonArray | Pseudo::AnyCompatibleNonArray, SqlType::Array(_)) => None,
-            (pseudo, SqlType::Array(_)) if pseudo.is_array() => Some(given.base()),
-            (pseudo, _) if pseudo.is_array() => None,
-            _ => Some(SqlType::Unknown),
-        },
-    }
-}
-
-/// Whether a type is one of multiranges or of ranges, and the type of their bounds. `None`: it is neither.
-fn range_element(ty: SqlType) -> Option<(bool, SqlType)> {
-    match ty {
-        SqlType::TextBacked(TextBacked::Range(span)) => Some((false, span.element())),
-        SqlType::TextBacked(TextBacked::Multirange(span)) => Some((true, span.element())),
-        _ => None,
-    }
-}
-
-/// A function with the call's arguments in its places. `None`: it does not take them.
-fn candidate(
-    function: &Arc<Function>,
-    given: &[SqlType],
-    names: &[Option<Name>],
-    spreads: bool,
-) -> Option<Candidate> {
-    let inputs = function.inputs();
-    let is_variadic = inputs.last().is_some_and(|it| it.mode == ParameterMode::Variadic);
-    let (mut types, mut places) = (Vec::with_capacity(given.len()), Vec::with_capacity(given.len()));
-    for (index, ty) in given.iter().enumerate() {
-        let (place, parameter) = match names.get(index).and_then(Option::as_ref) {
-            Some(name) => {
-                let place = inputs.iter().position(|it| it.name.as_ref() == Some(&name.text))?;
-                (place, inputs[place].ty)
-            }
-            None if is_variadic && !spreads && index + 1 >= inputs.len() => {
-                (inputs.len() - 1, element_of(inputs[inputs.len() - 1].ty)?)
-            }
-            None => (index, inputs.get(index)?.ty),
-        };
-        if names.get(index).is_some_and(Option::is_some) && places.contains(&place) {
-            return None;
-        }
-        types.push(taken_as(parameter, *ty)?);
-        places.push(place);
-    }
-    let is_given = |place: usize| places.contains(&place);
-    let is_whole = inputs.iter().enumerate().all(|(place, it)| is_given(place) || it.default.is_some());
-    is_whole.then(|| Candidate { function: function.clone(), types, places })
-}
-
-fn element_of(ty: ValueType) -> Option<ValueType> {
-    Some(match ty {
-        ValueType::Plain(ty) => ValueType::Plain(ty.element()?),
-        ValueType::Pseudo(Pseudo::AnyArray) => ValueType::Pseudo(Pseudo::AnyElement),
-        ValueType::Pseudo(Pseudo::AnyCompatibleArray) => ValueType::Pseudo(Pseudo::AnyCompatible),
-        _ => return None,
-    })
-}
-
 impl ExprBinder<'_, '_> {
     /// A call of a user's function in an expression. `None`: it is none. Errors: 42883, 42725.
     pub(crate) fn users_call(&mut self, call: &FunctionCall, at: u32) -> Result<Option<Expr>> {
-        let all = self.binder.names().users_functions(&call.name.text);
+        let all = self.binder.names().functions_of_call(call);
         if all.is_empty() {
             return Ok(None);
         }
-        let FunctionCall {
-            name,
-            args,
-            names,
-            variadic,
-            star,
-            distinct,
-            order_by,
-            filter,
-            within,
-            over,
-            label: _,
-        } = call;
-        let is_built_in = !functions::scalars(&name.text).is_empty()
-            || !functions::aggregates(&name.text).is_empty()
-            || crate::bind::queries::set_returning::is_series(&name.text);
+        let FunctionCall { name, args, star, distinct, order_by, filter, within, over, .. } = call;
         let is_plain = !star && !distinct && order_by.is_empty() && filter.is_none() && within.is_empty();
         if !is_plain || over.is_some() {
-            if is_built_in {
+            if is_built_in(&name.text) {
                 return Ok(None);
             }
             let message = match over {
@@ -185,7 +78,7 @@ impl ExprBinder<'_, '_> {
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         }
         let bound = self.located(args)?;
-        let Some(call) = self.binder.chosen(name, &all, bound, names, (*variadic, is_built_in), at)? else {
+        let Some(call) = self.binder.chosen(call, &all, bound, at)? else {
             return Ok(None);
         };
         crate::bind::procedures::check_kind(self.binder.catalog, &call.function, false, at)?;
@@ -201,48 +94,21 @@ impl Binder<'_> {
     /// The function that a call means, and its arguments. `None`: a built-in one of the same name fits as well.
     pub(crate) fn chosen(
         &mut self,
-        name: &Name,
+        call: &FunctionCall,
         all: &[Arc<Function>],
         args: Vec<Located>,
-        names: &[Option<Name>],
-        (spreads, is_built_in): (bool, bool),
         at: u32,
     ) -> Result<Option<Call>> {
         let given: Vec<SqlType> = args.iter().map(|it| it.0.ty()).collect();
-        let types: Vec<SqlType> = given.iter().map(SqlType::base).collect();
-        let mut candidates: Vec<Candidate> =
-            all.iter().filter_map(|it| candidate(it, &given, names, spreads)).collect();
-        if is_built_in {
-            candidates.retain(|it| it.types == types);
-            if candidates.is_empty() {
-                return Ok(None);
-            }
-        }
-        // Whatever says its types comes before what takes any, and what needs no defaults before what does.
-        candidates.sort_by(|a, b| {
-            let key = |it: &Candidate| {
-                let inputs = it.function.inputs();
-                let takes_any =
-                    it.places.iter().any(|place| matches!(inputs[*place].ty, ValueType::Pseudo(_)));
-                (takes_any, inputs.len(), it.function.id)
-            };
-            key(a).cmp(&key(b))
-        });
-        let shown = orrery_types::names::shown(&name.text);
-        let found = match choose(&candidates.iter().collect::<Vec<_>>(), &types, false) {
-            Choice::One(found) => found,
-            Choice::None => return Err(no_function(&shown, &types, at)),
-            Choice::Ambiguous => return Err(ambiguous(&shown, &types, at)),
-        };
+        let Some(found) = &self.overload(call, all, &given, at)? else { return Ok(None) };
         let standing = standing(self.catalog, found, &args, at)?;
         let (function, places) = (found.function.clone(), found.places.clone());
         if !crate::system::is_written(function.id) {
             self.access().require_usage(&function.name)?;
             self.access().require(function.id, ObjectKind::Function, Privileges::EXECUTE)?;
-            self.name_relation(function.id, &function.name);
-            self.record_name(name, function.id, true);
+            self.record_meaning(call.name.at, || Meaning::Object(function.id));
         }
-        self.call_of(function, &places, args, standing, spreads, at).map(Some)
+        self.call_of(function, &places, args, standing, call.variadic, at).map(Some)
     }
 
     /// The arguments cast, in the places of the parameters; defaults where none was given.
@@ -268,7 +134,7 @@ impl Binder<'_> {
                 let Some(text) = &parameter.default else {
                     return Err(Error::internal("no argument, no default"));
                 };
-                let tree = orrery_parse::expression(text)?;
+                let tree = orrery_parse::stored::expression(text)?;
                 let child = &mut self.for_stored_text();
                 let value = child.expr(&Rc::new(Scope::default()), &tree)?;
                 child.coerce(crate::bind::without_positions(value), ty, CastContext::Assignment, 0)?
@@ -337,15 +203,13 @@ impl Binder<'_> {
         alias: Option<&Alias>,
         definitions: &[(Name, ast::TypeName)],
     ) -> Result<Option<(Logical, Scope)>> {
-        let FunctionCall { name, args, names, variadic, .. } = call;
-        let all = self.names().users_functions(&name.text);
+        let FunctionCall { name, args, .. } = call;
+        let all = self.names().functions_of_call(call);
         if all.is_empty() {
             return Ok(None);
         }
-        let is_built_in = crate::bind::queries::set_returning::is_series(&name.text)
-            || !functions::scalars(&name.text).is_empty();
         let bound = self.located_arguments(args)?;
-        let Some(call) = self.chosen(name, &all, bound, names, (*variadic, is_built_in), name.at)? else {
+        let Some(call) = self.chosen(call, &all, bound, name.at)? else {
             return Ok(None);
         };
         let (mut root, mut columns) = self.rows_of(&call)?;
@@ -369,7 +233,7 @@ impl Binder<'_> {
         let shown = alias.map_or_else(|| name.own(), |alias| alias.name.clone());
         let renamed: &[Name] = alias.map_or(&[], |alias| &alias.columns);
         let scope = named(&shown, columns.iter().map(|(name, id, ty)| (name.as_str(), *id, *ty)), renamed)?;
-        Ok(Some((root, scope.of_values(!is_row))))
+        Ok(Some((root, self.of_row_type(scope, call.result, renamed).of_values(!is_row))))
     }
 
     /// The rows of a call; one that gives a single value gives one row, whatever its body finds.

@@ -2,6 +2,7 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::Located;
+use crate::bind::stored::record::Constant;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext};
@@ -78,6 +79,7 @@ impl Binder<'_> {
         let from = expr.ty();
         if target == SqlType::Unknown {
             // The function takes what it gets; a bare literal is text.
+            self.record_cast(at, || from, SqlType::Unknown);
             return if from == SqlType::Unknown {
                 self.coerce(expr, SqlType::Text, CastContext::Implicit, at)
             } else {
@@ -85,7 +87,8 @@ impl Binder<'_> {
             };
         }
         if from != SqlType::Unknown && from.base() == target {
-            return Ok(expr);
+            self.record_cast(at, || from, target);
+            return Ok(without_relabelling(expr));
         }
         let target = match target {
             SqlType::Numeric => bounded_decimal(from).unwrap_or(target),
@@ -104,6 +107,9 @@ impl Binder<'_> {
         at: u32,
     ) -> Result<Expr> {
         let parameter = self.shared.parameters.untyped(&expr);
+        if context != CastContext::Explicit {
+            self.record_cast(at, || expr.ty(), target);
+        }
         let coerced = self.convert(expr, target, context, at)?;
         if let Some(index) = parameter {
             self.record_asked(index, target);
@@ -157,14 +163,14 @@ impl Binder<'_> {
                 // What the clock decides is decided when the statement runs.
                 let is_datetime =
                     matches!(base, SqlType::Date | SqlType::Time | SqlType::Timestamp | SqlType::Timestamptz);
-                if is_datetime && text::depends_on_clock(&value) {
+                if is_datetime && text::depends_on_clock(&value) && !self.fixes_clock(&value, at) {
                     let input = Box::new(Expr::Literal { value: Datum::Text(value), ty: SqlType::Text });
                     return Ok(Expr::Cast { input, ty: target, explicit: true, position: at });
                 }
                 let value = if base == SqlType::Text {
                     Datum::Text(value)
                 } else {
-                    self.literal(&value, base).map_err(|error| error.at(at))?
+                    self.literal(&value, base, at).map_err(|error| error.at(at))?
                 };
                 self.coerce(Expr::Literal { value, ty: base }, target, context, at)
             }
@@ -184,6 +190,16 @@ impl Binder<'_> {
                 self.fold(Expr::Cast { input: Box::new(expr), ty: target, explicit, position: at })
             }
         }
+    }
+
+    /// Whether a literal such as `'now'` is read at once: in a definition it means the time of the definition.
+    fn fixes_clock(&self, written: &str, at: u32) -> bool {
+        let has_time = self.reading.defines && self.literal_format().now.is_some();
+        if !has_time {
+            let constant = || Constant { written: written.to_owned(), fixed: None, needs_settings: false };
+            self.record(at, |recorder| drop(recorder.constants.insert(at, constant())));
+        }
+        has_time
     }
 
     /// A value for a column: INSERT, UPDATE, DEFAULT. Errors: 42804.
@@ -234,6 +250,15 @@ impl Binder<'_> {
         } else {
             Ok(expr)
         }
+    }
+}
+
+/// A `varchar` that is cast to `text` as it is without the cast. Dumps write such casts and queries do not, and an index on an
+/// expression must serve both.
+pub(crate) fn without_relabelling(expr: Expr) -> Expr {
+    match expr {
+        Expr::Cast { input, ty: SqlType::Text, .. } if matches!(input.ty(), SqlType::Varchar(_)) => *input,
+        other => other,
     }
 }
 

@@ -5,15 +5,16 @@ use crate::bind::binder::Binder;
 use crate::bind::expressions::comparable::is_enum;
 use crate::bind::expressions::enums::labels;
 use crate::bind::expressions::expr::{ExprBinder, location};
-use crate::bind::queries::scope::Scope;
+use crate::bind::queries::scope::{Scope, SourceColumn};
 use crate::bind::queries::select::Output;
+use crate::bind::stored::record::{ColumnUse, Expansion, FieldUse, Meaning};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext, records};
 use orrery_parse::ast::{self, ExprKind, Name};
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_types::array::ArrayValue;
-use orrery_types::catalog::{Catalog, UserType, UserTypeKind};
+use orrery_types::catalog::{Catalog, Ref, UserType, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::record::{Field, RecordValue};
 use orrery_types::text::FormatSettings;
@@ -108,7 +109,13 @@ impl ExprBinder<'_, '_> {
             .binder
             .shape_of(&row)
             .ok_or_else(|| Error::unsupported("a field of an anonymous row here").at(at))?;
-        let place = shape.iter().position(|field| field.0 == name.text).ok_or_else(unknown)?;
+        let wanted = match Ref::of(&name.text) {
+            Some(Ref::Attribute { of, place }) => self.binder.catalog.attribute_name(of, place),
+            _ => Some(name.text.as_str()),
+        };
+        let place = shape.iter().position(|field| Some(&*field.0) == wanted).ok_or_else(unknown)?;
+        self.binder
+            .record_meaning(name.at, || Meaning::Field(field_use(self.binder.catalog, ty, &shape[place].0)));
         self.binder.field_at(row, &shape, place, name.at)
     }
 
@@ -139,7 +146,9 @@ impl ExprBinder<'_, '_> {
         if let ExprKind::Column { table: None, name } = &input.kind
             && scope.has_table(&name.text)
         {
-            let own = scope.columns.iter().filter(|it| it.table.as_deref() == Some(name.text.as_str()));
+            let own = scope.columns_of_star(Some(name));
+            self.binder
+                .record_star(input.at, || Expansion::Columns(own.clone().map(ColumnUse::from).collect()));
             own.clone().try_for_each(|it| self.binder.read_column(it.id))?;
             return Ok(own.map(|it| (it.name.to_string(), Expr::Column { id: it.id, ty: it.ty })).collect());
         }
@@ -156,6 +165,8 @@ impl ExprBinder<'_, '_> {
         if row.is_volatile() {
             return Err(Error::unsupported("fields of a volatile row").at(at));
         }
+        let all = || shape.iter().map(|it| field_use(self.binder.catalog, row.ty(), &it.0)).collect();
+        self.binder.record_star(input.at, || Expansion::Fields(all()));
         let mut fields = Vec::with_capacity(shape.len());
         for place in 0..shape.len() {
             fields.push((shape[place].0.clone(), self.binder.field_at(row.clone(), &shape, place, at)?));
@@ -201,6 +212,7 @@ impl Binder<'_> {
     }
 
     fn own_row(&mut self, scope: &Scope, name: &Name) -> Result<Expr> {
+        self.record_meaning(name.at, || Meaning::Row(scope.range(&name.text)));
         let is_own = |table: &Option<Rc<str>>| table.as_deref() == Some(name.text.as_str());
         if scope.values.iter().any(|table| **table == *name.text)
             && let Some(column) = scope.columns.iter().find(|column| is_own(&column.table))
@@ -384,10 +396,10 @@ impl Binder<'_> {
             Expr::Param { index, ty: SqlType::Unknown } if self.shared.signature.is_some() => {
                 self.shared.parameters.read.push((*index, target));
                 let text = self.coerce(expr, SqlType::Text, context, at)?;
-                return read_text(self.catalog, text, target, at);
+                return self.read_row(text, id, at);
             }
             other if other.ty().base() == SqlType::Text && context == CastContext::Explicit => {
-                return read_text(self.catalog, expr, target, at);
+                return self.read_row(expr, id, at);
             }
             _ => return Err(cannot("")),
         };
@@ -411,6 +423,22 @@ impl Binder<'_> {
         let null = Expr::Literal { value: Datum::Null, ty: target };
         let branches = vec![(Expr::IsNull(Box::new(expr)), null)];
         Ok(Expr::Case { branches, otherwise: Box::new(row), ty: target })
+    }
+
+    /// A text that is known when the statement runs as a row of the type `id`, its fields checked against their domains.
+    fn read_row(&mut self, text: Expr, id: u32, at: u32) -> Result<Expr> {
+        if field_domains(self.catalog, id).iter().all(Option::is_none) {
+            return read_text(self.catalog, text, SqlType::Record(id), at);
+        }
+        let value = row_made_of(self.catalog, id).map_err(|error| error.at(at))?;
+        let of = Expr::Literal { ty: value.natural_type(), value };
+        let row = Expr::Call {
+            function: &records::READ,
+            args: vec![text, of],
+            ty: SqlType::Record(id),
+            position: at,
+        };
+        self.coerce_row(row, id, CastContext::Explicit, at)
     }
 
     /// The text of an array, or an array of texts, as an array of a user's type. Errors: 22P02, and what an element's text gives.
@@ -489,6 +517,14 @@ impl Binder<'_> {
     }
 }
 
+/// How a stored definition names a field of a value of this type.
+pub(crate) fn field_use(catalog: &Catalog, row: SqlType, name: &str) -> FieldUse {
+    let of = if let SqlType::Record(id) = row { id } else { 0 };
+    let place = catalog.attributes(of).into_iter().find(|it| it.1 == name);
+    let column = place.map_or(SourceColumn::Named, |(place, _)| SourceColumn::Attribute { of, place });
+    FieldUse { column, name: name.to_owned() }
+}
+
 /// The fields of a composite type or a table, by its id.
 pub(crate) fn shape_by_id(catalog: &Catalog, id: u32) -> Option<Shape> {
     if id == 0 {
@@ -500,7 +536,10 @@ pub(crate) fn shape_by_id(catalog: &Catalog, id: u32) -> Option<Shape> {
     if let Some(function) = catalog.functions.get(&id) {
         return function.fields();
     }
-    match &catalog.types.get(&id)?.kind {
+    let Some(ty) = catalog.types.get(&id) else {
+        return Some(catalog.view_by_id(id)?.columns.iter().map(|it| (it.name.clone(), it.ty)).collect());
+    };
+    match &ty.kind {
         UserTypeKind::Composite(fields) => Some(fields.iter().map(|it| (it.0.clone(), it.1)).collect()),
         _ => None,
     }
@@ -528,25 +567,12 @@ pub(crate) fn read_text(catalog: &Catalog, text: Expr, ty: SqlType, at: u32) -> 
 
 /// See [`records::READ`].
 fn made_of(catalog: &Catalog, ty: SqlType) -> Result<Datum> {
-    let row = |parts: Vec<(String, Datum)>| {
-        let field =
-            |(name, value): (String, Datum)| Field { name: name.into(), ty: value.natural_type(), value };
-        Datum::Record(RecordValue { fields: parts.into_iter().map(field).collect() }.into())
-    };
     Ok(match ty {
-        SqlType::Array(element) => row(vec![(String::new(), made_of(catalog, element.ty())?)]),
-        SqlType::Record(id) => {
-            let Some(shape) = shape_by_id(catalog, id) else {
-                return Err(Error::unsupported("a text as a row of no type"));
-            };
-            if field_domains(catalog, id).iter().any(Option::is_some) {
-                return Err(Error::unsupported("cast of a text to a type with domains"));
-            }
-            row(shape
-                .into_iter()
-                .map(|(name, ty)| Ok((name, made_of(catalog, ty)?)))
-                .collect::<Result<_>>()?)
+        SqlType::Array(element) => row_of(vec![(String::new(), made_of(catalog, element.ty())?)]),
+        SqlType::Record(id) if field_domains(catalog, id).iter().any(Option::is_some) => {
+            return Err(Error::unsupported("cast of a text to a type with domains inside another type"));
         }
+        SqlType::Record(id) => row_made_of(catalog, id)?,
         SqlType::Enum(id) => {
             let (labels, name) = labels(catalog, id)?;
             let mut items = vec![Datum::Text(name.into())];
@@ -557,6 +583,16 @@ fn made_of(catalog: &Catalog, ty: SqlType) -> Result<Datum> {
         }
         plain => Datum::Int8(plain.code()),
     })
+}
+
+fn row_made_of(catalog: &Catalog, id: u32) -> Result<Datum> {
+    let shape = shape_by_id(catalog, id).ok_or_else(|| Error::unsupported("a text as a row of no type"))?;
+    Ok(row_of(shape.into_iter().map(|(name, ty)| Ok((name, made_of(catalog, ty)?))).collect::<Result<_>>()?))
+}
+
+fn row_of(parts: Vec<(String, Datum)>) -> Datum {
+    let field = |(name, value): (String, Datum)| Field { name: name.into(), ty: value.natural_type(), value };
+    Datum::Record(RecordValue { fields: parts.into_iter().map(field).collect() }.into())
 }
 
 /// Whether all fields of a row value are NULL, or none is.

@@ -7,7 +7,7 @@ use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, enums};
 use orrery_parse::ast::{self, NamedType};
-use orrery_types::catalog::{Domain, UserType};
+use orrery_types::catalog::{Check, Domain, UserType};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, names};
 
@@ -56,8 +56,8 @@ impl Binder<'_> {
             tests.push((Expr::Not(Box::new(is_null)), null));
         }
         for domain in domains {
-            for (name, check) in &domain.checks {
-                let tree = orrery_parse::expression(check)?;
+            for Check { name, expression, .. } in &domain.checks {
+                let tree = orrery_parse::stored::expression(expression)?;
                 let bound = self.for_stored_text().domain_check(domain, &tree, &value)?;
                 tests.push((crate::bind::without_positions(bound), text(name)));
             }

@@ -9,6 +9,7 @@ use crate::bind::expressions::rewritten::rewritten_aggregate;
 use crate::bind::expressions::row::parts;
 use crate::bind::expressions::subquery::compared_type;
 use crate::bind::queries::scope::{Scope, no_column, no_from_entry};
+use crate::bind::stored::record::FIRST_NODE;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext, extremes};
@@ -69,7 +70,18 @@ impl<'a> Binder<'a> {
 
 impl ExprBinder<'_, '_> {
     /// Binds an expression over the columns of `scope`.
+    #[inline]
     pub(crate) fn expr(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        if expr.at >= FIRST_NODE { self.recorded(expr) } else { self.node(expr) }
+    }
+
+    fn recorded(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        let bound = self.node(expr)?;
+        self.binder.record_type(expr.at, || bound.ty());
+        Ok(bound)
+    }
+
+    fn node(&mut self, expr: &ast::Expr) -> Result<Expr> {
         let scope = self.scope;
         let at = expr.at;
         match &expr.kind {
@@ -135,7 +147,7 @@ impl ExprBinder<'_, '_> {
             ExprKind::Subscript { input, subscripts } => self.subscript(input, subscripts, at),
             ExprKind::Row(parts) => self.row_value(parts, at),
             ExprKind::Field { input, name } => self.field(input, name),
-            ExprKind::AllFields(input) => self.expr(input),
+            ExprKind::AllFields(input) | ExprKind::Coerced { input, .. } => self.expr(input),
             ExprKind::Direct(input) => self.direct_argument(input),
             ExprKind::Like { input, pattern, escape, negated, fold_case } => {
                 self.like((input, pattern, escape.as_deref()), *negated, *fold_case, at)
@@ -147,7 +159,7 @@ impl ExprBinder<'_, '_> {
             }
             ExprKind::Cast { input, ty } => self.cast(input, *ty, at),
             ExprKind::NamedCast { input, named } => self.named_cast(input, named, at),
-            ExprKind::Regclass(text) => self.binder.names().reg_literal(text, Reg::Class, at),
+            ExprKind::Regclass(text) => self.binder.reg_constant(text, Reg::Class, at),
             ExprKind::Function(function) => self.function_call(function, at),
             ExprKind::Coalesce(args) => {
                 let bind = |binder: &mut Binder<'_>| binder.in_scope(scope).one_type("COALESCE", args);
@@ -200,7 +212,7 @@ impl ExprBinder<'_, '_> {
             links.push((op, right, first.at));
             first = left;
         };
-        let begin = location(first);
+        let mut begin = location(first);
         for (place, (op, right, at)) in links.into_iter().rev().enumerate() {
             let mut other = self.expr(right)?;
             if place == 0 && matches!(other.ty(), SqlType::Reg(Reg::Type | Reg::Oid)) {
@@ -221,6 +233,9 @@ impl ExprBinder<'_, '_> {
                 }
                 _ => self.binder.operator(op, sides, at)?,
             };
+            // In a numbered tree an operator stands before its operands.
+            begin = begin.min(at);
+            self.binder.record_type(at, || value.ty());
         }
         Ok(value)
     }
@@ -298,10 +313,7 @@ impl ExprBinder<'_, '_> {
     fn column_ref(&mut self, table: Option<&Name>, name: &Name) -> Result<Expr> {
         let scope = self.scope;
         if let Some(column) = scope.find(table, name)? {
-            self.binder.read_named(column.id, name.at)?;
-            if let Some(names) = &mut self.binder.shared.resolved.columns {
-                names.push(name.clone());
-            }
+            self.binder.read_named(column, name.at)?;
             let (id, ty) = (column.id, column.ty);
             let is_grouped = !self.binder.level.in_aggregate || self.binder.level.in_direct;
             if is_grouped && !self.binder.level.references.iter().any(|it| it.0 == id) {
@@ -331,7 +343,7 @@ impl ExprBinder<'_, '_> {
             }
             let outer = self.binder.outer[depth].scope.clone();
             if let Some(column) = outer.find(table, name)? {
-                self.binder.read_named(column.id, name.at)?;
+                self.binder.read_named(column, name.at)?;
                 let text = match &column.table {
                     Some(table) => format!("{table}.{}", column.name),
                     None => column.name.to_string(),
@@ -371,10 +383,7 @@ impl ExprBinder<'_, '_> {
         }
         let row = ExprKind::Column { table: None, name: table.clone() };
         let args = vec![ast::Expr { kind: row, at: table.at }];
-        match orrery_parse::call(name.clone(), args) {
-            ExprKind::Function(call) => self.users_call(&call, name.at),
-            _ => Ok(None),
-        }
+        self.users_call(&FunctionCall::plain(name.clone(), args), name.at)
     }
 
     /// Expressions with the places where they stand.
@@ -572,11 +581,16 @@ impl ExprBinder<'_, '_> {
     }
 
     pub(crate) fn function_call(&mut self, function: &FunctionCall, at: u32) -> Result<Expr> {
-        if let Some(call) = self.users_call(function, at)? {
-            return Ok(call);
+        match self.users_call(function, at)? {
+            Some(call) => Ok(call),
+            None => self.built_in_call(function, at),
         }
+    }
+
+    pub(crate) fn built_in_call(&mut self, function: &FunctionCall, at: u32) -> Result<Expr> {
         let FunctionCall {
             name,
+            callee: _,
             args,
             names,
             variadic,
@@ -597,7 +611,7 @@ impl ExprBinder<'_, '_> {
             && functions::is_of_extension(own)
         {
             let name = Name { text: own.to_owned(), at: name.at };
-            return self.function_call(&FunctionCall { name, ..function.clone() }, at);
+            return self.built_in_call(&FunctionCall { name, ..function.clone() }, at);
         }
         if let Some(call) = self.ranges_call(function, at)? {
             return Ok(call);

@@ -12,6 +12,7 @@ pub(crate) mod enums;
 pub(crate) mod expr;
 pub(crate) mod lists;
 pub(crate) mod names;
+pub(crate) mod overloads;
 pub(crate) mod params;
 pub(crate) mod plain_calls;
 pub(crate) mod resolve;

@@ -34,12 +34,12 @@ impl Signature for Aggregate {
 }
 
 /// The type an argument place takes; a variadic function repeats its last.
-fn place(signature: &dyn Signature, index: usize) -> SqlType {
+pub(crate) fn place(signature: &dyn Signature, index: usize) -> SqlType {
     let args = signature.args();
     args.get(index).or(args.last()).copied().unwrap_or(SqlType::Unknown)
 }
 
-fn takes_count(signature: &dyn Signature, count: usize) -> bool {
+pub(crate) fn takes_count(signature: &dyn Signature, count: usize) -> bool {
     let args = signature.args().len();
     args == count || signature.variadic() && count >= args
 }
@@ -81,6 +81,11 @@ pub(crate) fn choose<'c, T: Signature>(all: &[&'c T], types: &[SqlType], is_oper
             return Choice::One(found);
         }
     }
+    best_fit(all, types)
+}
+
+/// The rules for a call that no function takes exactly.
+pub(crate) fn best_fit<'c, T: Signature>(all: &[&'c T], types: &[SqlType]) -> Choice<'c, T> {
     let mut left: Vec<&'c T> = all.to_vec();
     left.retain(|candidate| {
         takes_count(*candidate, types.len())

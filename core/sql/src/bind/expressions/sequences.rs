@@ -5,12 +5,14 @@ use crate::bind::definitions::ddl::is_taken;
 use crate::bind::definitions::sequence::call;
 use crate::bind::expressions::expr::{ExprBinder, location};
 use crate::bind::queries::scope::{Scope, no_table};
+use crate::bind::stored::record::Meaning;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, sequence_function};
 use orrery_parse::ast::{self, ExprKind, Name};
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_plan::virtual_table::VirtualTable;
+use orrery_types::catalog::Ref;
 use orrery_types::catalog::access::{ObjectKind, Privileges};
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
@@ -65,7 +67,11 @@ impl ExprBinder<'_, '_> {
                 _ => return Err(Error::unsupported("a sequence that is not named by a literal").at(arg.at)),
             },
         };
-        let stored = text.strip_prefix('#').and_then(|id| id.parse::<u32>().ok());
+        let stored = match Ref::of(text) {
+            Some(Ref::Object(id)) => Some(id),
+            // So the texts of formats 0 to 3 name it.
+            _ => text.strip_prefix('#').and_then(|id| id.parse::<u32>().ok()),
+        };
         let sequence = match stored {
             Some(id) => self.binder.catalog.sequences.get(&id),
             None => {
@@ -88,14 +94,9 @@ impl ExprBinder<'_, '_> {
         let (id, name) = (sequence.id, sequence.name.clone().unwrap_or_default());
         self.binder.access().require_usage(&name)?;
         self.binder.access().require(id, ObjectKind::Sequence, wanted)?;
-        self.binder.shared.resolved.sequences.push((literal.at, id));
+        self.binder.record_meaning(literal.at, || Meaning::Object(id));
         if !self.binder.shared.statement.sequences.contains(&id) {
             self.binder.shared.statement.sequences.push(id);
-        }
-        if self.binder.views.is_empty()
-            && !self.binder.shared.resolved.relations.iter().any(|known| known.0 == id)
-        {
-            self.binder.shared.resolved.relations.push((id, name));
         }
         Ok(Some(Expr::Literal { value: Datum::Int8(i64::from(id)), ty: SqlType::Int8 }))
     }

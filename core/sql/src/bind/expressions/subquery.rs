@@ -53,7 +53,8 @@ impl ExprBinder<'_, '_> {
             return bind(self);
         };
         let form = form_of(expr);
-        if let Some((_, known)) = written.iter().find(|it| it.0 == form) {
+        if let Some((_, first, known)) = written.iter().find(|it| it.0 == form) {
+            self.binder.record(expr.at, |it| drop(it.repeated.insert(expr.at, first.kind.clone())));
             return Ok(known.clone());
         }
         let counts = |level: &Level| (level.aggregates.len(), level.windows.len(), level.series.len());
@@ -64,7 +65,7 @@ impl ExprBinder<'_, '_> {
             && before == counts(self.binder.level)
             && !self.binder.shared.statement.subqueries[first..].iter().any(|it| is_volatile(&it.root));
         if is_repeatable && let Some(written) = &mut self.binder.level.written_subqueries {
-            written.push((form, bound.clone()));
+            written.push((form, expr.clone(), bound.clone()));
         }
         Ok(bound)
     }

@@ -193,19 +193,7 @@ impl ExprBinder<'_, '_> {
         frame: Frame,
         at: u32,
     ) -> Result<(WindowCall, Option<SqlType>)> {
-        let FunctionCall {
-            name,
-            args,
-            names: _,
-            variadic: _,
-            star,
-            distinct,
-            order_by,
-            filter,
-            within,
-            over: _,
-            label: _,
-        } = function;
+        let FunctionCall { name, args, star, distinct, order_by, filter, within, .. } = function;
         if !within.is_empty() || functions::is_ordered_set(&name.text) {
             let message = format!("OVER is not supported for ordered-set aggregate {}", name.text);
             return Err(Error::unsupported(message).at(at));
@@ -245,19 +233,7 @@ impl ExprBinder<'_, '_> {
         frame: Frame,
         at: u32,
     ) -> Result<WindowCall> {
-        let FunctionCall {
-            name,
-            args,
-            names: _,
-            variadic: _,
-            star,
-            distinct,
-            order_by,
-            filter,
-            within,
-            over: _,
-            label: _,
-        } = function;
+        let FunctionCall { name, args, star, distinct, order_by, filter, within, .. } = function;
         if filter.is_some() {
             let message = "FILTER is not implemented for non-aggregate window functions";
             return Err(Error::unsupported(message).at(at));

@@ -3,12 +3,13 @@
 use crate::bind::binder::Binder;
 use crate::bind::expressions::coerce::common_type;
 use crate::bind::queries::sampled::{SampledBy, sample};
-use crate::bind::queries::scope::{Scope, ScopeColumn, StoredTable};
+use crate::bind::queries::scope::{Scope, ScopeColumn, Source, SourceColumn, StoredTable};
 use crate::bind::state::{Cte, Level};
+use crate::bind::stored::record::{ColumnUse, Expansion, FIRST_NODE, Meaning};
 use crate::bind::system::system_view;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
-use orrery_parse::ast::{self, Alias, JoinCondition, Name, TableExpr};
+use orrery_parse::ast::{self, Alias, JoinCondition, MergedColumn, Name, TableExpr};
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::{JoinKind, ROW_KEY};
 use orrery_types::{CastContext, Reg, SqlType};
@@ -142,6 +143,7 @@ impl FromBinder<'_, '_> {
             seen.tables.extend(scope.tables.iter().cloned());
             seen.values.extend(scope.values.iter().cloned());
             seen.row_names.extend(scope.row_names.iter().cloned());
+            seen.ranges.extend(scope.ranges.iter().cloned());
         }
         let level = Level::forbidding("FROM clause of their own query level");
         let (_, result) = self.binder.inside(Rc::new(seen), level, bind);
@@ -156,6 +158,15 @@ impl FromBinder<'_, '_> {
     }
 
     fn bind_from_item(&mut self, item: &TableExpr) -> Result<Item> {
+        let bound = self.bind_by_kind(item)?;
+        if !matches!(item, TableExpr::Join { .. }) {
+            let (at, columns) = (range_of(item), bound.scope.columns.iter());
+            self.binder.record(at, |it| drop(it.ranges.insert(at, columns.map(ColumnUse::from).collect())));
+        }
+        Ok(bound)
+    }
+
+    fn bind_by_kind(&mut self, item: &TableExpr) -> Result<Item> {
         match item {
             TableExpr::Table { name, alias, only } => {
                 Ok(self.bind_from_table(name, alias.as_ref(), *only, None)?.into())
@@ -190,6 +201,8 @@ impl FromBinder<'_, '_> {
             TableExpr::Sampled { table, sample } => Ok(self.bind_sampled(table, sample)?.into()),
             TableExpr::Aliased { inner, alias } => {
                 let mut item = self.bind_from_item(inner)?;
+                let all = || Expansion::Columns(item.scope.star().map(ColumnUse::from).collect());
+                self.binder.record_star(alias.name.at, all);
                 let columns = item.scope.star().map(|column| (&*column.name, column.id, column.ty));
                 item.scope = named(&alias.name, columns, &alias.columns)?;
                 Ok(item)
@@ -212,6 +225,7 @@ impl FromBinder<'_, '_> {
         let renamed: &[Name] = alias.map_or(&[], |alias| &alias.columns);
         if let Some(position) = self.binder.ctes.iter().rposition(|cte| cte.definition.name.text == name.text)
         {
+            self.binder.record_meaning(name.at, || Meaning::NotInCatalog);
             let query = self.binder.cte_query(position, name.at)?;
             return self.binder.derived(query, shown, renamed);
         }
@@ -225,28 +239,21 @@ impl FromBinder<'_, '_> {
         if bound.is_some_and(|cte| cte.definition.later.contains(&name.text)) {
             return Err(Error::unsupported("mutual recursion between WITH items").at(name.at));
         }
-        if let Some(found) = self.binder.bind_written(name, shown, renamed)? {
-            return Ok(self.binder.with_number(name, found));
-        }
-        if let Some(view) = system_view(name) {
-            return self.binder.bind_system_view(view, shown, renamed);
-        }
-        if let Some(view) = self.binder.names().catalog_view(name)? {
-            let found = self.binder.bind_catalog_view(view, shown, renamed)?;
-            return Ok(self.binder.with_number(name, found));
+        if let Some((root, scope)) = self.bind_system_relation(name, shown, renamed)? {
+            self.binder.record_meaning(name.at, || Meaning::NotInCatalog);
+            return Ok((root, scope.of_object(0, std::iter::empty())));
         }
         if let Some(view) = self.binder.catalog.view(&self.binder.names().stored(&name.text)).cloned() {
             let is_locked = self.binder.shared.keys.lock_of(shown).is_some();
             self.binder.access().require_usage(&view.name)?;
             self.binder.access().open_relation(view.id, is_locked)?;
-            self.binder.record_name(name, view.id, alias.is_some());
             self.binder.shared.keys.mark_inside(shown);
             let query = self.binder.view_query(&view, name)?;
             let names = view.columns.iter().map(|column| column.name.clone()).collect();
             let (root, mut scope) = self.binder.derived(query, shown, renamed)?;
             scope.keep_names(names, renamed);
             self.binder.guard_columns(view.id, scope.columns.iter().map(|it| it.id));
-            return Ok((root, scope));
+            return Ok((root, scope.of_object(view.id, 0..view.columns.len())));
         }
         if let Some(sequence) =
             self.binder.catalog.sequence(&self.binder.names().stored(&name.text)).map(|it| it.id)
@@ -256,13 +263,11 @@ impl FromBinder<'_, '_> {
             return self.binder.sequence_in_from(sequence, shown, renamed);
         }
         let table = self.binder.names().table(name)?;
-        self.binder.record_name(name, table.id.0, alias.is_some());
-        self.binder.name_relation(table.id.0, &table.name);
-        self.binder.check_populated(&table, name)?;
+        self.binder.check_populated(&table)?;
         let ids = self.binder.table_columns(&table);
         let columns =
             table.visible().map(|(ordinal, column)| (column.name.as_str(), ids[ordinal], column.ty));
-        let mut scope = named(shown, columns, renamed)?;
+        let mut scope = named(shown, columns, renamed)?.of_object(table.id.0, table.visible().map(|it| it.0));
         scope.keep_names(table.visible().map(|it| it.1.name.clone()).collect(), renamed);
         let nullable = (self.binder.nullable_count > 0).then(|| ids.clone());
         let name = scope.tables[0].clone();
@@ -294,6 +299,23 @@ impl FromBinder<'_, '_> {
         ))
     }
 
+    fn bind_system_relation(
+        &mut self,
+        name: &Name,
+        shown: &Name,
+        renamed: &[Name],
+    ) -> Result<Option<(Logical, Scope)>> {
+        if let Some(found) = self.binder.bind_written(name, shown, renamed)? {
+            return Ok(Some(self.binder.with_number(name, found)));
+        }
+        if let Some(view) = system_view(name) {
+            return self.binder.bind_system_view(view, shown, renamed).map(Some);
+        }
+        let Some(view) = self.binder.names().catalog_view(name)? else { return Ok(None) };
+        let found = self.binder.bind_catalog_view(view, shown, renamed)?;
+        Ok(Some(self.binder.with_number(name, found)))
+    }
+
     fn bind_from_join(
         &mut self,
         left: &TableExpr,
@@ -316,21 +338,12 @@ impl FromBinder<'_, '_> {
                 (Rc::unwrap_or_clone(scope), on, Vec::new())
             }
             JoinCondition::Using(names, alias) => {
-                let (mut scope, on, casts) = self.join_using(left_scope, right_scope, names, kind, at)?;
-                if let Some(alias) = alias {
-                    // Its columns are the merged ones alone, found by its name only.
-                    let merged: Vec<ScopeColumn> = scope.columns[..names.len()]
-                        .iter()
-                        .map(|column| ScopeColumn {
-                            table: Some(Rc::from(alias.text.as_str())),
-                            merged: true,
-                            ..column.clone()
-                        })
-                        .collect();
-                    let tables = vec![Rc::from(alias.text.as_str())];
-                    scope = scope.join(Scope { columns: merged, tables, ..Scope::default() }, alias.at)?;
-                }
-                (scope, on, casts)
+                let columns: Vec<_> = names.iter().map(UsingColumn::by_name).collect();
+                self.join_using(left_scope, right_scope, &columns, (kind, alias.as_ref()), at)?
+            }
+            JoinCondition::Merged(columns, alias) => {
+                let columns: Vec<_> = columns.iter().map(UsingColumn::resolved).collect();
+                self.join_using(left_scope, right_scope, &columns, (kind, Some(alias)), at)?
             }
             JoinCondition::Natural => {
                 let names: Vec<Name> = left_scope
@@ -338,7 +351,8 @@ impl FromBinder<'_, '_> {
                     .filter(|column| right_scope.star().any(|other| other.name == column.name))
                     .map(|column| Name { text: column.name.to_string(), at })
                     .collect();
-                self.join_using(left_scope, right_scope, &names, kind, at)?
+                let columns: Vec<_> = names.iter().map(UsingColumn::by_name).collect();
+                self.join_using(left_scope, right_scope, &columns, (kind, None), at)?
             }
         };
         scope.stored.iter_mut().for_each(|table| table.is_joined = true);
@@ -397,15 +411,15 @@ impl FromBinder<'_, '_> {
         &mut self,
         mut left: Scope,
         mut right: Scope,
-        names: &[Name],
-        kind: ast::JoinKind,
+        columns: &[UsingColumn<'_>],
+        (kind, alias): (ast::JoinKind, Option<&Name>),
         at: u32,
     ) -> Result<UsingJoin> {
-        let mut on = Vec::with_capacity(names.len());
-        let mut merged = Vec::with_capacity(names.len());
-        let mut casts = Vec::new();
-        for name in names {
-            let find = |scope: &Scope, side: &str| match scope.find(None, name)? {
+        let mut on = Vec::with_capacity(columns.len());
+        let mut merged: Vec<ScopeColumn> = Vec::with_capacity(columns.len());
+        let (mut casts, mut pairs) = (Vec::new(), Vec::new());
+        for UsingColumn { name, sides } in columns {
+            let find = |scope: &Scope, (table, own), side: &str| match scope.find(table, own)? {
                 Some(column) => Ok(column.clone()),
                 None => {
                     let message = format!(
@@ -415,9 +429,10 @@ impl FromBinder<'_, '_> {
                     Err(Error::new(SqlState::UNDEFINED_COLUMN, message).at(name.at))
                 }
             };
-            let (a, b) = (find(&left, "left")?, find(&right, "right")?);
-            self.binder.read_named(a.id, name.at)?;
-            self.binder.read_named(b.id, name.at)?;
+            let (a, b) = (find(&left, sides[0], "left")?, find(&right, sides[1], "right")?);
+            self.binder.read_column(a.id)?;
+            self.binder.read_column(b.id)?;
+            pairs.push([ColumnUse::from(&a), ColumnUse::from(&b)]);
             let sides =
                 vec![(self.binder.column_expr(a.id), name.at), (self.binder.column_expr(b.id), name.at)];
             on.push(self.binder.operator("=", sides, name.at)?);
@@ -445,6 +460,9 @@ impl FromBinder<'_, '_> {
                 (column.id, column.ty) = (self.binder.column(ty), ty);
                 casts.push((column.id, cast));
             }
+            if column.id != kept.id {
+                column.source = Source { range: at, column: SourceColumn::Derived(merged.len() as u32) };
+            }
             merged.push(column);
             for column in left.columns.iter_mut().filter(|column| column.id == a.id) {
                 column.merged = true;
@@ -457,9 +475,37 @@ impl FromBinder<'_, '_> {
         left.columns.retain(|column| !(column.merged && column.table.is_none()));
         right.columns.retain(|column| !(column.merged && column.table.is_none()));
         let mut scope = left.join(right, at)?;
+        if let Some(alias) = alias {
+            // Its columns are the merged ones alone, found by its name only.
+            let mut own = named(alias, merged.iter().map(|it| (&*it.name, it.id, it.ty)), &[])?;
+            own.columns.iter_mut().for_each(|it| it.merged = true);
+            own.set_range(at);
+            scope = scope.join(own, alias.at)?;
+        }
         merged.append(&mut scope.columns);
         scope.columns = merged;
+        self.binder.record(at, |recorder| drop(recorder.merged.insert(at, pairs)));
         Ok((scope, on, casts))
+    }
+}
+
+/// A column of USING: its name, and how each side calls it.
+struct UsingColumn<'n> {
+    name: &'n Name,
+    sides: [(Option<&'n Name>, &'n Name); 2],
+}
+
+impl<'n> UsingColumn<'n> {
+    fn by_name(name: &'n Name) -> Self {
+        UsingColumn { name, sides: [(None, name); 2] }
+    }
+
+    fn resolved(MergedColumn { name, left, right }: &'n MergedColumn) -> Self {
+        let side = |expr: &'n ast::Expr| match &expr.kind {
+            ast::ExprKind::Column { table, name } => (table.as_ref(), name),
+            _ => (None, name),
+        };
+        UsingColumn { name, sides: [side(left), side(right)] }
     }
 }
 
@@ -501,6 +547,14 @@ fn table_at(item: &TableExpr) -> u32 {
     }
 }
 
+/// The position that stands for the item in the [`Source`] of its columns.
+pub(crate) fn range_of(item: &TableExpr) -> u32 {
+    match item {
+        TableExpr::Subquery { alias: Some(alias), .. } => alias.name.at,
+        other => table_at(other),
+    }
+}
+
 /// A scope of one table.
 pub(crate) fn named<'n>(
     table: &Name,
@@ -518,7 +572,11 @@ pub(crate) fn named<'n>(
             id,
             ty,
             merged: false,
+            source: Source { range: table.at, column: SourceColumn::Derived(scope.columns.len() as u32) },
         });
+    }
+    if table.at >= FIRST_NODE {
+        scope.set_range(table.at);
     }
     if names.next().is_some() {
         return Err(too_many_names(table, scope.columns.len(), renamed.len()));

@@ -60,11 +60,12 @@ impl Binder<'_> {
         let bound = self.located_arguments(args)?;
         let shown = alias.map_or(name, |alias| &alias.name);
         if is_record {
+            let row_type = bound.first().filter(|_| populates).map_or(SqlType::Unknown, |it| it.0.ty());
             let (root, columns) = self.record_function(name, args, bound, definitions)?;
             let columns = columns.iter().map(|(name, id, ty)| (name.as_str(), *id, *ty));
             let renamed: &[Name] = if populates { alias.map_or(&[], |alias| &alias.columns) } else { &[] };
             let scope = named(shown, columns, renamed)?;
-            return Ok((root, scope));
+            return Ok((root, self.of_row_type(scope, row_type, renamed)));
         }
         // Without column names the column is called as the alias.
         let parts = self.set_function(&name.text, bound, name.at)?;
@@ -78,6 +79,8 @@ impl Binder<'_> {
             columns.push((label, column, ty));
         }
         let part_count = columns.len();
+        let row_type =
+            columns.first().filter(|_| part_count == 1 && !ordinality).map_or(SqlType::Unknown, |it| it.2);
         let is_composite = columns.iter().any(|it| matches!(it.2, SqlType::Record(_)));
         let (mut root, mut all) = (self.in_lockstep(series)?, Columns::new());
         for (label, id, ty) in columns {
@@ -91,7 +94,17 @@ impl Binder<'_> {
         }
         let is_value = part_count == 1 && !is_composite;
         let scope = named(shown, all.iter().map(|(name, id, ty)| (name.as_str(), *id, *ty)), renamed)?;
-        Ok((root, scope.of_values(is_value)))
+        Ok((root, self.of_row_type(scope, row_type, renamed).of_values(is_value)))
+    }
+
+    /// The columns of a function that gives rows of a table or a composite type are that one's, whatever it gains or loses later.
+    pub(crate) fn of_row_type(&self, scope: Scope, ty: SqlType, renamed: &[Name]) -> Scope {
+        let (SqlType::Record(id @ 1..), []) = (ty, renamed) else { return scope };
+        let places = self.catalog.attributes(id);
+        match places.len() == scope.columns.len() {
+            true => scope.of_object(id, places.into_iter().map(|it| it.0 as usize)),
+            false => scope,
+        }
     }
 
     /// The arguments of a function in FROM.
@@ -201,7 +214,8 @@ impl Binder<'_> {
 
         let label = alias.map_or(&own.text, |alias| &alias.name.text);
         let shape = self.shape_of(&value);
-        let is_composite = matches!(value.ty(), SqlType::Record(_));
+        let ty = value.ty();
+        let is_composite = matches!(ty, SqlType::Record(_));
         let (mut root, mut columns) = self.value_columns(value, label, shape)?;
         if ordinality {
             columns.push(("ordinality".to_owned(), self.number_rows(&mut root), SqlType::Int8));
@@ -209,7 +223,7 @@ impl Binder<'_> {
         let shown = alias.map_or(&own, |alias| &alias.name);
         let renamed: &[Name] = alias.map_or(&[], |alias| &alias.columns);
         let scope = named(shown, columns.iter().map(|(name, id, ty)| (name.as_str(), *id, *ty)), renamed)?;
-        Ok((root, scope.of_values(!is_composite)))
+        Ok((root, self.of_row_type(scope, ty, renamed).of_values(!is_composite)))
     }
 
     /// One row of a value: of a row value, its fields.

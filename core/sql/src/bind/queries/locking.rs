@@ -61,10 +61,9 @@ impl Binder<'_> {
         self.count_relation(name.at)?;
         let table = self.names().table(name)?;
         self.access().open_relation(table.id.0, true)?;
-        self.name_relation(table.id.0, &table.name);
         let mut level = Level::default();
         let child = &mut self.at_level(&mut level);
-        let scope = TableScope::new(child, &table, &shown.text);
+        let scope = TableScope::new(child, &table, &shown.text).at(shown.at);
         let key = child.column(SqlType::Bytea);
         child.for_table(&table).record_hidden(&scope.ids)?;
         let mut columns: Vec<_> = scope.ids.iter().copied().enumerate().collect();
@@ -80,7 +79,7 @@ impl Binder<'_> {
             predicate = Some(bound);
         }
         root = child.sorted_before_lock(root, &scope, items, order_by)?;
-        let locked = TableScope::new(child, &table, &shown.text);
+        let locked = TableScope::new(child, &table, &shown.text).at(shown.at);
         let (first, first_locked) = (scope.ids.first().copied(), locked.ids.first().copied());
         let moved = |expr: Expr| {
             expr.replace_columns(&|id| {

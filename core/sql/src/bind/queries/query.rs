@@ -6,6 +6,7 @@ use crate::bind::expressions::expr::{Located, location};
 use crate::bind::queries::scope::Scope;
 use crate::bind::queries::select::{Output, output_by_name, ranking};
 use crate::bind::state::{Cte, Level};
+use crate::bind::stored::record::Meaning;
 use orrery_base::limits::NESTING_DEPTH_MAX;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::{CastContext, aggregates};
@@ -572,6 +573,7 @@ impl Binder<'_> {
                     .with_detail("Only result column names can be used, not expressions or functions.")
                     .at(location(expr)));
             };
+            self.record_meaning(expr.at, || Meaning::Output(index));
             let key = LogicalKey {
                 column: query.output[index],
                 descending: *descending,

@@ -5,6 +5,7 @@ use orrery_expr::Expr;
 use orrery_parse::ast::Name;
 use orrery_plan::logical::ColumnId;
 use orrery_types::SqlType;
+use orrery_types::catalog::Ref;
 use std::rc::Rc;
 
 /// A column in scope.
@@ -17,6 +18,36 @@ pub(crate) struct ScopeColumn {
     pub(crate) ty: SqlType,
     /// A column merged by USING stands for it: only its qualified name finds it.
     pub(crate) merged: bool,
+    pub(crate) source: Source,
+}
+
+/// Where a column in scope comes from. A stored definition names it so.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Source {
+    /// The position of its FROM item.
+    pub(crate) range: u32,
+    pub(crate) column: SourceColumn,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SourceColumn {
+    /// A column of a relation, or a field of a composite type, in the catalog.
+    Attribute { of: u32, place: u32 },
+    /// A column of a subquery or a function, by its place.
+    Derived(u32),
+    /// A parameter of the function whose body is bound.
+    Parameter(u32),
+    /// One that only its name finds: a later release may add columns to a relation of the system.
+    Named,
+}
+
+impl Source {
+    /// The range of the row that a check or a policy is about.
+    pub(crate) const OWN: u32 = 0;
+    /// The range of ON CONFLICT's `excluded`.
+    pub(crate) const EXCLUDED: u32 = 1;
+    /// A column of that row, by its name.
+    pub(crate) const NAMED: Source = Source { range: Source::OWN, column: SourceColumn::Named };
 }
 
 /// The columns of a FROM clause, in the order of `*`.
@@ -31,6 +62,8 @@ pub(crate) struct Scope {
     pub(crate) values: Vec<Rc<str>>,
     /// What the fields of a table's row are called, where the statement gave its columns other names.
     pub(crate) row_names: Vec<(Rc<str>, Vec<String>)>,
+    /// The positions of its FROM items, while a definition is resolved.
+    pub(crate) ranges: Vec<(Rc<str>, u32)>,
 }
 
 /// A table of the database in scope: what its system columns are made of.
@@ -54,12 +87,17 @@ impl Scope {
     /// The column of this name, if there is one. Errors: 42702.
     pub(crate) fn find(&self, table: Option<&Name>, name: &Name) -> Result<Option<&ScopeColumn>> {
         let mut found: Option<&ScopeColumn> = None;
+        let place = match Ref::of(&name.text) {
+            Some(Ref::Attribute { of, place }) => Some(SourceColumn::Attribute { of, place }),
+            Some(Ref::Column { place, .. }) => Some(SourceColumn::Derived(place)),
+            _ => None,
+        };
         for column in &self.columns {
             let fits = match table {
                 Some(table) => column.table.as_deref() == Some(table.text.as_str()),
                 None => !column.merged,
             };
-            if !fits || *column.name != *name.text {
+            if !fits || place.map_or(*column.name != *name.text, |it| it != column.source.column) {
                 continue;
             }
             if found.is_some() {
@@ -89,6 +127,7 @@ impl Scope {
         self.stored.extend(other.stored);
         self.values.extend(other.values);
         self.row_names.extend(other.row_names);
+        self.ranges.extend(other.ranges);
         Ok(self)
     }
 
@@ -111,6 +150,39 @@ impl Scope {
     /// What `*` stands for.
     pub(crate) fn star(&self) -> impl Iterator<Item = &ScopeColumn> {
         self.columns.iter().filter(|column| !column.merged)
+    }
+
+    /// What `*` or `table.*` stands for.
+    pub(crate) fn columns_of_star<'s>(
+        &'s self,
+        table: Option<&'s Name>,
+    ) -> impl Iterator<Item = &'s ScopeColumn> + Clone {
+        self.columns.iter().filter(move |column| match table {
+            Some(table) => column.table.as_deref() == Some(table.text.as_str()),
+            None => !column.merged,
+        })
+    }
+
+    /// The position of the FROM item of this name.
+    pub(crate) fn range(&self, table: &str) -> u32 {
+        let other = if table == "excluded" { Source::EXCLUDED } else { Source::OWN };
+        self.ranges.iter().find(|it| *it.0 == *table).map_or(other, |it| it.1)
+    }
+
+    /// Its first columns are these of an object of the catalog. Others go by name.
+    #[must_use]
+    pub(crate) fn of_object(mut self, of: u32, mut places: impl Iterator<Item = usize>) -> Scope {
+        for column in &mut self.columns {
+            let attribute = |place| SourceColumn::Attribute { of, place: place as u32 };
+            column.source.column = places.next().map_or(SourceColumn::Named, attribute);
+        }
+        self
+    }
+
+    /// Its one table is the item at this position of a numbered tree.
+    pub(crate) fn set_range(&mut self, at: u32) {
+        self.columns.iter_mut().for_each(|column| column.source.range = at);
+        self.ranges = self.tables.iter().map(|name| (name.clone(), at)).collect();
     }
 }
 

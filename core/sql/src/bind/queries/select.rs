@@ -6,6 +6,7 @@ use crate::bind::expressions::names::output_name;
 use crate::bind::queries::group::{Grouping, grouping_sets};
 use crate::bind::queries::scope::{Scope, no_from_entry};
 use crate::bind::state::Level;
+use crate::bind::stored::record::{ColumnUse, Expansion, Meaning};
 use crate::bind::writes::DmlBinder;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::{Expr, Frame, FrameBound, FrameExclude, FrameMode, WindowCall, WindowFunction};
@@ -405,48 +406,36 @@ impl Binder<'_> {
         if let Some(table) = table
             && !scope.has_table(&table.text)
         {
-            return self.outer_star(table, outputs);
+            return self.outer_star(table, at, outputs);
         }
         if table.is_none() && scope.tables.is_empty() {
             let message = "SELECT * with no tables specified is not valid";
             return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(at));
         }
-        // Those of a view that is read, not of views in it.
-        let is_own = self.views.len() < 2 && self.calls.is_empty();
-        if let Some(stars) = self.shared.resolved.stars.as_mut().filter(|_| is_own) {
-            stars.push((at, Vec::new()));
-        }
-        for column in &scope.columns {
-            let wanted = match table {
-                Some(table) => column.table.as_deref() == Some(table.text.as_str()),
-                None => !column.merged,
-            };
-            if wanted {
-                self.read_column(column.id)?;
-                if let Some((_, columns)) =
-                    self.shared.resolved.stars.as_mut().filter(|_| is_own).and_then(|it| it.last_mut())
-                {
-                    columns.push((column.table.clone(), column.name.clone()));
-                }
-                if !self.level.references.iter().any(|it| it.0 == column.id) {
-                    let text = match &column.table {
-                        Some(table) => format!("{table}.{}", column.name),
-                        None => column.name.to_string(),
-                    };
-                    self.level.references.push((column.id, ast::Name { text, at }));
-                }
-                let expr = Expr::Column { id: column.id, ty: column.ty };
-                outputs.push(Output { expr, name: column.name.to_string(), at, cast: None });
+        self.record_star(at, || {
+            Expansion::Columns(scope.columns_of_star(table).map(ColumnUse::from).collect())
+        });
+        for column in scope.columns_of_star(table) {
+            self.read_column(column.id)?;
+            if !self.level.references.iter().any(|it| it.0 == column.id) {
+                let text = match &column.table {
+                    Some(table) => format!("{table}.{}", column.name),
+                    None => column.name.to_string(),
+                };
+                self.level.references.push((column.id, ast::Name { text, at }));
             }
+            let expr = Expr::Column { id: column.id, ty: column.ty };
+            outputs.push(Output { expr, name: column.name.to_string(), at, cast: None });
         }
         Ok(())
     }
 
     /// `t.*` of a table outside. Errors: 42P01.
-    fn outer_star(&mut self, table: &ast::Name, outputs: &mut Vec<Output>) -> Result<()> {
+    fn outer_star(&mut self, table: &ast::Name, at: u32, outputs: &mut Vec<Output>) -> Result<()> {
         let Some(depth) = self.scope_with_table(&table.text) else { return Err(no_from_entry(table)) };
         let outer = self.outer[depth].scope.clone();
-        let own = outer.columns.iter().filter(|it| it.table.as_deref() == Some(table.text.as_str()));
+        let own = outer.columns_of_star(Some(table));
+        self.record_star(at, || Expansion::Columns(own.clone().map(ColumnUse::from).collect()));
         for column in own {
             self.read_column(column.id)?;
             let shown = ast::Name { text: format!("{}.{}", table.text, column.name), at: table.at };
@@ -498,6 +487,7 @@ impl Binder<'_> {
         clause: &str,
     ) -> Result<SortBy> {
         if let Some(index) = output_by_name(outputs, expr, clause)? {
+            self.record_meaning(expr.at, || Meaning::Output(index));
             return Ok(SortBy::Output(index));
         }
         let at = location(expr);
@@ -528,6 +518,7 @@ impl Binder<'_> {
             let index = if input_column { None } else { output_by_name(outputs, expr, "GROUP BY")? };
             let bound = match index {
                 Some(index) => {
+                    self.record_meaning(expr.at, || Meaning::Output(index));
                     let bound = outputs[index].expr.clone();
                     let windows = || self.level.windows.iter().flat_map(|window| &window.calls);
                     if bound.any(&mut |it| matches!(it, Expr::Column { id, .. } if windows().any(|call| call.0 == *id))) {

@@ -36,8 +36,7 @@ impl FromBinder<'_, '_> {
             let what = "FOR SYSTEM_TIME of a table whose rows are stored in several";
             return Err(Error::unsupported(what).at(name.at));
         }
-        self.binder.name_relation(table.id.0, &table.name);
-        self.binder.check_populated(&table, name)?;
+        self.binder.check_populated(&table)?;
         let ends = match &time.ends {
             Some(ends) => Some((self.period_end(&ends.0)?, self.period_end(&ends.1)?)),
             None => None,
@@ -51,6 +50,7 @@ impl FromBinder<'_, '_> {
         let period = period.map(|(name, id)| (name, *id, SqlType::Timestamptz));
         let shown = &alias.map_or_else(|| name.own(), |alias| alias.name.clone());
         let scope = named(shown, own.chain(period), alias.map_or(&[], |alias| &alias.columns))?;
+        let scope = scope.of_object(table.id.0, table.visible().map(|it| it.0));
         let rows =
             Logical::VirtualScan { source: VirtualTable::Versions(Arc::new(versions)), columns: ids.clone() };
         Ok((self.binder.readable(&table, &ids, rows, false)?, scope))

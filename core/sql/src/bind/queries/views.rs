@@ -1,7 +1,6 @@
-//! Expands a view in place of its name, and records which relations a statement names.
+//! Expands a view in place of its name.
 
 use crate::bind::binder::Binder;
-use crate::bind::definitions::view_names::NamedRelation;
 use crate::bind::definitions::views::{column_places, without_positions};
 use crate::bind::state::Level;
 use orrery_base::{Error, Result, SqlState};
@@ -14,35 +13,17 @@ use std::sync::Arc;
 
 impl Binder<'_> {
     /// Errors: 55000 for a materialized view without its rows, where rows are wanted.
-    pub(crate) fn check_populated(&self, table: &Table, name: &Name) -> Result<()> {
+    pub(crate) fn check_populated(&self, table: &Table) -> Result<()> {
         let Some(view) = self.catalog.materialized.get(&table.id.0) else { return Ok(()) };
         if view.materialized == Some(true) || self.reading.defines {
             return Ok(());
         }
-        let message = format!("materialized view \"{}\" has not been populated", name.own().text);
+        let message = format!(
+            "materialized view \"{}\" has not been populated",
+            orrery_types::names::last(&table.name)
+        );
         Err(Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, message)
             .with_hint("Use the REFRESH MATERIALIZED VIEW command."))
-    }
-
-    /// A query names a relation: recorded where a view's own text is read.
-    pub(crate) fn record_name(&mut self, name: &Name, id: u32, has_alias: bool) {
-        if let Some(names) =
-            self.shared.resolved.in_from.as_mut().filter(|_| self.views.len() < 2 && self.calls.is_empty())
-        {
-            let is_qualified = orrery_types::names::split_written(&name.text).is_some();
-            let is_of_view = !self.views.is_empty();
-            names.push(NamedRelation { at: name.at, id, has_alias, is_qualified, is_of_view });
-        }
-    }
-
-    /// Records a relation that the statement itself names, not a view of its.
-    pub(crate) fn name_relation(&mut self, id: u32, name: &str) {
-        if self.views.is_empty()
-            && self.calls.is_empty()
-            && self.shared.resolved.relations.iter().all(|known| known.0 != id)
-        {
-            self.shared.resolved.relations.push((id, name.to_owned()));
-        }
     }
 
     /// The query of a view, bound in the place of its name: it sees nothing of the statement around it. Errors: 42P17 for a
@@ -52,16 +33,16 @@ impl Binder<'_> {
             let message = format!("infinite recursion detected in rules for relation \"{}\"", view.name);
             return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message).at(name.at));
         }
-        self.name_relation(view.id, &view.name);
-        let mut parsed = orrery_parse::statements(&view.text).map_err(|error| damaged(view, &error))?;
+        let mut parsed =
+            orrery_parse::stored::statements(&view.query).map_err(|error| damaged(view, &error))?;
         let (Some(parsed), true) = (parsed.pop(), parsed.is_empty()) else {
             return Err(Error::corrupt(format!("view \"{}\" has no query", view.name)));
         };
-        self.shared.keys.are_wanted |= crate::bind::system_columns::may_ask_for_keys(&view.text);
+        self.shared.keys.are_wanted |= crate::bind::system_columns::may_ask_for_keys(view.query.code());
         let start = self.text_start();
         let mut bound =
             self.acting_as(&self.access().actor_in_view(view)).query_of_text(view.id, parsed, name.at)?;
-        self.check_old_rights(&start, view.id, &view.text)?;
+        self.check_old_rights(&start, view.id, &view.query)?;
         if self.catalog.access.of(view.id).is_barrier {
             bound.root = bound.root.barrier();
         }

@@ -157,7 +157,7 @@ impl DmlBinder<'_, '_> {
             let mut values = Vec::new();
             if let Some(text) = &index.predicate {
                 ordinals.pop();
-                let tree = orrery_parse::expression(text)?;
+                let tree = orrery_parse::stored::expression(text)?;
                 let mut needed = Vec::new();
                 self.binder
                     .for_stored_text()

@@ -105,6 +105,7 @@ impl DmlBinder<'_, '_> {
         } else {
             TableScope::new(self.binder, &table, &shown.text)
         };
+        let own = own.at(shown.at);
         let target = self.target(table.id.0, &own.ids);
         let (source_root, source) = self.binder.bind_from_list(std::slice::from_ref(source))?;
         if source.tables.contains(&Rc::from(shown.text.as_str())) {

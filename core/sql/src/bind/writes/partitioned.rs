@@ -13,7 +13,7 @@ use orrery_plan::{
     Arbiters, ConflictUpdate, Insert, Member, MergeAction, Next, PartitionedChange, Plan, ROW_KEY, Recheck,
     Relations, Returning, Router, RouterNode, Rule,
 };
-use orrery_types::catalog::{Bound, Catalog, Index, Table};
+use orrery_types::catalog::{Bound, Catalog, Definition, Index, Table};
 use orrery_types::{Reg, SqlType};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -273,7 +273,8 @@ impl DmlBinder<'_, '_> {
                 };
                 partitions.insert(child.id.0 as i32, next);
             }
-            nodes.push(RouterNode { table: node.clone(), key, partition: call, partitions });
+            let shown_key = crate::system::key_list(self.catalog, node, crate::bind::print::Style::Pretty);
+            nodes.push(RouterNode { shown_key, table: node.clone(), key, partition: call, partitions });
         }
         Ok((Router { checks, nodes, columns }, targets))
     }
@@ -349,21 +350,21 @@ fn arbiters(table: &Table, member: &Table, own: &[Option<usize>], named: &Arbite
     };
     let mut found = Arbiters::Some { primary: false, indexes: Vec::new() };
     let Arbiters::Some { primary: has_primary, indexes: trees } = &mut found else { return Ok(found) };
-    let mut wanted: Vec<(Option<Vec<usize>>, Option<&str>)> = Vec::new();
+    let mut wanted: Vec<(Option<Vec<usize>>, Option<&Definition>)> = Vec::new();
     if *primary {
         wanted.push((placed(&mut table.primary_key.iter().copied()), None));
     }
     for index in table.indexes.iter().filter(|index| indexes.contains(&index.tree)) {
         let key_count = index.columns.len() - usize::from(index.predicate.is_some());
         let key = placed(&mut index.columns[..key_count].iter().map(|it| it.ordinal));
-        wanted.push((key, index.predicate.as_deref()));
+        wanted.push((key, index.predicate.as_ref()));
     }
     for (key, predicate) in wanted {
         let key = key.ok_or_else(|| Error::unsupported("ON CONFLICT by an expression in partitions"))?;
         let is_it = |index: &&Index| {
             let key_count = index.columns.len() - usize::from(index.predicate.is_some());
             let columns = index.columns[..key_count].iter().map(|it| it.ordinal);
-            index.unique && index.predicate.as_deref() == predicate && columns.eq(key.iter().copied())
+            index.unique && index.predicate.as_ref() == predicate && columns.eq(key.iter().copied())
         };
         let before = trees.len();
         trees.extend(member.indexes.iter().filter(is_it).map(|index| index.tree));

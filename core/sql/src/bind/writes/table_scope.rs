@@ -1,7 +1,8 @@
 //! A table's columns as its checks, RETURNING and assignments see them.
 
 use crate::bind::binder::Binder;
-use crate::bind::queries::scope::{Scope, ScopeColumn, StoredTable};
+use crate::bind::queries::scope::{Scope, ScopeColumn, Source, SourceColumn, StoredTable};
+use crate::bind::stored::record::FIRST_NODE;
 use orrery_expr::Expr;
 use orrery_plan::logical::ColumnId;
 use orrery_types::catalog::Table;
@@ -31,6 +32,10 @@ impl TableScope {
             id: ids[ordinal],
             ty: column.ty,
             merged: false,
+            source: Source {
+                range: Source::OWN,
+                column: SourceColumn::Attribute { of: table.id.0, place: ordinal as u32 },
+            },
         });
         let stored = vec![StoredTable { name: shown.clone(), id: table.id.0, ..StoredTable::default() }];
         let scope = Scope { columns: columns.collect(), tables: vec![shown], stored, ..Scope::default() };
@@ -47,6 +52,14 @@ impl TableScope {
         Rc::make_mut(&mut own.scope).stored.iter_mut().for_each(|it| it.row_table = Some(row_table));
         own.own = own.scope.clone();
         own
+    }
+
+    /// The table is named at this position.
+    pub(crate) fn at(mut self, at: u32) -> TableScope {
+        if at >= FIRST_NODE {
+            Rc::make_mut(&mut self.scope).set_range(at);
+        }
+        self
     }
 
     /// Whether the rows are stored in several tables: see [`TableScope::of_several`].
@@ -96,7 +109,13 @@ impl TableScope {
         };
         let column = |column: &ScopeColumn| {
             let ordinal = self.ids.iter().position(|id| *id == column.id)?;
-            Some(ScopeColumn { table: Some(Rc::from(shown)), id: twin.ids[ordinal], ..column.clone() })
+            let source = Source { range: Source::EXCLUDED, ..column.source };
+            Some(ScopeColumn {
+                table: Some(Rc::from(shown)),
+                id: twin.ids[ordinal],
+                source,
+                ..column.clone()
+            })
         };
         let columns = self.scope.columns.iter().filter_map(column).collect();
         let (tables, stored) = (twin.scope.tables.clone(), twin.scope.stored.clone());

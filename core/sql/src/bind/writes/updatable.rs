@@ -8,7 +8,7 @@ use crate::bind::access::Target;
 use crate::bind::binder::Binder;
 use crate::bind::definitions::materialized::refuse_change;
 use crate::bind::definitions::views::column_places;
-use crate::bind::queries::scope::{Scope, ScopeColumn};
+use crate::bind::queries::scope::{Scope, ScopeColumn, Source, SourceColumn};
 use crate::bind::state::Level;
 use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::{TableScope, without_positions};
@@ -17,7 +17,7 @@ use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name, SetExpr, TableExpr};
 use orrery_plan::logical::Logical;
 use orrery_plan::{Field, Rule};
-use orrery_types::catalog::{Catalog, CheckOption, Table, View};
+use orrery_types::catalog::{Catalog, CheckOption, Ref, Table, View};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -92,6 +92,7 @@ impl DmlBinder<'_, '_> {
         verb: Verb,
     ) -> Result<Changed> {
         let shown = alias.map_or_else(|| name.own().text, |alias| alias.text.clone());
+        let at = alias.unwrap_or(name).at;
         let Some(view) = self.catalog.view(&self.binder.names().stored(&name.text)).cloned() else {
             let table = self.binder.names().table(name)?;
             refuse_change(self.catalog, &table, name)?;
@@ -108,10 +109,10 @@ impl DmlBinder<'_, '_> {
                 TableScope::new(self.binder, &table, &shown)
             };
             let target = self.target(table.id.0, &scope.ids);
-            return Ok(Changed { table, scope, through: None, target });
+            return Ok(Changed { table, scope: scope.at(at), through: None, target });
         };
         self.binder.access().require_usage(&view.name)?;
-        let parsed = orrery_parse::statements(&view.text)?.pop();
+        let parsed = orrery_parse::stored::statements(&view.query)?.pop();
         let Some(parsed) = parsed else { return Err(Error::corrupt("a view has no query")) };
         let ast::Statement::Query(query) = &*parsed.statement else {
             return Err(Error::corrupt("a view is no query"));
@@ -141,7 +142,8 @@ impl DmlBinder<'_, '_> {
         self.binder.shared.texts.push(parsed);
         let places = column_places(&view, &fields)?;
         let exprs = places.into_iter().map(|place| exprs[place].clone()).collect();
-        Ok(self.through(view, below, exprs, predicate, &shown, verb))
+        let changed = self.through(view, below, exprs, predicate, &shown, verb);
+        Ok(Changed { scope: changed.scope.at(at), ..changed })
     }
 
     /// What a view selects from, its columns and its condition.
@@ -189,7 +191,9 @@ impl DmlBinder<'_, '_> {
             };
             ordinals.push(scope.ids.iter().position(|known| *known == id));
             let name = Rc::from(column.name.as_str());
-            columns.push(ScopeColumn { table: Some(shown.clone()), name, id, ty, merged: false });
+            let column = SourceColumn::Attribute { of: view.id, place: columns.len() as u32 };
+            let source = Source { range: Source::OWN, column };
+            columns.push(ScopeColumn { table: Some(shown.clone()), name, id, ty, merged: false, source });
         }
         let ids: Vec<_> = columns.iter().map(|it| it.id).collect();
         self.pass_through(&mut target, view.id, &ids, ordinals.clone());
@@ -218,7 +222,11 @@ impl Through {
     /// The name in the table of a column that a statement gives a value to. Errors: 42703; 0A000 for a computed one.
     fn name_below(&self, table: &Table, name: &Name) -> Result<Name> {
         let view = names_last(&self.view);
-        let Some(place) = self.view.columns.iter().position(|column| column.name == name.text) else {
+        let place = match Ref::of(&name.text) {
+            Some(Ref::Attribute { place, .. }) => Some(place as usize).filter(|it| *it < self.ordinals.len()),
+            _ => self.view.columns.iter().position(|column| column.name == name.text),
+        };
+        let Some(place) = place else {
             let message = format!("column \"{}\" of relation \"{view}\" does not exist", name.text);
             return Err(Error::new(SqlState::UNDEFINED_COLUMN, message).at(name.at));
         };
@@ -351,7 +359,7 @@ pub(crate) fn plain(
 
 /// Whether a view can be written through, as far as its text and the views below it say.
 pub(crate) fn is_updatable(catalog: &Catalog, view: &View) -> bool {
-    let Ok(parsed) = orrery_parse::statements(&view.text) else { return false };
+    let Ok(parsed) = orrery_parse::stored::statements(&view.query) else { return false };
     let Some(ast::Statement::Query(query)) = parsed.last().map(|it| &*it.statement) else { return false };
     let Ok((select, _)) = plain(query) else { return false };
     let computes_over_rows = |item: &ast::SelectItem| match item {

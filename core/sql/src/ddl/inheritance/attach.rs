@@ -1,7 +1,6 @@
 //! What a table needs to become a child of another.
 
 use super::wrong;
-use crate::bind::is_alike;
 use orrery_base::{Result, SqlState};
 use orrery_types::catalog::Table;
 use orrery_types::names;
@@ -31,7 +30,7 @@ pub(super) fn check_columns(parent: &Table, child: &Table) -> Result<()> {
         let Some(own) = child.checks.iter().find(|own| names::last(&own.name) == name) else {
             return refuse(format!("child table is missing constraint \"{name}\""));
         };
-        if !is_alike(&own.expression, &check.expression) {
+        if own.expression != check.expression {
             let child = names::last(&child.name);
             return refuse(format!(
                 "child table \"{child}\" has different definition for check constraint \"{name}\""

@@ -79,7 +79,7 @@ pub struct Security {
     pub database: DatabaseFlags,
 }
 
-/// A row security policy. Its conditions are SQL texts, bound anew wherever they apply.
+/// A row security policy.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Policy {
     pub id: u32,
@@ -88,8 +88,8 @@ pub struct Policy {
     pub command: Option<Privileges>,
     pub is_permissive: bool,
     pub roles: Vec<RoleId>,
-    pub using: Option<String>,
-    pub check: Option<String>,
+    pub using: Option<super::Definition>,
+    pub check: Option<super::Definition>,
     /// Ids of the relations and functions that its conditions name.
     pub depends: Vec<u32>,
 }

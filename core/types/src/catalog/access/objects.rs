@@ -102,6 +102,7 @@ impl Catalog {
         let others = self.access.other_databases.iter();
         fixed
             .into_iter()
+            .filter(|it| it.id != PUBLIC_SCHEMA || !self.lacks_public)
             .chain(others.map(move |(key, it)| new(*key, ObjectKind::Database, &it.name)))
             .chain(schemas)
             .chain(tables)
@@ -222,7 +223,7 @@ impl Catalog {
     pub fn searched(&self, role: RoleId, path: Option<&SearchPath>) -> Option<Vec<Option<u32>>> {
         let schema = |name: &str| {
             let id = match name {
-                "public" => None,
+                "public" if !self.lacks_public => None,
                 "$user" => Some(self.schema(self.access.name_of(role))?),
                 name => Some(self.schema(name)?),
             };
@@ -232,7 +233,7 @@ impl Catalog {
         };
         match path {
             Some(path) => Some(path.iter().filter_map(|it| schema(it)).collect()),
-            None if role == RoleId::BUILT_IN => None,
+            None if role == RoleId::BUILT_IN && !self.lacks_public => None,
             None => Some(["$user", "public"].into_iter().filter_map(schema).collect::<Vec<_>>())
                 .filter(|it| *it != [None]),
         }

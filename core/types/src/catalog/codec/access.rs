@@ -140,8 +140,8 @@ impl Writer {
         self.opt(policy.command.as_ref(), |out, it| out.u32(it.0));
         self.bool(policy.is_permissive);
         self.list(&policy.roles, |out, it| out.u32(it.0));
-        self.opt(policy.using.as_ref(), |out, text| out.str(text));
-        self.opt(policy.check.as_ref(), |out, text| out.str(text));
+        self.opt(policy.using.as_ref(), Writer::definition);
+        self.opt(policy.check.as_ref(), Writer::definition);
         self.list(&policy.depends, |out, id| out.u32(*id));
     }
 }
@@ -180,8 +180,8 @@ impl Reader<'_> {
             command: self.opt(Reader::privileges)?,
             is_permissive: self.bool()?,
             roles: self.list(Reader::role)?,
-            using: self.opt(Reader::str)?,
-            check: self.opt(Reader::str)?,
+            using: self.opt(Reader::definition)?,
+            check: self.opt(Reader::definition)?,
             depends: self.list(Reader::u32)?,
         })
     }

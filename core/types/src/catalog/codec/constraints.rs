@@ -9,11 +9,11 @@ pub fn encode(out: &mut Writer, columns: &[Column], indexes: &[Index], foreign_k
     out.list(columns, |out, column| {
         out.bits(&[column.hidden, column.domain.is_some()]);
         column.domain.iter().for_each(|domain| out.u32(*domain));
-        out.opt(column.generated.as_ref(), |out, text| out.str(text));
+        out.opt(column.generated.as_ref(), Writer::definition);
         out.datum(&column.missing);
     });
     out.list(indexes, |out, index| {
-        out.opt(index.predicate.as_ref(), |out, text| out.str(text));
+        out.opt(index.predicate.as_ref(), Writer::definition);
         out.ordinals(&index.include);
     });
     out.list(foreign_keys, |out, key| {
@@ -50,7 +50,7 @@ pub fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
     let columns = input.list(|input| {
         let [hidden, has_domain] = input.bits()?;
         let domain = if has_domain { Some(input.u32()?) } else { None };
-        Ok((hidden, domain, input.opt(Reader::str)?, input.datum()?))
+        Ok((hidden, domain, input.opt(Reader::definition)?, input.datum()?))
     })?;
     if columns.len() != table.columns.len() {
         return Err(damaged());
@@ -60,7 +60,7 @@ pub fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
         column.generated = generated;
         column.missing = missing;
     }
-    let indexes = input.list(|input| Ok((input.opt(Reader::str)?, input.ordinals()?)))?;
+    let indexes = input.list(|input| Ok((input.opt(Reader::definition)?, input.ordinals()?)))?;
     if indexes.len() != table.indexes.len() {
         return Err(damaged());
     }

@@ -2,7 +2,7 @@
 
 use super::{Reader, VERSION, Writer, damaged};
 use crate::catalog::Volatility;
-use crate::catalog::{Function, FunctionParameter, PSEUDO_TYPES, ParameterMode, ValueType};
+use crate::catalog::{Definition, Function, FunctionParameter, PSEUDO_TYPES, ParameterMode, ValueType};
 use orrery_base::Result;
 
 const MODES: [ParameterMode; 5] = [
@@ -36,11 +36,11 @@ pub fn encode_function(function: &Function) -> Vec<u8> {
         out.opt(name.as_ref(), |out, name| out.str(name));
         out.place(&MODES, mode);
         out.value_type(*ty);
-        out.opt(default.as_ref(), |out, text| out.str(text));
+        out.opt(default.as_ref(), Writer::definition);
     });
     out.value_type(*result);
     out.bool(*is_set);
-    out.str(body);
+    out.definition(body);
     out.bits(&[*is_standard, *is_procedure]);
     out.place(&VOLATILITIES, volatility);
     out.bool(*strict);
@@ -58,18 +58,22 @@ pub fn decode_function(bytes: &[u8]) -> Result<Function> {
                 name: input.opt(Reader::str)?,
                 mode: input.item(&MODES)?,
                 ty: input.value_type()?,
-                default: input.opt(Reader::str)?,
+                default: input.opt(Reader::definition)?,
             })
         })?,
         result: input.value_type()?,
         is_set: input.bool()?,
-        body: input.str()?,
+        body: input.definition()?,
         is_standard: false,
         is_procedure: false,
         volatility: Volatility::Volatile,
         strict: false,
     };
     [function.is_standard, function.is_procedure] = input.bits()?;
+    if !function.is_standard {
+        // A string may begin with any character.
+        function.body = Definition::text(&function.body.encode());
+    }
     function.volatility = input.item(&VOLATILITIES)?;
     function.strict = input.bool()?;
     input.end()?;
@@ -132,13 +136,13 @@ mod tests {
                 parameter(ParameterMode::InOut, ValueType::Domain(SqlType::Int4, 1001)),
                 FunctionParameter {
                     name: None,
-                    default: Some("1".into()),
+                    default: Some(Definition::text("1")),
                     ..parameter(ParameterMode::Variadic, ValueType::Pseudo(Pseudo::AnyArray))
                 },
             ],
             result: ValueType::Pseudo(Pseudo::Void),
             is_set: true,
-            body: "SELECT 1".into(),
+            body: Definition::resolved("SELECT 1"),
             is_standard: true,
             is_procedure: true,
             volatility: Volatility::Stable,
@@ -159,7 +163,7 @@ mod tests {
             parameters: Vec::new(),
             result: ValueType::Plain(SqlType::Int4),
             is_set: false,
-            body: "s".into(),
+            body: Definition::text("s"),
             is_standard: false,
             is_procedure: false,
             volatility: Volatility::Volatile,

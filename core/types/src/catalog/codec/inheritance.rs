@@ -15,8 +15,8 @@ pub fn encode(out: &mut Writer, inheritance: &Inheritance) {
             Strategy::Range => 1,
             Strategy::Hash => 2,
         });
-        out.list(keys, |out, PartitionKey { text, is_column, ty }| {
-            out.str(text);
+        out.list(keys, |out, PartitionKey { expression, is_column, ty }| {
+            out.definition(expression);
             out.bool(*is_column);
             out.ty(*ty);
         });
@@ -64,7 +64,11 @@ pub fn decode(input: &mut Reader<'_>) -> Result<Inheritance> {
                 _ => return Err(damaged()),
             };
             let key = |input: &mut Reader<'_>| {
-                Ok(PartitionKey { text: input.str()?, is_column: input.bool()?, ty: input.ty()? })
+                Ok(PartitionKey {
+                    expression: input.definition()?,
+                    is_column: input.bool()?,
+                    ty: input.ty()?,
+                })
             };
             Ok(Partitioning { strategy, keys: input.list(key)? })
         })?,

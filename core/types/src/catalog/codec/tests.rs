@@ -16,12 +16,12 @@ fn table() -> Table {
                 ..column("id", SqlType::Int8)
             },
             Column {
-                default: Some("1 + 1".into()),
+                default: Some(Definition::text("1 + 1")),
                 ..column("a", SqlType::Decimal { precision: 10, scale: 2 })
             },
             column("b", SqlType::Varchar(Some(7))),
             Column {
-                generated: Some("b".into()),
+                generated: Some(Definition::text("b")),
                 missing: Datum::Int4(7),
                 hidden: true,
                 ..column("c", SqlType::Varchar(None))
@@ -41,7 +41,7 @@ fn table() -> Table {
             nulls_equal: true,
             timing: (true, false),
             is_constraint: true,
-            predicate: Some("a > 0".into()),
+            predicate: Some(Definition::text("a > 0")),
             include: vec![3],
             entries: Entries::Repeated,
             hash: true,
@@ -50,7 +50,7 @@ fn table() -> Table {
         }],
         checks: vec![Check {
             name: "c".into(),
-            expression: "a > 0".into(),
+            expression: Definition::text("a > 0"),
             unchecked: true,
             no_inherit: true,
             inherited: true,
@@ -75,7 +75,11 @@ fn table() -> Table {
             bound: Some(Bound::Range(vec![Edge::Min], vec![Edge::Value(Datum::Int4(7)), Edge::Max])),
             partitioning: Some(Partitioning {
                 strategy: Strategy::List,
-                keys: vec![PartitionKey { text: "a".into(), is_column: true, ty: SqlType::Int4 }],
+                keys: vec![PartitionKey {
+                    expression: Definition::text("a"),
+                    is_column: true,
+                    ty: SqlType::Int4,
+                }],
             }),
             local_columns: vec![1],
         },

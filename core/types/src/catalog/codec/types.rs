@@ -28,11 +28,8 @@ pub fn encode_type(ty: &UserType) -> Vec<u8> {
             out.ty(*base);
             out.bits(&[*not_null, parent.is_some()]);
             parent.iter().for_each(|parent| out.u32(*parent));
-            out.opt(default.as_ref(), |out, text| out.str(text));
-            out.list(checks, |out, (name, text)| {
-                out.str(name);
-                out.str(text);
-            });
+            out.opt(default.as_ref(), Writer::definition);
+            out.list(checks, super::encode_check);
         }
     }
     out.0
@@ -54,8 +51,8 @@ pub fn decode_type(bytes: &[u8]) -> Result<UserType> {
                 base,
                 parent: if has_parent { Some(input.u32()?) } else { None },
                 not_null,
-                default: input.opt(Reader::str)?,
-                checks: input.list(|input| Ok((input.str()?, input.str()?)))?,
+                default: input.opt(Reader::definition)?,
+                checks: input.list(super::decode_check)?,
             })
         }
         _ => return Err(damaged()),
@@ -84,6 +81,7 @@ pub fn decode_schema(bytes: &[u8]) -> Result<(u32, String)> {
 mod tests {
     use super::*;
     use crate::SqlType;
+    use crate::catalog::{Check, Definition};
 
     #[test]
     fn types_come_back() {
@@ -102,8 +100,8 @@ mod tests {
             base: SqlType::Int4,
             parent: Some(999),
             not_null: true,
-            default: Some("1".into()),
-            checks: vec![("c".into(), "value > 0".into())],
+            default: Some(Definition::text("1")),
+            checks: vec![Check::new("c".into(), Definition::column("value"))],
         }));
     }
 

@@ -1,0 +1,292 @@
+//! What depends on what. DROP, CASCADE, `pg_depend` and the order of an export all read this graph.
+//!
+//! It is computed from the catalog and never stored, so it cannot be out of date.
+
+use super::access::PUBLIC_SCHEMA;
+use super::{Catalog, Definition, Table, Use, UserTypeKind, ValueType, is_temporary, visible_name};
+use crate::{SqlType, names};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Something that can be dropped. The first number is always the id of an object of the catalog.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Node {
+    /// A table, view, sequence, type, function or schema.
+    Object(u32),
+    /// A column by its ordinal, or a composite type's field.
+    Column(u32, usize),
+    /// A column's default.
+    Default(u32, usize),
+    /// A check of a table or a domain, by its stored name.
+    Check(u32, String),
+    ForeignKey(u32, String),
+    Index(u32, String),
+    Policy(u32, String),
+}
+
+/// `dependent` cannot exist without `on`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Dependency {
+    pub dependent: Node,
+    pub on: Node,
+    /// The dependent is dropped without CASCADE.
+    pub is_automatic: bool,
+}
+
+/// What goes when something is dropped.
+#[derive(Debug, Default)]
+pub struct Cascade {
+    /// All of it, the roots too, dependents before what they depend on. Parts of an object that goes are not listed.
+    pub order: Vec<Node>,
+    /// The dependencies that need CASCADE.
+    pub blocking: Vec<Dependency>,
+}
+
+impl Node {
+    /// The id of the object that it is, or is a part of.
+    pub fn object(&self) -> u32 {
+        match self {
+            Node::Object(id) | Node::Column(id, _) | Node::Default(id, _) => *id,
+            Node::Check(id, _) | Node::ForeignKey(id, _) | Node::Index(id, _) | Node::Policy(id, _) => *id,
+        }
+    }
+}
+
+/// Collects dependencies.
+#[derive(Default)]
+struct Edges(Vec<Dependency>);
+
+impl Edges {
+    fn add(&mut self, dependent: &Node, on: Node, is_automatic: bool) {
+        self.0.push(Dependency { dependent: dependent.clone(), on, is_automatic });
+    }
+
+    fn on_type(&mut self, dependent: &Node, ty: SqlType, domain: Option<u32>) {
+        let own = match ty.element().unwrap_or(ty) {
+            SqlType::Enum(id) | SqlType::Record(id @ 1..) => Some(id),
+            _ => None,
+        };
+        if let Some(id) = domain.or(own).filter(|id| Node::Object(*id) != *dependent) {
+            self.add(dependent, Node::Object(id), false);
+        }
+    }
+
+    fn on_schema(&mut self, id: u32, stored: &str) {
+        if !is_temporary(stored) {
+            let schema = names::schema_of(stored).unwrap_or(PUBLIC_SCHEMA);
+            self.add(&Node::Object(id), Node::Object(schema), false);
+        }
+    }
+
+    /// `row`: the table whose columns it reads, and whether it goes with them automatically.
+    fn on_uses(&mut self, dependent: &Node, definition: &Definition, row: Option<(&Table, bool)>) {
+        for used in definition.uses() {
+            match used {
+                Use::Object(id) => self.add(dependent, Node::Object(id), false),
+                Use::Attribute { of, place } => self.add(dependent, Node::Column(of, place as usize), false),
+                Use::OwnColumn(name) => {
+                    if let Some((table, is_automatic)) = row
+                        && let Some(ordinal) = table.column(&name)
+                    {
+                        self.add(dependent, Node::Column(table.id.0, ordinal), is_automatic);
+                    }
+                }
+            }
+        }
+    }
+
+    fn of_table(&mut self, catalog: &Catalog, table: &Table) {
+        let (id, whole) = (table.id.0, Node::Object(table.id.0));
+        self.on_schema(id, &table.name);
+        for parent in &table.inheritance.parents {
+            self.add(&whole, Node::Object(*parent), table.inheritance.bound.is_some());
+        }
+        for key in table.inheritance.partitioning.iter().flat_map(|it| &it.keys) {
+            self.on_uses(&whole, &key.expression, Some((table, false)));
+        }
+        for (ordinal, column) in table.visible() {
+            let node = Node::Column(id, ordinal);
+            self.on_type(&node, column.ty, column.domain);
+            if let Some(generated) = &column.generated {
+                self.on_uses(&node, generated, Some((table, false)));
+            }
+            if let Some(default) = &column.default {
+                self.add(&Node::Default(id, ordinal), node, true);
+                self.on_uses(&Node::Default(id, ordinal), default, None);
+            }
+        }
+        for check in &table.checks {
+            self.on_uses(&Node::Check(id, check.name.clone()), &check.expression, Some((table, true)));
+        }
+        for index in &table.indexes {
+            let node = Node::Index(id, index.name.clone());
+            for ordinal in index.columns.iter().map(|it| it.ordinal).chain(index.include.iter().copied()) {
+                match &table.columns[ordinal].generated {
+                    Some(expression) if table.columns[ordinal].hidden => {
+                        self.on_uses(&node, expression, Some((table, true)));
+                    }
+                    _ => self.add(&node, Node::Column(id, ordinal), true),
+                }
+            }
+        }
+        for key in &table.foreign_keys {
+            let node = Node::ForeignKey(id, key.name.clone());
+            key.columns.iter().for_each(|it| self.add(&node, Node::Column(id, *it), true));
+            key.target_columns.iter().for_each(|it| self.add(&node, Node::Column(key.target, *it), false));
+            // The referenced key goes with a column that it includes.
+            let included =
+                catalog.table_by_id(key.target).map_or(&[][..], |it| included(it, &key.target_columns));
+            included.iter().for_each(|it| self.add(&node, Node::Column(key.target, *it), false));
+        }
+        for policy in &catalog.access.of(id).policies {
+            let node = Node::Policy(id, policy.name.clone());
+            policy.using.iter().chain(&policy.check).for_each(|it| self.on_uses(&node, it, None));
+            policy.depends.iter().for_each(|it| self.add(&node, Node::Object(*it), false));
+        }
+    }
+
+    fn of_types_and_functions(&mut self, catalog: &Catalog) {
+        for ty in catalog.types.values() {
+            let whole = Node::Object(ty.id);
+            self.on_schema(ty.id, &ty.name);
+            match &ty.kind {
+                UserTypeKind::Enum(_) => {}
+                UserTypeKind::Composite(fields) => {
+                    for (place, (_, of, domain)) in fields.iter().enumerate() {
+                        self.on_type(&Node::Column(ty.id, place), *of, *domain);
+                    }
+                }
+                UserTypeKind::Domain(domain) => {
+                    self.on_type(&whole, domain.base, domain.parent);
+                    domain.default.iter().for_each(|it| self.on_uses(&whole, it, None));
+                    for check in &domain.checks {
+                        self.on_uses(&Node::Check(ty.id, check.name.clone()), &check.expression, None);
+                    }
+                }
+            }
+        }
+        for function in catalog.functions.values() {
+            let whole = Node::Object(function.id);
+            self.on_schema(function.id, &function.name);
+            for ty in function.parameters.iter().map(|it| it.ty).chain([function.result]) {
+                match ty {
+                    ValueType::Plain(ty) => self.on_type(&whole, ty, None),
+                    ValueType::Domain(ty, id) => self.on_type(&whole, ty, Some(id)),
+                    ValueType::Pseudo(_) => {}
+                }
+            }
+            let defaults = function.parameters.iter().filter_map(|it| it.default.as_ref());
+            defaults.chain([&function.body]).for_each(|it| self.on_uses(&whole, it, None));
+        }
+    }
+}
+
+/// The INCLUDE columns of the key that a foreign key to these columns uses.
+fn included<'t>(table: &'t Table, columns: &[usize]) -> &'t [usize] {
+    let is_key = |key: Vec<usize>| key.len() == columns.len() && key.iter().all(|it| columns.contains(it));
+    if is_key(table.primary_key.clone()) {
+        return &table.declared.key_include;
+    }
+    let mut unique = table.indexes.iter().filter(|it| it.unique);
+    unique.find(|it| is_key(it.columns.iter().map(|it| it.ordinal).collect())).map_or(&[], |it| &it.include)
+}
+
+impl Catalog {
+    /// The whole graph, sorted, each dependency once.
+    pub fn dependencies(&self) -> Vec<Dependency> {
+        let mut edges = Edges::default();
+        self.tables.values().for_each(|table| edges.of_table(self, table));
+        edges.of_types_and_functions(self);
+        for view in self.views.values().chain(self.materialized.values()) {
+            let whole = Node::Object(view.id);
+            edges.on_schema(view.id, &view.name);
+            edges.on_uses(&whole, &view.query, None);
+            view.depends.iter().for_each(|id| edges.add(&whole, Node::Object(*id), false));
+            view.columns.iter().for_each(|column| edges.on_type(&whole, column.ty, None));
+        }
+        for sequence in self.sequences.values() {
+            let Some(name) = &sequence.name else { continue };
+            edges.on_schema(sequence.id, name);
+            if let Some((table, ordinal)) = sequence.owner {
+                edges.add(&Node::Object(sequence.id), Node::Column(table, ordinal), true);
+            }
+        }
+        edges.0.sort();
+        edges.0.dedup();
+        edges.0
+    }
+
+    /// What goes with `roots`.
+    pub fn cascade(&self, roots: &[Node]) -> Cascade {
+        let all = self.dependencies();
+        let mut by_object: BTreeMap<u32, Vec<&Dependency>> = BTreeMap::new();
+        all.iter().for_each(|it| by_object.entry(it.on.object()).or_default().push(it));
+        // What depends on a column depends on its table.
+        let dependents = |node: &Node| -> Vec<&Dependency> {
+            let near = by_object.get(&node.object()).into_iter().flatten().copied();
+            near.filter(|it| it.on == *node || matches!(node, Node::Object(_))).collect()
+        };
+        let (mut seen, mut order, mut followed) = (BTreeSet::new(), Vec::new(), Vec::new());
+        // Depth first with a stack of its own: chains of views are as long as users make them.
+        let mut stack: Vec<(&Node, bool)> = roots.iter().rev().map(|it| (it, false)).collect();
+        while let Some((node, is_done)) = stack.pop() {
+            if is_done {
+                order.push(node.clone());
+            } else if seen.insert(node) {
+                stack.push((node, true));
+                let found = dependents(node);
+                stack.extend(found.iter().rev().map(|it| (&it.dependent, false)));
+                followed.extend(found.into_iter().map(|it| (it, node)));
+            }
+        }
+        let is_whole =
+            |node: &Node| matches!(node, Node::Object(_)) || !seen.contains(&Node::Object(node.object()));
+        let mut excused: BTreeSet<&Node> = roots.iter().collect();
+        excused.extend(followed.iter().filter(|it| it.0.is_automatic).map(|it| &it.0.dependent));
+        let mut blocking = Vec::new();
+        for (dependency, on) in followed {
+            if is_whole(&dependency.dependent) && excused.insert(&dependency.dependent) {
+                blocking.push(Dependency { on: on.clone(), ..dependency.clone() });
+            }
+        }
+        order.retain(is_whole);
+        Cascade { order, blocking }
+    }
+
+    /// As PostgreSQL's messages call it.
+    pub fn describe_node(&self, node: &Node) -> String {
+        let id = node.object();
+        let column = |place: &usize| self.attribute_name(id, *place as u32).unwrap_or_default();
+        let whole = || self.describe_object(id);
+        match node {
+            Node::Object(_) => whole(),
+            Node::Column(_, place) if self.types.contains_key(&id) => {
+                format!("column {} of composite {}", column(place), whole())
+            }
+            Node::Column(_, place) => format!("column {} of {}", column(place), whole()),
+            Node::Default(_, place) => format!("default value for column {} of {}", column(place), whole()),
+            Node::Check(_, name) if self.types.contains_key(&id) => format!("constraint {name}"),
+            Node::Check(_, name) | Node::ForeignKey(_, name) => {
+                format!("constraint {} on {}", names::last(name), whole())
+            }
+            Node::Index(_, name) => format!("index {}", visible_name(self, name)),
+            Node::Policy(_, name) => format!("policy {name} on {}", whole()),
+        }
+    }
+
+    fn describe_object(&self, id: u32) -> String {
+        if let Some(function) = self.functions.get(&id) {
+            return format!("function {}", self.signature(function));
+        }
+        let Some(stored) = self.name_by_id(id) else {
+            return format!("schema {}", self.schemas.get(&id).map_or("public", String::as_str));
+        };
+        let word = match () {
+            () if self.types.contains_key(&id) => "type",
+            () if self.sequences.contains_key(&id) => "sequence",
+            () if self.materialized.contains_key(&id) => "materialized view",
+            () if self.views.contains_key(stored) => "view",
+            () => "table",
+        };
+        format!("{word} {}", visible_name(self, stored))
+    }
+}
