@@ -1,4 +1,4 @@
-//! One connection from its first byte to its last: TLS, the login, and the transport under the protocol.
+//! One connection from its first byte to its last: TLS, the login, and the protocol.
 
 use crate::clients::too_many_clients;
 use crate::descriptors::Place;
@@ -6,28 +6,29 @@ use crate::host::Client;
 use crate::platform::{Peer, Stream};
 use crate::rules::Visitor;
 use crate::server::Server;
+use crate::socket::{Socket, Watch, lost};
 use crate::tls::Tls;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Encryption, Mailbox, Session};
 use orrery_wire::startup::{self, Login, Opening};
-use orrery_wire::{Backend, Channel, Transport};
+use orrery_wire::{Backend, Channel};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 /// The first byte of a TLS handshake. No start-up packet is that long.
 const TLS_HANDSHAKE: u8 = 0x16;
 
 /// Tells a client for which there is no place.
 pub(crate) async fn refuse(stream: Box<dyn Stream>) {
-    Channel::new(Socket(stream)).send_fatal(&too_many_clients()).await;
+    Channel::new(Socket::new(stream)).send_fatal(&too_many_clients()).await;
 }
 
 pub(crate) async fn serve(server: Arc<Server>, stream: Box<dyn Stream>, peer: Peer, place: Place) {
     let limit = Duration::from_secs(server.loaded().config.login_timeout_seconds);
     // Boxed, so that an idle connection does not keep the memory that a handshake takes.
-    let (channel, session, client) =
+    let (channel, session, mut client) =
         match Box::pin(server.platform.within(limit, enter(&server, stream, &peer))).await {
             Some(Ok(Some(entered))) => entered,
             Some(Ok(None)) => return,
@@ -36,6 +37,9 @@ pub(crate) async fn serve(server: Arc<Server>, stream: Box<dyn Stream>, peer: Pe
         };
     tracing::debug!(%peer, user = client.user, database = client.database.name, session = session.id(), "connected");
     place.keep();
+    let interval_ms = session.settings().map_or(0, |it| it.connection_check_ms);
+    client.runner.watch =
+        Some(Box::new(Watch::new(channel.transport().clone(), session.mailbox().clone(), interval_ms)));
     let key = client.key.clone();
     if let Err(error) = Backend::new(channel, session, client).serve(&key).await {
         log_end(&peer, &error);
@@ -64,18 +68,19 @@ async fn enter(
         Some(tls) => direct_tls(tls, stream).await.map_err(lost)?,
         None => (stream, None),
     };
-    let mut channel = Channel::new(Socket(stream));
+    let mut channel = Channel::new(Socket::new(stream));
     let entered = loop {
         match startup::opening(&mut channel, tls.is_some() && encryption.is_none()).await {
             Ok(Opening::Tls) => {
-                let handshake = tls.expect("TLS was offered").accept(channel.into_transport().0, false);
+                let handshake =
+                    tls.expect("TLS was offered").accept(channel.into_transport().into_stream(), false);
                 let (stream, negotiated) = handshake.await.map_err(lost)?;
-                (channel, encryption) = (Channel::new(Socket(stream)), Some(negotiated));
+                (channel, encryption) = (Channel::new(Socket::new(stream)), Some(negotiated));
             }
             Ok(Opening::Cancel(key)) => {
                 server.clients.signal(|entry| entry.key.matches(&key), Mailbox::cancel);
                 // libpq takes an end without TLS's farewell for a failure.
-                return channel.into_transport().0.shutdown().await.map(|()| None).map_err(lost);
+                return channel.into_transport().into_stream().shutdown().await.map(|()| None).map_err(lost);
             }
             Ok(Opening::Login(login)) => {
                 break log_in(server, &mut channel, (peer, tls.zip(encryption)), login).await;
@@ -111,24 +116,4 @@ async fn log_in(
     let database =
         server.authenticate(channel, visitor, tls.as_ref().and_then(|it| it.0.end_point.as_deref())).await?;
     server.let_in(database, login, (peer, tls.map(|it| it.1))).await
-}
-
-struct Socket(Box<dyn Stream>);
-
-impl Transport for Socket {
-    async fn receive(&mut self, into: &mut Vec<u8>) -> Result<()> {
-        match self.0.read_buf(into).await.map_err(lost)? {
-            0 => Err(lost(io::ErrorKind::UnexpectedEof.into())),
-            _ => Ok(()),
-        }
-    }
-
-    async fn send(&mut self, bytes: &[u8]) -> Result<()> {
-        self.0.write_all(bytes).await.map_err(lost)?;
-        self.0.flush().await.map_err(lost)
-    }
-}
-
-fn lost(error: io::Error) -> Error {
-    Error::new(SqlState::CONNECTION_FAILURE, format!("connection to client lost: {error}"))
 }

@@ -128,6 +128,7 @@ impl Host for Client {
 
     fn observe(&mut self, statement: &Prepared, begun: Micros, settings: &Settings, error: Option<&Error>) {
         self.max_staleness_ms = settings.max_staleness_ms;
+        self.runner.watch.iter_mut().for_each(|watch| watch.restart(settings.connection_check_ms));
         let (user, database) = (&self.user, &self.database.name);
         let micros = self.now().saturating_sub(begun);
         self.server.metrics.observe(statement, micros, error.is_some());

@@ -23,6 +23,7 @@ mod roles;
 mod rules;
 mod runner;
 mod server;
+mod socket;
 #[cfg(unix)]
 pub mod system;
 mod tls;

@@ -9,6 +9,7 @@
 //! Invariant R1: the requests of a poll are performed before the next suspension, so dropping the future abandons none.
 
 use crate::platform::Platform;
+use crate::socket::Watch;
 use orrery_base::task::lock;
 use orrery_drivers::Driver;
 use orrery_engine::{IoRequest, Task};
@@ -27,6 +28,8 @@ pub(crate) struct Runner {
     disk: Arc<dyn Driver>,
     alarm: Arc<Alarm>,
     waker: Waker,
+    /// Of the client whose statements it runs.
+    pub(crate) watch: Option<Box<Watch>>,
 }
 
 /// Tells a task that can go on from one that waits, and troubles the runtime with the second only.
@@ -53,7 +56,7 @@ impl Wake for Alarm {
 impl Runner {
     pub(crate) fn new(platform: Arc<dyn Platform>, disk: Arc<dyn Driver>) -> Self {
         let alarm = Arc::<Alarm>::default();
-        Runner { platform, disk, waker: alarm.clone().into(), alarm }
+        Runner { platform, disk, waker: alarm.clone().into(), alarm, watch: None }
     }
 
     pub(crate) async fn run<T>(&mut self, mut task: Task<T>) -> T {
@@ -107,6 +110,7 @@ impl Runner {
         let (mut timer, mut has_yielded) = (left.map(|left| self.platform.sleep(left)), false);
         poll_fn(|context| {
             *lock(&self.alarm.sleeper) = Some(context.waker().clone());
+            self.watch.iter().for_each(|watch| watch.poll(&*self.platform, context));
             let is_time = timer.as_mut().is_some_and(|timer| timer.as_mut().poll(context).is_ready());
             if is_time {
                 timer = None;

@@ -15,7 +15,7 @@ pub(crate) const IDLE_BYTES: usize = 4 << 10;
 
 /// The byte stream to the client. Both methods return 08006 when the client is gone.
 pub trait Transport: Send {
-    /// Appends at least one byte, within the vector's spare capacity. Dropping the future loses none.
+    /// Appends at least one byte; the vector's spare capacity says how many are wanted. Dropping the future loses none.
     fn receive(&mut self, into: &mut Vec<u8>) -> impl Future<Output = Result<()>> + Send;
 
     /// Sends all of the bytes.
@@ -61,6 +61,10 @@ impl<T: Transport> Channel<T> {
             is_torn: false,
             is_waiting: Arc::default(),
         }
+    }
+
+    pub fn transport(&self) -> &T {
+        &self.transport
     }
 
     pub fn into_transport(self) -> T {

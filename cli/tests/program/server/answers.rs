@@ -86,3 +86,27 @@ fn copy_reports_a_bad_row_while_its_sender_pauses() {
         "G; error 23502; ready I"
     );
 }
+
+#[test]
+fn a_statement_ends_when_its_client_has_gone() {
+    let server = Server::start("[settings]\nclient_connection_check_interval = 5");
+    let mut holder = server.connect();
+    holder.ok("select pg_advisory_lock(1)");
+    for sql in ["select pg_advisory_lock(1)", "select count(*) from generate_series(1, 1000000000000)"] {
+        let mut client = server.login(&[("application_name", "leaving")]).unwrap();
+        client.begin(sql);
+        server.await_true(
+            "count(*) = 1 from pg_stat_activity where application_name = 'leaving' and state = 'active'",
+        );
+        drop(client);
+        server.await_true("count(*) = 0 from pg_stat_activity where application_name = 'leaving'");
+    }
+    // What a check reads ahead is not lost.
+    let mut client = server.connect();
+    client.begin("select pg_advisory_lock(1)");
+    server.await_true("count(*) = 1 from pg_locks where not granted");
+    client.begin("select 1/0");
+    holder.ok("select pg_sleep(0.05), pg_advisory_unlock(1)");
+    assert!(client.answers().ends_with("SELECT 1; ready I"));
+    assert!(client.answers().ends_with("error 22012; ready I"));
+}

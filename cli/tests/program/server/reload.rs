@@ -67,11 +67,14 @@ fn rules_settings_and_the_certificate_are_read_again() {
 #[test]
 fn silent_sockets_on_any_port_give_way_to_a_login() {
     let server = Server::start("max_connections = 2\nlogin_timeout_seconds = 600");
+    let mut oldest = Client::local(&server);
+    // The listeners accept in any order. After this login, that socket has its place.
+    server.connect().ok("select 1");
     let mut silent = Vec::from_iter((0..129).flat_map(|_| [Client::remote(&server), Client::local(&server)]));
     server.connect().ok("select 1");
     silent.extend([Client::remote(&server), Client::local(&server)]);
     server.connect().ok("select 1");
-    assert_eq!(silent[0].answers(), "closed");
+    assert_eq!(oldest.answers(), "closed");
 }
 
 #[test]

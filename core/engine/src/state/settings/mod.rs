@@ -73,6 +73,8 @@ pub struct Settings {
     pub idle_in_transaction_timeout_ms: u64,
     /// `idle_session_timeout` in milliseconds; 0 is none.
     pub idle_session_timeout_ms: u64,
+    /// `client_connection_check_interval` in milliseconds; 0 is never.
+    pub connection_check_ms: u64,
     /// `log_min_duration_statement` in milliseconds.
     pub slow_statement_ms: Option<u64>,
     /// See [`Settings::MAX_STALENESS`].
@@ -111,6 +113,7 @@ impl Default for Settings {
             charset: Charset::Utf8,
             idle_in_transaction_timeout_ms: 0,
             idle_session_timeout_ms: 0,
+            connection_check_ms: 0,
             slow_statement_ms: None,
             max_staleness_ms: 0,
             defaults: Arc::default(),

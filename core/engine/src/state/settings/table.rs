@@ -166,6 +166,9 @@ pub(super) static TABLE: &[Setting] = &[
     Setting::fixed("idle_session_timeout", "0")
         .about(PRESET, "How long a server's client may idle outside a transaction; 0: no limit.")
         .set(|s, to| set_idle_timeout(s, to, |s| &mut s.idle_session_timeout_ms)),
+    Setting::fixed("client_connection_check_interval", "0")
+        .about(PRESET, "How often a server checks during a statement that its client is there; 0: never.")
+        .set(|s, to| set_idle_timeout(s, to, |s| &mut s.connection_check_ms)),
     Setting::ignored("log_min_duration_statement", "-1")
         .about(PLANNER, "A server logs the statements that take at least this long; -1: none.")
         .set(set_slow_statement_threshold),
