@@ -35,7 +35,7 @@ impl Database {
         let mut runner = Runner::new(platform.clone(), disk.clone());
         let engine = runner.run(orrery_engine::Database::open(disk.hooks(), options)).await?;
         // A database whose catalog or mark cannot be read does not count as open.
-        runner.run(engine.catalog()).await?;
+        runner.run(engine.committed_catalog()).await?;
         let mark = runner.run(engine.server_mark()).await?;
         let housekeeping = Arc::<tokio::sync::Mutex<()>>::default();
         let (running, task, database) =

@@ -87,7 +87,7 @@ impl ClusterNode {
 
     async fn read_format(&self, database: &Database) {
         // A node that cannot read its catalog does not lead, and so admits nobody.
-        if let Ok(catalog) = database.runner().run(database.engine.catalog()).await {
+        if let Ok(catalog) = database.runner().run(database.engine.committed_catalog()).await {
             lock(&self.formats.0).of_catalog = catalog.format;
         }
     }

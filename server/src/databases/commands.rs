@@ -103,7 +103,7 @@ impl Databases {
     /// Errors: 3D000; 42501 unless it is the caller's, or is marked as a template.
     async fn is_worth_copying(&self, caller: &Catalog, template: &str) -> Result<bool> {
         let database = self.find_while_changing(template).await?;
-        let catalog = database.runner().run(database.engine.catalog()).await?;
+        let catalog = database.runner().run(database.engine.committed_catalog()).await?;
         let is_template = self
             .roles()?
             .list()

@@ -112,7 +112,7 @@ impl Roles {
                 self.next_key.fetch_max(mark.next_key, Ordering::Relaxed);
                 self.put_in_force(&mut progress, &mark.change);
             }
-            let catalog = database.runner().run(database.engine.catalog()).await?;
+            let catalog = database.runner().run(database.engine.committed_catalog()).await?;
             arrivals.push(Arrival { name: database.name.clone(), key, access: catalog.access.clone() });
         }
         let mut draft = self.draft();
@@ -294,7 +294,8 @@ impl Roles {
                 if after.databases.get(&key).is_none_or(|it| after.role(it.ids.key(id)).is_some()) {
                     continue;
                 }
-                let dependents = database.runner().run(database.engine.catalog()).await?.dependents_of(id);
+                let dependents =
+                    database.runner().run(database.engine.committed_catalog()).await?.dependents_of(id);
                 let count = dependents.iter().filter(|it| it.0 != Some(ObjectKind::Database)).count();
                 let word = if count == 1 { "object" } else { "objects" };
                 lines.extend((count > 0).then(|| format!("{count} {word} in database {}", database.name)));

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 impl Database {
     /// The newest committed catalog.
-    pub fn catalog(&self) -> Task<Result<Arc<Catalog>>> {
+    pub fn committed_catalog(&self) -> Task<Result<Arc<Catalog>>> {
         let db = self.0.clone();
         Task::new(self.hooks().clone(), move |cx| async move { catalog_cache::newest(&db, &cx).await })
     }
