@@ -63,7 +63,7 @@ async fn enter(
     peer: &Peer,
 ) -> Result<Option<(Channel<Socket>, Session, Client)>> {
     let loaded = server.loaded();
-    let tls = loaded.tls.as_ref().filter(|_| matches!(peer, Peer::Remote(_)));
+    let tls = loaded.tls.as_ref().filter(|_| matches!(peer, Peer::Remote(..)));
     let (stream, mut encryption) = match tls {
         Some(tls) => direct_tls(tls, stream).await.map_err(lost)?,
         None => (stream, None),

@@ -80,12 +80,10 @@ impl Server {
         }
         let role = self.role_to_enter(&database, &user).await?;
         refuse_superuser_settings(&role, &settings)?;
-        let address = if let Peer::Remote(it) = peer {
-            Some((it.ip().to_canonical().to_string(), it.port()))
-        } else {
-            None
-        };
-        let connection = Connection { address, started: self.platform.now(), encryption };
+        let shown = |it: &std::net::SocketAddr| Some((it.ip().to_canonical().to_string(), it.port()));
+        let (address, server_address) =
+            if let Peer::Remote(from, to) = peer { (shown(from), shown(to)) } else { (None, None) };
+        let connection = Connection { address, server_address, started: self.platform.now(), encryption };
         let session = database.engine.client_session(&user, self.clients.next_session_id(), connection);
         let mut key = CancelKey { process: session.id() as u32, secret: vec![0; secret_bytes] };
         self.platform.fill_random(&mut key.secret);
@@ -126,7 +124,9 @@ impl Server {
     pub(crate) fn method_for(&self, visitor: Visitor<'_>) -> Method {
         match visitor.peer {
             Peer::Owner => Method::Trust,
-            Peer::Remote(from) if self.config.trusts_loopback && from.ip().to_canonical().is_loopback() => {
+            Peer::Remote(from, _)
+                if self.config.trusts_loopback && from.ip().to_canonical().is_loopback() =>
+            {
                 Method::Trust
             }
             _ => self

@@ -114,14 +114,15 @@ pub enum Peer {
     Owner,
     /// Through the Unix socket, another system user, with a name or without.
     Local(Option<String>),
-    Remote(SocketAddr),
+    /// Through TCP: its address, and the server's that it has reached.
+    Remote(SocketAddr, SocketAddr),
 }
 
 impl fmt::Display for Peer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Peer::Owner | Peer::Local(_) => f.write_str("[local]"),
-            Peer::Remote(address) => address.fmt(f),
+            Peer::Remote(address, _) => address.fmt(f),
         }
     }
 }

@@ -54,7 +54,7 @@ impl Rule {
     pub(crate) fn fits(&self, visitor: Visitor<'_>) -> bool {
         let is_this_way = match (&self.way, visitor.peer) {
             (Way::Local, Peer::Owner | Peer::Local(_)) => true,
-            (Way::Host { network, needs_tls }, Peer::Remote(address)) => {
+            (Way::Host { network, needs_tls }, Peer::Remote(address, _)) => {
                 (visitor.has_tls || !needs_tls)
                     && network.is_none_or(|it| it.contains(&address.ip().to_canonical()))
             }
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn a_rule_fits_by_all_its_parts() {
         let rule = Rule::try_from("hostssl shop,mail ann 10.0.0.0/8 scram-sha-256".to_owned()).unwrap();
-        let from = |address: &str| Peer::Remote(address.parse().unwrap());
+        let from = |address: &str| Peer::Remote(address.parse().unwrap(), "127.0.0.1:5432".parse().unwrap());
         let ann = Visitor { peer: &from("10.1.2.3:9"), has_tls: true, database: "mail", user: "ann" };
         assert!(rule.fits(ann));
         assert!(rule.fits(Visitor { peer: &from("[::ffff:10.1.2.3]:9"), ..ann }));

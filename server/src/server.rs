@@ -77,7 +77,13 @@ impl Server {
         let loaded = Loaded::new(config.clone())?;
         let (cluster, orders) = ClusterNode::new(&config, platform.clone())?.unzip();
         let only = cluster.clone().map(|node| (config.database.clone(), node));
-        let databases = Databases::new(platform.clone(), storage.into(), config.database_options()?, only)?;
+        let databases = Databases::new(
+            platform.clone(),
+            storage.into(),
+            config.database_options()?,
+            config.max_connections,
+            only,
+        )?;
         if cluster.is_none() {
             databases.start(owner).await?;
         }

@@ -16,7 +16,9 @@ impl Parser<'_> {
             && (self.is_word_at(1, "with")? || self.is_word_at(1, "without")?)
             && self.is_word_at(2, "time")?;
         let double = word == "double" && self.is_word_at(1, "precision")?;
+        // `bpchar(x)` is a cast.
         let modified = next.kind == Kind::Punct(b'(')
+            && (word != "bpchar" || self.peek_at(2)?.kind == Kind::Number)
             && matches!(
                 word,
                 "numeric"
@@ -30,7 +32,7 @@ impl Parser<'_> {
                     | "interval"
                     | "bit"
             );
-        let varying = matches!(word, "character" | "char") && self.is_word_at(1, "varying")?;
+        let varying = matches!(word, "character" | "char" | "bit") && self.is_word_at(1, "varying")?;
         let array = next.kind == Kind::Punct(b'[')
             && types::simple(word).is_some()
             && self.peek_at(2)?.kind == Kind::Punct(b']')

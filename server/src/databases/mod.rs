@@ -25,6 +25,7 @@ const TEMPLATE: &str = "template1";
 
 /// See the module.
 pub(crate) struct Databases {
+    max_connections: usize,
     platform: Arc<dyn Platform>,
     storage: Arc<dyn Storage>,
     options: orrerydb::Options,
@@ -45,11 +46,16 @@ enum Kind {
 
 /// What each engine may ask of the server.
 struct Hooks {
+    max_connections: usize,
     platform: Arc<dyn Platform>,
     reload_requests: Arc<Notify>,
 }
 
 impl ServerHooks for Hooks {
+    fn max_connections(&self) -> usize {
+        self.max_connections
+    }
+
     fn reload(&self) {
         self.reload_requests.notify_one();
     }
@@ -65,6 +71,7 @@ impl Databases {
         platform: Arc<dyn Platform>,
         storage: Arc<dyn Storage>,
         options: orrerydb::Options,
+        max_connections: usize,
         only: Option<(String, Arc<ClusterNode>)>,
     ) -> Result<Self> {
         let kind = match only {
@@ -72,7 +79,7 @@ impl Databases {
             None => Kind::Directory(Roles::load(platform.clone(), storage.clone())?),
         };
         let (open, changing, reload_requests) = Default::default();
-        Ok(Databases { platform, storage, options, open, changing, kind, reload_requests })
+        Ok(Databases { platform, storage, options, max_connections, open, changing, kind, reload_requests })
     }
 
     /// A secret that stays the same over restarts, and on all nodes of a cluster.
@@ -232,6 +239,7 @@ impl Databases {
         let database =
             Database::open(self.platform.clone(), name, disk, StoreOptions { cluster, ..store }).await?;
         database.engine.set_served(Box::new(Hooks {
+            max_connections: self.max_connections,
             platform: self.platform.clone(),
             reload_requests: self.reload_requests.clone(),
         }));

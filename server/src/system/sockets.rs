@@ -95,7 +95,8 @@ impl Listener for Tcp {
             sockopt::set_tcp_keepidle(&stream, KEEPALIVE_IDLE)?;
             sockopt::set_tcp_keepintvl(&stream, KEEPALIVE_INTERVAL)?;
             sockopt::set_tcp_keepcnt(&stream, KEEPALIVE_COUNT)?;
-            Ok((Box::new(stream) as _, Peer::Remote(address)))
+            let peer = Peer::Remote(address, stream.local_addr()?);
+            Ok((Box::new(stream) as _, peer))
         })
     }
 }

@@ -31,6 +31,8 @@ pub(crate) struct SessionActivity {
 pub struct Connection {
     /// Its IP address and port; `None` on a Unix socket.
     pub address: Option<(String, u16)>,
+    /// Those of the server that it has reached.
+    pub server_address: Option<(String, u16)>,
     pub started: Micros,
     pub encryption: Option<Encryption>,
 }

@@ -17,6 +17,9 @@ pub const SHORT_TEXT_BYTES: usize = 2 << 10;
 
 /// What every served database may ask of its server.
 pub trait ServerHooks: Send + Sync {
+    /// How many clients it admits.
+    fn max_connections(&self) -> usize;
+
     /// Asks it to read its configuration again.
     fn reload(&self);
 

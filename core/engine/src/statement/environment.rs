@@ -32,6 +32,7 @@ use std::sync::{Arc, Mutex, Weak};
 pub(crate) struct StatementEnvironment {
     pub(crate) db: Arc<DatabaseState>,
     pub(crate) catalog: Arc<Catalog>,
+    pub(crate) session_id: u64,
     pub(crate) session: Arc<SessionSequences>,
     pub(crate) advisory: Advisory,
     pub(crate) channels: Arc<Channels>,

@@ -363,6 +363,7 @@ impl Running<'_> {
             db: self.session.db.clone(),
             catalog: catalog.clone(),
             session: self.state.sequences.clone(),
+            session_id: self.session.id,
             advisory: self.state.advisory.clone(),
             channels: self.state.channels.clone(),
             pending_settings: self.state.pending_settings.clone(),

@@ -11,7 +11,6 @@ const NAMES: &[&str] = &[
     "erfc",
     "float4send",
     "float8send",
-    "inet_client_addr",
     "json_to_record",
     "json_to_recordset",
     "json_to_tsvector",

@@ -430,7 +430,7 @@ impl Binder<'_> {
             (function, 0)
                 if let Some(kind) = function.strip_prefix("to_").and_then(functions::kind_named) =>
             {
-                return self.to_reg(first, kind, at);
+                return self.reg_or_null(first, kind, at);
             }
             ("pg_get_serial_sequence", 1) => {
                 let column = rest.into_iter().next().ok_or_else(wrong)?.0;
@@ -463,7 +463,7 @@ impl Binder<'_> {
     }
 
     /// `to_regclass` and the like: NULL for a name that means nothing.
-    fn to_reg(&mut self, name: Expr, kind: Reg, at: u32) -> Result<Expr> {
+    fn reg_or_null(&mut self, name: Expr, kind: Reg, at: u32) -> Result<Expr> {
         let is_text = name.ty().base() == SqlType::Text || self.shared.parameters.untyped(&name).is_some();
         if is_text && !matches!(name, Expr::Literal { .. }) {
             return self.number_of_text(name, kind, true, at);

@@ -5,6 +5,8 @@ use super::{BOOL, INT2, INT4, NAME, OID, TEXT, TEXTS};
 use orrery_plan::{SystemView, SystemViewKind};
 use orrery_types::SqlType;
 
+const INET: SqlType = SqlType::TextBacked(orrery_types::text_backed::TextBacked::Inet);
+
 const INT8: SqlType = SqlType::Int8;
 const FLOAT8: SqlType = SqlType::Float8;
 const TIMESTAMP: SqlType = SqlType::Timestamptz;
@@ -54,7 +56,7 @@ const SESSIONS: &[(&str, SqlType)] = &[
     ("usesysid", OID),
     ("usename", NAME),
     ("application_name", TEXT),
-    ("client_addr", TEXT),
+    ("client_addr", INET),
     ("client_hostname", TEXT),
     ("client_port", INT4),
     ("backend_start", TIMESTAMP),
@@ -174,6 +176,10 @@ pub(super) static VIEWS: &[SystemView] = &[
     view(SystemViewKind::Channels, "pg_listening_channels", &[("name", TEXT)]),
     view(SystemViewKind::Encryption, "pg_stat_ssl", ENCRYPTION),
     view(SystemViewKind::Blockers, "pg_blockers", &[("pid", INT4), ("blocker", INT4)]),
-    view(SystemViewKind::Process, "pg_process", &[("opened", TIMESTAMP), ("log_position", INT8)]),
+    view(
+        SystemViewKind::Process,
+        "pg_process",
+        &[("opened", TIMESTAMP), ("log_position", INT8), ("address", INET), ("port", INT4)],
+    ),
     view(SystemViewKind::TimeZones, "pg_timezone_names", ZONES),
 ];

@@ -48,7 +48,10 @@ CREATE VIEW pg_catalog.pg_type AS SELECT oid, typname, typnamespace, typowner, t
             ELSE CASE WHEN typcategory = 'A' OR typelem <> 0 THEN 2277 ELSE oid::bigint END END AS own FROM pg_catalog.pg_type) AS t) AS t;
 
 CREATE VIEW pg_catalog.pg_aggregate AS SELECT oid::regproc AS aggfnoid, 'n' AS aggkind, 0::smallint AS aggnumdirectargs,
-    0::regproc AS aggtransfn, 0::regproc AS aggfinalfn, 0::regproc AS aggcombinefn, prorettype AS aggtranstype, NULL::text AS agginitval
+    0::regproc AS aggtransfn, 0::regproc AS aggfinalfn, 0::regproc AS aggcombinefn, 0::regproc AS aggserialfn, 0::regproc AS aggdeserialfn,
+    0::regproc AS aggmtransfn, 0::regproc AS aggminvtransfn, 0::regproc AS aggmfinalfn, false AS aggfinalextra, false AS aggmfinalextra,
+    'r' AS aggfinalmodify, 'r' AS aggmfinalmodify, 0::oid AS aggsortop, prorettype AS aggtranstype, 0 AS aggtransspace,
+    0::oid AS aggmtranstype, 0 AS aggmtransspace, NULL::text AS agginitval, NULL::text AS aggminitval
     FROM pg_catalog.pg_proc WHERE prokind = 'a';
 CREATE VIEW pg_catalog.pg_amop AS SELECT (c.opcintype::bigint * 8 + s.number)::oid AS oid, c.opcfamily AS amopfamily,
     c.opcintype AS amoplefttype, c.opcintype AS amoprighttype, s.number::smallint AS amopstrategy, 's' AS amoppurpose, o.oid AS amopopr,
@@ -128,7 +131,7 @@ CREATE TABLE pg_catalog.pg_seclabels (objoid oid, classoid oid, objsubid integer
 CREATE TABLE pg_catalog.pg_shdepend (dbid oid, classid oid, objid oid, objsubid integer, refclassid oid, refobjid oid, deptype text);
 CREATE TABLE pg_catalog.pg_shdescription (objoid oid, classoid oid, description text);
 CREATE TABLE pg_catalog.pg_shseclabel (objoid oid, classoid oid, provider text, label text);
-CREATE TABLE pg_catalog.pg_stat_replication (pid integer, usesysid oid, usename name, application_name text, client_addr text,
+CREATE TABLE pg_catalog.pg_stat_replication (pid integer, usesysid oid, usename name, application_name text, client_addr inet,
     client_hostname text, client_port integer, backend_start timestamptz, backend_xmin bigint, state text, sent_lsn text, write_lsn text,
     flush_lsn text, replay_lsn text, write_lag interval, flush_lag interval, replay_lag interval, sync_priority integer, sync_state text,
     reply_time timestamptz);

@@ -113,3 +113,19 @@ CREATE FUNCTION pg_catalog.pg_stat_get_tuples_inserted(bigint) RETURNS bigint LA
 CREATE FUNCTION pg_catalog.pg_stat_get_tuples_returned(bigint) RETURNS bigint LANGUAGE sql STABLE STRICT AS 'SELECT NULL::bigint';
 
 CREATE FUNCTION pg_catalog.pg_stat_get_tuples_updated(bigint) RETURNS bigint LANGUAGE sql STABLE STRICT AS 'SELECT NULL::bigint';
+
+CREATE FUNCTION pg_catalog.inet_server_addr() RETURNS inet LANGUAGE sql STABLE AS 'SELECT address FROM pg_catalog.pg_process';
+
+CREATE FUNCTION pg_catalog.inet_server_port() RETURNS integer LANGUAGE sql STABLE AS 'SELECT port FROM pg_catalog.pg_process';
+
+CREATE FUNCTION pg_catalog.inet_client_addr() RETURNS inet LANGUAGE sql STABLE
+    AS 'SELECT client_addr FROM pg_catalog.pg_stat_activity WHERE pid = pg_backend_pid() AND datname = current_database()';
+
+CREATE FUNCTION pg_catalog.inet_client_port() RETURNS integer LANGUAGE sql STABLE
+    AS 'SELECT nullif(client_port, -1) FROM pg_catalog.pg_stat_activity WHERE pid = pg_backend_pid() AND datname = current_database()';
+
+CREATE FUNCTION pg_catalog.pg_available_extensions() RETURNS TABLE (name name, default_version text, comment text) LANGUAGE sql STABLE
+    AS 'SELECT e.name, e.default_version, e.comment FROM pg_catalog.pg_available_extensions e';
+
+CREATE FUNCTION pg_catalog.oidvectortypes(bigint[]) RETURNS text LANGUAGE sql STABLE STRICT
+    AS $$SELECT coalesce(string_agg(format_type(number, NULL), ', ' ORDER BY place), '') FROM unnest($1) WITH ORDINALITY AS t (number, place)$$;

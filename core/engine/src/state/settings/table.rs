@@ -235,6 +235,13 @@ pub(super) static TABLE: &[Setting] = &[
             |it| if it.db.is_some_and(|db| db.store.is_following()) { switch(true) } else { stored_text(it) },
         ),
     Setting::preset("integer_datetimes", "on").kind(Bool).about(PRESET, "Timestamps are stored as integers."),
+    Setting::preset("max_connections", "-1")
+        .kind(Integer)
+        .about(PRESET, "How many clients the server admits; -1 without a server.")
+        .show(|it| match it.db.and_then(|db| db.server.hooks.get()) {
+            Some(server) => Some(Value::Text(server.max_connections().to_string())),
+            None => stored_text(it),
+        }),
     Setting::preset("server_encoding", "UTF8").about(PRESET, "The database's encoding."),
     Setting::preset("server_version", "15.0 (Orrery 0.1.0)").about(PRESET, "The version."),
     Setting::preset("server_version_num", "150000").kind(Integer).about(PRESET, "The version as a number."),

@@ -336,6 +336,9 @@ fn sizes(environment: &StatementEnvironment) -> ViewRows {
         rows.push(row(oids::of(table.id.0), own, indexes));
         all += own + indexes;
     }
+    // These have no pages of their own.
+    let views = environment.catalog.views.values().filter(|it| it.materialized.is_none()).map(|it| it.id);
+    rows.extend(views.chain(environment.catalog.sequences.keys().copied()).map(|id| row(oids::of(id), 0, 0)));
     rows.push(row(0, all, 0));
     rows
 }

@@ -1,7 +1,7 @@
-//! The rows behind `pg_blocking_pids`, `pg_postmaster_start_time` and `pg_current_wal_lsn`.
+//! The rows behind `pg_blocking_pids`, `pg_postmaster_start_time`, `inet_server_port` and `pg_current_wal_lsn`.
 
 use crate::statement::environment::StatementEnvironment;
-use crate::statement::system_views::{ViewRows, int, timestamp};
+use crate::statement::system_views::{ViewRows, int, opt, timestamp};
 use orrery_store::LockInfo;
 use orrery_types::datum::Datum;
 use std::collections::BTreeSet;
@@ -23,5 +23,9 @@ pub(super) fn blockers(environment: &StatementEnvironment) -> ViewRows {
 
 /// The log has no byte positions that outlast a checkpoint, so the time of the newest commit stands for its end.
 pub(super) fn rows(environment: &StatementEnvironment) -> ViewRows {
-    vec![vec![timestamp(environment.db.opened), int(environment.db.store.published().micros())]]
+    let db = &environment.db;
+    let own = db.sessions.list().into_iter().find(|it| it.id == environment.session_id);
+    let reached = own.and_then(|it| it.connection.get()?.server_address.clone());
+    let port = reached.as_ref().map_or(Datum::Null, |it| Datum::Int4(it.1.into()));
+    vec![vec![timestamp(db.opened), int(db.store.published().micros()), opt(reached.map(|it| it.0)), port]]
 }

@@ -143,6 +143,7 @@ pub(crate) fn cast_function(name: &str) -> Option<SqlType> {
         "bpchar" => SqlType::Char(None),
         "json" => SqlType::Json,
         "jsonb" => SqlType::Jsonb,
+        "inet" => SqlType::TextBacked(orrery_types::text_backed::TextBacked::Inet),
         _ => return None,
     })
 }
