@@ -31,6 +31,11 @@ impl Parser<'_> {
         }
         self.expect("for")?;
         let start = self.peek()?;
+        // Refused before it is read: the inner parser counts its nesting from zero.
+        if self.is_word("declare")? {
+            let next = self.peek()?;
+            return Err(self.unexpected(next));
+        }
         let statement = self.inner_statement()?;
         if !matches!(*statement.statement, Statement::Query(_)) {
             return Err(self.unexpected(start));

@@ -133,8 +133,11 @@ impl Parser<'_> {
             }
             parser.expect_punct(b'(')?;
             let at = parser.at()?;
-            let with = parser.with_clause()?;
-            let (change, mut query) = match parser.change(with)? {
+            let change = parser.nested(|parser| {
+                let with = parser.with_clause()?;
+                parser.change(with)
+            })?;
+            let (change, mut query) = match change {
                 Ok(change) => (Some(Arc::new(change)), Query::empty(at)),
                 Err(mut with) => {
                     let mut query = parser.query()?;

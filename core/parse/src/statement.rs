@@ -577,14 +577,15 @@ impl Parser<'_> {
     /// A statement inside another, with a text of its own.
     pub(super) fn inner_statement(&mut self) -> Result<Arc<Parsed>> {
         let start = self.peek()?;
+        // Refused before it is read: the inner parser counts its nesting from zero.
+        if self.is_word("explain")? || self.is_word("prepare")? {
+            return Err(self.unexpected(start));
+        }
         let offset_chars = char_count(&self.text[..start.start]);
         let rest = &self.text[start.start..];
         let first = self.nested(|_| {
             parser::statement(rest, parser::Dialect::User).map_err(|error| shift(error, offset_chars))
         })?;
-        if matches!(first.statement, Statement::Explain { .. } | Statement::Prepare { .. }) {
-            return Err(self.unexpected(start));
-        }
         self.skip_to(start.start + first.len, start.at + char_count(&rest[..first.len]));
         Ok(Arc::new(first.parsed(rest, offset_chars, start.start)))
     }

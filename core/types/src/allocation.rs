@@ -23,6 +23,11 @@ pub fn check(byte_count: usize) -> Result<()> {
     outcome.map_err(|_| out_of_memory())
 }
 
+/// Reserves space for more items in a list. Errors: 53200; it is as it was then.
+pub fn reserve_items<T>(items: &mut Vec<T>, more: usize) -> Result<()> {
+    items.try_reserve(more).map_err(|_| out_of_memory())
+}
+
 /// Reserves space for more bytes in a buffer that grows. Errors: 53200; it is as it was then.
 #[inline]
 pub fn reserve(bytes: &mut Vec<u8>, more: usize) -> Result<()> {

@@ -115,6 +115,24 @@ fn long_chains_are_not_deep() {
 }
 
 #[test]
+fn nested_statements_and_long_paths() {
+    let mut connection = connection();
+    let with =
+        |depth| format!("{}select 1{}", "with a as (".repeat(depth), ") select * from a".repeat(depth));
+    assert_eq!(one(&mut connection, &with(SHALLOW)), "1");
+    assert_eq!(error(&mut connection, &with(10_000)).code().as_str(), "54001");
+    for word in ["explain ", "prepare p as ", "declare c cursor for "] {
+        let sql = format!("{}select 1", word.repeat(10_000));
+        assert_eq!(error(&mut connection, &sql).code().as_str(), "42601", "{word}");
+    }
+    for (start, link, length) in [("$", "+0", 50), ("$", "[*]", 900), ("1==1", "&&1==1", 50)] {
+        let path = |length| format!("select jsonb_path_exists('1', '{start}{}')::int", link.repeat(length));
+        assert_eq!(one(&mut connection, &path(length)), "1", "{link}");
+        assert_eq!(error(&mut connection, &path(20_000)).code().as_str(), "54001", "{link}");
+    }
+}
+
+#[test]
 fn chains_of_nine_hundred() {
     let mut connection = connection();
     let sum = format!("a{}", " + id".repeat(900));

@@ -6,6 +6,7 @@ use super::arrays::{array_of, int4_of, special};
 use super::{Scalar, TypedCall, Value};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
+use orrery_types::allocation;
 use orrery_types::array::{ArrayValue, Dimension, subscript_error, too_large};
 use orrery_types::datum::Datum;
 use std::sync::Arc;
@@ -105,6 +106,7 @@ fn grow(array: &mut ArrayValue, first: i32, last: i32) -> Result<()> {
     let length = check_size(std::iter::once(before + i64::from(dimension.length) + after))?;
     let grown = Dimension { length: length as u32, lower: first.min(dimension.lower) };
     check_bounds(&[grown])?;
+    allocation::reserve_items(&mut array.items, (before + after) as usize)?;
     array.items.splice(0..0, std::iter::repeat_n(Datum::Null, before as usize));
     array.items.resize(length as usize, Datum::Null);
     array.dimensions[0] = grown;

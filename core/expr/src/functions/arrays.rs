@@ -2,6 +2,7 @@
 
 use super::{ResultType, Scalar, TypedCall, TypedEval, Value, Volatility};
 use orrery_base::{Error, Result, SqlState};
+use orrery_types::allocation;
 use orrery_types::array::{ArrayValue, DIMENSION_COUNT_MAX, Dimension, too_large};
 use orrery_types::datum::Datum;
 use orrery_types::text;
@@ -427,7 +428,10 @@ fn fill(call: &TypedCall<'_>) -> Result<Value> {
             .zip(&lowers)
             .map(|(length, lower)| Dimension { length: *length as u32, lower: *lower });
         let dimensions = dimensions.collect();
-        Ok(datum(ArrayValue { element, dimensions, items: vec![values[0].clone(); total] }))
+        let mut items = Vec::new();
+        allocation::reserve_items(&mut items, total)?;
+        items.resize(total, values[0].clone());
+        Ok(datum(ArrayValue { element, dimensions, items }))
     })
 }
 

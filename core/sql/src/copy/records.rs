@@ -43,6 +43,14 @@ pub(super) struct Records {
     reading: Reading,
     /// What ends a line, once one has: a lone carriage return does in files of old Macs.
     line_end: Option<u8>,
+    searched: Searched,
+}
+
+/// How far the unfinished record is known to have no end, so that each piece is searched once.
+#[derive(Clone, Copy, Default)]
+struct Searched {
+    len: usize,
+    in_quotes: bool,
 }
 
 impl Records {
@@ -57,6 +65,7 @@ impl Records {
             is_over: false,
             reading,
             line_end: None,
+            searched: Searched::default(),
         }
     }
 
@@ -106,15 +115,16 @@ impl Records {
     /// ends of two kinds.
     fn record_end(&mut self) -> Result<Option<(usize, usize)>> {
         let mut line_end = self.line_end;
-        let found = self.find_end(&mut line_end);
+        let mut searched = self.searched;
+        let found = self.find_end(&mut line_end, &mut searched);
+        self.searched = if matches!(found, Ok(None)) { searched } else { Searched::default() };
         self.line_end = line_end;
         found
     }
 
-    fn find_end(&self, line_end: &mut Option<u8>) -> Result<Option<(usize, usize)>> {
+    fn find_end(&self, line_end: &mut Option<u8>, searched: &mut Searched) -> Result<Option<(usize, usize)>> {
         let rest = &self.bytes[self.start..];
-        let mut in_quotes = false;
-        let mut at = 0;
+        let Searched { len: mut at, mut in_quotes } = *searched;
         while at < rest.len() {
             let byte = rest[at];
             if self.format.csv
@@ -140,6 +150,7 @@ impl Records {
                 return Ok(Some((end, self.start + at + 1)));
             } else if byte == b'\r' && !in_quotes && rest.get(at + 1) != Some(&b'\n') {
                 if at + 1 == rest.len() && !self.ended {
+                    *searched = Searched { len: at, in_quotes };
                     return Ok(None);
                 }
                 if *line_end == Some(b'\n') && at + 1 < rest.len() {
@@ -153,6 +164,7 @@ impl Records {
             at += 1;
         }
         if !self.ended || rest.is_empty() {
+            *searched = Searched { len: at, in_quotes };
             return Ok(None);
         }
         if in_quotes {

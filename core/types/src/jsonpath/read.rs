@@ -6,10 +6,17 @@ use orrery_base::{Error, Result, SqlState};
 
 /// How deep expressions may stand in one another.
 const DEPTH_MAX: usize = 200;
+/// Operators and accessors on one way down a path: running, printing and dropping it recurse over them.
+const HEIGHT_MAX: usize = 1000;
+
+fn too_deep() -> Error {
+    Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded")
+}
 
 /// Reads a text. Errors: 22P02 for an empty one, 42601, 54001; 2201B for a bad regular expression, 0A000 for its flag `x`.
 pub fn read(text: &str) -> Result<JsonPath> {
-    let mut reader = Reader { text, tokens: Vec::new(), at: 0, depth: 0, in_filter: 0, in_subscript: 0 };
+    let mut reader =
+        Reader { text, tokens: Vec::new(), at: 0, depth: 0, height: 0, in_filter: 0, in_subscript: 0 };
     reader.tokens = tokens(text)?;
     if reader.tokens.len() == 1 {
         let message = format!("invalid input syntax for type jsonpath: \"{text}\"");
@@ -227,6 +234,8 @@ struct Reader<'a> {
     tokens: Vec<(Token, usize)>,
     at: usize,
     depth: usize,
+    /// Height of what was read so far on this level.
+    height: usize,
     /// Filters around, where `@` means something.
     in_filter: usize,
     /// Subscripts around, where `last` does.
@@ -297,10 +306,12 @@ impl Reader<'_> {
     fn expression(&mut self, least: u8) -> Result<Path> {
         self.depth += 1;
         if self.depth > DEPTH_MAX {
-            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, "stack depth limit exceeded"));
+            return Err(too_deep());
         }
+        let beside = std::mem::take(&mut self.height);
         let mut left = self.operand()?;
         loop {
+            self.grow()?;
             if least <= 2 && self.accept_word("starts") {
                 if !self.accept_word("with") {
                     return Err(self.unexpected());
@@ -329,9 +340,16 @@ impl Reader<'_> {
                 left = vec![Step::Binary(operator, left, right)];
             } else {
                 self.depth -= 1;
+                self.height = self.height.max(beside);
                 return Ok(left);
             }
         }
+    }
+
+    /// Counts one more node on top of what was read.
+    fn grow(&mut self) -> Result<()> {
+        self.height += 1;
+        if self.height > HEIGHT_MAX { Err(too_deep()) } else { Ok(()) }
     }
 
     fn like_regex(&mut self, input: Path) -> Result<Step> {
@@ -393,6 +411,7 @@ impl Reader<'_> {
             vec![self.first()?]
         };
         while let Some(step) = self.accessor()? {
+            self.grow()?;
             path.push(step);
         }
         Ok(path)
