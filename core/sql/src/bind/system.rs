@@ -358,6 +358,15 @@ impl Binder<'_> {
         Ok(call(function, vec![number, known], SqlType::Text, 0))
     }
 
+    /// `pg_get_expr`
+    fn expression_text(&mut self, first: Located, rest: &[Located], at: u32) -> Result<Expr> {
+        let text = self.coerce(first.0, SqlType::Text, CastContext::Implicit, first.1)?;
+        Ok(match rest.get(1).is_some_and(|it| is_constant(&it.0, true)) {
+            true => call(&system::PRETTY_EXPRESSION, vec![text], SqlType::Text, at),
+            false => text,
+        })
+    }
+
     /// A function that asks the catalog. Errors: 42883, and those of names in literals.
     fn catalog_call(&mut self, name: &Name, args: Vec<Located>, at: u32) -> Result<Expr> {
         let types: Vec<SqlType> = args.iter().map(|it| it.0.ty()).collect();
@@ -374,17 +383,9 @@ impl Binder<'_> {
         let looked_up = match (name.text.as_str(), rest.len()) {
             ("pg_get_indexdef", 2) => return self.index_part(first, rest, at),
             ("pg_get_indexdef", 0) => Lookup::Index,
-            ("pg_get_constraintdef", 1)
-                if matches!(rest[0].0, Expr::Literal { value: Datum::Bool(true), .. }) =>
-            {
-                Lookup::PrettyConstraint
-            }
+            ("pg_get_constraintdef", 1) if is_constant(&rest[0].0, true) => Lookup::PrettyConstraint,
             ("pg_get_constraintdef", 0 | 1) => Lookup::Constraint,
-            ("pg_get_viewdef", 1)
-                if !matches!(rest[0].0, Expr::Literal { value: Datum::Bool(false), .. }) =>
-            {
-                Lookup::PrettyView
-            }
+            ("pg_get_viewdef", 1) if !is_constant(&rest[0].0, false) => Lookup::PrettyView,
             ("pg_get_viewdef", 0 | 1) => Lookup::View,
             ("pg_get_partkeydef", 0) => Lookup::PartitionKey,
             ("pg_get_partition_constraintdef", 0) => Lookup::PartitionConstraint,
@@ -399,16 +400,7 @@ impl Binder<'_> {
             ("pg_table_is_visible", 0) => Lookup::Visible,
             ("pg_type_is_visible", 0) => Lookup::VisibleType,
             ("current_setting", 0 | 1) => return self.current_setting((first, at_first), rest, at),
-            ("pg_get_expr", 1 | 2) => {
-                let text = self.coerce(first, SqlType::Text, CastContext::Implicit, at_first)?;
-                let is_pretty =
-                    matches!(rest.get(1), Some((Expr::Literal { value: Datum::Bool(true), .. }, _)));
-                return Ok(if is_pretty {
-                    call(&system::PRETTY_EXPRESSION, vec![text], SqlType::Text, at)
-                } else {
-                    text
-                });
-            }
+            ("pg_get_expr", 1 | 2) => return self.expression_text((first, at_first), &rest, at),
             ("pg_get_statisticsobjdef_columns" | "pg_get_triggerdef", 0 | 1) | ("shobj_description", 1) => {
                 return Ok(null(SqlType::Text));
             }
@@ -573,4 +565,8 @@ fn comments_class(name: &Expr, at: u32) -> Result<Option<i64>> {
 
 fn call(function: &'static Scalar, args: Vec<Expr>, ty: SqlType, position: u32) -> Expr {
     Expr::Call { function, args, ty, position }
+}
+
+fn is_constant(expr: &Expr, wanted: bool) -> bool {
+    matches!(expr, Expr::Literal { value: Datum::Bool(value), .. } if *value == wanted)
 }

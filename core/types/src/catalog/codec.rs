@@ -216,37 +216,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<Table> {
         primary_key: input.list(|input| Ok(input.u32()? as usize))?,
         primary_key_name: input.opt(Reader::str)?,
         row_id_sequence: input.opt(Reader::u32)?,
-        indexes: input.list(|input| {
-            let (tree, name) = (TreeId(input.u32()?), input.str()?);
-            let columns = input.list(|input| {
-                let ordinal = input.u32()? as usize;
-                let [descending, other_nulls] = input.bits()?;
-                Ok(IndexColumn { ordinal, descending, other_nulls })
-            })?;
-            let unique = input.bool()?;
-            let [is_constraint, nulls_equal, deferrable, deferred, is_marked, is_repeated, hash, is_sparse] =
-                input.bits()?;
-            let entries = match (nulls_equal, is_marked, is_repeated) {
-                (true, false, _) | (false, true, _) => Entries::Unchecked,
-                (_, _, true) => Entries::Repeated,
-                _ => Entries::Sound,
-            };
-            Ok(Index {
-                tree,
-                name,
-                columns,
-                unique,
-                nulls_equal,
-                timing: (deferrable, deferred),
-                is_constraint,
-                predicate: None,
-                include: Vec::new(),
-                entries,
-                hash,
-                is_sparse,
-                declared: Default::default(),
-            })
-        })?,
+        indexes: input.list(decode_index)?,
         checks: input.list(decode_check)?,
         foreign_keys: Vec::new(),
         inheritance: Inheritance::default(),
@@ -293,6 +263,38 @@ fn encode_check(out: &mut Writer, check: &Check) {
     marked.push_str(name);
     out.str(&marked);
     out.definition(expression);
+}
+
+fn decode_index(input: &mut Reader<'_>) -> Result<Index> {
+    let (tree, name) = (TreeId(input.u32()?), input.str()?);
+    let columns = input.list(|input| {
+        let ordinal = input.u32()? as usize;
+        let [descending, other_nulls] = input.bits()?;
+        Ok(IndexColumn { ordinal, descending, other_nulls })
+    })?;
+    let unique = input.bool()?;
+    let [is_constraint, nulls_equal, deferrable, deferred, is_marked, is_repeated, hash, is_sparse] =
+        input.bits()?;
+    let entries = match (nulls_equal, is_marked, is_repeated) {
+        (true, false, _) | (false, true, _) => Entries::Unchecked,
+        (_, _, true) => Entries::Repeated,
+        _ => Entries::Sound,
+    };
+    Ok(Index {
+        tree,
+        name,
+        columns,
+        unique,
+        nulls_equal,
+        timing: (deferrable, deferred),
+        is_constraint,
+        predicate: None,
+        include: Vec::new(),
+        entries,
+        hash,
+        is_sparse,
+        declared: Default::default(),
+    })
 }
 
 fn decode_check(input: &mut Reader<'_>) -> Result<Check> {
