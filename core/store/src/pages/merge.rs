@@ -640,7 +640,7 @@ impl TreeMerge<'_, '_> {
         let unit = self.writer.store().unit_bytes;
         let ahead = &self.read_ahead;
         let at = ptr.page_no.0.wrapping_sub(ahead.first_unit) as usize;
-        if ptr.page_no.0 >= ahead.first_unit && (at + 1) * unit <= ahead.bytes.len() && ptr.unit_count == 1 {
+        if ptr.page_no.0 >= ahead.first_unit && at < ahead.bytes.len() / unit && ptr.unit_count == 1 {
             page.resize(unit);
             page.copy_from_slice(&ahead.bytes[at * unit..(at + 1) * unit]);
             return self.writer.store().verify(self.writer.cx(), page, ptr);
