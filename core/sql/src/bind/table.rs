@@ -225,7 +225,9 @@ impl Binder<'_> {
         match self.catalog.default_of(column) {
             None => Ok(Expr::Literal { value: Datum::Null, ty: column.ty }),
             Some(text) => {
-                if let Some(sequence) = text.serial_sequence() {
+                // A serial column takes its values a batch at a time. Other defaults may share a sequence, row by row.
+                let is_owned = |id: &u32| self.catalog.sequences.get(id).is_some_and(|it| it.owner.is_some());
+                if let Some(sequence) = text.serial_sequence().filter(is_owned) {
                     self.access().require(
                         sequence,
                         ObjectKind::Sequence,
