@@ -75,13 +75,18 @@ impl Store {
         let (layers, state) = self.freeze_for_checkpoint();
         self.gauges.memtables.saw(self.views.current().0.byte_count());
         let log_batch = state.log_position.batch_no;
-        // A poisoned page store answers for itself.
-        let may_split =
-            || !self.is_poisoned() && !self.replica.get().is_some_and(Replica::has_unlogged_layers);
-        let is_split = may_split() && buggify!(self.hooks, "checkpoint: in parts though there is room");
         // The last one of all says itself that no log is needed, if it is whole.
         let last = if reason == CheckpointReason::Close { self.clean_state() } else { None };
         let last = last.filter(|last| last.commit_timestamp == state.commit_timestamp);
+        // Parts name the log, which is gone once the file is clean.
+        let is_sealed = last.is_some()
+            && self.is_clean_throughout()
+            && self.pages.newest_state().commit_timestamp == state.commit_timestamp;
+        // A poisoned page store answers for itself.
+        let may_split = || {
+            !is_sealed && !self.is_poisoned() && !self.replica.get().is_some_and(Replica::has_unlogged_layers)
+        };
+        let is_split = may_split() && buggify!(self.hooks, "checkpoint: in parts though there is room");
         let mut result = match is_split {
             true => Err(Error::new(SqlState::DISK_FULL, "not tried")),
             false => self.merge_with_metadata(cx, &layers, last.unwrap_or_else(|| state.clone())).await,
