@@ -11,7 +11,7 @@ const TESTS: &str = "tests/clients";
 const NODE_TESTS: &str = "tests/clients/node";
 const LINT_CONFIG: &str = "tests/clients/pyproject.toml";
 
-/// The annotated parts of the Python module, and their tests.
+/// The annotated parts of the Python module, and the other tests that are linted.
 const MODULE_SOURCES: [&str; 5] = [
     "py/python/orrerydb/_display.py",
     "py/python/orrerydb/_frames.py",
@@ -19,7 +19,8 @@ const MODULE_SOURCES: [&str; 5] = [
     "py/python/orrerydb/_row.py",
     "py/python/orrerydb/sqlalchemy",
 ];
-const MODULE_TESTS: [&str; 4] = [
+const MODULE_TESTS: [&str; 5] = [
+    "tests/definitions_on_postgres.py",
     "py/tests/test_connections.py",
     "py/tests/test_frames.py",
     "py/tests/test_sqlalchemy.py",
