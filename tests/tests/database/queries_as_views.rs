@@ -46,7 +46,7 @@ impl Trial {
         let Ok(expected) = rows(&mut self.session, sql) else { return Ok(false) };
         let columns: Vec<String> = (1..=column_count).map(|it| format!("c{it}")).collect();
         let create = format!("create view public.round_trip ({}) as ", columns.join(", "));
-        let mut check = |trial: &mut Trial, text: &str| {
+        let check = |trial: &mut Trial, text: &str| {
             let _ = trial.session.run("drop view if exists public.round_trip");
             rows(&mut trial.session, &format!("{create}{text}"))?;
             let given = rows(&mut trial.session, "select * from public.round_trip")?;
@@ -63,7 +63,7 @@ impl Trial {
 
     /// `None`: the view is temporary, or not committed.
     fn texts(&mut self) -> Option<[String; 3]> {
-        let script = self.observer.tables().unwrap().into_iter().find(|it| it.name == "round_trip")?.view?;
+        let script = self.observer.describe().unwrap().into_iter().find(|it| it.name == "round_trip")?.view?;
         let sql =
             "select pg_get_viewdef('round_trip'::regclass), pg_get_viewdef('round_trip'::regclass, true)";
         let row = self.observer.query(sql, &[]).unwrap().next()?.unwrap();

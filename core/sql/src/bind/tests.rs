@@ -41,7 +41,10 @@ pub(crate) fn catalog() -> Catalog {
             column("b", SqlType::Text),
             column("c", SqlType::Decimal { precision: 10, scale: 2 }),
             column("d", SqlType::Timestamp),
-            Column { default: Some("true".into()), ..column("e", SqlType::Bool) },
+            Column {
+                default: Some(orrery_types::catalog::Definition::text("true")),
+                ..column("e", SqlType::Bool)
+            },
         ],
         vec![0],
     );
@@ -62,7 +65,7 @@ pub(crate) fn catalog() -> Catalog {
     });
     t.checks.push(Check {
         name: "positive".into(),
-        expression: "a > 0".into(),
+        expression: orrery_types::catalog::Definition::text("a > 0"),
         unchecked: false,
         no_inherit: false,
         inherited: false,

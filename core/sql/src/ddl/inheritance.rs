@@ -230,13 +230,13 @@ impl Change {
             (None, ConstraintKind::Check(_, tree)) => {
                 // The parent has chosen it by now.
                 let parent = self.catalog.table_by_id(before.id.0)?;
-                let added = parent.checks.iter().filter(|it| before.checks.iter().all(|old| old != *it));
+                let mut added = parent.checks.iter().filter(|it| before.checks.iter().all(|old| old != *it));
                 let wanted = Alter::new(&self.catalog, parent).check(tree).ok();
                 // One with a constant that the session's settings decide is not found by its form.
                 added
                     .clone()
                     .find(|it| Some(&it.expression) == wanted.as_ref())
-                    .or(added.last())?
+                    .or(added.next_back())?
                     .name
                     .as_str()
             }
