@@ -105,15 +105,15 @@ fn old_export_is_equal(name: &str) {
     with_copy(name, |home, _| {
         let loaded = run(home, &["new", "-f", "export.sql"], "");
         assert_eq!((loaded.status, loaded.err.as_str()), (0, ""), "{name}: its export loads");
-        // A view's query stands as it was written, and the old version wrote those of `select *` in another way.
-        let known = |line: &str| match line.split_once(" AS ") {
-            Some((head, _)) if line.starts_with("CREATE VIEW") => head.to_owned(),
-            _ => line.to_owned(),
+        // The old version wrote the queries of views with `select *` in another way.
+        let known = |statement: &str| match statement.split_once(" AS ") {
+            Some((head, _)) if statement.trim_start().starts_with("CREATE VIEW") => head.to_owned(),
+            _ => statement.to_owned(),
         };
         let [old, new] = ["db", "new"].map(|database| {
             let exported = run(home, &["export", database], "");
             assert_eq!(exported.status, 0, "{name}: {}", exported.err);
-            exported.out.lines().map(known).collect::<Vec<_>>()
+            exported.out.split(";\n").map(known).collect::<Vec<_>>()
         });
         let differing = old.iter().zip(&new).find(|(old, new)| old != new);
         assert!(old == new, "{name}: loaded from its export it differs: {differing:?}");
