@@ -8,7 +8,8 @@ use sqllogictest::{DB, DBOutput, Record};
 use std::path::Path;
 
 /// Queries with these words change what the next run gives, or see the view.
-const UNSTABLE: [&str; 12] = [
+const UNSTABLE: [&str; 13] = [
+    "txid_",
     "nextval",
     "setval",
     "random",
