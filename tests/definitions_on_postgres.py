@@ -191,10 +191,12 @@ def is_alike(given, expected):
     if isinstance(given, str) and isinstance(expected, str):
         return given == expected or given != "XX000" and any(it in (*MISSING, "42P07", "42809") for it in (given, expected))
 
-    def plain(rows):
-        return re.sub(r"\b(?:public|s|z|pg_catalog)\.(?=\w+\()|\(([\w.]+)\)::integer|::integer", r"\1", str(rows))
+    def plain(row):
+        return re.sub(r"\b(?:public|s|z|pg_catalog)\.(?=\w+\()|\(([\w.]+)\)::integer|::integer", r"\1", str(row))
 
-    return plain(given) == plain(expected)
+    if isinstance(given, str) or isinstance(expected, str):
+        return False
+    return given[0] == expected[0] and sorted(map(plain, given[1])) == sorted(map(plain, expected[1]))
 
 
 def difference(one, other):
