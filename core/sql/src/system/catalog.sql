@@ -45,7 +45,7 @@ CREATE VIEW pg_catalog.pg_type AS SELECT oid, typname, typnamespace, typowner, t
     typdefault AS typdefaultbin, typdefault, typacl
     FROM (SELECT *, CASE typtype WHEN 'd' THEN typbasetype::bigint ELSE own END AS out
         FROM (SELECT *, CASE typtype WHEN 'c' THEN 2249 WHEN 'd' THEN 2276 WHEN 'e' THEN 3500 WHEN 'r' THEN 3831 WHEN 'm' THEN 4537
-            ELSE CASE WHEN typcategory = 'A' OR typelem <> 0 THEN 2277 ELSE oid::bigint END END AS own FROM pg_catalog.pg_type) AS t) AS t;
+            ELSE CASE WHEN typcategory = 'A' OR typelem <> 0 THEN 2287 ELSE oid::bigint END END AS own FROM pg_catalog.pg_type) AS t) AS t;
 
 CREATE VIEW pg_catalog.pg_aggregate AS SELECT oid::regproc AS aggfnoid, 'n' AS aggkind, 0::smallint AS aggnumdirectargs,
     0::regproc AS aggtransfn, 0::regproc AS aggfinalfn, 0::regproc AS aggcombinefn, 0::regproc AS aggserialfn, 0::regproc AS aggdeserialfn,

@@ -356,10 +356,11 @@ pub(super) fn io_stems() -> impl Iterator<Item = (i64, String, SqlType)> {
         "bool", "bytea", "char", "name", "int8", "int2", "int4", "text", "float4", "float8", "bpchar",
         "varchar", "oid",
     ];
-    const OF_KINDS: [(i64, &str); 7] = [
+    const OF_KINDS: [(i64, &str); 8] = [
         (2249, "record"),
         (2276, "domain"),
-        (2277, "array"),
+        (2277, "anyarray"),
+        (2287, "array"),
         (VOID_OID, "void"),
         (3500, "enum"),
         (3831, "range"),
