@@ -225,7 +225,7 @@ impl Database {
     pub fn open_with(path: impl AsRef<Path>, options: &Options) -> Result<Database> {
         let path = path.as_ref();
         if path == Path::new(":memory:") {
-            return Database::start_in_memory(Arc::new(MemoryDriver::new()), options);
+            return Database::start_in_memory(Arc::new(MemoryDriver::spilling()), options);
         }
         match open_file(path, options) {
             #[cfg(unix)]
@@ -263,6 +263,9 @@ impl Database {
         let store = StoreOptions { in_memory, ..options.for_store(|| driver.entropy()) };
         let open = orrery_engine::Database::open(driver.hooks(), DatabaseOptions { store, name: None });
         let engine = orrery_drivers::run(&*driver, open)?;
+        // A cooperative driver holds the housekeeping task, which holds the engine.
+        let clock = Arc::downgrade(&driver);
+        engine.set_clock(Arc::new(move || clock.upgrade().map_or(0, |driver| driver.now())));
         let housekeeping = Housekeeping::start(engine.housekeeping(), &driver, cooperative)?;
         Ok(Database(Arc::new(Shared {
             engine: Engine::Embedded(engine),

@@ -21,6 +21,7 @@ mod huge_pages;
 pub mod memory;
 #[cfg(unix)]
 pub mod output_file;
+mod overflow;
 mod park;
 #[cfg(unix)]
 mod pool;

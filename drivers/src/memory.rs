@@ -2,16 +2,21 @@
 //! files (COPY) are the system's, where there are any.
 
 use crate::Driver;
+use crate::overflow::Overflow;
 use crate::streams::Streams;
 use orrery_base::AlignedBuf;
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult, FileId};
+use orrery_base::task::lock;
 use std::collections::BTreeMap;
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Mutex, PoisonError, RwLock};
 
 /// A file's bytes are in pieces of this size, each made when something is first written into it: space that is only allocated, as logs
 /// and data files have much of, costs nothing, and growing moves nothing. A sort with little memory leaves a thousand small files: each
 /// takes a whole piece.
 const PIECE_BYTES: usize = 64 << 10;
+
+/// Temporary files beyond this go to the overflow.
+const TEMP_BYTES_MAX: usize = 16 << 20;
 
 /// A file.
 #[derive(Default)]
@@ -72,12 +77,61 @@ impl File {
 pub struct MemoryDriver {
     files: RwLock<BTreeMap<FileId, File>>,
     streams: Streams,
+    overflow: Option<Mutex<Overflow>>,
 }
 
 impl MemoryDriver {
     /// An empty disk.
     pub fn new() -> Self {
         MemoryDriver::default()
+    }
+
+    /// An empty disk whose large temporary files go to the system's temporary folder, if it can be written.
+    pub fn spilling() -> Self {
+        MemoryDriver { overflow: Some(Mutex::default()), ..MemoryDriver::default() }
+    }
+
+    /// Performs a request about a temporary file that is in the overflow, or that must go there now; otherwise `None`.
+    fn perform_in(&self, overflow: &mut Overflow, number: u64, op: &DiskOp) -> Option<DiskResult> {
+        let outcome = match (op, overflow.len(number)) {
+            (DiskOp::Write { file, offset, data }, None) => {
+                let mut files = self.files.write().unwrap_or_else(PoisonError::into_inner);
+                let temps = files.range(FileId::Temp(0)..=FileId::Temp(u64::MAX));
+                let held_bytes: usize = temps.map(|it| it.1.pieces.len() * PIECE_BYTES).sum();
+                let is_append = *offset == files.get(file).map_or(0, |it| it.len as u64);
+                if held_bytes + data.len() <= TEMP_BYTES_MAX || !is_append || !overflow.is_usable() {
+                    return None;
+                }
+                let before = files.remove(file).unwrap_or_default().bytes();
+                overflow
+                    .append(number, &before)
+                    .and_then(|()| overflow.append(number, data))
+                    .map(|()| DiskReply::Written(data.len()))
+            }
+            (_, None) => return None,
+            (DiskOp::Write { offset, data, .. }, Some(len)) if *offset == len as u64 => {
+                overflow.append(number, data).map(|()| DiskReply::Written(data.len()))
+            }
+            (DiskOp::Read { offset, len: wanted, .. }, Some(len)) => {
+                let start = usize::try_from(*offset).unwrap_or(usize::MAX).min(len);
+                let mut bytes = AlignedBuf::zeroed((*wanted).min(len - start));
+                overflow.read(number, start, &mut bytes).map(|()| DiskReply::Read(bytes))
+            }
+            (DiskOp::Len { .. }, Some(len)) => Ok(DiskReply::Len(len as u64)),
+            (DiskOp::Sync { .. }, Some(_)) => Ok(DiskReply::Done),
+            (DiskOp::Remove { .. }, Some(_)) => {
+                overflow.remove(number);
+                Ok(DiskReply::Done)
+            }
+            _ => Err(std::io::Error::other("a large temporary file can only be appended to")),
+        };
+        Some(outcome.map_err(|error| {
+            let is_full = error.kind() == std::io::ErrorKind::StorageFull;
+            DiskError::new(
+                if is_full { DiskErrorKind::Full } else { DiskErrorKind::Other },
+                error.to_string(),
+            )
+        }))
     }
 
     /// A copy of every file, for tests that damage or compare them.
@@ -98,6 +152,11 @@ impl Driver for MemoryDriver {
     fn perform(&self, op: DiskOp) -> DiskResult {
         if matches!(op, DiskOp::OpenStream { .. }) || matches!(op.file(), Some(FileId::Stream(_))) {
             return self.streams.perform(op);
+        }
+        if let (Some(FileId::Temp(number)), Some(overflow)) = (op.file(), &self.overflow)
+            && let Some(reply) = self.perform_in(&mut lock(overflow), number, &op)
+        {
+            return reply;
         }
         if let DiskOp::Read { .. } | DiskOp::Len { .. } | DiskOp::List = op {
             look(&self.files.read().unwrap_or_else(PoisonError::into_inner), op)
@@ -173,6 +232,29 @@ mod tests {
     #[test]
     fn keeps_every_rule() {
         exercise(&MemoryDriver::new());
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn large_temporary_files_leave_memory() {
+        let driver = MemoryDriver::spilling();
+        exercise(&driver);
+        let chunk = |file: u64, number: u64| vec![(7 * file + number) as u8; 100_003];
+        for (number, file) in (0..200).flat_map(|number| [(number, 5), (number, 6)]) {
+            let (offset, data) = (number * 100_003, AlignedBuf::from(&chunk(file, number)[..]));
+            driver.perform(DiskOp::Write { file: FileId::Temp(file), offset, data }).unwrap();
+        }
+        assert!(driver.files().values().map(Vec::len).sum::<usize>() <= TEMP_BYTES_MAX);
+        for (number, file) in (0..200).flat_map(|number| [(number, 5), (number, 6)]) {
+            let read = driver.perform(DiskOp::Read {
+                file: FileId::Temp(file),
+                offset: number * 100_003,
+                len: 100_003,
+            });
+            assert!(matches!(read, Ok(DiskReply::Read(bytes)) if *bytes == chunk(file, number)[..]));
+        }
+        driver.perform(DiskOp::Remove { file: FileId::Temp(5) }).unwrap();
+        assert!(driver.perform(DiskOp::Len { file: FileId::Temp(5) }).is_err());
     }
 
     /// A thousand of them are there at once when a sort has little memory.

@@ -13,8 +13,11 @@ use std::sync::{Arc, Mutex};
 /// Connections beyond the limit that superusers get, to see to a server that is full.
 pub(crate) const RESERVED_COUNT: usize = 3;
 
-#[derive(Default)]
-pub(crate) struct Clients(Mutex<State>);
+pub(crate) struct Clients {
+    state: Mutex<State>,
+    /// For the statements of all users in all databases.
+    quota: Arc<MemoryQuota>,
+}
 
 #[derive(Default)]
 struct State {
@@ -35,7 +38,7 @@ pub(crate) struct Entry {
 
 struct User {
     connection_count: usize,
-    quota: Option<Arc<MemoryQuota>>,
+    quota: Arc<MemoryQuota>,
     files: Arc<UserFiles>,
 }
 
@@ -43,14 +46,19 @@ struct User {
 pub(crate) struct Seat {
     clients: Arc<Clients>,
     number: u64,
-    pub(crate) quota: Option<Arc<MemoryQuota>>,
+    pub(crate) quota: Arc<MemoryQuota>,
     pub(crate) files: Arc<UserFiles>,
 }
 
 impl Clients {
+    /// Clients whose statements may hold so many bytes together.
+    pub(crate) fn new(memory_bytes: u64) -> Self {
+        Clients { state: Mutex::default(), quota: Arc::new(MemoryQuota::new(memory_bytes)) }
+    }
+
     /// The process id of a new session, in whichever database.
     pub(crate) fn next_session_id(&self) -> u64 {
-        let mut state = lock(&self.0);
+        let mut state = lock(&self.state);
         state.last_session = state.last_session % i32::MAX as u64 + 1;
         state.last_session
     }
@@ -63,7 +71,7 @@ impl Clients {
         config: &Config,
         descriptors: &Arc<Descriptors>,
     ) -> Result<Seat> {
-        let mut state = lock(&self.0);
+        let mut state = lock(&self.state);
         let reserved = if role.is_superuser { RESERVED_COUNT } else { 0 };
         if state.by_number.len() >= config.max_connections + reserved {
             return Err(too_many_clients());
@@ -81,8 +89,10 @@ impl Clients {
             return Err(Error::new(SqlState::TOO_MANY_CONNECTIONS, message));
         }
         let user = state.users.entry(entry.role).or_insert_with(|| {
-            let quota =
-                config.user_memory_mb.map(|mb| Arc::new(MemoryQuota::new(mb.saturating_mul(1 << 20))));
+            let quota = config.user_memory_mb.map_or_else(
+                || self.quota.clone(),
+                |mb| Arc::new(self.quota.part(mb.saturating_mul(1 << 20))),
+            );
             User { connection_count: 0, quota, files: descriptors.for_user() }
         });
         user.connection_count += 1;
@@ -95,12 +105,12 @@ impl Clients {
 
     /// How many of them are such.
     pub(crate) fn count(&self, is_such: impl Fn(&Entry) -> bool) -> usize {
-        lock(&self.0).by_number.values().filter(|entry| is_such(entry)).count()
+        lock(&self.state).by_number.values().filter(|entry| is_such(entry)).count()
     }
 
     /// Tells those that are such to cancel, drain or terminate.
     pub(crate) fn signal(&self, is_such: impl Fn(&Entry) -> bool, signal: fn(&Mailbox)) {
-        lock(&self.0)
+        lock(&self.state)
             .by_number
             .values()
             .filter(|entry| is_such(entry))
@@ -115,7 +125,7 @@ pub(crate) fn too_many_clients() -> Error {
 
 impl Drop for Seat {
     fn drop(&mut self) {
-        let mut state = lock(&self.clients.0);
+        let mut state = lock(&self.clients.state);
         let entry = state.by_number.remove(&self.number).expect("a seat is given up once");
         let user = state.users.get_mut(&entry.role).expect("a client's user is counted");
         user.connection_count -= 1;

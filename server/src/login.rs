@@ -98,8 +98,10 @@ impl Server {
             return Err(self.cluster.as_ref().map_or_else(dropped, |node| node.why_closed()));
         }
         let own_settings = [role.settings, settings].concat();
-        session
-            .serve(&[loaded.config.session_settings(), own_settings.clone()].concat(), seat.quota.clone())?;
+        session.serve(
+            &[loaded.config.session_settings(), own_settings.clone()].concat(),
+            Some(seat.quota.clone()),
+        )?;
         session.limit_temp_files(seat.files.clone());
         let mut runner = database.runner();
         runner.run(session.authorization()).await?;

@@ -91,7 +91,7 @@ impl Server {
             cluster,
             owner: owner.to_owned(),
             databases,
-            clients: Arc::default(),
+            clients: Arc::new(Clients::new(orrerydb::Options::default().memory_bytes)),
             admission: Admission::new(config.max_active),
             descriptors: Descriptors::new(config.max_connections + LOBBY_COUNT, platform.descriptor_limit()),
             metrics: Metrics::default(),

@@ -10,6 +10,7 @@ pub mod codec;
 pub mod disk;
 pub mod error;
 pub mod gauge;
+pub mod governor;
 pub mod hash;
 pub mod ids;
 pub mod kv;
@@ -23,6 +24,7 @@ pub mod time;
 
 pub use buf::AlignedBuf;
 pub use error::{Duty, Error, Result, SqlState, Subject, WARNING_PREFIX};
+pub use governor::Governor;
 pub use ids::{PageNo, PagePtr, TreeId, TxnId};
 pub use sim_hooks::SimHooks;
 pub use task::{BoxFuture, Cx};

@@ -20,8 +20,14 @@ pub const STATEMENT_BYTES_MAX: usize = 64 << 20;
 pub const NESTING_DEPTH_MAX: usize = 200;
 /// Operators or UNIONs in a chain, less what its nesting takes.
 pub const CHAIN_LENGTH_MAX: usize = 1000;
+/// Depth of WITH queries inside WITH queries.
+pub const WITH_DEPTH_MAX: usize = 1000;
+/// Depth of expressions and queries after views and SQL functions are expanded.
+pub const EXPANDED_DEPTH_MAX: usize = 2000;
 /// Rows of a batch between operators.
 pub const BATCH_ROW_COUNT: usize = 2048;
+/// Bytes of a batch between operators, unless one row is larger.
+pub const BATCH_BYTES: usize = 2 << 20;
 /// Logical bytes a task may work on before it gives way (about 200 µs; calibrated in bench).
 pub const POLL_BUDGET_BYTES: i64 = 512 << 10;
 

@@ -54,3 +54,4 @@ pub use orrery_exec::MemoryQuota;
 pub use orrery_exec::point::PointRow;
 pub use orrery_parse::ast::DatabaseCommand;
 pub use orrery_plan::Field;
+pub use state::limits::Kept;

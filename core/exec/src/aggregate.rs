@@ -18,7 +18,7 @@ use super::spill::SpillReader;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{Array, ArrayRef, BinaryArray, BooleanArray, Int64Array, UInt32Array};
-use orrery_base::limits::BATCH_ROW_COUNT;
+use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_expr::eval;
 use orrery_expr::functions::{EvalContext, GroupedAccumulator};
@@ -203,7 +203,8 @@ struct Output {
 impl Output {
     fn next(&mut self) -> Option<Batch> {
         let batch = self.batch.as_ref()?;
-        let row_count = (batch.row_count - self.at).min(BATCH_ROW_COUNT);
+        let fitting = BATCH_BYTES / (batch_bytes(batch) / batch.row_count.max(1) + 1);
+        let row_count = (batch.row_count - self.at).min(fitting.clamp(1, BATCH_ROW_COUNT));
         if row_count == 0 {
             *self = Output::default();
             return None;
@@ -478,7 +479,7 @@ impl SortedAggregate {
             let ended = starts.len() - 1;
             let group_count = ended + usize::from(held);
             if last > 0 {
-                self.folds.update(cx, &slice(batch, 0, last), &numbers, group_count).await?;
+                self.folds.update(cx, &batch.slice(0, last), &numbers, group_count).await?;
             }
             let firsts = UInt32Array::from(starts[..ended].to_vec());
             let mut ended = take(&values, &firsts)?;
@@ -488,11 +489,11 @@ impl SortedAggregate {
             }
             done = Some(self.close(cx, ended).await?);
         }
-        let first = slice(&values, last, 1);
+        let first = values.slice(last, 1);
         let key = self.layout.encode(&first.columns, 1)?;
         self.open = Some((first, key));
         let rest = batch.row_count - last;
-        self.folds.update(cx, &slice(batch, last, rest), &vec![0; rest], 1).await?;
+        self.folds.update(cx, &batch.slice(last, rest), &vec![0; rest], 1).await?;
         Ok(done)
     }
 
@@ -502,11 +503,6 @@ impl SortedAggregate {
         columns.extend(self.folds.finish(cx, row_count).await?);
         Ok(Batch { columns, row_count })
     }
-}
-
-fn slice(batch: &Batch, start: usize, row_count: usize) -> Batch {
-    let columns = batch.columns.iter().map(|column| column.slice(start, row_count)).collect();
-    Batch { columns, row_count }
 }
 
 impl Operator for SortedAggregate {

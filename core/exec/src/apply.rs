@@ -6,7 +6,7 @@ use super::memory::Reservation;
 use super::probe::{Matcher, Outer};
 use super::query::{BoxOperator, Operator, Place, batch_bytes, build};
 use arrow_array::Array;
-use orrery_base::limits::BATCH_ROW_COUNT;
+use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_expr::Expr;
 use orrery_expr::eval::subquery::Tuples;
@@ -17,8 +17,6 @@ use orrery_types::kernels;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Bytes of outer rows in a batch, about: each stands there once for each of its inner rows.
-const BATCH_BYTES: usize = 4 << 20;
 /// Share of the budget that inner rows kept for later may take.
 const KEPT_SHARE: usize = 8;
 
@@ -42,8 +40,6 @@ pub struct Apply {
 struct At {
     outer: Outer,
     tuples: Tuples,
-    /// Bytes of a row, on average.
-    row_bytes: usize,
     /// The next row to be looked at.
     row: usize,
     /// Pairs that did not fit in the batch before.
@@ -91,9 +87,8 @@ impl Apply {
                 for &column in &self.unread {
                     batch.columns[column] = nulls_of(self.matcher.left_types[column], batch.row_count)?;
                 }
-                let row_bytes = batch_bytes(&batch) / batch.row_count;
                 let (outer, pending) = (Outer::new(batch), VecDeque::new());
-                self.at = Some(At { outer, row_bytes, tuples, row: 0, pending, running: None });
+                self.at = Some(At { outer, tuples, row: 0, pending, running: None });
             }
             let (left_rows, rights) = self.collect(cx).await?;
             let Some(at) = &mut self.at else { continue };
@@ -115,18 +110,20 @@ impl Apply {
     /// The next pairs, about a batch of them; none at the end of the left batch.
     async fn collect(&mut self, cx: &Cx) -> Result<(Vec<u32>, Vec<Batch>)> {
         let (mut left_rows, mut rights) = (Vec::new(), Vec::new());
-        let row_bytes = self.at.as_ref().map_or(0, |at| at.row_bytes);
-        let row_count_max = (BATCH_BYTES / row_bytes.max(1)).clamp(1, BATCH_ROW_COUNT);
-        while left_rows.len() < row_count_max {
+        let mut bytes = 0;
+        while left_rows.len() < BATCH_ROW_COUNT && bytes < BATCH_BYTES {
             let Some(at) = &mut self.at else { break };
             cx.charge(128).await?;
             if let Some((row, mut batch)) = at.pending.pop_front() {
-                let free_rows = row_count_max - left_rows.len();
+                let width = at.outer.widths.get(row as usize);
+                let free_rows =
+                    ((BATCH_BYTES - bytes) / width.max(1)).clamp(1, BATCH_ROW_COUNT - left_rows.len());
                 if batch.row_count > free_rows {
-                    at.pending.push_front((row, slice(&batch, free_rows, batch.row_count - free_rows)));
-                    batch = slice(&batch, 0, free_rows);
+                    at.pending.push_front((row, batch.slice(free_rows, batch.row_count - free_rows)));
+                    batch = batch.slice(0, free_rows);
                 }
                 left_rows.extend(std::iter::repeat_n(row, batch.row_count));
+                bytes += width * batch.row_count + batch_bytes(&batch);
                 rights.push(batch);
                 continue;
             }
@@ -177,11 +174,6 @@ impl Apply {
             self.reservation.set(0);
         }
     }
-}
-
-fn slice(batch: &Batch, start: usize, row_count: usize) -> Batch {
-    let columns = batch.columns.iter().map(|column| column.slice(start, row_count)).collect();
-    Batch { columns, row_count }
 }
 
 /// Several batches as one.

@@ -16,6 +16,7 @@ use arrow_array::{ArrayRef, Int64Array};
 use orrery_base::kv::KeyRange;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result};
+use orrery_expr::eval::sizes::{datum_bytes, is_wide};
 use orrery_expr::eval::subquery::{Answers, Key, Probe, SubplanCall, any, too_many_rows};
 use orrery_expr::functions::{Effect, EvalContext, not_yet_defined};
 use orrery_plan::nodes::node_count;
@@ -64,6 +65,11 @@ impl Correlated {
         }
     }
 
+    /// Whether the subquery has a second plan, which answers for many rows at once.
+    pub fn is_batched(&self, index: usize) -> bool {
+        self.plan.batched.iter().any(|it| it.subquery == index)
+    }
+
     fn keep(&self, key: Key, answer: Datum) {
         let bytes = key.1.len() + 96 + datum_bytes(&answer);
         let mut kept = lock(&self.kept);
@@ -87,14 +93,6 @@ impl Correlated {
 impl Answers for Correlated {
     fn get(&self, key: &Key) -> Option<Datum> {
         lock(&self.kept).answers.get(key).cloned()
-    }
-}
-
-fn datum_bytes(value: &Datum) -> usize {
-    match value {
-        Datum::Text(text) => text.len(),
-        Datum::Bytea(bytes) => bytes.len(),
-        _ => 16,
     }
 }
 
@@ -135,6 +133,7 @@ impl Shared {
             for subplan_calls in wanted.chunk_by(|a, b| a.0.0 == b.0.0) {
                 let answers = self.answers(cx, correlated, subplan_calls).await?;
                 for ((key, _), answer) in subplan_calls.iter().zip(answers) {
+                    context.governor.count_produced(datum_bytes(&answer));
                     correlated.keep(key.clone(), answer.clone());
                     context.subplan_cache.put(key.clone(), answer);
                 }
@@ -199,8 +198,10 @@ impl Shared {
         let (node, number) = correlated.subplan(batched.plan)?;
         let mut root = build(node, &shared, number)?;
         let mut found: Vec<Option<Datum>> = vec![None; subplan_calls.len()];
+        let mut held = self.memory.reserve(None);
         while let Some(batch) = root.next(cx).await? {
             cx.charge(64 * batch.row_count + 256).await?;
+            held.hold(held.bytes() + super::query::batch_bytes(&batch))?;
             for row in 0..batch.row_count {
                 let subplan_call = batch.columns[0].as_primitive::<Int64Type>().value(row);
                 found[subplan_call as usize] = Some(datum_at(&batch.columns[1], node.fields[1].ty, row)?);
@@ -267,7 +268,8 @@ impl Shared {
         }
         let mut context = self.context.clone();
         context.params = params.into();
-        Arc::new(Shared { context, ..self.copy() })
+        let splits_batches = self.splits_batches || values.iter().any(|it| is_wide(&it.1));
+        Arc::new(Shared { context, splits_batches, ..self.copy() })
     }
 
     /// What operators share that run below a step of a recursion, over the rows that came last.

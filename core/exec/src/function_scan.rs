@@ -3,12 +3,13 @@
 
 use super::Batch;
 use super::query::{Operator, Place};
-use orrery_base::limits::BATCH_ROW_COUNT;
+use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::eval;
+use orrery_expr::eval::sizes::check_datum;
 use orrery_expr::functions::EvalContext;
-use orrery_expr::functions::sets::SetFunction;
+use orrery_expr::functions::sets::{SetCall, SetFunction};
 use orrery_types::SqlType;
 use orrery_types::civil::{self, Zone};
 use orrery_types::columns::ColumnBuilder;
@@ -79,7 +80,7 @@ impl Series {
         let State::Running(progress) = &mut self.state else { return Ok(None) };
         let mut builder = ColumnBuilder::new(self.ty, BATCH_ROW_COUNT);
         let mut more = true;
-        while more && builder.len() < BATCH_ROW_COUNT {
+        while more && builder.len() < BATCH_ROW_COUNT && builder.byte_count() < BATCH_BYTES {
             more = progress.push(self.ty, &mut builder).map_err(|error| error.at(self.position))?;
         }
         if !more {
@@ -103,7 +104,10 @@ impl Series {
         }
         if let Some(function) = self.function {
             let types: Vec<SqlType> = self.args.iter().map(Expr::ty).collect();
-            return (function.rows)(&args, &types).map(|items| Some(Progress::Items(items.into_iter())));
+            let governor = &*self.place.shared.context.governor;
+            args.iter().zip(&types).try_for_each(|(arg, ty)| check_datum(arg, *ty, governor))?;
+            return (function.rows)(&args, &SetCall { types: &types, governor })
+                .map(|items| Some(Progress::Items(items.into_iter())));
         }
         let integer = |value: &Datum| match value {
             Datum::Int4(value) => Some(i64::from(*value)),

@@ -10,11 +10,12 @@ use super::memory::Reservation;
 use super::partition::{LEVEL_MAX, Partitions, Source, take};
 use super::probe::{Matcher, Outer, empty, pair};
 use super::query::{BoxOperator, Operator, Place, batch_bytes};
+use super::row_widths::RowWidths;
 use super::runtime_filters::KeySet;
 use super::spill::SpillReader;
 use arrow_array::{Array, BooleanArray, UInt32Array};
 use arrow_buffer::NullBuffer;
-use orrery_base::limits::BATCH_ROW_COUNT;
+use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::eval;
@@ -69,6 +70,7 @@ struct Build {
     /// The next row of the same key.
     next: Vec<u32>,
     rows: Batch,
+    widths: RowWidths,
     /// FULL: which rows have a match, and the first not yet given if it has none.
     matched: Vec<bool>,
     alone: usize,
@@ -333,7 +335,8 @@ impl Probe {
     fn pairs(&mut self, build: &Build, inline_nulls: bool) -> (Vec<u32>, Vec<u32>) {
         let mut lefts = Vec::with_capacity(BATCH_ROW_COUNT);
         let mut rights = Vec::with_capacity(BATCH_ROW_COUNT);
-        while self.row < self.outer.batch.row_count && lefts.len() < BATCH_ROW_COUNT {
+        let mut bytes = 0;
+        while self.row < self.outer.batch.row_count && lefts.len() < BATCH_ROW_COUNT && bytes < BATCH_BYTES {
             let mut right = match self.chain.take() {
                 Some(right) => right,
                 None if self.keys.is_null(self.row) => NONE,
@@ -345,7 +348,8 @@ impl Probe {
                 lefts.push(self.row as u32);
                 rights.push(NONE);
             }
-            while right != NONE && lefts.len() < BATCH_ROW_COUNT {
+            while right != NONE && lefts.len() < BATCH_ROW_COUNT && bytes < BATCH_BYTES {
+                bytes += self.outer.widths.get(self.row) + build.widths.get(right as usize);
                 lefts.push(self.row as u32);
                 rights.push(right);
                 right = build.next[right as usize];
@@ -369,6 +373,7 @@ impl Build {
             chains: Vec::new(),
             next: Vec::new(),
             rows: empty(right_types)?,
+            widths: RowWidths::default(),
             matched: Vec::new(),
             alone: 0,
             keeps_nulls: false,
@@ -430,6 +435,7 @@ impl Build {
             columns.push(kernels::concat(&refs)?);
         }
         self.rows.columns = columns;
+        self.widths = RowWidths::of(&self.rows);
         Ok(())
     }
 

@@ -2,11 +2,12 @@
 
 use super::metrics::Counters;
 use super::query::{Operator, Place, Shared};
+use super::row_widths::RowWidths;
 use super::scan::{Ranges, RowDecoder, column_type, get};
 use super::{Batch, ExecContext};
 use arrow_array::{ArrayRef, BooleanArray, UInt32Array};
 use orrery_base::kv::{Flow, Lookup, PREFETCH_KEY_COUNT_MAX, ReadMode, RowRef, RowSink, Scan};
-use orrery_base::limits::BATCH_ROW_COUNT;
+use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::prefetch::Ahead;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, TreeId};
 use orrery_expr::Expr;
@@ -20,6 +21,7 @@ use orrery_types::encode;
 use orrery_types::kernels::{self, Selection};
 use orrery_types::key::KeyReader;
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// What to fetch of a table's rows.
@@ -67,6 +69,11 @@ impl Arena {
         self.ends.len()
     }
 
+    /// Whether it has so many strings, or a batch's worth of bytes.
+    fn is_full(&self, count: usize) -> bool {
+        self.len() >= count || self.bytes.len() >= BATCH_BYTES
+    }
+
     fn all(&self) -> Vec<&[u8]> {
         (0..self.len()).map(|index| self.get(index)).collect()
     }
@@ -87,12 +94,12 @@ impl RowSink for EntrySink<'_> {
             }
             self.values.push(row.value);
         }
-        Ok(if self.values.len() >= self.limit { Flow::Full } else { Flow::More })
+        Ok(if self.values.is_full(self.limit) { Flow::Full } else { Flow::More })
     }
 
     fn values(&mut self, values: &[&[u8]], _: Ahead) -> Result<Flow> {
         values.iter().for_each(|value| self.values.push(value));
-        Ok(if self.values.len() >= self.limit { Flow::Full } else { Flow::More })
+        Ok(if self.values.is_full(self.limit) { Flow::Full } else { Flow::More })
     }
 
     fn wants_keys(&self) -> bool {
@@ -132,9 +139,39 @@ fn prefetch_keys<'k>(context: &ExecContext, tree: TreeId, next: impl Iterator<It
     }
 }
 
-/// Fetches rows by primary key, in order. Errors: XX002 when an entry has no row.
-async fn fetch(cx: &Cx, context: &ExecContext, table: &Table, keys: &Arena, rows: &mut Arena) -> Result<()> {
-    for index in 0..keys.len() {
+/// Primary keys that an index gave, and how many of their rows were fetched.
+#[derive(Default)]
+struct RowKeys {
+    keys: Arena,
+    fetched_count: usize,
+}
+
+impl RowKeys {
+    fn are_fetched(&self) -> bool {
+        self.fetched_count == self.keys.len()
+    }
+
+    fn clear(&mut self) {
+        self.keys.clear();
+        self.fetched_count = 0;
+    }
+}
+
+/// Fetches the next rows in order, until `rows` has a batch's worth of bytes or `count_max` were added. Returns the numbers of their
+/// keys. Errors: XX002 when an entry has no row.
+async fn fetch(
+    cx: &Cx,
+    (context, table): (&ExecContext, &Table),
+    RowKeys { keys, fetched_count }: &mut RowKeys,
+    rows: &mut Arena,
+    count_max: usize,
+) -> Result<Range<usize>> {
+    let first = *fetched_count;
+    for index in (first..keys.len()).take(count_max) {
+        if rows.bytes.len() >= BATCH_BYTES {
+            break;
+        }
+        *fetched_count += 1;
         if index % PREFETCH_KEY_COUNT_MAX == 0 {
             prefetch_keys(context, table.tree, (index..keys.len()).map(|index| keys.get(index)));
         }
@@ -147,7 +184,7 @@ async fn fetch(cx: &Cx, context: &ExecContext, table: &Table, keys: &Arena, rows
         }
         cx.charge(128).await?;
     }
-    Ok(())
+    Ok(first..*fetched_count)
 }
 
 /// Rows in the order of a secondary index.
@@ -161,6 +198,7 @@ pub struct IndexScan {
     covering: bool,
     decoder: RowDecoder,
     ranges: Ranges,
+    row_keys: RowKeys,
     done: bool,
     run: usize,
 }
@@ -196,6 +234,7 @@ impl IndexScan {
             covering,
             decoder,
             ranges: Ranges::new(reverse),
+            row_keys: RowKeys::default(),
             done: false,
             run: 16,
         }
@@ -259,29 +298,33 @@ impl Operator for IndexScan {
                     &self.place.eval(),
                 )?);
             }
-            while !self.done {
-                let (mut keys, mut row_keys) = (Arena::default(), Arena::default());
-                let is_covered = self.is_covered();
-                let keys_wanted = is_covered.then_some(&mut keys);
-                let mut entries = EntrySink { keys: keys_wanted, values: &mut row_keys, limit: self.run };
-                self.run = (self.run * 4).min(BATCH_ROW_COUNT);
+            while !self.done || !self.row_keys.are_fetched() {
                 let (context, tree) = (&self.place.shared.context, self.table.indexes[self.index].tree);
-                self.done = !self.ranges.next_batch(cx, context, tree, &mut entries).await?;
-                self.place.scanned(row_keys.len());
-                if is_covered {
-                    let batch = self.covered(&keys, &row_keys)?;
-                    if batch.row_count > 0 {
-                        return Ok(Some(batch));
+                if self.row_keys.are_fetched() {
+                    let (mut keys, is_covered) = (Arena::default(), self.is_covered());
+                    self.row_keys.clear();
+                    let keys_wanted = is_covered.then_some(&mut keys);
+                    let mut entries =
+                        EntrySink { keys: keys_wanted, values: &mut self.row_keys.keys, limit: self.run };
+                    self.run = (self.run * 4).min(BATCH_ROW_COUNT);
+                    self.done = !self.ranges.next_batch(cx, context, tree, &mut entries).await?;
+                    self.place.scanned(self.row_keys.keys.len());
+                    if is_covered {
+                        let batch = self.covered(&keys, &self.row_keys.keys)?;
+                        self.row_keys.clear();
+                        if batch.row_count > 0 {
+                            return Ok(Some(batch));
+                        }
+                        continue;
                     }
-                    continue;
                 }
                 let mut rows = Arena::default();
-                fetch(cx, context, &self.table, &row_keys, &mut rows).await?;
-                self.decoder.push(
-                    &rows.all(),
-                    &|row, key| key.extend_from_slice(row_keys.get(row)),
-                    &self.place.eval(),
-                )?;
+                let fetched =
+                    fetch(cx, (context, &self.table), &mut self.row_keys, &mut rows, usize::MAX).await?;
+                let key_of = |row, key: &mut Vec<u8>| {
+                    key.extend_from_slice(self.row_keys.keys.get(fetched.start + row))
+                };
+                self.decoder.push(&rows.all(), &key_of, &self.place.eval())?;
                 if self.decoder.row_count() > 0 {
                     return self.decoder.finish().map(Some);
                 }
@@ -307,7 +350,7 @@ pub struct IndexJoin {
     /// Types and directions of the columns of the tree's keys.
     key_columns: Vec<(SqlType, bool)>,
     /// Scratch: what the entries of one outer row point to.
-    entries: Arena,
+    entries: RowKeys,
     /// The scan of the lookup before, to be used again.
     idle: Option<Box<dyn Scan>>,
     /// A buffer for what is found, used again batch after batch.
@@ -320,12 +363,15 @@ struct Pending {
     outer: Batch,
     /// The key prefix of each; empty where a key is NULL.
     prefixes: Arena,
+    widths: RowWidths,
     matched: Vec<bool>,
     /// The first that is not done.
     row: usize,
     /// The rest of its matches, and how many came.
     scan: Option<Box<dyn Scan>>,
     found_count: usize,
+    /// The scan of a secondary index has not ended.
+    has_more_entries: bool,
 }
 
 /// Inner rows, their keys where somebody reads them, and the outer rows they were found for.
@@ -334,6 +380,8 @@ struct IndexMatches {
     keys: Arena,
     rows: Arena,
     owners: Vec<u32>,
+    /// Bytes of the outer rows, each as often as it is an owner.
+    outer_bytes: usize,
 }
 
 impl IndexMatches {
@@ -341,6 +389,7 @@ impl IndexMatches {
         self.keys.clear();
         self.rows.clear();
         self.owners.clear();
+        self.outer_bytes = 0;
     }
 }
 
@@ -362,7 +411,7 @@ impl IndexJoin {
             None => (table.tree, encode::primary_key_columns(&table)),
             Some(index) => (table.indexes[index].tree, encode::index_columns(&table, &table.indexes[index])),
         };
-        let (shared, ready, entries) = (shared.clone(), VecDeque::new(), Arena::default());
+        let (shared, ready, entries) = (shared.clone(), VecDeque::new(), RowKeys::default());
         IndexJoin {
             shared,
             outer,
@@ -415,7 +464,8 @@ impl IndexJoin {
     async fn look_up(&mut self, cx: &Cx, pending: &mut Pending, found: &mut IndexMatches) -> Result<()> {
         let context = &self.shared.context;
         let before = found.rows.len();
-        let prefix = pending.prefixes.get(pending.row);
+        let (prefix, width) = (pending.prefixes.get(pending.row), pending.widths.get(pending.row));
+        let count_max = (BATCH_BYTES / width.max(1)).clamp(1, BATCH_ROW_COUNT);
         if !prefix.is_empty() {
             let IndexMatches { keys, rows, .. } = found;
             let wants_keys = self.columns.contains(&ROW_KEY);
@@ -432,23 +482,28 @@ impl IndexJoin {
                 };
                 let has_more = if self.index.is_none() {
                     let keys = wants_keys.then_some(keys);
-                    let mut sink = EntrySink { keys, values: rows, limit: BATCH_ROW_COUNT };
+                    let mut sink =
+                        EntrySink { keys, values: rows, limit: BATCH_ROW_COUNT.min(before + count_max) };
                     scan.next_batch(cx, &mut sink).await?
                 } else {
-                    self.entries.clear();
-                    let limit = BATCH_ROW_COUNT;
-                    let mut sink = EntrySink { keys: None, values: &mut self.entries, limit };
-                    let has_more = scan.next_batch(cx, &mut sink).await?;
-                    fetch(cx, context, &self.table, &self.entries, rows).await?;
-                    if wants_keys {
-                        (0..self.entries.len()).for_each(|entry| keys.push(self.entries.get(entry)));
+                    if self.entries.are_fetched() {
+                        self.entries.clear();
+                        let mut sink =
+                            EntrySink { keys: None, values: &mut self.entries.keys, limit: BATCH_ROW_COUNT };
+                        pending.has_more_entries = scan.next_batch(cx, &mut sink).await?;
                     }
-                    has_more
+                    let fetched =
+                        fetch(cx, (context, &self.table), &mut self.entries, rows, count_max).await?;
+                    if wants_keys {
+                        fetched.for_each(|entry| keys.push(self.entries.keys.get(entry)));
+                    }
+                    pending.has_more_entries || !self.entries.are_fetched()
                 };
                 *if has_more { &mut pending.scan } else { &mut self.idle } = Some(scan);
             }
             cx.charge(128).await?;
             found.owners.resize(found.rows.len(), pending.row as u32);
+            found.outer_bytes += width * (found.rows.len() - before);
             pending.found_count += found.rows.len() - before;
             if let Some(counters) = self.counters.as_ref().filter(|_| pending.scan.is_none()) {
                 counters.looked_up(std::mem::take(&mut pending.found_count));
@@ -487,7 +542,17 @@ impl IndexJoin {
         let Some(outer) = self.outer.next(cx).await? else { return Ok(false) };
         let prefixes = self.prefixes(&outer)?;
         let matched = vec![false; outer.row_count];
-        self.pending = Some(Pending { outer, prefixes, matched, row: 0, scan: None, found_count: 0 });
+        let widths = RowWidths::of(&outer);
+        self.pending = Some(Pending {
+            outer,
+            prefixes,
+            widths,
+            matched,
+            row: 0,
+            scan: None,
+            found_count: 0,
+            has_more_entries: false,
+        });
         Ok(true)
     }
 
@@ -509,7 +574,10 @@ impl IndexJoin {
         }
         let mut found = std::mem::take(&mut self.found);
         found.clear();
-        while pending.row < pending.outer.row_count && found.rows.len() < BATCH_ROW_COUNT {
+        while pending.row < pending.outer.row_count
+            && !found.rows.is_full(BATCH_ROW_COUNT)
+            && found.outer_bytes < BATCH_BYTES
+        {
             if pending.scan.is_none() {
                 self.prefetch_keys(&pending.prefixes, pending.row);
             }
@@ -527,7 +595,7 @@ impl IndexJoin {
 
     /// Joins the collected rows with their outer rows.
     async fn emit(&mut self, cx: &Cx, found: &IndexMatches, pending: &mut Pending) -> Result<()> {
-        let IndexMatches { keys, rows, owners } = found;
+        let IndexMatches { keys, rows, owners, .. } = found;
         if rows.len() == 0 {
             return Ok(());
         }

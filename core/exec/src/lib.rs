@@ -31,6 +31,7 @@ mod probe;
 mod project;
 pub mod query;
 mod recursive;
+mod row_widths;
 pub mod rows;
 mod runtime_filters;
 mod scan;
@@ -81,6 +82,8 @@ pub struct ExecContext {
     pub params: Arc<[Datum]>,
     /// Bytes that sorts, joins and aggregates of the statement may hold together; beyond it they spill.
     pub work_memory_bytes: usize,
+    /// The limits on time, and on memory that cannot spill.
+    pub governor: Arc<orrery_base::Governor>,
     /// The transaction's start.
     pub transaction_start: Micros,
     /// The statement's start.
@@ -147,6 +150,7 @@ impl ExecContext {
             params: &self.params,
             subqueries,
             sequences,
+            governor: &self.governor,
             subplan_cache: Default::default(),
         }
     }

@@ -19,17 +19,39 @@ const LIMIT_BYTES_MIN: usize = 16 << 20;
 /// Share of the budget below which an operator does not spill.
 const UNTOUCHED_SHARE: usize = 16;
 
+/// What a statement with this `work_mem` may hold that cannot spill, in a database with so much memory.
+pub fn statement_limit_bytes(budget_bytes: usize, memory_bytes: usize) -> usize {
+    memory_bytes.max(budget_bytes.saturating_mul(2)).max(LIMIT_BYTES_MIN)
+}
+
 /// A limit on what several statements hold together, whatever their own budgets are. Beyond half of it they spill; what cannot spill
 /// ends its statement at all of it.
 #[derive(Debug)]
 pub struct MemoryQuota {
     limit_bytes: u64,
     held: Gauge,
+    /// The server's quota, of which a user's is a part.
+    parent: Option<Arc<MemoryQuota>>,
 }
 
 impl MemoryQuota {
     pub fn new(limit_bytes: u64) -> Self {
-        MemoryQuota { limit_bytes, held: Gauge::default() }
+        MemoryQuota { limit_bytes, held: Gauge::default(), parent: None }
+    }
+
+    /// A user's part of a server's quota.
+    pub fn part(self: &Arc<Self>, limit_bytes: u64) -> Self {
+        MemoryQuota { parent: Some(self.clone()), ..MemoryQuota::new(limit_bytes.min(self.limit_bytes)) }
+    }
+
+    /// The limit, if this is a user's quota.
+    pub fn user_limit_bytes(&self) -> Option<usize> {
+        self.parent.as_ref().map(|_| usize::try_from(self.limit_bytes).unwrap_or(usize::MAX))
+    }
+
+    /// It and its parent.
+    fn levels(&self) -> impl Iterator<Item = &MemoryQuota> {
+        std::iter::successors(Some(self), |it| it.parent.as_deref())
     }
 
     /// The budget of a statement that asks for this one.
@@ -63,7 +85,7 @@ impl Memory {
         gauge: Option<Arc<Gauge>>,
         quota: Option<Arc<MemoryQuota>>,
     ) -> Self {
-        let limit_bytes = limit_bytes.max(budget_bytes.saturating_mul(2)).max(LIMIT_BYTES_MIN);
+        let limit_bytes = statement_limit_bytes(budget_bytes, limit_bytes);
         let (used_bytes, peak_bytes) = Default::default();
         Memory(Arc::new(Pool { budget_bytes, limit_bytes, used_bytes, peak_bytes, gauge, quota }))
     }
@@ -113,10 +135,11 @@ impl Reservation {
         if let Some(gauge) = self.memory.0.gauge.as_ref().filter(|_| bytes != self.bytes) {
             gauge.change(self.bytes as u64, bytes as u64);
         }
-        let is_crowded = self.memory.0.quota.as_ref().is_some_and(|quota| {
+        let mut is_crowded = false;
+        for quota in self.memory.0.quota.iter().flat_map(|it| it.levels()) {
             quota.held.change(self.bytes as u64, bytes as u64);
-            quota.held.used() > quota.limit_bytes / 2
-        });
+            is_crowded |= quota.held.used() > quota.limit_bytes / 2;
+        }
         self.bytes = bytes;
         if let Some(counters) = &self.counters {
             counters.memory(bytes);
@@ -135,10 +158,13 @@ impl Reservation {
                 .with_detail(format!("The statement would hold more than {limit} MiB at once."))
                 .with_hint("Raise work_mem, or the memory that the database was opened with."));
         }
-        if let Some(quota) = pool.quota.as_ref().filter(|it| is_over && it.held.used() > it.limit_bytes) {
+        if let Some(quota) =
+            pool.quota.iter().flat_map(|it| it.levels()).find(|it| is_over && it.held.used() > it.limit_bytes)
+        {
+            let owner = if quota.parent.is_some() { "user" } else { "server" };
             let limit = quota.limit_bytes >> 20;
             return Err(Error::new(SqlState::OUT_OF_MEMORY, "out of memory").with_detail(format!(
-                "The statements of this user would hold more than {limit} MiB at once."
+                "The statements of this {owner} would hold more than {limit} MiB at once."
             )));
         }
         Ok(is_over)

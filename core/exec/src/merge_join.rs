@@ -9,8 +9,10 @@ use super::keys::{Bytes, SortForm, encode_sort};
 use super::partition::take;
 use super::probe::{Matcher, Outer};
 use super::query::{BoxOperator, Operator, Place, batch_bytes};
+use super::row_widths::RowWidths;
 use arrow_array::{Array, ArrayRef, UInt32Array};
 use arrow_buffer::NullBuffer;
+use orrery_base::limits::BATCH_BYTES;
 use orrery_base::{BoxFuture, Cx, Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::functions::Value;
@@ -40,6 +42,8 @@ struct Sorted {
     nulls: Option<NullBuffer>,
     row: usize,
     row_count: usize,
+    /// Of the right side, whose rows may be repeated.
+    widths: RowWidths,
 }
 
 enum SortedKeys {
@@ -74,7 +78,10 @@ impl MergeJoin {
         loop {
             if self.inner.is_none() && !self.is_right_done {
                 let right = read(cx, &mut self.right, &self.right_keys, &self.forms, &self.place).await?;
-                self.inner = right.map(|(batch, keys)| (batch, keys.without_nulls()));
+                self.inner = right.map(|(batch, keys)| {
+                    let widths = RowWidths::of(&batch);
+                    (batch, Sorted { widths, ..keys.without_nulls() })
+                });
                 self.is_right_done = self.inner.is_none();
             }
             if self.outer.is_none() {
@@ -109,7 +116,7 @@ impl MergeJoin {
             }
             if right.row == right.row_count {
                 self.inner = None;
-            } else if joined.is_none() {
+            } else if joined.is_none() && left.row == left.row_count {
                 joined = self.matcher.leftover(outer)?;
                 self.outer = None;
             }
@@ -151,7 +158,7 @@ impl Sorted {
             Some(integers) => SortedKeys::Integers(integers),
             None => SortedKeys::Bytes(encode_sort(columns, forms, row_count)?),
         };
-        Ok(Sorted { keys, nulls, row: 0, row_count })
+        Ok(Sorted { keys, nulls, row: 0, row_count, widths: RowWidths::default() })
     }
 
     /// As the right side: rows with a NULL in a lone key come last, and match nothing.
@@ -179,12 +186,13 @@ fn integers(columns: &[ArrayRef]) -> Result<Option<Vec<i64>>> {
     })
 }
 
-/// The matches of the rows that are left, up to the end of either side. Errors: XX000.
+/// The matches of the rows that are left, up to the end of either side or a batch's worth of bytes. Errors: XX000.
 fn pairs(left: &mut Sorted, right: &mut Sorted) -> Result<(Vec<u32>, Vec<u32>)> {
     let (mut left_row, mut right_row) = (left.row, right.row);
     let (mut left_rows, mut right_rows) = (Vec::new(), Vec::new());
     let mut walk = |compare: &dyn Fn(usize, usize) -> Ordering| {
-        while left_row < left.row_count {
+        let mut bytes = 0;
+        while left_row < left.row_count && bytes < BATCH_BYTES {
             if left.is_null(left_row) {
                 left_row += 1;
                 continue;
@@ -198,6 +206,7 @@ fn pairs(left: &mut Sorted, right: &mut Sorted) -> Result<(Vec<u32>, Vec<u32>)> 
             if compare(left_row, right_row).is_eq() {
                 left_rows.push(left_row as u32);
                 right_rows.push(right_row as u32);
+                bytes += right.widths.get(right_row);
             }
             left_row += 1;
         }

@@ -9,7 +9,7 @@ use super::probe::{Matcher, Outer};
 use super::query::{BoxOperator, Operator, Place, batch_bytes};
 use super::spill::{SpillFile, SpillReader, data_types};
 use arrow_array::{BooleanArray, UInt32Array};
-use orrery_base::limits::BATCH_ROW_COUNT;
+use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_expr::Expr;
 use orrery_plan::JoinKind;
@@ -22,14 +22,21 @@ pub struct NestedLoop {
     inner: Inner,
     matcher: Matcher,
     outer: Option<Outer>,
-    /// The right batch at hand, and the next left row to go over it.
-    at: Option<(Batch, usize)>,
+    /// The right batch at hand, and the next pair.
+    at: Option<(Batch, Position)>,
     /// FULL: which right rows have a match, those of the batches before the one at hand, and whether the left side ended.
     matched: Vec<bool>,
     passed: usize,
     is_left_done: bool,
     reservation: Reservation,
     place: Place,
+}
+
+/// Row numbers in the left and the right batch.
+#[derive(Default)]
+struct Position {
+    left: usize,
+    right: usize,
 }
 
 /// The right side.
@@ -126,22 +133,23 @@ impl NestedLoop {
             // Semi and anti joins, once every row has its match, have nothing more to learn.
             let decided = matches!(self.matcher.kind, JoinKind::Semi | JoinKind::Anti) && outer.all_matched();
             if self.at.is_none() && !decided {
-                self.at = self.inner.next(cx).await?.map(|batch| (batch, 0));
+                self.at = self.inner.next(cx).await?.map(|batch| (batch, Position::default()));
             }
             let joined = match &mut self.at {
-                Some((right, row)) if !decided => {
-                    let (left_rows, right_rows) = block(outer.batch.row_count, row, right)?;
+                Some((right, position)) if !decided => {
+                    let first = self.passed + position.right;
+                    let (left_rows, right_rows) = block(outer, position, right)?;
                     cx.charge(batch_bytes(&right_rows)).await?;
-                    let (first, width) = (self.passed, right.row_count);
-                    if self.matcher.kind == JoinKind::Full && self.matched.len() < first + width {
-                        self.matched.resize(first + width, false);
+                    let width = right.row_count;
+                    if self.matcher.kind == JoinKind::Full && self.matched.len() < self.passed + width {
+                        self.matched.resize(self.passed + width, false);
                     }
                     let mut matched = |pair: usize| self.matched[first + pair % width] = true;
                     let place = &self.place;
                     let candidates =
                         self.matcher.candidates(cx, outer, &left_rows, right_rows, place, &mut matched);
                     let joined = candidates.await?;
-                    if *row == outer.batch.row_count {
+                    if position.left == outer.batch.row_count {
                         self.at = None;
                         self.passed += width;
                     }
@@ -177,13 +185,28 @@ impl NestedLoop {
     }
 }
 
-/// The next pairs: some left rows from `row` on, each with all rows of `right`.
-fn block(left_count: usize, row: &mut usize, right: &Batch) -> Result<(Vec<u32>, Batch)> {
-    let lefts = (BATCH_ROW_COUNT / right.row_count).clamp(1, left_count - *row);
-    let first = *row;
-    *row += lefts;
+/// The next pairs: some left rows, each with all rows of `right`; or one wide left row with some of them.
+fn block(outer: &Outer, position: &mut Position, right: &Batch) -> Result<(Vec<u32>, Batch)> {
+    let first = position.left;
+    let fitting = (BATCH_BYTES / outer.widths.get(first).max(1)).max(1);
+    if fitting < right.row_count {
+        let part = right.slice(position.right, fitting.min(right.row_count - position.right));
+        position.right += part.row_count;
+        if position.right == right.row_count {
+            *position = Position { left: first + 1, right: 0 };
+        }
+        return Ok((vec![first as u32; part.row_count], part));
+    }
+    let (right_bytes, mut bytes) = (batch_bytes(right), 0);
+    let fits = |left: &usize| {
+        bytes += right_bytes + right.row_count * outer.widths.get(*left);
+        bytes <= BATCH_BYTES
+    };
+    let candidates = (first..outer.batch.row_count).take(BATCH_ROW_COUNT / right.row_count);
+    let lefts = candidates.take_while(fits).count().max(1);
+    position.left += lefts;
     let left_rows =
-        (first..*row).flat_map(|left| std::iter::repeat_n(left as u32, right.row_count)).collect();
+        (first..position.left).flat_map(|left| std::iter::repeat_n(left as u32, right.row_count)).collect();
     if lefts == 1 {
         return Ok((left_rows, right.clone()));
     }

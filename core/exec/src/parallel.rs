@@ -4,7 +4,8 @@
 //! The parts are cut by the data, never by the number of threads, so the answer and its order are the same everywhere (EXE1).
 
 use super::aggregate;
-use super::query::{BoxOperator, Operator, Place, Shared, build, in_small_batches};
+use super::query::{BoxOperator, Operator, Place, Shared, build};
+use super::small_batches::Pace;
 use super::{Batch, ExecContext};
 use orrery_base::kv::KeyRange;
 use orrery_base::task::SubTaskBody;
@@ -76,8 +77,9 @@ impl Parallel {
             Box::new(move |cx: Cx| {
                 Box::pin(async move {
                     let exprs = groups.iter().chain(calls.iter().flat_map(|call| call.exprs()));
-                    let at_once = exprs.filter_map(Expr::rows_at_once).min();
-                    let input = in_small_batches(build(&input, &shared, place.number + 1)?, at_once);
+                    let mut pace = Pace::default();
+                    exprs.for_each(|expr| pace.add(expr, &shared));
+                    let input = pace.apply(build(&input, &shared, place.number + 1)?, &shared);
                     let mut part = aggregate::open(input, groups, calls, false, place);
                     let mut batches = Vec::new();
                     while let Some(batch) = part.next(&cx).await? {

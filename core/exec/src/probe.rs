@@ -4,6 +4,7 @@ use super::Batch;
 use super::filter::select;
 use super::partition::take;
 use super::query::Place;
+use super::row_widths::RowWidths;
 use arrow_array::{BooleanArray, UInt32Array};
 use orrery_base::{Cx, Result};
 use orrery_expr::Expr;
@@ -17,6 +18,7 @@ use orrery_types::columns;
 pub struct Outer {
     /// The batch.
     pub batch: Batch,
+    pub widths: RowWidths,
     matched: Vec<bool>,
     matched_count: usize,
 }
@@ -36,7 +38,12 @@ pub struct Matcher {
 impl Outer {
     /// A batch of which no row has a match yet.
     pub fn new(batch: Batch) -> Self {
-        Outer { matched: vec![false; batch.row_count], batch, matched_count: 0 }
+        Outer {
+            widths: RowWidths::of(&batch),
+            matched: vec![false; batch.row_count],
+            batch,
+            matched_count: 0,
+        }
     }
 
     /// Whether every row has a match.

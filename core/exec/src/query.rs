@@ -9,7 +9,7 @@ use super::memory::{Memory, Reservation};
 use super::metrics::Counters;
 use super::probe::Matcher;
 use super::runtime_filters::RuntimeFilters;
-use super::small_batches::SmallBatches;
+use super::small_batches::Pace;
 use super::subquery::each_sequence;
 use super::{
     Batch, ExecContext, SubqueryResults, aggregate, append, apply, distinct, filter, function_scan,
@@ -21,6 +21,7 @@ use arrow_schema::DataType;
 use orrery_base::kv::KeyRange;
 use orrery_base::{BoxFuture, Cx, Error, Result, buggify};
 use orrery_expr::Expr;
+use orrery_expr::eval::sizes::is_wide;
 use orrery_expr::functions::{EvalContext, SequencePool};
 use orrery_plan::nodes::{inputs, node_count, own_exprs};
 use orrery_plan::virtual_table::VirtualTable;
@@ -55,7 +56,7 @@ pub struct Shared {
     pub runtime_filters: Arc<RuntimeFilters>,
     /// A scan by its number, and the ranges of its table that are its part here.
     pub part: Option<(usize, Vec<KeyRange>)>,
-    /// As in the plan.
+    /// As in the plan, or a parameter is wide.
     pub splits_batches: bool,
 }
 
@@ -131,6 +132,7 @@ impl Query {
             let State::Opened(context) = std::mem::replace(&mut self.state, State::Ended) else {
                 return Err(Error::internal("a query changed its state under way"));
             };
+            context.governor.set_deadline(cx.deadline());
             let (root, shared) = open(&self.plan, context, cx).await?;
             self.state = State::Running { root, shared };
         }
@@ -138,6 +140,18 @@ impl Query {
             State::Running { shared, .. } => Ok(shared.clone()),
             _ => Err(Error::internal("a query was used after its end")),
         }
+    }
+
+    /// After [`Query::start`]: the caller computes these over each batch, which is made small enough for their values.
+    pub fn pace_for<'e>(&mut self, exprs: impl Iterator<Item = &'e Expr>) {
+        self.state = match std::mem::replace(&mut self.state, State::Ended) {
+            State::Running { root, shared } => {
+                let mut pace = Pace::default();
+                exprs.for_each(|expr| pace.add_width(expr, &shared));
+                State::Running { root: pace.apply(root, &shared), shared }
+            }
+            other => other,
+        };
     }
 
     /// The next batch, never empty; `None` at the end and ever after.
@@ -161,7 +175,8 @@ impl Query {
     }
 
     async fn pull(&mut self, cx: &Cx) -> Result<Option<Batch>> {
-        let State::Running { root, .. } = &mut self.state else { return Ok(None) };
+        let State::Running { root, shared } = &mut self.state else { return Ok(None) };
+        shared.context.governor.set_deadline(cx.deadline());
         loop {
             cx.charge(64).await?;
             match root.next(cx).await? {
@@ -184,6 +199,7 @@ async fn open(plan: &Arc<Plan>, context: ExecContext, cx: &Cx) -> Result<(BoxOpe
     let sequences = Arc::new(SequencePool::of(context.environment.session_sequences()));
     let correlated = Arc::new(Correlated::new(plan.clone(), &memory));
     let runtime_filters = Arc::new(RuntimeFilters::new(plan.clone()));
+    let splits_batches = plan.splits_batches || context.params.iter().any(is_wide);
     let shared = Arc::new(Shared {
         subqueries: Arc::new(SubqueryResults::with(correlated.clone(), plan.subqueries.len())),
         correlated: Some(correlated.clone()),
@@ -193,7 +209,7 @@ async fn open(plan: &Arc<Plan>, context: ExecContext, cx: &Cx) -> Result<(BoxOpe
         memory,
         runtime_filters,
         part: None,
-        splits_batches: plan.splits_batches,
+        splits_batches,
     });
     for (index, (_, can_wait)) in correlated.demands.iter().enumerate() {
         if !can_wait {
@@ -221,22 +237,22 @@ pub fn build(node: &PlanNode, shared: &Arc<Shared>, number: usize) -> Result<Box
         operators.push(build(input, shared, next_number)?);
         next_number += node_count(input);
     }
-    let mut at_once: Option<usize> = None;
+    let mut pace = Pace::default();
     if shared.splits_batches {
-        own_exprs(node, &mut |expr| at_once = at_once.into_iter().chain(expr.rows_at_once()).min());
+        own_exprs(node, &mut |expr| pace.add(expr, shared));
     }
-    operators = operators.into_iter().map(|input| in_small_batches(input, at_once)).collect();
+    operators = operators.into_iter().map(|input| pace.apply(input, shared)).collect();
     let operator: BoxOperator = match &node.op {
         // A scan would ask its filter for all rows of a leaf at least.
         Op::TableScan { filter: Some(filter), .. } | Op::IndexScan { filter: Some(filter), .. }
-            if at_once.is_some() =>
+            if !pace.is_free() =>
         {
             let mut bare = node.clone();
             if let Op::TableScan { filter, .. } | Op::IndexScan { filter, .. } = &mut bare.op {
                 *filter = None;
             }
-            let rows = SmallBatches::new(assemble(&bare, Vec::new(), place.clone())?, at_once.unwrap_or(1));
-            Box::new(filter::Filter::new(Box::new(rows), filter.clone(), place))
+            let rows = pace.apply(assemble(&bare, Vec::new(), place.clone())?, shared);
+            Box::new(filter::Filter::new(rows, filter.clone(), place))
         }
         Op::Apply { right, kind, on, args, unread, .. } => {
             let left = operators.pop().ok_or_else(|| Error::internal("an operator without its input"))?;
@@ -263,14 +279,6 @@ pub fn build(node: &PlanNode, shared: &Arc<Shared>, number: usize) -> Result<Box
             Box::new(Measured { operator, counters })
         }
     })
-}
-
-/// An input in pieces of about so many rows, if there is such a number.
-pub fn in_small_batches(input: BoxOperator, row_count: Option<usize>) -> BoxOperator {
-    match row_count {
-        Some(row_count) => Box::new(SmallBatches::new(input, row_count)),
-        None => input,
-    }
 }
 
 fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<BoxOperator> {

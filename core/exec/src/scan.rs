@@ -6,7 +6,7 @@ use super::runtime_filters::{self, KeySet};
 use super::{Batch, ExecContext};
 use arrow_array::BooleanArray;
 use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink, SINK_ROW_COUNT_MAX, Scan};
-use orrery_base::limits::BATCH_ROW_COUNT;
+use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::prefetch::Ahead;
 use orrery_base::{BoxFuture, Cx, Result, TreeId};
 use orrery_expr::Expr;
@@ -26,8 +26,6 @@ const FIRST_BATCH_ROW_COUNT: usize = 16;
 /// Rows of one call where each is only decoded: about a leaf, while the next comes into the cache. A filter does work a call, and wants
 /// more.
 const LOOP_ROW_COUNT: usize = 64;
-/// Bytes of values after which a batch is full whatever its row count.
-const BATCH_BYTES_MAX: usize = 2 << 20;
 
 /// The type of an output column.
 pub fn column_type(table: &Table, ordinal: usize) -> SqlType {
@@ -125,7 +123,7 @@ impl RowDecoder {
     /// Whether a batch's worth is there.
     pub fn is_full(&self) -> bool {
         self.row_count >= self.batch_row_count
-            || self.builders.iter().map(ColumnBuilder::byte_count).sum::<usize>() >= BATCH_BYTES_MAX
+            || self.builders.iter().map(ColumnBuilder::byte_count).sum::<usize>() >= BATCH_BYTES
     }
 
     /// What a sink answers after rows: wants more in one call from then on.

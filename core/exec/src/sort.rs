@@ -12,7 +12,7 @@ use super::query::{BoxOperator, Operator, Place, batch_bytes};
 use super::sort_merge::{FAN_IN, Merge, reduce};
 use super::spill::{SpillFile, SpillReader, data_types};
 use arrow_array::{Array, ArrayRef, BinaryArray, BooleanArray};
-use orrery_base::limits::BATCH_ROW_COUNT;
+use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Error, Result};
 use orrery_expr::eval;
 use orrery_plan::SortKey;
@@ -103,7 +103,7 @@ impl Sort {
         let batch = match &mut self.output {
             Output::Nothing => None,
             Output::Memory { order, at } => {
-                let end = order.len().min(*at + BATCH_ROW_COUNT);
+                let end = order.len().min(*at + self.held.batch_row_count());
                 let batch = self.held.gather(&order[*at..end], &self.types)?;
                 *at = end;
                 (batch.row_count > 0).then_some(batch)
@@ -125,7 +125,7 @@ impl Sort {
             cx.charge(2 * batch_bytes(&batch)).await?;
             self.take_in(batch)?;
             if let Some(limit) = self.limit
-                && self.held.row_count / 2 >= limit.max(BATCH_ROW_COUNT)
+                && self.held.row_count / 2 >= limit.max(self.held.batch_row_count())
             {
                 self.held.keep_first(cx, limit, &self.types).await?;
             }
@@ -208,6 +208,11 @@ impl Held {
         }
     }
 
+    /// How many rows of the average width make a batch.
+    fn batch_row_count(&self) -> usize {
+        (2 * BATCH_BYTES / (self.bytes / self.row_count.max(1) + 1)).clamp(1, BATCH_ROW_COUNT)
+    }
+
     fn key(&self, item: &Item) -> &[u8] {
         self.batches[item.batch as usize].1.row(item.row as usize)
     }
@@ -285,7 +290,7 @@ impl Held {
         order.truncate(limit);
         let threshold = order.last().filter(|_| order.len() == limit).map(|item| self.key(item).to_vec());
         let mut kept = Held::default();
-        for items in order.chunks(BATCH_ROW_COUNT) {
+        for items in order.chunks(self.batch_row_count()) {
             let mut keys = Bytes::default();
             items.iter().try_for_each(|item| keys.push(self.key(item)))?;
             kept.push(self.gather(items, types)?, keys);

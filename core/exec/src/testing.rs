@@ -204,6 +204,7 @@ pub fn context(work_memory_bytes: usize) -> ExecContext {
         environment: Arc::new(Counting::default()),
         params: Arc::from([]),
         work_memory_bytes,
+        governor: Arc::default(),
         transaction_start: 0,
         statement_start: 0,
         format: Default::default(),

@@ -2,7 +2,7 @@
 
 use super::Batch;
 use super::query::{Operator, Place, reserve_sequences};
-use orrery_base::limits::BATCH_ROW_COUNT;
+use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_expr::Expr;
 use orrery_expr::eval;
@@ -30,7 +30,12 @@ impl Values {
             return Ok(None);
         }
         let mut builders: Vec<_> = self.types.iter().map(|&ty| ColumnBuilder::new(ty, rows.len())).collect();
+        let mut row_count = 0;
         for row in rows {
+            if builders.iter().map(ColumnBuilder::byte_count).sum::<usize>() >= BATCH_BYTES {
+                break;
+            }
+            row_count += 1;
             cx.charge(32 * row.len()).await?;
             reserve_sequences(cx, &self.place.shared, row, 1).await?;
             for (expr, builder) in row.iter().zip(&mut builders) {
@@ -38,9 +43,9 @@ impl Values {
                 builder.push(&value)?;
             }
         }
-        self.done_count += rows.len();
+        self.done_count += row_count;
         let columns = builders.into_iter().map(ColumnBuilder::finish).collect::<Result<_>>()?;
-        Ok(Some(Batch { columns, row_count: rows.len() }))
+        Ok(Some(Batch { columns, row_count }))
     }
 }
 

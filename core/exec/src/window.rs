@@ -3,8 +3,10 @@
 //!
 //! A partition is held in memory (its bytes are counted against the budget, so that others spill), up to the statement's limit (BUD2).
 
+mod aggregates;
 mod frames;
 
+use self::aggregates::{Input, aggregated};
 use self::frames::{Block, Frames};
 use super::Batch;
 use super::aggregate::arguments;
@@ -15,11 +17,12 @@ use arrow_array::{Array, ArrayRef, BooleanArray, Float64Array, Int64Array, UInt3
 use orrery_base::limits::BATCH_ROW_COUNT;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
 use orrery_expr::eval;
-use orrery_expr::functions::{Aggregate, EvalContext, GroupedAccumulator, RunningGroups};
-use orrery_expr::{Expr, FrameExclude, WindowCall, WindowFunction};
+use orrery_expr::eval::sizes::variable_part;
+use orrery_expr::functions::EvalContext;
+use orrery_expr::{Expr, WindowCall, WindowFunction};
 use orrery_plan::SortKey;
 use orrery_types::SqlType;
-use orrery_types::columns::{self, ColumnBuilder, datum_at};
+use orrery_types::columns::{self, datum_at};
 use orrery_types::datum::Datum;
 use orrery_types::kernels;
 use std::collections::VecDeque;
@@ -29,8 +32,6 @@ use std::sync::Arc;
 const BLOCK_ROW_COUNT: usize = 8192;
 /// What a call takes for each row beside its value, about.
 const FRAME_BYTES: usize = 64;
-/// Pairs of row and frame folded in at once.
-const PAIR_COUNT: usize = 65_536;
 
 /// See the module.
 pub struct Window {
@@ -207,14 +208,29 @@ impl Window {
             WindowFunction::FirstValue | WindowFunction::LastValue | WindowFunction::NthValue => {
                 let (args, _) = evaluated(cx, &self.place, call, batch).await?;
                 let frames = frames(cx, &self.place, call, &self.order, batch, block).await?;
-                picked(&args, call.function, &frames, block)
+                let places = picked(&args, call.function, &frames, block)?;
+                self.repeat(&args[0], &places)
             }
             WindowFunction::Aggregate(function) => {
                 let frames = frames(cx, &self.place, call, &self.order, batch, block).await?;
                 let (args, selected) = evaluated(cx, &self.place, call, batch).await?;
-                aggregated(cx, function, call, &args, selected.as_ref(), &frames, block).await
+                let held_bytes = self.reservation.bytes();
+                let (args, selected, reservation) = (&args[..], selected.as_ref(), &mut self.reservation);
+                let input = Input { args, selected, frames: &frames, block, reservation, held_bytes };
+                let (values, places) = aggregated(cx, function, call, input).await?;
+                self.repeat(&values, &places)
             }
         }
+    }
+
+    /// The values at these places. One long value may be that of every row, so the result is counted first. Errors: 53200.
+    fn repeat(&mut self, values: &ArrayRef, places: &UInt32Array) -> Result<ArrayRef> {
+        if let Some((offsets, _)) = variable_part(&**values) {
+            let length = |place: u32| (offsets[place as usize + 1] - offsets[place as usize]) as usize;
+            self.reservation
+                .hold(self.reservation.bytes() + places.iter().flatten().map(length).sum::<usize>())?;
+        }
+        kernels::take(values, places)
     }
 }
 
@@ -318,8 +334,13 @@ fn shifted(args: &[ArrayRef], is_lag: bool, call: &WindowCall, block: &Block) ->
     kernels::interleave(&parts, &places)
 }
 
-/// `first_value`, `last_value`, `nth_value`.
-fn picked(args: &[ArrayRef], function: WindowFunction, frames: &Frames, block: &Block) -> Result<ArrayRef> {
+/// The rows that `first_value`, `last_value` and `nth_value` take their values from.
+fn picked(
+    args: &[ArrayRef],
+    function: WindowFunction,
+    frames: &Frames,
+    block: &Block,
+) -> Result<UInt32Array> {
     let mut places: Vec<Option<u32>> = Vec::with_capacity(block.row_count);
     for row in 0..block.row_count {
         let mut rows = frames.rows(block, row);
@@ -337,157 +358,7 @@ fn picked(args: &[ArrayRef], function: WindowFunction, frames: &Frames, block: &
         };
         places.push(place.map(|place| place as u32));
     }
-    kernels::take(&args[0], &UInt32Array::from(places))
-}
-
-/// An aggregate over frames. Frames that follow one another and are the same are computed once; frames that only grow are
-/// continued, not begun anew.
-async fn aggregated(
-    cx: &Cx,
-    function: &'static Aggregate,
-    call: &WindowCall,
-    args: &[ArrayRef],
-    selected: Option<&BooleanArray>,
-    frames: &Frames,
-    block: &Block,
-) -> Result<ArrayRef> {
-    let types: Vec<SqlType> = call.args.iter().map(Expr::ty).collect();
-    let shared = frames.exclude == FrameExclude::Nothing;
-    // The rows whose frames are computed, and for each row which of them is its own.
-    let mut owners: Vec<usize> = Vec::new();
-    let mut frame_of: Vec<u32> = Vec::with_capacity(block.row_count);
-    for row in 0..block.row_count {
-        let same = shared && row > 0 && frames.bounds[row] == frames.bounds[row - 1];
-        if !same {
-            owners.push(row);
-        }
-        frame_of.push(owners.len() as u32 - 1);
-    }
-    let grows = |pair: &[usize]| {
-        let (before, now) = (frames.bounds[pair[0]], frames.bounds[pair[1]]);
-        block.start(pair[0]) != block.start(pair[1]) || before.0 == now.0 && before.1 <= now.1
-    };
-    let pairs: usize = owners.iter().map(|row| frames.bounds[*row].1 - frames.bounds[*row].0).sum();
-    let values = if shared && pairs > 2 * block.row_count && owners.windows(2).all(grows) {
-        let growing = Growing {
-            states: (function.accumulator)(&types),
-            args,
-            selected,
-            rows: Vec::new(),
-            groups: Vec::new(),
-            begins: Vec::new(),
-            values: ColumnBuilder::new(call.ty, owners.len()),
-        };
-        growing.run(cx, &owners, frames, block).await?
-    } else {
-        each_frame(cx, function, &types, args, selected, &owners, frames, block).await?
-    };
-    kernels::take(&values, &UInt32Array::from(frame_of))
-}
-
-#[expect(clippy::too_many_arguments, reason = "the parts of one computation")]
-async fn each_frame(
-    cx: &Cx,
-    function: &'static Aggregate,
-    types: &[SqlType],
-    args: &[ArrayRef],
-    selected: Option<&BooleanArray>,
-    owners: &[usize],
-    frames: &Frames,
-    block: &Block,
-) -> Result<ArrayRef> {
-    let mut states = (function.accumulator)(types);
-    let (mut rows, mut groups): (Vec<u32>, Vec<u32>) = (Vec::new(), Vec::new());
-    for (group, owner) in owners.iter().enumerate() {
-        for row in frames.rows(block, *owner) {
-            rows.push(row as u32);
-            groups.push(group as u32);
-            if rows.len() >= PAIR_COUNT {
-                cx.charge(16 * rows.len()).await?;
-                fold(&mut *states, args, selected, &rows, &groups, owners.len())?;
-                (rows, groups) = (Vec::new(), Vec::new());
-            }
-        }
-    }
-    fold(&mut *states, args, selected, &rows, &groups, owners.len())?;
-    states.finish(owners.len())
-}
-
-/// The rows of these numbers: their arguments, and which are selected.
-fn taken(
-    args: &[ArrayRef],
-    selected: Option<&BooleanArray>,
-    rows: &[u32],
-) -> Result<(Vec<ArrayRef>, Option<BooleanArray>)> {
-    let places = UInt32Array::from(rows.to_vec());
-    let args = args.iter().map(|arg| kernels::take(arg, &places)).collect::<Result<_>>()?;
-    let is_selected = |selected: &BooleanArray| {
-        BooleanArray::from_iter(rows.iter().map(|row| Some(selected.value(*row as usize))))
-    };
-    Ok((args, selected.map(is_selected)))
-}
-
-/// Folds pairs of row and group in.
-fn fold(
-    states: &mut dyn GroupedAccumulator,
-    args: &[ArrayRef],
-    selected: Option<&BooleanArray>,
-    rows: &[u32],
-    groups: &[u32],
-    group_count: usize,
-) -> Result<()> {
-    let (args, selected) = taken(args, selected, rows)?;
-    states.update(&args, groups, selected.as_ref(), group_count)
-}
-
-/// Frames of which each holds the one before: each row is folded in once.
-struct Growing<'a> {
-    states: Box<dyn GroupedAccumulator>,
-    args: &'a [ArrayRef],
-    selected: Option<&'a BooleanArray>,
-    /// The rows that were not folded in yet, with their frames, and which of these begin anew.
-    rows: Vec<u32>,
-    groups: Vec<u32>,
-    begins: Vec<bool>,
-    values: ColumnBuilder,
-}
-
-impl Growing<'_> {
-    async fn run(mut self, cx: &Cx, owners: &[usize], frames: &Frames, block: &Block) -> Result<ArrayRef> {
-        let mut reached = None;
-        for owner in owners {
-            let (low, high) = frames.bounds[*owner];
-            let known = reached.filter(|(start, _)| *start == block.start(*owner));
-            self.begins.push(known.is_none());
-            let from = known.map_or(low, |(_, end)| end);
-            for row in from..high {
-                if self.rows.len() >= PAIR_COUNT {
-                    self.fold(cx, false).await?;
-                    self.begins.push(false);
-                }
-                self.rows.push(row as u32);
-                self.groups.push(self.begins.len() as u32 - 1);
-            }
-            if self.rows.len() + self.begins.len() >= PAIR_COUNT {
-                self.fold(cx, true).await?;
-            }
-            reached = Some((block.start(*owner), high.max(from)));
-        }
-        self.fold(cx, true).await?;
-        self.values.finish()
-    }
-
-    async fn fold(&mut self, cx: &Cx, is_whole: bool) -> Result<()> {
-        cx.charge(16 * self.rows.len() + 64 * self.begins.len()).await?;
-        let (args, selected) = taken(self.args, self.selected, &self.rows)?;
-        let (groups, begins) = (&self.groups, &self.begins);
-        let rows = RunningGroups { args: &args, groups, selected: selected.as_ref(), begins, is_whole };
-        self.states.run_on(&rows, &mut self.values)?;
-        self.rows.clear();
-        self.groups.clear();
-        self.begins.clear();
-        Ok(())
-    }
+    Ok(UInt32Array::from(places))
 }
 
 impl Operator for Window {

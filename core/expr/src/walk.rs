@@ -111,7 +111,7 @@ impl Expr {
         self.any(&mut |expr| {
             let Expr::Call { function, .. } = expr else { return false };
             let count = match function.effort() {
-                Effort::Little => return false,
+                Effort::Little | Effort::Widens => return false,
                 Effort::Rows(count) => count,
                 Effort::Long => {
                     long_count += 1;

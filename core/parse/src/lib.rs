@@ -59,7 +59,7 @@ pub use as_of::AsOf;
 pub use expr::plain_call as call;
 pub use generic::generic_text;
 pub use normal::normal_text;
-use orrery_base::{Error, Result, SqlState, limits};
+use orrery_base::{Error, Governor, Result, SqlState, limits};
 pub use orrery_types::keywords::{is_keyword, keywords};
 pub use placeholder_index::placeholder_index;
 pub use placeholders::{has_arithmetic, number_named_placeholders, number_percent_placeholders};
@@ -67,6 +67,9 @@ pub use query::unnamed_subquery;
 pub use shape::{Plain, Shape, place_with_literals, shape};
 use std::sync::Arc;
 pub use tags::written_tag;
+
+/// About what a statement takes beside its tokens.
+const STATEMENT_BYTES: usize = 1200;
 
 /// One statement of a text.
 #[derive(Clone, Debug)]
@@ -104,10 +107,15 @@ pub struct Called {
 /// Parses all statements of a text; empty ones are left out. A syntax error's position counts from the start of the
 /// whole text.
 pub fn statements(text: &str) -> Result<Vec<Parsed>> {
-    statements_in(text, parser::Dialect::User)
+    statements_in(text, parser::Dialect::User, None)
 }
 
-fn statements_in(text: &str, dialect: parser::Dialect) -> Result<Vec<Parsed>> {
+/// As [`statements`], for a long text of a client's. Errors: also 53200 and 57014.
+pub fn statements_under(text: &str, governor: &Governor) -> Result<Vec<Parsed>> {
+    statements_in(text, parser::Dialect::User, Some(governor))
+}
+
+fn statements_in(text: &str, dialect: parser::Dialect, governor: Option<&Governor>) -> Result<Vec<Parsed>> {
     if text.len() > limits::STATEMENT_BYTES_MAX {
         let message = format!("statement text is longer than {} bytes", limits::STATEMENT_BYTES_MAX);
         return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
@@ -130,7 +138,8 @@ fn statements_in(text: &str, dialect: parser::Dialect) -> Result<Vec<Parsed>> {
             offset_bytes += 1;
             continue;
         }
-        let first = parser::statement(rest, dialect).map_err(|error| shift(error, offset_chars))?;
+        let first = parser::statement(rest, dialect, governor).map_err(|error| shift(error, offset_chars))?;
+        governor.map_or(Ok(()), |it| it.hold(STATEMENT_BYTES))?;
         let len = first.len;
         all.push(first.parsed(rest, offset_chars, offset_bytes));
         offset_chars += char_count(&rest[..len]);

@@ -10,7 +10,7 @@ use super::as_of::AsOf;
 use super::ast::{Expr, Name, Statement};
 use super::lexer::{Kind, Lexer, Token};
 use super::literal;
-use orrery_base::{Error, Result, SqlState, limits};
+use orrery_base::{Error, Governor, Result, SqlState, limits};
 use orrery_types::keywords;
 use orrery_types::names;
 use std::sync::Arc;
@@ -18,6 +18,9 @@ use std::sync::Arc;
 /// What a level of nesting adds to a tree's height, where a link of a chain adds one: the binder takes chains in a loop, and what recurses
 /// over them later has small frames.
 const LEVEL_HEIGHT: usize = limits::CHAIN_LENGTH_MAX / limits::NESTING_DEPTH_MAX;
+
+/// About what a token comes to in a syntax tree and its plan.
+const TOKEN_BYTES: usize = 200;
 
 /// Who wrote the text.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -57,6 +60,9 @@ pub(super) struct Parser<'a> {
     databases: Vec<Name>,
     /// The names of the functions that were called so far, if somebody wants them.
     pub(super) called: Option<Vec<String>>,
+    /// Is told of each token.
+    pub(super) governor: Option<&'a Governor>,
+    with_depth: usize,
 }
 
 /// The statement at the start of a text.
@@ -89,8 +95,8 @@ impl First {
 }
 
 /// Parses the statement at the start of `text`.
-pub(super) fn statement(text: &str, dialect: Dialect) -> Result<First> {
-    let mut parser = Parser::of(text, dialect);
+pub(super) fn statement(text: &str, dialect: Dialect, governor: Option<&Governor>) -> Result<First> {
+    let mut parser = Parser { governor, ..Parser::of(text, dialect) };
     let statement = parser.statement()?;
     let as_of = parser.with_as_of(&statement)?;
     let statement = parser.with_into(statement)?;
@@ -157,6 +163,8 @@ impl<'a> Parser<'a> {
             notices: Vec::new(),
             databases: Vec::new(),
             called: None,
+            governor: None,
+            with_depth: 0,
         }
     }
 
@@ -179,6 +187,10 @@ impl<'a> Parser<'a> {
         self.ahead.copy_within(1.., 0);
         self.ahead_count -= 1;
         self.last_end = token.end;
+        if let Some(governor) = self.governor {
+            governor.hold(TOKEN_BYTES + 4 * (token.end - token.start))?;
+            governor.spend(TOKEN_BYTES)?;
+        }
         Ok(token)
     }
 
@@ -315,6 +327,18 @@ impl<'a> Parser<'a> {
             let at = self.at()?;
             return Err(too_deep(at));
         }
+        result
+    }
+
+    /// Parses the query of a WITH. Its depth has a limit of its own, and does not count for expressions.
+    pub(super) fn in_with<T>(&mut self, part: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        if self.with_depth >= limits::WITH_DEPTH_MAX {
+            let message = format!("WITH is nested more than {} levels deep", limits::WITH_DEPTH_MAX);
+            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message).at(self.at()?));
+        }
+        self.with_depth += 1;
+        let result = part(self);
+        self.with_depth -= 1;
         result
     }
 

@@ -133,7 +133,7 @@ impl Parser<'_> {
             }
             parser.expect_punct(b'(')?;
             let at = parser.at()?;
-            let change = parser.nested(|parser| {
+            let change = parser.in_with(|parser| {
                 let with = parser.with_clause()?;
                 parser.change(with)
             })?;

@@ -583,8 +583,9 @@ impl Parser<'_> {
         }
         let offset_chars = char_count(&self.text[..start.start]);
         let rest = &self.text[start.start..];
-        let first = self.nested(|_| {
-            parser::statement(rest, parser::Dialect::User).map_err(|error| shift(error, offset_chars))
+        let first = self.nested(|outer| {
+            parser::statement(rest, parser::Dialect::User, outer.governor)
+                .map_err(|error| shift(error, offset_chars))
         })?;
         self.skip_to(start.start + first.len, start.at + char_count(&rest[..first.len]));
         Ok(Arc::new(first.parsed(rest, offset_chars, start.start)))

@@ -18,7 +18,7 @@ pub fn expression(definition: &Definition) -> Result<ast::Expr> {
 
 /// A view's query or a function's body, to be bound.
 pub fn statements(definition: &Definition) -> Result<Vec<Parsed>> {
-    statements_in(definition.code(), dialect(definition, Dialect::Stored))
+    statements_in(definition.code(), dialect(definition, Dialect::Stored), None)
 }
 
 /// As [`expression`], with its implicit casts, to be printed.
@@ -28,12 +28,12 @@ pub fn annotated_expression(definition: &Definition) -> Result<ast::Expr> {
 
 /// As [`statements`], with their implicit casts, to be printed.
 pub fn annotated_statements(definition: &Definition) -> Result<Vec<Parsed>> {
-    statements_in(definition.code(), dialect(definition, Dialect::Annotated))
+    statements_in(definition.code(), dialect(definition, Dialect::Annotated), None)
 }
 
 /// SQL that is part of the system.
 pub fn system_statements(text: &str) -> Result<Vec<Parsed>> {
-    statements_in(text, Dialect::Stored)
+    statements_in(text, Dialect::Stored, None)
 }
 
 /// Whether a built-in function, a keyword or an alias of this name stands in a definition.

@@ -12,7 +12,10 @@ pub fn each_expr(node: &PlanNode, f: &mut dyn FnMut(&Expr)) {
 /// Whether some expression of a tree wants few rows at once.
 pub fn splits_batches(node: &PlanNode) -> bool {
     let mut found = false;
-    each_expr(node, &mut |expr| found |= expr.rows_at_once().is_some());
+    each_expr(node, &mut |expr| {
+        let is_subquery = |input: &Expr| matches!(input, Expr::Subquery { .. });
+        found = found || expr.rows_at_once().is_some() || expr.may_widen(&is_subquery);
+    });
     found
 }
 

@@ -40,7 +40,7 @@ pub struct Plan {
     pub batched: Vec<BatchedSubquery>,
     /// What hash joins tell scans.
     pub runtime_filters: Vec<RuntimeFilter>,
-    /// Whether some expression wants few rows at once ([`Expr::rows_at_once`]).
+    /// Whether some expression wants few rows at once ([`Expr::rows_at_once`], [`Expr::may_widen`]).
     pub splits_batches: bool,
     /// Whether some function in it changes more than its result ([`Expr::has_effect`]), so that it must run whoever takes the rows.
     pub has_effects: bool,

@@ -4,24 +4,7 @@
 use orrery_base::limits::VALUE_BYTES_MAX;
 use orrery_base::{Error, Result, SqlState};
 
-/// Less is taken without asking.
-const ASKED_BYTES_MIN: usize = 8 << 20;
-
-/// 53200
-pub fn out_of_memory() -> Error {
-    Error::new(SqlState::OUT_OF_MEMORY, "out of memory")
-}
-
-/// Whether so many bytes can be had at once. Errors: 53200.
-pub fn check(byte_count: usize) -> Result<()> {
-    if byte_count < ASKED_BYTES_MIN {
-        return Ok(());
-    }
-    let mut trial: Vec<u8> = Vec::new();
-    let outcome = trial.try_reserve_exact(byte_count);
-    std::hint::black_box(&trial);
-    outcome.map_err(|_| out_of_memory())
-}
+pub use orrery_base::governor::{check_available as check, out_of_memory};
 
 /// Reserves space for more items in a list. Errors: 53200; it is as it was then.
 pub fn reserve_items<T>(items: &mut Vec<T>, more: usize) -> Result<()> {

@@ -227,6 +227,14 @@ impl ArrayValue {
     }
 }
 
+/// How many elements the array with these bytes has, without decoding them.
+pub fn element_count(bytes: &[u8]) -> usize {
+    let Some(([count, tag], rest)) = bytes.split_first_chunk::<2>() else { return 0 };
+    let dimensions = rest.get(usize::from(*tag == 27)..).unwrap_or_default().as_chunks::<8>().0;
+    let length = |it: &[u8; 8]| u32::from_le_bytes([it[0], it[1], it[2], it[3]]) as usize;
+    dimensions.iter().take(usize::from(*count)).map(length).reduce(usize::saturating_mul).unwrap_or(0)
+}
+
 /// An element's text, quoted where PostgreSQL quotes it.
 pub fn quote_into(into: &mut String, text: &str) {
     let special = |c: char| matches!(c, '{' | '}' | '"' | '\\' | ',') || is_blank(c);

@@ -417,6 +417,17 @@ pub struct Batch {
     pub row_count: usize,
 }
 
+impl Batch {
+    /// So many rows from `start` on. Nothing is copied.
+    #[must_use]
+    pub fn slice(&self, start: usize, row_count: usize) -> Batch {
+        Batch {
+            columns: self.columns.iter().map(|column| column.slice(start, row_count)).collect(),
+            row_count,
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

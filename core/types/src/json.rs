@@ -63,6 +63,47 @@ pub fn parse(text: &str) -> Result<Node> {
     Reader { text, at: 0, converts: true }.whole()
 }
 
+/// About how many keys and values a text has, without parsing it. A number with an exponent counts for the digits of its normal form.
+pub fn node_count(text: &[u8]) -> usize {
+    let (mut count, mut is_in_string) = (1_usize, false);
+    let mut bytes = text.iter();
+    while let Some(byte) = bytes.next() {
+        match (byte, is_in_string) {
+            (b'"', _) => is_in_string = !is_in_string,
+            (b'\\', true) => drop(bytes.next()),
+            (b',' | b':' | b'[' | b'{', false) => count = count.saturating_add(1),
+            (b'e' | b'E', false) => count = count.saturating_add(exponent_node_count(bytes.as_slice())),
+            _ => {}
+        }
+    }
+    count
+}
+
+/// As [`node_count`], for the text of an array, in which numbers and documents may be quoted.
+pub fn quoted_node_count(text: &[u8]) -> usize {
+    let count_at = |at: usize| match text[at] {
+        b',' | b':' => 1,
+        b'e' | b'E' if at > 0 && matches!(text[at - 1], b'0'..=b'9' | b'.') => {
+            exponent_node_count(&text[at + 1..])
+        }
+        _ => 0,
+    };
+    (0..text.len()).map(count_at).fold(1, usize::saturating_add)
+}
+
+/// How many nodes take as much memory as the digits that the exponent at the start of `rest` stands for.
+fn exponent_node_count(rest: &[u8]) -> usize {
+    const NODE_DIGITS: usize = 32;
+    let signed = rest.iter().take(7).skip_while(|it| matches!(it, b'+' | b'-'));
+    let mut exponent = 0;
+    for byte in signed.take_while(|it| it.is_ascii_alphanumeric()) {
+        // A letter shows that it is no number, but perhaps a hash.
+        let Some(digit) = char::from(*byte).to_digit(10) else { return 0 };
+        exponent = 10 * exponent + digit as usize;
+    }
+    exponent / NODE_DIGITS
+}
+
 /// The normal form of a text. Errors: as [`parse`].
 pub fn normalize(text: &str) -> Result<String> {
     let mut node = parse(text)?;
@@ -141,6 +182,16 @@ pub fn write(into: &mut String, node: &Node) {
             }
             into.push('}');
         }
+    }
+}
+
+/// About how many bytes of white space [`write_pretty`] adds. They grow with the depth of each node.
+pub fn indentation_bytes(node: &Node, indent: usize) -> usize {
+    let line = |node| indent + 5 + indentation_bytes(node, indent + 4);
+    match &node.value {
+        Value::Array(items) => indent + items.iter().map(line).sum::<usize>(),
+        Value::Object(members) => indent + members.iter().map(|it| line(&it.1)).sum::<usize>(),
+        _ => 0,
     }
 }
 
@@ -252,6 +303,15 @@ impl Node {
             Value::String(_) => "string",
             Value::Array(_) => "array",
             Value::Object(_) => "object",
+        }
+    }
+
+    /// How many values it is made of, itself included.
+    pub fn count(&self) -> usize {
+        1 + match &self.value {
+            Value::Array(items) => items.iter().map(Node::count).sum(),
+            Value::Object(members) => members.iter().map(|it| it.1.count()).sum(),
+            _ => 0,
         }
     }
 

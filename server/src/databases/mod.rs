@@ -238,6 +238,8 @@ impl Databases {
         let store = self.options.for_store(|| u64::from_le_bytes(self.platform.random()));
         let database =
             Database::open(self.platform.clone(), name, disk, StoreOptions { cluster, ..store }).await?;
+        let platform = self.platform.clone();
+        database.engine.set_clock(Arc::new(move || platform.now()));
         database.engine.set_served(Box::new(Hooks {
             max_connections: self.max_connections,
             platform: self.platform.clone(),

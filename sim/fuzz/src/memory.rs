@@ -12,6 +12,16 @@ pub struct Counting;
 static NOW: AtomicUsize = AtomicUsize::new(0);
 static BEFORE: AtomicUsize = AtomicUsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
+static CAP: AtomicUsize = AtomicUsize::new(usize::MAX);
+
+/// From now on allocations fail that would make the process hold more than this.
+pub fn cap(bytes: usize) {
+    CAP.store(bytes, Ordering::Relaxed);
+}
+
+fn is_refused(bytes: usize) -> bool {
+    NOW.load(Ordering::Relaxed).saturating_add(bytes) > CAP.load(Ordering::Relaxed)
+}
 
 fn more(bytes: usize) {
     let now = NOW.fetch_add(bytes, Ordering::Relaxed) + bytes;
@@ -22,9 +32,12 @@ fn less(bytes: usize) {
     NOW.fetch_sub(bytes, Ordering::Relaxed);
 }
 
-// SAFETY: every call goes to the system's allocator as it came, and its answer goes back as it is.
+// SAFETY: every call goes to the system's allocator as it came, and its answer goes back as it is; or it fails with null.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        if is_refused(layout.size()) {
+            return std::ptr::null_mut();
+        }
         // SAFETY: the caller's promises are ours.
         let at = unsafe { System.alloc(layout) };
         if !at.is_null() {
@@ -34,6 +47,9 @@ unsafe impl GlobalAlloc for Counting {
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        if is_refused(layout.size()) {
+            return std::ptr::null_mut();
+        }
         // SAFETY: the caller's promises are ours.
         let at = unsafe { System.alloc_zeroed(layout) };
         if !at.is_null() {
@@ -49,6 +65,9 @@ unsafe impl GlobalAlloc for Counting {
     }
 
     unsafe fn realloc(&self, at: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        if is_refused(size.saturating_sub(layout.size())) {
+            return std::ptr::null_mut();
+        }
         // SAFETY: the caller's promises are ours.
         let new = unsafe { System.realloc(at, layout, size) };
         if !new.is_null() {

@@ -7,7 +7,10 @@ use orrerydb::{Connection, Database};
 use std::time::{Duration, Instant};
 
 /// Each runs for seconds if nobody stops it.
-const LONG: [&str; 19] = [
+const LONG: [&str; 22] = [
+    "select repeat('a', 100000) ~ '(a|aa){1,200}(a*)\\2b'",
+    "select repeat('a', 3000000) like '%' || repeat('a_', 3000) || 'b'",
+    "select ('[' || repeat('1,', 100000) || '2]')::jsonb @> ('[' || repeat('2,', 100000) || '2]')::jsonb",
     "select count(*) from generate_series(1, 1000000000)",
     "select g from generate_series(1, 3000000) g order by md5(g::text) limit 1 offset 2000000",
     "select count(*) from generate_series(1, 9000000) a join generate_series(1, 9000000) b on a = b",

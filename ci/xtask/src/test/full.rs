@@ -22,6 +22,7 @@ pub const SLICES: &[Step] = &[
         Checked::build("orrery-mutation", &[])?.program("orrery-mutation").run()
     }),
     Step::required("fuzz-long", fuzz),
+    Step::required("limits-all", || Checked::build("orrery-fuzz", &[])?.program("orrery-limits").run()),
     Step::optional("chaos-long", chaos_at_length),
     Step::optional("corpora", || given(&[Need::Shared("corpora/postgres")], corpora)),
     Step::required("differential", differential),

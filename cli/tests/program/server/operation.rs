@@ -80,6 +80,22 @@ fn a_users_memory_is_limited_whatever_work_mem_says() {
         "9999",
         "a sort spills"
     );
+    client.refused("select length(repeat('x', 9000000 + n)) from generate_series(1, 2) n", "53200");
+    client.refused(&format!("select 1 in ({}0)", "n + 1, ".repeat(100_000)), "53200");
+    let long = "x".repeat(500_000);
+    client.ok("begin");
+    client.parse("s", "select $1::text").sync();
+    let answers: Vec<String> = (0..12).map(|n| client.bind(&format!("p{n}"), "s", &[&long]).sync()).collect();
+    assert!(
+        !answers[0].contains("error") && answers.iter().any(|it| it.contains("53200")),
+        "portals: {answers:?}"
+    );
+    client.ok("rollback");
+    let answers: Vec<String> =
+        (0..12).map(|n| client.parse(&format!("s{n}"), &format!("select '{long}'")).sync()).collect();
+    assert!(!answers[0].contains("error") && answers[11].contains("53200"), "statements: {answers:?}");
+    client.ok("deallocate all");
+    assert!(!client.parse("again", &format!("select '{long}'")).sync().contains("error"));
 }
 
 #[test]

@@ -38,7 +38,7 @@ use crate::disk::{DiskError, DiskErrorKind, DiskOp, DiskReply, DiskResult, FileI
 use crate::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use crate::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use crate::time::Micros;
-use crate::{AlignedBuf, Error, Result, SimHooks, SqlState, buggify, limits};
+use crate::{AlignedBuf, Result, SimHooks, buggify, limits};
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
@@ -164,6 +164,13 @@ impl Cancel {
         }
     }
 
+    /// Like [`Cancel::reset`], for work that precedes the next statement: an armed handle stays armed.
+    pub fn reset_unless_armed(&self) {
+        if !self.0.armed.load(Ordering::Acquire) {
+            self.0.asked.store(false, Ordering::Release);
+        }
+    }
+
     /// From now on requests are for the session's next statement, even if they come before it starts.
     pub fn arm(&self) {
         self.0.asked.store(false, Ordering::Release);
@@ -267,6 +274,11 @@ impl Cx {
     /// From this time on the task answers 57014 (statement timeout).
     pub fn set_deadline(&self, deadline: Option<Micros>) {
         self.0.deadline.store(deadline.unwrap_or(u64::MAX), Ordering::Relaxed);
+    }
+
+    /// See [`Cx::set_deadline`].
+    pub fn deadline(&self) -> Option<Micros> {
+        Some(self.0.deadline.load(Ordering::Relaxed)).filter(|&at| at != u64::MAX)
     }
 
     /// Asks to be polled again at `at` at the latest, although nothing may wake the task. Holds for one poll: whoever
@@ -396,10 +408,10 @@ impl Cx {
     /// Errors: 57014 when the task was cancelled or its deadline passed.
     pub fn check_cancel(&self) -> Result<()> {
         if self.0.cancel.is_asked() {
-            return Err(Error::new(SqlState::QUERY_CANCELED, "canceling statement due to user request"));
+            return Err(crate::governor::cancelled());
         }
         if self.now() >= self.0.deadline.load(Ordering::Relaxed) {
-            return Err(Error::new(SqlState::QUERY_CANCELED, "canceling statement due to statement timeout"));
+            return Err(crate::governor::timed_out());
         }
         Ok(())
     }
@@ -500,6 +512,7 @@ impl Future for IoReply {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{Error, SqlState};
 
     #[test]
     fn a_deadline_that_has_passed_asks_for_no_more_polls() {

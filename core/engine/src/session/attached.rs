@@ -3,10 +3,9 @@
 
 use crate::session::Session;
 use crate::session::database::Database;
-use crate::state::params::refuse_nul;
-use crate::state::plan_cache::PlanCache;
+use crate::state::plan_cache::{PlanCache, parse_all};
 use crate::state::prepared::Prepared;
-use orrery_base::Result;
+use orrery_base::{Governor, Result};
 use std::sync::Arc;
 
 /// Parses statements without a database.
@@ -16,14 +15,17 @@ pub struct Parser(PlanCache);
 impl Parser {
     /// As [`Session::parse`].
     pub fn parse(text: &str) -> Result<Vec<Arc<Prepared>>> {
-        refuse_nul(text)?;
-        let all = orrery_parse::statements(text)?.into_iter();
+        Parser::parse_under(text, None)
+    }
+
+    pub(super) fn parse_under(text: &str, governor: Option<&Governor>) -> Result<Vec<Arc<Prepared>>> {
+        let all = parse_all(text, governor)?.into_iter();
         Ok(all.map(|parsed| Arc::new(Prepared::new(Arc::new(parsed), Vec::new()))).collect())
     }
 
     /// As [`Session::prepare`].
     pub fn prepare(&self, text: &str) -> Result<Arc<Prepared>> {
-        self.0.get(text)
+        self.0.get(text, None)
     }
 }
 

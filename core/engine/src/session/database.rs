@@ -3,6 +3,7 @@
 use crate::session::Session;
 use crate::state::database::DatabaseState;
 use crate::state::sequences;
+use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use orrery_base::task::{Task, lock};
 use orrery_base::{Result, SimHooks};
 use orrery_store::{Store, StoreStats};
@@ -21,6 +22,11 @@ impl Database {
     /// Tells the database which other databases its server has open, for `pg_stat_activity` and signals.
     pub fn set_other_databases<'a>(&self, others: impl Iterator<Item = &'a Database>) {
         *lock(&self.0.server.other_databases) = others.map(|it| Arc::downgrade(&it.0)).collect();
+    }
+
+    /// Gives the database a running clock, so that `statement_timeout` also ends work that cannot suspend.
+    pub fn set_clock(&self, clock: orrery_base::governor::Clock) {
+        self.0.clock.get_or_init(|| clock);
     }
 
     /// Tells the database that a server has it.
@@ -82,6 +88,16 @@ impl Database {
         self.0
             .has_temp_trash()
             .then(|| Task::new(self.0.hooks.clone(), move |cx| async move { db.empty_temp_trash(&cx) }))
+    }
+
+    /// Returns a task that drops the temporary objects of sessions that have ended, or `None` if no session that had any has.
+    pub fn drop_orphaned_objects(&self) -> Option<Task<Result<()>>> {
+        self.0.temporary.take_has_ended().then(|| {
+            SessionHandle::new(self.0.clone(), INTERNAL_SESSION_ID).task(|session, cx| async move {
+                crate::statement::temporary::drop_orphans(&session, &cx, &mut session.slot.take()?, false)
+                    .await
+            })
+        })
     }
 
     /// Closes cleanly. Sessions still open get 57P03 afterwards.

@@ -76,14 +76,16 @@ impl Session {
     /// Parses a text of any number of statements. Errors: 42601, 0A000, 54001, with positions in the whole
     /// text; they fail an open transaction block.
     pub fn parse(&self, text: &str) -> Result<Vec<Arc<Prepared>>> {
-        self.off_thread(text.len(), || attached::Parser::parse(text))
+        let governor = self.handle.governor_for_parsing(text);
+        self.off_thread(text.len(), || attached::Parser::parse_under(text, governor.as_ref()))
             .inspect_err(|_| self.handle.slot.fail_transaction())
     }
 
     /// Parses a text of one statement, or finds it in the plan cache. Names and types are checked at
     /// execution. Errors: as [`Session::parse`].
     pub fn prepare(&self, text: &str) -> Result<Arc<Prepared>> {
-        self.off_thread(text.len(), || self.handle.view().plans.get(text))
+        let governor = self.handle.governor_for_parsing(text);
+        self.off_thread(text.len(), || self.handle.view().plans.get(text, governor.as_ref()))
             .inspect_err(|_| self.handle.slot.fail_transaction())
     }
 

@@ -175,6 +175,11 @@ impl Session {
         state.name_statement(name, statement)
     }
 
+    /// Counts the memory of a portal against the user's limit, while the answer lives. Errors: 53200.
+    pub fn keep(&self, bytes: usize) -> Result<Option<crate::Kept>> {
+        self.handle.slot.with(|state| state.keep(bytes)).unwrap_or(Ok(None))
+    }
+
     /// Errors: 26000.
     pub fn named_statement(&self, name: &str) -> Result<Arc<Described>> {
         let found = self.handle.slot.with(|state| state.prepared.get(name).cloned()).flatten();

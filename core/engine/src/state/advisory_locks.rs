@@ -2,6 +2,7 @@
 //! releases its locks when the session ends.
 
 use crate::state::database::DatabaseState;
+use orrery_base::governor::out_of_memory;
 use orrery_base::kv::{AdvisoryKey, Wait};
 use orrery_base::task::lock;
 use orrery_base::{Cx, Result};
@@ -9,6 +10,9 @@ use orrery_expr::functions::{AdvisoryAction, AdvisoryCall};
 use orrery_store::{SessionLocks, Txn};
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
+
+/// About what one lock takes.
+const LOCK_BYTES: usize = 400;
 
 /// A shared handle to the session's lock owner. A clone that outlives the session cannot keep a lock after
 /// it.
@@ -33,12 +37,14 @@ impl Advisory {
     }
 
     /// Performs an advisory-lock function for each key in order. It suspends while it waits for a lock.
+    /// Errors: 53200 if the session's locks would take more than `limit_bytes`.
     pub(crate) async fn call(
         &self,
         db: &DatabaseState,
         txn: &Arc<Txn>,
         cx: &Cx,
         call: &AdvisoryCall,
+        limit_bytes: usize,
     ) -> Result<Vec<i64>> {
         let locks = self.locks(db);
         if call.action == AdvisoryAction::UnlockAll {
@@ -53,6 +59,12 @@ impl Advisory {
                 let passed = if call.action == AdvisoryAction::Sleep { 0 } else { cx.now() };
                 sleep(cx, micros.saturating_sub(passed)).await?;
                 continue;
+            }
+            if matches!(call.action, AdvisoryAction::Lock | AdvisoryAction::Try)
+                && locks.count() > limit_bytes / LOCK_BYTES
+            {
+                return Err(out_of_memory()
+                    .with_detail(format!("The session holds {} advisory locks.", locks.count())));
             }
             let wanted = (key, call.mode, call.scope);
             answers.push(i64::from(match call.action {

@@ -146,8 +146,9 @@ fn general(
     let catalog = view.of(&catalog);
     let parsed = Arc::new(parse_one(&shape.with_params()).ok()?);
     let settings = BindSettings { format, ..BindSettings::default() };
+    let governor = crate::state::limits::governor_for_trial();
     // Bind once to infer the parameter types, then again with those types declared.
-    let asked = Prepared::new(parsed.clone(), Vec::new()).bind(&catalog, settings).ok()?;
+    let asked = Prepared::new(parsed.clone(), Vec::new()).bind(&catalog, settings, &governor).ok()?;
     let Bound::Dml(statement) = &*asked.bound else { return None };
     let types: Arc<[SqlType]> = statement.param_types().into();
     let is_row = is_row(statement);
@@ -157,7 +158,7 @@ fn general(
     }
     let mut general = Prepared::new(parsed, types.to_vec());
     general.count_as(seen[0].text());
-    let planned = general.bind(&catalog, settings).ok()?;
+    let planned = general.bind(&catalog, settings, &governor).ok()?;
     let Bound::Dml(statement) = &*planned.bound else { return None };
     if planned.point.is_none() && !is_row {
         if seen.len() < SEEN_COUNT {
@@ -167,7 +168,7 @@ fn general(
         let is_cheap = |plan: &Plan| plan.cost() < PLANNING_COST;
         let guide = Guide { outline: Some(statement.source().reasons.outline.clone()), ..Guide::default() };
         let is_cheap_like_it = |text: &Prepared| {
-            let held = bind_with_uses(&text.parsed, &catalog, &[], settings, &guide);
+            let held = bind_with_uses(&text.parsed, &catalog, &[], settings, &guide, &governor);
             matches!(held, Ok((Bound::Dml(it), ..)) if is_like(it.source()) && is_cheap(it.source()))
         };
         if !seen.iter().all(|it| it.has_plan(is_like) || it.has_plan(is_cheap) && is_cheap_like_it(it)) {

@@ -38,6 +38,8 @@ pub(crate) struct DatabaseState {
     /// The memory that sorts and hash tables use.
     pub(crate) work: Arc<Gauge>,
     pub(crate) hooks: Arc<SimHooks>,
+    /// See [`crate::Database::set_clock`].
+    pub(crate) clock: std::sync::OnceLock<orrery_base::governor::Clock>,
     /// See `StoreOptions::seed`.
     pub(crate) seed: u64,
     /// When it was opened.
@@ -80,6 +82,7 @@ impl DatabaseState {
             seed,
             opened,
             members_are_current: AtomicBool::new(false),
+            clock: Default::default(),
             next_session: AtomicU64::new(1),
             next_temp_file: AtomicU64::new(1),
             temp_trash: Mutex::default(),

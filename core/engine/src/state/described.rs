@@ -1,6 +1,7 @@
 //! Described statements: a prepared statement with the parameter and column types that its client was told,
 //! and the session's named statements.
 
+use crate::state::limits::Kept;
 use crate::state::prepared::Prepared;
 use crate::state::session::SessionState;
 use orrery_base::time::Micros;
@@ -10,7 +11,11 @@ use orrery_sql::bind::Signature;
 use orrery_sql::system::type_oid;
 use orrery_types::SqlType;
 use orrery_types::catalog::Catalog;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+
+/// About what a prepared statement takes with its plan.
+const STATEMENT_BYTES: usize = 4 << 10;
+const BYTES_PER_TEXT_BYTE: usize = 32;
 
 /// A statement's parameter and column types.
 #[derive(Clone, Debug, PartialEq)]
@@ -35,6 +40,8 @@ pub struct Described {
     pub(crate) prepared_at: Micros,
     /// PREPARE made it, not a message of the protocol.
     pub(crate) is_from_sql: bool,
+    /// Its memory, once it has a name.
+    pub(crate) kept: OnceLock<Kept>,
 }
 
 impl Described {
@@ -54,6 +61,7 @@ impl Described {
             signature,
             prepared_at,
             is_from_sql: false,
+            kept: OnceLock::new(),
         }
     }
 
@@ -70,11 +78,15 @@ impl Described {
 }
 
 impl SessionState {
-    /// Errors: 42P05.
+    /// Errors: 42P05, 53200.
     pub(crate) fn name_statement(&mut self, name: &str, statement: Arc<Described>) -> Result<()> {
         if self.prepared.contains_key(name) {
             let message = format!("prepared statement \"{name}\" already exists");
             return Err(Error::new(SqlState::DUPLICATE_PREPARED_STATEMENT, message));
+        }
+        let text_bytes = statement.prepared.as_ref().map_or(0, |it| it.text().len());
+        if let Some(kept) = self.keep(STATEMENT_BYTES + BYTES_PER_TEXT_BYTE * text_bytes)? {
+            statement.kept.get_or_init(|| kept);
         }
         Arc::make_mut(&mut self.prepared).insert(name.to_owned(), statement);
         Ok(())

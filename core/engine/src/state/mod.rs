@@ -12,6 +12,7 @@ pub(crate) mod cursors;
 pub(crate) mod database;
 pub(crate) mod described;
 pub(crate) mod identity;
+pub(crate) mod limits;
 pub(crate) mod mailbox;
 pub(crate) mod notifications;
 pub(crate) mod params;

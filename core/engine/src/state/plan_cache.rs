@@ -3,7 +3,7 @@
 use crate::state::params::refuse_nul;
 use crate::state::prepared::{CACHED_TEXT_BYTES_MAX, Prepared};
 use orrery_base::task::lock;
-use orrery_base::{Error, Result};
+use orrery_base::{Error, Governor, Result};
 use orrery_parse as parse;
 use orrery_parse::Parsed;
 use std::collections::BTreeMap;
@@ -45,12 +45,11 @@ impl PlanCache {
     }
 
     /// The statement of a text that holds exactly one.
-    pub(crate) fn get(&self, text: &str) -> Result<Arc<Prepared>> {
+    pub(crate) fn get(&self, text: &str, governor: Option<&Governor>) -> Result<Arc<Prepared>> {
         if let Some(known) = self.known(text) {
             return Ok(known);
         }
-        refuse_nul(text)?;
-        let prepared = Arc::new(Prepared::new(Arc::new(parse_one(text)?), Vec::new()));
+        let prepared = Arc::new(Prepared::new(Arc::new(only_one(parse_all(text, governor)?)?), Vec::new()));
         if text.len() <= CACHED_TEXT_BYTES_MAX {
             self.insert(Arc::from(text), prepared.clone());
         }
@@ -67,6 +66,14 @@ impl PlanCache {
             }
             prepared
         })
+    }
+
+    pub(crate) fn forget(&self, text: &str) {
+        let mut state = lock(&self.0);
+        if let Some(entry) = state.by_text.remove(text) {
+            state.by_use.remove(&entry.used);
+            state.bytes -= text.len();
+        }
     }
 
     fn insert(&self, text: Arc<str>, prepared: Arc<Prepared>) {
@@ -89,7 +96,16 @@ impl PlanCache {
 
 /// Parses a text that must hold one statement. Errors: 42601 when it holds none or several.
 pub(crate) fn parse_one(text: &str) -> Result<Parsed> {
-    let mut all = parse::statements(text)?;
+    only_one(parse::statements(text)?)
+}
+
+/// Parses a client's text.
+pub(crate) fn parse_all(text: &str, governor: Option<&Governor>) -> Result<Vec<Parsed>> {
+    refuse_nul(text)?;
+    governor.map_or_else(|| parse::statements(text), |governor| parse::statements_under(text, governor))
+}
+
+fn only_one(mut all: Vec<Parsed>) -> Result<Parsed> {
     match (all.pop(), all.is_empty()) {
         (Some(parsed), true) => Ok(parsed),
         (None, _) => Err(syntax("no statement in the text")),

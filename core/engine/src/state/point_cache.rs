@@ -3,7 +3,8 @@
 use crate::state::catalog_view::CatalogView;
 use crate::state::changed_rows::ChangedRows;
 use crate::state::database::DatabaseState;
-use crate::state::prepared::Prepared;
+use crate::state::limits::governor_for_trial;
+use crate::state::prepared::{Planning, Prepared};
 use crate::state::settings::Settings;
 use crate::state::statement_log::StatementLog;
 use crate::state::tuning_hooks::Steering;
@@ -120,7 +121,11 @@ impl PointCache {
         let bind = || {
             let guided = db.guided(settings, || db.statements.of(prepared));
             let steering = guided.as_ref().map(|guided| Steering { tuning: &*db.tuning, guided });
-            prepared.bind_steered(&seen, settings.bind_settings(), steering)
+            prepared.bind_steered(
+                &seen,
+                settings.bind_settings(),
+                Planning { steering, governor: &governor_for_trial() },
+            )
         };
         let planned = db.binding(prepared, &seen, bind).ok()?;
         let entry = PointEntry {

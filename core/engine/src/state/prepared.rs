@@ -9,7 +9,7 @@ use crate::state::statement_log::LoggedStatement;
 use crate::state::tuning_hooks::{Profile, Stamp, Steering};
 use orrery_base::kv::Transaction;
 use orrery_base::task::lock;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_exec::point::PointPlan;
 use orrery_expr::functions;
 use orrery_parse as parse;
@@ -74,6 +74,13 @@ pub(crate) struct Planned {
     /// Set if the planner had a choice of access paths.
     pub(crate) profile: Option<Arc<Profile>>,
     stamp: Stamp,
+}
+
+/// What planning a statement takes beside the things that its plan is cached by.
+#[derive(Clone, Copy)]
+pub(crate) struct Planning<'a> {
+    pub(crate) steering: Option<Steering<'a>>,
+    pub(crate) governor: &'a Arc<Governor>,
 }
 
 /// Lists of types that a statement keeps plans for.
@@ -436,9 +443,14 @@ impl Prepared {
 
     /// Binds and plans the statement with inferred parameter types, or returns the cached plan. Errors: those
     /// of binding, with their position.
-    pub(crate) fn bind(&self, catalog: &Arc<Catalog>, settings: BindSettings) -> Result<Planned> {
+    pub(crate) fn bind(
+        &self,
+        catalog: &Arc<Catalog>,
+        settings: BindSettings,
+        governor: &Arc<Governor>,
+    ) -> Result<Planned> {
         let known = lock(&self.planned).as_ref().filter(|it| it.is_of(catalog, settings)).cloned();
-        known.map_or_else(|| self.bind_steered(catalog, settings, None), Ok)
+        known.map_or_else(|| self.bind_steered(catalog, settings, Planning { steering: None, governor }), Ok)
     }
 
     /// Like [`Prepared::bind`], for execution: self-tuning may steer the planner.
@@ -446,15 +458,15 @@ impl Prepared {
         &self,
         catalog: &Arc<Catalog>,
         settings: BindSettings,
-        steering: Option<Steering<'_>>,
+        planning: Planning<'_>,
     ) -> Result<Planned> {
         if let Some(planned) = &*lock(&self.planned)
             && planned.is_of(catalog, settings)
-            && planned.is_steered_as(steering)
+            && planned.is_steered_as(planning.steering)
         {
             return Ok(planned.clone());
         }
-        let planned = self.plan(catalog, settings, &self.declared, steering)?;
+        let planned = self.plan(catalog, settings, &self.declared, planning)?;
         *lock(&self.planned) = Some(planned.clone());
         Ok(planned)
     }
@@ -465,9 +477,9 @@ impl Prepared {
         catalog: &Arc<Catalog>,
         settings: BindSettings,
         params: &Params,
-        steering: Option<Steering<'_>>,
+        planning: Planning<'_>,
     ) -> Result<Planned> {
-        let asked = self.bind_steered(catalog, settings, steering);
+        let asked = self.bind_steered(catalog, settings, planning);
         if self.param_count() == 0 || params.count() != Some(self.param_count()) {
             return asked;
         }
@@ -485,10 +497,12 @@ impl Prepared {
             return asked;
         }
         let known = lock(&self.typed).iter().find(|it| it.0 == types).map(|it| it.1.clone());
-        if let Some(planned) = known.filter(|it| it.is_of(catalog, settings) && it.is_steered_as(steering)) {
+        if let Some(planned) =
+            known.filter(|it| it.is_of(catalog, settings) && it.is_steered_as(planning.steering))
+        {
             return Ok(planned);
         }
-        let planned = match (self.plan_for_values(catalog, settings, &types, steering), asked) {
+        let planned = match (self.plan_for_values(catalog, settings, &types, planning), asked) {
             (Err(error), Ok(asked)) if is_of_types(&error) && asked.casts(&types) => {
                 Planned { is_exact: true, ..asked }
             }
@@ -510,7 +524,7 @@ impl Prepared {
         catalog: &Arc<Catalog>,
         settings: BindSettings,
         types: &[SqlType],
-        steering: Option<Steering<'_>>,
+        planning: Planning<'_>,
     ) -> Result<Planned> {
         let widen = |(index, &ty): (usize, &SqlType)| match ty {
             SqlType::Int2 if self.declared.get(index) != Some(&ty) => SqlType::Int4,
@@ -518,12 +532,12 @@ impl Prepared {
         };
         let wide: Vec<SqlType> = types.iter().enumerate().map(widen).collect();
         if wide != types && parse::has_arithmetic(self.text()) {
-            match self.plan(catalog, settings, &wide, steering) {
+            match self.plan(catalog, settings, &wide, planning) {
                 Err(error) if is_of_types(&error) => {}
                 planned => return planned,
             }
         }
-        self.plan(catalog, settings, types, steering)
+        self.plan(catalog, settings, types, planning)
     }
 
     /// Whether the plan with inferred parameter types treats these values as a plan for their own types
@@ -553,12 +567,14 @@ impl Prepared {
         catalog: &Arc<Catalog>,
         settings: BindSettings,
         types: &[SqlType],
-        steering: Option<Steering<'_>>,
+        planning: Planning<'_>,
     ) -> Result<Planned> {
+        let Planning { steering, governor } = planning;
         catalog.start_memo();
         let reading = BindSettings { format: self.format.unwrap_or(settings.format), ..settings };
         let stamp = steering.map(Steering::stamp).unwrap_or_default();
-        let bind = |guide: &Guide| bind::bind_with_uses(&self.parsed, catalog, types, reading, guide);
+        let bind =
+            |guide: &Guide| bind::bind_with_uses(&self.parsed, catalog, types, reading, guide, governor);
         let (bound, uses, signature) = match steering {
             Some(Steering { tuning, guided }) => tuning.plan(guided, &self.parsed.text, &bind)?,
             None => bind(&Guide::default())?,

@@ -87,6 +87,8 @@ pub(crate) struct SessionState {
     pub(crate) channels: Arc<Channels>,
     /// The memory quota that all sessions of its user share.
     pub(crate) quota: Option<Arc<MemoryQuota>>,
+    /// See [`SessionState::keep`].
+    pub(crate) kept: Arc<orrery_base::gauge::Gauge>,
     pub(crate) temp_files: Arc<TempFiles>,
     pub(crate) points: PointCache,
     pub(crate) cursors: Cursors,

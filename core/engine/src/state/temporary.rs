@@ -3,8 +3,8 @@
 //!
 //! - No two sessions of an open database share a number, and no session gets a number that the catalog still
 //!   uses: a new number is higher than all earlier ones and all in the catalog.
-//! - The next session that takes a number outside a transaction block drops the objects of sessions that have
-//!   ended.
+//! - A server drops a session's objects when it ends. Otherwise the next session that takes a number outside a
+//!   transaction block does.
 
 use crate::state::database::DatabaseState;
 use orrery_base::Error;
@@ -21,6 +21,7 @@ pub(crate) struct TemporaryNumbers(Mutex<Numbers>);
 struct Numbers {
     last: u64,
     live: BTreeSet<u64>,
+    has_ended: bool,
 }
 
 /// A session's namespace for temporary objects. It is released when dropped.
@@ -32,11 +33,18 @@ pub(crate) struct TemporarySpace {
 
 impl Drop for TemporarySpace {
     fn drop(&mut self) {
-        lock(&self.db.temporary.0).live.remove(&self.number);
+        let mut numbers = lock(&self.db.temporary.0);
+        numbers.live.remove(&self.number);
+        numbers.has_ended = true;
     }
 }
 
 impl TemporaryNumbers {
+    /// Whether a session with a number has ended since the last call.
+    pub(crate) fn take_has_ended(&self) -> bool {
+        std::mem::take(&mut lock(&self.0).has_ended)
+    }
+
     /// Whether an open session has this number.
     pub(crate) fn is_in_use(&self, number: u64) -> bool {
         lock(&self.0).live.contains(&number)

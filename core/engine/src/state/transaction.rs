@@ -281,6 +281,7 @@ pub(crate) struct Scope {
     pub(crate) is_locking: bool,
     /// Set if self-tuning steers the statement's plan.
     pub(crate) guided: Option<Guided>,
+    pub(crate) governor: Arc<orrery_base::Governor>,
 }
 
 /// See [`Scope::own`].

@@ -4,7 +4,7 @@ use crate::state::catalog_cache::{keeps_trees, same_definition};
 use crate::state::cluster::with_leader;
 use crate::state::database::DatabaseState;
 use crate::state::params::Params;
-use crate::state::prepared::{Planned, Prepared, Ready};
+use crate::state::prepared::{Planned, Planning, Prepared, Ready};
 use crate::state::session::{SessionHandle, StateGuard};
 use crate::state::transaction::{OwnCatalog, Scope};
 use crate::state::tuning_hooks::Steering;
@@ -20,6 +20,8 @@ use std::sync::Arc;
 
 /// How often a statement is bound again after a lock wait or a schema change before it fails.
 const ROUND_COUNT_MAX: usize = 100;
+/// The plan cache counts texts, so it cannot keep a plan whose folded constants are larger than this.
+const CACHED_CONSTANT_BYTES_MAX: usize = 16 << 10;
 
 /// Binds and plans a statement and takes its table locks. It suspends for locks and catalog pages. Errors:
 /// those of binding; 40P01, 55P03, 25006; 40001 if a transaction above READ COMMITTED would write under a
@@ -40,12 +42,16 @@ pub(crate) async fn prepare_to_run(
         let base = catalog(db, cx, scope).await?;
         let catalog = privileges::current(db, cx, scope, &base).await?;
         let steering = scope.guided.as_ref().map(|guided| Steering { tuning: &*db.tuning, guided });
+        let planning = Planning { steering, governor: &scope.governor };
         let bind =
-            || db.binding(prepared, &catalog, || prepared.bind_for(&catalog, settings, params, steering));
+            || db.binding(prepared, &catalog, || prepared.bind_for(&catalog, settings, params, planning));
         let mut planned = bind()?;
         if planned.has_stale_sizes(&*scope.txn) {
             prepared.forget_plans();
             planned = bind()?;
+        }
+        if scope.governor.produced_bytes() > CACHED_CONSTANT_BYTES_MAX {
+            scope.view.plans.forget(prepared.text());
         }
         let Planned { bound, point, is_exact, profile, .. } = planned;
         if let Some(profile) =

@@ -44,7 +44,7 @@ pub(crate) async fn immediate(
         return Some(Err(run::failed_transaction()));
     }
     // None of these names anything in the catalog.
-    let bound = match prepared.bind(no_catalog(), BindSettings::default()) {
+    let bound = match prepared.bind(no_catalog(), BindSettings::default(), &Arc::default()) {
         Ok(planned) => planned.bound,
         Err(error) => return Some(Err(error)),
     };
@@ -442,7 +442,9 @@ pub(crate) async fn in_transaction(
             let prepared =
                 Arc::new(Prepared::new(statement.clone(), types).read_under(running.scope.settings.format));
             let (db, settings) = (&running.session.db, running.scope.settings);
-            let bind = |it: &Prepared| db.binding(it, &ready.catalog, || it.bind(&ready.catalog, settings));
+            let bind = |it: &Prepared| {
+                db.binding(it, &ready.catalog, || it.bind(&ready.catalog, settings, &running.scope.governor))
+            };
             let description = describe::description(&prepared, &bind)
                 .map_err(|error| shift(error, statement.offset_chars))?;
             let described =
@@ -484,7 +486,7 @@ pub(crate) fn prepared_with_arguments(
     ready: &Ready,
 ) -> Result<(Arc<Prepared>, Vec<Datum>)> {
     let prepared = running.state.executed(name)?;
-    let bind = || prepared.bind(&ready.catalog, running.scope.settings);
+    let bind = || prepared.bind(&ready.catalog, running.scope.settings, &running.scope.governor);
     let bound = running.session.db.binding(&prepared, &ready.catalog, bind)?.bound;
     let types: &[SqlType] = match &*bound {
         Bound::Dml(statement) => run::param_types(statement),

@@ -35,7 +35,9 @@ pub(crate) async fn described(
     }
     let (mut state, scope, catalog) = bind::read_catalog(session, cx).await?;
     let catalog = privileges::current(&session.db, cx, &scope, &catalog).await?;
-    let bind = |it: &Prepared| session.db.binding(it, &catalog, || it.bind(&catalog, scope.settings));
+    let bind = |it: &Prepared| {
+        session.db.binding(it, &catalog, || it.bind(&catalog, scope.settings, &scope.governor))
+    };
     if let ast::Statement::Execute { name, .. } = &*prepared.parsed.statement {
         return gives(description(&*state.executed(&name.text)?, &bind)?.fields);
     }
@@ -72,8 +74,10 @@ pub(crate) fn description(
             let last = run.statements.last().filter(|_| run.gives_rows).and_then(|last| {
                 let types = run.args.iter().map(|arg| arg.ty()).collect();
                 let inside = privileges::catalog_inside(&planned.catalog, run);
-                description(&Prepared::new(last.clone(), types), &|it| it.bind(&inside, planned.settings))
-                    .ok()
+                description(&Prepared::new(last.clone(), types), &|it| {
+                    it.bind(&inside, planned.settings, &crate::state::limits::governor_for_trial())
+                })
+                .ok()
             });
             (run.param_types.clone(), last.and_then(|last| last.fields))
         }

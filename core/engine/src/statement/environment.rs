@@ -134,7 +134,8 @@ impl SequenceSource for StatementEnvironment {
 
 impl AdvisoryLocks for StatementEnvironment {
     fn advisory<'a>(&'a self, cx: &'a Cx, call: &'a AdvisoryCall) -> BoxFuture<'a, Result<Vec<i64>>> {
-        Box::pin(self.advisory.call(&self.db, &self.txn, cx, call))
+        let user_limit = self.quota.as_ref().and_then(|it| it.user_limit_bytes());
+        Box::pin(self.advisory.call(&self.db, &self.txn, cx, call, user_limit.unwrap_or(self.memory_bytes())))
     }
 }
 

@@ -54,7 +54,7 @@ pub(crate) async fn statement(
         return Err(error);
     }
     control::apply_pending_settings(&mut state);
-    let deadline = deadline(&state, cx);
+    let deadline = state.deadline(|| cx.now());
     cx.set_deadline(deadline);
     if prepared.text().len() > SHORT_TEXT_BYTES && session.db.is_served() {
         // A server goes on with a task that has given way where it holds up nobody.
@@ -127,11 +127,6 @@ pub(crate) fn refuse_open_rows(state: &StateGuard) -> Result<()> {
     Ok(())
 }
 
-fn deadline(state: &StateGuard, cx: &Cx) -> Option<u64> {
-    let timeout = state.settings.statement_timeout_ms;
-    (timeout > 0).then(|| cx.now().saturating_add(timeout.saturating_mul(1000)))
-}
-
 /// Runs a statement in the open transaction, or in one of its own.
 async fn within_transaction(
     session: &SessionHandle,
@@ -188,6 +183,7 @@ pub(crate) fn scope(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) ->
     let settings = state.settings.bind_settings();
     let view = state.view(&session.db).clone();
     let guided = state.run.as_ref().and_then(|run| session.db.guided(&state.settings, || run.logged.clone()));
+    let governor = Arc::new(session.governor(state, cx.deadline()));
     let advisory = state.advisory.known();
     let activity = state.activity.clone();
     let lock_timeout = Some(state.settings.lock_timeout_ms.saturating_mul(1000)).filter(|&it| it > 0);
@@ -223,6 +219,7 @@ pub(crate) fn scope(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) ->
             is_time_travel: false,
             is_locking: false,
             guided,
+            governor,
         });
     }
     let (isolation, read_only) = (state.settings.isolation.isolation(), state.settings.read_only);
@@ -240,6 +237,7 @@ pub(crate) fn scope(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) ->
         is_time_travel: false,
         is_locking: false,
         guided,
+        governor,
     })
 }
 
@@ -393,6 +391,7 @@ impl Running<'_> {
             environment: Arc::new(environment),
             params: Arc::from([]),
             work_memory_bytes: self.state.work_memory_bytes(),
+            governor: self.scope.governor.clone(),
             transaction_start: self.scope.start,
             statement_start: self.cx.now(),
             format: self.state.settings.format,
@@ -541,6 +540,7 @@ impl Running<'_> {
                     return Ok((row_count, returning));
                 }
                 DmlOutcome::Restart if self.scope.isolation == Isolation::ReadCommitted => {
+                    context.governor.release_all();
                     self.scope.txn.undo_writes_to(start);
                     self.scope.txn.begin_statement()?;
                 }
@@ -653,6 +653,7 @@ async fn run_part(cx: &Cx, statement: &Statement, context: &ExecContext) -> Resu
             let (mut row_count, mut returning) = (0, Vec::new());
             while let Some(batch) = query.next(cx).await? {
                 row_count += batch.row_count as u64;
+                context.governor.hold(exec::query::batch_bytes(&batch))?;
                 returning.push(batch);
             }
             Ok(DmlOutcome::Done { row_count, returning })

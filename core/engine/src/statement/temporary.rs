@@ -38,6 +38,16 @@ pub(crate) async fn claim(session: &SessionHandle, cx: &Cx, state: &mut StateGua
     if state.temporary.is_some() {
         return Ok(());
     }
+    drop_orphans(session, cx, state, true).await
+}
+
+/// Drops the temporary objects of sessions that have ended. `claims`: the session also gets a namespace.
+pub(crate) async fn drop_orphans(
+    session: &SessionHandle,
+    cx: &Cx,
+    state: &mut StateGuard,
+    claims: bool,
+) -> Result<()> {
     let db = &session.db;
     let options = TxnOptions { isolation: Isolation::ReadCommitted, read_only: false };
     let txn = db.store.begin(options)?;
@@ -52,11 +62,14 @@ pub(crate) async fn claim(session: &SessionHandle, cx: &Cx, state: &mut StateGua
         is_time_travel: false,
         is_locking: false,
         guided: None,
+        governor: Arc::default(),
     };
     scope.txn.begin_statement()?;
     let catalog = bind::catalog(db, cx, &mut scope).await?;
     let names = temporary_names(&catalog);
-    state.temporary = Some(Arc::new(TemporarySpace::new(db, &names)));
+    if claims {
+        state.temporary = Some(Arc::new(TemporarySpace::new(db, &names)));
+    }
     let has_orphans = names.iter().any(|&number| !db.temporary.is_in_use(number));
     // A separate transaction could wait for locks that the open block holds.
     if !has_orphans || state.explicit.is_some() {

@@ -92,6 +92,7 @@ impl Running<'_> {
         let at = self.time_of(as_of).await.map_err(|error| error.at(as_of.at))?;
         let txn = self.session.db.store.begin_at(self.cx, at).await.map_err(|error| error.at(as_of.at))?;
         Ok(Scope {
+            governor: self.scope.governor.clone(),
             txn,
             isolation: Isolation::RepeatableRead,
             read_only: true,

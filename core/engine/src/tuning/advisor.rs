@@ -221,8 +221,14 @@ impl Advisor<'_> {
         for (parsed, Example { param_types, from, settings, .. }) in examples {
             self.cx.yield_now().await;
             self.cx.check_cancel()?;
-            let bound =
-                bind::bind_with_uses(parsed, &from.see(catalog.clone()), param_types, *settings, guide);
+            let bound = bind::bind_with_uses(
+                parsed,
+                &from.see(catalog.clone()),
+                param_types,
+                *settings,
+                guide,
+                &crate::state::limits::governor_for_trial(),
+            );
             let Ok((Bound::Dml(statement), ..)) = bound else { return Ok(None) };
             let plan = statement.source();
             priced.cost += plan.cost() / examples.len() as f64;

@@ -30,10 +30,19 @@ pub(super) async fn explain(
     let plan_under = async |catalog: &Catalog, guide: Guide| -> Result<Option<Plan>> {
         cx.yield_now().await;
         cx.check_cancel()?;
-        Ok(match bind::bind_with_uses(&prepared.parsed, catalog, types, scope.settings, &guide) {
-            Ok((Bound::Dml(statement), ..)) => Some(statement.source().clone()),
-            _ => None,
-        })
+        Ok(
+            match bind::bind_with_uses(
+                &prepared.parsed,
+                catalog,
+                types,
+                scope.settings,
+                &guide,
+                &scope.governor,
+            ) {
+                Ok((Bound::Dml(statement), ..)) => Some(statement.source().clone()),
+                _ => None,
+            },
+        )
     };
     let state = guided.and_then(|it| it.logged.record().history.guard.state_of(&plan.reasons.outline));
     let by = match (&plan.reasons.chooser, state) {

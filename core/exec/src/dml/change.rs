@@ -36,6 +36,8 @@ pub(super) async fn update(cx: &Cx, context: &ExecContext, statement: &Update) -
     let lock = update_lock(&statement.table, &statement.assignments);
     let mut source = Query::open(statement.source.clone(), context.clone());
     let runtime = source.start(cx).await?;
+    let computed = statement.assignments.iter().chain(&statement.generated).map(|it| &it.1);
+    source.pace_for(computed.chain(statement.returning.iter().flat_map(|it| &it.exprs)));
     let (mut row_count, mut returning) = (0, Vec::new());
     let assigned_exprs = assigned_exprs(&statement.assignments)?;
     let asks_sequences = asks_sequences(statement.returning.as_ref());
@@ -80,6 +82,7 @@ pub(super) async fn delete(cx: &Cx, context: &ExecContext, statement: &Delete) -
     let target = Target::new(context, &statement.table);
     let mut source = Query::open(statement.source.clone(), context.clone());
     let runtime = source.start(cx).await?;
+    source.pace_for(statement.returning.iter().flat_map(|it| &it.exprs));
     let (mut row_count, mut returning) = (0, Vec::new());
     let asks_sequences = asks_sequences(statement.returning.as_ref());
     let mut referential = statement.relations.as_ref().map(Referential::new);

@@ -33,6 +33,8 @@ pub(super) async fn run(cx: &Cx, context: &ExecContext, statement: &Insert) -> R
     let target = Target::new(context, &statement.table);
     let mut source = Query::open(statement.source.clone(), context.clone());
     let runtime = source.start(cx).await?;
+    let generated = statement.generated.iter().map(|it| &it.1);
+    source.pace_for(generated.chain(statement.returning.iter().flat_map(|it| &it.exprs)));
     let (mut row_count, mut returning) = (0, Vec::new());
     let asks_sequences = asks_sequences(statement.returning.as_ref());
     let mut upsert = Upsert::of(statement);

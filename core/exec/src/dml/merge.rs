@@ -45,6 +45,11 @@ pub(super) async fn run(cx: &Cx, context: &ExecContext, statement: &Merge) -> Re
     };
     let mut source = Query::open(statement.source.clone(), context.clone());
     let runtime = source.start(cx).await?;
+    source.pace_for(statement.actions.iter().flat_map(|action| match action {
+        MergeAction::Update(assignments) => assignments.iter().map(|it| &it.1).collect(),
+        MergeAction::Insert(values) => values.iter().collect(),
+        MergeAction::Nothing | MergeAction::Delete => Vec::new(),
+    }));
     let mut row_count = 0;
     while let Some(batch) = source.next(cx).await? {
         context.spill_writes(cx, &statement.table).await?;

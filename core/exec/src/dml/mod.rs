@@ -111,7 +111,9 @@ fn returned(
     let mut columns = columns_of(rows, types)?;
     columns.extend(beside.iter().cloned());
     let given = returning.exprs.iter().map(|expr| eval::evaluate_array(expr, &columns, rows.len(), context));
-    Ok(Some(Batch { columns: given.collect::<Result<_>>()?, row_count: rows.len() }))
+    let batch = Batch { columns: given.collect::<Result<_>>()?, row_count: rows.len() };
+    context.governor.hold(crate::query::batch_bytes(&batch))?;
+    Ok(Some(batch))
 }
 
 pub(super) fn changed_concurrently(what: &str) -> Error {

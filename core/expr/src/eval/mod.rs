@@ -6,6 +6,7 @@
 mod lists;
 mod selection;
 pub mod single;
+pub mod sizes;
 pub mod subquery;
 
 pub use lists::List;
@@ -32,6 +33,9 @@ pub fn constant(expr: &Expr, context: &EvalContext<'_>) -> Result<Datum> {
         return Ok(value.clone());
     }
     let value = evaluate(expr, &[], 1, context)?;
+    if let ty @ SqlType::Array(_) = expr.ty() {
+        sizes::check_argument(&value, ty, ty, context.governor)?;
+    }
     datum_at(value.array(), expr.ty(), 0)
 }
 
@@ -64,20 +68,15 @@ pub fn evaluate(
                 .iter()
                 .map(|arg| evaluate(arg, columns, row_count, context))
                 .collect::<Result<Vec<_>>>()?;
-            let call = || match function.typed {
-                None => call(function, &values, *ty, row_count, context),
-                Some(typed) => {
-                    let types: Vec<SqlType> = args.iter().map(Expr::ty).collect();
-                    let (args, types) = (values.as_slice(), types.as_slice());
-                    typed(&functions::TypedCall { context, args, types, result: *ty, row_count })
-                }
-            };
-            call().map_err(|error| error.at(*position))
+            call_within_limits(function, args, &values, *ty, row_count, context)
+                .map_err(|error| error.at(*position))
         }
         Expr::Cast { input, ty, explicit, position } => {
             let value = evaluate(input, columns, row_count, context)?;
-            functions::cast::cast(context, &value, input.ty(), *ty, *explicit, row_count)
-                .map_err(|error| error.at(*position))
+            sizes::check_argument(&value, input.ty(), *ty, context.governor)?;
+            let cast = functions::cast::cast(context, &value, input.ty(), *ty, *explicit, row_count)
+                .map_err(|error| error.at(*position))?;
+            sizes::check_result(&cast, &[value], context.governor).map(|()| cast)
         }
         Expr::And(operands) => logical(operands, columns, row_count, context, false),
         Expr::Or(operands) => logical(operands, columns, row_count, context, true),
@@ -115,7 +114,11 @@ pub fn evaluate_array(
     row_count: usize,
     context: &EvalContext<'_>,
 ) -> Result<ArrayRef> {
-    evaluate(expr, columns, row_count, context)?.into_array(row_count)
+    let value = evaluate(expr, columns, row_count, context)?;
+    if let Value::Constant(one) = &value {
+        context.governor.count_produced(sizes::variable_bytes(one).saturating_mul(row_count));
+    }
+    value.into_array(row_count)
 }
 
 /// Evaluates over the selected rows only; the others are NULL.
@@ -150,6 +153,27 @@ pub fn filter_mask(
         None => bools.clone(),
         Some(nulls) => BooleanArray::new(bools.values() & nulls.inner(), None),
     })
+}
+
+fn call_within_limits(
+    function: &'static functions::Scalar,
+    args: &[Expr],
+    values: &[Value],
+    ty: SqlType,
+    row_count: usize,
+    context: &EvalContext<'_>,
+) -> Result<Value> {
+    for (arg, value) in args.iter().zip(values) {
+        sizes::check_argument(value, arg.ty(), arg.ty(), context.governor)?;
+    }
+    let result = match function.typed {
+        None => call(function, values, ty, row_count, context)?,
+        Some(typed) => {
+            let types: Vec<SqlType> = args.iter().map(Expr::ty).collect();
+            typed(&functions::TypedCall { context, args: values, types: &types, result: ty, row_count })?
+        }
+    };
+    sizes::check_result(&result, values, context.governor).map(|()| result)
 }
 
 fn call(

@@ -9,6 +9,7 @@ use crate::Expr;
 use crate::functions::Operator;
 use crate::functions::compare::Comparison;
 use crate::functions::{EvalContext, Volatility};
+use orrery_base::Governor;
 use orrery_base::time::Micros;
 use orrery_types::SqlType;
 use orrery_types::codec::RowView;
@@ -16,6 +17,10 @@ use orrery_types::columns::{array_of, datum_at};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
 use orrery_types::text::FormatSettings;
+
+/// Nothing can cancel this path, so more work or memory than this is left to the general one.
+const WORK_MAX: u64 = 4 << 20;
+const MEMORY_BYTES_MAX: usize = 1 << 20;
 
 /// What an expression looks at.
 #[derive(Clone, Copy)]
@@ -228,7 +233,8 @@ fn by_arrays(expr: &Expr, columns: &[usize], ty: SqlType, row: &OneRow<'_>) -> O
     let columns = columns.iter().map(column).collect::<Option<Vec<_>>>()?;
     let SessionInputs { transaction_start, format } = row.session_inputs;
     // Nothing that is let in here asks when the statement began.
-    let constant = EvalContext::constant(transaction_start, transaction_start, format);
+    let governor = Governor::bounded(WORK_MAX, MEMORY_BYTES_MAX);
+    let constant = EvalContext::constant(transaction_start, transaction_start, format, &governor);
     let context = EvalContext { params: row.params, ..constant };
     let value = evaluate_array(expr, &columns, 1, &context).ok()?;
     datum_at(&*value, ty, 0).ok()

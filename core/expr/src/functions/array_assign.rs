@@ -4,7 +4,7 @@
 
 use super::arrays::{array_of, int4_of, special};
 use super::{Scalar, TypedCall, Value};
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::allocation;
 use orrery_types::array::{ArrayValue, Dimension, subscript_error, too_large};
@@ -26,7 +26,8 @@ fn set_elements(call: &TypedCall<'_>) -> Result<Value> {
     call.rows(false, |values| {
         let subscripts = values[2..].iter().map(subscript).collect::<Result<Vec<_>>>()?;
         let array = changed(&values[0], element)?;
-        set_element(array, &subscripts, &values[1]).map(|array| Datum::Array(Arc::new(array)))
+        set_element(array, &subscripts, &values[1], call.context.governor)
+            .map(|array| Datum::Array(Arc::new(array)))
     })
 }
 
@@ -46,7 +47,7 @@ fn set_slices(call: &TypedCall<'_>) -> Result<Value> {
         let array = changed(&values[0], element)?;
         let array = match &values[1] {
             Datum::Null => array,
-            source => set_slice(array, &bounds, array_of(source)?)?,
+            source => set_slice(array, &bounds, array_of(source)?, call.context.governor)?,
         };
         Ok(Datum::Array(Arc::new(array)))
     })
@@ -97,7 +98,7 @@ fn check_bounds(dimensions: &[Dimension]) -> Result<()> {
 }
 
 /// An array of one dimension so grown that it has these subscripts. Errors: 54000.
-fn grow(array: &mut ArrayValue, first: i32, last: i32) -> Result<()> {
+fn grow(array: &mut ArrayValue, first: i32, last: i32, governor: &Governor) -> Result<()> {
     let dimension = array.dimensions[0];
     let (lower, upper) =
         (i64::from(dimension.lower), i64::from(dimension.lower) + i64::from(dimension.length) - 1);
@@ -106,6 +107,7 @@ fn grow(array: &mut ArrayValue, first: i32, last: i32) -> Result<()> {
     let length = check_size(std::iter::once(before + i64::from(dimension.length) + after))?;
     let grown = Dimension { length: length as u32, lower: first.min(dimension.lower) };
     check_bounds(&[grown])?;
+    governor.check_value(((before + after) as usize).saturating_mul(size_of::<Datum>()))?;
     allocation::reserve_items(&mut array.items, (before + after) as usize)?;
     array.items.splice(0..0, std::iter::repeat_n(Datum::Null, before as usize));
     array.items.resize(length as usize, Datum::Null);
@@ -114,7 +116,12 @@ fn grow(array: &mut ArrayValue, first: i32, last: i32) -> Result<()> {
 }
 
 /// Errors: 2202E, 54000.
-fn set_element(mut array: ArrayValue, subscripts: &[i32], value: &Datum) -> Result<ArrayValue> {
+fn set_element(
+    mut array: ArrayValue,
+    subscripts: &[i32],
+    value: &Datum,
+    governor: &Governor,
+) -> Result<ArrayValue> {
     if array.dimensions.is_empty() {
         array.dimensions = subscripts.iter().map(|&lower| Dimension { length: 1, lower }).collect();
         check_bounds(&array.dimensions)?;
@@ -125,7 +132,7 @@ fn set_element(mut array: ArrayValue, subscripts: &[i32], value: &Datum) -> Resu
         return Err(wrong_count());
     }
     if let [only] = subscripts {
-        grow(&mut array, *only, *only)?;
+        grow(&mut array, *only, *only, governor)?;
     }
     let mut at = 0;
     for (&subscript, dimension) in subscripts.iter().zip(&array.dimensions) {
@@ -138,7 +145,12 @@ fn set_element(mut array: ArrayValue, subscripts: &[i32], value: &Datum) -> Resu
 }
 
 /// Errors: 2202E, 54000.
-fn set_slice(mut array: ArrayValue, bounds: &[Bounds], source: &ArrayValue) -> Result<ArrayValue> {
+fn set_slice(
+    mut array: ArrayValue,
+    bounds: &[Bounds],
+    source: &ArrayValue,
+    governor: &Governor,
+) -> Result<ArrayValue> {
     if array.dimensions.is_empty() {
         return new_slice(array.element, bounds, source);
     }
@@ -165,7 +177,7 @@ fn set_slice(mut array: ArrayValue, bounds: &[Bounds], source: &ArrayValue) -> R
     }
     if is_flat {
         let (first, length) = ranges[0];
-        grow(&mut array, first, (i64::from(first) + length - 1) as i32)?;
+        grow(&mut array, first, (i64::from(first) + length - 1) as i32, governor)?;
     }
     for (number, item) in source.items.iter().take(total).enumerate() {
         let (mut rest, mut at, mut scale) = (number, 0, 1);

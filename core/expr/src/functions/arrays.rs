@@ -1,7 +1,8 @@
 //! Functions and operators of arrays: over single values, each array decoded once a row (a constant one once a batch).
 
 use super::{ResultType, Scalar, TypedCall, TypedEval, Value, Volatility};
-use orrery_base::{Error, Result, SqlState};
+use crate::eval::sizes::{self, ITEM_BYTES};
+use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::allocation;
 use orrery_types::array::{ArrayValue, DIMENSION_COUNT_MAX, Dimension, too_large};
 use orrery_types::datum::Datum;
@@ -340,6 +341,8 @@ fn to_string(call: &TypedCall<'_>) -> Result<Value> {
             if item.is_null() && null.is_none() {
                 continue;
             }
+            let more = separator.len() + null.map_or(0, |it| it.len());
+            sizes::reserve(&mut out, more, call.context.governor)?;
             if !std::mem::take(&mut first) {
                 out.push_str(separator);
             }
@@ -367,12 +370,13 @@ pub fn split(text: &str, separator: Option<&str>, null: Option<&str>) -> Vec<Dat
 
 fn string_to_array(call: &TypedCall<'_>) -> Result<Value> {
     call.rows(false, |values| {
-        Ok(split_values(values)?.map_or(Datum::Null, |items| datum(ArrayValue::of(SqlType::Text, items))))
+        Ok(split_values(values, call.context.governor)?
+            .map_or(Datum::Null, |items| datum(ArrayValue::of(SqlType::Text, items))))
     })
 }
 
 /// The parts of `string_to_array` and `string_to_table`; `None` for NULL.
-pub fn split_values(values: &[Datum]) -> Result<Option<Vec<Datum>>> {
+pub fn split_values(values: &[Datum], governor: &Governor) -> Result<Option<Vec<Datum>>> {
     if values[0].is_null() {
         return Ok(None);
     }
@@ -381,7 +385,14 @@ pub fn split_values(values: &[Datum]) -> Result<Option<Vec<Datum>>> {
         Some(Datum::Text(text)) => Some(&**text),
         _ => None,
     };
-    Ok(Some(split(text_of(&values[0])?, separator, null)))
+    let text = text_of(&values[0])?;
+    let part_count = match separator {
+        None => text.len(),
+        Some("") => 1,
+        Some(separator) => text.matches(separator).count(),
+    };
+    governor.check_value(part_count.saturating_mul(ITEM_BYTES))?;
+    Ok(Some(split(text, separator, null)))
 }
 
 fn fill(call: &TypedCall<'_>) -> Result<Value> {
@@ -428,6 +439,8 @@ fn fill(call: &TypedCall<'_>) -> Result<Value> {
             .zip(&lowers)
             .map(|(length, lower)| Dimension { length: *length as u32, lower: *lower });
         let dimensions = dimensions.collect();
+        let item_bytes = size_of::<Datum>() + sizes::datum_bytes(&values[0]);
+        call.context.governor.check_value(total.saturating_mul(item_bytes))?;
         let mut items = Vec::new();
         allocation::reserve_items(&mut items, total)?;
         items.resize(total, values[0].clone());

@@ -70,10 +70,10 @@ fn latin(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| char::from(*byte)).collect()
 }
 
-fn like(args: &[Value], count: usize, negated: bool) -> Result<Value> {
+fn like(governor: &orrery_base::Governor, args: &[Value], count: usize, negated: bool) -> Result<Value> {
     super::kernel::predicate(args, count, |row| {
         let pattern = Pattern::new(&latin(row.bytes(1)?), Some('\\'), false);
-        Ok(pattern.matches(&latin(row.bytes(0)?))? != negated)
+        Ok(pattern.matches(&latin(row.bytes(0)?), governor)? != negated)
     })
 }
 
@@ -130,8 +130,8 @@ pub(super) static ENTRIES: &[Scalar] = &[
             builder.push_bytes(&pattern.chars().map(|c| c as u8).collect::<Vec<_>>())
         })
     }),
-    scalar!("~~", [Bytea, Bytea] => Bool, |_, args, count| like(args, count, false)),
-    scalar!("!~~", [Bytea, Bytea] => Bool, |_, args, count| like(args, count, true)),
+    scalar!("~~", [Bytea, Bytea] => Bool, |context, args, count| like(context.governor, args, count, false)),
+    scalar!("!~~", [Bytea, Bytea] => Bool, |context, args, count| like(context.governor, args, count, true)),
     scalar!("convert_from", [Bytea, Text] => Text, |_, args, count| texts(args, count, |row, out| {
         let text = charset(row.text(1)?, "source")?.decode(row.bytes(0)?)?;
         out.push_str(orrery_types::text::from_utf8(&text)?);

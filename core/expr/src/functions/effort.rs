@@ -17,6 +17,8 @@ pub enum Effort {
     Rows(usize),
     /// As [`Effort::Rows`], of [`LONG_ROW_COUNT`] that all such calls of an expression share.
     Long,
+    /// Its result may be far longer than its arguments, so batches are sized by their bytes.
+    Widens,
 }
 
 impl Scalar {
@@ -31,6 +33,7 @@ impl Scalar {
             "^" | "power" | "exp" | "ln" | "log" if is_numeric => Effort::Rows(4),
             "replace" | "~" | "~*" | "!~" | "!~*" => Effort::Rows(64),
             name if name.starts_with("regexp_") => Effort::Rows(64),
+            "array_fill" | "[] =" | "[:] =" => Effort::Widens,
             name if takes_long(name) => Effort::Long,
             _ => Effort::Little,
         }

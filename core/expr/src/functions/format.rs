@@ -1,7 +1,9 @@
 //! `format`, quoting and escapes, and what else takes values of any type: `pg_typeof`, `num_nulls`, `pg_column_size`.
 
+use super::EvalContext;
 use super::arrays::text_of;
 use super::{Scalar, TypedCall, Value, Volatility, typed_entry as entry};
+use crate::eval::sizes;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
@@ -107,8 +109,8 @@ fn too_few() -> Error {
 }
 
 /// `format(text, …)`; the arguments are those after the text, each with its type.
-fn format(pattern: &str, args: &[(Datum, SqlType)], settings: text::FormatSettings) -> Result<String> {
-    let mut out = String::new();
+fn format(pattern: &str, args: &[(Datum, SqlType)], context: &EvalContext<'_>) -> Result<String> {
+    let (mut out, settings) = (String::new(), context.settings());
     let mut reader = Reader { chars: pattern.chars().peekable() };
     let mut next = 0;
     while let Some(c) = reader.chars.next() {
@@ -175,6 +177,8 @@ fn format(pattern: &str, args: &[(Datum, SqlType)], settings: text::FormatSettin
             }
         };
         let missing = (width as usize).saturating_sub(shown.chars().count());
+        context.governor.spend(shown.len() + missing)?;
+        sizes::reserve(&mut out, shown.len() + missing, context.governor)?;
         let fill = std::iter::repeat_n(' ', missing);
         if left {
             out.push_str(&shown);
@@ -194,7 +198,7 @@ pub(super) fn formats(call: &TypedCall<'_>) -> Result<Value> {
         }
         let args: Vec<(Datum, SqlType)> =
             values[1..].iter().cloned().zip(call.types[1..].iter().copied()).collect();
-        format(text_of(&values[0])?, &args, call.settings()).map(|out| Datum::Text(out.into()))
+        format(text_of(&values[0])?, &args, call.context).map(|out| Datum::Text(out.into()))
     })
 }
 

@@ -4,11 +4,12 @@
 use super::arrays::{array_of, int4_of, text_of};
 use super::json_build::{array_to_json, build_array, build_object, object_of_texts, to_json};
 use super::{Scalar, TypedCall, Value, Volatility, typed_entry as entry};
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::blanks::TrimBlanks;
 use orrery_types::datum::Datum;
 use orrery_types::json::{self, Node, Value as Json};
 use orrery_types::{Element, SqlType};
+use std::collections::BTreeSet;
 
 const TEXT_ARRAY: SqlType = match Element::new(SqlType::Text) {
     Some(element) => SqlType::Array(element),
@@ -129,43 +130,63 @@ fn is_container(node: &Node) -> bool {
     matches!(node.value, Json::Array(_) | Json::Object(_))
 }
 
-fn contains(outer: &Node, inner: &Node, is_top: bool) -> bool {
+/// `outer @> inner`. Each part of one is compared with each of the other, so it counts its work. Errors: 57014.
+fn contains(outer: &Node, inner: &Node, governor: &Governor) -> Result<bool> {
+    governor.spend(8)?;
     match (&outer.value, &inner.value) {
-        (Json::Object(_), Json::Object(members)) => members.iter().all(|(key, wanted)| {
-            outer.member(key).is_some_and(|found| {
-                if is_container(wanted) { contains(found, wanted, false) } else { equal(found, wanted) }
-            })
-        }),
-        (Json::Array(items), Json::Array(wanted)) => wanted.iter().all(|wanted| {
-            items.iter().any(|item| {
-                if is_container(wanted) { contains(item, wanted, false) } else { equal(item, wanted) }
-            })
-        }),
-        (Json::Array(items), _) if is_top && !is_container(inner) => {
-            items.iter().any(|item| equal(item, inner))
+        (Json::Object(known), Json::Object(members)) => {
+            for (key, wanted) in members {
+                governor.spend(known.len())?;
+                if !outer.member(key).map_or(Ok(false), |found| contains(found, wanted, governor))? {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
         }
-        _ => !is_container(outer) && !is_container(inner) && equal(outer, inner),
+        (Json::Array(items), Json::Array(wanted)) => {
+            for wanted in wanted {
+                let mut answers = items.iter().map(|item| contains(item, wanted, governor));
+                if answers.find(|it| !matches!(it, Ok(false))).transpose()?.is_none() {
+                    return Ok(false);
+                }
+            }
+            Ok(true)
+        }
+        _ => Ok(!is_container(outer) && !is_container(inner) && equal(outer, inner)),
     }
 }
 
-fn has_key(node: &Node, wanted: &str) -> bool {
+/// `@>`, or `<@` if `outer` is 1.
+fn containment(call: &TypedCall<'_>, outer: usize) -> Result<Value> {
+    call.rows(true, |values| {
+        let (outer, inner) =
+            (json::parse(source(&values[outer])?)?, json::parse(source(&values[1 - outer])?)?);
+        Ok(Datum::Bool(match &outer.value {
+            // Only at the top does an array contain a scalar.
+            Json::Array(items) if !is_container(&inner) => items.iter().any(|item| equal(item, &inner)),
+            _ => contains(&outer, &inner, call.context.governor)?,
+        }))
+    })
+}
+
+/// What `?` finds: the keys of an object, the strings of an array, or a string itself.
+fn keys_of(node: &Node) -> Vec<&str> {
+    fn string(node: &Node) -> Option<&str> {
+        if let Json::String(text) = &node.value { Some(text) } else { None }
+    }
     match &node.value {
-        Json::Object(_) => node.member(wanted).is_some(),
-        Json::Array(items) => items.iter().any(|item| item.value == Json::String(wanted.to_owned())),
-        Json::String(text) => text == wanted,
-        _ => false,
+        Json::Object(members) => members.iter().map(|it| it.0.as_str()).collect(),
+        Json::Array(items) => items.iter().filter_map(string).collect(),
+        _ => string(node).into_iter().collect(),
     }
 }
 
 fn has_keys(values: &[Datum], all: bool) -> Result<Datum> {
     let node = json::parse(source(&values[0])?)?;
-    let wanted = &array_of(&values[1])?.items;
-    let mut wanted = wanted.iter().filter(|key| !key.is_null()).map(text_of);
-    Ok(Datum::Bool(if all {
-        wanted.try_fold(true, |all, key| key.map(|key| all && has_key(&node, key)))?
-    } else {
-        wanted.try_fold(false, |any, key| key.map(|key| any || has_key(&node, key)))?
-    }))
+    let keys = BTreeSet::from_iter(keys_of(&node));
+    let wanted = array_of(&values[1])?.items.iter().filter(|key| !key.is_null()).map(text_of);
+    let mut answers = wanted.collect::<Result<Vec<_>>>()?.into_iter().map(|key| keys.contains(key));
+    Ok(Datum::Bool(if all { answers.all(|it| it) } else { answers.any(|it| it) }))
 }
 
 // ---- Changes.
@@ -188,10 +209,11 @@ fn concatenate(values: &[Datum]) -> Result<Datum> {
 
 fn delete_keys(value: &Datum, keys: &[&str]) -> Result<Datum> {
     let mut node = json::parse(source(value)?)?;
+    let keys = BTreeSet::from_iter(keys.iter().copied());
     match &mut node.value {
-        Json::Object(members) => members.retain(|(key, _)| !keys.contains(&key.as_str())),
+        Json::Object(members) => members.retain(|(key, _)| !keys.contains(key.as_str())),
         Json::Array(items) => {
-            items.retain(|item| !matches!(&item.value, Json::String(text) if keys.contains(&text.as_str())));
+            items.retain(|item| !matches!(&item.value, Json::String(text) if keys.contains(text.as_str())));
         }
         _ => return Err(bad("cannot delete from scalar")),
     }
@@ -502,14 +524,10 @@ pub(super) static JSONB: [Scalar; 18] = both!(
 use SqlType::{Bool, Int4, Jsonb, Text};
 
 pub(super) static ENTRIES: &[Scalar] = &[
-    plain!("@>", [Jsonb, Jsonb] => Bool, |values| {
-        Ok(Datum::Bool(contains(&json::parse(source(&values[0])?)?, &json::parse(source(&values[1])?)?, true)))
-    }),
-    plain!("<@", [Jsonb, Jsonb] => Bool, |values| {
-        Ok(Datum::Bool(contains(&json::parse(source(&values[1])?)?, &json::parse(source(&values[0])?)?, true)))
-    }),
+    entry("@>", &[Jsonb, Jsonb], Bool, true, |call| containment(call, 0)),
+    entry("<@", &[Jsonb, Jsonb], Bool, true, |call| containment(call, 1)),
     plain!("?", [Jsonb, Text] => Bool, |values| {
-        Ok(Datum::Bool(has_key(&json::parse(source(&values[0])?)?, text_of(&values[1])?)))
+        Ok(Datum::Bool(keys_of(&json::parse(source(&values[0])?)?).contains(&text_of(&values[1])?)))
     }),
     plain!("?|", [Jsonb, TEXT_ARRAY] => Bool, |values| has_keys(values, false)),
     plain!("?&", [Jsonb, TEXT_ARRAY] => Bool, |values| has_keys(values, true)),
@@ -537,10 +555,13 @@ pub(super) static ENTRIES: &[Scalar] = &[
     plain!("jsonb_insert", [Jsonb, TEXT_ARRAY, Jsonb, Bool] => Jsonb, |values| {
         changed(values, Change::Insert { after: flag(values, 3, false) })
     }),
-    plain!("jsonb_pretty", [Jsonb] => Text, |values| {
-        let mut text = String::new();
-        json::write_pretty(&mut text, &json::parse(source(&values[0])?)?, 0);
-        Ok(Datum::Text(text.into()))
+    entry("jsonb_pretty", &[Jsonb], Text, true, |call| {
+        call.rows(true, |values| {
+            let (mut text, node) = (String::new(), json::parse(source(&values[0])?)?);
+            crate::eval::sizes::reserve(&mut text, json::indentation_bytes(&node, 0), call.context.governor)?;
+            json::write_pretty(&mut text, &node, 0);
+            Ok(Datum::Text(text.into()))
+        })
     }),
     Scalar {
         volatility: Volatility::Stable,

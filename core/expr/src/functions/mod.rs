@@ -101,6 +101,8 @@ pub struct EvalContext<'a> {
     pub subqueries: &'a crate::eval::subquery::SubqueryResults,
     /// Values reserved for [`nextval`] before the evaluation began.
     pub sequences: &'a SequencePool,
+    /// The limits on time and memory.
+    pub governor: &'a orrery_base::Governor,
     /// Answers of correlated subqueries, and what is missing of them.
     pub subplan_cache: crate::eval::subquery::SubplanCache,
 }
@@ -122,7 +124,8 @@ impl EvalContext<'_> {
         transaction_start: Micros,
         statement_start: Micros,
         format: orrery_types::text::FormatSettings,
-    ) -> EvalContext<'static> {
+        governor: &orrery_base::Governor,
+    ) -> EvalContext<'_> {
         static SUBQUERIES: crate::eval::subquery::SubqueryResults =
             crate::eval::subquery::SubqueryResults::none();
         static SEQUENCES: SequencePool = SequencePool::empty();
@@ -135,6 +138,7 @@ impl EvalContext<'_> {
             params: &[],
             subqueries: &SUBQUERIES,
             sequences: &SEQUENCES,
+            governor,
             subplan_cache: Default::default(),
         }
     }
@@ -276,6 +280,9 @@ impl TypedCall<'_> {
         let rows = if constant { 1 } else { self.row_count };
         let mut builder = orrery_types::columns::ColumnBuilder::new(self.result, rows);
         let mut values = vec![orrery_types::datum::Datum::Null; self.args.len()];
+        // A long constant is worked through for every row.
+        let constants = self.args.iter().filter(|arg| matches!(arg, Value::Constant(_)));
+        let decoded_bytes: usize = constants.map(|arg| crate::eval::sizes::variable_bytes(arg.array())).sum();
         for row in 0..rows {
             for (index, (value, arg)) in values.iter_mut().zip(self.args).enumerate() {
                 // A constant is read once.
@@ -287,6 +294,9 @@ impl TypedCall<'_> {
                 builder.push_null();
             } else {
                 builder.push(&f(&values)?)?;
+            }
+            if decoded_bytes > 0 {
+                self.context.governor.spend(decoded_bytes)?;
             }
         }
         let array = builder.finish()?;

@@ -4,7 +4,7 @@
 use super::kernel::{Arg, Shape, bools, predicate};
 use super::{Scalar, Value, scalar};
 use arrow_array::Array;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType;
 
 #[derive(Debug, PartialEq)]
@@ -61,21 +61,17 @@ impl Pattern {
 
     /// Whether the whole text matches. Errors: 22025 when the pattern ends in its escape character and the match comes
     /// to it with text left.
-    pub fn matches(&self, text: &str) -> Result<bool> {
+    pub fn matches(&self, text: &str, governor: &Governor) -> Result<bool> {
         if self.fold {
-            matches(&self.pieces, &text.to_ascii_lowercase())
+            matches(&self.pieces, &text.to_ascii_lowercase(), governor)
         } else {
-            matches(&self.pieces, text)
+            matches(&self.pieces, text, governor)
         }
-    }
-
-    fn is_dangling(&self) -> bool {
-        self.pieces.last() == Some(&Segment::Dangling)
     }
 }
 
 /// Greedy with one point to go back to: what stands before the last `%` seen never needs another look.
-fn matches(pieces: &[Segment], text: &str) -> Result<bool> {
+fn matches(pieces: &[Segment], text: &str, governor: &Governor) -> Result<bool> {
     let (mut piece, mut at) = (0, 0);
     let mut retry: Option<(usize, usize)> = None;
     loop {
@@ -109,6 +105,7 @@ fn matches(pieces: &[Segment], text: &str) -> Result<bool> {
         // Back to the last %, one character further.
         let Some((any, from)) = retry else { return Ok(false) };
         let Some(next) = text[from..].chars().next() else { return Ok(false) };
+        governor.spend(at - from + 1)?;
         let mut from = from + next.len_utf8();
         if let Some(Segment::Text(run)) = pieces.get(any + 1) {
             match text[from..].find(run.as_str()) {
@@ -122,21 +119,27 @@ fn matches(pieces: &[Segment], text: &str) -> Result<bool> {
     }
 }
 
-fn like(args: &[Value], rows: usize, fold: bool, negated: bool) -> Result<Value> {
+fn like(governor: &Governor, args: &[Value], rows: usize, fold: bool, negated: bool) -> Result<Value> {
+    governor.check_value(size_of::<Segment>() * crate::eval::sizes::longest(args[1].array()).len())?;
     if let (Value::Constant(pattern), Arg::Text(texts, mask), Arg::Text(pattern_text, _)) =
         (&args[1], Arg::new(&args[0])?, Arg::new(&args[1])?)
         && !pattern.is_null(0)
     {
         let pattern = Pattern::new(pattern_text.value(0), Some('\\'), fold);
-        if pattern.is_dangling() {
-            return predicate(args, rows, |row| Ok(pattern.matches(row.text(0)?)? != negated));
-        }
-        let shape = Shape::of(args, rows);
-        // Only a dangling escape character can fail.
-        return Ok(bools(&shape, |row| pattern.matches(texts.value(row & mask)).unwrap_or(false) != negated));
+        let (shape, mut outcome) = (Shape::of(args, rows), Ok(()));
+        let found = bools(&shape, |row| match pattern.matches(texts.value(row & mask), governor) {
+            Ok(found) => found != negated,
+            Err(error) => {
+                if !shape.is_null(row) {
+                    outcome = Err(error);
+                }
+                false
+            }
+        });
+        return outcome.map(|()| found);
     }
     predicate(args, rows, |row| {
-        Ok(Pattern::new(row.text(1)?, Some('\\'), fold).matches(row.text(0)?)? != negated)
+        Ok(Pattern::new(row.text(1)?, Some('\\'), fold).matches(row.text(0)?, governor)? != negated)
     })
 }
 
@@ -168,25 +171,25 @@ pub(super) fn like_escape(pattern: &str, escape: &str, out: &mut String) -> Resu
 const PADDED: &[SqlType] = &[SqlType::Char(None), SqlType::Text];
 
 pub(super) static ENTRIES: &[Scalar] = &[
-    scalar!("~~", [Text, Text] => Bool, |_, args, rows| like(args, rows, false, false)),
-    scalar!("!~~", [Text, Text] => Bool, |_, args, rows| like(args, rows, false, true)),
-    scalar!("~~*", [Text, Text] => Bool, |_, args, rows| like(args, rows, true, false)),
-    scalar!("!~~*", [Text, Text] => Bool, |_, args, rows| like(args, rows, true, true)),
+    scalar!("~~", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, false, false)),
+    scalar!("!~~", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, false, true)),
+    scalar!("~~*", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, true, false)),
+    scalar!("!~~*", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, true, true)),
     Scalar {
         args: PADDED,
-        ..scalar!("~~", [Text, Text] => Bool, |_, args, rows| like(args, rows, false, false))
+        ..scalar!("~~", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, false, false))
     },
     Scalar {
         args: PADDED,
-        ..scalar!("!~~", [Text, Text] => Bool, |_, args, rows| like(args, rows, false, true))
+        ..scalar!("!~~", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, false, true))
     },
     Scalar {
         args: PADDED,
-        ..scalar!("~~*", [Text, Text] => Bool, |_, args, rows| like(args, rows, true, false))
+        ..scalar!("~~*", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, true, false))
     },
     Scalar {
         args: PADDED,
-        ..scalar!("!~~*", [Text, Text] => Bool, |_, args, rows| like(args, rows, true, true))
+        ..scalar!("!~~*", [Text, Text] => Bool, |context, args, rows| like(context.governor, args, rows, true, true))
     },
     scalar!("like_escape", [Text, Text] => Text, |_, args, rows| {
         super::kernel::texts(args, rows, |row, out| like_escape(row.text(0)?, row.text(1)?, out))
@@ -217,12 +220,15 @@ mod tests {
             ("a", "%_%_%", false),
         ];
         for (text, pattern, expected) in cases {
-            let got = Pattern::new(pattern, Some('\\'), false).matches(text).unwrap();
+            let got = Pattern::new(pattern, Some('\\'), false).matches(text, &Governor::default()).unwrap();
             assert_eq!(got, expected, "{text:?} LIKE {pattern:?}");
         }
-        assert!(Pattern::new("ABC%", Some('\\'), true).matches("abcd").unwrap());
+        assert!(Pattern::new("ABC%", Some('\\'), true).matches("abcd", &Governor::default()).unwrap());
         let dangling = Pattern::new("a\\", Some('\\'), false);
-        assert!(!dangling.matches("a").unwrap() && !dangling.matches("b").unwrap());
-        assert_eq!(dangling.matches("ab").unwrap_err().code().as_str(), "22025");
+        assert!(
+            !dangling.matches("a", &Governor::default()).unwrap()
+                && !dangling.matches("b", &Governor::default()).unwrap()
+        );
+        assert_eq!(dangling.matches("ab", &Governor::default()).unwrap_err().code().as_str(), "22025");
     }
 }

@@ -66,6 +66,7 @@ fn quantify(call: &TypedCall<'_>, op: &'static str, all: bool) -> Result<Value> 
         }
         let mut truth = Truth::new(call.row_count, all);
         for item in &array.items {
+            call.context.governor.spend(256 + call.row_count)?;
             let item = Value::Constant(columns::array_of([item], element)?);
             let value = run(input.clone(), item, call.row_count)?.into_array(call.row_count)?;
             truth.add(&value);

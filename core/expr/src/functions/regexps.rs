@@ -1,9 +1,12 @@
 //! Functions and operators over regular expressions, and SQL's own (`SIMILAR TO`), which become the former.
 
 use super::arrays::{int4_of, text_of};
+use super::sets::SetCall;
 use super::sets::{SetFunction, set};
 use super::{ResultType, Scalar, TypedCall, TypedEval, Value};
-use orrery_base::{Error, Result, SqlState};
+use crate::eval::sizes::{ITEM_BYTES, reserve};
+use orrery_base::{Error, Governor, Result, SqlState};
+use orrery_types::allocation;
 use orrery_types::array::ArrayValue;
 use orrery_types::datum::Datum;
 use orrery_types::regex::{Options, Regex, Spans};
@@ -46,19 +49,44 @@ fn not_global(letters: &str, function: &str, instead: &str) -> Result<Options> {
     Ok(options)
 }
 
-/// The last expression of a batch: most batches have one.
-#[derive(Default)]
-struct Cache(Option<(String, Options, Regex)>);
+/// A compiled expression with the limits that its searches obey.
+#[derive(Clone, Copy)]
+struct Search<'a> {
+    regex: &'a Regex,
+    governor: &'a Governor,
+}
 
-impl Cache {
-    fn get(&mut self, pattern: &str, options: Options) -> Result<&Regex> {
+impl Search<'_> {
+    fn find(self, text: &[char], from: usize) -> Result<Option<Spans>> {
+        self.regex.find(text, from, self.governor)
+    }
+
+    fn is_match(self, text: &[char]) -> Result<bool> {
+        self.regex.is_match(text, self.governor)
+    }
+}
+
+/// The last expression of a batch: most batches have one.
+struct Cache<'a>(Option<(String, Options, Regex)>, &'a Governor);
+
+impl Cache<'_> {
+    fn get(&mut self, pattern: &str, options: Options) -> Result<Search<'_>> {
         let known = matches!(&self.0, Some((text, own, _)) if text == pattern && *own == options);
         if !known {
+            self.1.spend(100 * pattern.len())?;
             self.0 = Some((pattern.to_owned(), options, Regex::new(pattern, options)?));
         }
-        let found = self.0.as_ref().map(|it| &it.2);
+        let found = self.0.as_ref().map(|it| Search { regex: &it.2, governor: self.1 });
         found.ok_or_else(|| Error::internal("a regular expression was not kept"))
     }
+}
+
+fn read_chars(into: &mut Vec<char>, text: &Datum, governor: &Governor) -> Result<()> {
+    let text = text_of(text)?;
+    governor.check_value(size_of::<char>() * text.len())?;
+    into.clear();
+    into.extend(text.chars());
+    Ok(())
 }
 
 fn text(chars: &[char]) -> Datum {
@@ -80,12 +108,17 @@ fn number(values: &[Datum], index: usize, name: &str, least: i32, default: i32) 
 }
 
 /// All matches one after the other, from a place on; an empty one moves the next search on by a character.
-fn each(regex: &Regex, text: &[char], from: usize, mut visit: impl FnMut(&Spans) -> bool) -> Result<()> {
+fn each(
+    regex: Search<'_>,
+    text: &[char],
+    from: usize,
+    mut visit: impl FnMut(&Spans) -> Result<bool>,
+) -> Result<()> {
     let mut start = from;
     while start <= text.len() {
         let Some(spans) = regex.find(text, start)? else { break };
         let Some((begin, end)) = spans[0] else { break };
-        if !visit(&spans) {
+        if !visit(&spans)? {
             break;
         }
         start = end + usize::from(begin == end);
@@ -94,14 +127,14 @@ fn each(regex: &Regex, text: &[char], from: usize, mut visit: impl FnMut(&Spans)
 }
 
 /// The number-th match from a place on.
-fn nth(regex: &Regex, text: &[char], from: usize, count: usize) -> Result<Option<Spans>> {
+fn nth(regex: Search<'_>, text: &[char], from: usize, count: usize) -> Result<Option<Spans>> {
     let (mut left, mut found) = (count, None);
     each(regex, text, from, |spans| {
         left -= 1;
         if left == 0 {
             found = Some(spans.clone());
         }
-        left > 0
+        Ok(left > 0)
     })?;
     Ok(found)
 }
@@ -109,24 +142,22 @@ fn nth(regex: &Regex, text: &[char], from: usize, count: usize) -> Result<Option
 /// `~` and the like.
 fn matches(call: &TypedCall<'_>, fold_case: bool, negated: bool) -> Result<Value> {
     let options = Options { fold_case, ..Options::default() };
-    let mut cache = Cache::default();
+    let mut cache = Cache(None, call.context.governor);
     let mut chars = Vec::new();
     call.rows(true, |values| {
-        chars.clear();
-        chars.extend(text_of(&values[0])?.chars());
+        read_chars(&mut chars, &values[0], call.context.governor)?;
         Ok(Datum::Bool(cache.get(text_of(&values[1])?, options)?.is_match(&chars)? != negated))
     })
 }
 
 fn with_regex(
     call: &TypedCall<'_>,
-    f: impl Fn(&mut Cache, &[char], &[Datum]) -> Result<Datum>,
+    f: impl Fn(&mut Cache<'_>, &[char], &[Datum]) -> Result<Datum>,
 ) -> Result<Value> {
-    let mut cache = Cache::default();
+    let mut cache = Cache(None, call.context.governor);
     let mut chars = Vec::new();
     call.rows(true, |values| {
-        chars.clear();
-        chars.extend(text_of(&values[0])?.chars());
+        read_chars(&mut chars, &values[0], call.context.governor)?;
         f(&mut cache, &chars, values)
     })
 }
@@ -139,7 +170,7 @@ fn substring(call: &TypedCall<'_>) -> Result<Value> {
     })
 }
 
-fn first_group(regex: &Regex, chars: &[char]) -> Result<Datum> {
+fn first_group(regex: Search<'_>, chars: &[char]) -> Result<Datum> {
     let Some(spans) = regex.find(chars, 0)? else { return Ok(Datum::Null) };
     let span = spans.get(1).unwrap_or(&spans[0]);
     Ok(span.map_or(Datum::Null, |(begin, end)| text(&chars[begin..end])))
@@ -168,31 +199,36 @@ fn regexp_match(call: &TypedCall<'_>) -> Result<Value> {
     })
 }
 
-fn regexp_matches(values: &[Datum], _: &[SqlType]) -> Result<Vec<Datum>> {
+fn regexp_matches(values: &[Datum], call: &SetCall<'_>) -> Result<Vec<Datum>> {
     let (options, global) = options(letters(values, 2)?)?;
-    let chars: Vec<char> = text_of(&values[0])?.chars().collect();
-    let mut all = Vec::new();
-    each(&Regex::new(text_of(&values[1])?, options)?, &chars, 0, |spans| {
+    let (mut chars, mut all, mut bytes) = (Vec::new(), Vec::new(), 0);
+    read_chars(&mut chars, &values[0], call.governor)?;
+    each(Cache(None, call.governor).get(text_of(&values[1])?, options)?, &chars, 0, |spans| {
+        let length = |span: &Option<(usize, usize)>| span.map_or(0, |(begin, end)| end - begin);
+        bytes += ITEM_BYTES + spans.iter().map(|span| ITEM_BYTES + length(span)).sum::<usize>();
+        call.governor.check_growing(bytes)?;
         all.push(groups(spans, &chars));
-        global
+        Ok(global)
     })?;
     Ok(all)
 }
 
 /// The parts between matches; empty matches at the ends or right after another one do not count.
-fn split(values: &[Datum], function: &str) -> Result<Vec<Datum>> {
+fn split(values: &[Datum], function: &str, governor: &Governor) -> Result<Vec<Datum>> {
     let options = not_global(letters(values, 2)?, function, "")?;
-    let chars: Vec<char> = text_of(&values[0])?.chars().collect();
-    let (mut parts, mut last) = (Vec::new(), 0);
-    each(&Regex::new(text_of(&values[1])?, options)?, &chars, 0, |spans| {
+    let (mut chars, mut parts, mut last) = (Vec::new(), Vec::new(), 0);
+    read_chars(&mut chars, &values[0], governor)?;
+    each(Cache(None, governor).get(text_of(&values[1])?, options)?, &chars, 0, |spans| {
         if let Some((begin, end)) = spans[0]
             && begin < chars.len()
             && end > last
         {
+            governor.check_growing(ITEM_BYTES * parts.len())?;
+            allocation::reserve_items(&mut parts, 1)?;
             parts.push(text(&chars[last..begin]));
             last = end;
         }
-        true
+        Ok(true)
     })?;
     parts.push(text(&chars[last..]));
     Ok(parts)
@@ -200,13 +236,21 @@ fn split(values: &[Datum], function: &str) -> Result<Vec<Datum>> {
 
 fn split_to_array(call: &TypedCall<'_>) -> Result<Value> {
     call.rows(true, |values| {
-        let parts = split(values, "regexp_split_to_array")?;
+        let parts = split(values, "regexp_split_to_array", call.context.governor)?;
         Ok(Datum::Array(ArrayValue::of(SqlType::Text, parts).into()))
     })
 }
 
 /// Appends what replaces a match: `\1` to `\9` are groups, `\&` the match.
-fn replacement(out: &mut String, with: &str, spans: &Spans, chars: &[char]) {
+fn replacement(
+    out: &mut String,
+    with: &str,
+    spans: &Spans,
+    chars: &[char],
+    governor: &Governor,
+) -> Result<()> {
+    governor.spend(with.len())?;
+    reserve(out, with.len(), governor)?;
     let mut rest = with.chars().peekable();
     while let Some(c) = rest.next() {
         let group = match (c, rest.peek()) {
@@ -224,25 +268,27 @@ fn replacement(out: &mut String, with: &str, spans: &Spans, chars: &[char]) {
         };
         rest.next();
         if let Some(Some((begin, end))) = spans.get(group) {
+            reserve(out, end - begin, governor)?;
             out.extend(&chars[*begin..*end]);
         }
     }
+    Ok(())
 }
 
 /// Replaces match number `count`, or all of them for 0.
-fn replace(regex: &Regex, chars: &[char], with: &str, from: usize, count: usize) -> Result<Datum> {
+fn replace(regex: Search<'_>, chars: &[char], with: &str, from: usize, count: usize) -> Result<Datum> {
     let (mut out, mut copied, mut number) = (String::new(), 0, 0);
     each(regex, chars, from, |spans| {
         number += 1;
         if count != 0 && number < count {
-            return true;
+            return Ok(true);
         }
         if let Some((begin, end)) = spans[0] {
             out.extend(&chars[copied..begin]);
-            replacement(&mut out, with, spans, chars);
+            replacement(&mut out, with, spans, chars, regex.governor)?;
             copied = end;
         }
-        count == 0
+        Ok(count == 0)
     })?;
     out.extend(&chars[copied..]);
     Ok(Datum::Text(out.into()))
@@ -283,7 +329,7 @@ fn regexp_count(call: &TypedCall<'_>) -> Result<Value> {
         let mut count = 0;
         each(cache.get(text_of(&values[1])?, options)?, chars, start - 1, |_| {
             count += 1;
-            true
+            Ok(true)
         })?;
         Ok(Datum::Int4(count))
     })
@@ -436,10 +482,10 @@ pub(super) static ENTRIES: &[Scalar] = &[
 pub(super) static SETS: &[SetFunction] = &[
     set("regexp_matches", &[TEXT, TEXT], ResultType::Fixed(TEXT_ARRAY), true, regexp_matches),
     set("regexp_matches", &[TEXT, TEXT, TEXT], ResultType::Fixed(TEXT_ARRAY), true, regexp_matches),
-    set("regexp_split_to_table", &[TEXT, TEXT], ResultType::Fixed(TEXT), true, |values, _| {
-        split(values, "regexp_split_to_table")
+    set("regexp_split_to_table", &[TEXT, TEXT], ResultType::Fixed(TEXT), true, |values, call| {
+        split(values, "regexp_split_to_table", call.governor)
     }),
-    set("regexp_split_to_table", &[TEXT, TEXT, TEXT], ResultType::Fixed(TEXT), true, |values, _| {
-        split(values, "regexp_split_to_table")
+    set("regexp_split_to_table", &[TEXT, TEXT, TEXT], ResultType::Fixed(TEXT), true, |values, call| {
+        split(values, "regexp_split_to_table", call.governor)
     }),
 ];

@@ -15,7 +15,14 @@ pub struct SetFunction {
     /// What the column is called where PostgreSQL names it; otherwise it is called as the function.
     pub label: Option<&'static str>,
     /// Its rows. None of the arguments is NULL where the signature is strict.
-    pub rows: fn(&[Datum], &[SqlType]) -> Result<Vec<Datum>>,
+    pub rows: fn(&[Datum], &SetCall<'_>) -> Result<Vec<Datum>>,
+}
+
+/// What a set-returning function gets beside the values of its arguments.
+pub struct SetCall<'a> {
+    /// The types of the arguments.
+    pub types: &'a [SqlType],
+    pub governor: &'a orrery_base::Governor,
 }
 
 /// A signature of a set-returning function.
@@ -24,7 +31,7 @@ pub(super) const fn set(
     args: &'static [SqlType],
     result: ResultType,
     strict: bool,
-    rows: fn(&[Datum], &[SqlType]) -> Result<Vec<Datum>>,
+    rows: fn(&[Datum], &SetCall<'_>) -> Result<Vec<Datum>>,
 ) -> SetFunction {
     let signature = Scalar { strict, ..Scalar::new(name, args, result, untyped) };
     SetFunction { signature, label: None, rows }
@@ -63,11 +70,11 @@ static ENTRIES: &[SetFunction] = &[
         true,
         |values, _| subscripts(values),
     ),
-    set("string_to_table", &[SqlType::Text, SqlType::Text], TEXT, false, |values, _| {
-        Ok(split_values(values)?.unwrap_or_default())
+    set("string_to_table", &[SqlType::Text, SqlType::Text], TEXT, false, |values, call| {
+        Ok(split_values(values, call.governor)?.unwrap_or_default())
     }),
-    set("string_to_table", &[SqlType::Text, SqlType::Text, SqlType::Text], TEXT, false, |values, _| {
-        Ok(split_values(values)?.unwrap_or_default())
+    set("string_to_table", &[SqlType::Text, SqlType::Text, SqlType::Text], TEXT, false, |values, call| {
+        Ok(split_values(values, call.governor)?.unwrap_or_default())
     }),
 ];
 

@@ -3,11 +3,13 @@
 
 use super::kernel::{self, Row, texts};
 use super::{ResultType, Scalar, TypedCall, TypedEval, Value, Volatility, scalar};
-use orrery_base::{Error, Result, SqlState};
+use crate::eval::sizes;
+use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::allocation;
 use orrery_types::datum::Datum;
 use orrery_types::text;
+use std::collections::BTreeSet;
 
 /// Bytes of the longest text value (PostgreSQL's 1 GB).
 const TEXT_BYTES_MAX: usize = orrery_base::limits::VALUE_BYTES_MAX - 4;
@@ -64,7 +66,14 @@ fn right(text: &str, count: i32) -> &str {
     &text[char_offset(text, dropped as usize)..]
 }
 
-fn pad(out: &mut String, text: &str, length: i32, fill: &str, at_left: bool) -> Result<()> {
+fn pad(
+    out: &mut String,
+    text: &str,
+    length: i32,
+    fill: &str,
+    at_left: bool,
+    governor: &Governor,
+) -> Result<()> {
     let length = length.max(0) as usize;
     if length.saturating_mul(4) > TEXT_BYTES_MAX {
         return Err(too_long());
@@ -75,6 +84,11 @@ fn pad(out: &mut String, text: &str, length: i32, fill: &str, at_left: bool) -> 
         return Ok(());
     }
     let missing = if fill.is_empty() { 0 } else { length - have };
+    sizes::reserve(
+        out,
+        text.len() + missing * fill.len().div_ceil(char_count(fill).max(1) as usize),
+        governor,
+    )?;
     if !at_left {
         out.push_str(text);
     }
@@ -86,7 +100,14 @@ fn pad(out: &mut String, text: &str, length: i32, fill: &str, at_left: bool) -> 
 }
 
 fn trim<'a>(text: &'a str, set: &str, start: bool, end: bool) -> &'a str {
-    let inside = |c: char| set.contains(c);
+    // Searching a long set for each character would be quadratic.
+    const SEARCHED_BYTES_MAX: usize = 64;
+    let sorted: Option<BTreeSet<char>> = (set.len() > SEARCHED_BYTES_MAX).then(|| {
+        let mut sorted = BTreeSet::new();
+        sorted.extend(set.chars());
+        sorted
+    });
+    let inside = |c: char| sorted.as_ref().map_or_else(|| set.contains(c), |sorted| sorted.contains(&c));
     let text = if start { text.trim_start_matches(inside) } else { text };
     if end { text.trim_end_matches(inside) } else { text }
 }
@@ -123,13 +144,15 @@ fn initcap(out: &mut String, text: &str) {
     }
 }
 
-fn translate(out: &mut String, text: &str, from: &str, to: &str) {
+fn translate(out: &mut String, text: &str, (from, to): (&str, &str), governor: &Governor) -> Result<()> {
     for c in text.chars() {
+        governor.spend(from.len())?;
         match from.chars().position(|candidate| candidate == c) {
             None => out.push(c),
             Some(index) => out.extend(to.chars().nth(index)),
         }
     }
+    Ok(())
 }
 
 fn chr(code: i32) -> Result<char> {
@@ -161,7 +184,8 @@ pub(super) fn concatenate(call: &TypedCall<'_>, separated: bool) -> Result<Value
                 continue;
             }
             if !std::mem::take(&mut first) {
-                allocation::append(&mut out, separator)?;
+                sizes::reserve(&mut out, separator.len(), call.context.governor)?;
+                out.push_str(separator);
             }
             match value {
                 Datum::Text(value) if ty.base() == SqlType::Text => allocation::append(&mut out, value)?,
@@ -177,13 +201,17 @@ const fn variadic(name: &'static str, args: &'static [SqlType], typed: TypedEval
     plain.with_nulls().variadic().changing(Volatility::Stable)
 }
 
-fn repeat(out: &mut String, text: &str, count: i32) -> Result<()> {
+fn repeat(out: &mut String, text: &str, count: i32, governor: &Governor) -> Result<()> {
     let count = count.max(0) as usize;
     if text.len().saturating_mul(count) > TEXT_BYTES_MAX {
         return Err(too_long());
     }
-    allocation::grow(out, text.len() * count)?;
-    (0..count).for_each(|_| out.push_str(text));
+    let length = text.len() * count;
+    sizes::reserve(out, length, governor)?;
+    out.push_str(&text[..length.min(text.len())]);
+    while out.len() < length {
+        out.extend_from_within(..out.len().min(length - out.len()));
+    }
     Ok(())
 }
 
@@ -199,8 +227,25 @@ fn overlay(out: &mut String, text: &str, new: &str, start: i32, length: i32) -> 
     Ok(())
 }
 
-/// A text function that appends to `out`.
+fn replace(out: &mut String, text: &str, (from, to): (&str, &str), governor: &Governor) -> Result<()> {
+    let mut copied = 0;
+    for (at, _) in text.match_indices(from).take_while(|_| !from.is_empty()) {
+        sizes::reserve(out, at - copied + to.len(), governor)?;
+        out.push_str(&text[copied..at]);
+        out.push_str(to);
+        copied = at + from.len();
+    }
+    allocation::append(out, &text[copied..])
+}
+
+/// A text function that appends to `out`. The second form names the governor, for one that may take much time or memory.
 macro_rules! text_fn {
+    ($name:literal, [$($arg:ident),*], |$row:ident, $out:ident, $governor:ident| $body:expr) => {
+        scalar!($name, [$($arg),*] => Text, |context, args, rows| {
+            let $governor = context.governor;
+            texts(args, rows, |$row, $out| $body)
+        })
+    };
     ($name:literal, [$($arg:ident),*], |$row:ident, $out:ident| $body:expr) => {
         scalar!($name, [$($arg),*] => Text, |_, args, rows| texts(args, rows, |$row, $out| {
             $body;
@@ -238,32 +283,50 @@ pub(super) static ENTRIES: &[Scalar] = &[
     }),
     text_fn!("left", [Text, Int4], |row, out| out.push_str(left(row.text(0)?, row.i32(1)?))),
     text_fn!("right", [Text, Int4], |row, out| out.push_str(right(row.text(0)?, row.i32(1)?))),
-    text_fn!("lpad", [Text, Int4], |row, out| pad(out, row.text(0)?, row.i32(1)?, " ", true)?),
-    text_fn!("lpad", [Text, Int4, Text], |row, out| pad(out, row.text(0)?, row.i32(1)?, row.text(2)?, true)?),
-    text_fn!("rpad", [Text, Int4], |row, out| pad(out, row.text(0)?, row.i32(1)?, " ", false)?),
-    text_fn!("rpad", [Text, Int4, Text], |row, out| pad(
+    text_fn!("lpad", [Text, Int4], |row, out, governor| pad(
+        out,
+        row.text(0)?,
+        row.i32(1)?,
+        " ",
+        true,
+        governor
+    )),
+    text_fn!("lpad", [Text, Int4, Text], |row, out, governor| pad(
         out,
         row.text(0)?,
         row.i32(1)?,
         row.text(2)?,
-        false
-    )?),
+        true,
+        governor
+    )),
+    text_fn!("rpad", [Text, Int4], |row, out, governor| pad(
+        out,
+        row.text(0)?,
+        row.i32(1)?,
+        " ",
+        false,
+        governor
+    )),
+    text_fn!("rpad", [Text, Int4, Text], |row, out, governor| pad(
+        out,
+        row.text(0)?,
+        row.i32(1)?,
+        row.text(2)?,
+        false,
+        governor
+    )),
     scalar!("btrim", [Text] => Text, |_, args, rows| trims(args, rows, true, true)),
     scalar!("btrim", [Text, Text] => Text, |_, args, rows| trims(args, rows, true, true)),
     scalar!("ltrim", [Text] => Text, |_, args, rows| trims(args, rows, true, false)),
     scalar!("ltrim", [Text, Text] => Text, |_, args, rows| trims(args, rows, true, false)),
     scalar!("rtrim", [Text] => Text, |_, args, rows| trims(args, rows, false, true)),
     scalar!("rtrim", [Text, Text] => Text, |_, args, rows| trims(args, rows, false, true)),
-    text_fn!("replace", [Text, Text, Text], |row, out| {
-        let (text, from) = (row.text(0)?, row.text(1)?);
-        out.push_str(&if from.is_empty() { text.to_owned() } else { text.replace(from, row.text(2)?) })
+    text_fn!("replace", [Text, Text, Text], |row, out, governor| {
+        replace(out, row.text(0)?, (row.text(1)?, row.text(2)?), governor)
     }),
-    text_fn!("translate", [Text, Text, Text], |row, out| translate(
-        out,
-        row.text(0)?,
-        row.text(1)?,
-        row.text(2)?
-    )),
+    text_fn!("translate", [Text, Text, Text], |row, out, governor| {
+        translate(out, row.text(0)?, (row.text(1)?, row.text(2)?), governor)
+    }),
     text_fn!("overlay", [Text, Text, Int4, Int4], |row, out| {
         overlay(out, row.text(0)?, row.text(1)?, row.i32(2)?, row.i32(3)?)?
     }),
@@ -280,7 +343,7 @@ pub(super) static ENTRIES: &[Scalar] = &[
         out.push_str(split_part(row.text(0)?, row.text(1)?, row.i32(2)?)?)
     }),
     text_fn!("reverse", [Text], |row, out| out.extend(row.text(0)?.chars().rev())),
-    text_fn!("repeat", [Text, Int4], |row, out| repeat(out, row.text(0)?, row.i32(1)?)?),
+    text_fn!("repeat", [Text, Int4], |row, out, governor| repeat(out, row.text(0)?, row.i32(1)?, governor)),
     scalar!("starts_with", [Text, Text] => Bool, |_, args, rows| {
         kernel::predicate(args, rows, |row| Ok(row.text(0)?.starts_with(row.text(1)?)))
     }),

@@ -44,6 +44,7 @@ use cost::CostModel;
 pub use guide::{Guide, is_large};
 use orrery_base::{Error, Result, TreeId};
 use orrery_types::SqlType;
+pub use rules::stays_small;
 use std::sync::Arc;
 use steering::Steering;
 
@@ -59,6 +60,7 @@ pub struct Input {
     /// What their steps cost.
     pub costs: &'static dyn CostModel,
     pub guide: Guide,
+    pub governor: Arc<orrery_base::Governor>,
 }
 
 /// What plans may be made of: PostgreSQL's `enable_` settings (ch. 20.7.1). What is switched off is still taken where there
@@ -108,7 +110,7 @@ pub fn plan(input: Input, query: Query) -> Result<Arc<Plan>> {
 
 /// The cheapest plan that the steering allows.
 fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
-    let Input { statement, param_types, methods, costs, mut guide } = input;
+    let Input { statement, param_types, methods, costs, mut guide, governor } = input;
     let Statement { mut columns, mut subqueries, tables, sequences, hidden } = statement;
     guide.records_bases &= tables.iter().any(|table| is_large(table));
     let mut scanned = Vec::new();
@@ -123,9 +125,11 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
     let mut planner = Planner { methods, hidden, guide, steering, scanned, ..Planner::new(columns, costs) };
     let mut planned = Vec::with_capacity(subqueries.len());
     for subquery in subqueries {
+        governor.check()?;
         planned.push(planner.query(subquery));
     }
     let mut root = planner.query(query);
+    governor.check()?;
     planned.iter_mut().chain([&mut root]).for_each(unread::mark);
     planned.iter().chain([&root]).try_for_each(|node| check_sequences(node, false))?;
     let mut tables = tables;

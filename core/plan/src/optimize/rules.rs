@@ -43,6 +43,7 @@ pub(super) fn push_down(node: Logical, predicates: Vec<Expr>) -> Logical {
                 it.has_columns()
                     && !it.is_volatile()
                     && it.columns_all(|id| of(id).is_some())
+                    && stays_small(it, &|id| of(id).map(|it| it.size().0))
                     && !(takes_away && tells_equals_apart(it))
             });
             let down = down.into_iter().map(|it| it.replace_columns(&of)).collect();
@@ -154,11 +155,25 @@ fn filter(input: Logical, predicates: Vec<Expr>) -> Logical {
     if predicates.is_empty() { input } else { Logical::Filter { input: Box::new(input), predicates } }
 }
 
+/// Whether an expression stays reasonably small when its columns are replaced by expressions of these sizes. Subqueries that each use a
+/// column twice would double it at every level.
+pub fn stays_small(expr: &Expr, size_of: &dyn Fn(ColumnId) -> Option<usize>) -> bool {
+    const NODE_COUNT_MAX: usize = 10_000;
+    let mut added = 0;
+    expr.each_column(&mut |id| {
+        if added <= NODE_COUNT_MAX {
+            added += size_of(id).map_or(0, |size| size - 1);
+        }
+    });
+    added == 0 || added <= NODE_COUNT_MAX && expr.size().0 <= NODE_COUNT_MAX
+}
+
 fn push_through_extend(input: Logical, exprs: Vec<(ColumnId, Expr)>, predicates: Vec<Expr>) -> Logical {
     let of = |id| exprs.iter().find(|it| it.0 == id).map(|it| &it.1);
-    let (down, above): (Vec<Expr>, Vec<Expr>) = predicates
-        .into_iter()
-        .partition(|it| it.columns_all(|id| of(id).is_none_or(|expr| !expr.is_volatile())));
+    let (down, above): (Vec<Expr>, Vec<Expr>) = predicates.into_iter().partition(|it| {
+        it.columns_all(|id| of(id).is_none_or(|expr| !expr.is_volatile()))
+            && stays_small(it, &|id| of(id).map(|it| it.size().0))
+    });
     let down = down.into_iter().map(|it| it.replace_columns(&|id| of(id).cloned())).collect();
     let input = push_down(input, down);
     // Projections over projections become one when that computes nothing twice.

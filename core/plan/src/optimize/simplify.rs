@@ -3,11 +3,17 @@
 //! part that would raise goes away with what makes its value unimportant (`1 / 0 > NULL`).
 
 use crate::logical::Logical;
+use orrery_base::Governor;
 use orrery_expr::Expr;
 use orrery_expr::eval;
+use orrery_expr::eval::sizes::datum_bytes;
 use orrery_expr::functions::{EvalContext, Volatility};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
+
+/// A call that takes more work than this, or whose value is this much larger than its arguments, is left to the execution.
+const FOLDING_WORK_MAX: u64 = 1 << 20;
+const FOLDED_BYTES_MAX: usize = 16 << 10;
 
 /// Simplifies all expressions of a tree.
 pub(super) fn tree(node: &mut Logical) {
@@ -126,6 +132,12 @@ fn computed(expr: &Expr) -> Option<Expr> {
     if !constant {
         return None;
     }
-    let value = eval::constant(expr, &EvalContext::constant(0, 0, Default::default())).ok()?;
+    let argument_bytes =
+        |arg: &Expr| if let Expr::Literal { value, .. } = arg { datum_bytes(value) } else { 0 };
+    let governor = Governor::bounded(
+        FOLDING_WORK_MAX,
+        FOLDED_BYTES_MAX + args.iter().map(argument_bytes).sum::<usize>(),
+    );
+    let value = eval::constant(expr, &EvalContext::constant(0, 0, Default::default(), &governor)).ok()?;
     Some(Expr::Literal { value, ty: *ty })
 }

@@ -17,6 +17,7 @@ use crate::bind::names::NameResolver;
 use crate::bind::queries::scope::Scope;
 use crate::bind::state::{Captures, Cte, Level, Outer, Parameters, Reading, Shared};
 use orrery_base::{Error, Result, SqlState};
+use orrery_expr::eval::sizes::datum_bytes;
 use orrery_expr::functions::{EvalContext, Volatility};
 use orrery_expr::{Expr, eval};
 use orrery_parse::ast::Name;
@@ -310,10 +311,20 @@ impl<'a> Binder<'a> {
         }
         let ty = expr.ty();
         let literal_cast = matches!(&expr, Expr::Cast { input, .. } if input.ty() == SqlType::Unknown);
-        match eval::constant(&expr, &EvalContext::constant(0, 0, self.literal_format())) {
-            Ok(value) => Ok(Expr::Literal { value, ty }),
+        let mut argument_bytes = 0;
+        expr.children(|child| {
+            argument_bytes += if let Expr::Literal { value, .. } = child { datum_bytes(value) } else { 0 }
+        });
+        let limits = &self.shared.limits;
+        let folding = (!literal_cast).then(|| limits.for_folding(argument_bytes));
+        let governor = folding.as_ref().unwrap_or(&limits.governor);
+        match eval::constant(&expr, &EvalContext::constant(0, 0, self.literal_format(), governor)) {
+            Ok(value) => {
+                self.shared.limits.count_folded(datum_bytes(&value).saturating_sub(argument_bytes + 8));
+                Ok(Expr::Literal { value, ty })
+            }
             // A written literal that does not fit its type is an error wherever it stands, as in PostgreSQL.
-            Err(error) if literal_cast => Err(error),
+            Err(error) if literal_cast || error.code() == SqlState::QUERY_CANCELED => Err(error),
             Err(_) => Ok(expr),
         }
     }

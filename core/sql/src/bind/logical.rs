@@ -80,18 +80,29 @@ impl LogicalPlan {
     }
 
     /// Chooses the physical plan. `guide` applies to the main statement only, not to the changes in its WITH.
-    pub(super) fn optimize(self, methods: Methods, guide: Guide) -> Result<plan::Statement> {
+    pub(super) fn optimize(
+        self,
+        methods: Methods,
+        guide: Guide,
+        governor: &Arc<orrery_base::Governor>,
+    ) -> Result<plan::Statement> {
         let LogicalPlan { action, relations, statement, param_types, changes } = self;
         let mut planned = Vec::with_capacity(changes.len());
         for LogicalChange { name, working, plan } in changes {
             planned.push(plan::Change {
                 name,
                 working,
-                statement: plan.optimize(methods, Guide::default())?,
+                statement: plan.optimize(methods, Guide::default(), governor)?,
             });
         }
-        let input =
-            optimize::Input { statement, param_types, methods, costs: &optimize::cost::FixedPrices, guide };
+        let input = optimize::Input {
+            statement,
+            param_types,
+            methods,
+            costs: &optimize::cost::FixedPrices,
+            guide,
+            governor: governor.clone(),
+        };
         let main = match action {
             Action::Query(query) => plan::Statement::Query(optimize::plan(input, query)?),
             Action::Insert(it) => plan::Statement::Insert(plan::Insert {

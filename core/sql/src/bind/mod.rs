@@ -20,6 +20,7 @@ mod binder;
 mod definitions;
 mod effects;
 mod expressions;
+mod limits;
 mod logical;
 mod names;
 mod procedures;

@@ -297,7 +297,13 @@ impl Binder<'_> {
             .collect::<Vec<_>>();
         let (catalog, parsed) = (self.access().catalog_for_validation(), statements(function, vec![parsed]));
         let settings = BindSettings { format: self.reading.format, ..BindSettings::default() };
-        super::statement::bind_recorded(&parsed[0], &catalog, &types, settings, self.shared.recorder.clone())
+        super::statement::bind_recorded(
+            &parsed[0],
+            &catalog,
+            &types,
+            settings,
+            (self.shared.recorder.clone(), self.shared.limits.clone()),
+        )
     }
 
     /// Binds the statements of a function that is run, to find their errors. `moved` puts them where they stand in the definition.

@@ -17,6 +17,7 @@ pub(super) struct Shared {
     pub(super) statement: orrery_plan::logical::Statement,
     pub(super) parameters: Parameters,
     pub(super) with: With,
+    pub(super) limits: super::limits::Limits,
     /// Set while a definition is resolved.
     pub(super) recorder: Option<Rc<RefCell<super::stored::record::Recorder>>>,
     pub(super) literals: Literals,

@@ -1,5 +1,6 @@
 //! The entry points: binds a statement by its kind, checks that the user may run it, then optimizes it.
 
+use super::limits::Limits;
 use crate::bind::binder::{BindContext, Binder};
 use crate::bind::definitions::temporary::all_tables;
 use crate::bind::definitions::{DdlBinder, alter, lock_table};
@@ -14,7 +15,7 @@ use crate::bind::{
     BindSettings, Bound, Control, Signature, access, is_passed_as_text, procedures, system_columns,
 };
 use crate::ddl::Ddl;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::{Parsed, ast};
 use orrery_plan::optimize::Guide;
@@ -22,6 +23,7 @@ use orrery_types::catalog::Catalog;
 use orrery_types::{CastContext, SqlType};
 use std::cell::RefCell;
 use std::rc::Rc;
+use std::sync::Arc;
 
 /// Binds a statement, and optimizes it if it reads or changes rows.
 /// `param_types`: those given beforehand (`Unknown` where not); the rest
@@ -32,21 +34,22 @@ pub fn bind(
     param_types: &[SqlType],
     settings: BindSettings,
 ) -> Result<Bound> {
-    bind_with_uses(parsed, catalog, param_types, settings, &Guide::default()).map(|it| it.0)
+    bind_with_uses(parsed, catalog, param_types, settings, &Guide::default(), &Arc::default()).map(|it| it.0)
 }
 
-/// As [`bind`], with a guide for the optimizer. Also returns how each parameter got its type, and what a served session tells its client.
+/// As [`bind`], with a guide for the optimizer and limits on time and memory. Also returns how each parameter got its type, and what a served session tells its client.
 pub fn bind_with_uses(
     parsed: &Parsed,
     catalog: &Catalog,
     param_types: &[SqlType],
     settings: BindSettings,
     guide: &Guide,
+    governor: &Arc<Governor>,
 ) -> Result<(Bound, Vec<ParamUse>, Signature)> {
     access::admit(catalog, parsed)?;
-    let mut attempt = Attempt::default();
+    let mut attempt = Attempt { limits: Limits::new(governor.clone()), ..Attempt::default() };
     let bound = match bind_in_attempts(parsed, catalog, param_types, settings, &mut attempt)? {
-        Unoptimized::Rows(plan) => Bound::Dml(plan.optimize(settings.methods, guide.clone())?),
+        Unoptimized::Rows(plan) => Bound::Dml(plan.optimize(settings.methods, guide.clone(), governor)?),
         Unoptimized::Other(bound) => access::authorize(catalog, &parsed.statement, bound)?,
     };
     Ok((bound, attempt.param_uses.all(parsed.param_count as usize), attempt.signature.take()))
@@ -58,10 +61,16 @@ pub(super) fn bind_recorded(
     catalog: &Catalog,
     param_types: &[SqlType],
     settings: BindSettings,
-    recorder: Option<Rc<RefCell<Recorder>>>,
+    (recorder, limits): (Option<Rc<RefCell<Recorder>>>, Limits),
 ) -> Result<()> {
-    bind_in_attempts(parsed, catalog, param_types, settings, &mut Attempt { recorder, ..Attempt::default() })
-        .map(drop)
+    bind_in_attempts(
+        parsed,
+        catalog,
+        param_types,
+        settings,
+        &mut Attempt { recorder, limits, ..Attempt::default() },
+    )
+    .map(drop)
 }
 
 #[inline]
@@ -114,6 +123,7 @@ struct Attempt {
     param_uses: Rc<ParamUses>,
     signature: Rc<RefCell<Signature>>,
     recorder: Option<Rc<RefCell<Recorder>>>,
+    limits: Limits,
 }
 
 impl Attempt {
@@ -136,6 +146,7 @@ impl Attempt {
             shared.signature = is_of_rows.then(|| self.signature.clone());
             shared.parameters.take_as_texts(is_passed_as_text);
         }
+        shared.limits = self.limits.clone();
         shared.called = parsed.of.clone();
         shared.recorder = self.recorder.clone();
         shared.keys.marks.is_cursor = parsed.is_cursor;

@@ -39,6 +39,11 @@ impl SessionLocks {
         self.owner
     }
 
+    /// How many different locks the session holds.
+    pub fn count(&self) -> usize {
+        lock(&self.held).len()
+    }
+
     /// Whether the session holds any lock.
     pub fn holds_any(&self) -> bool {
         !lock(&self.held).is_empty()

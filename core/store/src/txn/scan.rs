@@ -23,6 +23,8 @@ use std::sync::{Arc, Mutex};
 
 /// Bytes of rows after which a step ends, whatever its sink wants: a small part of a poll's budget.
 const STEP_BYTES_MAX: usize = 64 << 10;
+/// A longer value is the last of its call to the sink.
+const LONG_VALUE_BYTES: usize = 16 << 10;
 /// Newer entries that a search for the first row reads at first, and its steps before it is left to a scan.
 const FIRST_ENTRY_COUNT: usize = 4;
 const FIRST_STEP_COUNT_MAX: usize = 16;
@@ -619,7 +621,8 @@ impl<'a, 's> Output<'a, 's> {
         }
         self.row_count += 1;
         self.byte_count += key_prefix.len() + key_suffix.len() + value.len();
-        self.flush_if_full()
+        // The sink limits its batch in bytes, which it can do only between two calls.
+        if value.len() > LONG_VALUE_BYTES { self.flush() } else { self.flush_if_full() }
     }
 
     /// After a leaf: hands over what is worth a call, so that the next leaf comes into the cache meanwhile.

@@ -6,6 +6,7 @@
 use super::Spans;
 use super::nfa::{Automaton, Compiler};
 use super::parse::{Node, Preference};
+use super::subject::Subject;
 use orrery_base::Result;
 
 /// What a part of an expression has in it.
@@ -226,7 +227,7 @@ fn repeat(whole: &Node, compiler: &mut Compiler<'_>) -> Result<Subexpression> {
 }
 
 /// Divides a span among the parts of `part`; `false` where that cannot be, which only a back reference is a reason for.
-pub fn divide(part: &Subexpression, text: &[char], span: (usize, usize), spans: &mut Spans) -> bool {
+pub fn divide(part: &Subexpression, text: &Subject<'_>, span: (usize, usize), spans: &mut Spans) -> bool {
     match &part.kind {
         Kind::Lump => true,
         Kind::Keep(number, inner) => {
@@ -245,7 +246,9 @@ pub fn divide(part: &Subexpression, text: &[char], span: (usize, usize), spans: 
             done
         }),
         Kind::Sequence(parts, tails) => divide_sequence(parts, tails, text, span, spans),
-        Kind::Back { number, least, most } => repeats(text, span, spans[*number], *least, *most),
+        Kind::Back { number, least, most } => {
+            text.spend(span.1 - span.0) && repeats(text.chars, span, spans[*number], *least, *most)
+        }
         Kind::Repeat { part, groups, least, most } => {
             Iteration { part, groups, least: *least as usize, most: *most, text }.divide(span, spans)
         }
@@ -255,7 +258,7 @@ pub fn divide(part: &Subexpression, text: &[char], span: (usize, usize), spans: 
 fn divide_sequence(
     parts: &[Subexpression],
     tails: &[Automaton],
-    text: &[char],
+    text: &Subject<'_>,
     (begin, end): (usize, usize),
     spans: &mut Spans,
 ) -> bool {
@@ -271,7 +274,7 @@ fn divide_sequence(
         }
         let before = spans.clone();
         if divide(first, text, (begin, middle), spans)
-            && divide_sequence(rest, tails, text, (middle, end), spans)
+            && text.nested(|| divide_sequence(rest, tails, text, (middle, end), spans))
         {
             return true;
         }
@@ -309,7 +312,7 @@ struct Iteration<'a> {
     groups: &'a [usize],
     least: usize,
     most: Option<u32>,
-    text: &'a [char],
+    text: &'a Subject<'a>,
 }
 
 impl Iteration<'_> {
@@ -322,36 +325,60 @@ impl Iteration<'_> {
         }
         let least = self.least.max(1);
         let most = self.most.map_or(end - begin, |most| (end - begin).min(most as usize)).max(least);
-        self.next((begin, end), 1, (least, most), spans) || may_be_none
+        self.search((begin, end), (least, most), spans) || may_be_none
     }
 
-    /// Repetition `number` and those after it.
-    fn next(
-        &self,
-        (begin, end): (usize, usize),
-        number: usize,
-        (least, most): (usize, usize),
-        spans: &mut Spans,
-    ) -> bool {
-        let mut middles = self.part.automaton.ends(self.text, begin, end);
-        if !self.part.prefers_shorter {
-            middles.reverse();
-        }
-        for middle in middles {
+    /// Backtracks over the ends of the repetitions. It keeps its own stack, because there may be one for each character.
+    fn search(&self, (begin, end): (usize, usize), (least, most): (usize, usize), spans: &mut Spans) -> bool {
+        let mut stack = vec![self.repetition(begin, end, spans)];
+        let mut kept_bytes = stack[0].bytes;
+        loop {
+            let number = stack.len();
+            let Some(last) = stack.last_mut() else { return false };
+            spans.clone_from(&last.spans);
+            let Some(middle) = last.middles.pop() else {
+                kept_bytes -= last.bytes;
+                stack.pop();
+                continue;
+            };
             let is_last = middle == end;
             let is_needed = number < least && least - number >= end - middle;
-            if !is_last && (number >= most || middle == begin && !is_needed) || is_last && number < least {
+            if !is_last && (number >= most || middle == last.begin && !is_needed) || is_last && number < least
+            {
                 continue;
             }
-            let before = spans.clone();
             self.groups.iter().for_each(|group| spans[*group] = None);
-            if divide(self.part, self.text, (begin, middle), spans)
-                && (is_last || self.next((middle, end), number + 1, (least, most), spans))
-            {
+            if !divide(self.part, self.text, (last.begin, middle), spans) {
+                continue;
+            }
+            if is_last {
                 return true;
             }
-            *spans = before;
+            let next = self.repetition(middle, end, spans);
+            kept_bytes += next.bytes;
+            if !self.text.may_keep(kept_bytes) {
+                return false;
+            }
+            stack.push(next);
         }
-        false
     }
+
+    fn repetition(&self, begin: usize, end: usize, spans: &Spans) -> Repetition {
+        let mut middles = self.part.automaton.ends(self.text, begin, end);
+        if self.part.prefers_shorter {
+            middles.reverse();
+        }
+        let bytes = size_of::<Repetition>() + size_of_val(&middles[..]) + size_of_val(&spans[..]);
+        Repetition { begin, middles, spans: spans.clone(), bytes }
+    }
+}
+
+/// One repetition during [`Iteration::search`].
+struct Repetition {
+    begin: usize,
+    /// The ends that were not tried yet, the preferred one last.
+    middles: Vec<usize>,
+    /// The groups as they were before it.
+    spans: Spans,
+    bytes: usize,
 }

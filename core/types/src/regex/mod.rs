@@ -14,10 +14,12 @@
 mod dissect;
 mod nfa;
 mod parse;
+mod subject;
 
 use dissect::Subexpression;
 use nfa::Automaton;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Governor, Result, SqlState};
+use subject::Subject;
 
 /// How a pattern is read and matched.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -95,20 +97,29 @@ impl Regex {
     }
 
     /// Whether it matches somewhere.
-    pub fn is_match(&self, text: &[char]) -> Result<bool> {
+    pub fn is_match(&self, text: &[char], governor: &Governor) -> Result<bool> {
         if self.has_back_references {
-            return Ok(self.find(text, 0)?.is_some());
+            return Ok(self.find(text, 0, governor)?.is_some());
         }
-        Ok(self.whole.matches_somewhere(text, 0))
+        let text = Subject::new(text, governor);
+        let found = self.whole.matches_somewhere(&text, 0);
+        text.finish().map(|()| found)
     }
 
     /// The first match at or after character `from`: its span, then its groups'.
-    pub fn find(&self, text: &[char], from: usize) -> Result<Option<Spans>> {
-        if from > text.len() || !self.whole.matches_somewhere(text, from) {
+    pub fn find(&self, text: &[char], from: usize, governor: &Governor) -> Result<Option<Spans>> {
+        let text = Subject::new(text, governor);
+        let found = self.search(&text, from);
+        text.finish().and(found)
+    }
+
+    fn search(&self, text: &Subject<'_>, from: usize) -> Result<Option<Spans>> {
+        if from > text.chars.len() || !self.whole.matches_somewhere(text, from) {
             return Ok(None);
         }
-        for begin in from..=text.len() {
-            let ends = self.whole.ends(text, begin, text.len());
+        for begin in from..=text.chars.len() {
+            text.finish()?;
+            let ends = self.whole.ends(text, begin, text.chars.len());
             let tries: Box<dyn Iterator<Item = &usize>> =
                 if self.prefers_shorter { Box::new(ends.iter()) } else { Box::new(ends.iter().rev()) };
             for &end in tries {
@@ -136,7 +147,9 @@ mod tests {
 
     fn check(pattern: &str, text: &str, expected: &str) {
         let chars: Vec<char> = text.chars().collect();
-        let got = match Regex::new(pattern, Options::default()).and_then(|it| it.find(&chars, 0)) {
+        let got = match Regex::new(pattern, Options::default())
+            .and_then(|it| it.find(&chars, 0, &Governor::default()))
+        {
             Err(error) => error.code().to_string(),
             Ok(None) => "none".to_owned(),
             Ok(Some(spans)) => {

@@ -3,11 +3,14 @@
 
 use super::invalid;
 use super::parse::{Node, Parsed, Place, Set};
+use super::subject::Subject;
 use orrery_base::Result;
 use std::sync::Arc;
 
 /// States an expression may have in all.
 const STATE_COUNT_MAX: usize = 50_000;
+/// The work of starting a run, beside that for its states.
+const RUN_WORK: usize = 100;
 
 #[derive(Debug)]
 enum State {
@@ -30,12 +33,15 @@ enum State {
 pub struct Automaton {
     states: Vec<State>,
     start: usize,
+    /// The most work that one state takes for one character.
+    step_work: usize,
 }
 
 /// Makes automata of the parts of one expression.
 pub struct Compiler<'a> {
     groups: Vec<Option<&'a Node>>,
     state_count: usize,
+    visit_count: usize,
     /// Whether what a back reference stands for is being added.
     is_repeating_group: bool,
 }
@@ -45,7 +51,7 @@ impl<'a> Compiler<'a> {
     pub fn new(parsed: &'a Parsed) -> Self {
         let mut groups = vec![None; parsed.group_count + 1];
         collect(&parsed.node, &mut groups);
-        Compiler { groups, state_count: 0, is_repeating_group: false }
+        Compiler { groups, state_count: 0, visit_count: 0, is_repeating_group: false }
     }
 
     /// The automaton of a part. Errors: 2201B when it grows too large.
@@ -60,7 +66,9 @@ impl<'a> Compiler<'a> {
         for node in nodes.iter().rev() {
             next = self.add(&mut states, node, next, 0)?;
         }
-        Ok(Automaton { states, start: next })
+        let work = |state: &State| if let State::One(set, _) = state { set.range_count() } else { 0 };
+        let step_work = 4 + states.iter().map(work).max().unwrap_or(0);
+        Ok(Automaton { states, start: next, step_work })
     }
 
     fn push(&mut self, states: &mut Vec<State>, state: State) -> Result<usize> {
@@ -75,7 +83,9 @@ impl<'a> Compiler<'a> {
     /// Adds what matches `node` and goes on to `next`; answers where it begins.
     fn add(&mut self, states: &mut Vec<State>, node: &Node, next: usize, depth: usize) -> Result<usize> {
         // Back references may stand for groups with back references in them.
-        if depth > 1000 {
+        // Repetitions of an empty group add no states, but take time.
+        self.visit_count += 1;
+        if depth > 1000 || self.visit_count > 200 * STATE_COUNT_MAX {
             return Err(invalid("regular expression is too complex"));
         }
         let depth = depth + 1;
@@ -187,7 +197,14 @@ impl Active {
 }
 
 impl Automaton {
-    fn enter(&self, active: &mut Active, stack: &mut Vec<usize>, state: usize, text: &[char], at: usize) {
+    fn enter(
+        &self,
+        active: &mut Active,
+        stack: &mut Vec<usize>,
+        state: usize,
+        text: &Subject<'_>,
+        at: usize,
+    ) {
         stack.push(state);
         while let Some(state) = stack.pop() {
             if std::mem::replace(&mut active.seen[state], at) == at {
@@ -198,7 +215,7 @@ impl Automaton {
                 State::One(..) => active.list.push(state),
                 State::Fork(a, b) => stack.extend([*b, *a]),
                 State::Place(place, next) => {
-                    if holds(*place, text, at) {
+                    if holds(*place, text.chars, at) {
                         stack.push(*next);
                     }
                 }
@@ -216,12 +233,15 @@ impl Automaton {
     /// whether to go on.
     fn run(
         &self,
-        text: &[char],
+        text: &Subject<'_>,
         begin: usize,
         limit: usize,
         anywhere: bool,
         mut visit: impl FnMut(usize) -> bool,
     ) {
+        if !text.spend(self.states.len() + RUN_WORK) {
+            return;
+        }
         let (mut now, mut then) = (Active::new(self.states.len()), Active::new(self.states.len()));
         let mut stack = Vec::new();
         self.enter(&mut now, &mut stack, self.start, text, begin);
@@ -235,7 +255,10 @@ impl Automaton {
             if at == limit || now.list.is_empty() && !anywhere {
                 return;
             }
-            let c = text[at];
+            if !text.spend(self.step_work * (now.list.len() + 1)) {
+                return;
+            }
+            let c = text.chars[at];
             then.list.clear();
             then.accepts = false;
             for &state in &now.list {
@@ -250,7 +273,7 @@ impl Automaton {
     }
 
     /// All places up to `limit` where a match that begins at `begin` may end, ascending.
-    pub fn ends(&self, text: &[char], begin: usize, limit: usize) -> Vec<usize> {
+    pub fn ends(&self, text: &Subject<'_>, begin: usize, limit: usize) -> Vec<usize> {
         let mut ends = Vec::new();
         self.run(text, begin, limit, false, |at| {
             ends.push(at);
@@ -260,7 +283,7 @@ impl Automaton {
     }
 
     /// Whether a span matches.
-    pub fn matches(&self, text: &[char], (begin, end): (usize, usize)) -> bool {
+    pub fn matches(&self, text: &Subject<'_>, (begin, end): (usize, usize)) -> bool {
         let mut last = None;
         self.run(text, begin, end, false, |at| {
             last = Some(at);
@@ -270,25 +293,25 @@ impl Automaton {
     }
 
     /// Whether there is a match at or after a place.
-    pub fn matches_somewhere(&self, text: &[char], from: usize) -> bool {
+    pub fn matches_somewhere(&self, text: &Subject<'_>, from: usize) -> bool {
         let mut found = false;
-        self.run(text, from, text.len(), true, |_| {
+        self.run(text, from, text.chars.len(), true, |_| {
             found = true;
             false
         });
         found
     }
 
-    fn begins_at(&self, text: &[char], at: usize) -> bool {
+    fn begins_at(&self, text: &Subject<'_>, at: usize) -> bool {
         let mut found = false;
-        self.run(text, at, text.len(), false, |_| {
+        self.run(text, at, text.chars.len(), false, |_| {
             found = true;
             false
         });
         found
     }
 
-    fn ends_at(&self, text: &[char], end: usize) -> bool {
-        (0..=end).rev().any(|begin| self.matches(text, (begin, end)))
+    fn ends_at(&self, text: &Subject<'_>, end: usize) -> bool {
+        (0..=end).rev().take_while(|_| text.spend(1)).any(|begin| self.matches(text, (begin, end)))
     }
 }

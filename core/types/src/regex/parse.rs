@@ -17,6 +17,10 @@ impl Set {
         self.ranges.iter().any(|&(low, high)| low <= c && c <= high) != self.negated
     }
 
+    pub fn range_count(&self) -> usize {
+        self.ranges.len()
+    }
+
     fn add(&mut self, low: char, high: char) {
         self.ranges.push((low, high));
     }
@@ -103,6 +107,9 @@ const REPEAT_MAX: u32 = 255;
 /// How deep parentheses may stand in one another.
 const DEPTH_MAX: usize = 200;
 
+/// A pattern's tree takes about 100 times its bytes. Unless it is mostly comments, a longer one has too many states anyway.
+const PATTERN_BYTES_MAX: usize = 1 << 20;
+
 struct Parser {
     chars: Vec<char>,
     at: usize,
@@ -122,6 +129,9 @@ pub fn parse(pattern: &str, options: Options) -> Result<Parsed> {
     };
     if pattern.starts_with("***") && !options.literal {
         return Err(invalid("quantifier operand invalid"));
+    }
+    if pattern.len() > PATTERN_BYTES_MAX {
+        return Err(invalid("regular expression is too complex"));
     }
     let mut chars: Vec<char> = pattern.chars().collect();
     if !options.literal {

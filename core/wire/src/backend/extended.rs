@@ -19,6 +19,8 @@ use std::sync::Arc;
 
 /// A parameter's bytes are read about this much faster than a statement's are parsed.
 const VALUE_SPEEDUP: usize = 16;
+/// About what an open portal takes beside its parameters.
+const PORTAL_BYTES: usize = 16 << 10;
 
 impl<T: Transport, H: Host> Backend<T, H> {
     pub(super) async fn parse(&mut self, name: &str, text: &str, oids: Vec<u32>) -> Step {
@@ -59,6 +61,12 @@ impl<T: Transport, H: Host> Backend<T, H> {
             );
         }
         bind.formats.check(given, "parameters")?;
+        let value_bytes: usize = bind.values.iter().flatten().map(|it| it.len()).sum();
+        let is_counted = !name.is_empty() || value_bytes > PORTAL_BYTES;
+        if is_counted && name.is_empty() {
+            self.portals.remove("");
+        }
+        let kept = if is_counted { self.session.keep(PORTAL_BYTES + value_bytes)? } else { None };
         let value = |index: usize| match bind.values[index] {
             Some(bytes) => self.session.off_thread(bytes.len() / VALUE_SPEEDUP, || {
                 self.parameter(bytes, bind.formats.is_binary(index), &statement, index)
@@ -76,7 +84,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         if let Some(fields) = &statement.description.fields {
             bind.result_formats.check(fields.len(), "columns")?;
         }
-        let mut portal = Portal::new(statement, bind.result_formats, params);
+        let mut portal = Portal { _kept: kept, ..Portal::new(statement, bind.result_formats, params) };
         if !name.is_empty() {
             portal.number = self.session.number_portal();
             Box::pin(self.take_snapshot(&mut portal)).await?;

@@ -26,11 +26,22 @@ pub(super) struct Portal {
     pub(super) number: u64,
     /// Its rows are in the session's cursor of its name.
     pub(super) is_cursor: bool,
+    /// Counts its memory until it is dropped.
+    pub(super) _kept: Option<orrery_engine::Kept>,
 }
 
 impl Portal {
     pub(super) fn new(statement: Arc<Described>, formats: Formats, params: Option<Vec<Datum>>) -> Portal {
-        Portal { statement, formats, params, has_failed: false, cursor: None, number: 0, is_cursor: false }
+        Portal {
+            statement,
+            formats,
+            params,
+            has_failed: false,
+            cursor: None,
+            number: 0,
+            is_cursor: false,
+            _kept: None,
+        }
     }
 }
 

@@ -337,8 +337,8 @@ macro_rules! unnest {
         &[SqlType::TextBacked(TextBacked::Multirange(Span::$span))],
         ResultType::Fixed(SqlType::TextBacked(TextBacked::Range(Span::$span))),
         true,
-        |values, types| {
-            let all = covered(&values[0], types[0])?;
+        |values, call| {
+            let all = covered(&values[0], call.types[0])?;
             Ok(all.iter().map(|it| text(ranges::text(it, None))).collect())
         },
     )),*] };

@@ -2,7 +2,8 @@
 //! silent.
 
 use super::datetimes::DateTime;
-use orrery_base::{Error, Result, SqlState};
+use crate::eval::sizes::ITEM_BYTES;
+use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_types::civil::Zone;
 use orrery_types::json::{Node, Value};
 use orrery_types::jsonpath::{JsonPath, Method, Operator, Path, Step};
@@ -10,6 +11,9 @@ use orrery_types::numeric::Numeric;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+
+/// The work of one step or comparison, in the governor's units.
+const STEP_WORK: usize = 64;
 
 /// Why a run ended early.
 #[derive(Debug)]
@@ -85,6 +89,7 @@ pub struct Evaluator<'d> {
     pub variables: &'d Node,
     /// The zone for timestamps without one, where they may be compared with others.
     pub zone: Option<Zone>,
+    governor: &'d Governor,
     /// Where the value's objects would be, by where their texts begin: what `keyvalue` calls them by.
     offsets: std::cell::OnceCell<BTreeMap<usize, i64>>,
 }
@@ -106,8 +111,14 @@ type Matches<'d> = Vec<Item<'d>>;
 
 impl<'d> Evaluator<'d> {
     /// A run to be made.
-    pub fn new(path: &'d JsonPath, root: &'d Node, variables: &'d Node, zone: Option<Zone>) -> Evaluator<'d> {
-        Evaluator { path, root, variables, zone, offsets: std::cell::OnceCell::new() }
+    pub fn new(
+        path: &'d JsonPath,
+        root: &'d Node,
+        variables: &'d Node,
+        zone: Option<Zone>,
+        governor: &'d Governor,
+    ) -> Evaluator<'d> {
+        Evaluator { path, root, variables, zone, governor, offsets: std::cell::OnceCell::new() }
     }
 
     /// All values that the path finds, and what stopped it. `only_whether`: it only matters whether there are any.
@@ -121,7 +132,20 @@ impl<'d> Evaluator<'d> {
         };
         let stopped =
             self.steps(&self.path.steps, Item::Part(self.root), &around, !self.path.strict, &mut found);
-        (found.into_iter().map(Item::into_node).collect(), stopped.err())
+        // The same part may be found many times, and each is copied.
+        let copied_bytes = |item: &Item<'_>| match item {
+            Item::Part(node) => node.end - node.start + ITEM_BYTES * node.count(),
+            _ => 0,
+        };
+        let mut bytes = 0;
+        let fits = found.iter().try_for_each(|item| {
+            bytes += copied_bytes(item);
+            self.governor.check_growing(bytes)
+        });
+        match fits.and_then(|()| self.governor.check_value(bytes)) {
+            Ok(()) => (found.into_iter().map(Item::into_node).collect(), stopped.err()),
+            Err(error) => (Vec::new(), Some(Stop::Hard(error))),
+        }
     }
 
     fn lax(&self) -> bool {
@@ -137,7 +161,9 @@ impl<'d> Evaluator<'d> {
         unwrap: bool,
         found: &mut Matches<'d>,
     ) -> Result<(), Stop> {
+        self.governor.spend(STEP_WORK).map_err(Stop::Hard)?;
         let Some((step, rest)) = steps.split_first() else {
+            self.governor.check_growing(ITEM_BYTES * found.len()).map_err(Stop::Hard)?;
             found.push(item);
             return Ok(());
         };
@@ -311,6 +337,7 @@ impl<'d> Evaluator<'d> {
             };
         }
         let parts = if is_array { self.children(&item) } else { vec![item.clone()] };
+        self.governor.spend(parts.len()).map_err(Stop::Hard)?;
         let length = parts.len() as i64;
         let inner = Around { length: Some(length), only_whether: false, ..around.clone() };
         for (from, to) in ranges {
@@ -525,7 +552,7 @@ impl<'d> Evaluator<'d> {
                 let matches = |item: &Item<'d>| match item.value() {
                     Some(Value::String(text)) => {
                         let chars: Vec<char> = text.chars().collect();
-                        regex.is_match(&chars).map(Some).map_err(Stop::Hard)
+                        regex.is_match(&chars, self.governor).map(Some).map_err(Stop::Hard)
                     }
                     _ => Ok(None),
                 };
@@ -545,6 +572,7 @@ impl<'d> Evaluator<'d> {
     fn any(&self, truths: impl Iterator<Item = Result<Truth, Stop>>) -> Result<Truth, Stop> {
         let (mut holds, mut is_unknown) = (false, false);
         for truth in truths {
+            self.governor.spend(STEP_WORK).map_err(Stop::Hard)?;
             match truth? {
                 None if !self.lax() => return Ok(None),
                 None => is_unknown = true,

@@ -16,6 +16,7 @@ use orrery_expr::{Expr, SubqueryUse};
 use orrery_parse::ast::{self, Name};
 use orrery_plan::Field;
 use orrery_plan::logical::{ColumnId, Logical, Query};
+use orrery_plan::optimize::stays_small;
 use orrery_types::catalog::{Catalog, Function, ValueType};
 use orrery_types::datum::Datum;
 use orrery_types::{CastContext, SqlType};
@@ -242,6 +243,11 @@ impl Binder<'_> {
                 !arg.is_volatile() || own.is_some_and(|own| uses(&expr, own) == 1)
             })
         {
+            let copied =
+                |(index, arg): &(usize, usize)| uses(&expr, *index).saturating_mul(call.args[*arg].size().0);
+            self.shared
+                .limits
+                .check_size(slots.iter().map(copied).fold(0, usize::saturating_add), call.at)?;
             let expr = replaced(expr, &by_slot);
             let expr = self.refolded(expr)?;
             return Ok(strict(call, expr));
@@ -280,6 +286,12 @@ impl Binder<'_> {
                 root = Logical::Filter { input: Box::new(root), predicates };
             }
         }
+        for arg in args {
+            self.shared.limits.check_copies(arg, 1, call.at)?;
+        }
+        let copied =
+            |(index, arg): &(usize, usize)| uses_in(&mut root, *index).saturating_mul(args[*arg].size().0);
+        self.shared.limits.check_size(slots.iter().map(copied).fold(0, usize::saturating_add), call.at)?;
         let by_slot = |index: usize| slots.iter().find(|it| it.0 == index).map(|it| args[it.1].clone());
         replace_in(&mut root, &by_slot);
         Ok(Body { root, columns, slots: Vec::new() })
@@ -343,16 +355,18 @@ impl Binder<'_> {
 
     /// Computes anew what became constant.
     fn refolded(&mut self, mut expr: Expr) -> Result<Expr> {
-        let mut failed = None;
+        let (mut failed, mut is_constant) = (None, true);
         expr.children_mut(|child| {
             let own = std::mem::replace(child, Expr::bool(true));
             match self.refolded(own) {
                 Ok(folded) => *child = folded,
                 Err(error) => failed = Some(error),
             }
+            is_constant &= matches!(child, Expr::Literal { .. });
         });
         match failed {
             Some(error) => Err(error),
+            None if !is_constant => Ok(expr),
             // An error is the execution's, which may never come to it.
             None => Ok(self.fold(expr.clone()).unwrap_or(expr)),
         }
@@ -401,7 +415,12 @@ fn computed(root: &Logical, expr: Expr) -> Option<Expr> {
                 doubled = doubled || count != 1 && value.is_volatile();
             }
             let inner = |id: usize| exprs.iter().find(|it| it.0 == id).map(|it| it.1.clone());
-            if doubled { None } else { computed(input, expr.replace_columns(&inner)) }
+            let size_of = |id| exprs.iter().find(|it| it.0 == id).map(|it| it.1.size().0);
+            if doubled || !matches!(expr, Expr::Column { .. }) && !stays_small(&expr, &size_of) {
+                None
+            } else {
+                computed(input, expr.replace_columns(&inner))
+            }
         }
         Logical::Values { columns, rows } if columns.is_empty() && rows.len() == 1 => {
             (!expr.has_columns()).then_some(expr)
@@ -418,6 +437,11 @@ fn uses(expr: &Expr, slot: usize) -> usize {
         false
     });
     count
+}
+
+fn uses_in(node: &mut Logical, slot: usize) -> usize {
+    let own: usize = node.exprs_mut().into_iter().map(|expr| uses(expr, slot)).sum();
+    own + node.inputs_mut().into_iter().map(|input| uses_in(input, slot)).sum::<usize>()
 }
 
 /// The expression with values in place of parameters.

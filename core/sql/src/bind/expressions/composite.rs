@@ -79,6 +79,16 @@ impl ExprBinder<'_, '_> {
         }))
     }
 
+    /// `t.*` outside of a list is the row of `t`, even if a column has that name too.
+    pub(crate) fn row_of_star(&mut self, input: &ast::Expr) -> Result<Expr> {
+        if let ExprKind::Column { table: None, name } = &input.kind
+            && let Some(row) = self.whole_row(name)?
+        {
+            return Ok(row);
+        }
+        self.expr(input)
+    }
+
     /// `(input).name`
     pub(crate) fn field(&mut self, input: &ast::Expr, name: &Name) -> Result<Expr> {
         let scope = self.scope;

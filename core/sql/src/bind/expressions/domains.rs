@@ -57,11 +57,13 @@ impl Binder<'_> {
         }
         for domain in domains {
             for Check { name, expression, .. } in &domain.checks {
+                self.shared.limits.check_copies(&value, tests.len() + 2, at)?;
                 let tree = orrery_parse::stored::expression(expression)?;
                 let bound = self.for_stored_text().domain_check(domain, &tree, &value)?;
                 tests.push((crate::bind::without_positions(bound), text(name)));
             }
         }
+        self.shared.limits.check_height(tests.len(), at)?;
         for (test, name) in tests {
             let out = result.ty();
             let args = vec![result, test, text(names::last(&ty.name)), name];

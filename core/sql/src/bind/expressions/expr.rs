@@ -70,9 +70,16 @@ impl<'a> Binder<'a> {
 
 impl ExprBinder<'_, '_> {
     /// Binds an expression over the columns of `scope`.
-    #[inline]
     pub(crate) fn expr(&mut self, expr: &ast::Expr) -> Result<Expr> {
-        if expr.at >= FIRST_NODE { self.recorded(expr) } else { self.node(expr) }
+        self.binder.enter_level(expr.at)?;
+        let bound = if expr.at >= FIRST_NODE { self.recorded(expr) } else { self.node(expr) };
+        self.binder.leave_level();
+        if let Ok(bound) = &bound
+            && !matches!(bound, Expr::Literal { .. } | Expr::Column { .. } | Expr::Param { .. })
+        {
+            self.binder.shared.limits.check_copies(bound, 1, expr.at)?;
+        }
+        bound
     }
 
     fn recorded(&mut self, expr: &ast::Expr) -> Result<Expr> {
@@ -147,7 +154,8 @@ impl ExprBinder<'_, '_> {
             ExprKind::Subscript { input, subscripts } => self.subscript(input, subscripts, at),
             ExprKind::Row(parts) => self.row_value(parts, at),
             ExprKind::Field { input, name } => self.field(input, name),
-            ExprKind::AllFields(input) | ExprKind::Coerced { input, .. } => self.expr(input),
+            ExprKind::AllFields(input) => self.row_of_star(input),
+            ExprKind::Coerced { input, .. } => self.expr(input),
             ExprKind::Direct(input) => self.direct_argument(input),
             ExprKind::Like { input, pattern, escape, negated, fold_case } => {
                 self.like((input, pattern, escape.as_deref()), *negated, *fold_case, at)
@@ -381,8 +389,8 @@ impl ExprBinder<'_, '_> {
         if self.binder.names().users_functions(&name.text).iter().all(|it| it.inputs().len() != 1) {
             return Ok(None);
         }
-        let row = ExprKind::Column { table: None, name: table.clone() };
-        let args = vec![ast::Expr { kind: row, at: table.at }];
+        let row = ast::Expr { kind: ExprKind::Column { table: None, name: table.clone() }, at: table.at };
+        let args = vec![ast::Expr { kind: ExprKind::AllFields(Box::new(row)), at: table.at }];
         self.users_call(&FunctionCall::plain(name.clone(), args), name.at)
     }
 
@@ -480,6 +488,7 @@ impl ExprBinder<'_, '_> {
                 if bound.is_volatile() {
                     return Err(Error::unsupported("CASE of a volatile expression").at(operand.at));
                 }
+                self.binder.shared.limits.check_copies(&bound, branches.len(), operand.at)?;
                 Some((self.binder.known(bound, location(operand))?, location(operand)))
             }
             None => None,

@@ -34,6 +34,7 @@ impl ExprBinder<'_, '_> {
             return Err(Error::unsupported("IN of a volatile expression").at(at));
         }
         self.binder.share_type((bound.ty(), at_input), &mut items)?;
+        self.binder.shared.limits.check_copies(&bound, items.len(), at)?;
         let mut tests = Vec::with_capacity(items.len());
         for item in items {
             tests.push(self.binder.operator("=", vec![(bound.clone(), at_input), item], at)?);

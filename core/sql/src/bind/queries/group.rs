@@ -1,7 +1,7 @@
 //! GROUP BY: what may stand in the output of a grouped query, and in which terms.
 
 use crate::bind::binder::Binder;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_expr::{AggregateCall, Expr, Stage, SubqueryUse};
 use orrery_parse::ast;
 use orrery_plan::JoinKind;
@@ -161,7 +161,7 @@ impl Grouping {
             let having: Vec<Datum> = sets
                 .iter()
                 .enumerate()
-                .filter(|it| it.1.contains(&place))
+                .filter(|it| it.1.binary_search(&place).is_ok())
                 .map(|it| Datum::Int4(it.0 as i32))
                 .collect();
             let ty = group.ty();
@@ -257,35 +257,36 @@ fn ungrouped(binder: &Binder<'_>, id: ColumnId, by_subquery: bool) -> Error {
 /// Grouping sets that one query may come to.
 const SET_COUNT_MAX: usize = 4096;
 
-/// The grouping sets that GROUP BY asks for, as expressions; `None` for one set of plain expressions. Errors: 54000, 54011.
-pub(crate) fn grouping_sets(items: &[ast::GroupItem]) -> Result<Option<Vec<Vec<ast::Expr>>>> {
+type Set<'a> = Vec<&'a ast::Expr>;
+
+/// The grouping sets that GROUP BY asks for; `None` for one set of plain expressions. Errors: 54001, 54011, 53200.
+pub(crate) fn grouping_sets<'a>(
+    items: &'a [ast::GroupItem],
+    governor: &Governor,
+) -> Result<Option<Vec<Set<'a>>>> {
     if items.iter().all(|item| matches!(item, ast::GroupItem::Expr(_))) {
         return Ok(None);
     }
-    let mut all: Vec<Vec<ast::Expr>> = vec![Vec::new()];
+    let mut all: Vec<Set<'a>> = vec![Vec::new()];
     for item in items {
-        let own = sets_of(item)?;
-        if all.len().saturating_mul(own.len()) > SET_COUNT_MAX {
-            let message = format!("too many grouping sets present (maximum {SET_COUNT_MAX})");
-            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message));
-        }
-        let mut product = Vec::with_capacity(all.len() * own.len());
-        for left in &all {
-            for right in &own {
-                product.push(left.iter().chain(right).cloned().collect());
-            }
-        }
-        all = product;
+        let own = sets_of(item, governor)?;
+        check_set_count(all.len().saturating_mul(own.len()))?;
+        let pairs = all.iter().flat_map(|left| own.iter().map(move |right| (left, right)));
+        all = collect_sets(pairs.map(|(left, right)| [&left[..], right].concat()), governor)?;
     }
     Ok(Some(all))
 }
 
-fn sets_of(item: &ast::GroupItem) -> Result<Vec<Vec<ast::Expr>>> {
-    Ok(match item {
-        ast::GroupItem::Expr(expr) => vec![vec![expr.clone()]],
-        ast::GroupItem::List(exprs) => vec![exprs.clone()],
+fn sets_of<'a>(item: &'a ast::GroupItem, governor: &Governor) -> Result<Vec<Set<'a>>> {
+    match item {
+        ast::GroupItem::Expr(expr) => Ok(vec![vec![expr]]),
+        ast::GroupItem::List(exprs) => Ok(vec![exprs.iter().collect()]),
         ast::GroupItem::Rollup(parts, _) => {
-            (0..=parts.len()).rev().map(|count| parts[..count].concat()).collect()
+            check_set_count(parts.len() + 1)?;
+            collect_sets(
+                (0..=parts.len()).rev().map(|count| parts[..count].iter().flatten().collect()),
+                governor,
+            )
         }
         ast::GroupItem::Cube(parts, at) => {
             if parts.len() > 12 {
@@ -295,16 +296,36 @@ fn sets_of(item: &ast::GroupItem) -> Result<Vec<Vec<ast::Expr>>> {
             let pick = |mask: usize| {
                 let chosen =
                     parts.iter().enumerate().filter(|(place, _)| mask >> (parts.len() - 1 - place) & 1 == 1);
-                chosen.flat_map(|(_, part)| part.iter().cloned()).collect()
+                chosen.flat_map(|(_, part)| part).collect()
             };
-            (0..1usize << parts.len()).rev().map(pick).collect()
+            collect_sets((0..1usize << parts.len()).rev().map(pick), governor)
         }
         ast::GroupItem::Sets(items) => {
             let mut all = Vec::new();
             for item in items {
-                all.extend(sets_of(item)?);
+                all.extend(sets_of(item, governor)?);
+                check_set_count(all.len())?;
             }
-            all
+            Ok(all)
         }
-    })
+    }
+}
+
+fn check_set_count(count: usize) -> Result<()> {
+    if count > SET_COUNT_MAX {
+        let message = format!("too many grouping sets present (maximum {SET_COUNT_MAX})");
+        return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message));
+    }
+    Ok(())
+}
+
+/// Collects sets while the plan would have memory for their members.
+fn collect_sets<'a>(sets: impl Iterator<Item = Set<'a>>, governor: &Governor) -> Result<Vec<Set<'a>>> {
+    let mut member_count = 0;
+    let counted = sets.map(|set| {
+        member_count += set.len();
+        governor.spend(set.len())?;
+        governor.check_held(member_count * 4 * size_of::<Datum>()).map(|()| set)
+    });
+    counted.collect()
 }

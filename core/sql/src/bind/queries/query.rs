@@ -21,7 +21,10 @@ use std::rc::Rc;
 impl Binder<'_> {
     /// A query with its WITH.
     pub(crate) fn query(&mut self, query: &ast::Query) -> Result<Query> {
-        self.with(&query.with, |binder| binder.query_body(query))
+        self.enter_level(0)?;
+        let bound = self.with(&query.with, |binder| binder.query_body(query));
+        self.leave_level();
+        bound
     }
 
     /// Binds something in which the names of WITH are known.
@@ -68,6 +71,7 @@ impl Binder<'_> {
         let parameters = &mut self.shared.parameters;
         let mut probe = BindContext::new(self.catalog, &parameters.types, parameters.types.len());
         probe.reading.format = self.reading.format;
+        probe.shared.limits = self.shared.limits.clone();
         probe.ctes.clone_from(self.ctes);
         probe.shared.called.clone_from(&self.shared.called);
         probe.shared.relation_count = self.shared.relation_count;

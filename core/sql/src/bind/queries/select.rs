@@ -177,7 +177,7 @@ impl Binder<'_> {
         distinct: bool,
         outputs: &[Output],
     ) -> Result<Grouping> {
-        let Some(sets) = grouping_sets(items)? else {
+        let Some(sets) = grouping_sets(items, &self.shared.limits.governor)? else {
             let exprs = items.iter().filter_map(|item| match item {
                 ast::GroupItem::Expr(expr) => Some(expr),
                 _ => None,
@@ -196,7 +196,7 @@ impl Binder<'_> {
         let mut numbered: Vec<Vec<usize>> = Vec::with_capacity(sets.len());
         for set in &sets {
             let mut own: Vec<usize> = Vec::with_capacity(set.len());
-            for (expr, output) in self.group_items(scope, set.iter(), outputs)? {
+            for (expr, output) in self.group_items(scope, set.iter().copied(), outputs)? {
                 let is_it = |known: &(Expr, Option<usize>)| known.1 == output && known.0.same(&expr);
                 let place = match groups.iter().position(is_it) {
                     Some(place) => place,
@@ -205,11 +205,10 @@ impl Binder<'_> {
                         groups.len() - 1
                     }
                 };
-                if !own.contains(&place) {
-                    own.push(place);
-                }
+                own.push(place);
             }
             own.sort();
+            own.dedup();
             if !distinct || !numbered.contains(&own) {
                 numbered.push(own);
             }

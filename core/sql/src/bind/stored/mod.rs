@@ -118,6 +118,7 @@ impl Binder<'_> {
         context.actor = self.access().onlooker();
         context.reading = Reading { defines: true, ..self.reading };
         context.views = self.views.to_vec();
+        context.shared.limits = self.shared.limits.clone();
         context.shared.recorder = Some(recorder.clone());
         context
     }

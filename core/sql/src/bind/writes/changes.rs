@@ -65,7 +65,7 @@ impl<'a> Binder<'a> {
     fn part(&self) -> BindContext<'a> {
         let mut part = BindContext::new(self.catalog, &self.shared.parameters.types, 0);
         part.shared.parameters.read.clone_from(&self.shared.parameters.read);
-
+        part.shared.limits = self.shared.limits.clone();
         part.reading.format = self.reading.format;
         part.shared.signature.clone_from(&self.shared.signature);
         part.shared.keys.are_wanted = self.shared.keys.are_wanted;

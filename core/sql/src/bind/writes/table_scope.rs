@@ -130,6 +130,17 @@ impl TableScope {
         expr.replace_columns(&|id| self.computed.iter().find(|it| it.0 == id).map(|it| it.1.clone()))
     }
 
+    /// How many nodes [`TableScope::expanded`] would give.
+    pub(crate) fn expanded_node_count(&self, expr: &Expr) -> usize {
+        let mut count = 0;
+        expr.any(&mut |node| {
+            let is_it = |it: &&(_, Expr)| matches!(node, Expr::Column { id, .. } if *id == it.0);
+            count += self.computed.iter().find(is_it).map_or(1, |it| it.1.size().0);
+            false
+        });
+        count
+    }
+
     /// The expression over ordinals in place of ids.
     pub(crate) fn by_ordinal(&self, expr: Expr, table: &Table) -> Expr {
         let first = self.ids.first().copied().unwrap_or(0);

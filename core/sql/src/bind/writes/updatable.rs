@@ -133,7 +133,9 @@ impl DmlBinder<'_, '_> {
             level: &mut Level::default(),
             ..self.binder.child()
         };
+        child.enter_level(name.at)?;
         let bound = DmlBinder::new(child).view_parts(select, below, verb);
+        self.binder.leave_level();
         for subquery in &mut self.binder.shared.statement.subqueries[first_subquery..] {
             crate::bind::definitions::views::without_positions(&mut subquery.root);
         }
@@ -141,7 +143,9 @@ impl DmlBinder<'_, '_> {
         let (below, fields, exprs, predicate) = bound.map_err(|error| aggregated(error, &view, verb))?;
         self.binder.shared.texts.push(parsed);
         let places = column_places(&view, &fields)?;
-        let exprs = places.into_iter().map(|place| exprs[place].clone()).collect();
+        let exprs: Vec<Expr> = places.into_iter().map(|place| exprs[place].clone()).collect();
+        let node_count = exprs.iter().chain(&predicate).map(|it| below.scope.expanded_node_count(it)).sum();
+        self.binder.shared.limits.check_size(node_count, name.at)?;
         let changed = self.through(view, below, exprs, predicate, &shown, verb);
         Ok(Changed { scope: changed.scope.at(at), ..changed })
     }
