@@ -99,7 +99,7 @@ pub async fn read_log(
                 ));
             }
         }
-        return Ok(reader.finish(0, position.salt));
+        return reader.finish(0, position.salt).checked();
     }
     let connection = reader.check_connection();
     if connection.is_ok() && position.offset > 0 {
@@ -139,7 +139,17 @@ pub async fn read_log(
     };
     assert_eq!(reader.at.batch_no, position.batch_no + batch_count, "replay skips no batch (I3)");
     reader.keep_older(position.batch_no, keep_from);
-    Ok(reader.finish(batch_count, salt_max))
+    reader.finish(batch_count, salt_max).checked()
+}
+
+impl LogEnd {
+    /// Salts count up from 0, one for each segment, and must never wrap around. Errors: XX001.
+    fn checked(self) -> Result<Self> {
+        match self.salt_max > u64::MAX / 2 {
+            true => Err(Error::corrupt(format!("a log segment has the impossible salt {}", self.salt_max))),
+            false => Ok(self),
+        }
+    }
 }
 
 async fn find_segments(cx: &Cx, database: u64) -> Result<BTreeMap<u64, SegmentFile>> {

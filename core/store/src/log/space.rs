@@ -215,8 +215,7 @@ impl LogSpace {
             let next = self.ready.pop_front().expect("I6: space was planned before sequencing");
             self.current = Some(next);
             self.offset = 0;
-            // A damaged header may have given any salt.
-            self.salt = self.salt.wrapping_add(1);
+            self.salt += 1;
             if self.plan_segment == 0 {
                 self.plan_offset = 0;
             }
