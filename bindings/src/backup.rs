@@ -92,7 +92,7 @@ impl Database {
             run(&*copy.0.driver, copy.0.engine("taking in a copy")?.take_in(piece))
         })?;
         copy.checkpoint()?;
-        let (_, findings) = copy.check()?;
+        let (_, findings) = run(&*copy.0.driver, copy.0.engine("check")?.check_for_damage())?;
         if let Some(finding) = findings.first() {
             return Err(Error::corrupt(format!("the copy is damaged: {finding}")));
         }

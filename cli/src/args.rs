@@ -83,7 +83,7 @@ pub enum Verb {
         #[command(subcommand)]
         verb: crate::cluster::ClusterVerb,
     },
-    /// Load a CSV file into a table, in one transaction
+    /// Load a CSV, TSV or JSON file into a table, in one transaction
     Import(ImportArguments),
     /// Walk every page, index and free page, and say what is wrong where
     Check {

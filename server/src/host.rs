@@ -70,6 +70,11 @@ impl Drop for Client {
             let mut runner = self.database.runner();
             self.server.platform.spawn(Box::pin(async move { runner.run(task).await }));
         }
+        // If that fails, the next session that makes a temporary object drops them.
+        if let Some(task) = self.database.engine.drop_orphaned_objects() {
+            let mut runner = self.database.runner();
+            self.server.platform.spawn(Box::pin(async move { drop(runner.run(task).await) }));
+        }
     }
 }
 

@@ -108,9 +108,7 @@ impl Conversion {
                     notes.push(format!("column {name} has the date {value}, which was read with the {first} first (--date-order says dmy, mdy or ymd)"));
                 }
                 (Some(value), _) if *has_decimal_commas == Some(true) && !reading.has_decimal_commas => {
-                    notes.push(format!(
-                        "column {name} has {value}, which was read as where commas are decimal"
-                    ));
+                    notes.push(format!("column {name} has {value}, whose comma was read as a decimal comma"));
                 }
                 _ => {}
             }

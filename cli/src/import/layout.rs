@@ -104,6 +104,16 @@ pub fn judge(sample: &[u8], is_whole: bool, told: &Told, name: &str) -> Result<L
     let (width, _) = usual_width(&records);
     let is_told = told.skip.is_some() || told.has_names.is_some();
     let (title_count, begins_with_row) = if is_told { (0, false) } else { titles_or_rows(&records, width) };
+    if told.delimiter.is_none()
+        && delimiter == b','
+        && title_count > 0
+        && may_be_decimals(&records[title_count..])
+    {
+        let message = format!(
+            "{name}: the commas may be decimal or may separate two columns: say --delimiter ';' or --delimiter ,"
+        );
+        return Err(ShellError::Usage(message));
+    }
     let lines_before = skip;
     if let (Some(first), true) = (records.get(title_count), title_count > 0) {
         skip += first.line - 1;
@@ -131,6 +141,17 @@ pub fn judge(sample: &[u8], is_whole: bool, told: &Told, name: &str) -> Result<L
     }
     let all_quoted = records.iter().all(Record::is_all_quoted);
     Ok(Layout { dialect, skip, group_count, has_names, width, all_quoted, notes })
+}
+
+/// Whether each record could be one number with a decimal comma.
+fn may_be_decimals(records: &[Record]) -> bool {
+    records.iter().all(|record| match &record.fields[..] {
+        [whole, fraction] => {
+            !whole.is_quoted && has_decimal_comma(&format!("{},{}", whole.text, fraction.text))
+        }
+        [whole] => ColumnType::of(whole.text.trim()) != ColumnType::Text,
+        _ => false,
+    })
 }
 
 /// The first rows of a file, without its names.

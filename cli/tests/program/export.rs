@@ -308,6 +308,21 @@ fn comments_go_and_come_back() {
 }
 
 #[test]
+fn names_that_hide_each_other_keep_their_meaning() {
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    let made = "CREATE TABLE public.pg_user (x int); INSERT INTO public.pg_user VALUES (1);
+        CREATE DOMAIN public.text AS int; CREATE TABLE t (a public.text); INSERT INTO t VALUES (2);
+        CREATE VIEW v AS SELECT to_json(t) AS j FROM t; ALTER TABLE t ADD t int;
+        CREATE TEMP SEQUENCE s; CREATE TABLE q (a int DEFAULT nextval('s')); INSERT INTO q DEFAULT VALUES;";
+    run(home, &["a.db"], made).ok();
+    run(home, &["b.db"], &run(home, &["export", "a.db"], "").ok()).ok();
+    let asked = "SELECT x, t.a + 1 AS a, j::pg_catalog.text, q.a AS q FROM public.pg_user, t, v, q";
+    let answer = run(home, &["b.db", "-q", "--csv", "-c", asked], "").ok();
+    assert_eq!(answer, "x,a,j,q\n1,3,\"{\"\"a\"\":2,\"\"t\"\":null}\",1\n");
+}
+
+#[test]
 fn output_never_goes_over_the_files_of_the_open_database() {
     let home = tempfile::tempdir().unwrap();
     let home = home.path();

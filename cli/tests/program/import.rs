@@ -183,7 +183,7 @@ fn dates_and_numbers_as_people_write_them() {
         "text integer\n"
     );
     assert_eq!(
-        types("321;19,90\n1.204;7,5\n", "column x has 1.204, which was read as where commas are decimal"),
+        types("321;19,90\n1.204;7,5\n", "column x has 1.204, whose comma was read as a decimal comma"),
         "integer double precision\n"
     );
     assert_eq!(
@@ -366,6 +366,8 @@ fn decimal_commas_are_numbers() {
         "commas are decimal",
     );
     check("doubt.csv", b"a;b\nx;1,204\n", &[], "a,b\nx,\"1,204\"\n", "--decimal-comma");
+    assert_eq!(into("v float8", "v\n1,5\n2,5\n", &[], "--delimiter"), None);
+    check("one.csv", b"v\n1,5\n2,5\n", &["--delimiter", ";"], "v\n1.5\n2.5\n", "commas are decimal");
     check("told.csv", b"a,b\nx,\"1,204\"\n", &["--decimal-comma"], "a,b\nx,1.204\n", "");
     let columns = "n int, price numeric(8,2)";
     assert_eq!(into(columns, "n;price\n1.000;19,9\n", &[], "commas are decimal").unwrap(), "1000,19.90\n");

@@ -43,6 +43,7 @@ fn an_index_whose_function_changed_is_rebuilt_and_its_duplicates_are_reported() 
     assert_eq!(rows(home, "select a from priced where price(b) = 1 order by a"), "1\n2\n");
     let report = run(home, &["check", "db"], "").out;
     assert!(report.contains("by_price") && !report.contains("by_mail"), "{report}");
+    run(home, &["backup", "db", "copy"], "").ok();
     rows(home, "delete from priced where a = 2; reindex index by_price");
     assert!(run(home, &["check", "db"], "").ok().ends_with(": 0 findings\n"));
 }

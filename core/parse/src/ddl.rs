@@ -618,7 +618,8 @@ impl Parser<'_> {
             self.expect_punct(b')')?;
             return Ok(IndexKey::Expr(text, expr));
         }
-        if self.peek_at(1)?.kind == Kind::Punct(b'(') {
+        let name_length = if self.peek_at(1)?.kind == Kind::Punct(b'.') { 3 } else { 1 };
+        if self.peek_at(name_length)?.kind == Kind::Punct(b'(') {
             let start = self.peek()?.start;
             let expr = self.expr_above(super::expr::power::CAST)?;
             return Ok(IndexKey::Expr(self.since(start).to_owned(), expr));

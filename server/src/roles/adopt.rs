@@ -1,7 +1,8 @@
 //! Roles that files bring along: those of an older release's directory, of a restored backup, or made while no server ran.
 //!
 //! Copies of a name that are identical become one role of the server. Any other stays local to the databases that have it, so that nobody
-//! gains another role's rights. So does a role with rights over all databases, unless the maintenance database has it.
+//! gains another role's rights. So does a role with rights over all databases, unless the maintenance database has it, and one
+//! that this server has dropped: restoring a backup must not let a dropped user into the other databases.
 
 use super::{Draft, Roles};
 use orrery_base::Result;
@@ -41,7 +42,8 @@ struct Found<'a> {
 
 /// Lists the arrivals with their unknown roles. Returns the databases' keys. Errors: 54000.
 pub(super) fn all(roles: &Roles, draft: &mut Draft, arrivals: &[Arrival]) -> Result<Vec<u32>> {
-    let by_name = unknown_roles(&draft.list, arrivals, roles.next_key.load(Ordering::Relaxed));
+    let next_key = roles.next_key.load(Ordering::Relaxed);
+    let by_name = unknown_roles(&draft.list, arrivals, next_key);
     // A file may come from another server. No later key may be one of its ids.
     let ids =
         arrivals.iter().flat_map(|it| it.access.roles.keys()).filter(|it| RoleList::KEYS.contains(&it.0));
@@ -61,7 +63,12 @@ pub(super) fn all(roles: &Roles, draft: &mut Draft, arrivals: &[Arrival]) -> Res
         for kind in &kinds {
             let Found { role, definition, .. } = kind[0];
             let is_trusted = kind.iter().any(|it| arrivals[it.place].name == RoleList::MAINTENANCE);
-            let is_shared = kinds.len() == 1 && !is_contested && (is_trusted || !definition.is_privileged());
+            let was_dropped = (RoleList::KEYS.start..next_key).contains(&role.id.0)
+                && before.role(role.id).is_none()
+                && !before.databases.contains_key(&role.id.0);
+            let is_shared = kinds.len() == 1
+                && !is_contested
+                && (is_trusted || !definition.is_privileged() && !was_dropped);
             let key = match &listed {
                 Some(listed) if listed_definition(&before, &listed.role) == *definition => listed.role.id,
                 _ => {

@@ -27,9 +27,6 @@ const UNSTABLE: [&str; 13] = [
 /// A view cannot have these.
 const NOT_IN_VIEWS: [&str; 2] = [" returning ", "as of system time"];
 
-/// Known bug (docs/sql-support.md): for some queries of these files `pg_get_viewdef` means something else. The export's text is tried.
-const MISPRINTED: [&str; 2] = ["written_twice.slt", "ctid.slt"];
-
 /// The rows, sorted, or the error's text.
 fn rows(session: &mut TestSession, sql: &str) -> Result<Vec<Vec<String>>, String> {
     match session.run(sql).map_err(|error| format!("{error}\n  in {sql}"))? {
@@ -45,8 +42,6 @@ struct Trial {
     session: TestSession,
     /// For texts as they are, with their line ends.
     observer: Connection,
-    /// How many of a view's texts are tried.
-    text_count: usize,
 }
 
 impl Trial {
@@ -67,7 +62,7 @@ impl Trial {
             other => other?,
         }
         let Some(texts) = self.texts() else { return Ok(true) };
-        texts[..self.text_count].iter().try_for_each(|text| check(self, text)).map(|()| true)
+        texts.iter().try_for_each(|text| check(self, text)).map(|()| true)
     }
 
     /// `None`: the view is temporary, or not committed.
@@ -84,8 +79,7 @@ impl Trial {
 fn file(path: &Path, failures: &mut Vec<String>) -> usize {
     let (database, temp) = (Database::in_memory().unwrap(), tempfile::tempdir().unwrap());
     let session = TestSession::new(database.connect(), temp.path().to_owned());
-    let text_count = if MISPRINTED.iter().any(|it| path.ends_with(it)) { 1 } else { 3 };
-    let (mut trial, mut count) = (Trial { session, observer: database.connect(), text_count }, 0);
+    let (mut trial, mut count) = (Trial { session, observer: database.connect() }, 0);
     for record in sqllogictest::parse_file::<Letter>(path).unwrap() {
         let (Record::Statement { sql, loc, .. } | Record::Query { sql, loc, .. }) = &record else { continue };
         let lower = sql.to_lowercase();

@@ -238,6 +238,23 @@ fn a_released_directory_and_restored_files_bring_their_roles() {
 }
 
 #[test]
+fn a_restored_database_does_not_let_a_dropped_user_into_the_others() {
+    let server = Server::start("");
+    let (home, mut admin) = (server.home.path(), server.connect());
+    admin.ok("create user ann");
+    admin.ok("create database shop");
+    let me = admin.value("select current_user");
+    server.enter(&me, "shop").ok("create table t (a int); grant select on t to ann");
+    run(home, &["backup", "data", "backup"], "").ok();
+    server.enter(&me, "shop").ok("drop owned by ann");
+    admin.ok("drop role ann");
+    run(home, &["restore", "backup/shop.db", "--data", "data", "--as", "monday"], "").ok();
+    server.enter(&me, "monday").ok("table t");
+    assert_eq!(server.refusal("ann", "shop"), "28000");
+    assert_eq!(admin.value("select count(*) from pg_roles where rolname = 'ann'"), "0");
+}
+
+#[test]
 fn sessions_of_all_databases_are_seen_and_signalled_by_those_who_may() {
     let server = Server::start("");
     let mut admin = server.connect();

@@ -23,7 +23,12 @@ const NAMED_MAX: u64 = 5;
 const BATCH_ROW_COUNT: usize = 1024;
 
 /// Compares every table with its indexes. Errors: the disk's; damage is reported.
-pub(crate) async fn tables(cx: &Cx, store: &Arc<Store>, report: &mut Vec<CheckFinding>) -> Result<()> {
+pub(crate) async fn tables(
+    cx: &Cx,
+    store: &Arc<Store>,
+    lists_stale_indexes: bool,
+    report: &mut Vec<CheckFinding>,
+) -> Result<()> {
     let options = TxnOptions { isolation: Isolation::RepeatableRead, read_only: true };
     let txn = store.begin(options)?;
     txn.begin_statement()?;
@@ -31,9 +36,30 @@ pub(crate) async fn tables(cx: &Cx, store: &Arc<Store>, report: &mut Vec<CheckFi
         Ok(catalog) => catalog,
         Err(error) => return damage(error, "the catalog", report),
     };
+    if lists_stale_indexes {
+        report.extend(
+            catalog.tables.values().flat_map(|table| table.indexes.iter().filter_map(|it| stale(table, it))),
+        );
+    }
     all(cx, &*txn, &catalog, report).await?;
     txn.rollback();
     Ok(())
+}
+
+/// What the user must do about an index that an earlier release left.
+fn stale(table: &Table, index: &Index) -> Option<CheckFinding> {
+    let message = match index.entries {
+        Entries::Repeated => {
+            let error = repeated(table, index);
+            format!("{}. {}", error.message(), error.hint().unwrap_or_default())
+        }
+        Entries::Unchecked if !index.nulls_equal => {
+            let name = orrery_types::names::last(&index.name);
+            format!("its expression may have meant another function. Run REINDEX INDEX {name}.")
+        }
+        Entries::Unchecked | Entries::Sound => return None,
+    };
+    Some(CheckFinding { place: place(table, index), message })
 }
 
 async fn all(
@@ -124,19 +150,6 @@ struct TableCheck<'a> {
 
 impl TableCheck<'_> {
     async fn rows(&mut self) -> Result<()> {
-        for index in self.table.indexes.iter().filter(|index| index.entries == Entries::Repeated) {
-            let error = repeated(self.table, index);
-            let message = format!("{} {}", error.message(), error.hint().unwrap_or_default());
-            self.wrong(place(self.table, index), message);
-        }
-        for index in
-            self.table.indexes.iter().filter(|it| it.entries == Entries::Unchecked && !it.nulls_equal)
-        {
-            let name = orrery_types::names::last(&index.name);
-            let message =
-                format!("its expression may have meant another function. Run REINDEX INDEX {name}.");
-            self.wrong(place(self.table, index), message);
-        }
         let (layout, old) = (encode::layout(self.table), encode::OldRows::of(self.table));
         let mut scan = self.txn.scan(self.table.tree, KeyRange::all(), ReadMode::Snapshot, false)?;
         loop {
@@ -215,11 +228,20 @@ impl Database {
     /// Verifies every page, compares every row with its index entries, and reports each problem with its
     /// location (I8).
     pub fn check(&self) -> Task<Result<(CheckSummary, Vec<CheckFinding>)>> {
+        self.check_all(true)
+    }
+
+    /// Like [`Database::check`], without the indexes that only wait for REINDEX. A backup is whole with those.
+    pub fn check_for_damage(&self) -> Task<Result<(CheckSummary, Vec<CheckFinding>)>> {
+        self.check_all(false)
+    }
+
+    fn check_all(&self, lists_stale_indexes: bool) -> Task<Result<(CheckSummary, Vec<CheckFinding>)>> {
         let store = self.0.store.clone();
         Task::new(self.0.hooks.clone(), move |cx| async move {
             let mut findings = Vec::new();
             let mut summary = store.check(&cx, &mut |finding| findings.push(finding)).await?;
-            tables(&cx, &store, &mut findings).await?;
+            tables(&cx, &store, lists_stale_indexes, &mut findings).await?;
             summary.finding_count = findings.len() as u64;
             Ok((summary, findings))
         })

@@ -120,7 +120,7 @@ impl Database {
                 catalog
             };
             let mut damaged = Vec::new();
-            check::tables(&cx, &db.store, &mut damaged).await?;
+            check::tables(&cx, &db.store, true, &mut damaged).await?;
             let mut tables = Vec::new();
             for table in catalog.tables.values() {
                 let name = catalog.shown_name(&table.name);

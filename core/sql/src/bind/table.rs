@@ -79,7 +79,11 @@ impl TableBinder<'_, '_> {
 
     /// Tells the planner what the hidden columns of a table that is scanned are of. `ids`: of all its columns.
     pub(crate) fn record_hidden(&mut self, ids: &[ColumnId]) -> Result<()> {
-        for (ordinal, expr) in self.hidden_exprs()? {
+        // The values of an index that waits to be rebuilt may come from another function.
+        let stale =
+            self.table.indexes.iter().filter(|it| it.entries == orrery_types::catalog::Entries::Unchecked);
+        let stale: Vec<usize> = stale.flat_map(|it| &it.columns).map(|it| it.ordinal).collect();
+        for (ordinal, expr) in self.hidden_exprs()?.into_iter().filter(|it| !stale.contains(&it.0)) {
             let over_ids = |at: usize| Some(Expr::Column { id: ids[at], ty: self.table.columns[at].ty });
             self.binder.shared.statement.hidden.push((ids[ordinal], expr.replace_columns(&over_ids)));
         }

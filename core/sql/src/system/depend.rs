@@ -3,9 +3,12 @@
 use super::definitions::{Constraint, constraints};
 use super::relations::{is_seen, seen_views};
 use super::{CatalogView, INT4, OID, TEXT, int4, oid, oids, placeholder_indexes, text};
-use orrery_types::catalog::{Catalog, Check, Dependency, Node, Table};
+use crate::bind::view_error;
+use orrery_base::SqlState;
+use orrery_types::catalog::{Catalog, Check, Dependency, Node, Table, View};
 use orrery_types::datum::Datum;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 pub(super) const VIEWS: &[CatalogView] = &[CatalogView {
     schema: "pg_catalog",
@@ -49,11 +52,26 @@ fn rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
     }
     for view in seen_views(catalog).chain(catalog.materialized.values()) {
         all.insert(((RULE, oids::rule(view.id), 0), (CLASS, oids::of(view.id), 0), "i"));
+        for table in grouped_by_key(catalog, view) {
+            all.insert(((RULE, oids::rule(view.id), 0), (CONSTRAINT, oids::primary_key(table), 0), "n"));
+        }
     }
     let values = |(class, number, column): Address| [oid(class), oid(number), int4(column)];
     all.into_iter()
         .map(|it| values(it.0).into_iter().chain(values(it.1)).chain([text(it.2)]).collect())
         .collect()
+}
+
+/// The tables by whose primary keys a view groups while it shows other columns: it does not bind without those keys.
+fn grouped_by_key<'c>(catalog: &'c Catalog, view: &'c Arc<View>) -> impl Iterator<Item = &'c Arc<Table>> {
+    let tables = view.depends.iter().filter(|_| view.query.code().contains("GROUP BY"));
+    tables.filter_map(|id| catalog.table_by_id(*id)).filter(|it| !it.primary_key.is_empty()).filter(|table| {
+        let mut without = catalog.clone();
+        without
+            .tables
+            .insert(table.name.clone(), Arc::new(Table { primary_key: Vec::new(), ..Table::clone(table) }));
+        view_error(&without, view).is_some_and(|it| it.code() == SqlState::GROUPING_ERROR)
+    })
 }
 
 fn row(catalog: &Catalog, dependency: &Dependency) -> Option<Row> {

@@ -11,9 +11,15 @@ use orrery_types::catalog::{full_name, is_visible};
 use orrery_types::names;
 use orrery_types::names::quoted;
 
-/// Something by its stored name: with its schema, unless that is `public`.
+/// Something by its stored name: with its schema, unless that is `public` and `pg_catalog` cannot hide it.
 pub fn path(catalog: &Catalog, stored: &str) -> String {
-    if names::schema_of(stored).is_some() { full_name(catalog, stored) } else { quoted(stored) }
+    let is_hidden_type =
+        orrery_parse::is_built_in_type(stored) && catalog.types.values().any(|it| it.name == stored);
+    if names::schema_of(stored).is_some() || stored.starts_with("pg_") || is_hidden_type {
+        full_name(catalog, stored)
+    } else {
+        quoted(stored)
+    }
 }
 
 /// A type of a signature; what is outside of `public` or of `search_path` with its schema.

@@ -47,7 +47,9 @@ fn of_object(catalog: &Catalog, object: &Object<'_>) -> Vec<String> {
         (access.of(object.id), named(catalog, object), name(access.owner_name(object.id)));
     // A column's sequence follows its table.
     let is_linked = catalog.sequences.get(&object.id).is_some_and(|it| it.owner.is_some());
-    if security.owner != Access::default().of(object.id).owner && !is_linked {
+    // The script may be loaded into a database of any name, and a superuser gains nothing by owning it.
+    let is_needless = object.id == DATABASE && access.is_superuser(security.owner);
+    if security.owner != Access::default().of(object.id).owner && !is_linked && !is_needless {
         all.push(format!("ALTER {on} OWNER TO {owner}"));
     }
     for (is_on, option) in

@@ -6,7 +6,9 @@ use super::children::ChildTable;
 use super::syntax::{self, name, path, stored};
 use super::{order, relations, routines};
 use orrery_sql::bind::view_error;
-use orrery_types::catalog::{Catalog, Check, Definition, Index, Table, UserType, UserTypeKind, is_temporary};
+use orrery_types::catalog::{
+    Catalog, Check, Definition, Index, Node, Table, UserType, UserTypeKind, is_temporary,
+};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -53,6 +55,22 @@ pub(super) fn remove_broken_views(catalog: &mut Catalog) -> Vec<String> {
         catalog.views.remove(&view.name);
     }
     comments
+}
+
+/// Takes out the defaults, checks and functions that use a temporary object. They end with it.
+pub(super) fn remove_users_of_temporary(catalog: &mut Catalog) {
+    let roots: Vec<Node> =
+        catalog.objects().filter(|it| is_temporary(it.name)).map(|it| Node::Object(it.id)).collect();
+    for node in if roots.is_empty() { Vec::new() } else { catalog.cascade(&roots).order } {
+        catalog.functions.remove(&node.object());
+        let Some(mut table) = catalog.table_by_id(node.object()).map(|it| Table::clone(it)) else { continue };
+        match &node {
+            Node::Default(_, ordinal) => table.columns[*ordinal].default = None,
+            Node::Check(_, name) => table.checks.retain(|it| it.name != *name),
+            _ => continue,
+        }
+        catalog.tables.insert(table.name.clone(), Arc::new(table));
+    }
 }
 
 impl Splitter<'_> {

@@ -73,6 +73,7 @@ async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
     if state.explicit.is_none() {
         scope.txn.rollback();
     }
+    deferred::remove_users_of_temporary(&mut catalog);
     let broken = deferred::remove_broken_views(&mut catalog);
     let (early, deferred) = deferred::split(&catalog);
     let mut script = Script {

@@ -11,6 +11,7 @@ use crate::ddl::{NewColumnSequence, NewIndex, NewTable};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name, SequenceOptions};
+use orrery_parse::walk::{Node, walk};
 use orrery_plan::Rule;
 use orrery_types::catalog::{Bound, Catalog, Column, Definition, Index, IndexColumn, Table};
 use orrery_types::datum::Datum;
@@ -118,6 +119,23 @@ impl<'a> Alter<'a> {
         default_of: Option<SqlType>,
     ) -> Result<Definition> {
         let place = default_of.map_or(Place::Row(&self.table.name, &self.table.columns), Place::Default);
+        if default_of.is_none() {
+            // A literal keeps its type, so that `s > '9'` does not turn into a comparison of numbers.
+            let mut typed = orrery_parse::stored::annotated_expression(stored)?;
+            walk(Node::Expr(&mut typed), &mut |node| {
+                if let Node::Expr(expr) = node
+                    && let ast::ExprKind::Coerced { input, ty } = &expr.kind
+                {
+                    expr.kind = match (&input.kind, &ty.named) {
+                        (ast::ExprKind::String(_), None) => {
+                            ast::ExprKind::Cast { input: input.clone(), ty: ty.ty }
+                        }
+                        _ => input.kind.clone(),
+                    };
+                }
+            });
+            self.context().binder().for_stored_text().resolve_expression(&typed, place)?;
+        }
         self.context()
             .binder()
             .for_stored_text()

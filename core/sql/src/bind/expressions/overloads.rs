@@ -151,6 +151,13 @@ impl Binder<'_> {
         }
         // In PostgreSQL an extension's functions are in a user's schema, too.
         let comes_first = self.precedes_pg_catalog(&own.function) || functions::is_of_extension(name);
+        // `varchar` counts as `text` from here on, but a `varchar` argument fits such a parameter better.
+        let is_varchar = |(declared, given): (&ValueType, &SqlType)| {
+            matches!((declared.plain(), given), (Some(SqlType::Varchar(_)), SqlType::Varchar(_)))
+        };
+        if own.types == types && own.declared().iter().zip(given).any(is_varchar) {
+            return false;
+        }
         let own = own.rival();
         if rivals.is_empty() {
             // A type's name is a cast only where no function has it.

@@ -105,7 +105,12 @@ impl DmlBinder<'_, '_> {
                 if (primary || named.is_some()) && !self.catalog.is_complete(table, named) {
                     return Err(Error::unsupported("a constraint that not all partitions have").at(name.at));
                 }
-                if !primary && indexes.is_empty() {
+                // A dump creates functions before keys. The statement is bound again when it runs.
+                if !primary
+                    && indexes.is_empty()
+                    && self.binder.shared.recorder.is_none()
+                    && !self.binder.reading.defines
+                {
                     let message =
                         format!("constraint \"{}\" for table \"{}\" does not exist", name.text, table.name);
                     return Err(Error::new(SqlState::UNDEFINED_OBJECT, message).at(name.at));
@@ -177,7 +182,12 @@ impl DmlBinder<'_, '_> {
             return Err(deferrable_arbiter());
         }
         let primary = same(table.primary_key.clone()) && self.catalog.is_complete(table, None);
-        if !primary && indexes.is_empty() {
+        // A dump creates functions before keys. The statement is bound again when it runs.
+        if !primary
+            && indexes.is_empty()
+            && self.binder.shared.recorder.is_none()
+            && !self.binder.reading.defines
+        {
             return Err(none());
         }
         Ok(Arbiters::Some { primary, indexes })

@@ -50,10 +50,7 @@ impl Binder<'_> {
         let mut inputs = Vec::with_capacity(members.len());
         for member in &members {
             let own = self.table_columns(member);
-            for (ordinal, expr) in self.for_table(member).hidden_exprs()? {
-                let over_ids = |at: usize| Some(Expr::Column { id: own[at], ty: member.columns[at].ty });
-                self.shared.statement.hidden.push((own[ordinal], expr.replace_columns(&over_ids)));
-            }
+            self.for_table(member).record_hidden(&own)?;
             let mut given = Vec::with_capacity(columns.len());
             for &ordinal in &visible {
                 let place = member.column(&table.columns[ordinal].name);

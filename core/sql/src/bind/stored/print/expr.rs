@@ -250,7 +250,9 @@ impl<'t> Printer<'t> {
 
     fn in_list(&mut self, input: &'t Expr, list: &'t [Expr], negated: bool) {
         let op = if negated { "<>" } else { "=" };
-        if !self.is_like_postgres() {
+        // There is no array of `tid`.
+        let is_ctid = matches!(&input.kind, ExprKind::Column { name, .. } if name.text == "ctid");
+        if !self.is_like_postgres() || is_ctid {
             self.operand(input);
             self.push(if negated { " NOT IN (" } else { " IN (" });
             self.list(list);

@@ -25,9 +25,13 @@ fn relation_id(name: &Name) -> Option<u32> {
 impl<'t> Printer<'t> {
     pub(super) fn declare(&mut self, number: u32, wanted: &str) {
         let mut name = wanted.to_owned();
-        if self.taken.contains(&name) {
+        // Range 0 is a policy's table, which can have no other name.
+        let is_hidden = |name: &str| number > 0 && self.names_of_rows.is_hidden(number, name);
+        if self.taken.contains(&name) || is_hidden(&name) {
             let stem = format!("{}_", names::cut(wanted, 56));
-            name = first_free(&stem, |it| it == stem || self.taken.iter().any(|taken| taken == it));
+            name = first_free(&stem, |it| {
+                it == stem || is_hidden(it) || self.taken.iter().any(|taken| taken == it)
+            });
         }
         self.taken.push(name.clone());
         self.ranges.insert(number, Range::Named(name));
@@ -118,7 +122,8 @@ impl<'t> Printer<'t> {
                     .out
                     .strip_suffix('(')
                     .is_some_and(|it| it.ends_with(|c: char| c.is_ascii_lowercase()));
-                let star = if is_argument && self.is_like_postgres() { ".*" } else { "" };
+                let is_hidden = self.names_of_rows.is_hidden(number, self.range_name(number));
+                let star = if is_argument && self.is_like_postgres() || is_hidden { ".*" } else { "" };
                 self.push(&format!("{}{star}", quoted(self.range_name(number))));
             }
         }

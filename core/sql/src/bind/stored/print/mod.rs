@@ -7,15 +7,18 @@ mod change;
 mod expr;
 mod from;
 mod query;
+mod whole_rows;
 
 use from::Range;
 use orrery_parse::ast::{Expr, ExprKind, Name, SelectItem, SetExpr, Statement};
 use orrery_parse::stored;
+use orrery_parse::walk::Node;
 use orrery_types::catalog::{
     Catalog, Definition, Function, Ref, Table, View, full_name, is_temporary, visible_name,
 };
 use orrery_types::names::{self, quoted};
 use std::collections::BTreeMap;
+use whole_rows::RowNames;
 
 /// How a definition is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +55,7 @@ struct Printer<'t> {
     /// The function whose body it is.
     function: Option<&'t Function>,
     is_of_domain: bool,
+    names_of_rows: RowNames,
 }
 
 /// A default, a check, a generated column, an index's predicate.
@@ -114,6 +118,7 @@ pub fn view(catalog: &Catalog, view: &View, style: Style) -> String {
     };
     let mut printer = Printer::new(catalog, style);
     printer.has_lines = style != Style::Format3;
+    printer.names_of_rows = RowNames::of(catalog, &view.query, Node::Query(&mut query.clone()));
     let columns: Vec<&str> = view.columns.iter().map(|it| it.name.as_str()).collect();
     let is_renamed = (1..).zip(&columns).any(|(number, name)| **name != format!("column{number}"));
     if is_renamed && matches!(query::first_arm(&query.body), SetExpr::Values { .. }) {
@@ -135,8 +140,11 @@ pub fn body(catalog: &Catalog, function: &Function, style: Style) -> Vec<String>
     else {
         return vec![function.body.code().to_owned()];
     };
-    let print = |statement| {
+    let print = |statement: &Statement| {
         let mut printer = Printer::of_function(catalog, function, style);
+        if let Some(mut copy) = statement.copy_of_rows() {
+            printer.names_of_rows = RowNames::of(catalog, &function.body, Node::Statement(&mut copy));
+        }
         printer.statement(statement);
         printer.out.trim_start().to_owned()
     };
@@ -151,6 +159,7 @@ pub fn standard_body(catalog: &Catalog, function: &Function, style: Style) -> St
             returned_value(&one.statement).filter(|_| !function.is_set && !function.is_procedure)
     {
         let mut printer = Printer::of_function(catalog, function, style);
+        printer.names_of_rows = RowNames::of(catalog, &function.body, Node::Expr(&mut value.clone()));
         printer.expr(value, 0);
         return format!("RETURN {}", printer.out);
     }
@@ -195,6 +204,7 @@ fn with_expression(
         return definition.code().to_owned();
     };
     let mut printer = Printer::new(catalog, style);
+    printer.names_of_rows = RowNames::of(catalog, definition, Node::Expr(&mut tree.clone()));
     print(&mut printer, &tree);
     printer.out
 }
@@ -214,6 +224,7 @@ impl<'t> Printer<'t> {
             depth: 0,
             function: None,
             is_of_domain: false,
+            names_of_rows: RowNames::default(),
         }
     }
 

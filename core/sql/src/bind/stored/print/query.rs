@@ -279,7 +279,9 @@ impl<'t> Printer<'t> {
             let has_sets = select.group_by.iter().any(|it| !matches!(it, GroupItem::Expr(_)));
             match item {
                 Some(SelectItem::Expr { expr, .. })
-                    if self.style != Style::Stored && self.is_repeatable(expr, has_sets) =>
+                    if self.style != Style::Stored
+                        && self.is_repeatable(expr, has_sets)
+                        && !(has_sets && self.is_output_twice(expr, select)) =>
                 {
                     key = expr;
                 }
@@ -294,6 +296,21 @@ impl<'t> Printer<'t> {
         self.push_if(is_wrapped, "(");
         self.expr(key, 0);
         self.push_if(is_wrapped, ")");
+    }
+
+    /// Grouping sets tell two equal output columns apart, which only their numbers can say.
+    fn is_output_twice(&mut self, expr: &'t Expr, select: &'t Select) -> bool {
+        let before = std::mem::take(&mut self.out);
+        let mut text_of = |expr: &'t Expr| {
+            self.expr(expr, 0);
+            std::mem::take(&mut self.out)
+        };
+        let text = text_of(expr);
+        let is_equal =
+            |item: &&'t SelectItem| matches!(item, SelectItem::Expr { expr, .. } if text_of(expr) == text);
+        let count = select.items.iter().filter(is_equal).count();
+        self.out = before;
+        count > 1
     }
 
     /// Whether the binder takes a second mention of the expression for the output column.
