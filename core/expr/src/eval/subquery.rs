@@ -249,6 +249,8 @@ pub fn correlated(
     if missing {
         return Err(Error::internal("a correlated subquery where nobody waits for it"));
     }
+    // One answer may be that of many rows.
+    context.governor.count_produced(super::sizes::variable_bytes(value.array()));
     Ok(value)
 }
 

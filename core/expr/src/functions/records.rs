@@ -59,8 +59,33 @@ fn row(call: &TypedCall<'_>) -> Result<Value> {
             };
             fields.push(Field { name: name.clone(), ty: ty.base(), value: value.clone() });
         }
-        Ok(Datum::Record(RecordValue { fields }.into()))
+        let row = Datum::Record(RecordValue { fields }.into());
+        if call.types[1..].iter().any(|ty| matches!(ty.element().unwrap_or(*ty), SqlType::Record(_))) {
+            call.context.governor.check_growing(quoting(&row).0)?;
+        }
+        Ok(row)
     })
+}
+
+/// How many bytes quoting adds to a value's text at most, and how many quotes and backslashes that text has. Each level of nesting
+/// doubles them.
+fn quoting(value: &Datum) -> (usize, usize) {
+    let add = |sum: (usize, usize), part: &Datum| {
+        let (added, specials) = quoting(part);
+        let is_quoted = specials > 0 || matches!(part, Datum::Record(_) | Datum::Array(_));
+        (
+            sum.0.saturating_add(added).saturating_add(specials),
+            sum.1.saturating_add(specials.saturating_add(is_quoted.into()).saturating_mul(2)),
+        )
+    };
+    match value {
+        Datum::Record(record) => record.fields.iter().map(|it| &it.value).fold((0, 0), add),
+        Datum::Array(array) => array.items.iter().fold((0, 0), add),
+        Datum::Text(text) | Datum::Jsonb(text) => {
+            (0, text.bytes().filter(|it| matches!(it, b'"' | b'\\')).count())
+        }
+        _ => (0, 0),
+    }
 }
 
 fn read(value: &Datum, of: &Datum, settings: FormatSettings) -> Result<Datum> {

@@ -11,6 +11,8 @@ use std::sync::Arc;
 
 /// More arms than this are looked at row by row.
 const ARM_COUNT_MAX: usize = 8;
+/// Trying one plans the table again with all other predicates.
+const DISJUNCTION_COUNT_MAX: usize = 16;
 
 impl Planner {
     /// The cheapest such way, if it is cheaper than `best`.
@@ -23,7 +25,8 @@ impl Planner {
         best: &Path,
     ) -> Option<Path> {
         let mut found: Option<Path> = None;
-        for (position, predicate) in predicates.iter().enumerate() {
+        let disjunctions = predicates.iter().enumerate().filter(|it| matches!(it.1, Expr::Or(_)));
+        for (position, predicate) in disjunctions.take(DISJUNCTION_COUNT_MAX) {
             let Expr::Or(arms) = predicate else { continue };
             let is_plain = |arm: &Expr| !arm.is_volatile() && !arm.has_correlated() && !raises(arm);
             if arms.len() > ARM_COUNT_MAX || !arms.iter().all(is_plain) {

@@ -14,6 +14,9 @@ const NODE_COUNT_FREE: usize = 1 << 19;
 const COPY_FACTOR_MAX: usize = 8;
 /// Planning, evaluating and dropping an expression recurse over it.
 const HEIGHT_MAX: usize = 4000;
+const WINDOW_COUNT_MAX: usize = 400;
+/// A call of a SQL function takes as much stack as so many levels of expressions.
+const CALL_LEVEL_COUNT: usize = 4;
 /// The constants that folding adds to a statement's plan.
 const FOLDED_BYTES_MAX: usize = 16 << 20;
 
@@ -54,9 +57,13 @@ impl Limits {
         self.governor.check_held(node_count * NODE_BYTES)
     }
 
-    /// Checks so many plan nodes above each other, of which each passes on the columns of all below it. Errors: 53200.
-    pub(super) fn check_stacked(&self, node_count: usize) -> Result<()> {
-        self.governor.check_held(node_count.saturating_mul(node_count).saturating_mul(2 * NODE_BYTES))
+    /// Checks the number of a query's different windows, whose operators stand above each other. Errors: 54001.
+    pub(super) fn check_window_count(count: usize) -> Result<()> {
+        if count > WINDOW_COUNT_MAX {
+            let message = format!("a query can have at most {WINDOW_COUNT_MAX} different windows");
+            return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message));
+        }
+        Ok(())
     }
 
     /// The governor for folding a call whose arguments have so many bytes.
@@ -78,7 +85,7 @@ impl Binder<'_> {
     #[inline]
     pub(super) fn enter_level(&mut self, at: u32) -> Result<()> {
         let limits = &mut self.shared.limits;
-        if limits.depth >= EXPANDED_DEPTH_MAX {
+        if limits.depth + CALL_LEVEL_COUNT * self.calls.len() >= EXPANDED_DEPTH_MAX {
             return Err(too_deep(at));
         }
         limits.governor.spend(4 * NODE_BYTES)?;

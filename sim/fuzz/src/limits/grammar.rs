@@ -178,7 +178,7 @@ fn numbered(text: &str, number: usize) -> String {
 pub fn cases(is_quick: bool) -> Vec<Case> {
     let mut cases = Vec::new();
     // Each is just below a limit, or far beyond all.
-    let counts: &[usize] = if is_quick { &[3000] } else { &[48, 98, 195, 990, 20_000, 500_000] };
+    let counts: &[usize] = if is_quick { &[3000] } else { &[48, 98, 195, 395, 990, 20_000, 500_000] };
     for (&[before, open, core, close], &count) in
         RULES.iter().flat_map(|rule| counts.iter().map(move |it| (rule, it)))
     {
@@ -195,7 +195,7 @@ pub fn cases(is_quick: bool) -> Vec<Case> {
             }]
         }));
     }
-    let counts: &[usize] = if is_quick { &[30] } else { &[30, 600, 1500] };
+    let counts: &[usize] = if is_quick { &[30] } else { &[30, 240, 330, 600, 1500] };
     for (&[first, next, last], &count) in
         DEFINITIONS.iter().flat_map(|it| counts.iter().map(move |count| (it, count)))
     {

@@ -60,7 +60,7 @@ fn supervise(mut next: usize, words: &[String]) -> (usize, usize) {
     let (mut case_count, mut finding_count) = (0, 0);
     loop {
         let mut command = Command::new(std::env::current_exe().expect("the program's path"));
-        command.args(words).arg(format!("--from={next}")).stdout(Stdio::piped());
+        command.args(words).arg(format!("--from={next}")).env("RUST_BACKTRACE", "0").stdout(Stdio::piped());
         let mut child = command.spawn().expect("a child process");
         let mut running = None;
         for line in BufReader::new(child.stdout.take().expect("a pipe")).lines().map_while(Result::ok) {

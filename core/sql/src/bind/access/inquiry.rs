@@ -263,9 +263,14 @@ fn column_number(catalog: &Catalog, relation: u32, ordinal: usize) -> usize {
 /// What a role is to each of its groups, as grants on those.
 fn memberships(catalog: &Catalog, role: RoleId) -> impl Iterator<Item = [i64; 4]> {
     let (access, both) = (&catalog.access, MEMBER | Privileges::USAGE);
-    access.groups(role).into_iter().map(move |group| {
-        let held = if access.inherits(role, group) { both } else { MEMBER };
-        let options = if access.is_admin(role, group) { both } else { Privileges::NONE };
+    let (groups, is_superuser) = (access.groups(role), access.is_superuser(role));
+    let inherited = std::collections::BTreeSet::from_iter(access.inherited(role));
+    let all = groups.iter().filter_map(|id| access.role(*id)).flat_map(|it| &it.memberships);
+    let administered: std::collections::BTreeSet<RoleId> =
+        all.filter(|it| it.is_admin).map(|it| it.group).collect();
+    groups.into_iter().map(move |group| {
+        let held = if is_superuser || inherited.contains(&group) { both } else { MEMBER };
+        let options = if is_superuser || administered.contains(&group) { both } else { Privileges::NONE };
         [oids::role(group), 0, oids::role(role), bits(held, options)]
     })
 }

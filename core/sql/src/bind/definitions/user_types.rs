@@ -40,9 +40,10 @@ impl DdlBinder<'_, '_> {
         }
         let kind = match kind {
             NewType::Enum(labels) => {
-                for (index, label) in labels.iter().enumerate() {
+                let mut seen = std::collections::BTreeSet::new();
+                for label in labels {
                     check_label(label)?;
-                    if labels[..index].contains(label) {
+                    if !seen.insert(label) {
                         let constraint = "pg_enum_typid_label_index";
                         let message =
                             format!("duplicate key value violates unique constraint \"{constraint}\"");

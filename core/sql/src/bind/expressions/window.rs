@@ -505,7 +505,7 @@ impl Binder<'_> {
         mut grouping: Option<&mut Grouping>,
     ) -> Result<(Logical, Vec<Bound>)> {
         let mut windows = std::mem::take(&mut self.level.windows);
-        self.shared.limits.check_stacked(windows.len())?;
+        crate::bind::limits::Limits::check_window_count(windows.len())?;
         for window in &mut windows {
             if let Some(grouping) = &mut grouping {
                 let calls = window.calls.iter_mut().flat_map(|it| it.1.exprs_mut());

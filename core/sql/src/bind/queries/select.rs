@@ -185,6 +185,7 @@ impl Binder<'_> {
             let bound = self.group_items(scope, exprs, outputs)?;
             let mut groups: Vec<Expr> = Vec::with_capacity(bound.len());
             for (expr, _) in bound {
+                self.shared.limits.governor.spend(groups.len())?;
                 if !groups.iter().any(|known| known.same(&expr)) {
                     groups.push(expr);
                 }
@@ -247,16 +248,17 @@ impl Binder<'_> {
     ) -> Result<Query> {
         let mut exprs: Vec<(ColumnId, Expr)> = Vec::new();
         let mut place = |binder: &mut Binder<'_>, expr: Expr| match expr {
-            Expr::Column { id, .. } => id,
+            Expr::Column { id, .. } => Ok(id),
             expr => {
+                binder.shared.limits.governor.spend(exprs.len())?;
                 if !expr.is_volatile()
                     && let Some((id, _)) = exprs.iter().find(|(_, known)| known.same(&expr))
                 {
-                    return *id;
+                    return Ok(*id);
                 }
                 let id = binder.column_of(&expr);
                 exprs.push((id, expr));
-                id
+                Ok::<_, Error>(id)
             }
         };
         let mut output = Vec::with_capacity(outputs.len());
@@ -272,7 +274,7 @@ impl Binder<'_> {
             let expr = self.known(expr, at)?;
             fields.push(Field { name, ty: expr.ty() });
             let cast = cast.filter(|_| !matches!(expr, Expr::Column { .. }));
-            let id = place(self, expr);
+            let id = place(self, expr)?;
             self.shared
                 .literals
                 .casts
@@ -285,7 +287,7 @@ impl Binder<'_> {
         for by in on {
             let column = match by {
                 SortBy::Output(index) => output[index],
-                SortBy::Expr(expr, _) => place(self, expr),
+                SortBy::Expr(expr, _) => place(self, expr)?,
             };
             if !once.contains(&column) {
                 once.push(column);
@@ -296,7 +298,7 @@ impl Binder<'_> {
             let (column, at) = match by {
                 SortBy::Output(index) => (output[index], 0),
                 SortBy::Expr(Expr::Literal { .. }, _) => continue,
-                SortBy::Expr(expr, at) => (place(self, expr), at),
+                SortBy::Expr(expr, at) => (place(self, expr)?, at),
             };
             check_order(column, at, &sort, &once)?;
             if distinct && !output.contains(&column) {

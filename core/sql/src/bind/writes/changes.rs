@@ -45,7 +45,7 @@ impl<'a> Binder<'a> {
             ast::Statement::Delete(delete) => DmlBinder::new(binder).delete(delete)?,
             _ => return Err(Error::internal("a change in WITH of another kind")),
         };
-        self.add_part(definition, plan);
+        self.add_part(definition, plan)?;
         Ok(())
     }
 
@@ -57,7 +57,7 @@ impl<'a> Binder<'a> {
         let mut part = self.part();
         let binder = &mut part.binder();
         let query = binder.cte_query(self.ctes.len() - 1, definition.name.at)?;
-        self.add_part(definition, LogicalPlan::new(binder, Action::Query(query), None)?);
+        self.add_part(definition, LogicalPlan::new(binder, Action::Query(query), None)?)?;
         Ok(())
     }
 
@@ -78,12 +78,15 @@ impl<'a> Binder<'a> {
         part
     }
 
-    fn add_part(&mut self, definition: &CommonTable, plan: LogicalPlan) {
+    fn add_part(&mut self, definition: &CommonTable, plan: LogicalPlan) -> Result<()> {
+        // Each part has copied the names of those before it.
+        self.shared.limits.governor.spend(256 * self.shared.with.changes.len())?;
         self.shared.parameters.types.clone_from(&plan.param_types);
         let fields = plan.fields().map(<[Field]>::to_vec);
         let working = FIRST_WORKING + self.shared.with.changes.len();
         self.shared.with.change_names.push(ChangeName { query: definition.query.clone(), working, fields });
         self.shared.with.changes.push(LogicalChange { name: definition.name.text.clone(), working, plan });
+        Ok(())
     }
 
     /// What a part gave, in place of its name; `None`: the name is that of a query put in place. Errors: 0A000 for a change without

@@ -248,13 +248,13 @@ impl Access {
     }
 
     fn reached(&self, role: RoleId, goes_on: fn(&Role) -> bool) -> Vec<RoleId> {
-        let (mut all, mut next) = (vec![role], 0);
+        let (mut all, mut seen, mut next) = (vec![role], std::collections::BTreeSet::new(), 0);
         while let Some(&id) = all.get(next) {
             next += 1;
             let Some(role) = self.role(id).filter(|it| goes_on(it)) else { continue };
             let implied = (id == self.of(DATABASE).owner).then_some(RoleId::DATABASE_OWNER);
             for group in role.memberships.iter().map(|it| it.group).chain(implied) {
-                if !all.contains(&group) {
+                if group != all[0] && seen.insert(group) {
                     all.push(group);
                 }
             }
