@@ -33,7 +33,7 @@ pub const STEPS: &[Step] = &[
 pub const BACKGROUND_STEPS: &[Step] = &[
     Step::required("more-seeds", simulate),
     Step::required("fuzz", || built("orrery-fuzz")?.args(["--iterations", "100"]).run()),
-    Step::required("limits", || built("orrery-limits")?.arg("--quick").run()),
+    Step::required("limits", || built("orrery-limits")?.args(["--quick"]).run()),
     Step::required("turmoil", turmoil),
     Step::optional("sqlite-corpus", sqlite_corpus),
     Step::required("train", check_train),
