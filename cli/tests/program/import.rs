@@ -363,14 +363,17 @@ fn decimal_commas_are_numbers() {
         b"a;b;c\n1.234,50;1,204;x, y\n-0,05;7;z\n",
         &[],
         "a,b,c\n1234.5,1.204,\"x, y\"\n-0.05,7,z\n",
-        "commas are decimal",
+        "read as a decimal comma",
     );
     check("doubt.csv", b"a;b\nx;1,204\n", &[], "a,b\nx,\"1,204\"\n", "--decimal-comma");
     assert_eq!(into("v float8", "v\n1,5\n2,5\n", &[], "--delimiter"), None);
-    check("one.csv", b"v\n1,5\n2,5\n", &["--delimiter", ";"], "v\n1.5\n2.5\n", "commas are decimal");
+    check("one.csv", b"v\n1,5\n2,5\n", &["--delimiter", ";"], "v\n1.5\n2.5\n", "read as a decimal comma");
     check("told.csv", b"a,b\nx,\"1,204\"\n", &["--decimal-comma"], "a,b\nx,1.204\n", "");
     let columns = "n int, price numeric(8,2)";
-    assert_eq!(into(columns, "n;price\n1.000;19,9\n", &[], "commas are decimal").unwrap(), "1000,19.90\n");
+    assert_eq!(
+        into(columns, "n;price\n1.000;19,9\n", &[], "read as a decimal comma").unwrap(),
+        "1000,19.90\n"
+    );
     assert_eq!(into(columns, "n;price\n1;1,204\n", &[], "--decimal-comma"), None);
     assert_eq!(into(columns, "n,price\n1.0,1.005\n", &[], "keeps only a part").unwrap(), "1,1.01\n");
     assert_eq!(into(columns, "n,price\n1.000,1\n", &[], "1.000"), None);

@@ -91,6 +91,8 @@ fn a_users_memory_is_limited_whatever_work_mem_says() {
         "portals: {answers:?}"
     );
     client.ok("rollback");
+    // A statement is counted with its tree and plan, at 32 times its text.
+    let long = "x".repeat(15_000);
     let answers: Vec<String> =
         (0..12).map(|n| client.parse(&format!("s{n}"), &format!("select '{long}'")).sync()).collect();
     assert!(!answers[0].contains("error") && answers[11].contains("53200"), "statements: {answers:?}");

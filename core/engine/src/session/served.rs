@@ -176,7 +176,7 @@ impl Session {
     }
 
     /// Counts the memory of a portal against the user's limit, while the answer lives. Errors: 53200.
-    pub fn keep(&self, bytes: usize) -> Result<Option<crate::Kept>> {
+    pub fn keep(&self, bytes: usize) -> Result<Option<crate::state::limits::Kept>> {
         self.handle.slot.with(|state| state.keep(bytes)).unwrap_or(Ok(None))
     }
 

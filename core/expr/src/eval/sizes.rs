@@ -89,6 +89,11 @@ pub(super) fn check_argument(
     governor.spend(byte_count)?;
     let bytes = longest(value.array());
     let item_count = match (ty, read_as) {
+        // Such elements take no allocation of their own.
+        (SqlType::Array(element), _) if !is_variable(element.ty()) => {
+            return governor
+                .check_value(orrery_types::array::element_count(bytes).saturating_mul(size_of::<Datum>()));
+        }
         (SqlType::Array(_), _) => orrery_types::array::element_count(bytes),
         _ if is_json(ty) || is_json(read_as) => orrery_types::json::node_count(bytes),
         _ if ty != read_as && expands_numbers(read_as) => orrery_types::json::quoted_node_count(bytes),
@@ -101,7 +106,9 @@ pub(super) fn check_argument(
 /// Checks that an array or a JSON document may be taken apart. Errors: 53200.
 pub fn check_datum(value: &Datum, ty: SqlType, governor: &Governor) -> Result<()> {
     let item_count = match value {
-        Datum::Array(array) => array.items.len(),
+        Datum::Array(array) => {
+            return governor.check_value(array.items.len().saturating_mul(size_of::<Datum>()));
+        }
         Datum::Text(text) | Datum::Jsonb(text) if is_json(ty) && text.len() >= CHECKED_BYTES_MIN => {
             orrery_types::json::node_count(text.as_bytes())
         }

@@ -324,7 +324,7 @@ impl Binder<'_> {
         };
         let (catalog, mut given) = (self.access().catalog_for_validation(), None);
         for statement in &parsed {
-            let settings = BindSettings::default();
+            let settings = BindSettings { is_validation: true, ..BindSettings::default() };
             let bound = super::bind(statement, &catalog, &types, settings);
             let bound = bound.map_err(|error| moved(orrery_parse::shift(error, statement.offset_chars)))?;
             given = match bound {

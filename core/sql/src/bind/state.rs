@@ -47,6 +47,8 @@ pub(super) struct Reading {
 
     /// The statement defines something, and reads no rows.
     pub(super) defines: bool,
+    /// The plan will not run.
+    pub(super) is_validation: bool,
     /// What is being bound was stored: its literals are read under the default settings.
     pub(super) is_stored: bool,
 }

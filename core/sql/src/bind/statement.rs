@@ -138,6 +138,7 @@ impl Attempt {
         context.reading.format = settings.format;
         context.reading.trusts_bodies = settings.trusts_bodies;
         context.reading.keeps_types = settings.keeps_types;
+        context.reading.is_validation = settings.is_validation || self.recorder.is_some();
         let shared = &mut context.shared;
         if settings.keeps_types && parsed.of.is_none() {
             use ast::Statement::{Delete, Insert, Merge, Query, Update};

@@ -258,6 +258,7 @@ impl Settings {
             methods: self.methods,
             format: self.format,
             trusts_bodies: self.trusts_bodies,
+            is_validation: false,
             keeps_types: self.is_served && !self.is_attached,
         }
     }

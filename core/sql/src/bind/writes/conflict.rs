@@ -106,11 +106,7 @@ impl DmlBinder<'_, '_> {
                     return Err(Error::unsupported("a constraint that not all partitions have").at(name.at));
                 }
                 // A dump creates functions before keys. The statement is bound again when it runs.
-                if !primary
-                    && indexes.is_empty()
-                    && self.binder.shared.recorder.is_none()
-                    && !self.binder.reading.defines
-                {
+                if !primary && indexes.is_empty() && !self.binder.reading.is_validation {
                     let message =
                         format!("constraint \"{}\" for table \"{}\" does not exist", name.text, table.name);
                     return Err(Error::new(SqlState::UNDEFINED_OBJECT, message).at(name.at));
@@ -183,11 +179,7 @@ impl DmlBinder<'_, '_> {
         }
         let primary = same(table.primary_key.clone()) && self.catalog.is_complete(table, None);
         // A dump creates functions before keys. The statement is bound again when it runs.
-        if !primary
-            && indexes.is_empty()
-            && self.binder.shared.recorder.is_none()
-            && !self.binder.reading.defines
-        {
+        if !primary && indexes.is_empty() && !self.binder.reading.is_validation {
             return Err(none());
         }
         Ok(Arbiters::Some { primary, indexes })
