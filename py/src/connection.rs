@@ -107,7 +107,7 @@ impl Connection {
         let mut connection = lease.database().connect();
         if is_read_only {
             // The database may be shared with connections that write.
-            py.detach(|| connection.set("default_transaction_read_only", "on"))
+            py.detach(|| connection.set("orrery.read_only", "on"))
                 .map_err(|error| error::raise(py, &error))?;
         }
         connection.set_autocommit(autocommit);

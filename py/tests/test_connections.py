@@ -139,6 +139,32 @@ def test_read_only(tmp_path):
         assert sqlstate(reader.execute, "delete from t") == sqlstate(reader.key_value().set, b"a", b"b") == "25006"
 
 
+@pytest.mark.parametrize(
+    "attempt",
+    [
+        "reset all",
+        "discard all",
+        "set default_transaction_read_only = off",
+        "select set_config('default_transaction_read_only', 'off', false)",
+        "set session characteristics as transaction read write",
+        "reset orrery.read_only",
+        "begin read write",
+        "begin; set transaction read write",
+        "begin; set transaction_read_only = off",
+    ],
+)
+def test_no_statement_lifts_read_only(tmp_path, attempt):
+    writer = orrerydb.connect(tmp_path / "a.db", autocommit=True)
+    writer.execute("create table t (n int primary key)")
+    reader = orrerydb.connect(tmp_path / "a.db", read_only=True, autocommit=True)
+
+    def write():
+        for statement in [*attempt.split(";"), "insert into t values (1)"]:
+            reader.execute(statement)
+
+    assert sqlstate(write) == "25006"
+
+
 @pytest.mark.parametrize(("parent", "child"), [(":memory:", ":memory:"), ("a.db", "b.db")])
 def test_a_forked_child_has_its_own_database_and_ends_in_order(tmp_path, parent, child):
     program = f"""

@@ -97,7 +97,7 @@ async fn run_immediate(
         Control::SetTransaction { modes, session: true } => {
             change_settings(state, false, |settings| {
                 settings.isolation = modes.isolation.unwrap_or(settings.isolation);
-                settings.read_only = modes.read_only.unwrap_or(settings.read_only);
+                settings.set_read_only(modes.read_only.unwrap_or(settings.read_only));
                 settings.deferrable = modes.deferrable.unwrap_or(settings.deferrable);
                 Ok(())
             })?;
@@ -146,6 +146,7 @@ async fn run_immediate(
 }
 
 fn begin(cx: &Cx, state: &mut StateGuard, modes: &TransactionModes) -> Result<Tag> {
+    check_access_mode(state, modes)?;
     let mut tag = Tag::command("BEGIN");
     if state.explicit.as_mut().is_some_and(|explicit| std::mem::take(&mut explicit.is_implicit)) {
         set_transaction(state, modes)?;
@@ -159,6 +160,13 @@ fn begin(cx: &Cx, state: &mut StateGuard, modes: &TransactionModes) -> Result<Ta
         }
     }
     Ok(tag)
+}
+
+fn check_access_mode(state: &StateGuard, modes: &TransactionModes) -> Result<()> {
+    match modes.read_only {
+        Some(false) => state.settings.check_may_write("set transaction read-write mode"),
+        _ => Ok(()),
+    }
 }
 
 async fn commit(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) -> Result<Tag> {
@@ -283,6 +291,7 @@ fn block<'a>(state: &'a mut StateGuard, command: &str) -> Result<&'a mut transac
 }
 
 fn set_transaction(state: &mut StateGuard, modes: &TransactionModes) -> Result<Tag> {
+    check_access_mode(state, modes)?;
     let mut tag = Tag::command("SET");
     let Some(explicit) = state.explicit.as_mut() else {
         tag.notice = Some("SET TRANSACTION can only be used in transaction blocks".to_owned());

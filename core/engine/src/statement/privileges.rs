@@ -154,6 +154,7 @@ pub(crate) async fn authorize(
         Control::Tuning(_) => "direct self-tuning",
         _ => return Ok(()),
     };
+    state.settings.check_may_write(action)?;
     if state.identity() == Identity::default() {
         return Ok(());
     }

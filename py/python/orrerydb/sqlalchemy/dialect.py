@@ -125,8 +125,7 @@ class OrreryDialect(PGDialect):
         return bool(dbapi_conn.autocommit)
 
     def set_readonly(self, connection: Any, value: bool) -> None:
-        # The pool resets it with False, which must not lift `read_only` of the URL.
-        connection.set("default_transaction_read_only", "on" if value or connection.read_only else "off")
+        connection.set("default_transaction_read_only", "on" if value else "off")
 
     def get_readonly(self, connection: Any) -> bool:
         return bool(connection.show("default_transaction_read_only") == "on")

@@ -56,10 +56,6 @@ class ThreadedConnection(AdaptedConnection):
     def autocommit(self, value: bool) -> None:
         self._connection.autocommit = value
 
-    @property
-    def read_only(self) -> bool:
-        return bool(self._connection.read_only)
-
     def cursor(self, server_side: bool = False) -> "ThreadedCursor":
         return ThreadedCursor(self, server_side)
 

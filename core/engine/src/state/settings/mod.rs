@@ -31,6 +31,8 @@ pub struct Settings {
     pub isolation: Level,
     /// `default_transaction_read_only`
     pub read_only: bool,
+    /// `orrery.read_only`, which keeps `read_only` on.
+    pub(crate) stays_read_only: bool,
     /// `default_transaction_deferrable`
     pub(crate) deferrable: bool,
     /// `session_replication_role` is `replica`.
@@ -93,6 +95,7 @@ impl Default for Settings {
         Settings {
             isolation: Level::ReadCommitted,
             read_only: false,
+            stays_read_only: false,
             deferrable: false,
             is_replica: false,
             statement_timeout_ms: 0,
@@ -229,6 +232,30 @@ impl Settings {
         Ok(())
     }
 
+    /// Errors: 25006 under `orrery.read_only`.
+    pub(crate) fn check_may_write(&self, action: &str) -> Result<()> {
+        if !self.stays_read_only {
+            return Ok(());
+        }
+        let message = format!("cannot {action} in a read-only session");
+        Err(Error::new(SqlState::READ_ONLY_SQL_TRANSACTION, message))
+    }
+
+    /// Sets `default_transaction_read_only`. Pools turn it off when they reset a connection, so under `orrery.read_only` that is
+    /// ignored, not refused.
+    pub(crate) fn set_read_only(&mut self, on: bool) {
+        self.read_only = on || self.stays_read_only;
+    }
+
+    /// Sets `orrery.read_only`. Errors: 25006 for turning it off.
+    fn set_stays_read_only(&mut self, on: bool) -> Result<()> {
+        if !on {
+            return self.check_may_write("turn off orrery.read_only");
+        }
+        (self.read_only, self.stays_read_only) = (true, true);
+        Ok(())
+    }
+
     /// Whether both ask for the same roles.
     pub fn has_roles_of(&self, other: &Settings) -> bool {
         self.assumed == other.assumed
@@ -240,6 +267,8 @@ impl Settings {
         *self = Settings {
             is_served: self.is_served,
             is_attached: self.is_attached,
+            read_only: self.stays_read_only,
+            stays_read_only: self.stays_read_only,
             defaults: defaults.clone(),
             ..Settings::default()
         };

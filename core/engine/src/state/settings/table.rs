@@ -56,8 +56,12 @@ pub(super) static TABLE: &[Setting] = &[
         .show(|it| text(it.session.isolation.name())),
     Setting::new("default_transaction_read_only", "off", Bool)
         .about(CLIENT, "Whether new transactions are read-only.")
-        .set(|s, to| to.parse(boolean).map(|on| s.read_only = on))
+        .set(|s, to| to.parse(boolean).map(|on| s.set_read_only(on)))
         .show(|it| switch(it.session.read_only)),
+    Setting::new("orrery.read_only", "off", Bool)
+        .about(CLIENT, "Whether all later transactions are read-only. It cannot be turned off.")
+        .set(|s, to| to.parse(boolean).and_then(|on| s.set_stays_read_only(on)))
+        .show(|it| switch(it.session.stays_read_only)),
     Setting::new("default_transaction_deferrable", "off", Bool)
         .about(CLIENT, "Whether new transaction blocks are deferrable.")
         .set(|s, to| to.parse(boolean).map(|on| s.deferrable = on))
