@@ -10,13 +10,15 @@
 
 use crate::arrow::{ArrowReader, column_out, refuse_infinity, schema_of};
 use crate::types::Field;
+use arrow_array::cast::AsArray;
+use arrow_array::types::Time64MicrosecondType;
 use arrow_array::{
     ArrayRef, Decimal128Array, DurationMicrosecondArray, Float64Array, Int32Array, Int64Array,
     LargeListArray, RecordBatch, RecordBatchOptions, StringArray, StructArray,
 };
 use arrow_buffer::{NullBuffer, OffsetBuffer};
 use arrow_schema::{ArrowError, Field as ArrowField, Schema, SchemaRef};
-use orrery_base::{Error, Result};
+use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::columns::{Batch, array_of, datum_at};
 use orrery_types::datum::{Datum, Interval};
@@ -40,7 +42,7 @@ const DECIMAL_DIGIT_COUNT: u8 = 38;
 
 impl ArrowReader {
     /// Reads all rows that are left, with sums and averages as numbers, intervals as durations and arrays as lists. Errors: what the
-    /// query meets; 22008 for infinite times.
+    /// query meets; 22008 for infinite times and 24:00.
     pub fn into_frame(mut self, months: MonthIntervals) -> Result<(SchemaRef, Vec<RecordBatch>)> {
         let mut batches = Vec::new();
         while let Some(batch) = self.rows.next_batch()? {
@@ -61,7 +63,7 @@ impl ArrowReader {
             for (batch, columns) in batches.iter().zip(&mut columns) {
                 columns.push(match &typed {
                     Some(whole) => whole.slice(offset, batch.row_count),
-                    None => refuse_infinity((&batch.columns[index], field))
+                    None => check_times(&batch.columns[index], field)
                         .and_then(|()| column_out(&batch.columns[index], ty))?,
                 });
                 offset += batch.row_count;
@@ -79,6 +81,18 @@ impl ArrowReader {
         let batches = batches.iter().zip(columns).map(record_batch).collect::<Result<_>>()?;
         Ok((schema, batches))
     }
+}
+
+/// Errors: 22008 for infinity, and for 24:00, of which polars would make a null.
+fn check_times(column: &ArrayRef, field: &Field) -> Result<()> {
+    let times = column.as_primitive_opt::<Time64MicrosecondType>();
+    if times.is_some_and(|times| times.iter().any(|time| time == Some(DAY_MICROS))) {
+        let message = format!("column \"{}\" holds 24:00:00, which a frame's times cannot", field.name);
+        return Err(
+            Error::new(SqlState::DATETIME_FIELD_OVERFLOW, message).with_hint("Cast it to interval or text.")
+        );
+    }
+    refuse_infinity((column, field))
 }
 
 fn values(batches: &[Batch], index: usize, ty: SqlType) -> Result<Vec<Datum>> {
@@ -178,10 +192,10 @@ fn lists(
         }
         None => {
             let column = array_of(&items, element)?;
-            refuse_infinity((
+            check_times(
                 &column,
                 &Field { name: field.name.clone(), ty: crate::SqlType::from_engine(element) },
-            ))?;
+            )?;
             column_out(&column, element)?
         }
     };

@@ -116,3 +116,9 @@ def test_register_replaces_only_its_own_tables_and_only_when_it_succeeds(con):
     assert (con.unregister("people"), con.unregister("f"), con.unregister("f")) == (False, True, False)
     with pytest.raises(orrerydb.ProgrammingError, match="already exists"):
         con.register("people", pyarrow.table({"n": [1]}))
+
+
+@pytest.mark.parametrize("value", ["time '24:00'", "array[time '24:00']"])
+def test_the_end_of_a_day_does_not_become_null(con, value):
+    with pytest.raises(orrerydb.DataError, match="24:00"):
+        con.execute(f"select {value}").pl()
