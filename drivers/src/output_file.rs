@@ -1,10 +1,11 @@
-//! Creates the files that users name for output (`COPY … TO`, the shell's `\o`), and refuses those of an open database.
+//! Creates the files that users name for output (`COPY … TO`, the shell's `\o`), and refuses those of an open database or a server.
 //!
 //! Files are told by device and inode, so no spelling, symbolic link or hard link gets past. A database of another process is known by
 //! the `owner` file in its log directory.
 
 use crate::files::{log_dir_of, resolve};
 use crate::fork::PerProcess;
+use crate::served;
 use orrery_base::task::lock;
 use std::fs::{self, File, Metadata, TryLockError};
 use std::io;
@@ -18,7 +19,7 @@ pub fn create(path: impl AsRef<Path>) -> io::Result<File> {
     File::create(path)
 }
 
-/// Errors: `PermissionDenied` for the file of an open database, and for any file in its log directory.
+/// Errors: `PermissionDenied` for the file of an open database, any file in its log directory, and what a server keeps in its data directory.
 pub fn check(path: &Path) -> io::Result<()> {
     let path = resolve(path);
     let found = fs::metadata(&path).ok();
@@ -26,6 +27,10 @@ pub fn check(path: &Path) -> io::Result<()> {
     let open: Vec<_> = lock(OPEN.get()).iter().filter_map(Weak::upgrade).collect();
     if open.iter().any(|database| database.has(file, folder)) || is_of_other_process(&path, found.as_ref()) {
         let message = "it is a file of an open database, which writing would destroy";
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, message));
+    }
+    if is_of_server(&path) {
+        let message = "it belongs to a server's data directory, which writing would damage";
         return Err(io::Error::new(io::ErrorKind::PermissionDenied, message));
     }
     Ok(())
@@ -76,6 +81,13 @@ fn is_of_other_process(path: &Path, found: Option<&Metadata>) -> bool {
         || found.is_some_and(|found| {
             found.is_file() && (is_log_dir(&log_dir_of(path)) || found.nlink() > 1 && is_locked())
         })
+}
+
+/// A server opens a database only for its first client, and takes any new `NAME.db` for one.
+fn is_of_server(path: &Path) -> bool {
+    let is_reserved = served::database_name(path).is_some()
+        || [served::ROLES_FILE, served::TOKEN_FILE].iter().any(|name| path.ends_with(name));
+    is_reserved && path.with_file_name(served::SOCKET_LINK).is_symlink()
 }
 
 fn identity(found: &Metadata) -> Identity {

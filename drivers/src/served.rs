@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `NAME.db` | the database NAME; of ASCII only letters, digits, `_`, `-` and `.` stand for themselves, other bytes are `%XX` |
 //! | `roles` | the list of roles and of the privileges on databases |
+//! | `http.token` | the owner's token for HTTP |
 //! | `orrery.socket` | a symbolic link to the Unix socket of the server that has the directory, or had it last |
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
@@ -16,6 +17,9 @@ pub const SOCKET_LINK: &str = "orrery.socket";
 
 /// See the module.
 pub const ROLES_FILE: &str = "roles";
+
+/// See the module.
+pub const TOKEN_FILE: &str = "http.token";
 
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'_').remove(b'-').remove(b'.');
 

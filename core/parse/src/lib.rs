@@ -148,6 +148,13 @@ fn statements_in(text: &str, dialect: parser::Dialect, governor: Option<&Governo
     }
 }
 
+/// About the memory that a statement takes with its syntax tree and plan. Each of the three has a copy of its literals.
+pub fn estimated_bytes(text: &str) -> usize {
+    let mut lexer = lexer::Lexer::new(text);
+    let tokens = std::iter::from_fn(|| lexer.next().ok().filter(|it| it.kind != lexer::Kind::End));
+    tokens.count().saturating_mul(parser::TOKEN_BYTES).saturating_add(3 * text.len())
+}
+
 /// Parses one expression on its own.
 pub fn expression(text: &str) -> Result<ast::Expr> {
     parser::expression(text, parser::Dialect::User)

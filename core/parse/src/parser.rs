@@ -20,7 +20,7 @@ use std::sync::Arc;
 const LEVEL_HEIGHT: usize = limits::CHAIN_LENGTH_MAX / limits::NESTING_DEPTH_MAX;
 
 /// About what a token comes to in a syntax tree and its plan.
-const TOKEN_BYTES: usize = 200;
+pub(super) const TOKEN_BYTES: usize = 200;
 
 /// Who wrote the text.
 #[derive(Clone, Copy, PartialEq, Eq)]

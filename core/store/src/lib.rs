@@ -35,7 +35,7 @@ pub use checkpoint_metadata::CheckpointMetadata;
 pub use commit::async_mutex::AsyncMutex;
 pub use lock::list::{LockInfo, LockMode};
 pub use lock::session::SessionLocks;
-pub use observe::{CheckpointReason, CheckpointRecord, MemoryBudget};
+pub use observe::{CheckpointReason, CheckpointRecord, CheckpointTotals, MemoryBudget};
 pub use options::{Durability, StoreOptions, StoreStats, TxnOptions};
 pub use pages::{CheckFinding, CheckSummary, CheckpointReport, FileSalvage, TreeShape};
 pub use replica::{

@@ -67,13 +67,33 @@ pub struct CheckpointRecord {
     pub outcome: Result<CheckpointReport>,
 }
 
-/// The newest checkpoints, oldest first.
+/// Sums over the checkpoints that succeeded since the store was opened.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct CheckpointTotals {
+    /// How many there were.
+    pub count: u64,
+    /// The time that they took, their fsyncs included.
+    pub duration: Micros,
+    /// What they wrote to the data file.
+    pub bytes_written: u64,
+}
+
 #[derive(Default)]
-pub(crate) struct CheckpointLog(Mutex<VecDeque<CheckpointRecord>>);
+pub(crate) struct CheckpointLog {
+    /// The newest checkpoints, oldest first.
+    records: Mutex<VecDeque<CheckpointRecord>>,
+    totals: Mutex<CheckpointTotals>,
+}
 
 impl CheckpointLog {
     pub(crate) fn push(&self, record: CheckpointRecord) {
-        let mut records = lock(&self.0);
+        if let Ok(report) = &record.outcome {
+            let mut totals = lock(&self.totals);
+            totals.count += 1;
+            totals.duration += record.ended.saturating_sub(record.begun);
+            totals.bytes_written += report.bytes_written;
+        }
+        let mut records = lock(&self.records);
         if records.len() == RECORD_COUNT_MAX {
             records.pop_front();
         }
@@ -106,7 +126,12 @@ pub(crate) struct Gauges {
 impl Store {
     /// The newest checkpoints, oldest first.
     pub fn checkpoint_records(&self) -> Vec<CheckpointRecord> {
-        lock(&self.checkpoint_log.0).iter().cloned().collect()
+        lock(&self.checkpoint_log.records).iter().cloned().collect()
+    }
+
+    /// See [`CheckpointTotals`].
+    pub fn checkpoint_totals(&self) -> CheckpointTotals {
+        *lock(&self.checkpoint_log.totals)
     }
 
     /// The store's budgets, and what is used of them now.

@@ -54,7 +54,7 @@ impl Directory {
     }
 
     pub(super) fn token_path(&self) -> PathBuf {
-        self.path.join("http.token")
+        self.path.join(served::TOKEN_FILE)
     }
 
     /// The owner's token for HTTP, made where there is none.

@@ -91,8 +91,6 @@ fn a_users_memory_is_limited_whatever_work_mem_says() {
         "portals: {answers:?}"
     );
     client.ok("rollback");
-    // A statement is counted with its tree and plan, at 32 times its text.
-    let long = "x".repeat(15_000);
     let answers: Vec<String> =
         (0..12).map(|n| client.parse(&format!("s{n}"), &format!("select '{long}'")).sync()).collect();
     assert!(!answers[0].contains("error") && answers[11].contains("53200"), "statements: {answers:?}");
@@ -133,4 +131,27 @@ fn the_log_has_slow_statements_and_no_secrets() {
         4,
         "{log}"
     );
+}
+
+#[test]
+fn copy_does_not_write_over_the_data_directory() {
+    let mut server = Server::start("");
+    server.connect().ok("create database shop");
+    server.restart();
+    let (mut client, data) = (server.connect(), server.home.path().join("data"));
+    let copy = |file| format!("copy (select 1) to '{}'", data.join(file).display());
+    for file in ["roles", "http.token", "shop.db", "new.db"] {
+        client.refused(&copy(file), "42501");
+    }
+    client.ok(&copy("rows.csv"));
+}
+
+#[test]
+fn checkpoints_are_counted_for_exporters() {
+    let server = Server::start("");
+    let mut client = server.connect();
+    client.ok("create table earlier as select checkpoints_req, buffers_checkpoint from pg_stat_bgwriter");
+    client.ok("checkpoint");
+    let has_grown = "b.checkpoints_req > e.checkpoints_req and b.buffers_checkpoint > e.buffers_checkpoint";
+    assert_eq!(client.value(&format!("select {has_grown} from pg_stat_bgwriter b, earlier e")), "t");
 }

@@ -13,9 +13,8 @@ use orrery_types::SqlType;
 use orrery_types::catalog::Catalog;
 use std::sync::{Arc, OnceLock};
 
-/// About what a prepared statement takes with its plan.
+/// About what the shortest prepared statement takes with its plan.
 const STATEMENT_BYTES: usize = 4 << 10;
-const BYTES_PER_TEXT_BYTE: usize = 32;
 
 /// A statement's parameter and column types.
 #[derive(Clone, Debug, PartialEq)]
@@ -84,8 +83,9 @@ impl SessionState {
             let message = format!("prepared statement \"{name}\" already exists");
             return Err(Error::new(SqlState::DUPLICATE_PREPARED_STATEMENT, message));
         }
-        let text_bytes = statement.prepared.as_ref().map_or(0, |it| it.text().len());
-        if let Some(kept) = self.keep(STATEMENT_BYTES + BYTES_PER_TEXT_BYTE * text_bytes)? {
+        let counted = statement.prepared.as_ref().filter(|_| self.user_limit_bytes().is_some());
+        let tree_bytes = counted.map_or(0, |it| orrery_parse::estimated_bytes(it.text()));
+        if let Some(kept) = self.keep(STATEMENT_BYTES + tree_bytes)? {
             statement.kept.get_or_init(|| kept);
         }
         Arc::make_mut(&mut self.prepared).insert(name.to_owned(), statement);

@@ -179,7 +179,15 @@ pub(super) static VIEWS: &[SystemView] = &[
     view(
         SystemViewKind::Process,
         "pg_process",
-        &[("opened", TIMESTAMP), ("log_position", INT8), ("address", INET), ("port", INT4)],
+        &[
+            ("opened", TIMESTAMP),
+            ("log_position", INT8),
+            ("address", INET),
+            ("port", INT4),
+            ("checkpoints", INT8),
+            ("checkpoint_micros", INT8),
+            ("checkpoint_bytes", INT8),
+        ],
     ),
     view(SystemViewKind::TimeZones, "pg_timezone_names", ZONES),
 ];

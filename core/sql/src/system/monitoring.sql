@@ -5,10 +5,11 @@ CREATE VIEW pg_catalog.pg_stat_archiver AS SELECT NULL::bigint AS archived_count
     NULL::timestamptz AS last_archived_time, NULL::bigint AS failed_count, NULL::text AS last_failed_wal,
     NULL::timestamptz AS last_failed_time, opened AS stats_reset FROM pg_catalog.pg_process;
 
-CREATE VIEW pg_catalog.pg_stat_bgwriter AS SELECT NULL::bigint AS checkpoints_timed, NULL::bigint AS checkpoints_req,
-    NULL::float8 AS checkpoint_write_time, NULL::float8 AS checkpoint_sync_time, NULL::bigint AS buffers_checkpoint,
-    NULL::bigint AS buffers_clean, NULL::bigint AS maxwritten_clean, NULL::bigint AS buffers_backend, NULL::bigint AS buffers_backend_fsync,
-    NULL::bigint AS buffers_alloc, opened AS stats_reset FROM pg_catalog.pg_process;
+-- No timer starts a checkpoint, there is no background writer, and the write time includes the fsyncs. Exporters fail on a NULL here.
+CREATE VIEW pg_catalog.pg_stat_bgwriter AS SELECT 0::bigint AS checkpoints_timed, checkpoints AS checkpoints_req,
+    (checkpoint_micros / 1000)::float8 AS checkpoint_write_time, 0::float8 AS checkpoint_sync_time, checkpoint_bytes / 8192 AS buffers_checkpoint,
+    0::bigint AS buffers_clean, 0::bigint AS maxwritten_clean, 0::bigint AS buffers_backend, 0::bigint AS buffers_backend_fsync,
+    0::bigint AS buffers_alloc, opened AS stats_reset FROM pg_catalog.pg_process;
 
 CREATE VIEW pg_catalog.pg_stat_database_conflicts AS SELECT datid, datname, 0::bigint AS confl_tablespace, 0::bigint AS confl_lock,
     0::bigint AS confl_snapshot, 0::bigint AS confl_bufferpin, 0::bigint AS confl_deadlock FROM pg_catalog.pg_stat_database;

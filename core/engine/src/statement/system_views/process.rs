@@ -1,4 +1,4 @@
-//! The rows behind `pg_blocking_pids`, `pg_postmaster_start_time`, `inet_server_port` and `pg_current_wal_lsn`.
+//! The rows behind `pg_blocking_pids`, `pg_postmaster_start_time`, `inet_server_port`, `pg_stat_bgwriter` and `pg_current_wal_lsn`.
 
 use crate::statement::environment::StatementEnvironment;
 use crate::statement::system_views::{ViewRows, int, opt, timestamp};
@@ -27,5 +27,14 @@ pub(super) fn rows(environment: &StatementEnvironment) -> ViewRows {
     let own = db.sessions.list().into_iter().find(|it| it.id == environment.session_id);
     let reached = own.and_then(|it| it.connection.get()?.server_address.clone());
     let port = reached.as_ref().map_or(Datum::Null, |it| Datum::Int4(it.1.into()));
-    vec![vec![timestamp(db.opened), int(db.store.published().micros()), opt(reached.map(|it| it.0)), port]]
+    let checkpoints = db.store.checkpoint_totals();
+    vec![vec![
+        timestamp(db.opened),
+        int(db.store.published().micros()),
+        opt(reached.map(|it| it.0)),
+        port,
+        int(checkpoints.count),
+        int(checkpoints.duration),
+        int(checkpoints.bytes_written),
+    ]]
 }
