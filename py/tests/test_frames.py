@@ -122,3 +122,16 @@ def test_register_replaces_only_its_own_tables_and_only_when_it_succeeds(con):
 def test_the_end_of_a_day_does_not_become_null(con, value):
     with pytest.raises(orrerydb.DataError, match="24:00"):
         con.execute(f"select {value}").pl()
+
+
+@pytest.mark.parametrize(
+    ("values", "texts"),
+    [
+        ([datetime.date(2024, 1, 1), datetime.datetime(2024, 1, 1, 12)], ["2024-01-01 00:00:00", "2024-01-01 12:00:00"]),
+        ([datetime.time(1, tzinfo=datetime.timezone(datetime.timedelta(hours=2)))], ["01:00:00+02:00"]),
+        ([1, 2**70], ["1", str(2**70)]),
+    ],
+)
+def test_objects_keep_their_values(con, values, texts):
+    con.register("t", pandas.DataFrame({"x": [*values, None]}, dtype=object))
+    assert [row[0] for row in con.execute("select x::text from t")] == [*texts, None]

@@ -1,5 +1,7 @@
 """What pandas and polars need beyond Arrow's stream protocol. Neither is imported before a program uses it."""
 
+import datetime
+import decimal
 import sys
 from typing import Any
 
@@ -58,6 +60,8 @@ def _from_pandas(pandas: Any, frame: Any) -> Any:
             # As Arrow's structs, each dictionary would get the keys and types of all the others.
             frame.isetitem(index, column.map(to_json, na_action="ignore"))
             json_places.append(index)
+        elif dtype == "object":
+            frame.isetitem(index, _lossless(pandas, column))
     # pyarrow would leave a named index out if it happens to be a range.
     is_named = any(name is not None for name in frame.index.names)
     table = pyarrow.Table.from_pandas(frame, preserve_index=True if is_named else None)
@@ -65,6 +69,19 @@ def _from_pandas(pandas: Any, frame: Any) -> Any:
         field = pyarrow.field(table.field(index).name, pyarrow.string(), metadata={"orrery.type": "jsonb"})
         table = table.set_column(index, field, table.column(index).cast(pyarrow.string()))
     return table
+
+
+def _lossless(pandas: Any, column: Any) -> Any:
+    """Converts the objects that pyarrow, which goes by a column's first value, would change or refuse."""
+    kind = pandas.api.types.infer_dtype(column, skipna=True)
+    values = column.dropna() if kind in ("date", "time", "integer") else ()
+    if kind == "date" and any(isinstance(value, datetime.datetime) for value in values):
+        return column.map(pandas.Timestamp, na_action="ignore")
+    if kind == "time" and any(value.tzinfo is not None for value in values):
+        return column.map(datetime.time.isoformat, na_action="ignore")
+    if kind == "integer" and any(not -(2**63) <= value < 2**63 for value in values):
+        return column.map(lambda value: decimal.Decimal(int(value)), na_action="ignore")
+    return column
 
 
 def _has_dictionary(values: list[Any]) -> bool:
