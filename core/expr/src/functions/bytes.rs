@@ -79,10 +79,17 @@ pub(super) fn decode_base64(text: &str) -> Result<Vec<u8>> {
 }
 
 fn position(bytes: &[u8], part: &[u8]) -> i32 {
+    const SHORT_BYTES: usize = 64;
     if part.is_empty() {
         return 1;
     }
-    bytes.windows(part.len()).position(|window| window == part).map_or(0, |at| at as i32 + 1)
+    if part.len() <= SHORT_BYTES {
+        return bytes.windows(part.len()).position(|window| window == part).map_or(0, |at| at as i32 + 1);
+    }
+    // The standard library searches in linear time, but only in texts.
+    let as_text = |bytes: &[u8]| bytes.iter().copied().map(char::from).collect::<String>();
+    let text = as_text(bytes);
+    text.find(&as_text(part)).map_or(0, |at| text[..at].chars().count() as i32 + 1)
 }
 
 fn overlay(bytes: &[u8], new: &[u8], start: i32, length: i32) -> Result<Vec<u8>> {

@@ -67,16 +67,13 @@ pub(super) fn parse(template: &str) -> Result<Vec<Node>> {
         let start = rest;
         for prefix in ["FM", "fm", "TM", "tm"] {
             if let Some(after) = rest.strip_prefix(prefix) {
-                if prefix.eq_ignore_ascii_case("tm") {
-                    return Err(Error::unsupported("template pattern \"TM\""));
-                }
                 (fill, rest) = (true, after);
                 break;
             }
         }
-        let found = KEYS.iter().find(|key| rest.starts_with(**key));
-        let small = KEYS.iter().find(|key| rest.starts_with(&key.to_ascii_lowercase()));
-        if let Some((key, small)) = found.map(|key| (*key, false)).or(small.map(|key| (*key, true))) {
+        if let Some((key, small)) = key_at(rest) {
+            // In the C locale, TM only leaves out the padding of names.
+            fill &= c.eq_ignore_ascii_case(&'f') || ["MONTH", "Month", "DAY", "Day"].contains(&key);
             rest = &rest[key.len()..];
             if key == "FX" {
                 return Err(Error::unsupported("template pattern \"FX\""));
@@ -110,6 +107,17 @@ pub(super) fn parse(template: &str) -> Result<Vec<Node>> {
         rest = &rest[c.len_utf8()..];
     }
     Ok(nodes)
+}
+
+/// The key that a text begins with, and whether it is written in small letters.
+fn key_at(text: &str) -> Option<(&'static str, bool)> {
+    let first = text.bytes().next().filter(u8::is_ascii_alphabetic)?;
+    let small = first.is_ascii_lowercase();
+    let fits = |key: &&&str| {
+        let written = key.bytes().map(|it| if small { it.to_ascii_lowercase() } else { it });
+        written.eq(text.bytes().take(key.len()))
+    };
+    KEYS.iter().find(fits).map(|key| (*key, small))
 }
 
 // ---- Writing.

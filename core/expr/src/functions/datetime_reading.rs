@@ -306,6 +306,7 @@ fn is_open(next: Option<&Node>) -> bool {
     match next {
         None | Some(Node::Separator(_)) => true,
         Some(Node::Text(c)) => !c.is_ascii_digit(),
+        Some(Node::Field(next)) if next.key == "TZM" => false,
         Some(Node::Field(next)) => {
             let key = next.key.to_ascii_uppercase();
             !matches!(

@@ -47,16 +47,11 @@ fn set_byte(row: &Row<'_>) -> Result<Datum> {
     Ok(Datum::Bytea(bytes.into()))
 }
 
-fn trim<'a>(mut bytes: &'a [u8], set: &[u8], start: bool, end: bool) -> &'a [u8] {
-    while let Some((first, rest)) = bytes.split_first().filter(|it| start && set.contains(it.0)) {
-        let _ = first;
-        bytes = rest;
-    }
-    while let Some((last, rest)) = bytes.split_last().filter(|it| end && set.contains(it.0)) {
-        let _ = last;
-        bytes = rest;
-    }
-    bytes
+fn trim<'a>(bytes: &'a [u8], set: &[u8], start: bool, end: bool) -> &'a [u8] {
+    let mut is_in_set = [false; 256];
+    set.iter().for_each(|&byte| is_in_set[usize::from(byte)] = true);
+    let rest = &bytes[bytes.iter().take_while(|&&it| start && is_in_set[usize::from(it)]).count()..];
+    &rest[..rest.len() - rest.iter().rev().take_while(|&&it| end && is_in_set[usize::from(it)]).count()]
 }
 
 fn trims(args: &[Value], count: usize, start: bool, end: bool) -> Result<Value> {

@@ -551,8 +551,11 @@ fn pattern_operator(op: &str) -> Option<&'static str> {
     })
 }
 
-/// 42883
+/// 42883; 0A000 for a function that PostgreSQL has.
 pub(crate) fn no_function(name: &str, types: &[SqlType], at: u32) -> Error {
+    if functions::unbuilt::is_specialised(name) {
+        return Error::unsupported(format!("function {name}({})", type_list(types))).at(at);
+    }
     let message = format!("function {name}({}) does not exist", type_list(types));
     Error::new(SqlState::UNDEFINED_FUNCTION, message)
         .with_hint(
