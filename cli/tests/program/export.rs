@@ -343,3 +343,18 @@ fn output_never_goes_over_the_files_of_the_open_database() {
     let kept = run(home, &["a.db", "-q", "--csv", "-c", "COPY t TO 'a.csv'", "-c", "TABLE t"], "").ok();
     assert_eq!((kept.as_str(), std::fs::read(home.join("a.csv")).unwrap()), ("n\n1\n", b"1\n".to_vec()));
 }
+
+#[test]
+fn rows_without_columns_and_defaults_that_read_their_table_load_again() {
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    let script = "CREATE TABLE z ();\nCOPY z FROM stdin;\n\n\n\\.\n
+        CREATE TABLE t (i int);
+        CREATE FUNCTION next() RETURNS int LANGUAGE sql AS 'SELECT coalesce(max(i), 0) + 1 FROM t';
+        ALTER TABLE t ALTER i SET DEFAULT next();
+        INSERT INTO t DEFAULT VALUES;";
+    run(home, &["a.db"], script).ok();
+    run(home, &["b.db"], &run(home, &["export", "a.db"], "").out).ok();
+    let asked = "INSERT INTO t DEFAULT VALUES; SELECT max(i), (SELECT count(*) FROM z) FROM t;";
+    assert_eq!(run(home, &["b.db", "-qAt"], asked).ok(), "2|2\n");
+}

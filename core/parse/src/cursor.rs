@@ -99,7 +99,7 @@ impl Parser<'_> {
         if is_number { self.integer() } else { Ok(1) }
     }
 
-    /// What follows REINDEX. Indexes here do not bloat and cannot be invalid: there is nothing to do.
+    /// What follows REINDEX.
     pub(super) fn reindex(&mut self) -> Result<Statement> {
         if self.accept_punct(b'(')? {
             self.list(|parser| {

@@ -85,6 +85,8 @@ impl Parser<'_> {
             let to = self.name()?;
             self.drop_behavior()?;
             TypeChange::RenameAttribute { from, to }
+        } else if self.accept_all(&["set", "schema"])? {
+            TypeChange::SetSchema(self.name()?)
         } else {
             TypeChange::Attributes(self.list(|parser| parser.attribute_change())?)
         };
@@ -119,6 +121,8 @@ impl Parser<'_> {
         let name = self.table_name()?;
         let change = if self.accept_all(&["rename", "to"])? {
             TypeChange::RenameTo(self.name()?)
+        } else if self.accept_all(&["set", "schema"])? {
+            TypeChange::SetSchema(self.name()?)
         } else {
             TypeChange::Domain(self.domain_change()?)
         };

@@ -18,7 +18,7 @@ mod visible;
 use crate::datum::Datum;
 use crate::shared_map::SharedMap;
 use crate::{SqlType, Typmod};
-pub use definition::{Definition, Ref, Use, quoted_end};
+pub use definition::{ConstantType, Definition, Ref, Use, quoted_end};
 pub use dependencies::{Cascade, Dependency, Node};
 pub use format::CatalogFormat;
 pub use functions::{
@@ -656,9 +656,19 @@ impl Catalog {
             || self.user_type(name).is_some()
     }
 
-    /// The indexes whose entries are not as they should be, of those that are named: tables and index names.
+    /// The indexes whose entries may not be as they should be, of those that are named: tables and index names. An index on a user's
+    /// function is among them, because the function may have been replaced.
     pub fn indexes_to_rebuild(&self, is_named: &dyn Fn(&Table, &Index) -> bool) -> Vec<(Arc<Table>, String)> {
-        let is_it = |table: &Table, index: &&Index| index.entries != Entries::Sound && is_named(table, index);
+        let calls_function = |table: &Table, index: &Index| {
+            let hidden = index.columns.iter().map(|it| &table.columns[it.ordinal]).filter(|it| it.hidden);
+            hidden
+                .flat_map(|it| &it.generated)
+                .flat_map(Definition::objects)
+                .any(|id| self.functions.contains_key(&id))
+        };
+        let is_it = |table: &Table, index: &&Index| {
+            is_named(table, index) && (index.entries != Entries::Sound || calls_function(table, index))
+        };
         let of_table = |table: &Arc<Table>| {
             let names = table.indexes.iter().filter(|it| is_it(table, it)).map(|it| it.name.clone());
             names.map(|name| (table.clone(), name)).collect::<Vec<_>>()

@@ -20,6 +20,7 @@ mod crypto;
 mod dates;
 mod datetime_pattern;
 pub(crate) mod datetime_reading;
+pub mod deferred_error;
 mod digests;
 mod double;
 pub mod effort;

@@ -76,6 +76,7 @@ pub struct AlterType {
 /// What ALTER TYPE does.
 #[derive(Clone, Debug)]
 pub enum TypeChange {
+    SetSchema(Name),
     AddValue {
         label: String,
         if_not_exists: bool,

@@ -171,7 +171,9 @@ impl CopyIn {
 
     fn take_row(&mut self) -> Result<()> {
         let ordinals = &self.copy.columns;
-        if self.cells.len() > ordinals.len() {
+        // The row of a table without columns is an empty line.
+        let is_empty_line = || self.cells.len() == 1 && self.cells.get(0).is_none_or(str::is_empty);
+        if self.cells.len() > ordinals.len() && !is_empty_line() {
             return Err(bad_file("extra data after last expected column"));
         }
         if let Some(&missing) = ordinals.get(self.cells.len()) {

@@ -50,6 +50,7 @@ pub async fn execute(
         Ddl::DropSequence { ids, cascade } => change.drop_sequences(at, ids, cascade).await?,
         Ddl::CreateType(new) => change.create_type(new)?,
         Ddl::AlterType(changed) => change.alter_type(changed)?,
+        Ddl::RewriteType(bound) => change.rewrite_type(at, &bound).await?,
         Ddl::AlterDomain { domain, columns, checks } => {
             change.alter_domain(at, domain, &columns, &checks).await?;
         }
@@ -125,6 +126,7 @@ async fn take_locks(cx: &Cx, ctx: &ExecContext, ddl: &Ddl) -> Result<()> {
         | Ddl::AlterType(_)
         | Ddl::DropTypes { .. }
         | Ddl::Function(_) => (TableLock::AccessShare, Vec::new()),
+        Ddl::RewriteType(change) => (TableLock::AccessExclusive, change.tables.iter().collect()),
         Ddl::AlterDomain { columns, .. } => {
             (TableLock::ShareRowExclusive, columns.iter().map(|it| &it.0).collect())
         }

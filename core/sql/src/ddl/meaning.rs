@@ -22,7 +22,7 @@ impl Ddl {
             Ddl::Access { statement, .. } => statement.tag(),
             Ddl::CreateType(new) if matches!(new.kind, UserTypeKind::Domain(_)) => "CREATE DOMAIN",
             Ddl::CreateType(_) => "CREATE TYPE",
-            Ddl::AlterType(_) => "ALTER TYPE",
+            Ddl::AlterType(_) | Ddl::RewriteType(_) => "ALTER TYPE",
             Ddl::AlterDomain { .. } => "ALTER DOMAIN",
             Ddl::DropTypes { domain: true, .. } => "DROP DOMAIN",
             Ddl::DropTypes { .. } => "DROP TYPE",
@@ -94,6 +94,9 @@ impl Ddl {
                 locks.extend(changed.map(|table| (table.id, TableLock::AccessExclusive)));
                 locks.extend(others.iter().map(|other| (other.id, TableLock::ShareRowExclusive)));
             }
+            Ddl::RewriteType(change) => {
+                locks.extend(change.tables.iter().map(|table| (table.id, TableLock::AccessExclusive)));
+            }
             Ddl::AlterDomain { columns, .. } => {
                 locks.extend(columns.iter().map(|(table, _)| (table.id, TableLock::ShareRowExclusive)));
             }
@@ -131,6 +134,7 @@ impl Ddl {
                 std::iter::once(table).chain(others).chain(parts).collect()
             }
             Ddl::AlterSequence(_, table) => table.iter().collect(),
+            Ddl::RewriteType(change) => change.tables.iter().collect(),
             Ddl::AlterDomain { columns, .. } => columns.iter().map(|it| &it.0).collect(),
             Ddl::CreateTable(new) => new.touched.iter().collect(),
             Ddl::CreateView(_)

@@ -27,6 +27,7 @@ use orrery_types::catalog::trees::{
     COMMENTS, FUNCTIONS, SCHEMAS, SEQUENCES, STATE, STATE_KEY, STATISTICS, TABLES, TYPES, VIEWS,
 };
 pub use orrery_types::catalog::trees::{SEQUENCE_VALUES, STATE_TREES};
+pub use type_values::{TypeRewrite, ValueChange};
 mod access;
 mod alter;
 mod apply;
@@ -44,6 +45,7 @@ mod rename;
 mod rewrite;
 mod schemas;
 mod sequences;
+mod type_values;
 mod upgrade;
 mod user_types;
 mod views;
@@ -143,6 +145,8 @@ pub enum Ddl {
     CreateType(UserType),
     /// ALTER TYPE: what it is now.
     AlterType(UserType),
+    /// ALTER TYPE that changes stored values.
+    RewriteType(TypeRewrite),
     /// ALTER DOMAIN with constraints that hold for what is there, too.
     AlterDomain {
         /// What it is now.
@@ -210,6 +214,7 @@ impl Ddl {
             }
             Ddl::AlterTable { table, parts, .. } => std::iter::once(table).chain(parts).collect(),
             Ddl::CreateIndex(indexes) => indexes.iter().map(|it| &it.0).collect(),
+            Ddl::RewriteType(change) => change.tables.iter().collect(),
             Ddl::Reindex { indexes, .. } => indexes.iter().map(|it| &it.0).collect(),
             _ => Vec::new(),
         }

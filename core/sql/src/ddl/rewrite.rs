@@ -1,5 +1,6 @@
 //! Rows of a table that changes: written anew under another definition, or held against it.
 
+use super::TypeRewrite;
 use crate::bind;
 use arrow_array::{Array, ArrayRef, BooleanArray};
 use orrery_base::kv::{Isolation, KeyRange, Lookup, ReadMode, Scan};
@@ -21,6 +22,8 @@ use std::sync::Arc;
 pub(super) enum Fill {
     /// The row's own column of this ordinal.
     Keep(usize),
+    /// The same, after a change of a type in it.
+    Convert(usize, Arc<TypeRewrite>),
     /// An expression over the old columns by ordinal.
     Expr(Expr),
     /// A sequence nobody else knows yet: the next value, the step, the last one allowed.
@@ -149,6 +152,11 @@ async fn fill_column(
         Fill::Keep(ordinal) => {
             for (made, row) in made.iter_mut().zip(rows) {
                 made.push(row[*ordinal].clone());
+            }
+        }
+        Fill::Convert(ordinal, change) => {
+            for (made, row) in made.iter_mut().zip(rows) {
+                made.push(change.value(&row[*ordinal], ty));
             }
         }
         Fill::Expr(expr) => {

@@ -41,7 +41,7 @@ pub fn apply_options(sequence: &mut Sequence, options: &SequenceOptions, is_new:
     match max {
         Some(Some(max)) => sequence.max = *max,
         Some(None) => sequence.max = if is_up { high } else { -1 },
-        None if reset_max => sequence.max = if is_up { high } else { -1 },
+        None if reset_max => sequence.max = if is_up || !is_new { high } else { -1 },
         None => {}
     }
     if !(low..=high).contains(&sequence.max) {
@@ -51,7 +51,7 @@ pub fn apply_options(sequence: &mut Sequence, options: &SequenceOptions, is_new:
     match min {
         Some(Some(min)) => sequence.min = *min,
         Some(None) => sequence.min = if is_up { 1 } else { low },
-        None if reset_min => sequence.min = if is_up { 1 } else { low },
+        None if reset_min => sequence.min = if is_up && is_new { 1 } else { low },
         None => {}
     }
     if !(low..=high).contains(&sequence.min) {

@@ -30,7 +30,7 @@ impl Change {
             let message = format!("type \"{}\" does not exist", changed.name);
             return Err(Error::new(SqlState::UNDEFINED_OBJECT, message));
         };
-        // Values are kept with their labels, and without the names of their fields.
+        // Changes that stored values can follow are made by `rewrite_type`.
         let keeps_values = match (&old.kind, &changed.kind) {
             (UserTypeKind::Enum(before), UserTypeKind::Enum(now)) => {
                 before.iter().all(|label| now.contains(label))

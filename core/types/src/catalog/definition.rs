@@ -47,6 +47,31 @@ pub enum Use {
     OwnColumn(String),
 }
 
+/// What a string constant of a definition is cast to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConstantType {
+    /// It has no cast, so only binding tells.
+    Unknown,
+    BuiltIn,
+    User {
+        id: u32,
+        is_array: bool,
+    },
+}
+
+impl ConstantType {
+    /// From the code that follows the constant.
+    fn of(rest: &str) -> ConstantType {
+        let Some(cast) = rest.strip_prefix("::") else { return ConstantType::Unknown };
+        let Some(name) = cast.trim_start_matches("\\ ").strip_prefix("\\o") else {
+            return ConstantType::BuiltIn;
+        };
+        let (id, rest) = name.split_at(name.bytes().take_while(u8::is_ascii_digit).count());
+        id.parse()
+            .map_or(ConstantType::Unknown, |id| ConstantType::User { id, is_array: rest.starts_with("[]") })
+    }
+}
+
 impl<'a> Ref<'a> {
     /// `None`: an ordinary name.
     pub fn of(name: &'a str) -> Option<Ref<'a>> {
@@ -180,6 +205,24 @@ impl Definition {
             code.push_str(&self.code[copied..token.end - token.label.len()]);
             code.push_str(&in_quotes(to));
             copied = token.end;
+        }
+        self.code = (code + &self.code[copied..]).into();
+    }
+
+    /// Replaces string constants: `replace` gives the new text of those that change.
+    pub fn replace_constants(&mut self, replace: &mut dyn FnMut(&str, ConstantType) -> Option<String>) {
+        let text = if self.is_resolved { &*self.code } else { "" };
+        let (mut code, mut copied, mut end) = (String::new(), 0, 0);
+        while let Some(start) = text[end..].find(['\'', '"']).map(|it| end + it) {
+            end = quoted_end(text.as_bytes(), start);
+            let inner = text[start..end].strip_prefix('\'').and_then(|it| it.strip_suffix('\''));
+            if let Some(new) =
+                inner.and_then(|it| replace(&it.replace("''", "'"), ConstantType::of(&text[end..])))
+            {
+                code.push_str(&text[copied..=start]);
+                code.push_str(&new.replace('\'', "''"));
+                copied = end - 1;
+            }
         }
         self.code = (code + &self.code[copied..]).into();
     }

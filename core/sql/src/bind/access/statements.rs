@@ -144,6 +144,7 @@ impl Authorizer<'_> {
             }
             Ddl::AlterView(view, _) => may_alter(view.id, &view.name),
             Ddl::Function(FunctionChange::Alter(function, _)) => may_alter(function.id, &function.name),
+            Ddl::RewriteType(change) => own(change.ty.id),
             Ddl::AlterType(ty) | Ddl::AlterDomain { domain: ty, .. } => may_alter(ty.id, &ty.name),
             Ddl::AlterSequence(change, _) => {
                 own(change.id).and(change.rename.as_deref().map_or(Ok(()), may_name))?;

@@ -32,7 +32,7 @@ impl Authorizer<'_> {
             Ddl::CreateTable(new) => new.columns.iter().map(|it| (it.ty, it.domain)).collect(),
             Ddl::CreateView(new) => new.columns.iter().map(|it| (it.ty, None)).collect(),
             Ddl::CreateType(new) => parts(new),
-            Ddl::AlterType(new) => {
+            Ddl::AlterType(new) | Ddl::RewriteType(crate::ddl::TypeRewrite { ty: new, .. }) => {
                 let mut now = parts(new);
                 for before in
                     self.catalog.types.values().filter(|it| it.id == new.id).flat_map(|it| parts(it))

@@ -4,11 +4,12 @@ use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::is_taken;
 use crate::bind::definitions::temporary::refuse_temporary;
 use crate::bind::definitions::user_types::{check_label, undefined};
-use crate::ddl::Ddl;
+use crate::ddl::{Ddl, TypeRewrite, ValueChange};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{self, AttributeChange, DomainChange, Name, TypeChange, ViewChange};
-use orrery_types::catalog::{Domain, UserType, UserTypeKind};
+use orrery_types::catalog::{Catalog, Domain, UserType, UserTypeKind};
 use orrery_types::{SqlType, names};
+use std::collections::BTreeSet;
 
 /// The fields of a composite type: names, types, and ids of domains.
 type Fields = Vec<(String, SqlType, Option<u32>)>;
@@ -40,12 +41,15 @@ impl DdlBinder<'_, '_> {
         }
         match (change, &mut changed.kind) {
             (TypeChange::RenameTo(to), _) => {
-                let stored = format!("{}{}", names::prefix_of(&found.name), to.text);
-                if is_taken(self.catalog, &stored) {
-                    let message = format!("type \"{}\" already exists", to.text);
-                    return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
+                changed.name =
+                    self.free_type_name(format!("{}{}", names::prefix_of(&found.name), to.text))?;
+            }
+            (TypeChange::SetSchema(schema), _) => {
+                let stored = self.names.name_in(schema, &found.name)?;
+                refuse_temporary(&stored, "a temporary type", schema.at)?;
+                if stored != found.name {
+                    changed.name = self.free_type_name(stored)?;
                 }
-                changed.name = stored;
             }
             (TypeChange::AddValue { label, if_not_exists, place }, UserTypeKind::Enum(labels)) => {
                 if labels.contains(label) && *if_not_exists {
@@ -77,7 +81,18 @@ impl DdlBinder<'_, '_> {
             }
             (TypeChange::Domain(_), _) => return wrong("a domain"),
         }
-        Ok(Ddl::AlterType(changed))
+        Ok(match value_change(change, &found) {
+            Some(values) => Ddl::RewriteType(TypeRewrite::new(self.catalog, changed, values)),
+            None => Ddl::AlterType(changed),
+        })
+    }
+
+    fn free_type_name(&self, stored: String) -> Result<String> {
+        if is_taken(self.catalog, &stored) {
+            let message = format!("type \"{}\" already exists", names::last(&stored));
+            return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
+        }
+        Ok(stored)
     }
 
     /// Changes a domain; gives the constraints that what is there is held against (an empty name: NOT NULL), or a notice that there is
@@ -140,6 +155,7 @@ impl DdlBinder<'_, '_> {
                 refuse_twin(fields, name, of)?;
                 let meant = self.names.meant(ty)?;
                 self.refuse_row_type(meant.ty, name.at)?;
+                refuse_cycle(self.catalog, meant.ty, of)?;
                 fields.push((name.text.clone(), meant.ty, meant.domain.map(|it| it.id)));
             }
             AttributeChange::Drop { name, if_exists: true }
@@ -152,6 +168,7 @@ impl DdlBinder<'_, '_> {
                 let at = attribute(fields, name, of)?;
                 let meant = self.names.meant(ty)?;
                 self.refuse_row_type(meant.ty, name.at)?;
+                refuse_cycle(self.catalog, meant.ty, of)?;
                 (fields[at].1, fields[at].2) = (meant.ty, meant.domain.map(|it| it.id));
             }
         }
@@ -207,6 +224,50 @@ impl DdlBinder<'_, '_> {
         }
         Ok(Ddl::AlterView(changed, ast::ViewSecurity::default()))
     }
+}
+
+/// How stored values follow a change of the type `old`. `None`: they stay, or a field gets another type.
+fn value_change(change: &TypeChange, old: &UserType) -> Option<ValueChange> {
+    match (change, &old.kind) {
+        (TypeChange::RenameValue { from, to }, _) => {
+            Some(ValueChange::Label { from: from.clone(), to: to.clone() })
+        }
+        (TypeChange::RenameAttribute { .. }, UserTypeKind::Composite(fields)) => {
+            Some(ValueChange::Fields((0..fields.len()).map(Some).collect()))
+        }
+        (TypeChange::Attributes(changes), UserTypeKind::Composite(fields)) => {
+            let mut places: Vec<_> =
+                fields.iter().zip(0..).map(|(field, place)| (&field.0, Some(place))).collect();
+            for change in changes {
+                match change {
+                    AttributeChange::Add(name, _) => places.push((&name.text, None)),
+                    AttributeChange::Drop { name, .. } => places.retain(|it| *it.0 != name.text),
+                    AttributeChange::SetType(..) => return None,
+                }
+            }
+            Some(ValueChange::Fields(places.into_iter().map(|it| it.1).collect()))
+        }
+        _ => None,
+    }
+}
+
+/// Errors: 42P16 if the composite type would contain itself.
+fn refuse_cycle(catalog: &Catalog, field: SqlType, of: &UserType) -> Result<()> {
+    let (mut open, mut seen) = (vec![field], BTreeSet::new());
+    while let Some(ty) = open.pop() {
+        let SqlType::Record(id) = ty.element().unwrap_or(ty) else { continue };
+        if id == of.id {
+            let message =
+                format!("composite type {} cannot be made a member of itself", names::last(&of.name));
+            return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message));
+        }
+        if let Some(UserTypeKind::Composite(fields)) = catalog.types.get(&id).map(|it| &it.kind)
+            && seen.insert(id)
+        {
+            open.extend(fields.iter().map(|it| it.1));
+        }
+    }
+    Ok(())
 }
 
 fn label_exists(label: &str) -> Error {

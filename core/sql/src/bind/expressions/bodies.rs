@@ -12,6 +12,7 @@ use crate::bind::queries::from_functions::Columns;
 use crate::bind::queries::scope::{Scope, ScopeColumn, Source, SourceColumn};
 use crate::bind::state::{Level, Outer, Reading};
 use orrery_base::{Error, Result, SqlState};
+use orrery_expr::functions::deferred_error;
 use orrery_expr::{Expr, SubqueryUse};
 use orrery_parse::ast::{self, Name};
 use orrery_plan::Field;
@@ -97,7 +98,10 @@ impl Binder<'_> {
         let bound = self.acting_as(&self.access().actor_in_function(function)).in_body(call, query);
 
         self.shared.texts.push(last);
-        let (mut query, slots) = bound.map_err(moved)?;
+        let (mut query, slots) = match bound.map_err(moved) {
+            Ok(bound) => bound,
+            Err(error) => return self.unbound_body(call, error),
+        };
         self.check_old_rights(&start, function.id, &function.body)?;
         crate::bind::definitions::views::without_positions(&mut query.root);
         for subquery in &mut self.shared.statement.subqueries[first_subquery..] {
@@ -107,6 +111,27 @@ impl Binder<'_> {
         let hides_rows = self.catalog.access.of(function.id).is_definer
             && self.shared.statement.tables.len() > table_count;
         Ok(Body { root: if hides_rows { root.barrier() } else { root }, columns, slots })
+    }
+
+    /// A definition needs only the signature of a function whose body is a string. What the body names may be missing for now: a dump
+    /// is loaded with an empty `search_path`, and in an order that knows nothing of such bodies. Errors: `error`, in any other case.
+    fn unbound_body(&mut self, call: &Call, error: Error) -> Result<Body> {
+        let function = &call.function;
+        if !self.reading.defines || function.is_standard || !deferred_error::can_defer(&error) {
+            return Err(error);
+        }
+        let fields = match (&call.fields, call.result) {
+            (Some(fields), _) => fields.clone(),
+            (None, SqlType::Record(_)) => return Err(error),
+            (None, ty) => vec![(orrery_types::names::last(&function.name).to_owned(), ty)],
+        };
+        let columns: Columns = fields.into_iter().map(|(name, ty)| (name, self.column(ty), ty)).collect();
+        let raise = |it: &(_, _, _)| (it.1, deferred_error::expression(&error, it.2, function.volatility));
+        let root = Logical::Extend {
+            input: Box::new(Logical::one_row()),
+            exprs: columns.iter().map(raise).collect(),
+        };
+        Ok(Body { root, columns, slots: Vec::new() })
     }
 
     /// Binds a query that sees the parameters of a function and nothing else of the statement. Also returns which parameter of
@@ -167,7 +192,7 @@ impl Binder<'_> {
         if is_row
             && let ([field], [output]) = (query.fields.as_slice(), query.output.as_slice())
             && matches!(field.ty, SqlType::Record(_))
-            && call.fields.as_ref().is_none_or(|it| it.len() != 1)
+            && call.fields.as_ref().is_none_or(|it| it.len() != 1 || field.ty == call.result)
         {
             return self.row_columns(call, self.column_expr(*output), query.root);
         }

@@ -32,6 +32,7 @@ pub(super) fn literal(recorder: &Recorder, expr: &mut Expr) {
 
 pub(super) fn operands(recorder: &Recorder, expr: &mut Expr) {
     let parent = match &mut expr.kind {
+        ExprKind::NamedCast { input, named } if named.is_array => return elements(input, &named.name),
         ExprKind::Cast { .. } | ExprKind::NamedCast { .. } | ExprKind::Coerced { .. } | ExprKind::Row(_) => {
             return;
         }
@@ -51,6 +52,17 @@ pub(super) fn operands(recorder: &Recorder, expr: &mut Expr) {
         _ => Parent::Other,
     };
     walk::operands(expr).into_iter().for_each(|it| operand(recorder, it, parent));
+}
+
+/// The literals of `ARRAY[…]` that is cast to an array of a user's type.
+fn elements(array: &mut Expr, element: &Name) {
+    let (ExprKind::Array(items), Some(Ref::Object(id))) = (&mut array.kind, Ref::of(&element.text)) else {
+        return;
+    };
+    items
+        .iter_mut()
+        .filter(|it| matches!(it.kind, ExprKind::String(_)))
+        .for_each(|it| coerce(it, SqlType::Enum(id)));
 }
 
 pub(super) fn arguments(recorder: &Recorder, call: &mut FunctionCall) {
