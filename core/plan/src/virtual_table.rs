@@ -84,6 +84,8 @@ pub enum SystemViewKind {
     Blockers,
     /// When the database was opened, and how far its log is.
     Process,
+    /// The rows behind `pg_database_size`.
+    DatabaseSizes,
     /// The channels that the session listens to.
     Channels,
     /// The checkpoints of late.

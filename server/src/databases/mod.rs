@@ -48,10 +48,15 @@ enum Kind {
 struct Hooks {
     max_connections: usize,
     platform: Arc<dyn Platform>,
+    storage: Arc<dyn Storage>,
     reload_requests: Arc<Notify>,
 }
 
 impl ServerHooks for Hooks {
+    fn database_bytes(&self, name: &str) -> Option<u64> {
+        self.storage.size(name)
+    }
+
     fn max_connections(&self) -> usize {
         self.max_connections
     }
@@ -243,6 +248,7 @@ impl Databases {
         database.engine.set_served(Box::new(Hooks {
             max_connections: self.max_connections,
             platform: self.platform.clone(),
+            storage: self.storage.clone(),
             reload_requests: self.reload_requests.clone(),
         }));
         Ok(database)

@@ -155,3 +155,29 @@ fn checkpoints_are_counted_for_exporters() {
     let has_grown = "b.checkpoints_req > e.checkpoints_req and b.buffers_checkpoint > e.buffers_checkpoint";
     assert_eq!(client.value(&format!("select {has_grown} from pg_stat_bgwriter b, earlier e")), "t");
 }
+
+#[test]
+fn each_database_has_its_own_size() {
+    let server = Server::start("");
+    let mut client = server.connect();
+    client.ok("create database shop");
+    client.ok("create user ann; revoke connect on database shop from public");
+    let mut shop = server.login(&[("database", "shop")]).unwrap();
+    shop.ok("create table t as select repeat('x', 1000) from generate_series(1, 20000)");
+    let largest = "select datname from pg_database order by pg_database_size(oid) desc limit 1";
+    assert_eq!(client.value(largest), "shop");
+    assert_eq!(client.value("select pg_database_size('shop') > 20000000"), "t");
+    assert_eq!(server.enter("ann", "postgres").value("select pg_database_size('shop') is null"), "t");
+}
+
+#[test]
+fn bind_takes_no_advisory_lock() {
+    let server = Server::start("");
+    let mut client = server.connect();
+    client.ok("begin");
+    client.parse("s", "select pg_advisory_xact_lock(1)").bind("p", "s", &[]).sync();
+    let is_free = || server.connect().value("select pg_try_advisory_xact_lock(1)");
+    assert_eq!(is_free(), "t");
+    client.execute("p", 0).sync();
+    assert_eq!(is_free(), "f");
+}

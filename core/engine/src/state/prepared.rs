@@ -42,6 +42,7 @@ pub struct Prepared {
     /// See [`Prepared::record_fields`].
     recorded_fields: Mutex<Option<Arc<[Field]>>>,
     may_write: OnceLock<bool>,
+    only_reads: OnceLock<bool>,
 }
 
 /// What a statement does to cursors, and so to the protocol's portals, which share their names.
@@ -140,6 +141,7 @@ impl Prepared {
             as_of_micros,
             recorded_fields,
             may_write: OnceLock::new(),
+            only_reads: OnceLock::new(),
         }
     }
 
@@ -334,6 +336,13 @@ impl Prepared {
     /// Whether, judging by its text, it may write outside a transaction block. The first call parses the text again.
     pub fn may_write(&self) -> bool {
         *self.may_write.get_or_init(|| !self.is_control() && bind::may_write(&self.parsed))
+    }
+
+    /// Whether it is a query that, judging by its text, can be started early without anybody noticing.
+    pub fn only_reads(&self) -> bool {
+        *self
+            .only_reads
+            .get_or_init(|| self.is_query() && !self.may_write() && !bind::calls_effect(&self.parsed))
     }
 
     /// Whether it may write, and may return rows that could fail to be sent after it has committed.

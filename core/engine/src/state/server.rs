@@ -20,6 +20,9 @@ pub trait ServerHooks: Send + Sync {
     /// How many clients it admits.
     fn max_connections(&self) -> usize;
 
+    /// The size of the files of one of its databases.
+    fn database_bytes(&self, name: &str) -> Option<u64>;
+
     /// Asks it to read its configuration again.
     fn reload(&self);
 

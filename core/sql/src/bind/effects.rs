@@ -18,6 +18,12 @@ pub fn may_write(parsed: &Parsed) -> bool {
         || !orrery_parse::called_functions(&parsed.text).is_ok_and(|all| all.iter().all(is_harmless))
 }
 
+/// Whether it calls a built-in function that acts on the session, such as `pg_sleep` or an advisory lock.
+pub fn calls_effect(parsed: &Parsed) -> bool {
+    let has_effect = |name: &String| functions::scalars(name).iter().any(|it| functions::asks_sequence(it));
+    orrery_parse::called_functions(&parsed.text).is_ok_and(|all| all.iter().any(has_effect))
+}
+
 fn has_change(query: &Query) -> bool {
     query.with.iter().any(|it| it.change.is_some())
         || matches!(&query.body, SetExpr::Query(inner) if has_change(inner))

@@ -50,7 +50,7 @@ pub(crate) use definitions::index::as_made;
 pub(crate) use definitions::inheritance::{check_persistence, index_name, index_words, same_type};
 pub(crate) use definitions::partitions::{check_bound, check_keys};
 pub use definitions::views::view_error;
-pub use effects::may_write;
+pub use effects::{calls_effect, may_write};
 pub use expressions::params::ParamUse;
 use orrery_base::kv::TableLock;
 use orrery_expr::Expr;

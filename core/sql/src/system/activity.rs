@@ -189,5 +189,10 @@ pub(super) static VIEWS: &[SystemView] = &[
             ("checkpoint_bytes", INT8),
         ],
     ),
+    view(
+        SystemViewKind::DatabaseSizes,
+        "pg_database_sizes",
+        &[("datid", INT8), ("datname", TEXT), ("bytes", INT8)],
+    ),
     view(SystemViewKind::TimeZones, "pg_timezone_names", ZONES),
 ];

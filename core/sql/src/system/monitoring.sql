@@ -130,3 +130,9 @@ CREATE FUNCTION pg_catalog.pg_available_extensions() RETURNS TABLE (name name, d
 
 CREATE FUNCTION pg_catalog.oidvectortypes(bigint[]) RETURNS text LANGUAGE sql STABLE STRICT
     AS $$SELECT coalesce(string_agg(format_type(number, NULL), ', ' ORDER BY place), '') FROM unnest($1) WITH ORDINALITY AS t (number, place)$$;
+
+CREATE FUNCTION pg_catalog.pg_database_size(text) RETURNS bigint LANGUAGE sql STABLE STRICT
+    AS 'SELECT bytes FROM pg_catalog.pg_database_sizes WHERE datname = $1';
+
+CREATE FUNCTION pg_catalog.pg_database_size(bigint) RETURNS bigint LANGUAGE sql STABLE STRICT
+    AS 'SELECT bytes FROM pg_catalog.pg_database_sizes WHERE datid = $1';

@@ -48,9 +48,8 @@ impl Portal {
 impl<T: Transport, H: Host> Backend<T, H> {
     /// A named portal's query reads the snapshot of its Bind. Its rows are still made only when they are asked for.
     pub(super) async fn take_snapshot(&mut self, portal: &mut Portal) -> Step {
-        let is_read = |it: &Arc<Prepared>| it.is_query() && !it.may_write();
         let may_wait = self.session.transaction_status().is_some() && self.channel.peek() != Some(b'E');
-        match may_wait && portal.statement.prepared.as_ref().is_some_and(is_read) {
+        match may_wait && portal.statement.prepared.as_ref().is_some_and(|it| it.only_reads()) {
             true => self.open(portal).await,
             false => Ok(()),
         }

@@ -20,7 +20,7 @@ use orrery_plan::TuningView;
 use orrery_sql::system::{SystemViewKind, oids};
 use orrery_store::{CheckpointRecord, CheckpointReport, LockInfo, LockMode, MemoryBudget, TreeShape};
 use orrery_types::array::ArrayValue;
-use orrery_types::catalog::access::{ObjectKind, Privileges, RoleId};
+use orrery_types::catalog::access::{DATABASE, ObjectKind, Privileges, RoleId};
 use orrery_types::catalog::is_temporary;
 use orrery_types::civil::{Zone, zone_names};
 use orrery_types::datum::{Datum, Interval};
@@ -99,6 +99,7 @@ pub(crate) async fn rows(
         SystemViewKind::IndexActivity => activity::indexes(environment),
         SystemViewKind::DatabaseActivity => sessions::databases(environment),
         SystemViewKind::Blockers => process::blockers(environment),
+        SystemViewKind::DatabaseSizes => database_sizes(environment),
         SystemViewKind::Process => process::rows(environment),
         SystemViewKind::Channels => session::channels(environment),
         SystemViewKind::Cursors => session::cursors(environment),
@@ -320,7 +321,6 @@ fn sizes(environment: &StatementEnvironment) -> ViewRows {
         vec![Datum::Int8(number), int(own), int(indexes), int(own + indexes)]
     };
     let mut rows = Vec::new();
-    let mut all = store.stats().log_bytes;
     for table in environment.catalog.tables.values() {
         let own = bytes(table.tree);
         let mut indexes = 0;
@@ -334,13 +334,36 @@ fn sizes(environment: &StatementEnvironment) -> ViewRows {
             rows.push(row(oids::primary_key(table), 0, 0));
         }
         rows.push(row(oids::of(table.id.0), own, indexes));
-        all += own + indexes;
     }
     // These have no pages of their own.
     let views = environment.catalog.views.values().filter(|it| it.materialized.is_none()).map(|it| it.id);
     rows.extend(views.chain(environment.catalog.sequences.keys().copied()).map(|id| row(oids::of(id), 0, 0)));
-    rows.push(row(0, all, 0));
+    rows.push(row(0, used_bytes(environment), 0));
     rows
+}
+
+/// The log, and the pages of all tables and indexes.
+fn used_bytes(environment: &StatementEnvironment) -> u64 {
+    let (store, tables) = (&environment.db.store, environment.catalog.tables.values());
+    let trees = tables.flat_map(|table| table.indexes.iter().map(|it| it.tree).chain([table.tree]));
+    store.stats().log_bytes + trees.map(|tree| store.tree_stats(tree).page_bytes).sum::<u64>()
+}
+
+/// The databases that the user may connect to. A server measures their files, so that it need not open them.
+fn database_sizes(environment: &StatementEnvironment) -> ViewRows {
+    let (catalog, server) = (&environment.catalog, environment.db.server.hooks.get());
+    let may_connect =
+        |id| catalog.access.allows(catalog.viewer.current, id, ObjectKind::Database, Privileges::CONNECT);
+    let seen = catalog
+        .databases()
+        .filter(|it| it.0 == DATABASE || may_connect(it.0) || sees_all_sessions(environment));
+    let row = |(id, name): (u32, &str)| {
+        let on_disk = server.and_then(|it| it.database_bytes(name));
+        let bytes = on_disk.or_else(|| (id == DATABASE).then(|| used_bytes(environment)));
+        // A database that nobody has used yet has no file.
+        vec![Datum::Int8(oids::object(id)), text(name), int(bytes.unwrap_or(0))]
+    };
+    seen.map(row).collect()
 }
 
 /// Columns of `orrery.tree_statistics` for which the whole tree is read.

@@ -8,8 +8,7 @@ use orrery_parse::ast::{self, Alias, ExprKind, Name, Select, SelectItem, SetExpr
 use orrery_types::{Reg, SqlType, names};
 
 /// The functions, with the column each means.
-const SIZES: [(&str, &str); 5] = [
-    ("pg_database_size", "total_bytes"),
+const SIZES: [(&str, &str); 4] = [
     ("pg_indexes_size", "index_bytes"),
     ("pg_relation_size", "own_bytes"),
     ("pg_table_size", "own_bytes"),
@@ -30,11 +29,7 @@ impl ExprBinder<'_, '_> {
         };
         let expr = |kind| ast::Expr { kind, at };
         let cast = |input, ty| expr(ExprKind::Cast { input: Box::new(input), ty });
-        // The one database has a row of its own.
-        let number = match name.text.as_str() {
-            "pg_database_size" => expr(ExprKind::Number("0".to_owned())),
-            _ => cast(cast(argument, SqlType::Reg(Reg::Class)), SqlType::Int8),
-        };
+        let number = cast(cast(argument, SqlType::Reg(Reg::Class)), SqlType::Int8);
         let view =
             system_view(SYSTEM_VIEW_SCHEMA, VIEW).ok_or_else(|| Error::internal("no relation of sizes"))?;
         // No name of the argument's can mean a column of the view: these have names that cannot be written.
