@@ -551,12 +551,26 @@ impl Parser<'_> {
             };
             return self.function(Name { at, text }, callee);
         }
-        // A schema before the table only says which table of that name is meant, and there is one in FROM.
         if self.accept_punct(b'.')? {
-            let table = Some(Name { at, ..column });
-            return Ok(Expr { kind: ExprKind::Column { table, name: self.label()? }, at });
+            return self.column_with_schema(name, column);
         }
         Ok(Expr { kind: ExprKind::Column { table: Some(name), name: column }, at })
+    }
+
+    /// The rest of `[database.]schema.table.column` or `….*`, after two names and their dots.
+    fn column_with_schema(&mut self, mut schema: Name, mut table: Name) -> Result<Expr> {
+        let at = schema.at;
+        if self.peek_at(1)?.kind == Kind::Punct(b'.') {
+            self.databases.push(schema);
+            (schema, table) = (table, self.label()?);
+            self.take()?;
+        }
+        let table = Name { at, text: orrery_types::names::written(&schema.text, &table.text) };
+        if self.accept_operator("*")? {
+            let row = Expr { kind: ExprKind::Column { table: None, name: table }, at };
+            return Ok(Expr { kind: ExprKind::AllFields(Box::new(row)), at });
+        }
+        Ok(Expr { kind: ExprKind::Column { table: Some(table), name: self.label()? }, at })
     }
 
     fn function(&mut self, name: Name, callee: Callee) -> Result<Expr> {

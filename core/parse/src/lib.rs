@@ -50,6 +50,7 @@ mod user_types;
 mod views;
 pub mod walk;
 mod window;
+mod with_order;
 
 #[cfg(test)]
 mod tests;

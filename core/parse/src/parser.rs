@@ -57,7 +57,7 @@ pub(super) struct Parser<'a> {
     /// What the user should know.
     pub(super) notices: Vec<String>,
     /// See [`Parsed::databases`].
-    databases: Vec<Name>,
+    pub(super) databases: Vec<Name>,
     /// The names of the functions that were called so far, if somebody wants them.
     pub(super) called: Option<Vec<String>>,
     /// Is told of each token.

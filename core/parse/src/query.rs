@@ -6,9 +6,9 @@ use super::ast::{
 };
 use super::lexer::Kind;
 use super::parser::Parser;
+use super::with_order::by_use;
 use orrery_base::kv::{RowLock, Wait};
 use orrery_base::{Error, Result, SqlState};
-use orrery_types::names::is_alphanumeric;
 use std::sync::Arc;
 
 /// Columns that the query defines for a function: names and types.
@@ -395,9 +395,9 @@ impl Parser<'_> {
             return Ok(None);
         }
         let at = self.at()?;
-        self.label()?;
+        let schema = self.label()?;
         self.take()?;
-        let table = Name { at, ..self.label()? };
+        let table = Name { at, text: orrery_types::names::written(&schema.text, &self.label()?.text) };
         self.take()?;
         self.take()?;
         Ok(Some(table))
@@ -683,21 +683,4 @@ pub fn unnamed_subquery(at: u32) -> Error {
     Error::new(SqlState::SYNTAX_ERROR, "subquery in FROM must have an alias")
         .with_hint("For example, FROM (SELECT ...) [AS] foo.")
         .at(at)
-}
-
-/// WITH RECURSIVE may name what comes later in its list: here each comes after those that its text names, where that can be.
-fn by_use(mut tables: Vec<(CommonTable, &str)>) -> Vec<CommonTable> {
-    let mut sorted = Vec::with_capacity(tables.len());
-    while !tables.is_empty() {
-        let waits_for = |(own, text): &(CommonTable, &str)| -> Vec<String> {
-            let words = || text.split(|it: char| !is_alphanumeric(it) && it != '_');
-            let is_named = |name: &&String| words().any(|word| word.eq_ignore_ascii_case(name));
-            let others = tables.iter().map(|it| &it.0.name.text).filter(|name| **name != own.name.text);
-            others.filter(is_named).cloned().collect()
-        };
-        let next = tables.iter().position(|table| waits_for(table).is_empty()).unwrap_or(0);
-        let later = waits_for(&tables[next]);
-        sorted.push(CommonTable { later, ..tables.remove(next).0 });
-    }
-    sorted
 }

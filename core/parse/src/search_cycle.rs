@@ -144,7 +144,8 @@ impl Clauses {
                 "with a SEARCH or CYCLE clause, the left and right sides of the UNION must be SELECTs";
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         };
-        let (SetExpr::Select(_), SetExpr::Select(inner)) = (&**left, &**right) else {
+        let (SetExpr::Select(_) | SetExpr::Values { .. }, SetExpr::Select(inner)) = (&**left, &**right)
+        else {
             let message = "with a SEARCH or CYCLE clause, both sides of the UNION must be a SELECT";
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
         };

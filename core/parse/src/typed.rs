@@ -42,7 +42,7 @@ impl Parser<'_> {
             || modified
             || varying
             || array
-            || is_string(next.kind) && types::simple(word).is_some())
+            || is_string(next.kind) && (word == "float" || types::simple(word).is_some()))
         {
             return Ok(None);
         }

@@ -10,6 +10,9 @@ use orrery_expr::{Expr, SubqueryUse};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 
+/// See [`stays_small`].
+const NODE_COUNT_MAX: usize = 10_000;
+
 /// The node with `predicates` applied as far down as may be.
 pub(super) fn push_down(node: Logical, predicates: Vec<Expr>) -> Logical {
     let mut predicates = conjuncts(predicates);
@@ -43,7 +46,7 @@ pub(super) fn push_down(node: Logical, predicates: Vec<Expr>) -> Logical {
                 it.has_columns()
                     && !it.is_volatile()
                     && it.columns_all(|id| of(id).is_some())
-                    && stays_small(it, &|id| of(id).map(|it| it.size().0))
+                    && may_push(it, &|id| of(id).map(|it| it.size().0))
                     && !(takes_away && tells_equals_apart(it))
             });
             let down = down.into_iter().map(|it| it.replace_columns(&of)).collect();
@@ -158,21 +161,29 @@ fn filter(input: Logical, predicates: Vec<Expr>) -> Logical {
 /// Whether an expression stays reasonably small when its columns are replaced by expressions of these sizes. Subqueries that each use a
 /// column twice would double it at every level.
 pub fn stays_small(expr: &Expr, size_of: &dyn Fn(ColumnId) -> Option<usize>) -> bool {
-    const NODE_COUNT_MAX: usize = 10_000;
+    grows_by_at_most(NODE_COUNT_MAX, expr, size_of)
+}
+
+/// The same for a predicate that is pushed down. Its limit is lower, because every level of a query may add one.
+fn may_push(predicate: &Expr, size_of: &dyn Fn(ColumnId) -> Option<usize>) -> bool {
+    grows_by_at_most(NODE_COUNT_MAX / 20, predicate, size_of)
+}
+
+fn grows_by_at_most(added_max: usize, expr: &Expr, size_of: &dyn Fn(ColumnId) -> Option<usize>) -> bool {
     let mut added = 0;
     expr.each_column(&mut |id| {
-        if added <= NODE_COUNT_MAX {
+        if added <= added_max {
             added += size_of(id).map_or(0, |size| size - 1);
         }
     });
-    added == 0 || added <= NODE_COUNT_MAX && expr.size().0 <= NODE_COUNT_MAX
+    added == 0 || added <= added_max && expr.size().0 <= NODE_COUNT_MAX
 }
 
 fn push_through_extend(input: Logical, exprs: Vec<(ColumnId, Expr)>, predicates: Vec<Expr>) -> Logical {
     let of = |id| exprs.iter().find(|it| it.0 == id).map(|it| &it.1);
     let (down, above): (Vec<Expr>, Vec<Expr>) = predicates.into_iter().partition(|it| {
         it.columns_all(|id| of(id).is_none_or(|expr| !expr.is_volatile()))
-            && stays_small(it, &|id| of(id).map(|it| it.size().0))
+            && may_push(it, &|id| of(id).map(|it| it.size().0))
     });
     let down = down.into_iter().map(|it| it.replace_columns(&|id| of(id).cloned())).collect();
     let input = push_down(input, down);

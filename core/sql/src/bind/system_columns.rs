@@ -83,7 +83,7 @@ impl ExprBinder<'_, '_> {
             return Ok(None);
         }
         let is_meant = |it: &&StoredTable| match table {
-            Some(table) => *it.name == *table.text,
+            Some(table) => *it.name == *scope.local_name(&table.text),
             None => !it.is_joined,
         };
         let mut meant = scope.stored.iter().filter(is_meant);

@@ -79,6 +79,7 @@ const RULES: &[[&str; 4]] = &[
     ["", "WITH RECURSIVE w AS (", "SELECT 1", ") SELECT * FROM w"],
     ["WITH w0 AS (SELECT 1)", ", w# AS (SELECT * FROM w@)", " SELECT 1", ""],
     ["WITH w0 AS (SELECT 1)", ", w# AS (INSERT INTO t VALUES (-#))", " SELECT 1", ""],
+    ["WITH RECURSIVE ", "w@ AS (SELECT * FROM w#), ", "w AS (SELECT 1) SELECT 1", ""],
     ["", "SELECT # UNION ", "SELECT 1", ""],
     ["", "SELECT # EXCEPT ", "SELECT 1", ""],
     ["", "SELECT # INTERSECT (", "SELECT 1", ")"],

@@ -68,6 +68,7 @@ impl ExprBinder<'_, '_> {
     /// A table's name as a value. `None`: there is no such table in this scope or outside.
     pub(crate) fn whole_row(&mut self, name: &Name) -> Result<Option<Expr>> {
         let scope = self.scope;
+        let name = &*self.binder.qualifier(scope, name)?;
         if scope.has_table(&name.text) {
             return self.binder.own_row(scope, name).map(Some);
         }
@@ -154,9 +155,10 @@ impl ExprBinder<'_, '_> {
     pub(crate) fn all_fields(&mut self, input: &ast::Expr) -> Result<Vec<(String, Expr)>> {
         let scope = self.scope;
         if let ExprKind::Column { table: None, name } = &input.kind
+            && let name = self.binder.qualifier(scope, name)?
             && scope.has_table(&name.text)
         {
-            let own = scope.columns_of_star(Some(name));
+            let own = scope.columns_of_star(Some(&name));
             self.binder
                 .record_star(input.at, || Expansion::Columns(own.clone().map(ColumnUse::from).collect()));
             own.clone().try_for_each(|it| self.binder.read_column(it.id))?;
@@ -222,6 +224,7 @@ impl Binder<'_> {
     }
 
     fn own_row(&mut self, scope: &Scope, name: &Name) -> Result<Expr> {
+        let name = &Name { text: scope.local_name(&name.text).to_owned(), at: name.at };
         self.record_meaning(name.at, || Meaning::Row(scope.range(&name.text)));
         let is_own = |table: &Option<Rc<str>>| table.as_deref() == Some(name.text.as_str());
         if scope.values.iter().any(|table| **table == *name.text)

@@ -320,6 +320,8 @@ impl ExprBinder<'_, '_> {
 
     fn column_ref(&mut self, table: Option<&Name>, name: &Name) -> Result<Expr> {
         let scope = self.scope;
+        let table = table.map(|it| self.binder.qualifier(scope, it)).transpose()?;
+        let table = table.as_deref();
         if let Some(column) = scope.find(table, name)? {
             self.binder.read_named(column, name.at)?;
             let (id, ty) = (column.id, column.ty);

@@ -18,7 +18,9 @@ fn figure(expr: &Expr) -> Option<(String, bool)> {
     let weak = |name: &str| Some((name.to_owned(), false));
     let strong = |name: &str| Some((name.to_owned(), true));
     match &expr.kind {
-        ExprKind::Column { name, .. } => strong(&name.text),
+        ExprKind::Column { name, .. } => {
+            strong(orrery_types::names::split_written(&name.text).map_or(&name.text, |it| it.1))
+        }
         ExprKind::Function(function) => {
             strong(function.label.unwrap_or(orrery_types::names::last(&function.name.text)))
         }

@@ -105,6 +105,8 @@ fn each_fraction(call: &FunctionCall, items: &[Expr], at: u32) -> Expr {
 fn is_bytes(scope: &Scope, expr: &Expr) -> bool {
     match &expr.kind {
         ExprKind::Column { table, name } => {
+            let has_schema = |it: &Name| orrery_types::names::split_written(&it.text).is_some();
+            let table = table.as_ref().map(|it| if has_schema(it) { it.own() } else { it.clone() });
             matches!(scope.find(table.as_ref(), name), Ok(Some(column)) if column.ty == SqlType::Bytea)
         }
         ExprKind::Cast { ty, .. } => *ty == SqlType::Bytea,

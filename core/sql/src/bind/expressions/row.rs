@@ -24,31 +24,10 @@ impl ExprBinder<'_, '_> {
         at: u32,
     ) -> Result<Expr> {
         same_width(left, right, at)?;
-        match op {
-            "=" => Ok(Expr::And(self.pairwise("=", left, right, at)?)),
-            "<>" => Ok(Expr::Or(self.pairwise("<>", left, right, at)?)),
-            "<" | "<=" | ">" | ">=" => {
-                let strict = &op[..1];
-                // The first parts that differ decide; the last ones as the operator says.
-                let mut last = self.pairwise(op, left, right, at)?.pop();
-                let smaller = self.pairwise(strict, left, right, at)?;
-                let equal = self.pairwise("=", left, right, at)?;
-                for (smaller, equal) in smaller.into_iter().zip(equal).rev().skip(1) {
-                    // A NULL decides, too: what could raise an error after it is not computed.
-                    let equal = match last.as_ref().is_some_and(orrery_expr::eval::may_raise) {
-                        true => Expr::IsNotDistinct(Box::new(equal), Box::new(Expr::bool(true))),
-                        false => equal,
-                    };
-                    let rest = last.take().into_iter();
-                    last = Some(Expr::Or(vec![
-                        smaller,
-                        Expr::And(std::iter::once(equal).chain(rest).collect()),
-                    ]));
-                }
-                last.ok_or_else(|| Error::internal("a row without parts"))
-            }
-            _ => Err(Error::unsupported(format!("row {op} row")).at(at)),
+        if !matches!(op, "=" | "<>") {
+            self.binder.shared.limits.check_height(2 * left.len(), at)?;
         }
+        compared(op, at, &mut |op| self.pairwise(op, left, right, at))
     }
 
     fn pairwise(&mut self, op: &str, left: &[ast::Expr], right: &[ast::Expr], at: u32) -> Result<Vec<Expr>> {
@@ -110,6 +89,36 @@ impl ExprBinder<'_, '_> {
         }
         let any = if tests.len() == 1 { tests.pop().expect("there is one") } else { Expr::Or(tests) };
         Ok(if negated { negate(any) } else { any })
+    }
+}
+
+/// Compares two rows. `pairwise` applies an operator to each pair of their parts.
+pub(super) fn compared(
+    op: &str,
+    at: u32,
+    pairwise: &mut dyn FnMut(&str) -> Result<Vec<Expr>>,
+) -> Result<Expr> {
+    match op {
+        "=" => Ok(Expr::And(pairwise("=")?)),
+        "<>" => Ok(Expr::Or(pairwise("<>")?)),
+        "<" | "<=" | ">" | ">=" => {
+            let strict = &op[..1];
+            // The first parts that differ decide; the last ones as the operator says.
+            let mut last = pairwise(op)?.pop();
+            let smaller = pairwise(strict)?;
+            let equal = pairwise("=")?;
+            for (smaller, equal) in smaller.into_iter().zip(equal).rev().skip(1) {
+                // A NULL decides, too: what could raise an error after it is not computed.
+                let equal = match last.as_ref().is_some_and(orrery_expr::eval::may_raise) {
+                    true => Expr::IsNotDistinct(Box::new(equal), Box::new(Expr::bool(true))),
+                    false => equal,
+                };
+                let rest = last.take().into_iter();
+                last = Some(Expr::Or(vec![smaller, Expr::And(std::iter::once(equal).chain(rest).collect())]));
+            }
+            last.ok_or_else(|| Error::internal("a row without parts"))
+        }
+        _ => Err(Error::unsupported(format!("row {op} row")).at(at)),
     }
 }
 

@@ -4,6 +4,7 @@
 use crate::bind::binder::Binder;
 use crate::bind::expressions::coerce::{common_type, type_name};
 use crate::bind::expressions::expr::{ExprBinder, location, negate, negate_if};
+use crate::bind::expressions::row;
 use crate::bind::queries::from::is_volatile;
 use crate::bind::state::Level;
 use orrery_base::{Error, Result, SqlState};
@@ -158,9 +159,6 @@ impl ExprBinder<'_, '_> {
             ExprKind::Row(parts) => parts,
             _ => std::slice::from_ref(input),
         };
-        if parts.len() > 1 && !matches!(op, "=" | "<>") {
-            return Err(Error::unsupported(format!("row {op} {}", if all { "ALL" } else { "ANY" })).at(at));
-        }
         let mut inputs = Vec::with_capacity(parts.len());
         for part in parts {
             let at_part = location(part);
@@ -181,17 +179,19 @@ impl ExprBinder<'_, '_> {
             }
         }
         let width = inputs.len();
-        let mut tests = Vec::with_capacity(width);
-        for (place, ((bound, at_part), field)) in inputs.iter().zip(&query.fields).enumerate() {
+        let sides = inputs.iter().zip(&query.fields).enumerate().map(|(place, ((bound, at_part), field))| {
             let left = (Expr::Column { id: place, ty: bound.ty() }, *at_part);
-            let right = (Expr::Column { id: width + place, ty: field.ty }, at_query);
-            tests.push(self.binder.operator(op, vec![left, right], at)?);
+            vec![left, (Expr::Column { id: width + place, ty: field.ty }, at_query)]
+        });
+        if !matches!(op, "=" | "<>") {
+            self.binder.shared.limits.check_height(2 * width, at)?;
         }
-        // `(a, b) <> (c, d)` is that one of the parts differs.
-        let test = match (tests.len(), op) {
-            (1, _) => tests.pop().expect("there is one"),
-            (_, "<>") => Expr::Or(tests),
-            _ => Expr::And(tests),
+        let mut pairwise = |op: &str| -> Result<Vec<Expr>> {
+            sides.clone().map(|it| self.binder.operator(op, it, at)).collect()
+        };
+        let test = match width {
+            1 => pairwise(op)?.pop().expect("there is one"),
+            _ => row::compared(op, at, &mut pairwise)?,
         };
         let test = self.binder.coerce_bool(test, op, at)?;
         let test = Arc::new(negate_if(test, all));

@@ -2,6 +2,7 @@
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::coerce::common_type;
+use crate::bind::queries::qualifier::SYSTEM_RELATION;
 use crate::bind::queries::sampled::{SampledBy, sample};
 use crate::bind::queries::scope::{Scope, ScopeColumn, Source, SourceColumn, StoredTable};
 use crate::bind::state::{Cte, Level};
@@ -77,6 +78,7 @@ impl Binder<'_> {
 
     /// A WITH query put in place of its name, which stands at `at`: bound anew for each use.
     pub(crate) fn cte_query(&mut self, position: usize, at: u32) -> Result<Query> {
+        self.shared.limits.governor.spend(self.ctes.len())?;
         let cte = self.ctes[position].clone();
         let Cte { definition, visible, outer_count } = &*cte;
         if let Some(query) = self.rows_of_part(definition)? {
@@ -139,11 +141,9 @@ impl FromBinder<'_, '_> {
     ) -> Result<Item> {
         let mut seen = Scope::default();
         for scope in self.lateral {
-            seen.columns.extend(scope.columns.iter().cloned());
-            seen.tables.extend(scope.tables.iter().cloned());
-            seen.values.extend(scope.values.iter().cloned());
-            seen.row_names.extend(scope.row_names.iter().cloned());
-            seen.ranges.extend(scope.ranges.iter().cloned());
+            let mut scope = Scope { stored: Vec::new(), ..Scope::clone(scope) };
+            seen.tell_apart(&mut scope);
+            seen.append(scope);
         }
         let level = Level::forbidding("FROM clause of their own query level");
         let (_, result) = self.binder.inside(Rc::new(seen), level, bind);
@@ -241,7 +241,10 @@ impl FromBinder<'_, '_> {
         }
         if let Some((root, scope)) = self.bind_system_relation(name, shown, renamed)? {
             self.binder.record_meaning(name.at, || Meaning::NotInCatalog);
-            return Ok((root, scope.of_object(0, std::iter::empty())));
+            return Ok((
+                root,
+                scope.of_object(0, std::iter::empty()).of_relation(SYSTEM_RELATION, &name.text),
+            ));
         }
         if let Some(view) = self.binder.catalog.view(&self.binder.names().stored(&name.text)).cloned() {
             let is_locked = self.binder.shared.keys.lock_of(shown).is_some();
@@ -253,7 +256,10 @@ impl FromBinder<'_, '_> {
             let (root, mut scope) = self.binder.derived(query, shown, renamed)?;
             scope.keep_names(names, renamed);
             self.binder.guard_columns(view.id, scope.columns.iter().map(|it| it.id));
-            return Ok((root, scope.of_object(view.id, 0..view.columns.len())));
+            return Ok((
+                root,
+                scope.of_object(view.id, 0..view.columns.len()).of_relation(view.id, &view.name),
+            ));
         }
         if let Some(sequence) =
             self.binder.catalog.sequence(&self.binder.names().stored(&name.text)).map(|it| it.id)
@@ -267,7 +273,8 @@ impl FromBinder<'_, '_> {
         let ids = self.binder.table_columns(&table);
         let columns =
             table.visible().map(|(ordinal, column)| (column.name.as_str(), ids[ordinal], column.ty));
-        let mut scope = named(shown, columns, renamed)?.of_object(table.id.0, table.visible().map(|it| it.0));
+        let scope = named(shown, columns, renamed)?.of_relation(table.id.0, &table.name);
+        let mut scope = scope.of_object(table.id.0, table.visible().map(|it| it.0));
         scope.keep_names(table.visible().map(|it| it.1.name.clone()).collect(), renamed);
         let nullable = (self.binder.nullable_count > 0).then(|| ids.clone());
         let name = scope.tables[0].clone();

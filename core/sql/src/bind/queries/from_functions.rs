@@ -119,10 +119,11 @@ impl Binder<'_> {
             return Err(crate::bind::expressions::resolve::no_function("generate_series", &types, at));
         }
         let bounds: Vec<(SqlType, u32)> = args.iter().take(2).map(|(arg, at)| (arg.ty(), *at)).collect();
-        let over_time = types[..2].iter().any(|ty| {
-            crate::bind::expressions::coerce::category(*ty)
-                == crate::bind::expressions::coerce::Category::DateTime
-        });
+        let over_time = types == [SqlType::Unknown, SqlType::Unknown, SqlType::Interval]
+            || types[..2].iter().any(|ty| {
+                crate::bind::expressions::coerce::category(*ty)
+                    == crate::bind::expressions::coerce::Category::DateTime
+            });
         let element = if over_time {
             // Dates become the preferred one of the two.
             let zoned =

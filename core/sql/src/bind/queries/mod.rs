@@ -5,6 +5,7 @@ pub(crate) mod from;
 pub(crate) mod from_functions;
 pub(crate) mod group;
 pub(crate) mod locking;
+mod qualifier;
 pub(crate) mod query;
 pub(crate) mod record;
 pub(crate) mod recursive;

@@ -36,6 +36,7 @@ impl Binder<'_> {
         let before = self.ctes.len();
         let is_top = std::mem::take(&mut self.shared.with.allows_changes);
         for (index, definition) in with.iter().enumerate() {
+            self.shared.limits.governor.spend(index)?;
             if with[..index].iter().any(|other| other.name.text == definition.name.text) {
                 let message =
                     format!("WITH query name \"{}\" specified more than once", definition.name.text);

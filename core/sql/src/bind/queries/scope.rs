@@ -1,11 +1,12 @@
 //! Which names a clause sees.
 
+use crate::bind::queries::qualifier;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::Name;
 use orrery_plan::logical::ColumnId;
-use orrery_types::SqlType;
 use orrery_types::catalog::Ref;
+use orrery_types::{SqlType, names};
 use std::rc::Rc;
 
 /// A column in scope.
@@ -56,6 +57,8 @@ pub(crate) struct Scope {
     pub(crate) columns: Vec<ScopeColumn>,
     /// Names of its tables.
     pub(crate) tables: Vec<Rc<str>>,
+    /// The ids of the tables and views that go by their own names, which a schema may qualify. See [`super::qualifier`].
+    pub(crate) relations: Vec<(Rc<str>, u32)>,
     /// Those that are in the database.
     pub(crate) stored: Vec<StoredTable>,
     /// Those that are one value a row (functions in FROM): the name as a value is that value, not a row of it.
@@ -92,12 +95,8 @@ impl Scope {
             Some(Ref::Column { place, .. }) => Some(SourceColumn::Derived(place)),
             _ => None,
         };
-        for column in &self.columns {
-            let fits = match table {
-                Some(table) => column.table.as_deref() == Some(table.text.as_str()),
-                None => !column.merged,
-            };
-            if !fits || place.map_or(*column.name != *name.text, |it| it != column.source.column) {
+        for column in self.columns_of_star(table) {
+            if place.map_or(*column.name != *name.text, |it| it != column.source.column) {
                 continue;
             }
             if found.is_some() {
@@ -111,24 +110,68 @@ impl Scope {
     }
 
     pub(crate) fn has_table(&self, table: &str) -> bool {
+        let table = self.local_name(table);
         self.tables.iter().any(|name| **name == *table)
     }
 
+    /// What this scope calls the table that a resolved qualifier names.
+    pub(crate) fn local_name<'s>(&'s self, table: &'s str) -> &'s str {
+        let relation = qualifier::relation_id(table).and_then(|id| {
+            self.relations.iter().find(|it| it.1 == id && qualifier::plain(&it.0) == qualifier::plain(table))
+        });
+        relation.map_or(table, |it| &it.0)
+    }
+
+    /// Its one table is the relation with this id and stored name.
+    #[must_use]
+    pub(crate) fn of_relation(mut self, id: u32, stored: &str) -> Scope {
+        let own = self.tables.first().filter(|shown| ***shown == *names::last(stored));
+        self.relations.extend(own.map(|shown| (shown.clone(), id)));
+        self
+    }
+
     /// Puts another clause's names beside. Errors: 42712.
-    pub(crate) fn join(mut self, other: Scope, at: u32) -> Result<Scope> {
-        for table in other.tables {
-            if self.has_table(&table) {
-                let message = format!("table name \"{table}\" specified more than once");
-                return Err(Error::new(SqlState::DUPLICATE_ALIAS, message).at(at));
-            }
-            self.tables.push(table);
+    pub(crate) fn join(mut self, mut other: Scope, at: u32) -> Result<Scope> {
+        self.tell_apart(&mut other);
+        if let Some(table) = other.tables.iter().find(|table| self.has_table(table)) {
+            let message = format!("table name \"{table}\" specified more than once");
+            return Err(Error::new(SqlState::DUPLICATE_ALIAS, message).at(at));
         }
+        self.append(other);
+        Ok(self)
+    }
+
+    /// Adds another clause's names without checking them.
+    pub(crate) fn append(&mut self, other: Scope) {
+        self.tables.extend(other.tables);
+        self.relations.extend(other.relations);
         self.columns.extend(other.columns);
         self.stored.extend(other.stored);
         self.values.extend(other.values);
         self.row_names.extend(other.row_names);
         self.ranges.extend(other.ranges);
-        Ok(self)
+    }
+
+    /// Where both have a relation of the same name, as `a.t` and `b.t`, each is known only by its id from now on.
+    pub(crate) fn tell_apart(&mut self, other: &mut Scope) {
+        for theirs in 0..other.relations.len() {
+            let name = qualifier::plain(&other.relations[theirs].0);
+            if let Some(ours) = self.relations.iter().position(|it| qualifier::plain(&it.0) == name) {
+                self.name_by_id(ours);
+                other.name_by_id(theirs);
+            }
+        }
+    }
+
+    fn name_by_id(&mut self, place: usize) {
+        let (old, id) = self.relations[place].clone();
+        let new: Rc<str> = qualifier::of_relation(id, qualifier::plain(&old)).into();
+        let mentions = (self.tables.iter_mut())
+            .chain(self.columns.iter_mut().filter_map(|it| it.table.as_mut()))
+            .chain(self.stored.iter_mut().map(|it| &mut it.name))
+            .chain(self.row_names.iter_mut().map(|it| &mut it.0))
+            .chain(self.relations.iter_mut().chain(&mut self.ranges).map(|it| &mut it.0));
+        mentions.filter(|name| **name == old).for_each(|name| *name = new.clone());
     }
 
     /// The columns of its one table got other names: those of its rows' fields stay.
@@ -153,12 +196,13 @@ impl Scope {
     }
 
     /// What `*` or `table.*` stands for.
-    pub(crate) fn columns_of_star<'s>(
+    pub(crate) fn columns_of_star<'s: 't, 't>(
         &'s self,
-        table: Option<&'s Name>,
-    ) -> impl Iterator<Item = &'s ScopeColumn> + Clone {
+        table: Option<&'t Name>,
+    ) -> impl Iterator<Item = &'s ScopeColumn> + Clone + use<'s, 't> {
+        let table: Option<&'t str> = table.map(|it| self.local_name(&it.text));
         self.columns.iter().filter(move |column| match table {
-            Some(table) => column.table.as_deref() == Some(table.text.as_str()),
+            Some(table) => column.table.as_deref() == Some(table),
             None => !column.merged,
         })
     }

@@ -404,6 +404,8 @@ impl Binder<'_> {
         at: u32,
         outputs: &mut Vec<Output>,
     ) -> Result<()> {
+        let table = table.map(|it| self.qualifier(scope, it)).transpose()?;
+        let table = table.as_deref();
         if let Some(table) = table
             && !scope.has_table(&table.text)
         {

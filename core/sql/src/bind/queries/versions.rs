@@ -50,7 +50,8 @@ impl FromBinder<'_, '_> {
         let period = period.map(|(name, id)| (name, *id, SqlType::Timestamptz));
         let shown = &alias.map_or_else(|| name.own(), |alias| alias.name.clone());
         let scope = named(shown, own.chain(period), alias.map_or(&[], |alias| &alias.columns))?;
-        let scope = scope.of_object(table.id.0, table.visible().map(|it| it.0));
+        let scope =
+            scope.of_object(table.id.0, table.visible().map(|it| it.0)).of_relation(table.id.0, &table.name);
         let rows =
             Logical::VirtualScan { source: VirtualTable::Versions(Arc::new(versions)), columns: ids.clone() };
         Ok((self.binder.readable(&table, &ids, rows, false)?, scope))

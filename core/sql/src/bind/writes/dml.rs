@@ -405,7 +405,7 @@ impl DmlBinder<'_, '_> {
     ) -> Result<BoundChange> {
         let seen =
             from_clause.as_ref().map_or_else(|| scope.scope.clone(), |from_clause| from_clause.scope.clone());
-        self.binder.inlines_rows = from_clause.is_none();
+        self.binder.inlines_rows = from_clause.as_ref().is_none_or(|it| !it.has_outer_join);
         let key = self.binder.column(SqlType::Bytea);
         let changed = (&table, &scope, through.as_ref());
         let command = if assignments.is_empty() { Privileges::DELETE } else { Privileges::UPDATE };

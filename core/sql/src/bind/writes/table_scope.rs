@@ -7,7 +7,7 @@ use orrery_expr::Expr;
 use orrery_plan::logical::ColumnId;
 use orrery_types::catalog::Table;
 use orrery_types::datum::Datum;
-use orrery_types::{Reg, SqlType};
+use orrery_types::{Reg, SqlType, names};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -25,7 +25,7 @@ pub(crate) struct TableScope {
 impl TableScope {
     pub(crate) fn new(binder: &mut Binder<'_>, table: &Arc<Table>, shown: &str) -> TableScope {
         let ids = binder.table_columns(table);
-        let shown: Rc<str> = Rc::from(shown);
+        let shown: Rc<str> = Rc::from(if shown == table.name { names::last(shown) } else { shown });
         let columns = table.visible().map(|(ordinal, column)| ScopeColumn {
             table: Some(shown.clone()),
             name: Rc::from(column.name.as_str()),
@@ -39,7 +39,7 @@ impl TableScope {
         });
         let stored = vec![StoredTable { name: shown.clone(), id: table.id.0, ..StoredTable::default() }];
         let scope = Scope { columns: columns.collect(), tables: vec![shown], stored, ..Scope::default() };
-        let scope = Rc::new(scope);
+        let scope = Rc::new(scope.of_relation(table.id.0, &table.name));
         TableScope { own: scope.clone(), scope, ids, computed: Vec::new() }
     }
 
@@ -91,9 +91,9 @@ impl TableScope {
 
     /// What the statement's condition sees: the table's `ctid`, too.
     pub(crate) fn with_key(&self, mut seen: Rc<Scope>, key: ColumnId) -> Rc<Scope> {
-        let shown = self.scope.stored.first().map(|it| &it.name);
+        let shown = self.scope.stored.first().map(|it| (it.id, names::last(&it.name)));
         let mut stored = Rc::make_mut(&mut seen).stored.iter_mut();
-        if let Some(own) = stored.find(|it| Some(&it.name) == shown) {
+        if let Some(own) = stored.find(|it| Some((it.id, names::last(&it.name))) == shown) {
             own.key = Some(key);
         }
         seen

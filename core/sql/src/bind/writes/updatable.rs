@@ -203,7 +203,8 @@ impl DmlBinder<'_, '_> {
         self.pass_through(&mut target, view.id, &ids, ordinals.clone());
         let is_barrier =
             self.catalog.access.of(view.id).is_barrier || through.as_ref().is_some_and(|it| it.is_barrier);
-        scope.scope = Rc::new(Scope { columns, tables: vec![shown], ..Scope::default() });
+        let seen = Scope { columns, tables: vec![shown], ..Scope::default() };
+        scope.scope = Rc::new(seen.of_relation(view.id, &view.name));
         let mut conditions = through.map_or_else(Vec::new, |through| through.conditions);
         if let Some(predicate) = predicate {
             let name = names_last(&view).to_owned();

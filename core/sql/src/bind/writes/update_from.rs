@@ -18,6 +18,7 @@ pub(crate) struct FromClause {
     pub(crate) root: Logical,
     /// The columns of the table that changes, then these.
     pub(crate) scope: Rc<Scope>,
+    pub(crate) has_outer_join: bool,
 }
 
 /// What the source of a change gives: the table's row, its key, then what the change reads of the other tables.
@@ -36,7 +37,11 @@ impl DmlBinder<'_, '_> {
         let Some(first) = items.first() else { return Ok(None) };
         let (root, own) = self.binder.bind_from_list(items)?;
         let joined = (*scope.scope).clone().join((*own).clone(), first.at())?;
-        Ok(Some(FromClause { root, scope: Rc::new(joined) }))
+        Ok(Some(FromClause {
+            root,
+            scope: Rc::new(joined),
+            has_outer_join: items.iter().any(has_outer_join),
+        }))
     }
 
     /// The rows of the table that some row beside it goes with, each once, with one such row.
@@ -119,5 +124,17 @@ impl DmlBinder<'_, '_> {
         };
         let exprs = exprs.into_iter().map(|it| scope.expanded(it).replace_columns(&placed)).collect();
         Returning { exprs, fields }
+    }
+}
+
+fn has_outer_join(item: &ast::TableExpr) -> bool {
+    match item {
+        ast::TableExpr::Join { left, right, kind, .. } => {
+            !matches!(kind, ast::JoinKind::Inner | ast::JoinKind::Cross)
+                || has_outer_join(left)
+                || has_outer_join(right)
+        }
+        ast::TableExpr::Aliased { inner, .. } => has_outer_join(inner),
+        _ => false,
     }
 }
