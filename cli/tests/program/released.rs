@@ -22,6 +22,7 @@ const FORMAT_0: &str = "released-2f4b3e2.tar.gz";
 const FORMAT_1: &str = "released-e754d60.tar.gz";
 const FORMAT_2: &str = "released-a938e55.tar.gz";
 const FORMAT_3: &str = "released-432e227.tar.gz";
+const FORMAT_4: &str = "released-9bf7ff8.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -44,6 +45,7 @@ fn with_copy<T>(name: &str, work: impl FnOnce(&Path, &[&str]) -> T) -> T {
     let archive = match name {
         "roles" => FORMAT_1,
         "tuned" => FORMAT_2,
+        "resolved" => FORMAT_4,
         _ => FORMAT_0,
     };
     unpack(archive, name, home.path());
@@ -198,4 +200,10 @@ fn a_dump_with_roles_loads_as_written_and_so_does_its_export() {
         let lists = run(home, &["copy", "-A", "-t"], "\\du nurse\n\\dp care.names\n").ok();
         assert_eq!(lists, "nurse|login|staff\ncare|names|clinic|clinic=arwdDxt/clinic =r/clinic|NULL|NULL\n");
     });
+}
+
+#[test]
+fn resolved_definitions_and_what_was_declared() {
+    opens_whole("resolved");
+    old_export_is_equal("resolved");
 }

@@ -318,3 +318,16 @@ fn a_role_that_does_not_exist_keeps_its_salt_over_a_restart() {
     server.restart();
     assert_eq!(salt(&server), before);
 }
+
+/// The server that wrote the directory was killed.
+#[test]
+fn a_released_list_of_roles_holds() {
+    let home = tempfile::tempdir().unwrap();
+    unpack("released-9bf7ff8.tar.gz", home.path());
+    let server = Server::start_in(home, "");
+    assert_eq!(server.enter("ann", "shop").value("select n from t"), "42");
+    assert_eq!([server.refusal("bob", "shop"), server.refusal("gone", "postgres")], ["42501", "28000"]);
+    assert_eq!(verifier(&server, "shop", "ann"), verifier(&server, "postgres", "ann"));
+    let limit = "select datconnlimit from pg_database where datname = 'shop'";
+    assert_eq!(server.enter(ADMIN, "postgres").value(limit), "7");
+}
