@@ -192,11 +192,13 @@ fn beyond_limit(what: &str, limit_bytes: usize) -> Error {
         .with_hint("Raise the memory that the database was opened with, or the server's user_memory_mb.")
 }
 
-pub(crate) fn cancelled() -> Error {
+/// 57014, after a cancel request.
+pub fn cancelled() -> Error {
     Error::new(SqlState::QUERY_CANCELED, "canceling statement due to user request")
 }
 
-pub(crate) fn timed_out() -> Error {
+/// 57014, after `statement_timeout`.
+pub fn timed_out() -> Error {
     Error::new(SqlState::QUERY_CANCELED, "canceling statement due to statement timeout")
 }
 
