@@ -120,7 +120,9 @@ fn nested_with_queries() {
         let mut connection = connection();
         let with =
             |depth| format!("{}select 1{}", "with a as (".repeat(depth), ") select * from a".repeat(depth));
-        assert_eq!(one(&mut connection, &with(300)), "1");
+        assert_eq!(one(&mut connection, &with(SHALLOW)), "1");
+        // Queries that are not read do not count against the limit on relations.
+        assert_eq!(one(&mut connection, &with(300).replace("* from a", "1")), "1");
         assert_eq!(error(&mut connection, &with(10_000)).code().as_str(), "54001");
     };
     // This build is not optimised. `orrery-limits` checks the same on the stack that the manual asks for.

@@ -141,7 +141,7 @@ fn copy_does_not_write_over_the_data_directory() {
     let (mut client, data) = (server.connect(), server.home.path().join("data"));
     let copy = |file| format!("copy (select 1) to '{}'", data.join(file).display());
     for file in ["roles", "http.token", "shop.db", "new.db"] {
-        client.refused(&copy(file), "42501");
+        client.refused(&copy(file), "58030");
     }
     client.ok(&copy("rows.csv"));
 }
