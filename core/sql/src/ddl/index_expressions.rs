@@ -2,7 +2,7 @@
 
 use super::alter::At;
 use super::apply::{Change, no_index};
-use super::rewrite::{Fill, keep_all};
+use super::rewrite::{Fill, has_values, keep_all};
 use crate::bind::Alter;
 use orrery_base::{Result, SqlState, TreeId};
 use orrery_types::catalog::{Entries, Index, Table};
@@ -44,6 +44,10 @@ impl Change {
         let mut table = self.current(table)?;
         let position =
             table.indexes.iter().position(|index| index.name == name).ok_or_else(|| no_index(name))?;
+        // A rewrite would cost the table its history, which routine maintenance must not.
+        if table.indexes[position].entries == Entries::Sound && self.is_current(at, &table, position).await? {
+            return Ok(());
+        }
         let mut index = table.indexes.remove(position);
         self.txn.drop_tree(index.tree)?;
         if index.columns.iter().any(|it| table.columns[it.ordinal].hidden) {
@@ -65,6 +69,14 @@ impl Change {
         }
         table.indexes.insert(position, index);
         self.put_altered(table)
+    }
+
+    /// Whether every row holds the values that an index's expressions give now.
+    async fn is_current(&self, at: At<'_>, table: &Table, position: usize) -> Result<bool> {
+        let mut computed = Alter::new(&self.catalog, &Arc::new(table.clone())).generated()?;
+        let is_key = |ordinal| table.indexes[position].columns.iter().any(|it| it.ordinal == ordinal);
+        computed.retain(|it| table.columns[it.0].hidden && is_key(it.0));
+        has_values(at.cx, at.ctx, table, &computed).await
     }
 
     /// Writes the rows anew, with the values that the index's expressions have now.

@@ -236,6 +236,26 @@ pub(super) async fn validate(
     Ok(())
 }
 
+/// Whether in every row the columns of these ordinals hold, bit for bit, what their expressions give.
+pub(super) async fn has_values(
+    cx: &Cx,
+    context: &ExecContext,
+    table: &Table,
+    computed: &[(usize, Expr)],
+) -> Result<bool> {
+    let (runtime, types) = (runtime(cx, context).await?, encode::types(table));
+    let mut source = Rows::open(cx, context, table).await?;
+    while let Some((_, rows)) = source.next(cx).await? {
+        let columns = columns_of(&rows, &types)?;
+        for (ordinal, expr) in computed {
+            if *eval::evaluate_array(expr, &columns, rows.len(), &runtime.eval())? != *columns[*ordinal] {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
+}
+
 /// Whether the table has a row.
 pub(super) async fn has_rows(cx: &Cx, context: &ExecContext, table: &Table) -> Result<bool> {
     let mut source = Rows::open(cx, context, table).await?;

@@ -245,7 +245,8 @@ fn value_change(change: &TypeChange, old: &UserType) -> Option<ValueChange> {
                     AttributeChange::SetType(..) => return None,
                 }
             }
-            Some(ValueChange::Fields(places.into_iter().map(|it| it.1).collect()))
+            let places = places.iter().map(|it| it.1);
+            places.clone().ne((0..fields.len()).map(Some)).then(|| ValueChange::Fields(places.collect()))
         }
         _ => None,
     }
