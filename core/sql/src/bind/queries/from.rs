@@ -158,7 +158,12 @@ impl FromBinder<'_, '_> {
     }
 
     fn bind_from_item(&mut self, item: &TableExpr) -> Result<Item> {
-        let bound = self.bind_by_kind(item)?;
+        let mut bound = self.bind_by_kind(item)?;
+        let table = if let TableExpr::Sampled { table, .. } = item { table } else { item };
+        // An alias hides the relation from `schema.table.column`, even if it is the relation's own name.
+        if let TableExpr::Table { alias: Some(_), .. } | TableExpr::Versions { alias: Some(_), .. } = table {
+            bound.scope.relations.clear();
+        }
         if !matches!(item, TableExpr::Join { .. }) {
             let (at, columns) = (range_of(item), bound.scope.columns.iter());
             self.binder.record(at, |it| drop(it.ranges.insert(at, columns.map(ColumnUse::from).collect())));

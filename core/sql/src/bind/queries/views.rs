@@ -63,6 +63,7 @@ impl Binder<'_> {
             hidden: &[],
             level: &mut Level::default(),
             targets: &mut Vec::new(),
+            inlines_rows: false,
             ..self.child()
         }
         .query(query);
