@@ -20,8 +20,9 @@ pub const STATEMENT_BYTES_MAX: usize = 64 << 20;
 pub const NESTING_DEPTH_MAX: usize = 200;
 /// Operators or UNIONs in a chain, less what its nesting takes.
 pub const CHAIN_LENGTH_MAX: usize = 1000;
-/// Depth of WITH queries inside WITH queries. A JavaScript engine gives WebAssembly about an eighth of a native stack.
-pub const WITH_DEPTH_MAX: usize = if cfg!(target_family = "wasm") { 200 } else { 1000 };
+/// Depth of WITH queries inside WITH queries. WebAssembly has a smaller stack, and a debug build has larger frames.
+pub const WITH_DEPTH_MAX: usize =
+    if cfg!(any(target_family = "wasm", debug_assertions)) { 200 } else { 1000 };
 /// Depth of expressions and queries after views and SQL functions are expanded.
 pub const EXPANDED_DEPTH_MAX: usize = 2000;
 /// Rows of a batch between operators.

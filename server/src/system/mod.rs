@@ -26,8 +26,8 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// The port in the socket's name where there is no TCP.
 const DEFAULT_PORT: u16 = 5432;
-/// As a main thread has it: statements nest as deeply here as in the shell. Unoptimised code needs more.
-const STACK_BYTES: usize = if cfg!(debug_assertions) { 32 << 20 } else { 8 << 20 };
+/// As a main thread has it: statements nest as deeply here as in the shell.
+const STACK_BYTES: usize = 8 << 20;
 /// Threads that may block beside those of active sessions: housekeeping, logins.
 const SPARE_THREAD_COUNT: usize = 512;
 /// Descriptors that connections leave to the files of databases.

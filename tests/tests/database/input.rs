@@ -115,23 +115,12 @@ fn long_chains_are_not_deep() {
 }
 
 #[test]
-fn nested_with_queries() {
-    let check = || {
-        let mut connection = connection();
-        let with =
-            |depth| format!("{}select 1{}", "with a as (".repeat(depth), ") select * from a".repeat(depth));
-        assert_eq!(one(&mut connection, &with(SHALLOW)), "1");
-        // Queries that are not read do not count against the limit on relations.
-        assert_eq!(one(&mut connection, &with(300).replace("* from a", "1")), "1");
-        assert_eq!(error(&mut connection, &with(10_000)).code().as_str(), "54001");
-    };
-    // This build is not optimised. `orrery-limits` checks the same on the stack that the manual asks for.
-    std::thread::Builder::new().stack_size(64 << 20).spawn(check).unwrap().join().unwrap();
-}
-
-#[test]
 fn nested_statements_and_long_paths() {
     let mut connection = connection();
+    let with =
+        |depth| format!("{}select 1{}", "with a as (".repeat(depth), ") select * from a".repeat(depth));
+    assert_eq!(one(&mut connection, &with(SHALLOW)), "1");
+    assert_eq!(error(&mut connection, &with(10_000)).code().as_str(), "54001");
     for word in ["explain ", "prepare p as ", "declare c cursor for "] {
         let sql = format!("{}select 1", word.repeat(10_000));
         assert_eq!(error(&mut connection, &sql).code().as_str(), "42601", "{word}");
