@@ -1,0 +1,1 @@
+"""The random schemas and statements of `plans_on_postgres.py`, and the sessions that run them."""
