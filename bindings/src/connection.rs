@@ -5,13 +5,14 @@ use crate::row_ref::RowRef;
 use crate::rows::Rows;
 use crate::runner::{self, Blocking};
 use crate::session::{Session, Work};
+use crate::small_result::SmallResult;
 use crate::stream::{self, Link, RowStream, State as StreamState};
 use crate::timestamps;
 use crate::types::{Field, StatementDescription, TableDescription, Value, datums, with_datums};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::Driver;
-use orrery_engine::PointRow;
-use orrery_engine::{Cancel, ForText, PointStep, Prepared, SchemaScript, Tag, Task};
+use orrery_engine::{Admits, RowSet};
+use orrery_engine::{Cancel, FastStep, ForText, Prepared, SchemaScript, Tag, Task};
 use orrery_types::datum::Datum;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant, SystemTime};
@@ -256,12 +257,14 @@ impl Connection {
     fn answer_datums(&mut self, statement: &Statement, params: &[Datum]) -> Result<Answer> {
         self.before(statement)?;
         // Without a task, which takes as long as the row.
-        if statement.0.is_query() {
-            let mut row = None;
-            if self.point(statement, params, &mut |found| row = Some(found.datums()))?.is_some() {
-                let row = row.transpose()?;
-                return self.stream_of_datums(statement, row.as_deref()).map(Answer::Rows);
-            }
+        let mut result = None;
+        if statement.0.is_query()
+            && self
+                .run_fast(statement, params, &mut |rows| result = Some(SmallResult::new(statement, rows)))?
+                .is_some()
+            && let Some(result) = result
+        {
+            return self.stream_of_result(&result).map(Answer::Rows);
         }
         let answer = self.session.execute(&self.link, &statement.0, params.to_vec())?;
         if let Answer::Rows(stream) = &answer
@@ -312,7 +315,7 @@ impl Connection {
 
     pub(crate) fn execute_datums(&mut self, statement: &Statement, params: &[Datum]) -> Result<u64> {
         self.before(statement)?;
-        if let Some(row_count) = self.point(statement, params, &mut |_| {})? {
+        if let Some(row_count) = self.run_fast(statement, params, &mut |_| {})? {
             return Ok(row_count);
         }
         match self.answer_datums(statement, params)? {
@@ -365,7 +368,12 @@ impl Connection {
             }
         };
         if statement.0.is_query()
-            && with_datums(params, |params| self.point(statement, params, &mut |row| take(row)))?.is_some()
+            && with_datums(params, |params| {
+                self.run_fast(statement, params, &mut |rows| {
+                    rows.row(0).iter().for_each(|row| take(RowRef::of_result(row)))
+                })
+            })?
+            .is_some()
         {
             return answer;
         }
@@ -383,6 +391,32 @@ impl Connection {
         params: &[Value],
         found: &mut dyn FnMut(RowRef<'_>),
     ) -> Option<u64> {
+        self.try_fast(statement, params, Admits::Points, &mut |rows| {
+            rows.row(0).iter().for_each(|row| found(RowRef::of_result(row)))
+        })
+    }
+
+    /// As [`Connection::try_point`], for any statement that touches few rows.
+    pub fn try_small(&mut self, statement: &Statement, params: &[Value]) -> Option<SmallResult> {
+        let mut result = None;
+        self.try_fast(statement, params, Admits::All, &mut |rows| {
+            result = Some(SmallResult::new(statement, rows))
+        })
+        .and(result)
+    }
+
+    /// The remaining rows of what [`Connection::try_small`] gave, as a result like any other.
+    pub fn stream_of_result(&self, result: &SmallResult) -> Result<RowStream> {
+        result.stream(self.link.clone(), self.session.embedded().map(|it| it.format()).unwrap_or_default())
+    }
+
+    fn try_fast(
+        &mut self,
+        statement: &Statement,
+        params: &[Value],
+        admits: Admits,
+        take: &mut dyn FnMut(&RowSet<'_>),
+    ) -> Option<u64> {
         if self.session.embedded().is_none() || self.has_open_result() {
             return None;
         }
@@ -391,12 +425,17 @@ impl Connection {
         if !statement.0.is_query() && self.transaction_status().is_none() {
             return None;
         }
-        let found = &mut |row: &PointRow<'_>| found(RowRef::of_point(row));
+        let take = &mut |rows: &RowSet<'_>| {
+            take(rows);
+            true
+        };
         let driver = &*self.link.shared.driver;
         let session = self.session.embedded()?;
-        match with_datums(params, |params| session.point(&statement.0, params, &|| driver.now(), found)) {
-            PointStep::Done(row_count) => Some(row_count),
-            PointStep::General | PointStep::Load(_) | PointStep::Commit(..) => None,
+        match with_datums(params, |params| {
+            session.try_fast(&statement.0, params, &|| driver.now(), admits, take)
+        }) {
+            FastStep::Done(row_count) => Some(row_count),
+            FastStep::General | FastStep::Load(_) | FastStep::Commit(..) => None,
         }
     }
 
@@ -413,17 +452,20 @@ impl Connection {
         RowStream::of_row(self.link.clone(), fields.unwrap_or_default(), values, format)
     }
 
-    /// Runs a point statement on this thread's stack; `None` when it must go the general way. Errors: those of the commit, for a
+    /// Runs a statement on this thread's stack; `None` when it must go the general way. Errors: those of the commit, for a
     /// change outside a block.
-    pub(crate) fn point(
+    pub(crate) fn run_fast(
         &self,
         statement: &Statement,
         params: &[Datum],
-        found: &mut dyn FnMut(RowRef<'_>),
+        take: &mut impl FnMut(&RowSet<'_>),
     ) -> Result<Option<u64>> {
         let Some(session) = self.session.embedded() else { return Ok(None) };
-        let found = |row: &PointRow<'_>| found(RowRef::of_point(row));
-        runner::complete(session.run_point(&mut Blocking(&self.link), &statement.0, params, found))
+        let take = |rows: &RowSet<'_>| {
+            take(rows);
+            true
+        };
+        runner::complete(session.run_fast(&mut Blocking(&self.link), &statement.0, params, take))
     }
 
     /// Runs a text of any number of statements, rows thrown away. Stops at the first error.
@@ -654,7 +696,7 @@ mod tests {
         let select = connection.prepare("select a from t where id = $1").unwrap();
         let params = [Datum::Int8(1), Datum::Int4(2)];
         let point = |connection: &crate::Connection, statement: &crate::Statement, params: &[Datum]| {
-            connection.point(statement, params, &mut |_| {}).unwrap()
+            connection.run_fast(statement, params, &mut |_| {}).unwrap()
         };
         assert_eq!(point(&connection, &insert, &params), Some(1), "outside a block it commits");
         assert_eq!(connection.transaction_status(), None);
@@ -663,7 +705,8 @@ mod tests {
         for sql in ["update t set a = a + 1 where id = $1", "delete from t where id = $1 and a = 3"] {
             let change = connection.prepare(sql).unwrap();
             let mut a = 0;
-            let found = connection.point(&select, &params[..1], &mut |row| a = row.i32(0));
+            let found = connection
+                .run_fast(&select, &params[..1], &mut |rows| a = rows.row(0).unwrap().integer(0).unwrap());
             assert_eq!(found.unwrap(), Some(1));
             assert_eq!(point(&connection, &change, &params[..1]), Some(1));
             assert!(a > 0);
@@ -671,6 +714,13 @@ mod tests {
         connection.run("commit").unwrap();
         assert_eq!(point(&connection, &select, &params[..1]), Some(0));
         let other = connection.prepare("select a from t where a = $1").unwrap();
-        assert_eq!(point(&connection, &other, &params[1..]), None);
+        assert_eq!(
+            point(&connection, &other, &params[1..]),
+            None,
+            "its first run checks the sizes of tables"
+        );
+        connection.execute_datums(&other, &params[1..]).unwrap();
+        connection.execute_datums(&other, &params[1..]).unwrap();
+        assert_eq!(point(&connection, &other, &params[1..]), Some(0));
     }
 }

@@ -55,6 +55,7 @@ mod salvage;
 mod session;
 #[cfg(unix)]
 mod slot;
+mod small_result;
 mod stream;
 mod timestamps;
 mod types;
@@ -76,6 +77,7 @@ pub use row_ref::RowRef;
 pub use rows::{FromValue, Row, Rows, format_value, value_at};
 #[cfg(unix)]
 pub use salvage::{SalvageReport, SalvagedTable};
+pub use small_result::SmallResult;
 pub use stream::RowStream;
 
 #[cfg(unix)]

@@ -51,9 +51,9 @@ impl Connection {
             let (mut row_count, mut row) = (0, Vec::new());
             // The rows of an INSERT go in as columns. Other point statements run on the stack; the first that cannot takes the
             // rest the other way.
-            let by_rows = !statement.0.is_query() && !statement.0.is_insert();
+            let by_rows = !statement.0.is_query() && !statement.0.is_insert() && !statement.0.has_returning();
             while fill(&mut row)? {
-                let point = by_rows.then(|| connection.point(statement, &row, &mut |_| {}));
+                let point = by_rows.then(|| connection.run_fast(statement, &row, &mut |_| {}));
                 match point.transpose()?.flatten() {
                     Some(changed) => row_count += changed,
                     None => return Ok(row_count + connection.in_chunks(statement, row, fill)?),

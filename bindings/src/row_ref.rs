@@ -3,7 +3,7 @@
 use crate::rows::FromValue;
 use crate::types::{self, Value};
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::PointRow;
+use orrery_engine::ResultRow;
 use orrery_types::datum::Datum;
 use orrery_types::value_ref::ValueRef;
 use std::cell::Cell;
@@ -20,13 +20,13 @@ pub struct RowRef<'a> {
 
 #[derive(Clone, Copy)]
 enum Source<'a> {
-    Point(&'a PointRow<'a>),
+    Result(&'a ResultRow<'a>),
     Values(&'a [Datum]),
 }
 
 impl<'a> RowRef<'a> {
-    pub(crate) fn of_point(row: &'a PointRow<'a>) -> Self {
-        RowRef { source: Source::Point(row), mistake: Cell::new(None) }
+    pub(crate) fn of_result(row: &'a ResultRow<'a>) -> Self {
+        RowRef { source: Source::Result(row), mistake: Cell::new(None) }
     }
 
     pub(crate) fn of_values(values: &'a [Datum]) -> Self {
@@ -41,7 +41,7 @@ impl<'a> RowRef<'a> {
     /// How many columns it has.
     pub fn len(&self) -> usize {
         match &self.source {
-            Source::Point(row) => row.column_count(),
+            Source::Result(row) => row.column_count(),
             Source::Values(values) => values.len(),
         }
     }
@@ -58,7 +58,7 @@ impl<'a> RowRef<'a> {
             return Err(Error::new(SqlState::UNDEFINED_COLUMN, message));
         }
         match &self.source {
-            Source::Point(row) => row.value(column),
+            Source::Result(row) => row.value(column),
             Source::Values(values) => Ok(ValueRef::from(&values[column])),
         }
     }
@@ -98,7 +98,7 @@ impl<'a> RowRef<'a> {
     /// An integer column of any width.
     #[inline]
     pub fn i64(&self, column: usize) -> i64 {
-        if let Source::Point(row) = self.source
+        if let Source::Result(row) = self.source
             && let Some(value) = row.integer(column)
         {
             return value;
@@ -114,7 +114,7 @@ impl<'a> RowRef<'a> {
     /// An integer column whose value fits.
     #[inline]
     pub fn i32(&self, column: usize) -> i32 {
-        if let Source::Point(row) = self.source
+        if let Source::Result(row) = self.source
             && let Some(Ok(value)) = row.integer(column).map(i32::try_from)
         {
             return value;
@@ -158,7 +158,7 @@ impl<'a> RowRef<'a> {
     /// The bytes of a `text` or `bytea` column.
     #[inline]
     pub fn bytes(&self, column: usize) -> &[u8] {
-        if let Source::Point(row) = self.source
+        if let Source::Result(row) = self.source
             && let Some(bytes) = row.bytes(column)
         {
             return bytes;
@@ -179,10 +179,6 @@ impl<'a> RowRef<'a> {
     /// A column's value, copied. Errors: 42703.
     pub fn value(&self, column: usize) -> Result<Value> {
         self.get_ref(column).map(Value::from)
-    }
-
-    pub(crate) fn datums(&self) -> Result<Vec<Datum>> {
-        (0..self.len()).map(|column| self.at(column).map(Datum::from)).collect()
     }
 
     /// All values, copied.

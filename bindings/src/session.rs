@@ -35,7 +35,7 @@ impl Session {
         }
     }
 
-    /// For the point path, which only this kind has.
+    /// For the fast path, which only this kind has.
     #[inline]
     pub(crate) fn embedded(&self) -> Option<&orrery_engine::Session> {
         match self {

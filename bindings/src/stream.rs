@@ -221,15 +221,19 @@ impl RowStream {
             ahead.push_back(Batch { columns: columns.collect::<Result<_>>()?, row_count: 1 });
         }
         let tag = Tag { command: "SELECT", row_count: Some(ahead.len() as u64), notice: None };
-        let state = State { ahead, ..State::of_tag(tag) };
-        Ok(RowStream {
-            link,
-            fields: Field::list(fields),
-            format,
-            state: Arc::new(Mutex::new(state)),
-            batch: None,
-            next: 0,
-        })
+        Ok(RowStream::finished(link, fields, ahead, tag, format))
+    }
+
+    /// The rows of a statement that has ended.
+    pub(crate) fn finished(
+        link: Link,
+        fields: Vec<orrery_engine::Field>,
+        ahead: VecDeque<Batch>,
+        tag: Tag,
+        format: FormatSettings,
+    ) -> Self {
+        let state = Arc::new(Mutex::new(State { ahead, ..State::of_tag(tag) }));
+        RowStream { link, fields: Field::list(fields), format, state, batch: None, next: 0 }
     }
 
     /// It is a text's whose literals became parameters.

@@ -5,7 +5,7 @@ use crate::error;
 use crate::many::execute_many;
 use crate::rows::Columns;
 use crate::{arrow, params, value};
-use orrerydb::{Answer, ArrowReader, Field, MonthIntervals, RowStream, SqlState, Statement, Value, ValueRef};
+use orrerydb::{Answer, ArrowReader, Field, MonthIntervals, RowStream, SqlState};
 use pyo3::prelude::*;
 use pyo3::types::{PyCapsule, PyList, PyString, PyTuple};
 use pyo3::{PyTraverseError, PyVisit};
@@ -28,7 +28,7 @@ pub(crate) struct Cursor {
 
 struct Inner {
     result: Outcome,
-    statement: Option<Statement>,
+
     closed: bool,
     rowcount: i64,
     arraysize: usize,
@@ -39,8 +39,8 @@ struct Inner {
 enum Outcome {
     /// No rows: nothing was run, or it gives none.
     Nothing,
-    /// The row of a point query, or what is left of it.
-    Point(Option<Vec<Value>>),
+    /// All rows of a statement that touched few.
+    Small(orrerydb::SmallResult),
     /// Rows under way.
     Stream(Box<Stream>),
 }
@@ -53,14 +53,8 @@ struct Stream {
 
 impl Cursor {
     pub(crate) fn new(connection: Py<Connection>) -> Cursor {
-        let inner = Inner {
-            result: Outcome::Nothing,
-            statement: None,
-            closed: false,
-            rowcount: -1,
-            arraysize: 1,
-            row_factory: None,
-        };
+        let inner =
+            Inner { result: Outcome::Nothing, closed: false, rowcount: -1, arraysize: 1, row_factory: None };
         Cursor { connection, inner: Mutex::new(inner) }
     }
 
@@ -152,16 +146,14 @@ impl Inner {
             prepared.push_params(params, is_json, &mut open.params)?;
         }
         let statement = prepared.statement;
-        let mut found = Ok(None);
-        let point = open.connection.try_point(&statement, &open.params, &mut |row| {
-            found = row.values().map(Some);
-        });
-        if let Some(row_count) = point {
-            if statement.is_query() {
-                self.result = Outcome::Point(found.map_err(|error| error::raise(py, &error))?);
+        if let Some(result) = open.connection.try_small(&statement, &open.params) {
+            // Other queries may also stream, and the count must not depend on that.
+            if !result.gives_rows() || result.is_point() {
+                self.rowcount = i64::try_from(result.row_count()).unwrap_or(i64::MAX);
             }
-            self.rowcount = i64::try_from(row_count).unwrap_or(i64::MAX);
-            self.statement = Some(statement);
+            if result.gives_rows() {
+                self.result = Outcome::Small(result);
+            }
             return Ok(());
         }
         let answer = py.detach(|| open.connection.answer(&statement, &open.params));
@@ -176,7 +168,7 @@ impl Inner {
                 self.result = Outcome::Stream(Box::new(Stream { rows, columns, next: 0 }));
             }
         }
-        self.statement = Some(statement);
+
         Ok(())
     }
 
@@ -200,10 +192,18 @@ impl Inner {
     ) -> PyResult<Option<Bound<'py, PyTuple>>> {
         let stream = match &mut self.result {
             Outcome::Nothing => return Err(self.no_rows(py)),
-            Outcome::Point(row) => {
-                let Some(row) = row.take() else { return Ok(None) };
-                let values = row.iter().map(|value| value::to_python(py, ValueRef::from(value)));
-                return PyTuple::new(py, values.collect::<PyResult<Vec<_>>>()?).map(Some);
+            Outcome::Small(result) => {
+                let tuple = result.next_row(|row| {
+                    let mut values = Vec::with_capacity(row.len());
+                    for column in 0..row.len() {
+                        values.push(value::to_python(
+                            py,
+                            row.get_ref(column).map_err(|error| error::raise(py, &error))?,
+                        )?);
+                    }
+                    PyTuple::new(py, values)
+                });
+                return tuple.map_err(|error| error::raise(py, &error))?.transpose();
             }
             Outcome::Stream(stream) => stream,
         };
@@ -261,10 +261,9 @@ impl Inner {
                 }
                 Ok(rows)
             }
-            Outcome::Point(row) => {
-                let Some(statement) = self.statement.clone() else { return Err(self.no_rows(py)) };
+            Outcome::Small(result) => {
                 let mut inner = shared.lock(py)?;
-                let rows = inner.open(py)?.connection.stream_of_row(&statement, row.as_deref());
+                let rows = inner.open(py)?.connection.stream_of_result(&result);
                 rows.map_err(|error| shared.raise(py, &error))
             }
         }
@@ -339,7 +338,7 @@ impl Cursor {
         let inner = self.lock(py)?;
         let fields = match &inner.result {
             Outcome::Nothing => return Ok(None),
-            Outcome::Point(_) => inner.statement.as_ref().and_then(Statement::fields).unwrap_or_default(),
+            Outcome::Small(result) => result.fields(),
             Outcome::Stream(stream) => stream.rows.fields().to_vec(),
         };
         let none = || py.None();

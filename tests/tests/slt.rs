@@ -3,6 +3,7 @@
 //! 1. A file goes on after a failing record; the test lists all of them.
 //! 2. After the file, `check` must find nothing.
 //! 3. Under the nasty drivers only the topics that write run, whose point is the store, and those that wait in unusual places.
+//! 4. The groups `row` and `batch` run in memory with that executor forced.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -23,13 +24,15 @@ fn main() {
     files.sort();
     assert!(files.len() > 20, "the corpus is at {}", root.display());
     let mut trials = Vec::new();
-    for under in ALL {
+    let drivers = ALL.map(|under| (under.name(), under, None));
+    let executors = [("by_row", Under::Memory, Some("row")), ("by_batch", Under::Memory, Some("batch"))];
+    for (group, under, executor) in drivers.into_iter().chain(executors) {
         for file in &files {
             let name = file.strip_prefix(&root).expect("it was found there").with_extension("");
             let topic = name.iter().next().and_then(|topic| topic.to_str()).unwrap_or("");
             if matches!(under, Under::Memory | Under::File) || NASTY_TOPICS.contains(&topic) {
-                let (file, name) = (file.clone(), format!("{}::{}", under.name(), name.display()));
-                trials.push(Trial::test(name, move || run(&file, under)));
+                let (file, name) = (file.clone(), format!("{group}::{}", name.display()));
+                trials.push(Trial::test(name, move || run(&file, under, executor)));
             }
         }
     }
@@ -47,13 +50,17 @@ fn collect(dir: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-fn run(file: &Path, under: Under) -> Result<(), Failed> {
+fn run(file: &Path, under: Under, executor: Option<&str>) -> Result<(), Failed> {
     let temp = tempfile::tempdir()?;
     copy_tables(file, temp.path())?;
     let database = under.open(temp.path()).map_err(|error| format!("open: {error}"))?;
     let records: Vec<Record<Letter>> = sqllogictest::parse_file(file).map_err(|error| error.to_string())?;
     let mut runner = Runner::new(|| async {
-        Ok::<_, adapter::StatementError>(TestSession::new(database.connect(), temp.path().to_owned()))
+        let mut connection = database.connect();
+        if let Some(executor) = executor {
+            connection.run(&format!("SET orrery.executor = '{executor}'")).unwrap();
+        }
+        Ok::<_, adapter::StatementError>(TestSession::new(connection, temp.path().to_owned()))
     });
     runner.with_validator(adapter::rows_match);
     runner.with_column_validator(adapter::types_match);

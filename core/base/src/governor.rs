@@ -78,6 +78,11 @@ impl Governor {
         if before / CHECK_INTERVAL == after / CHECK_INTERVAL { Ok(()) } else { self.check() }
     }
 
+    /// The sum of [`Governor::spend`].
+    pub fn spent(&self) -> u64 {
+        self.work.load(Relaxed)
+    }
+
     /// Errors: 57014 if the statement was cancelled or its deadline has passed; 54000 beyond the work of [`Governor::bounded`].
     pub fn check(&self) -> Result<()> {
         if self.cancel.as_ref().is_some_and(Cancel::is_asked) {

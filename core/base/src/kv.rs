@@ -181,11 +181,25 @@ pub trait Scan: Send {
     /// budget; errors as they come (57014, XX001, 72000).
     fn next_batch<'a>(&'a mut self, cx: &'a Cx, sink: &'a mut dyn RowSink) -> BoxFuture<'a, Result<bool>>;
 
+    /// Pushes some rows, perhaps none, without suspending. Errors: those of [`Scan::next_batch`]; 0A000 if the scan cannot do so.
+    fn try_next(&mut self, _sink: &mut dyn RowSink) -> Result<ScanStep> {
+        Err(Error::unsupported("this scan without a task"))
+    }
+
     /// Begins anew, in the same tree and snapshot, with the keys that begin with `prefix`; keeps what was allocated. `false`: it
     /// cannot, and is as it was. [`Transaction::scan_prefix`] calls it.
     fn restart(&mut self, _prefix: &[u8]) -> bool {
         false
     }
+}
+
+/// What follows the rows of [`Scan::try_next`].
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum ScanStep {
+    More,
+    End,
+    /// A page that [`Transaction::load`] must bring in.
+    Missing(PagePtr),
 }
 
 /// A span of commit time, both ends included.
@@ -301,19 +315,6 @@ pub trait Transaction: Send + Sync {
 
     /// Reads one key. `found` is called at most once, with the value in place; it must not call back into the store.
     fn get(&self, tree: TreeId, key: &[u8], mode: ReadMode, found: &mut dyn FnMut(&[u8])) -> Result<Lookup>;
-
-    /// Hands the values of a range's rows to `wants`, in scan order, until it wants one ([`Lookup::Found`]) or there are no more
-    /// ([`Lookup::Absent`]). For short walks: `None` says that this one would take long, and is left to [`Transaction::scan`].
-    fn first(
-        &self,
-        tree: TreeId,
-        range: KeyRange,
-        reverse: bool,
-        wants: &mut dyn FnMut(&[u8]) -> bool,
-    ) -> Result<Option<Lookup>> {
-        let _ = (tree, range, reverse, wants);
-        Ok(None)
-    }
 
     /// Says which keys are looked for next, at most [`PREFETCH_KEY_COUNT_MAX`]: one after the other they would wait for memory, together
     /// they wait once. A hint; it changes nothing but speed.

@@ -43,7 +43,7 @@ pub use state::server::{RoleCommit, RoleKeeper, SHORT_TEXT_BYTES, ServerHooks};
 pub use state::settings::Settings;
 pub use state::temp_files::TempFileQuota;
 pub use statement::copy::{CopyIn, CopyLayout, CopyOut};
-pub use statement::point::PointStep;
+pub use statement::fast_path::{Admits, FastStep};
 pub use statement::result::{Execution, Rows, Tag};
 pub use tools::backup::{BackupChunk, BackupSource};
 pub use tools::export::{SchemaScript, TableRows};
@@ -51,7 +51,7 @@ pub use tools::salvage::{RepairedTable, Salvage};
 
 pub use orrery_base::task::{Cancel, IoRequest, SubTask, Task};
 pub use orrery_exec::MemoryQuota;
-pub use orrery_exec::point::PointRow;
+pub use orrery_exec::row::{OwnedRows, ResultRow, RowSet};
 pub use orrery_parse::ast::DatabaseCommand;
 pub use orrery_plan::Field;
 pub use state::limits::Kept;

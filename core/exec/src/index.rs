@@ -105,6 +105,10 @@ impl RowSink for EntrySink<'_> {
     fn wants_keys(&self) -> bool {
         self.keys.is_some()
     }
+
+    fn wanted_rows(&self) -> usize {
+        self.limit
+    }
 }
 
 /// Sees whether there is a row.
@@ -126,7 +130,11 @@ impl RowSink for First {
 }
 
 /// Says which keys are looked for next, as many as can be said at once.
-fn prefetch_keys<'k>(context: &ExecContext, tree: TreeId, next: impl Iterator<Item = &'k [u8]>) {
+pub(crate) fn prefetch_keys<'k>(
+    txn: &dyn orrery_base::kv::Transaction,
+    tree: TreeId,
+    next: impl Iterator<Item = &'k [u8]>,
+) {
     let mut keys: [&[u8]; PREFETCH_KEY_COUNT_MAX] = [&[]; PREFETCH_KEY_COUNT_MAX];
     let mut count = 0;
     for (place, key) in keys.iter_mut().zip(next) {
@@ -135,7 +143,7 @@ fn prefetch_keys<'k>(context: &ExecContext, tree: TreeId, next: impl Iterator<It
     }
     // A single one waits as long either way.
     if count > 1 {
-        context.txn.prefetch_keys(tree, &keys[..count]);
+        txn.prefetch_keys(tree, &keys[..count]);
     }
 }
 
@@ -173,7 +181,7 @@ async fn fetch(
         }
         *fetched_count += 1;
         if index % PREFETCH_KEY_COUNT_MAX == 0 {
-            prefetch_keys(context, table.tree, (index..keys.len()).map(|index| keys.get(index)));
+            prefetch_keys(&*context.txn, table.tree, (index..keys.len()).map(|index| keys.get(index)));
         }
         let found =
             get(cx, context, table.tree, keys.get(index), ReadMode::Snapshot, &mut |row| rows.push(row))
@@ -307,7 +315,10 @@ impl Operator for IndexScan {
                     let mut entries =
                         EntrySink { keys: keys_wanted, values: &mut self.row_keys.keys, limit: self.run };
                     self.run = (self.run * 4).min(BATCH_ROW_COUNT);
-                    self.done = !self.ranges.next_batch(cx, context, tree, &mut entries).await?;
+                    // A list of keys has many short ranges.
+                    while !self.done && !entries.values.is_full(entries.limit) {
+                        self.done = !self.ranges.next_batch(cx, context, tree, &mut entries).await?;
+                    }
                     self.place.scanned(self.row_keys.keys.len());
                     if is_covered {
                         let batch = self.covered(&keys, &self.row_keys.keys)?;
@@ -518,7 +529,7 @@ impl IndexJoin {
         if row.is_multiple_of(PREFETCH_KEY_COUNT_MAX) {
             let rows = row..prefixes.len().min(row + PREFETCH_KEY_COUNT_MAX);
             let next = rows.map(|row| prefixes.get(row)).filter(|prefix| !prefix.is_empty());
-            prefetch_keys(&self.shared.context, self.tree, next);
+            prefetch_keys(&*self.shared.context.txn, self.tree, next);
         }
     }
 
@@ -574,6 +585,7 @@ impl IndexJoin {
         }
         let mut found = std::mem::take(&mut self.found);
         found.clear();
+        let first_row = pending.row;
         while pending.row < pending.outer.row_count
             && !found.rows.is_full(BATCH_ROW_COUNT)
             && found.outer_bytes < BATCH_BYTES
@@ -584,7 +596,7 @@ impl IndexJoin {
             self.look_up(cx, &mut pending, &mut found).await?;
         }
         self.shared.context.environment.scanned(found.rows.len() as u64);
-        self.emit(cx, &found, &mut pending).await?;
+        self.emit(cx, &found, &mut pending, first_row).await?;
         self.found = found;
         if pending.row < pending.outer.row_count {
             self.pending = Some(pending);
@@ -593,10 +605,16 @@ impl IndexJoin {
         self.finish(pending.outer, &pending.matched)
     }
 
-    /// Joins the collected rows with their outer rows.
-    async fn emit(&mut self, cx: &Cx, found: &IndexMatches, pending: &mut Pending) -> Result<()> {
+    /// Joins the collected rows with their outer rows, which begin at `first_row`.
+    async fn emit(
+        &mut self,
+        cx: &Cx,
+        found: &IndexMatches,
+        pending: &mut Pending,
+        first_row: usize,
+    ) -> Result<()> {
         let IndexMatches { keys, rows, owners, .. } = found;
-        if rows.len() == 0 {
+        if rows.len() == 0 && self.kind != JoinKind::Left {
             return Ok(());
         }
         let mut decoder = RowDecoder::new(&self.table, self.columns.clone(), None);
@@ -615,33 +633,63 @@ impl IndexJoin {
             }
         }
         owners.iter().for_each(|&row| pending.matched[row as usize] = true);
-        if matches!(self.kind, JoinKind::Inner | JoinKind::Left) && kept.row_count > 0 {
+        if self.kind == JoinKind::Left {
+            let unmatched = (first_row..pending.row).filter(|&row| !pending.matched[row]);
+            (owners, kept) = self.null_extended(owners, kept, unmatched)?;
+        }
+        if self.kind.has_right() {
             let mut columns = take_rows(&pending.outer.columns, &UInt32Array::from(owners))?;
             columns.extend(kept.columns);
-            self.ready.push_back(Batch { columns, row_count: kept.row_count });
+            let joined = Batch { columns, row_count: kept.row_count };
+            let starts = (0..joined.row_count).step_by(BATCH_ROW_COUNT);
+            self.ready.extend(
+                starts.map(|start| joined.slice(start, BATCH_ROW_COUNT.min(joined.row_count - start))),
+            );
         }
         Ok(())
+    }
+
+    /// Adds a row of NULLs for each unmatched outer row, in the outer order.
+    fn null_extended(
+        &self,
+        owners: Vec<u32>,
+        inner: Batch,
+        unmatched: impl Iterator<Item = usize>,
+    ) -> Result<(Vec<u32>, Batch)> {
+        let mut pairs: Vec<(u32, u32)> = unmatched.map(|row| (row as u32, inner.row_count as u32)).collect();
+        if pairs.is_empty() {
+            return Ok((owners, inner));
+        }
+        pairs.extend(owners.into_iter().zip(0..));
+        pairs.sort();
+        let (owners, rows): (Vec<u32>, Vec<u32>) = pairs.into_iter().unzip();
+        let (row_count, rows) = (rows.len(), UInt32Array::from(rows));
+        let extended = |(column, &ordinal): (&ArrayRef, &usize)| {
+            let null = orrery_types::columns::nulls_of(column_type(&self.table, ordinal), 1)?;
+            kernels::take(&kernels::concat(&[&**column, &*null])?, &rows)
+        };
+        Ok((
+            owners,
+            Batch {
+                columns: inner.columns.iter().zip(&self.columns).map(extended).collect::<Result<_>>()?,
+                row_count,
+            },
+        ))
     }
 
     /// What the join gives of outer rows by whether they matched.
     fn finish(&mut self, outer: Batch, matched: &[bool]) -> Result<()> {
         let wanted = match self.kind {
-            JoinKind::Inner => return Ok(()),
+            JoinKind::Inner | JoinKind::Left => return Ok(()),
             JoinKind::Semi => matched.to_vec(),
             JoinKind::Full => return Err(Error::internal("a FULL JOIN by lookups")),
-            JoinKind::Left | JoinKind::Anti => matched.iter().map(|matched| !matched).collect(),
+            JoinKind::Anti => matched.iter().map(|matched| !matched).collect(),
         };
-        let mut kept = filter_batch(outer, &BooleanArray::from(wanted))?;
+        let kept = filter_batch(outer, &BooleanArray::from(wanted))?;
         if kept.row_count == 0 {
             return Ok(());
         }
-        if self.kind == JoinKind::Left {
-            for &ordinal in &self.columns {
-                let nulls: ArrayRef =
-                    orrery_types::columns::nulls_of(column_type(&self.table, ordinal), kept.row_count)?;
-                kept.columns.push(nulls);
-            }
-        }
+
         self.ready.push_back(kept);
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The executor: runs physical plans over a transaction, batch by batch.
+//! The executors: they run physical plans over a transaction, batch by batch, or a [`row`] at a time.
 
 mod aggregate;
 mod append;
@@ -26,11 +26,12 @@ mod nested_loop;
 mod parallel;
 mod params;
 mod partition;
-pub mod point;
+mod presorted;
 mod probe;
 mod project;
 pub mod query;
 mod recursive;
+pub mod row;
 mod row_widths;
 pub mod rows;
 mod runtime_filters;
@@ -52,9 +53,7 @@ mod window;
 
 pub use build::{CopiedRows, build_index, refuse_newer_rows};
 pub use dml::violated_domain;
-pub use dml::{
-    ConstraintModes, Deferred, Parts, check_foreign_key, delete, insert, insert_many, merge, repeated, update,
-};
+pub use dml::{ConstraintModes, Deferred, Parts, change, check_foreign_key, insert_many, repeated};
 pub use environment::{AdvisoryLocks, Environment, SequenceSource, Signals, SystemViews, WorkSpace};
 pub use memory::MemoryQuota;
 pub use metrics::{NodeMetrics, RunMetrics};

@@ -139,7 +139,7 @@ async fn keeps_keys(cx: &Cx, spec: &Spec, target: &Target<'_>, newest: &[u8], ke
 }
 
 /// Whether other tables may refer to rows by it.
-fn is_key(index: &Index) -> bool {
+pub(crate) fn is_key(index: &Index) -> bool {
     index.is_always_unique() && index.predicate.is_none()
 }
 

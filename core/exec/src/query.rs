@@ -233,8 +233,11 @@ pub fn build(node: &PlanNode, shared: &Arc<Shared>, number: usize) -> Result<Box
     };
     let mut next_number = number + 1;
     let mut operators = Vec::with_capacity(below.len());
-    for input in &below {
-        operators.push(build(input, shared, next_number)?);
+    let is_pruned = append::pruned_inputs(node, shared);
+    for (place, input) in below.iter().enumerate() {
+        if !is_pruned(place) {
+            operators.push(build(input, shared, next_number)?);
+        }
         next_number += node_count(input);
     }
     let mut pace = Pace::default();
@@ -314,8 +317,9 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
         }
         Op::Append { .. } => Box::new(append::Append::new(inputs.collect())),
         Op::Distinct { input: below } => Box::new(distinct::Distinct::new(input()?, &types(below), place)),
-        Op::Sort { keys, limit, input: below } => {
-            Box::new(sort::Sort::new(input()?, keys.clone(), *limit, types(below), place))
+        Op::Sort { keys, limit, presorted, input: below } => {
+            let input = crate::presorted::first_groups(input()?, &keys[..*presorted], *limit, &place);
+            Box::new(sort::Sort::new(input, keys.clone(), *limit, types(below), place))
         }
         Op::Aggregate { input: below, groups, aggregates, parallel: true, .. } => {
             let (below, groups) = (below.as_ref().clone(), groups.clone());

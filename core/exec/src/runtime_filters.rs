@@ -12,6 +12,7 @@ use orrery_expr::Expr;
 use orrery_expr::functions::Value;
 use orrery_expr::functions::kernel::Arg;
 use orrery_plan::{KeyBounds, Plan};
+use orrery_plan::{KeyMatch, RangeEnd};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 use std::sync::{Arc, Mutex};
@@ -167,11 +168,11 @@ impl KeySet {
         }
         if !self.few.is_empty() && self.few.len() as u64 * ROWS_PER_LOOKUP <= row_count {
             return KeyBounds {
-                one_of: self.few.iter().copied().map(datum).collect(),
+                equal: vec![KeyMatch::Constants(self.few.iter().copied().map(datum).collect())],
                 ..KeyBounds::default()
             };
         }
-        let bound = |key: i64| Some((Expr::Literal { value: datum(key), ty }, true));
+        let bound = |key: i64| Some(RangeEnd::new(Expr::Literal { value: datum(key), ty }, true));
         KeyBounds { lower: bound(self.least), upper: bound(self.greatest), ..KeyBounds::default() }
     }
 }

@@ -325,7 +325,10 @@ fn sort_node(input: PlanNode, keys: &[(usize, bool, bool)], limit: Option<u64>) 
         descending,
         nulls_first,
     };
-    node(Op::Sort { input: Box::new(input), keys: keys.iter().map(key).collect(), limit }, &TYPES)
+    node(
+        Op::Sort { input: Box::new(input), keys: keys.iter().map(key).collect(), limit, presorted: 0 },
+        &TYPES,
+    )
 }
 
 fn naive_order(a: &[Datum], b: &[Datum], keys: &[(usize, bool, bool)]) -> Ordering {
@@ -467,7 +470,7 @@ fn filter_project_append_and_values() {
         node(Op::Project { input: Box::new(input), exprs }, &[SqlType::Text, SqlType::Int8])
     };
     let inputs = vec![text(keep(3990)), text(values(&[], &TYPES)), text(keep(3997))];
-    let append = node(Op::Append { inputs }, &[SqlType::Text, SqlType::Int8]);
+    let append = node(Op::Append { inputs, pruning: None }, &[SqlType::Text, SqlType::Int8]);
     let expected: Vec<Vec<Datum>> =
         rows[3991..].iter().chain(&rows[3998..]).map(|row| vec![row[2].clone(), Datum::Int8(7)]).collect();
     assert_eq!(run(append, AMPLE).unwrap().rows, expected);

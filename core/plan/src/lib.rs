@@ -3,6 +3,7 @@
 pub mod catalog_rows;
 mod checks;
 mod features;
+mod key_bounds;
 mod likeness;
 pub mod logical;
 pub mod nodes;
@@ -16,6 +17,7 @@ pub mod virtual_table;
 mod walk;
 mod with;
 pub use checks::*;
+pub use key_bounds::*;
 pub use outline::Outline;
 pub use partitioned::*;
 pub use physical::*;

@@ -24,8 +24,7 @@ pub fn own_exprs(node: &PlanNode, f: &mut dyn FnMut(&Expr)) {
     match &node.op {
         Op::Values { rows } => rows.iter().flatten().for_each(&mut *f),
         Op::TableScan { bounds, filter, .. } | Op::IndexScan { bounds, filter, .. } => {
-            bounds.equal.iter().for_each(&mut *f);
-            bounds.lower.iter().chain(&bounds.upper).for_each(|(bound, _)| f(bound));
+            bounds.each_expr(f);
             filter.iter().for_each(&mut *f);
         }
         Op::GenerateSeries { args, .. } => args.iter().for_each(&mut *f),
@@ -84,7 +83,7 @@ pub fn inputs(node: &PlanNode) -> Vec<&PlanNode> {
         Op::NestedLoopJoin { left, right, .. }
         | Op::EquiJoin { left, right, .. }
         | Op::Apply { left, right, .. } => vec![left, right],
-        Op::Append { inputs } => inputs.iter().collect(),
+        Op::Append { inputs, .. } => inputs.iter().collect(),
     }
 }
 

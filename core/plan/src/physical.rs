@@ -1,8 +1,10 @@
 //! The physical plan: a tree of operators with every column resolved to a position in its input's batches. What the
 //! executor runs and EXPLAIN prints.
 
+use crate::KeyBounds;
 use crate::checks::Rule;
 use crate::nodes::splits_batches;
+use crate::optimize::ParameterGuard;
 use crate::virtual_table::VirtualTable;
 use crate::{Estimates, PartitionedChange, Reasons, Relations};
 use orrery_base::TreeId;
@@ -46,6 +48,8 @@ pub struct Plan {
     pub has_effects: bool,
     /// How the planner came to it.
     pub reasons: Reasons,
+    /// How the plan depends on the values of parameters.
+    pub guards: Vec<ParameterGuard>,
 }
 
 /// A hash join tells a scan below its left side which keys the right one has. Nodes go by their numbers: the root's tree in
@@ -89,6 +93,7 @@ impl Plan {
             runtime_filters: Vec::new(),
             has_effects: false,
             reasons: Reasons::default(),
+            guards: Vec::new(),
         }
     }
 
@@ -227,7 +232,7 @@ pub enum Op {
         /// or anti join without `residual`. Left order is kept, but by a left join.
         sorted: bool,
     },
-    /// For every outer row, looks the inner rows up by primary key or index.
+    /// For every outer row, looks the inner rows up by primary key or index. The outer order is kept.
     IndexJoin {
         /// The outer side.
         outer: Box<PlanNode>,
@@ -250,7 +255,7 @@ pub enum Op {
         left: Box<PlanNode>,
         /// The inner side.
         right: Box<PlanNode>,
-        /// Inner, or Left.
+        /// Any but Full.
         kind: JoinKind,
         /// Over left columns then right columns.
         on: Option<Expr>,
@@ -305,6 +310,8 @@ pub enum Op {
         keys: Vec<SortKey>,
         /// Rows wanted, if few: LIMIT + OFFSET.
         limit: Option<u64>,
+        /// Incremental sort: the input is sorted by this many keys, so reading stops with the group that reaches `limit`.
+        presorted: usize,
     },
     /// Locks rows one after the other, as they are asked for, and gives them in their newest version.
     LockRows {
@@ -336,7 +343,18 @@ pub enum Op {
     Append {
         /// From where, all of the same types.
         inputs: Vec<PlanNode>,
+        /// Set if the inputs are partitions, and a parameter selects one.
+        pruning: Option<Pruning>,
     },
+}
+
+/// Partition pruning at run time.
+#[derive(Clone, Debug)]
+pub struct Pruning {
+    /// Computes the id of the only partition that can have rows. It has no columns.
+    pub partition: Expr,
+    /// For each input, the id that it requires, if any.
+    pub ids: Vec<Option<Datum>>,
 }
 
 /// The pseudo-ordinal of a row's encoded key.
@@ -373,27 +391,6 @@ pub struct SortKey {
     pub descending: bool,
     /// NULLS FIRST
     pub nulls_first: bool,
-}
-
-/// Bounds on a prefix of a key's columns: `equal` for the first columns, then for the next a list of values or at most one range. The
-/// expressions have no columns and exactly the columns' types. A NULL bound selects nothing.
-#[derive(Clone, Debug, Default)]
-pub struct KeyBounds {
-    /// Values of the first key columns.
-    pub equal: Vec<Expr>,
-    /// The next column has one of these values; none is NULL. Empty: there is no such condition.
-    pub one_of: Vec<Datum>,
-    /// Lower bound of the next column; the flag: inclusive.
-    pub lower: Option<(Expr, bool)>,
-    /// Upper bound of the next column.
-    pub upper: Option<(Expr, bool)>,
-}
-
-impl KeyBounds {
-    /// Whether it bounds nothing.
-    pub fn is_unbounded(&self) -> bool {
-        self.equal.is_empty() && self.one_of.is_empty() && self.lower.is_none() && self.upper.is_none()
-    }
 }
 
 /// A statement that changes rows (or only reads them).

@@ -4,6 +4,7 @@
 //! Projections have no line of their own (their columns print as what they compute), and a filter on top of a join or an
 //! aggregation is a line of that node. A lookup join prints as a nested loop over an index scan. There are no widths.
 
+mod bounds;
 mod expression;
 mod formats;
 mod lines;
@@ -352,7 +353,8 @@ impl<'a> Printer<'a> {
                 };
                 format!("{stage}{kind}")
             }
-            Op::Sort { .. } => "Sort".to_owned(),
+            Op::Sort { presorted: 0, .. } => "Sort".to_owned(),
+            Op::Sort { .. } => "Incremental Sort".to_owned(),
             Op::Limit { .. } => "Limit".to_owned(),
             Op::LockRows { .. } => "LockRows".to_owned(),
             Op::Distinct { .. } => "HashAggregate".to_owned(),
@@ -415,7 +417,7 @@ impl<'a> Printer<'a> {
                 self.detail(depth, "Group Key", &list(groups, &inputs[0]));
             }
             Op::Distinct { .. } => self.detail(depth, "Group Key", &own.join(", ")),
-            Op::Sort { keys, limit, .. } => {
+            Op::Sort { keys, limit, presorted, .. } => {
                 let key = |key: &orrery_plan::SortKey| {
                     let direction = if key.descending { " DESC" } else { "" };
                     let nulls = match (key.descending, key.nulls_first) {
@@ -426,6 +428,10 @@ impl<'a> Printer<'a> {
                     format!("{}{direction}{nulls}", print(&key.expr, &inputs[0]))
                 };
                 self.detail(depth, "Sort Key", &keys.iter().map(key).collect::<Vec<_>>().join(", "));
+                if *presorted > 0 {
+                    let keys: Vec<_> = keys[..*presorted].iter().map(key).collect();
+                    self.detail(depth, "Presorted Key", &keys.join(", "));
+                }
                 if limit.is_some() {
                     self.detail(depth, "Sort Method", "top-N heapsort");
                 }
@@ -477,23 +483,8 @@ impl<'a> Printer<'a> {
         depth: usize,
     ) {
         let names = self.key_columns(table, index, number);
-        let mut texts = Vec::new();
-        for (name, value) in names.iter().zip(&bounds.equal) {
-            texts.push(format!("({name} = {})", print(value, &[])));
-        }
-        let next = names.get(bounds.equal.len()).map_or("?", String::as_str);
-        if !bounds.one_of.is_empty() {
-            let ordinal = key_ordinals(table, index)[bounds.equal.len()];
-            let input = Box::new(Expr::Column { id: 0, ty: table.columns[ordinal].ty });
-            let list = Expr::InList { input, list: bounds.one_of.clone() };
-            texts.push(print(&list, &[next.to_owned()]));
-        }
-        if let Some((value, inclusive)) = &bounds.lower {
-            texts.push(format!("({next} >{} {})", if *inclusive { "=" } else { "" }, print(value, &[])));
-        }
-        if let Some((value, inclusive)) = &bounds.upper {
-            texts.push(format!("({next} <{} {})", if *inclusive { "=" } else { "" }, print(value, &[])));
-        }
+        let types: Vec<_> = key_ordinals(table, index).into_iter().map(|it| table.columns[it].ty).collect();
+        let texts = bounds::conditions(bounds, &names, &types);
         match texts.len() {
             0 => {}
             1 => self.detail(depth, "Index Cond", &texts[0]),

@@ -9,7 +9,7 @@
 //! 3. [`orrery_plan::optimize::plan`] turns subqueries into joins (`unnest::statement`), moves conditions down (`rules::push_down`), prices
 //!    candidates (`Planner::paths`) and writes the cheapest as a [`orrery_plan::Plan`] (`Planner::emit_output`), which the engine keeps.
 //! 4. `orrery_exec::Query::open` begins a run, and each `Query::next` pulls a batch through the operators, which compute with
-//!    [`orrery_expr::eval::evaluate`]. One row by its primary key is read by a [`orrery_exec::point::PointPlan`] instead.
+//!    [`orrery_expr::eval::evaluate`]. A plan of few rows runs as a [`orrery_exec::row::RowPlan`] instead.
 
 pub mod analyze;
 pub mod binary;

@@ -243,6 +243,16 @@ impl<'a> RowView<'a> {
         self.row[place.at..place.at + N].try_into().expect("N bytes")
     }
 
+    /// The bytes of a column of any type. Errors: XX001.
+    #[inline]
+    pub fn stored(&self, column: usize) -> Result<&'a [u8]> {
+        let place = self.layout.columns[column];
+        match place.ty.width() {
+            Some(width) => Ok(&self.row[place.at..place.at + width]),
+            None => self.layout.variable(self.row, place.at),
+        }
+    }
+
     /// A variable column. Errors: XX001. Panics when the column is fixed.
     #[inline]
     pub fn bytes(&self, column: usize) -> Result<&'a [u8]> {

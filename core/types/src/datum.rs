@@ -68,7 +68,7 @@ impl Datum {
             (Datum::Float4(a), Datum::Float4(b)) => a.to_bits() == b.to_bits(),
             (Datum::Float8(a), Datum::Float8(b)) => a.to_bits() == b.to_bits(),
             (Datum::Numeric(a), Datum::Numeric(b)) => a == b && a.scale() == b.scale(),
-            (Datum::Array(a), Datum::Array(b)) => a.identical(b),
+            (Datum::Array(a), Datum::Array(b)) => Arc::ptr_eq(a, b) || a.identical(b),
             (Datum::Record(a), Datum::Record(b)) => a.identical(b),
             (a, b) => a == b,
         }

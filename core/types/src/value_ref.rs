@@ -88,32 +88,31 @@ impl<'a> ValueRef<'a> {
     /// A column of a row. Errors: XX001.
     #[inline]
     pub fn of(view: &RowView<'a>, column: usize, ty: SqlType) -> Result<ValueRef<'a>> {
-        if view.is_null(column) {
-            return Ok(ValueRef::Null);
-        }
+        if view.is_null(column) { Ok(ValueRef::Null) } else { ValueRef::of_bytes(view.stored(column)?, ty) }
+    }
+
+    /// A value from the bytes that a row stores for it. Errors: XX001.
+    #[inline]
+    pub fn of_bytes(bytes: &'a [u8], ty: SqlType) -> Result<ValueRef<'a>> {
         Ok(match ty {
-            SqlType::Bool => ValueRef::Bool(view.fixed::<1>(column)[0] != 0),
-            SqlType::Int2 => ValueRef::Int2(i16::from_le_bytes(view.fixed(column))),
-            SqlType::Int4 => ValueRef::Int4(i32::from_le_bytes(view.fixed(column))),
-            SqlType::Date => ValueRef::Date(i32::from_le_bytes(view.fixed(column))),
-            SqlType::Int8 | SqlType::Reg(_) => ValueRef::Int8(i64::from_le_bytes(view.fixed(column))),
-            SqlType::Timestamp => ValueRef::Timestamp(i64::from_le_bytes(view.fixed(column))),
-            SqlType::Timestamptz => ValueRef::Timestamptz(i64::from_le_bytes(view.fixed(column))),
-            SqlType::Float4 => ValueRef::Float4(f32::from_le_bytes(view.fixed(column))),
-            SqlType::Float8 => ValueRef::Float8(f64::from_le_bytes(view.fixed(column))),
+            SqlType::Bool => ValueRef::Bool(fixed::<1>(bytes)[0] != 0),
+            SqlType::Int2 => ValueRef::Int2(i16::from_le_bytes(fixed(bytes))),
+            SqlType::Int4 => ValueRef::Int4(i32::from_le_bytes(fixed(bytes))),
+            SqlType::Date => ValueRef::Date(i32::from_le_bytes(fixed(bytes))),
+            SqlType::Int8 | SqlType::Reg(_) => ValueRef::Int8(i64::from_le_bytes(fixed(bytes))),
+            SqlType::Timestamp => ValueRef::Timestamp(i64::from_le_bytes(fixed(bytes))),
+            SqlType::Timestamptz => ValueRef::Timestamptz(i64::from_le_bytes(fixed(bytes))),
+            SqlType::Float4 => ValueRef::Float4(f32::from_le_bytes(fixed(bytes))),
+            SqlType::Float8 => ValueRef::Float8(f64::from_le_bytes(fixed(bytes))),
             SqlType::Decimal { scale, .. } => {
-                let coefficient = i128::from_le_bytes(view.fixed(column));
+                let coefficient = i128::from_le_bytes(fixed(bytes));
                 ValueRef::Numeric(Numeric::from_decimal128(coefficient, scale.into()))
             }
-            SqlType::Numeric => ValueRef::Numeric(crate::columns::numeric_from(view.bytes(column)?)?),
-            SqlType::Time => ValueRef::Time(i64::from_le_bytes(view.fixed(column))),
-            SqlType::Jsonb => ValueRef::Jsonb(encode::utf8(view.bytes(column)?)?),
-            SqlType::Array(_) => {
-                ValueRef::Array(Arc::new(crate::array::ArrayValue::decode(view.bytes(column)?)?))
-            }
-            SqlType::Record(_) => {
-                ValueRef::Record(Arc::new(crate::record::RecordValue::decode(view.bytes(column)?)?))
-            }
+            SqlType::Numeric => ValueRef::Numeric(crate::columns::numeric_from(bytes)?),
+            SqlType::Time => ValueRef::Time(i64::from_le_bytes(fixed(bytes))),
+            SqlType::Jsonb => ValueRef::Jsonb(encode::utf8(bytes)?),
+            SqlType::Array(_) => ValueRef::Array(Arc::new(crate::array::ArrayValue::decode(bytes)?)),
+            SqlType::Record(_) => ValueRef::Record(Arc::new(crate::record::RecordValue::decode(bytes)?)),
             SqlType::Text
             | SqlType::Varchar(_)
             | SqlType::Name
@@ -121,11 +120,16 @@ impl<'a> ValueRef<'a> {
             | SqlType::Char(_)
             | SqlType::Enum(_)
             | SqlType::TextBacked(_)
-            | SqlType::Json => ValueRef::Text(encode::utf8(view.bytes(column)?)?),
-            SqlType::Bytea | SqlType::Unknown => ValueRef::Bytea(view.bytes(column)?),
-            SqlType::Interval => ValueRef::Interval(crate::columns::interval_from(&view.fixed::<16>(column))),
-            SqlType::Uuid => ValueRef::Uuid(view.fixed(column)),
-            SqlType::Typmod(typmod) => ValueRef::of(view, column, typmod.layout())?,
+            | SqlType::Json => ValueRef::Text(encode::utf8(bytes)?),
+            SqlType::Bytea | SqlType::Unknown => ValueRef::Bytea(bytes),
+            SqlType::Interval => ValueRef::Interval(crate::columns::interval_from(&fixed::<16>(bytes))),
+            SqlType::Uuid => ValueRef::Uuid(fixed(bytes)),
+            SqlType::Typmod(typmod) => ValueRef::of_bytes(bytes, typmod.layout())?,
         })
     }
+}
+
+#[inline]
+fn fixed<const N: usize>(bytes: &[u8]) -> [u8; N] {
+    bytes.try_into().expect("a column is read at its width")
 }

@@ -6,7 +6,7 @@ use orrerydb::{Connection, Database, Error, Result, SqlType};
 pub type Answer = std::result::Result<Vec<String>, String>;
 
 /// Settings of a session that must not change an answer.
-pub const WAYS: [(&str, &str); 10] = [
+pub const WAYS: [(&str, &str); 12] = [
     ("enable_hashjoin", "off"),
     ("enable_mergejoin", "off"),
     ("enable_nestloop", "off"),
@@ -17,6 +17,8 @@ pub const WAYS: [(&str, &str); 10] = [
     ("orrery.decorrelate", "off"),
     ("orrery.plan_for_many", "on"),
     ("work_mem", "64kB"),
+    ("orrery.executor", "row"),
+    ("orrery.executor", "batch"),
 ];
 
 /// After which a statement is given up: a subquery in a join of everything runs for each pair of rows. It then counts as refused.

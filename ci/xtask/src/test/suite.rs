@@ -8,7 +8,8 @@ use crate::tools;
 use std::path::PathBuf;
 
 /// Parts of the names of the tests that run in the CI tier and not in the quick one.
-pub const CI_TIER: &[&str] = &["suspend::", "shuffle::", "shorten::", "kept_seed::"];
+pub const CI_TIER: &[&str] =
+    &["suspend::", "shuffle::", "shorten::", "by_row::", "by_batch::", "kept_seed::"];
 
 /// The targets of the one build. Examples are only linted.
 pub const TARGETS: [&str; 4] = ["--locked", "--lib", "--bins", "--tests"];

@@ -10,17 +10,15 @@ use crate::state::described::Described;
 use crate::state::params::Params;
 use crate::state::prepared::Prepared;
 use crate::state::settings::Settings;
-use crate::statement::point::{self, Clock, PointStep};
+use crate::statement::fast_path::{self, Admits, Clock, FastStep};
 use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::run;
 use orrery_base::task::Task;
 use orrery_base::time::Micros;
 use orrery_base::{BoxFuture, Cx, Error, Result};
-use orrery_exec::Batch;
-use orrery_exec::point::PointRow;
+use orrery_exec::row::{RowSet, TakeRows};
 use orrery_parse::ast::DatabaseCommand;
 use orrery_plan::Field;
-use orrery_types::columns::array_of;
 use orrery_types::datum::Datum;
 use std::sync::Arc;
 
@@ -36,12 +34,12 @@ pub trait TaskRunner {
     /// Drives a task to its result.
     fn run<T: Send>(&mut self, task: Task<T>) -> impl Future<Output = T> + Send;
 
-    /// Drives the commit of an autocommit write on the point path.
+    /// Drives the commit of an autocommit write on the fast path.
     fn commit(&mut self, task: Task<Result<()>>) -> impl Future<Output = Result<()>> + Send {
         self.run(task)
     }
 
-    /// Drives a task that loads one page for the point path.
+    /// Drives a task that loads one page for the fast path.
     fn load_page(&mut self, task: Task<Result<()>>) -> impl Future<Output = Result<()>> + Send {
         self.run(task)
     }
@@ -91,18 +89,18 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Where the row of a described point statement is written.
+/// Where the fast path writes the rows of a described statement.
 pub struct DirectOutput<'a> {
     /// What the client was told. The request's parameters have these types.
     pub described: &'a Arc<Described>,
-    /// Encodes the row and returns whether it could. Unless the answer is [`Answer::Written`], the caller
+    /// Encodes the rows and returns whether it could. Unless the answer is [`Answer::Written`], the caller
     /// must discard the output.
-    pub write_row: &'a mut (dyn FnMut(&PointRow<'_>) -> bool + Send),
+    pub write_rows: &'a mut (dyn FnMut(&RowSet<'_>) -> bool + Send),
 }
 
 /// The result of a [`Request`].
 pub enum Answer {
-    /// The point path ran the statement, and its row, if any, went to the [`DirectOutput`].
+    /// The fast path ran the statement, and its rows went to the [`DirectOutput`].
     Written(Tag),
     Executed(Execution),
 }
@@ -141,37 +139,41 @@ impl Session {
         host.run(task).await.map(Answer::Executed)
     }
 
-    /// Runs a statement on the point path, loading pages and committing as needed. `found` receives the row
-    /// of a SELECT in place, at most once. Returns the row count, or `None` if nothing was done and the
+    /// Runs a statement on the fast path, loading pages and committing as needed. `take` receives the result
+    /// before the commit, at most once; if it refuses, the run is undone. Returns the row count, or `None` if nothing was done and the
     /// statement needs [`Session::execute`], which also raises its errors. Errors: those of the commit of an
     /// autocommit write.
     #[inline]
-    pub async fn run_point<R: TaskRunner>(
+    pub async fn run_fast<R: TaskRunner>(
         &self,
         runner: &mut R,
         prepared: &Arc<Prepared>,
         params: &[Datum],
-        mut found: impl FnMut(&PointRow<'_>),
+        mut take: impl FnMut(&RowSet<'_>) -> bool,
     ) -> Result<Option<u64>> {
         loop {
             let step = match R::HAS_RUNNING_CLOCK {
-                true => self.point(prepared, params, &|| runner.now(), &mut found),
-                false => {
-                    point::attempt(&self.handle, prepared, params, Clock::Stopped(runner.now()), &mut found)
-                }
+                true => self.try_fast(prepared, params, &|| runner.now(), Admits::All, &mut take),
+                false => fast_path::attempt(
+                    &self.handle,
+                    (prepared, params),
+                    Clock::Stopped(runner.now()),
+                    Admits::All,
+                    &mut take,
+                ),
             };
             match step {
-                PointStep::Done(row_count) => return Ok(Some(row_count)),
-                PointStep::Commit(row_count, commit) => {
+                FastStep::Done(row_count) => return Ok(Some(row_count)),
+                FastStep::Commit(row_count, commit) => {
                     return runner.commit(commit).await.map(|()| Some(row_count));
                 }
-                PointStep::Load(page) => {
+                FastStep::Load(page) => {
                     // The general path reports what is wrong with the page.
                     if runner.load_page(page).await.is_err() {
                         return Ok(None);
                     }
                 }
-                PointStep::General => return Ok(None),
+                FastStep::General => return Ok(None),
             }
         }
     }
@@ -183,36 +185,36 @@ impl Session {
         let prepared = prepared.clone();
         self.handle.task(move |handle, cx| async move {
             let session = Session { handle };
-            match session.point_as_execution(&cx, &prepared, &params).await? {
+            match session.fast_as_execution(&cx, &prepared, &params).await? {
                 Some(execution) => Ok(execution),
                 None => run::statement(&session.handle, &cx, &prepared, Params::One(params)).await,
             }
         })
     }
 
-    /// Makes one attempt to run a point statement on the caller's thread, without waiting for anything.
-    /// `found` receives the row of a SELECT in place, at most once. `now` is called when a transaction begins
-    /// and around sampled statements.
-    pub fn point(
+    /// Makes one attempt at [`Session::run_fast`], without waiting for anything. `now` is called when a transaction begins and around sampled
+    /// statements.
+    pub fn try_fast(
         &self,
         prepared: &Arc<Prepared>,
         params: &[Datum],
         now: &dyn Fn() -> Micros,
-        found: &mut dyn FnMut(&PointRow<'_>),
-    ) -> PointStep {
-        point::attempt(&self.handle, prepared, params, Clock::Running(now), found)
+        admits: Admits,
+        take: TakeRows<'_>,
+    ) -> FastStep {
+        fast_path::attempt(&self.handle, (prepared, params), Clock::Running(now), admits, take)
     }
 
-    /// The columns of the row that the point path has just returned. [`Prepared::fields`] may differ, because
+    /// The columns of the row that the fast path has just returned. [`Prepared::fields`] may differ, because
     /// another session may have planned the statement under a newer schema.
     pub fn point_fields(&self, prepared: &Arc<Prepared>) -> Option<Vec<Field>> {
         let state = self.handle.slot.borrow();
-        let own = state.and_then(|state| state.points.fields(prepared).map(<[Field]>::to_vec));
+        let own = state.and_then(|state| state.plans.fields(prepared).map(<[Field]>::to_vec));
         own.or_else(|| prepared.fields())
     }
 
-    /// Runs a described statement on the point path. Returns `None` if the general path must run it: a SELECT
-    /// is also repeated there if its row could not be written or its columns are not the described ones.
+    /// Runs a described statement on the fast path. Returns `None` if the general path must run it, also if
+    /// its rows could not be written or its columns are not the described ones.
     async fn run_direct(
         &self,
         runner: &mut impl TaskRunner,
@@ -221,38 +223,36 @@ impl Session {
         direct: &mut DirectOutput<'_>,
     ) -> Result<Option<Tag>> {
         let Some(command) = prepared.command() else { return Ok(None) };
-        let fields = direct.described.description.fields.as_deref().unwrap_or_default();
-        let mut is_written = true;
-        let write =
-            |row: &PointRow<'_>| is_written = row.column_count() == fields.len() && (direct.write_row)(row);
-        let Some(row_count) = self.run_point(runner, prepared, params, write).await? else { return Ok(None) };
-        let has_fields = || self.handle.slot.with(|state| state.points.fields(prepared) == Some(fields));
-        let is_valid = !prepared.is_query() || is_written && has_fields() == Some(true);
-        Ok(is_valid.then(|| Tag::rows(command, row_count)))
+        let fields = direct.described.description.fields.as_deref();
+        let write = |rows: &RowSet<'_>| rows.fields() == fields && (direct.write_rows)(rows);
+        Ok(self
+            .run_fast(runner, prepared, params, write)
+            .await?
+            .map(|row_count| Tag::rows(command, row_count)))
     }
 
-    /// Runs a statement on the point path within a task, and copies its row into an ordinary result.
-    async fn point_as_execution(
+    /// Runs a statement on the fast path within a task, and copies its rows into an ordinary result.
+    async fn fast_as_execution(
         &self,
         cx: &Cx,
         prepared: &Arc<Prepared>,
         params: &[Datum],
     ) -> Result<Option<Execution>> {
-        let mut row = None;
-        let copy = |found: &PointRow<'_>| row = Some(values_of(found));
-        let Some(row_count) = self.run_point(&mut WithinTask(cx), prepared, params, copy).await? else {
+        let Some(command) = prepared.command() else { return Ok(None) };
+        let mut result = None;
+        let copy = |rows: &RowSet<'_>| {
+            rows.batch(0).map(|batch| result = rows.fields().map(|it| (it.to_vec(), batch))).is_ok()
+        };
+        let Some(row_count) = self.run_fast(&mut WithinTask(cx), prepared, params, copy).await? else {
             return Ok(None);
         };
-        if !prepared.is_query() {
-            let command =
-                prepared.command().ok_or_else(|| Error::internal("a point statement has no tag"))?;
+        let Some((fields, batch)) = result else {
             return Ok(Some(Execution::Done(Tag::rows(command, row_count))));
-        }
-        let fields = self.point_fields(prepared).unwrap_or_default();
-        let batches = row.transpose()?.map(|row| batch_of_row(&row, &fields)).transpose()?;
+        };
+        // The rows of a query are counted as they are read.
+        let tag = Tag::rows(command, if prepared.is_query() { 0 } else { row_count });
         let link = Link::detached(&self.handle, self.format());
-        let rows = Rows::of_batches(batches.into_iter().collect(), fields, Tag::rows("SELECT", 0), link);
-        Ok(Some(Execution::Rows(rows)))
+        Ok(Some(Execution::Rows(Rows::of_batches(batch.into_iter().collect(), fields, tag, link))))
     }
 }
 
@@ -269,13 +269,4 @@ impl TaskRunner for WithinTask<'_> {
     fn run<T: Send>(&mut self, task: Task<T>) -> impl Future<Output = T> + Send {
         self.0.run(task)
     }
-}
-
-fn values_of(row: &PointRow<'_>) -> Result<Vec<Datum>> {
-    (0..row.column_count()).map(|index| row.value(index).map(Datum::from)).collect()
-}
-
-fn batch_of_row(row: &[Datum], fields: &[Field]) -> Result<Batch> {
-    let columns = row.iter().zip(fields).map(|(value, field)| array_of([value], field.ty));
-    Ok(Batch { columns: columns.collect::<Result<_>>()?, row_count: 1 })
 }

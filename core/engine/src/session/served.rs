@@ -154,7 +154,7 @@ impl Session {
         })
     }
 
-    /// Like [`Session::execute`], without the point path, for values of the described types. Errors: 0A000,
+    /// Like [`Session::execute`], without the fast path, for values of the described types. Errors: 0A000,
     /// before any effect, if the result columns differ from the described ones.
     pub(super) fn execute_described(
         &self,

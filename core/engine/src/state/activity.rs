@@ -45,7 +45,7 @@ pub struct Encryption {
     pub key_bits: i32,
 }
 
-/// A session's latest statement. An embedded session does not record those on the point path.
+/// A session's latest statement. An embedded session does not record those on the fast path.
 #[derive(Default)]
 pub(crate) struct LatestStatement {
     pub(crate) statement: Option<Arc<Prepared>>,
@@ -82,7 +82,7 @@ impl SessionActivity {
         Queued(self)
     }
 
-    /// Records a statement on the point path, which ends before anybody can see it run.
+    /// Records a statement on the fast path, which ends before anybody can see it run.
     pub(crate) fn point(&self, statement: &Arc<Prepared>, block: Option<bool>, now: Micros) {
         let mut latest = lock(&self.latest);
         if !latest.statement.as_ref().is_some_and(|it| Arc::ptr_eq(it, statement)) {

@@ -160,7 +160,7 @@ fn general(
     general.count_as(seen[0].text());
     let planned = general.bind(&catalog, settings, &governor).ok()?;
     let Bound::Dml(statement) = &*planned.bound else { return None };
-    if planned.point.is_none() && !is_row {
+    if !statement.is_point() && !is_row {
         if seen.len() < SEEN_COUNT {
             return Some(Verdict::Wait);
         }

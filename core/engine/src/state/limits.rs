@@ -64,7 +64,7 @@ impl SessionHandle {
     }
 }
 
-/// The governor for binding that precedes a statement and is optional: for the point path, or to share a plan among texts.
+/// The governor for binding that precedes a statement and is optional: for the fast path, or to share a plan among texts.
 pub(crate) fn governor_for_trial() -> Arc<Governor> {
     Arc::new(Governor::bounded(8 << 20, 4 << 20))
 }

@@ -45,48 +45,6 @@ impl Params {
         }
     }
 
-    /// The type of a parameter. Strings and NULLs are `Unknown`, so the binder infers their type.
-    pub(crate) fn type_of(&self, index: usize) -> SqlType {
-        let own = match self {
-            Params::One(values) => values.get(index).map(Datum::natural_type),
-            Params::Many(types, _) => types.get(index).copied(),
-            Params::Cast(_) | Params::Described(..) | Params::TakesCopy => None,
-        };
-        match own {
-            Some(SqlType::Text | SqlType::Record(_)) | None => SqlType::Unknown,
-            Some(own) => own,
-        }
-    }
-
-    /// Whether the parameter is an integer and all its values fit in the integer type `ty`.
-    pub(crate) fn holds_integers(&self, index: usize, ty: SqlType) -> bool {
-        let range = match ty {
-            SqlType::Int2 => i64::from(i16::MIN)..=i64::from(i16::MAX),
-            SqlType::Int4 => i64::from(i32::MIN)..=i64::from(i32::MAX),
-            SqlType::Int8 => i64::MIN..=i64::MAX,
-            _ => return false,
-        };
-        let fits = |value: &Datum| match value {
-            Datum::Null => true,
-            Datum::Int2(value) => range.contains(&(*value).into()),
-            Datum::Int4(value) => range.contains(&(*value).into()),
-            Datum::Int8(value) => range.contains(value),
-            _ => false,
-        };
-        match self {
-            Params::One(values) => values.get(index).is_some_and(fits),
-            Params::Many(types, batch) => match (types.get(index).copied(), ty) {
-                (Some(SqlType::Int2), _) | (Some(SqlType::Int4), SqlType::Int4 | SqlType::Int8) => true,
-                (Some(from @ (SqlType::Int4 | SqlType::Int8)), _) => {
-                    let column = &*batch.columns[index];
-                    (0..batch.row_count).all(|row| datum_at(column, from, row).is_ok_and(|it| fits(&it)))
-                }
-                _ => false,
-            },
-            Params::Cast(_) | Params::Described(..) | Params::TakesCopy => false,
-        }
-    }
-
     /// Errors: 22021 for a string that contains NUL, which PostgreSQL forbids.
     pub(crate) fn check_texts(&self) -> Result<()> {
         match self {
@@ -118,6 +76,68 @@ impl Params {
             }
             Params::Cast(_) | Params::Described(..) | Params::TakesCopy => Ok(()),
         }
+    }
+}
+
+/// The types that a PostgreSQL client would declare for some values.
+pub(crate) trait ParamTypes {
+    /// Strings and NULLs are `Unknown`, so the binder infers their type.
+    fn type_of(&self, index: usize) -> SqlType;
+    /// Whether the parameter is an integer and all its values fit in the integer type `ty`.
+    fn holds_integers(&self, index: usize, ty: SqlType) -> bool;
+}
+
+impl ParamTypes for [Datum] {
+    fn type_of(&self, index: usize) -> SqlType {
+        declared(self.get(index).map(Datum::natural_type))
+    }
+
+    fn holds_integers(&self, index: usize, ty: SqlType) -> bool {
+        self.get(index).is_some_and(|it| is_integer_of(it, ty))
+    }
+}
+
+impl ParamTypes for Params {
+    fn type_of(&self, index: usize) -> SqlType {
+        match self {
+            Params::One(values) => values.type_of(index),
+            Params::Many(types, _) => declared(types.get(index).copied()),
+            _ => SqlType::Unknown,
+        }
+    }
+
+    fn holds_integers(&self, index: usize, ty: SqlType) -> bool {
+        use SqlType::{Int2, Int4, Int8};
+        match self {
+            Params::One(values) => values.holds_integers(index, ty),
+            Params::Many(types, batch) => match (types.get(index).copied(), ty) {
+                (Some(Int2), Int2) | (Some(Int2 | Int4), Int4 | Int8) => true,
+                (Some(from @ (Int4 | Int8)), Int2 | Int4 | Int8) => (0..batch.row_count).all(|row| {
+                    datum_at(&*batch.columns[index], from, row).is_ok_and(|it| is_integer_of(&it, ty))
+                }),
+                _ => false,
+            },
+            _ => false,
+        }
+    }
+}
+
+fn declared(own: Option<SqlType>) -> SqlType {
+    own.filter(|it| !matches!(it, SqlType::Text | SqlType::Record(_))).unwrap_or(SqlType::Unknown)
+}
+
+fn is_integer_of(value: &Datum, ty: SqlType) -> bool {
+    let value = match *value {
+        Datum::Null => 0,
+        Datum::Int2(value) => value.into(),
+        Datum::Int4(value) => value.into(),
+        Datum::Int8(value) => value,
+        _ => return false,
+    };
+    match ty {
+        SqlType::Int2 => i16::try_from(value).is_ok(),
+        SqlType::Int4 => i32::try_from(value).is_ok(),
+        _ => ty == SqlType::Int8,
     }
 }
 

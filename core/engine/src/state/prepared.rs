@@ -4,13 +4,15 @@
 //! treat such values like values of the inferred types, so one plan serves all of them ([`Prepared::reads`]).
 //! The others keep one plan per list of types.
 
+use crate::state::custom_plans::CustomPlans;
+use crate::state::params::ParamTypes;
 use crate::state::params::Params;
 use crate::state::statement_log::LoggedStatement;
 use crate::state::tuning_hooks::{Profile, Stamp, Steering};
 use orrery_base::kv::Transaction;
 use orrery_base::task::lock;
 use orrery_base::{Error, Governor, Result, SqlState};
-use orrery_exec::point::PointPlan;
+use orrery_exec::row::RowPlan;
 use orrery_expr::functions;
 use orrery_parse as parse;
 use orrery_parse::ast;
@@ -20,6 +22,7 @@ use orrery_plan::{Field, Plan, Statement};
 use orrery_sql::bind::{self, BindSettings, Bound, ParamUse, Signature};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Table};
+use orrery_types::datum::Datum;
 use std::sync::{Arc, Mutex, OnceLock};
 
 /// A parsed statement with its latest plan.
@@ -62,8 +65,12 @@ pub(crate) struct Planned {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) settings: BindSettings,
     pub(crate) bound: Arc<Bound>,
-    /// The fast path, if this is a point statement.
-    pub(crate) point: Option<Arc<PointPlan>>,
+    /// Set if the row executor can run it.
+    pub(crate) rows: Option<Arc<RowPlan>>,
+    /// Set if this is a generic plan, and the values of parameters may lead to a better one.
+    pub(crate) custom: Option<Arc<CustomPlans>>,
+    /// The parameter types that it was bound with.
+    given_types: Arc<[SqlType]>,
     /// Its tables, each with the row count that the plan assumes.
     sizes: Arc<[(Arc<Table>, u64)]>,
     /// How the type of each parameter was inferred.
@@ -93,12 +100,16 @@ const GROWTH: u64 = 4;
 const ROW_COUNT_SMALL: u64 = 250;
 
 impl Planned {
+    pub(crate) fn statement(&self) -> Option<&Statement> {
+        if let Bound::Dml(statement) = &*self.bound { Some(statement) } else { None }
+    }
+
     fn is_of(&self, catalog: &Arc<Catalog>, settings: BindSettings) -> bool {
         Arc::ptr_eq(&self.catalog, catalog) && self.settings == settings
     }
 
     /// Whether self-tuning would still steer the planner in the same way.
-    fn is_steered_as(&self, steering: Option<Steering<'_>>) -> bool {
+    pub(crate) fn is_steered_as(&self, steering: Option<Steering<'_>>) -> bool {
         self.profile.is_none() || self.stamp == steering.map(Steering::stamp).unwrap_or_default()
     }
 
@@ -375,6 +386,15 @@ impl Prepared {
         Prepared { format: Some(format), ..self }
     }
 
+    /// Whether it is an UPDATE or DELETE with RETURNING.
+    pub fn has_returning(&self) -> bool {
+        match &*self.parsed.statement {
+            ast::Statement::Update(it) => it.returning.is_some(),
+            ast::Statement::Delete(it) => it.returning.is_some(),
+            _ => false,
+        }
+    }
+
     /// Whether it is an INSERT.
     pub fn is_insert(&self) -> bool {
         matches!(*self.parsed.statement, ast::Statement::Insert(_))
@@ -513,7 +533,7 @@ impl Prepared {
         }
         let planned = match (self.plan_for_values(catalog, settings, &types, planning), asked) {
             (Err(error), Ok(asked)) if is_of_types(&error) && asked.casts(&types) => {
-                Planned { is_exact: true, ..asked }
+                Planned { is_exact: true, custom: asked.custom.as_ref().map(|_| Arc::default()), ..asked }
             }
             (planned, _) => planned?,
         };
@@ -551,7 +571,7 @@ impl Prepared {
 
     /// Whether the plan with inferred parameter types treats these values as a plan for their own types
     /// would.
-    fn reads(&self, planned: &Planned, params: &Params) -> bool {
+    pub(crate) fn reads(&self, planned: &Planned, params: &(impl ParamTypes + ?Sized)) -> bool {
         let Bound::Dml(statement) = &*planned.bound else { return false };
         let mut types = statement.param_types().iter().zip(&*planned.uses).enumerate();
         types.all(|(index, (&ty, asked))| {
@@ -570,7 +590,7 @@ impl Prepared {
         })
     }
 
-    /// Binds and plans.
+    /// Makes a generic plan.
     fn plan(
         &self,
         catalog: &Arc<Catalog>,
@@ -578,12 +598,42 @@ impl Prepared {
         types: &[SqlType],
         planning: Planning<'_>,
     ) -> Result<Planned> {
+        self.plan_with(catalog, settings, (types, &Arc::default()), planning)
+    }
+
+    /// Makes a custom plan for values that are cast to the generic plan's types.
+    pub(crate) fn plan_custom(
+        &self,
+        generic: &Planned,
+        values: &Arc<[Datum]>,
+        planning: Planning<'_>,
+    ) -> Result<Planned> {
+        let custom =
+            self.plan_with(&generic.catalog, generic.settings, (&generic.given_types, values), planning)?;
+        Ok(Planned { is_exact: generic.is_exact, custom: None, ..custom })
+    }
+
+    fn plan_with(
+        &self,
+        catalog: &Arc<Catalog>,
+        settings: BindSettings,
+        (types, values): (&[SqlType], &Arc<[Datum]>),
+        planning: Planning<'_>,
+    ) -> Result<Planned> {
         let Planning { steering, governor } = planning;
         catalog.start_memo();
         let reading = BindSettings { format: self.format.unwrap_or(settings.format), ..settings };
         let stamp = steering.map(Steering::stamp).unwrap_or_default();
-        let bind =
-            |guide: &Guide| bind::bind_with_uses(&self.parsed, catalog, types, reading, guide, governor);
+        let bind = |guide: &Guide| {
+            bind::bind_with_uses(
+                &self.parsed,
+                catalog,
+                types,
+                reading,
+                &Guide { values: values.clone(), ..guide.clone() },
+                governor,
+            )
+        };
         let (bound, uses, signature) = match steering {
             Some(Steering { tuning, guided }) => tuning.plan(guided, &self.parsed.text, &bind)?,
             None => bind(&Guide::default())?,
@@ -592,28 +642,26 @@ impl Prepared {
             check_column_count(fields_of(statement).map_or(0, Vec::len))?;
         }
         let bound = Arc::new(bound);
-        let point = match &*bound {
-            // The point path reads only the current snapshot.
-            Bound::Dml(statement) if self.parsed.as_of.is_none() => PointPlan::new(statement).map(Arc::new),
-            _ => None,
-        };
-        let tables: Vec<&Arc<Table>> = match &*bound {
-            Bound::Dml(statement) if point.is_none() => {
-                statement.parts().iter().flat_map(|part| &part.source().tables).collect()
-            }
-            _ => Vec::new(),
-        };
-        let sizes = tables.into_iter().map(|table| (table.clone(), table.assumed_rows())).collect();
+        let statement = if let Bound::Dml(statement) = &*bound { Some(statement) } else { None };
+        // The row executor reads only the current snapshot.
+        let rows = statement
+            .filter(|_| self.parsed.as_of.is_none())
+            .and_then(|it| RowPlan::new(it, settings.executor))
+            .map(Arc::new);
+        let custom = statement.filter(|it| !it.source().guards.is_empty()).map(|_| Arc::default());
+        let with_choice = statement.filter(|it| !it.is_point());
+        let tables =
+            with_choice.into_iter().flat_map(Statement::parts).flat_map(|part| &part.source().tables);
+        let sizes = tables.map(|table| (table.clone(), table.assumed_rows())).collect();
         let (uses, signature) = (uses.into(), Arc::new(signature));
-        let profile = match &*bound {
-            Bound::Dml(statement) if point.is_none() => Profile::of(statement, catalog, stamp).map(Arc::new),
-            _ => None,
-        };
+        let profile = with_choice.and_then(|it| Profile::of(it, catalog, stamp)).map(Arc::new);
         Ok(Planned {
             catalog: catalog.clone(),
             settings,
             bound,
-            point,
+            rows,
+            custom,
+            given_types: types.into(),
             sizes,
             uses,
             signature,
@@ -652,15 +700,8 @@ fn is_of_types(error: &Error) -> bool {
 
 /// Texts longer than this are not worth keeping.
 pub(crate) const CACHED_TEXT_BYTES_MAX: usize = 16 << 10;
-/// A statement that is bound and planned and holds its table locks.
-pub(crate) struct Ready {
-    pub(crate) bound: Arc<Bound>,
-    pub(crate) catalog: Arc<Catalog>,
-    pub(crate) point: Option<Arc<PointPlan>>,
-    /// Values of parameters must lose nothing when they are cast.
-    pub(crate) is_exact: bool,
-    pub(crate) profile: Option<Arc<Profile>>,
-}
+/// A planned statement that holds its table locks.
+pub(crate) type Ready = Planned;
 
 /// The result columns of a planned statement.
 pub(crate) fn fields_of(statement: &Statement) -> Option<&Vec<Field>> {

@@ -16,7 +16,7 @@ use orrery_base::{Cx, Error, Result};
 use orrery_expr::functions::SequenceRange;
 use orrery_sql::ddl::SEQUENCE_VALUES;
 use orrery_store::{Txn, TxnOptions};
-use orrery_types::catalog::{Catalog, Sequence, Table};
+use orrery_types::catalog::{Catalog, Sequence};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
@@ -60,12 +60,6 @@ impl Block {
 }
 
 impl Sequences {
-    /// Takes a row id for a table without a primary key, if one is reserved.
-    pub(crate) fn take_row_id(&self, catalog: &Catalog, table: &Table) -> Option<i64> {
-        let sequence = catalog.sequences.get(&table.row_id_sequence?)?;
-        self.take(sequence, 1).map(|run| run.0)
-    }
-
     /// Takes at most `count` consecutive values of what is reserved.
     fn take(&self, sequence: &Sequence, count: u32) -> Option<SequenceRange> {
         let mut state = lock(&self.0);
@@ -299,4 +293,24 @@ pub(crate) async fn latest_position(
     let position = read_position(&txn, cx, sequence.value_id).await?;
     txn.rollback();
     Ok(position.unwrap_or(sequence.position))
+}
+
+/// The reserved values of a catalog's sequences.
+pub(crate) struct Reserved<'a>(pub(crate) &'a DatabaseState, pub(crate) &'a Catalog);
+
+impl orrery_exec::row::RowSequences for Reserved<'_> {
+    fn take(&self, sequence: u32) -> Option<i64> {
+        self.0.sequences.take(self.1.sequences.get(&sequence)?, 1).map(|run| run.0)
+    }
+
+    fn give_back(&self, sequence: u32, value: i64) {
+        let Some(sequence) = self.1.sequences.get(&sequence) else { return };
+        if let Some(block) = lock(&self.0.sequences.0).blocks.get_mut(&sequence.value_id)
+            && block.last == Some(value)
+            && block.next == value.wrapping_add(sequence.increment)
+        {
+            (block.next, block.left, block.last) =
+                (value, block.left + 1, value.checked_sub(sequence.increment));
+        }
+    }
 }

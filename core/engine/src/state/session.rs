@@ -10,7 +10,7 @@ use crate::state::described::Described;
 use crate::state::identity::Login;
 use crate::state::mailbox::Mailbox;
 use crate::state::notifications::Channels;
-use crate::state::point_cache::PointCache;
+use crate::state::session_plans::SessionPlans;
 use crate::state::settings::Settings;
 use crate::state::statement_log::StatementRun;
 use crate::state::temp_files::TempFiles;
@@ -90,7 +90,7 @@ pub(crate) struct SessionState {
     /// See [`SessionState::keep`].
     pub(crate) kept: Arc<orrery_base::gauge::Gauge>,
     pub(crate) temp_files: Arc<TempFiles>,
-    pub(crate) points: PointCache,
+    pub(crate) plans: SessionPlans,
     pub(crate) cursors: Cursors,
     /// The namespace of its temporary tables, once it has created one.
     pub(crate) temporary: Option<Arc<TemporarySpace>>,
@@ -145,7 +145,7 @@ impl Drop for SessionState {
         self.explicit = None;
         self.advisory.end();
         self.channels.end();
-        self.points.flush_counts();
+        self.plans.flush_counts();
     }
 }
 

@@ -17,6 +17,7 @@ use orrery_sql::bind::{Bound, ParamUse, Signature};
 use orrery_types::catalog::{Catalog, Index, Table, is_temporary};
 use orrery_types::datum::Datum;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 /// What the binder returns: the bound statement, how each parameter got its type, and the statement's
 /// signature.
@@ -25,8 +26,8 @@ pub(crate) type BindOutput = (Bound, Vec<ParamUse>, Signature);
 /// An index together with its table.
 pub(crate) type TableIndex<'a> = (&'a Arc<Table>, &'a Index);
 
-/// The calls from the lower layers to self-tuning, in the order of a statement's life. The point path makes
-/// none of them once its plan is cached.
+/// The calls from the lower layers to self-tuning, in the order of a statement's life. The fast path only
+/// checks the stamp, and records index uses in bulk.
 pub(crate) trait TuningHooks: Send + Sync {
     /// The database's switches with a session's overrides.
     fn switches(&self, overrides: Overrides) -> Switches;
@@ -42,8 +43,8 @@ pub(crate) trait TuningHooks: Send + Sync {
         bind: &dyn Fn(&Guide) -> Result<BindOutput>,
     ) -> Result<BindOutput>;
 
-    /// Records which indexes a plan that is about to run reads.
-    fn record_index_uses(&self, profile: &Profile, now: Micros);
+    /// Records which indexes a plan reads, for this many runs.
+    fn record_index_uses(&self, profile: &Profile, run_count: u64, now: Micros);
 
     /// Called before a plan runs. It may put a [`Watch`] into `run`.
     fn before_run(
@@ -165,6 +166,8 @@ pub(crate) struct Profile {
     pub(crate) era: u64,
     /// The indexes of its permanent tables, and whether it reads each.
     pub(crate) indexes: Vec<(TreeId, bool)>,
+    /// How often it ran on the general path, where self-tuning observes it.
+    pub(crate) observed_runs: AtomicU64,
 }
 
 impl Profile {
@@ -183,6 +186,7 @@ impl Profile {
             .into_iter()
             .chain(tables().map(|it| it.assumed_rows()));
         Some(Profile {
+            observed_runs: AtomicU64::new(0),
             is_large: tables().any(|table| is_large(table)),
             era: changes.fold(catalog.version, |era, it: u64| hash64(era, &it.to_le_bytes())),
             indexes: lasting.map(|index| (index.tree, read.contains(&index.tree))).collect(),

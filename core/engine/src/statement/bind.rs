@@ -4,7 +4,7 @@ use crate::state::catalog_cache::{keeps_trees, same_definition};
 use crate::state::cluster::with_leader;
 use crate::state::database::DatabaseState;
 use crate::state::params::Params;
-use crate::state::prepared::{Planned, Planning, Prepared, Ready};
+use crate::state::prepared::{Planning, Prepared, Ready};
 use crate::state::session::{SessionHandle, StateGuard};
 use crate::state::transaction::{OwnCatalog, Scope};
 use crate::state::tuning_hooks::Steering;
@@ -53,12 +53,7 @@ pub(crate) async fn prepare_to_run(
         if scope.governor.produced_bytes() > CACHED_CONSTANT_BYTES_MAX {
             scope.view.plans.forget(prepared.text());
         }
-        let Planned { bound, point, is_exact, profile, .. } = planned;
-        if let Some(profile) =
-            profile.as_ref().filter(|_| !scope.guided.as_ref().is_some_and(|it| it.is_explained))
-        {
-            db.tuning.record_index_uses(profile, cx.now());
-        }
+        let bound = planned.bound.clone();
         privileges::check_bound(scope, &catalog, &bound)?;
         if scope.read_only {
             refuse_writes(&bound).map_err(|error| with_leader(db, error))?;
@@ -76,13 +71,13 @@ pub(crate) async fn prepare_to_run(
         }
         if scope.isolation != Isolation::ReadCommitted {
             check_definitions(db, cx, scope, &bound).await?;
-            return Ok(Ready { bound, catalog, point, is_exact, profile });
+            return Ok(planned);
         }
         // If the schema changed between the snapshot and the locks, repeat everything while holding the
         // locks. A newer snapshot alone would not match the views, functions and policies in the plan.
         let needed = if is_newest(db, &scope.own, &base) { Vec::new() } else { locks_on_definitions(&bound) };
         if needed.iter().all(|it| held.contains(it)) {
-            return Ok(Ready { bound, catalog, point, is_exact, profile });
+            return Ok(planned);
         }
         held.extend(needed);
     }
@@ -169,7 +164,7 @@ async fn lock_tables(cx: &Cx, txn: &Arc<Txn>, bound: &Bound) -> Result<bool> {
     Ok(waited)
 }
 
-fn table_locks(bound: &Bound) -> Vec<(TreeId, TableLock)> {
+pub(crate) fn table_locks(bound: &Bound) -> Vec<(TreeId, TableLock)> {
     let mut locks = Vec::new();
     let reads = |plan: &Plan, locks: &mut Vec<_>| {
         let locked = plan.locked_tables();

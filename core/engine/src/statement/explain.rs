@@ -42,6 +42,7 @@ pub(crate) async fn explain(
             bind::prepare_to_run(&running.session.db, running.cx, running.scope, &prepared, &Params::NONE)
                 .await?;
     }
+    let ready = running.plan_for_values(&prepared, ready, &params)?;
     let Bound::Dml(planned) = &*ready.bound else {
         return Err(Error::unsupported("EXPLAIN of this kind of statement"));
     };

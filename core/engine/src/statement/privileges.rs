@@ -102,11 +102,15 @@ pub(crate) fn check_bound(scope: &mut Scope, catalog: &Catalog, bound: &Bound) -
             Identity { definer: None, ..scope.view.from.identity.clone() }.viewer(&catalog.access)?;
         refuse_old_rights(catalog, caller.current, &statement.source().tables)?;
     }
+    scope.own.hides_values |= scope.view.from.identity.definer.is_some() || hides_values(catalog, bound);
+    Ok(())
+}
+
+/// Whether a statement writes a table that its role cannot fully read.
+pub(crate) fn hides_values(catalog: &Catalog, bound: &Bound) -> bool {
     let (access, user) = (&catalog.access, catalog.viewer.current);
     let is_open = |table: &&Arc<Table>| table.visible().all(|it| access.reveals(user, table.id.0, it.0));
-    scope.own.hides_values |= scope.view.from.identity.definer.is_some()
-        || !(access.is_superuser(user) || written_tables(bound).iter().all(is_open));
-    Ok(())
+    !(access.is_superuser(user) || written_tables(bound).iter().all(is_open))
 }
 
 /// Removes the row or key from a constraint violation if the transaction writes data that it may not read.

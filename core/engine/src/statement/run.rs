@@ -1,7 +1,10 @@
 //! The general path of a statement: its transaction, its parameters, the executor and DDL.
 
+use crate::state::custom_plans::PlanCacheMode;
 use crate::state::params::Params;
-use crate::state::point_cache::PointBuffers;
+use crate::state::prepared::Planning;
+use crate::state::tuning_hooks::Steering;
+
 use crate::state::prepared::{Prepared, Ready, fields_of};
 use crate::state::server::SHORT_TEXT_BYTES;
 use crate::state::session::{SessionHandle, StateGuard};
@@ -11,22 +14,22 @@ use crate::statement::environment::StatementEnvironment;
 use crate::statement::errors::{shown_error, with_schema};
 use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::{
-    bind, control, copy, cursors, execute_many, explain, functions, on_commit, point, privileges, show,
-    temporary, tuning_commands,
+    bind, control, copy, cursors, execute_many, explain, functions, on_commit, privileges, show, temporary,
+    tuning_commands,
 };
 use orrery_base::kv::{Isolation, Transaction};
-use orrery_base::{Cx, Error, Result, SqlState, probe};
+use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec as exec;
-use orrery_exec::point::{PointContext, PointOutcome};
+
 use orrery_exec::{DmlOutcome, ExecContext, Parts, Query};
-use orrery_expr::eval::single::SessionInputs;
+
 use orrery_parse::ast::{Level, Statement as Ast};
 use orrery_plan::{Change, Field, Plan, Statement};
 use orrery_sql::bind::{Bound, Control};
 use orrery_sql::ddl::{self, Ddl};
 use orrery_store::{Txn, TxnOptions};
 use orrery_types::SqlType;
-use orrery_types::catalog::{Catalog, Table};
+use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -34,11 +37,11 @@ use std::sync::atomic::Ordering;
 /// How often a statement may restart on a new snapshot before it fails with 40001.
 pub(crate) const RESTART_COUNT_MAX: usize = 1000;
 
-/// How many page loads a point statement may wait for before the general path takes over. A point statement
+/// How many pages or rows the row executor may wait for before the batch executor takes over. It
 /// restarts after each load and needs all its pages in memory at once. That may never happen: a leaf that a
 /// checkpoint adopted from a transaction has one form for older snapshots and one for newer ones, and only
 /// one is cached at a time.
-pub(crate) const POINT_LOAD_COUNT_MAX: u32 = 64;
+pub(crate) const LOAD_COUNT_MAX: u32 = 64;
 
 /// Runs one statement of a session.
 pub(crate) async fn statement(
@@ -60,7 +63,7 @@ pub(crate) async fn statement(
         // A server goes on with a task that has given way where it holds up nobody.
         cx.yield_now().await;
     }
-    state.points.flush_counts();
+    state.plans.flush_counts();
     let run = session.db.statements.begin(prepared, cx.now());
     run.measure(cx);
     if let Some(previous) = state.activity.begin(prepared, &run, cx.now()) {
@@ -290,6 +293,12 @@ impl Running<'_> {
         let positioned = cursors::positioned(self.state, prepared)?;
         let prepared = positioned.as_ref().unwrap_or(prepared);
         let ready = bind::prepare_to_run(&self.session.db, self.cx, self.scope, prepared, &params).await?;
+        self.state.plans.observed(prepared, &ready);
+        let ready = self.plan_for_values(prepared, ready, params.values())?;
+        if let Some(profile) = &ready.profile {
+            profile.observed_runs.fetch_add(1, Ordering::Relaxed);
+            self.session.db.tuning.record_index_uses(profile, 1, self.cx.now());
+        }
         if let Some(run) = &self.state.run {
             let db = &self.session.db;
             db.tuning.before_run(db, run, self.scope, prepared, &ready);
@@ -305,6 +314,33 @@ impl Running<'_> {
         }
         self.scope.txn.undo_writes_to(start);
         Box::pin(tuning_commands::retry_without(self, indexes, prepared, &ready, params)).await
+    }
+
+    /// Replaces a generic plan by the custom plan for these values, if they matter. Both use the same tables, and so the same locks.
+    pub(crate) fn plan_for_values(
+        &self,
+        prepared: &Prepared,
+        generic: Ready,
+        values: &[Datum],
+    ) -> Result<Ready> {
+        let (db, mode) = (&self.session.db, self.state.settings.plan_cache_mode);
+        let wanted = generic
+            .custom
+            .as_ref()
+            .zip(generic.statement())
+            .filter(|_| mode != PlanCacheMode::Generic && !values.is_empty());
+        let Some((plans, statement)) = wanted else { return Ok(generic) };
+        let values = self.context(&generic.catalog, statement.param_types(), values)?.params;
+        if let Some(known) = plans.find(&values).filter(|_| mode == PlanCacheMode::Auto) {
+            return Ok(known.clone());
+        }
+        let steering = self.scope.guided.as_ref().map(|guided| Steering { tuning: &*db.tuning, guided });
+        let planning = Planning { steering, governor: &self.scope.governor };
+        let custom = db.off_thread_if(true, || prepared.plan_custom(&generic, &values, planning))?;
+        if mode == PlanCacheMode::Auto {
+            plans.add(&custom);
+        }
+        Ok(custom)
     }
 
     /// Runs a statement that is bound and holds its table locks.
@@ -415,11 +451,13 @@ impl Running<'_> {
 
     async fn dml(&mut self, statement: &Statement, ready: &Ready, params: &[Datum]) -> Result<Execution> {
         let types = param_types(statement);
-        if let Some(row_count) = self.change_point(ready, types, params).await? {
-            return Ok(Execution::Done(Tag::rows(command_of(statement), row_count)));
+        // Only the batch executor counts the rows of each operator.
+        let metrics = self.state.run.as_ref().and_then(|run| run.watch.get()?.counters_of(&ready.bound));
+        let is_counted = metrics.is_some() && self.state.settings.executor != exec::row::ExecutorChoice::Row;
+        if !is_counted && let Some((row_count, rows)) = self.run_by_rows(statement, ready, params).await? {
+            return self.finished_by_rows(statement, row_count, rows).await;
         }
-        let mut context = self.context(&ready.catalog, types, params)?;
-        context.metrics = self.state.run.as_ref().and_then(|run| run.watch.get()?.counters_of(&ready.bound));
+        let context = ExecContext { metrics, ..self.context(&ready.catalog, types, params)? };
         if let Statement::Query(plan) = statement {
             let fields = plan.root.fields.clone();
             if plan.locks_rows() || plan.has_effects {
@@ -437,9 +475,18 @@ impl Running<'_> {
         statement: &Statement,
         context: &ExecContext,
     ) -> Result<Execution> {
-        let command = command_of(statement);
-        let fields = fields_of(statement);
         let (row_count, batches) = self.change_rows(statement, context).await?;
+        self.finished(statement, row_count, batches).await
+    }
+
+    /// The result of a statement that has run to its end.
+    pub(crate) async fn finished(
+        &mut self,
+        statement: &Statement,
+        row_count: u64,
+        batches: Vec<exec::Batch>,
+    ) -> Result<Execution> {
+        let (command, fields) = (command_of(statement), fields_of(statement));
         let Some(fields) = fields else {
             return Ok(Execution::Done(Tag::rows(command, row_count)));
         };
@@ -482,41 +529,11 @@ impl Running<'_> {
         params: &[Datum],
     ) -> Result<u64> {
         let types = param_types(statement);
-        if let Some(row_count) = self.change_point(ready, types, params).await? {
+        if let Some((row_count, _)) = self.run_by_rows(statement, ready, params).await? {
             return Ok(row_count);
         }
         let context = self.context(&ready.catalog, types, params)?;
         Ok(self.change_rows(statement, &context).await?.0)
-    }
-
-    /// Changes one row by its key without a plan; `None` when the general path must do it.
-    async fn change_point(
-        &mut self,
-        ready: &Ready,
-        types: &[SqlType],
-        params: &[Datum],
-    ) -> Result<Option<u64>> {
-        let Some(point) = ready.point.as_ref().filter(|point| point.is_write()) else { return Ok(None) };
-        let session_inputs =
-            SessionInputs { transaction_start: self.scope.start, format: self.state.settings.format };
-        let PointBuffers { params: widened, scratch } = self.state.points.buffers();
-        let Some(params) = point::fitting(types, params, widened) else { return Ok(None) };
-        let txn = &*self.scope.txn;
-        let next_row_id = &|table: &Table| self.session.db.sequences.take_row_id(&ready.catalog, table);
-        let at = PointContext { hooks: self.cx.hooks(), txn, params, session_inputs, next_row_id };
-        for _ in 0..POINT_LOAD_COUNT_MAX {
-            match point.try_run(&at, scratch, &mut |_| Ok(()))? {
-                PointOutcome::Done(row_count) => {
-                    self.session.db.changed_rows.add(point.table().id, row_count);
-                    return Ok(Some(row_count));
-                }
-                PointOutcome::Missing(page) => txn.load(self.cx, page).await?,
-                PointOutcome::Locked => point.wait_for_row(self.cx, txn, scratch).await?,
-                PointOutcome::Fallback => return Ok(None),
-            }
-        }
-        probe!(self.cx.hooks(), "point: pages do not stay, so the general path does it");
-        Ok(None)
     }
 
     /// Runs INSERT, UPDATE or DELETE, and restarts it on a new snapshot when the executor asks. A restart
@@ -644,10 +661,9 @@ impl Running<'_> {
 /// Runs one statement to its end.
 async fn run_part(cx: &Cx, statement: &Statement, context: &ExecContext) -> Result<DmlOutcome> {
     match statement {
-        Statement::Insert(insert) => exec::insert(cx, context, insert).await,
-        Statement::Update(update) => exec::update(cx, context, update).await,
-        Statement::Delete(delete) => exec::delete(cx, context, delete).await,
-        Statement::Merge(merge) => exec::merge(cx, context, merge).await,
+        Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
+            exec::change(cx, context, statement).await
+        }
         Statement::Query(plan) => {
             let mut query = Query::open(plan.clone(), context.clone());
             let (mut row_count, mut returning) = (0, Vec::new());

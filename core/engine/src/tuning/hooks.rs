@@ -44,8 +44,8 @@ impl TuningHooks for Tuner {
         self.steer(guided, text, bind)
     }
 
-    fn record_index_uses(&self, profile: &Profile, now: Micros) {
-        self.count_index_uses(profile, now);
+    fn record_index_uses(&self, profile: &Profile, run_count: u64, now: Micros) {
+        self.count_index_uses(profile, run_count, now);
     }
 
     fn before_run(

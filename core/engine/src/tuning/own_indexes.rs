@@ -40,7 +40,7 @@ pub(super) struct Unused {
 
 impl Tuner {
     /// Records which indexes a plan that is about to run reads, and which it passes over.
-    pub(super) fn count_index_uses(&self, profile: &Profile, now: Micros) {
+    pub(super) fn count_index_uses(&self, profile: &Profile, run_count: u64, now: Micros) {
         if profile.indexes.is_empty() {
             return;
         }
@@ -48,8 +48,8 @@ impl Tuner {
         for (tree, is_read) in &profile.indexes {
             let known = uses.entry(tree.0).or_insert(IndexUse { scans: 0, passed: 0, since: now });
             match is_read {
-                true => *known = IndexUse { scans: known.scans + 1, passed: 0, since: now },
-                false => known.passed += 1,
+                true => *known = IndexUse { scans: known.scans + run_count, passed: 0, since: now },
+                false => known.passed += run_count,
             }
         }
         if uses.len() > USE_COUNT_MAX {

@@ -21,6 +21,7 @@ impl Tuner {
         let asks_network = switches.has(Feature::Network) && state.network_trust.is_trusted;
         Guide {
             records_bases,
+            now: self.statements.clock(),
             corrections: (records_bases && state.corrections_trust.is_trusted)
                 .then(|| self.corrections.clone()),
             network: asks_network.then(|| state.network().clone()),

@@ -7,18 +7,18 @@
 //!   above that level a version the snapshot does not see is 40001.
 //! - UPS3: no row is changed twice by one statement, nor changed after the statement inserted it (21000).
 
-use super::change::{assigned_exprs, replace_rows, update_lock};
-use super::foreign::Referential;
-use super::insert::put_new_row;
+use super::change::{RowsToChange, assigned_exprs, update_lock};
+use super::tables::TableChange;
 use super::target::{Newest, Target};
 use super::unique::{Entry, mode};
+use super::writer::{RowWriter, Rules};
 use super::{changed_concurrently, columns_of};
 use crate::Shared;
 use crate::query::reserve_sequences;
 use orrery_base::kv::{Isolation, ReadMode, RowLock};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_expr::eval;
-use orrery_plan::{Arbiters, ConflictUpdate, Insert};
+use orrery_plan::{Arbiters, ConflictUpdate};
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
 use std::collections::BTreeSet;
@@ -35,7 +35,7 @@ pub(super) enum Outcome {
 
 /// One statement's DO UPDATE.
 pub(super) struct Upsert<'a> {
-    statement: &'a Insert,
+    rules: Rules<'a>,
     arbiters: &'a Arbiters,
     update: &'a ConflictUpdate,
     lock: RowLock,
@@ -51,10 +51,10 @@ struct Met {
 
 impl<'a> Upsert<'a> {
     /// `None` when the statement has no DO UPDATE.
-    pub(super) fn of(statement: &'a Insert) -> Option<Self> {
-        let (arbiters, update) = (statement.skip.as_ref()?, statement.conflict_update.as_ref()?);
-        let lock = update_lock(&statement.table, &update.assignments);
-        Some(Upsert { statement, arbiters, update, lock, touched: BTreeSet::new() })
+    pub(super) fn of(statement: TableChange<'a>) -> Option<Self> {
+        let (arbiters, update) = (statement.skip?, statement.conflict_update?);
+        let lock = update_lock(statement.table, &update.assignments);
+        Some(Upsert { rules: statement.rules, arbiters, update, lock, touched: BTreeSet::new() })
     }
 
     /// Inserts a row whose checks passed, or updates the one that has its key.
@@ -63,16 +63,14 @@ impl<'a> Upsert<'a> {
         cx: &Cx,
         target: &Target<'_>,
         (key, row, key_is_new): (&[u8], Vec<Datum>, bool),
-        runtime: &Shared,
-        (referential, scratch): (Option<&mut Referential<'_>>, &mut Vec<u8>),
+        writer: &mut RowWriter<'_>,
+        scratch: &mut Vec<u8>,
     ) -> Result<Outcome> {
         let entries = target.entries(&row, key)?;
         let Some(met) = self.meet(cx, target, key, key_is_new, &entries).await? else {
-            put_new_row(cx, target, key, &row, key_is_new, None, scratch).await?;
+            writer.insert(cx, target, (key, &row), None, scratch).await?;
             self.touched.insert(key.to_vec());
-            if let Some(referential) = referential {
-                referential.inserted(target.table, &row)?;
-            }
+
             return Ok(Outcome::New(row));
         };
         if self.touched.contains(&met.key) || target.is_touched(&met.key) {
@@ -81,16 +79,15 @@ impl<'a> Upsert<'a> {
                         constrained values.";
             return Err(Error::new(SqlState::CARDINALITY_VIOLATION, message).with_hint(hint));
         }
-        let Some(new_row) = self.changed(cx, target, &met.row, &row, runtime).await? else {
+        let Some(new_row) = self.changed(cx, target, &met.row, &row, writer.runtime).await? else {
             return Ok(Outcome::Left);
         };
-        let (keys, rows, mut new_rows) = ([met.key], [met.row], [new_row]);
-        let rules = (self.statement.generated.as_slice(), self.statement.checks.as_slice());
-        let new_keys = replace_rows(cx, target, rules, (&keys, &rows), &mut new_rows, runtime).await?;
+        let mut new_rows = [new_row];
+        let new_keys = writer
+            .update(cx, target, self.rules, &RowsToChange::one(met.key, met.row), &mut new_rows)
+            .await?;
         self.touched.extend(new_keys);
-        if let Some(referential) = referential {
-            referential.updated(target.table, &rows[0], &new_rows[0])?;
-        }
+
         let [new_row] = new_rows;
         Ok(Outcome::Changed(new_row))
     }

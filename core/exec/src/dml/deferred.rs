@@ -48,7 +48,7 @@ impl Deferred {
     }
 
     /// Whether a constraint waits now.
-    pub(super) fn is_deferred(&self, constraint: &Constraint<'_>) -> bool {
+    pub(crate) fn is_deferred(&self, constraint: &Constraint<'_>) -> bool {
         let Constraint { table, name, timing: (deferrable, deferred), .. } = *constraint;
         if !deferrable {
             return false;
@@ -58,7 +58,7 @@ impl Deferred {
         single.or(modes.all).unwrap_or(deferred)
     }
 
-    pub(super) fn push(&self, relations: Arc<Relations>, event: Event) {
+    pub(crate) fn push(&self, relations: Arc<Relations>, event: Event) {
         lock(&self.waiting).push((relations, event));
     }
 

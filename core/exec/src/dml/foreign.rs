@@ -9,18 +9,14 @@
 //! - FK3: an action on a row that the snapshot of a transaction above READ COMMITTED does not see is 40001.
 //! - FK4: a check that waits for the end of the transaction (`deferred`) asks the same of what the tables hold then.
 
-use super::change::{RowsToChange, replace_rows};
-use super::changed_concurrently;
 use super::check::of_constraint;
 use super::check::shown_key;
 use super::deferred::Deferred;
-use super::partitioned::PartitionedWrite;
+
 use super::target::{Newest, Target};
-use crate::query::reserve_sequences;
-use crate::{ExecContext, Shared};
-use orrery_base::kv::{Flow, Isolation, KeyRange, Lookup, ReadMode, RowLock, RowRef, RowSink, Wait};
+use crate::ExecContext;
+use orrery_base::kv::{Flow, KeyRange, Lookup, ReadMode, RowLock, RowRef, RowSink, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
-use orrery_expr::eval;
 use orrery_expr::functions::cast::cast_datum;
 use orrery_expr::functions::text_backed_casts;
 use orrery_plan::{Referrer, Related, Relations};
@@ -34,7 +30,7 @@ use std::sync::Arc;
 
 /// What is to be done after the statement's own changes.
 #[derive(Clone)]
-pub(super) enum Event {
+pub(crate) enum Event {
     /// A row has these values in a foreign key's columns: number `key` of the table's.
     Refers { table: u32, key: usize, values: Vec<Datum> },
     /// A referenced row had these values in the columns of referrer number `referrer`, and has others now, or is gone.
@@ -44,7 +40,7 @@ pub(super) enum Event {
 }
 
 /// What an event is about.
-pub(super) struct Constraint<'a> {
+pub(crate) struct Constraint<'a> {
     /// The table that has it.
     pub(super) table: u32,
     /// The table that it refers to; of a UNIQUE constraint its own.
@@ -65,7 +61,7 @@ impl<'a> Constraint<'a> {
 
 impl Event {
     /// The constraint that it is about.
-    pub(super) fn constraint<'a>(&self, relations: &'a Relations) -> Result<Constraint<'a>> {
+    pub(crate) fn constraint<'a>(&self, relations: &'a Relations) -> Result<Constraint<'a>> {
         Ok(match self {
             Event::Refers { table, key, .. } => {
                 Constraint::of_key(*table, &related(relations, *table)?.table.foreign_keys[*key], true)
@@ -126,24 +122,19 @@ impl Event {
     }
 }
 
-fn related(relations: &Relations, table: u32) -> Result<&Related> {
+pub(super) fn related(relations: &Relations, table: u32) -> Result<&Related> {
     relations.tables.get(&table).ok_or_else(|| Error::internal("a table without its foreign keys"))
 }
 
 /// The queue of one statement.
 pub(super) struct Referential<'a> {
-    relations: &'a Arc<Relations>,
-    queue: VecDeque<Event>,
+    pub(super) relations: &'a Arc<Relations>,
+    pub(super) queue: VecDeque<Event>,
 }
 
 impl<'a> Referential<'a> {
     pub(super) fn new(relations: &'a Arc<Relations>) -> Self {
-        Referential::of(relations, VecDeque::new())
-    }
-
-    /// With what is to be done already.
-    pub(super) fn of(relations: &'a Arc<Relations>, queue: VecDeque<Event>) -> Self {
-        Referential { relations, queue }
+        Referential { relations, queue: VecDeque::new() }
     }
 
     fn related(&self, table: u32) -> Result<&'a Related> {
@@ -151,7 +142,7 @@ impl<'a> Referential<'a> {
     }
 
     /// Whether DISABLE TRIGGER ALL or `session_replication_role` has switched the event's foreign key off. Errors: 42501.
-    fn is_skipped(&self, context: &ExecContext, event: &Event) -> Result<bool> {
+    pub(super) fn is_skipped(&self, context: &ExecContext, event: &Event) -> Result<bool> {
         let is_disabled = match event {
             Event::Refers { table, key, .. } => self.related(*table)?.table.foreign_keys[*key].skips_check,
             Event::Left { table, referrer, .. } => {
@@ -163,7 +154,7 @@ impl<'a> Referential<'a> {
     }
 
     /// Whether a check is left for the end of the transaction: it was taken then.
-    fn waits(&self, deferred: Option<&Deferred>, event: &Event) -> Result<bool> {
+    pub(super) fn waits(&self, deferred: Option<&Deferred>, event: &Event) -> Result<bool> {
         let Some(deferred) = deferred else { return Ok(false) };
         let constraint = event.constraint(self.relations)?;
         let waits = constraint.may_wait && deferred.is_deferred(&constraint);
@@ -247,137 +238,10 @@ impl<'a> Referential<'a> {
     pub(super) fn is_apart(&self, table: &Table) -> bool {
         table.foreign_keys.iter().all(|key| key.target != table.id.0)
     }
-
-    /// Works the queue off (FK2), or leaves it to the end of the statement that this one is a part of (CTE2). Errors: 23503; of actions,
-    /// those of UPDATE and DELETE.
-    pub(super) async fn settle(&mut self, cx: &Cx, context: &ExecContext, runtime: &Shared) -> Result<()> {
-        match &context.parts {
-            Some(parts) => {
-                parts.leave(self.relations, std::mem::take(&mut self.queue));
-                Ok(())
-            }
-            None => self.work_off(cx, context, runtime).await,
-        }
-    }
-
-    /// Works the queue off.
-    pub(super) async fn work_off(&mut self, cx: &Cx, context: &ExecContext, runtime: &Shared) -> Result<()> {
-        while let Some(event) = self.queue.pop_front() {
-            cx.charge(256).await?;
-            if self.is_skipped(context, &event)? || self.waits(context.deferred.as_deref(), &event)? {
-                continue;
-            }
-            match event {
-                Event::Refers { table, key, values } => {
-                    let related = self.related(table)?;
-                    let foreign = &related.table.foreign_keys[key];
-                    let target = self.related(foreign.target)?;
-                    let target = (&target.table, target.parts.as_slice());
-                    must_refer(cx, context, &related.table, foreign, target, &values).await?;
-                }
-                Event::Repeats { table, index, values } => {
-                    must_be_one(cx, context, &self.related(table)?.table, index, &values).await?;
-                }
-                Event::Left { table, referrer, old, new } => {
-                    self.left(cx, context, runtime, self.related(table)?, referrer, (&old, new.as_deref()))
-                        .await?;
-                }
-            }
-        }
-        Ok(())
-    }
-
-    async fn left(
-        &mut self,
-        cx: &Cx,
-        context: &ExecContext,
-        runtime: &Shared,
-        parent: &Related,
-        referrer: usize,
-        (old, new): (&[Datum], Option<&[Datum]>),
-    ) -> Result<()> {
-        let Referrer { table, key } = &parent.referrers[referrer];
-        let action = if new.is_some() { key.on_update } else { key.on_delete };
-        if matches!(action, Action::NoAction | Action::Restrict) {
-            return must_be_free(cx, context, self.relations, (parent, referrer), action, old).await;
-        }
-        let child = self.related(*table)?;
-        let target = Target::new(context, &child.table);
-        let Some(wanted) = converted(old, &parent.table, &key.target_columns, &child.table, &key.columns)
-        else {
-            return Ok(());
-        };
-        for row_key in referring(cx, context, &child.table, &key.columns, &wanted).await? {
-            cx.charge(256).await?;
-            target.lock(cx, child.table.tree, &row_key, RowLock::Update).await?;
-            let newest = target.newest(cx, child.table.tree, &row_key, ReadMode::Current).await?;
-            let Newest::Row(bytes, is_newer) = newest else { continue };
-            let row = target.decode(&bytes)?;
-            if !same(&pick(&row, &key.columns), &wanted) {
-                continue;
-            }
-            if is_newer && context.txn.isolation() != Isolation::ReadCommitted {
-                return Err(changed_concurrently("update"));
-            }
-            let new =
-                new.map(|new| converted(new, &parent.table, &key.target_columns, &child.table, &key.columns));
-            if action == Action::Cascade && new.is_none() {
-                target.delete_row(cx, &row_key, &row).await?;
-                self.deleted(&child.table, &row)?;
-                continue;
-            }
-            let mut new_row = row.clone();
-            match (action, new) {
-                (Action::Cascade, Some(new)) => {
-                    let new = new.ok_or_else(|| out_of_range(&child.table, key))?;
-                    for (&column, value) in key.columns.iter().zip(new) {
-                        new_row[column] = value;
-                    }
-                }
-                (action, new) => {
-                    let some = if new.is_none() { &key.delete_columns } else { &Vec::new() };
-                    for &column in if some.is_empty() { &key.columns } else { some } {
-                        new_row[column] = match action {
-                            Action::SetDefault => {
-                                let default = &child.defaults[column];
-                                reserve_sequences(cx, runtime, std::slice::from_ref(default), 1).await?;
-                                runtime.evaluate(cx, |context| eval::constant(default, context)).await?
-                            }
-                            _ => Datum::Null,
-                        };
-                    }
-                }
-            }
-            if let Some(root) = &child.root {
-                let found = RowsToChange { keys: vec![row_key.clone()], rows: vec![row.clone()] };
-                let mut beside = Some(Referential::new(self.relations));
-                let spread = PartitionedWrite::new(context, root);
-                // As in `settle`, what comes of it is done after what waits already.
-                let moved =
-                    Box::pin(spread.move_row(cx, &child.table, &found, &new_row, runtime, &mut beside));
-                if moved.await? {
-                    self.queue.extend(beside.into_iter().flat_map(|it| it.queue));
-                    continue;
-                }
-            }
-            let (keys, rows, mut new_rows) = ([row_key], [row], [new_row]);
-            let rules = (child.generated.as_slice(), child.checks.as_slice());
-            replace_rows(cx, &target, rules, (&keys, &rows), &mut new_rows, runtime).await?;
-            self.updated(&child.table, &rows[0], &new_rows[0])?;
-            if action == Action::SetDefault {
-                // The same value again must be there, too.
-                let place = child.table.foreign_keys.iter().position(|it| it.name == key.name);
-                let place = place.ok_or_else(|| Error::internal("a foreign key that is not its table's"))?;
-                let values = pick(&new_rows[0], &key.columns);
-                self.queue.push_back(Event::Refers { table: child.table.id.0, key: place, values });
-            }
-        }
-        Ok(())
-    }
 }
 
 /// Errors: 23503 when a row refers to a key that went, and, without RESTRICT, did not come back.
-async fn must_be_free(
+pub(super) async fn must_be_free(
     cx: &Cx,
     context: &ExecContext,
     relations: &Relations,
@@ -406,16 +270,16 @@ async fn must_be_free(
     Ok(())
 }
 
-fn pick(row: &[Datum], ordinals: &[usize]) -> Vec<Datum> {
+pub(super) fn pick(row: &[Datum], ordinals: &[usize]) -> Vec<Datum> {
     ordinals.iter().map(|&ordinal| row[ordinal].clone()).collect()
 }
 
-fn same(one: &[Datum], other: &[Datum]) -> bool {
+pub(super) fn same(one: &[Datum], other: &[Datum]) -> bool {
     one.iter().zip(other).all(|(a, b)| a.is_null() == b.is_null() && a.order(b).is_eq())
 }
 
 /// The values as those of other columns; `None` where one does not fit: then no row there has it.
-fn converted(
+pub(super) fn converted(
     values: &[Datum],
     from: &Table,
     from_columns: &[usize],
@@ -461,7 +325,7 @@ fn convert_text(value: &str, from: SqlType, to: SqlType) -> Option<String> {
 }
 
 /// Errors: 23503 unless the values are NULL or a row of `target` has them; its key is locked then (FK1).
-async fn must_refer(
+pub(super) async fn must_refer(
     cx: &Cx,
     context: &ExecContext,
     table: &Arc<Table>,
@@ -524,7 +388,7 @@ async fn find_any(
 
 /// Errors: 23505 when more than one row has these values in the columns of an index. They are locked first, as a key, so of two
 /// transactions with one value each the later one waits, and sees both.
-async fn must_be_one(
+pub(super) async fn must_be_one(
     cx: &Cx,
     context: &ExecContext,
     table: &Arc<Table>,
@@ -578,7 +442,7 @@ async fn find(
 }
 
 /// The tree whose keys are exactly these columns, and their order in it.
-fn key_tree(table: &Table, columns: &[usize]) -> Result<(TreeId, Vec<(usize, bool)>)> {
+pub(crate) fn key_tree(table: &Table, columns: &[usize]) -> Result<KeyPath> {
     let is_same =
         |other: &[usize]| other.len() == columns.len() && other.iter().all(|it| columns.contains(it));
     if is_same(&table.primary_key) {
@@ -591,6 +455,20 @@ fn key_tree(table: &Table, columns: &[usize]) -> Result<(TreeId, Vec<(usize, boo
         }
     }
     Err(Error::internal("a foreign key without the key that it refers to"))
+}
+
+/// A tree, and the ordinal and direction of each of its key columns.
+pub(crate) type KeyPath = (TreeId, Vec<(usize, bool)>);
+
+/// A tree of all rows whose keys begin with these columns.
+pub(crate) fn prefix_tree(table: &Table, columns: &[usize]) -> Option<KeyPath> {
+    let primary: KeyPath = (table.tree, table.primary_key.iter().map(|&ordinal| (ordinal, false)).collect());
+    let indexes = table.readable_indexes().map(|it| &table.indexes[it]).filter(|it| it.predicate.is_none());
+    let indexes = indexes
+        .map(|index| (index.tree, index.columns.iter().map(|it| (it.ordinal, it.descending)).collect()));
+    let has_all =
+        |first: &[(usize, bool)]| columns.iter().all(|column| first.iter().any(|it| it.0 == *column));
+    [primary].into_iter().chain(indexes).find(|it| it.1.get(..columns.len()).is_some_and(has_all))
 }
 
 /// Keys and values of a scan.
@@ -610,26 +488,14 @@ impl RowSink for Pairs {
 
 /// The keys of the rows that have these values in these columns, in their newest versions: through an index that begins with the
 /// columns, if there is one, else by looking at all rows.
-async fn referring(
+pub(super) async fn referring(
     cx: &Cx,
     context: &ExecContext,
     table: &Arc<Table>,
     columns: &[usize],
     values: &[Datum],
 ) -> Result<Vec<Vec<u8>>> {
-    let begins = |ordinals: &[usize]| {
-        ordinals.len() >= columns.len() && ordinals[..columns.len()].iter().all(|it| columns.contains(it))
-    };
-    let mut path: Option<(TreeId, Vec<(usize, bool)>)> = None;
-    if begins(&table.primary_key) {
-        path = Some((table.tree, table.primary_key.iter().map(|&ordinal| (ordinal, false)).collect()));
-    }
-    for index in table.indexes.iter().filter(|index| index.predicate.is_none()) {
-        let ordinals: Vec<usize> = index.columns.iter().map(|column| column.ordinal).collect();
-        if path.is_none() && begins(&ordinals) {
-            path = Some((index.tree, index.columns.iter().map(|it| (it.ordinal, it.descending)).collect()));
-        }
-    }
+    let path = prefix_tree(table, columns);
     let (tree, mut range) = (path.as_ref().map_or(table.tree, |path| path.0), KeyRange::all());
     if let Some((_, order)) = &path {
         let mut prefix = Vec::new();
@@ -693,9 +559,4 @@ fn still_referenced(parent: &Table, child: &Table, key: &ForeignKey, old: &[Datu
     let shown = shown_key(parent, &key.target_columns, old);
     let detail = format!("Key {shown} is still referenced from table \"{}\".", child.name);
     of_constraint(Error::new(SqlState::FOREIGN_KEY_VIOLATION, message).with_detail(detail), child, &key.name)
-}
-
-fn out_of_range(child: &Table, key: &ForeignKey) -> Error {
-    let ty = child.columns[key.columns[0]].ty;
-    Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("{} out of range", ty.name()))
 }

@@ -2,14 +2,15 @@
 
 use super::check::Checks;
 use super::conflict::{Outcome, Upsert};
-use super::foreign::Referential;
-use super::partitioned::PartitionedWrite;
+use super::tables::{TableChange, Tables};
+use super::writer::RowWriter;
+
 use super::target::Target;
 use super::unique::{Conflict, mode};
-use super::{asks_sequences, changed_concurrently, refuse_late_sequences, returned, rows_of};
+use super::{changed_concurrently, rows_of};
 use crate::filter::select;
 use crate::project::computed;
-use crate::{Batch, DmlOutcome, ExecContext, Query, Shared};
+use crate::{Batch, ExecContext, Query};
 use arrow_array::types::Int64Type;
 use arrow_array::{Array, ArrayRef};
 use orrery_base::kv::{Isolation, Lookup, RowLock};
@@ -17,7 +18,7 @@ use orrery_base::limits::BATCH_ROW_COUNT;
 use orrery_base::{Cx, Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::eval;
-use orrery_expr::functions::{EvalContext, SequenceRange, Value};
+use orrery_expr::functions::{SequenceRange, Value};
 use orrery_expr::key_columns::KeyColumns;
 use orrery_plan::{Arbiters, Insert, Op, Plan, Written};
 use orrery_types::SqlType;
@@ -25,40 +26,6 @@ use orrery_types::catalog::Column;
 use orrery_types::columns::{self, datum_at};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
-
-pub(super) async fn run(cx: &Cx, context: &ExecContext, statement: &Insert) -> Result<DmlOutcome> {
-    if let Some(members) = &statement.members {
-        return super::partitioned::insert(cx, context, statement, members).await;
-    }
-    let target = Target::new(context, &statement.table);
-    let mut source = Query::open(statement.source.clone(), context.clone());
-    let runtime = source.start(cx).await?;
-    let generated = statement.generated.iter().map(|it| &it.1);
-    source.pace_for(generated.chain(statement.returning.iter().flat_map(|it| &it.exprs)));
-    let (mut row_count, mut returning) = (0, Vec::new());
-    let asks_sequences = asks_sequences(statement.returning.as_ref());
-    let mut upsert = Upsert::of(statement);
-    let mut referential = statement.relations.as_ref().map(Referential::new);
-    while let Some(batch) = source.next(cx).await? {
-        let inserted =
-            insert_batch(cx, &target, statement, &batch, &runtime, upsert.as_mut(), referential.as_mut())
-                .await?;
-        if let Some(referential) = referential.as_mut().filter(|it| it.is_apart(target.table)) {
-            referential.settle(cx, context, &runtime).await?;
-        }
-        row_count += inserted.row_count;
-        refuse_late_sequences(asks_sequences, row_count)?;
-        let beside = inserted.changed_by(context);
-        let given = |context: &EvalContext<'_>| {
-            returned(statement.returning.as_ref(), &inserted.rows, &target.types, beside.as_slice(), context)
-        };
-        returning.extend(runtime.evaluate(cx, given).await?);
-    }
-    if let Some(referential) = &mut referential {
-        referential.settle(cx, context, &runtime).await?;
-    }
-    Ok(DmlOutcome::Done { row_count, returning })
-}
 
 /// Runs `INSERT … VALUES` of one row for each row of `params` (of the source's parameter types), as one statement; `None`
 /// when the statement is of another shape. RETURNING gives nothing here.
@@ -74,11 +41,11 @@ pub(super) async fn run_many(
         return Ok(None);
     };
     let exprs: Vec<Expr> = row.iter().map(|expr| expr.clone().params_as_columns()).collect();
-    let target = Target::new(context, &statement.table);
+
     let runtime = Query::open(statement.source.clone(), context.clone()).start(cx).await?;
     let mut row_count = 0;
-    let mut referential = statement.relations.as_ref().map(Referential::new);
-    let mut spread = statement.members.as_ref().map(|members| PartitionedWrite::new(context, members));
+    let mut writer = RowWriter::new(&runtime, statement.relations.as_ref());
+    let mut tables = Tables::new(context, TableChange::of_insert(statement), statement.members.as_deref());
     for start in (0..params.row_count).step_by(BATCH_ROW_COUNT) {
         let part_count = BATCH_ROW_COUNT.min(params.row_count - start);
         let part: Vec<_> = params.columns.iter().map(|column| column.slice(start, part_count)).collect();
@@ -89,16 +56,9 @@ pub(super) async fn run_many(
             let mask = eval::filter_mask(predicate, &batch.columns, part_count, &runtime.eval())?;
             batch = select(&batch, &mask)?;
         }
-        if let Some(spread) = &mut spread {
-            row_count += spread.insert(cx, &batch, &runtime, &mut referential).await?.0;
-            continue;
-        }
-        let inserted = insert_batch(cx, &target, statement, &batch, &runtime, None, referential.as_mut());
-        row_count += inserted.await?.row_count;
+        row_count += tables.insert(cx, &mut writer, &batch).await?.row_count;
     }
-    if let Some(referential) = &mut referential {
-        referential.settle(cx, context, &runtime).await?;
-    }
+    writer.settle(cx).await?;
     Ok(Some(row_count))
 }
 
@@ -135,7 +95,7 @@ pub(super) struct Inserted {
 
 impl Inserted {
     /// What `xmax` is after the rows' columns: the transaction that changed a row that was there, or 0.
-    fn changed_by(&self, context: &ExecContext) -> Option<ArrayRef> {
+    pub(super) fn changed_by(&self, context: &ExecContext) -> Option<ArrayRef> {
         let txn = context.txn.id().0 as i64;
         let by = |is_new: &bool| if *is_new { 0 } else { txn };
         let has_any = !self.are_new.is_empty();
@@ -147,25 +107,18 @@ impl Inserted {
 pub(super) async fn insert_batch(
     cx: &Cx,
     target: &Target<'_>,
-    statement: &Insert,
+    statement: TableChange<'_>,
     batch: &Batch,
-    runtime: &Shared,
+    writer: &mut RowWriter<'_>,
     mut upsert: Option<&mut Upsert<'_>>,
-    mut referential: Option<&mut Referential<'_>>,
 ) -> Result<Inserted> {
     target.context.spill_writes(cx, target.table).await?;
     let mut ids = RowIds::reserve(cx, target, batch.row_count).await?;
-    // The members of a table share what foreign keys ask.
-    if referential.is_none() && is_plain(target, statement, batch) {
+    if !writer.has_hooks(statement.rules) && is_plain(target, statement, batch) {
         return insert_plain(cx, target, batch, &mut ids).await;
     }
     let mut columns = batch.columns.clone();
-    for (ordinal, expr) in &statement.generated {
-        columns[*ordinal] = eval::evaluate_array(expr, &columns, batch.row_count, &runtime.eval())?;
-    }
-    let checks =
-        Checks::of_written(cx, runtime, (&statement.checks, Written::Inserted), &columns, batch.row_count)
-            .await?;
+    let checks = writer.before(cx, statement.rules, Written::Inserted, &mut columns, batch.row_count).await?;
     let rows = rows_of(&columns, &target.types, batch.row_count)?;
     let mut inserted = Inserted::default();
     let (mut key, mut scratch) = (Vec::new(), Vec::new());
@@ -180,8 +133,7 @@ pub(super) async fn insert_batch(
         let row_id = ids.is_some();
         if let Some(upsert) = &mut upsert {
             let proposed = (key.as_slice(), row, row_id);
-            let outcome =
-                upsert.put(cx, target, proposed, runtime, (referential.as_deref_mut(), &mut scratch)).await?;
+            let outcome = upsert.put(cx, target, proposed, writer, &mut scratch).await?;
             let is_new = matches!(outcome, Outcome::New(_));
             if let Outcome::New(row) | Outcome::Changed(row) = outcome {
                 inserted.row_count += 1;
@@ -194,8 +146,7 @@ pub(super) async fn insert_batch(
         }
         // A row that is skipped leaves no lock on the key that it found.
         let before = statement.skip.as_ref().map(|_| target.context.txn.savepoint());
-        let conflict =
-            put_new_row(cx, target, &key, &row, row_id, statement.skip.as_ref(), &mut scratch).await?;
+        let conflict = writer.insert(cx, target, (&key, &row), statement.skip, &mut scratch).await?;
         if let Some(conflict) = conflict {
             if let Some(before) = before {
                 target.context.txn.rollback_to(before);
@@ -205,9 +156,7 @@ pub(super) async fn insert_batch(
             }
             continue;
         }
-        if let Some(referential) = &mut referential {
-            referential.inserted(target.table, &row)?;
-        }
+
         inserted.row_count += 1;
         if statement.returning.is_some() {
             inserted.rows.push(row);
@@ -218,20 +167,17 @@ pub(super) async fn insert_batch(
 
 /// Whether a batch's rows can go from its columns into the tree without being values in between: nothing is to be evaluated over
 /// them, kept of them or written beside them.
-fn is_plain(target: &Target<'_>, statement: &Insert, batch: &Batch) -> bool {
+fn is_plain(target: &Target<'_>, statement: TableChange<'_>, batch: &Batch) -> bool {
     let is_laid_out =
         batch.columns.iter().zip(&target.types).all(|(column, ty)| column.data_type() == &ty.arrow());
-    statement.checks.is_empty()
-        && statement.generated.is_empty()
-        && statement.skip.is_none()
+    statement.skip.is_none()
         && statement.returning.is_none()
-        && statement.relations.is_none()
         && target.table.indexes.is_empty()
         && !target.context.parts.as_ref().is_some_and(|parts| parts.remembers_rows())
         && is_laid_out
 }
 
-/// Inserts the rows of a plain batch. As on the short path of point statements (PNT1 of `exec::point`), a row that does not surely
+/// Inserts the rows of a plain batch. A row that does not surely
 /// succeed at once is the general path's, which waits for it or raises its error.
 async fn insert_plain(
     cx: &Cx,

@@ -3,88 +3,101 @@
 //!
 //! Invariant MRG1: no row is changed twice by one statement (21000).
 
-use super::change::{RowsToChange, assign, assigned_exprs, lock_rows, replace_rows, update_lock};
-use super::foreign::Referential;
-use super::insert::insert_batch;
-use super::target::Target;
+use super::tables::{Changed, Tables};
+use super::writer::RowWriter;
 use crate::partition::take;
 use crate::query::reserve_sequences;
-use crate::{Batch, DmlOutcome, ExecContext, Query, Shared};
+use crate::{Batch, Shared};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int32Type;
 use arrow_array::{BinaryArray, UInt32Array};
-use orrery_base::kv::RowLock;
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::eval;
-use orrery_plan::{Insert, Merge, MergeAction, Plan};
+use orrery_expr::functions::EvalContext;
+use orrery_plan::MergeAction;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
-/// One statement under way.
-struct Merging<'a> {
-    statement: &'a Merge,
-    target: Target<'a>,
-    /// What the inserted rows are subject to.
-    insert: Insert,
-    referential: Option<Referential<'a>>,
-    /// Keys of the rows that were changed (MRG1).
-    touched: BTreeSet<Vec<u8>>,
-}
+/// The places and keys of the rows that were changed (MRG1).
+pub(super) type Touched = BTreeSet<(usize, Vec<u8>)>;
 
-pub(super) async fn run(cx: &Cx, context: &ExecContext, statement: &Merge) -> Result<DmlOutcome> {
-    if let Some(members) = &statement.members {
-        return super::partitioned::merge(cx, context, statement, members).await;
-    }
-    let mut merging = Merging {
-        statement,
-        target: Target::new(context, &statement.table),
-        insert: insert_of(statement),
-        referential: statement.relations.as_ref().map(Referential::new),
-        touched: BTreeSet::new(),
-    };
-    let mut source = Query::open(statement.source.clone(), context.clone());
-    let runtime = source.start(cx).await?;
-    source.pace_for(statement.actions.iter().flat_map(|action| match action {
-        MergeAction::Update(assignments) => assignments.iter().map(|it| &it.1).collect(),
-        MergeAction::Insert(values) => values.iter().collect(),
-        MergeAction::Nothing | MergeAction::Delete => Vec::new(),
-    }));
-    let mut row_count = 0;
-    while let Some(batch) = source.next(cx).await? {
-        context.spill_writes(cx, &statement.table).await?;
-        // Deleted rows free their keys for inserted ones.
-        for kind in 0..3 {
-            for (at, action) in statement.actions.iter().enumerate() {
-                if kind_of(action) != Some(kind) {
-                    continue;
-                }
-                let part = part_of(&batch, merging.target.types.len() + 1, at + 1)?;
-                if part.row_count == 0 {
-                    continue;
-                }
-                let Some(count) = merging.act(cx, action, &part, &runtime).await? else {
-                    return Ok(DmlOutcome::Restart);
-                };
-                row_count += count;
+/// Applies the actions to a batch. `None`: the statement must start again.
+pub(super) async fn apply(
+    cx: &Cx,
+    tables: &mut Tables<'_>,
+    writer: &mut RowWriter<'_>,
+    actions: &[MergeAction],
+    batch: &Batch,
+    touched: &mut Touched,
+) -> Result<Option<Changed>> {
+    let (mut changed, key_column) = (Changed::default(), tables.key_column());
+    // Deleted rows free their keys for inserted ones.
+    let mut order: Vec<(usize, usize)> =
+        actions.iter().enumerate().filter_map(|(at, it)| Some((kind_of(it)?, at))).collect();
+    order.sort_unstable();
+    for (_, at) in order {
+        let mut chosen = part_of(batch, key_column + 1, at + 1)?;
+        if chosen.row_count == 0 {
+            continue;
+        }
+        if let MergeAction::Insert(row) = &actions[at] {
+            let rows = inserted_rows(cx, row, &chosen, key_column, writer.runtime).await?;
+            changed.add(tables.insert(cx, writer, &rows).await?);
+            continue;
+        }
+        chosen.columns.remove(key_column + 1);
+        for rows in tables.runs(chosen)? {
+            // Before it is looked for: what this statement took away would seem to have gone meanwhile.
+            let keys: &BinaryArray = rows.batch.columns[key_column].as_binary();
+            if keys.iter().flatten().any(|key| {
+                tables.target(rows.place).is_touched(key) || !touched.insert((rows.place, key.to_vec()))
+            }) {
+                return Err(changed_twice());
             }
+            let assignments = if let MergeAction::Update(it) = &tables.change(rows.place).actions[at] {
+                Some(&it[..])
+            } else {
+                None
+            };
+            let Some(more) = tables.update_or_delete(cx, writer, &rows, assignments).await? else {
+                return Ok(None);
+            };
+            changed.add(more);
         }
     }
-    if let Some(referential) = &mut merging.referential {
-        referential.settle(cx, context, &runtime).await?;
+    Ok(Some(changed))
+}
+
+/// The rows that MERGE inserts, with the columns of the named table.
+async fn inserted_rows(
+    cx: &Cx,
+    row: &[Expr],
+    chosen: &Batch,
+    width: usize,
+    runtime: &Shared,
+) -> Result<Batch> {
+    let row_count = chosen.row_count;
+    let mut columns = chosen.columns[..width].to_vec();
+    columns.extend_from_slice(&chosen.columns[width + 2..]);
+    if row.iter().map(Expr::sequence_call_count).sum::<usize>() > 1 {
+        return Err(Error::unsupported("several sequence functions in one INSERT of MERGE"));
     }
-    Ok(DmlOutcome::Done { row_count, returning: Vec::new() })
+    reserve_sequences(cx, runtime, row, row_count).await?;
+    let compute = |context: &EvalContext<'_>| {
+        row.iter().map(|expr| eval::evaluate_array(expr, &columns, row_count, context)).collect::<Result<_>>()
+    };
+    Ok(Batch { columns: runtime.evaluate(cx, compute).await?, row_count })
 }
 
 /// 21000
-pub(super) fn changed_twice() -> Error {
+fn changed_twice() -> Error {
     let message = "MERGE command cannot affect row a second time";
     let hint = "Ensure that not more than one source row matches any one target row.";
     Error::new(SqlState::CARDINALITY_VIOLATION, message).with_hint(hint)
 }
 
 /// In which order the actions of a batch are taken.
-pub(super) fn kind_of(action: &MergeAction) -> Option<usize> {
+fn kind_of(action: &MergeAction) -> Option<usize> {
     match action {
         MergeAction::Nothing => None,
         MergeAction::Delete => Some(0),
@@ -94,95 +107,8 @@ pub(super) fn kind_of(action: &MergeAction) -> Option<usize> {
 }
 
 /// The rows to which a clause applies: those whose `column` is its number.
-pub(super) fn part_of(batch: &Batch, column: usize, number: usize) -> Result<Batch> {
+fn part_of(batch: &Batch, column: usize, number: usize) -> Result<Batch> {
     let choices = batch.columns[column].as_primitive::<Int32Type>().values();
     let chosen = choices.iter().enumerate().filter(|(_, choice)| **choice as usize == number);
     take(batch, &UInt32Array::from(chosen.map(|(row, _)| row as u32).collect::<Vec<_>>()))
-}
-
-impl Merging<'_> {
-    /// Does one thing to the rows of a batch; how many there were. `None`: the statement must start again.
-    async fn act(
-        &mut self,
-        cx: &Cx,
-        action: &MergeAction,
-        part: &Batch,
-        runtime: &Arc<Shared>,
-    ) -> Result<Option<u64>> {
-        let width = self.target.types.len();
-        let beside = &part.columns[width + 2..];
-        let lock = match action {
-            MergeAction::Nothing => return Ok(Some(0)),
-            MergeAction::Insert(row) => return self.insert(cx, row, part, runtime).await.map(Some),
-            MergeAction::Update(assignments) => update_lock(&self.statement.table, assignments),
-            MergeAction::Delete => RowLock::Update,
-        };
-        // Before it is looked for: what this statement took away would seem to have gone meanwhile.
-        let keys: &BinaryArray = part.columns[width].as_binary();
-        let mut keys = keys.iter().flatten();
-        if keys.any(|key| self.target.is_touched(key) || !self.touched.insert(key.to_vec())) {
-            return Err(changed_twice());
-        }
-        let found = lock_rows(cx, &self.target, None, part, lock, &runtime.eval()).await?;
-        let Some(RowsToChange { keys, rows }) = found else { return Ok(None) };
-        if let MergeAction::Update(assignments) = action {
-            reserve_sequences(cx, runtime, &assigned_exprs(assignments)?, rows.len()).await?;
-            let target = &self.target;
-            let assigned = |context: &orrery_expr::functions::EvalContext<'_>| {
-                assign(target, assignments, &rows, beside, context)
-            };
-            let mut new_rows = runtime.evaluate(cx, assigned).await?;
-            let rules = (self.statement.generated.as_slice(), self.statement.checks.as_slice());
-            replace_rows(cx, target, rules, (&keys, &rows), &mut new_rows, runtime).await?;
-            if let Some(referential) = &mut self.referential {
-                for (row, new_row) in rows.iter().zip(&new_rows) {
-                    referential.updated(self.target.table, row, new_row)?;
-                }
-            }
-        } else {
-            for (key, row) in keys.iter().zip(&rows) {
-                cx.charge(256).await?;
-                self.target.delete_row(cx, key, row).await?;
-                if let Some(referential) = &mut self.referential {
-                    referential.deleted(self.target.table, row)?;
-                }
-            }
-        }
-        Ok(Some(rows.len() as u64))
-    }
-
-    async fn insert(&mut self, cx: &Cx, row: &[Expr], part: &Batch, runtime: &Arc<Shared>) -> Result<u64> {
-        let width = self.target.types.len();
-        let mut columns = part.columns[..width].to_vec();
-        columns.extend_from_slice(&part.columns[width + 2..]);
-        if row.iter().map(Expr::sequence_call_count).sum::<usize>() > 1 {
-            return Err(Error::unsupported("several sequence functions in one INSERT of MERGE"));
-        }
-        reserve_sequences(cx, runtime, row, part.row_count).await?;
-        let compute = |context: &orrery_expr::functions::EvalContext<'_>| {
-            let value = |expr| eval::evaluate_array(expr, &columns, part.row_count, context);
-            row.iter().map(value).collect::<Result<Vec<_>>>()
-        };
-        let columns = runtime.evaluate(cx, compute).await?;
-        let batch = Batch { columns, row_count: part.row_count };
-        let referential = self.referential.as_mut();
-        let inserted =
-            insert_batch(cx, &self.target, &self.insert, &batch, runtime, None, referential).await?;
-        Ok(inserted.row_count)
-    }
-}
-
-/// The INSERT that the rows are put in by; its source is never run.
-fn insert_of(merge: &Merge) -> Insert {
-    Insert {
-        table: merge.table.clone(),
-        source: Arc::new(Plan::empty()),
-        generated: merge.generated.clone(),
-        checks: merge.checks.clone(),
-        skip: None,
-        conflict_update: None,
-        relations: merge.relations.clone(),
-        returning: None,
-        members: None,
-    }
 }

@@ -9,6 +9,7 @@
 //!   lock holds until the end of the transaction.
 //! - DML4: constraints are checked on the newest versions (`Current` reads), never on the snapshot.
 
+mod actions;
 mod change;
 mod check;
 mod conflict;
@@ -18,9 +19,13 @@ mod insert;
 mod merge;
 mod partitioned;
 mod parts;
+mod tables;
 mod target;
 mod unique;
+mod writer;
 
+pub(super) use change::update_lock;
+pub(super) use foreign::{Event, KeyPath, key_tree, prefix_tree};
 pub(super) use target::{Newest, Target};
 
 pub use check::violated_domain;
@@ -30,26 +35,74 @@ pub use parts::Parts;
 pub use unique::repeated;
 
 use super::{Batch, DmlOutcome, ExecContext};
+use crate::Query;
 use arrow_array::ArrayRef;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
 use orrery_expr::eval;
 use orrery_expr::functions::EvalContext;
-use orrery_plan::{Delete, Insert, Merge, Returning, Update};
+use orrery_plan::Statement;
+use orrery_plan::{Insert, Returning};
 use orrery_types::SqlType;
 use orrery_types::columns::{array_of, datum_at};
 use orrery_types::datum::Datum;
+use tables::{Changed, TableChange, Tables};
+use writer::RowWriter;
 
-/// Runs INSERT. Errors: 23502, 23505, 23514, what the source raises; 40001 for a conflict that the snapshot cannot see.
-pub fn insert<'a>(
+/// Runs INSERT, UPDATE, DELETE or MERGE. Errors: 23502, 23505, 23514, what the source raises; 21000 for a row that would be changed twice;
+/// 40001 above READ COMMITTED for a row that changed since the snapshot.
+pub fn change<'a>(
     cx: &'a Cx,
     context: &'a ExecContext,
-    statement: &'a Insert,
+    statement: &'a Statement,
 ) -> BoxFuture<'a, Result<DmlOutcome>> {
-    Box::pin(insert::run(cx, context, statement))
+    Box::pin(run(cx, context, statement))
+}
+
+async fn run(cx: &Cx, context: &ExecContext, statement: &Statement) -> Result<DmlOutcome> {
+    let (named, source) =
+        TableChange::of(statement).ok_or_else(|| Error::internal("a statement that changes no table"))?;
+    let mut source = Query::open(source.clone(), context.clone());
+    let runtime = source.start(cx).await?;
+    source.pace_for(named.computed());
+    let mut writer = RowWriter::new(&runtime, statement.relations());
+    let mut tables = Tables::new(context, named, statement.members().map(|it| &**it));
+    let (mut changed, mut touched) = (Changed::default(), merge::Touched::new());
+    while let Some(batch) = source.next(cx).await? {
+        match statement {
+            Statement::Insert(_) => {
+                changed.add(tables.insert(cx, &mut writer, &batch).await?);
+                // The queue of a large load stays short.
+                if statement.members().is_none()
+                    && writer.referential.as_ref().is_some_and(|it| it.is_apart(named.table))
+                {
+                    writer.settle(cx).await?;
+                }
+            }
+            Statement::Merge(_) => {
+                match merge::apply(cx, &mut tables, &mut writer, named.actions, &batch, &mut touched).await? {
+                    Some(more) => changed.add(more),
+                    None => return Ok(DmlOutcome::Restart),
+                }
+            }
+            _ => {
+                for rows in tables.runs(batch)? {
+                    let assignments = matches!(statement, Statement::Update(_))
+                        .then(|| tables.change(rows.place).assignments);
+                    match tables.update_or_delete(cx, &mut writer, &rows, assignments).await? {
+                        Some(more) => changed.add(more),
+                        None => return Ok(DmlOutcome::Restart),
+                    }
+                }
+            }
+        }
+        refuse_late_sequences(asks_sequences(named.returning), changed.row_count)?;
+    }
+    writer.settle(cx).await?;
+    Ok(DmlOutcome::Done { row_count: changed.row_count, returning: changed.returning })
 }
 
 /// Runs INSERT once for each row of parameters, as one statement ([`crate::cast_param_columns`] makes them); `None`
-/// when only a loop over the rows can do it. Errors: as [`insert`].
+/// when only a loop over the rows can do it. Errors: as [`change()`].
 pub fn insert_many<'a>(
     cx: &'a Cx,
     context: &'a ExecContext,
@@ -57,33 +110,6 @@ pub fn insert_many<'a>(
     params: &'a Batch,
 ) -> BoxFuture<'a, Result<Option<u64>>> {
     Box::pin(insert::run_many(cx, context, statement, params))
-}
-
-/// Runs UPDATE. Errors: as INSERT; 40001 above READ COMMITTED when a row changed since the snapshot.
-pub fn update<'a>(
-    cx: &'a Cx,
-    context: &'a ExecContext,
-    statement: &'a Update,
-) -> BoxFuture<'a, Result<DmlOutcome>> {
-    Box::pin(change::update(cx, context, statement))
-}
-
-/// Runs DELETE. Errors: as UPDATE.
-pub fn delete<'a>(
-    cx: &'a Cx,
-    context: &'a ExecContext,
-    statement: &'a Delete,
-) -> BoxFuture<'a, Result<DmlOutcome>> {
-    Box::pin(change::delete(cx, context, statement))
-}
-
-/// Runs MERGE. Errors: as UPDATE and INSERT; 21000 for a row that two rows of the source change.
-pub fn merge<'a>(
-    cx: &'a Cx,
-    context: &'a ExecContext,
-    statement: &'a Merge,
-) -> BoxFuture<'a, Result<DmlOutcome>> {
-    Box::pin(merge::run(cx, context, statement))
 }
 
 /// The rows of some columns, as values.

@@ -6,7 +6,8 @@
 //! - CTE2: foreign keys and deferrable UNIQUE constraints are held against the result of all parts: a part may refer to rows
 //!   that another brings.
 
-use super::foreign::{Event, Referential};
+use super::foreign::Event;
+use super::writer::RowWriter;
 use crate::{ExecContext, Query};
 use orrery_base::task::lock;
 use orrery_base::{Cx, Result, TreeId};
@@ -61,7 +62,9 @@ impl Parts {
         }
         let runtime = Query::open(Arc::new(Plan::empty()), context.clone()).start(cx).await?;
         for (relations, events) in waiting {
-            Referential::of(&relations, events).work_off(cx, context, &runtime).await?;
+            let mut writer = RowWriter::new(&runtime, Some(&relations));
+            writer.enqueue(events);
+            writer.work_off(cx).await?;
         }
         Ok(())
     }

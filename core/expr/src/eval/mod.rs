@@ -5,7 +5,7 @@
 
 mod lists;
 mod selection;
-pub mod single;
+
 pub mod sizes;
 pub mod subquery;
 

@@ -44,6 +44,11 @@ impl Scalar {
         self.name == "statement_timestamp" || super::asks_running(self)
     }
 
+    /// Whether it is volatile only in that it draws a UUID, so that nobody notices a call whose result is discarded.
+    pub fn draws_uuid(&self) -> bool {
+        matches!(self.name, "gen_random_uuid" | "uuid_generate_v4")
+    }
+
     /// Whether it changes something beside its result: a sequence, a lock, another session, what is drawn next.
     pub fn has_effect(&self) -> bool {
         matches!(self.name, "nextval" | "setval" | "setseed") || super::asks_advisory(self)
@@ -73,6 +78,15 @@ impl Aggregate {
                 | "stddev_samp"
                 | "stddev_pop"
         )
+    }
+
+    /// For `min` and `max`: whether it is `max`.
+    pub fn is_maximum(&self) -> Option<bool> {
+        matches!(self.name, "min" | "max").then(|| self.name == "max")
+    }
+
+    pub fn is_count(&self) -> bool {
+        self.name == "count"
     }
 
     /// Its result over no rows, where that is known.

@@ -22,6 +22,12 @@ pub enum Operator {
     LikeFolded,
     /// NOT ILIKE
     NotLikeFolded,
+    /// `~`
+    Matches,
+    /// `^@` and `starts_with`
+    StartsWith,
+    /// `= ANY (array)`
+    EqualsAny,
     /// The same value as one of another type: an `oid` as a `bigint`.
     Retype,
 }
@@ -43,6 +49,9 @@ impl Operator {
             b"!~~" => Operator::NotLike,
             b"~~*" => Operator::LikeFolded,
             b"!~~*" => Operator::NotLikeFolded,
+            b"~" => Operator::Matches,
+            b"^@" | b"starts_with" => Operator::StartsWith,
+            b"= any" => Operator::EqualsAny,
             b"retype" => Operator::Retype,
             _ => return None,
         })

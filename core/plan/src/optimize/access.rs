@@ -1,6 +1,6 @@
 //! Ways into one table: its own tree, bounded by the primary key, or a secondary index.
 
-use super::bounds::{column_bound, list_bound, prefix_bounds};
+use super::bounds::{KeyPart, Matched};
 use super::cost::{Source, Step, switched};
 use super::paths::{Path, PathOp, cheapest};
 use super::statistics::{Tables, distinct_tuples, table_pages, table_rows};
@@ -8,7 +8,6 @@ use super::{ColumnSet, Planner, Wanted};
 use crate::logical::{ColumnId, LogicalKey};
 use crate::{Basis, Estimates, KeyBounds, ROW_KEY};
 use orrery_expr::Expr;
-use orrery_expr::functions::compare::Comparison;
 use orrery_types::catalog::Table;
 use orrery_types::encode;
 use std::rc::Rc;
@@ -36,19 +35,6 @@ struct Output {
     basis: Option<Arc<Basis>>,
 }
 
-/// Bounds found for a key, and which predicates they stand for.
-#[derive(Default)]
-struct Matched {
-    bounds: KeyBounds,
-    /// Positions of predicates that the bounds say completely.
-    said: Vec<usize>,
-    /// Positions of predicates that the bounds narrow.
-    narrowed: Vec<usize>,
-    /// Entries within the bounds, and what that estimate is made of.
-    visited: f64,
-    basis: Option<Arc<Basis>>,
-}
-
 /// A key column: ordinal, DESC.
 type KeyColumn = (usize, bool);
 
@@ -58,6 +44,27 @@ pub(super) fn key_columns(table: &Table, index: Option<usize>) -> Vec<KeyColumn>
         None => table.primary_key.iter().map(|ordinal| (*ordinal, false)).collect(),
         Some(index) => table.indexes[index].columns.iter().map(|it| (it.ordinal, it.descending)).collect(),
     }
+}
+
+/// The columns that order a tree's entries: equal keys of an index follow the primary key (ENC3).
+fn order_columns(table: &Table, index: Option<usize>) -> Vec<KeyColumn> {
+    let mut key = key_columns(table, index);
+    if index.is_some_and(|it| table.indexes[it].is_sparse) {
+        // The predicate is true in all entries.
+        key.pop();
+    }
+    for &ordinal in &table.primary_key {
+        if key.iter().all(|it| it.0 != ordinal) {
+            key.push((ordinal, false));
+        }
+    }
+    key
+}
+
+fn key_parts(key: Vec<KeyColumn>, columns: &[(usize, ColumnId)]) -> Vec<KeyPart> {
+    key.into_iter()
+        .map_while(|(ordinal, descending)| Some((columns.iter().find(|it| it.0 == ordinal)?.1, descending)))
+        .collect()
 }
 
 impl Planner {
@@ -72,6 +79,7 @@ impl Planner {
     ) -> Vec<Rc<Path>> {
         let mut paths = self.single_paths(table, columns, predicates, wanted, used);
         let best = cheapest(&paths, None);
+        paths.extend(self.path_with_other_nulls(table, columns, predicates, wanted, used));
         if let Some(path) = self.union_path(table, columns, predicates, used, &best) {
             paths.push(Rc::new(path));
             paths = prune(paths, wanted);
@@ -94,11 +102,10 @@ impl Planner {
         let mut paths = Vec::new();
         let indexes = self.usable_indexes(table, columns, predicates);
         for index in std::iter::once(None).chain(indexes.into_iter().map(Some)) {
-            let keys = key_columns(table, index);
-            let mut matched = self.match_bounds(table, &keys, columns, predicates);
+            let mut matched = self.match_bounds(&key_parts(key_columns(table, index), columns), predicates);
             let conditions = self.conditions_of(table, index, columns).unwrap_or_default();
             let is_whole = matched.bounds.is_unbounded() && conditions.is_empty();
-            self.count_entries(&mut matched, table, (predicates, &output), conditions, &tables);
+            let entries = self.count_entries(&mut matched, table, (predicates, &output), conditions, &tables);
             if index.is_some()
                 && is_whole
                 && wanted.order.is_empty()
@@ -107,15 +114,25 @@ impl Planner {
             {
                 continue;
             }
-            for reverse in [false, true] {
-                let path = self
-                    .access_path(table, columns, predicates, &output, index, &keys, &matched, reverse, used);
+            let keys = key_parts(order_columns(table, index), columns);
+            for reverse in [false, true].into_iter().take(1 + usize::from(!wanted.order.is_empty())) {
+                let path = self.access_path(
+                    table,
+                    columns,
+                    predicates,
+                    (&output, &entries),
+                    index,
+                    &keys,
+                    &matched,
+                    reverse,
+                    used,
+                );
                 let not_null = |id: ColumnId| {
                     columns.iter().any(|(ordinal, column)| {
                         *column == id && table.columns.get(*ordinal).is_some_and(|column| column.not_null)
                     })
                 };
-                let ordered = !wanted.order.is_empty() && path.satisfies(&wanted.order, not_null);
+                let ordered = path.sorted_prefix(&wanted.order, not_null) > 0;
                 // Backwards only for the order's sake; a whole index only for its order or for covering.
                 let useful = if reverse {
                     ordered
@@ -144,17 +161,17 @@ impl Planner {
         (predicates, output): (&[Expr], &Output),
         mut conditions: Vec<Expr>,
         tables: &Tables<'_>,
-    ) {
+    ) -> Output {
         let is_condition = |at: &usize| conditions.iter().any(|it| it.same(&predicates[*at]));
         let more: Vec<usize> =
-            (0..predicates.len()).filter(is_condition).filter(|at| !matched.said.contains(at)).collect();
-        matched.said.extend(more);
+            (0..predicates.len()).filter(is_condition).filter(|at| !matched.exact.contains(at)).collect();
+        matched.exact.extend(more);
         conditions.retain(|it| !predicates.iter().any(|predicate| predicate.same(it)));
-        let bounding = matched.said.iter().chain(&matched.narrowed).map(|at| predicates[*at].clone());
-        let bounding: Vec<Expr> = bounding.chain(conditions).collect();
+        let bounding = matched.exact.iter().chain(&matched.lossy).map(|at| predicates[*at].clone());
+        let bounding: Vec<Expr> = bounding.chain(conditions).chain(matched.implied.drain(..)).collect();
         let Output { rows, basis } = self.passing(table, &bounding, tables);
         let is_corrected = output.basis.as_ref().is_some_and(|it| it.correction != 0);
-        (matched.visited, matched.basis) = (if is_corrected { rows.max(output.rows) } else { rows }, basis);
+        Output { rows: if is_corrected { rows.max(output.rows) } else { rows }, basis }
     }
 
     #[allow(clippy::too_many_arguments, reason = "the parts of one choice")]
@@ -163,9 +180,9 @@ impl Planner {
         table: &Arc<Table>,
         columns: &[(usize, ColumnId)],
         predicates: &[Expr],
-        output: &Output,
+        (output, entries): (&Output, &Output),
         index: Option<usize>,
-        keys: &[KeyColumn],
+        keys: &[KeyPart],
         matched: &Matched,
         reverse: bool,
         used: &ColumnSet,
@@ -173,10 +190,10 @@ impl Planner {
         let filter: Vec<Expr> = predicates
             .iter()
             .enumerate()
-            .filter(|(position, _)| !matched.said.contains(position))
+            .filter(|(position, _)| !matched.exact.contains(position))
             .map(|it| it.1.clone())
             .collect();
-        let (all, visited) = (table_rows(table), matched.visited);
+        let (all, visited) = (table_rows(table), entries.rows);
         let covering = self.covers(table, index, columns, &filter, used);
         let pages = table_pages(table);
         let source = match index {
@@ -189,34 +206,31 @@ impl Planner {
                 Source::References { scattered: scattered.max(0.1) }
             }
         };
-        let descents = match &matched.bounds {
-            bounds if bounds.is_unbounded() => 0.0,
-            bounds => bounds.one_of.len().max(1) as f64,
-        };
+        let descents = self.range_count(&matched.bounds);
         let is_whole = index.is_none() && matched.bounds.is_unbounded();
         let is_on = if is_whole { self.methods.seq_scan } else { self.methods.index_scan };
         let work = self.costs.of(Step::Scan { source, visited, descents, predicates: filter.len() });
         let total = work.total + switched(is_on);
-        let equal = matched.bounds.equal.len();
-        let id_of = |ordinal: usize| columns.iter().find(|it| it.0 == ordinal).map(|it| it.1);
-        let order = keys[equal.min(keys.len())..]
-            .iter()
-            .map_while(|(ordinal, descending)| {
-                // Ascending keys have NULLs last, descending ones first; backwards turns both round.
-                let descending = *descending != reverse;
-                id_of(*ordinal).map(|column| LogicalKey { column, descending, nulls_first: descending })
-            })
-            .collect();
-        let constant = keys.iter().take(equal).filter_map(|it| id_of(it.0)).collect();
+        let are_single =
+            matched.bounds.equal.iter().flat_map(|it| std::iter::repeat_n(it.is_single(), it.width()));
+        let constant: Vec<ColumnId> =
+            keys.iter().zip(are_single).filter(|it| it.1).map(|it| it.0.0).collect();
+        // Ascending keys have NULLs last, descending ones first; backwards turns both round.
+        let key = |&(column, descending): &KeyPart| LogicalKey {
+            column,
+            descending: descending != reverse,
+            nulls_first: descending != reverse,
+        };
+        let order = keys.iter().filter(|it| !constant.contains(&it.0)).map(key).collect();
         let ids: Vec<ColumnId> = columns.iter().map(|it| it.1).filter(|id| used.contains(*id)).collect();
         Path {
             rows: output.rows,
             width: self.width(&ids),
-            startup: work.startup,
+            startup: work.startup + switched(is_on),
             total,
             order,
             constant,
-            op: PathOp::Access(Access {
+            op: PathOp::Access(Box::new(Access {
                 table: table.clone(),
                 columns: columns.to_vec(),
                 index,
@@ -227,9 +241,9 @@ impl Planner {
                 estimates: Estimates {
                     visited,
                     output: output.basis.clone(),
-                    entries: matched.basis.clone(),
+                    entries: entries.basis.clone(),
                 },
-            }),
+            })),
         }
     }
 
@@ -253,67 +267,6 @@ impl Planner {
                 .iter()
                 .filter(|it| needed(it.1))
                 .all(|(ordinal, _)| *ordinal == ROW_KEY || entry.iter().any(|it| it.ordinal == *ordinal))
-    }
-
-    /// The longest run of key columns that predicates pin, and a range on the next.
-    fn match_bounds(
-        &self,
-        table: &Table,
-        keys: &[KeyColumn],
-        columns: &[(usize, ColumnId)],
-        predicates: &[Expr],
-    ) -> Matched {
-        let mut matched = Matched::default();
-        for (ordinal, _) in keys {
-            let Some(id) = columns.iter().find(|it| it.0 == *ordinal).map(|it| it.1) else { break };
-            let column = &table.columns[*ordinal];
-            let found = predicates.iter().enumerate().find_map(|(position, it)| {
-                column_bound(it, id, column.ty)
-                    .filter(|(comparison, _)| *comparison == Comparison::Equal)
-                    .map(|(_, value)| (position, value))
-            });
-            if let Some((position, value)) = found {
-                matched.bounds.equal.push(value);
-                matched.said.push(position);
-                continue;
-            }
-            let list = predicates
-                .iter()
-                .enumerate()
-                .find_map(|(position, it)| list_bound(it, id, column.ty).map(|values| (position, values)));
-            if let Some((position, values)) = list {
-                matched.bounds.one_of = values;
-                matched.said.push(position);
-                break;
-            }
-            for (position, predicate) in predicates.iter().enumerate() {
-                let Some((comparison, value)) = column_bound(predicate, id, column.ty) else { continue };
-                // Lower and upper are of the values, whichever way the key runs; a range never holds NULLs.
-                let (slot, inclusive) = match comparison {
-                    Comparison::Greater => (&mut matched.bounds.lower, false),
-                    Comparison::GreaterEqual => (&mut matched.bounds.lower, true),
-                    Comparison::Less => (&mut matched.bounds.upper, false),
-                    Comparison::LessEqual => (&mut matched.bounds.upper, true),
-                    Comparison::Equal | Comparison::NotEqual => continue,
-                };
-                if slot.is_none() {
-                    *slot = Some((value, inclusive));
-                    matched.said.push(position);
-                }
-            }
-            if matched.bounds.lower.is_none() && matched.bounds.upper.is_none() {
-                let found = predicates.iter().enumerate().find_map(|(position, it)| {
-                    prefix_bounds(it, id, column.ty).map(|bounds| (position, bounds))
-                });
-                if let Some((position, (lower, upper))) = found {
-                    matched.bounds.lower = Some((lower, true));
-                    matched.bounds.upper = upper.map(|upper| (upper, false));
-                    matched.narrowed.push(position);
-                }
-            }
-            break;
-        }
-        matched
     }
 }
 
@@ -342,9 +295,11 @@ pub(super) fn rows_per_lookup(table: &Table, keys: &[KeyColumn], count: usize, u
 pub(super) fn prune(paths: Vec<Rc<Path>>, wanted: &Wanted) -> Vec<Rc<Path>> {
     let mut kept: Vec<Rc<Path>> = Vec::with_capacity(paths.len());
     for path in paths {
-        let ordered = |it: &Path| !wanted.order.is_empty() && it.satisfies(&wanted.order, |_| true);
+        let ordered = |it: &Path| {
+            (it.sorted_prefix(&wanted.order, |_| true), it.sorted_prefix(&wanted.order, |_| false))
+        };
         let beats =
-            |a: &Path, b: &Path| a.total <= b.total && a.startup <= b.startup && (ordered(a) || !ordered(b));
+            |a: &Path, b: &Path| a.total <= b.total && a.startup <= b.startup && ordered(a) >= ordered(b);
         if kept.iter().any(|it| beats(it, &path)) {
             continue;
         }

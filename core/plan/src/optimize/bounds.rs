@@ -1,219 +1,228 @@
-//! Which predicates can bound a key, and the values they bound it with.
+//! Matches predicates to the columns of a key.
 //!
-//! Invariant BND1: a bound is of exactly the key column's type and equal to the predicate's value; where no such value
-//! exists the predicate stays a filter.
+//! Invariant BND1: the bounds contain every row that the predicates accept. A predicate is dropped from the filter only if the bounds
+//! contain no other row.
 
-use crate::logical::ColumnId;
 use orrery_expr::Expr;
-use orrery_expr::functions::Operator;
 use orrery_expr::functions::compare::Comparison;
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
-use std::sync::Arc;
 
-/// `column op value` with a value that is the same for all rows and of exactly the column's type.
-pub(super) fn column_bound(predicate: &Expr, id: ColumnId, ty: SqlType) -> Option<(Comparison, Expr)> {
-    let is_it = |expr: &Expr| matches!(expr, Expr::Column { id: column, .. } if *column == id);
-    let truth = |value| Some((Comparison::Equal, Expr::bool(value)));
-    let (function, args) = match predicate {
-        Expr::Call { function, args, .. } => (function, args),
-        // A condition that is a boolean column, or says it is false.
-        Expr::Column { .. } if is_it(predicate) && ty == SqlType::Bool => return truth(true),
-        Expr::Not(inner) if is_it(inner) && ty == SqlType::Bool => return truth(false),
-        _ => return None,
+use super::Planner;
+use super::conditions::{self, Compared, compared, conjuncts_of, is_column};
+use super::unnest::raises;
+use crate::logical::ColumnId;
+use crate::{KeyBounds, KeyMatch, RangeEnd};
+
+/// Lists on several columns multiply. A second one is used up to this many combinations.
+const COMBINATION_COUNT_MAX: usize = 1000;
+
+/// A key column, and whether it descends.
+pub(super) type KeyPart = (ColumnId, bool);
+
+/// The bounds of one key, and the positions of the predicates that they come from.
+#[derive(Default)]
+pub(super) struct Matched {
+    pub(super) bounds: KeyBounds,
+    /// The predicates that the bounds replace.
+    pub(super) exact: Vec<usize>,
+    /// The predicates that must be checked again.
+    pub(super) lossy: Vec<usize>,
+    /// What the bounds check of lossy disjunctions, for the estimate.
+    pub(super) implied: Vec<Expr>,
+}
+
+impl Planner {
+    /// The longest run of key columns that predicates pin, and a range on the next.
+    pub(super) fn match_bounds(&self, mut key: &[KeyPart], predicates: &[Expr]) -> Matched {
+        let mut matched = Matched::default();
+        while !key.is_empty() {
+            let Some(part) = matched.value(key[0].0, predicates).or_else(|| matched.list(key, predicates))
+            else {
+                self.match_range(&mut matched, key, predicates);
+                break;
+            };
+            key = &key[part.width()..];
+            matched.bounds.equal.push(part);
+        }
+        matched
+    }
+
+    /// How many ranges the bounds give, about.
+    pub(super) fn range_count(&self, bounds: &KeyBounds) -> f64 {
+        let count = |part: &KeyMatch| match part {
+            KeyMatch::Array(array) => self.array_length(array),
+            part => value_count(part) as f64,
+        };
+        if bounds.is_unbounded() { 0.0 } else { bounds.equal.iter().map(count).product() }
+    }
+
+    fn match_range(&self, matched: &mut Matched, key: &[KeyPart], predicates: &[Expr]) {
+        let id = key[0].0;
+        // A keyset condition is tighter than a plain range beside it.
+        for (position, predicate) in predicates.iter().enumerate() {
+            if let Some((is_lower, mut values)) = row_comparison(predicate, key)
+                && matched
+                    .set_end(is_lower, RangeEnd { value: values.remove(0), inclusive: true, tail: values })
+            {
+                matched.lossy.push(position);
+            }
+        }
+        for (position, predicate) in predicates.iter().enumerate() {
+            let Some(Compared { comparison, value, is_exact, .. }) =
+                compared(predicate).filter(|it| it.column == id)
+            else {
+                continue;
+            };
+            let end =
+                RangeEnd::new(value.clone(), !matches!(comparison, Comparison::Less | Comparison::Greater));
+            let is_used = match is_lower_end(comparison) {
+                Some(is_lower) => matched.set_end(is_lower, end),
+                None => matched.set_end(true, end.clone()) | matched.set_end(false, end),
+            };
+            if is_used {
+                if is_exact { &mut matched.exact } else { &mut matched.lossy }.push(position);
+            }
+        }
+        for (position, predicate) in predicates.iter().enumerate() {
+            if !matched.bounds.has_range() && self.match_pattern(&mut matched.bounds, id, predicate) {
+                matched.lossy.push(position);
+            }
+        }
+        let is_not_null = |it: &Expr| matches!(it, Expr::Not(inner) if is_null_test(inner, id));
+        if let Some(position) = predicates.iter().position(is_not_null) {
+            matched.bounds.not_null = !matched.bounds.has_range();
+            matched.exact.push(position);
+        }
+    }
+
+    fn match_pattern(&self, bounds: &mut KeyBounds, id: ColumnId, predicate: &Expr) -> bool {
+        let Some((_, kind, pattern)) = conditions::pattern(predicate).filter(|it| it.0 == id) else {
+            return false;
+        };
+        let Some(Datum::Text(text)) = self.parameters.peek(pattern) else { return false };
+        let (lower, upper) = kind.range(&text);
+        if lower.is_empty() {
+            return false;
+        }
+        let end = |text: String, inclusive| {
+            RangeEnd::new(Expr::Literal { value: text.into(), ty: SqlType::Text }, inclusive)
+        };
+        match pattern {
+            Expr::Literal { .. } => {
+                (bounds.lower, bounds.upper) = (Some(end(lower, true)), upper.map(|it| end(it, false)))
+            }
+            _ => bounds.pattern = Some((kind, pattern.clone())),
+        }
+        true
+    }
+}
+
+impl Matched {
+    /// `column = value` or `column IS NULL`.
+    fn value(&mut self, id: ColumnId, predicates: &[Expr]) -> Option<KeyMatch> {
+        predicates.iter().enumerate().find_map(|(position, predicate)| {
+            let part = match is_null_test(predicate, id) {
+                true => KeyMatch::Null,
+                false => KeyMatch::Value(conditions::equal_value(predicate, id)?.clone()),
+            };
+            self.exact.push(position);
+            Some(part)
+        })
+    }
+
+    /// IN, `= ANY`, or a disjunction whose arms all pin the next columns.
+    fn list(&mut self, key: &[KeyPart], predicates: &[Expr]) -> Option<KeyMatch> {
+        let before = self.bounds.equal.iter().map(value_count).fold(1, usize::saturating_mul);
+        predicates.iter().enumerate().find_map(|(position, predicate)| {
+            let (part, implied) = match predicate {
+                Expr::Or(arms) => pinned_rows(arms, key)?,
+                _ => (conditions::membership(predicate, key[0].0)?, None),
+            };
+            if before > 1 && before.saturating_mul(value_count(&part)) > COMBINATION_COUNT_MAX {
+                return None;
+            }
+            match implied {
+                None => self.exact.push(position),
+                Some(implied) => self.implied.push(implied),
+            }
+            Some(part)
+        })
+    }
+
+    /// Sets an end of the range unless it is set already.
+    fn set_end(&mut self, is_lower: bool, end: RangeEnd) -> bool {
+        let slot = if is_lower { &mut self.bounds.lower } else { &mut self.bounds.upper };
+        let is_free = slot.is_none();
+        slot.get_or_insert(end);
+        is_free
+    }
+}
+
+/// An upper limit.
+fn value_count(part: &KeyMatch) -> usize {
+    match part {
+        KeyMatch::Value(_) | KeyMatch::Null => 1,
+        KeyMatch::Constants(values) => values.len().max(1),
+        KeyMatch::Rows(rows) => rows.len(),
+        KeyMatch::Array(_) => usize::MAX,
+    }
+}
+
+fn is_null_test(predicate: &Expr, id: ColumnId) -> bool {
+    matches!(predicate, Expr::IsNull(input) if is_column(input, id))
+}
+
+pub(super) fn is_lower_end(comparison: Comparison) -> Option<bool> {
+    match comparison {
+        Comparison::Greater | Comparison::GreaterEqual => Some(true),
+        Comparison::Less | Comparison::LessEqual => Some(false),
+        Comparison::Equal | Comparison::NotEqual => None,
+    }
+}
+
+/// The values that each arm gives the first key columns. If the arms say more, also the disjunction of just these equalities.
+fn pinned_rows(arms: &[Expr], key: &[KeyPart]) -> Option<(KeyMatch, Option<Expr>)> {
+    let (mut pinned, mut width) = (Vec::new(), key.len());
+    for arm in arms {
+        let of = |part: &KeyPart| {
+            conjuncts_of(arm).iter().find_map(|it| Some((it, conditions::equal_value(it, part.0)?)))
+        };
+        let row: Vec<(&Expr, &Expr)> = key[..width].iter().map_while(of).collect();
+        width = Some(row.len()).filter(|it| *it > 0)?;
+        pinned.push(row);
+    }
+    let rows = pinned.iter().map(|row| row[..width].iter().map(|it| it.1.clone()).collect()).collect();
+    // An index may name a column twice, so counting the conjuncts would not do.
+    let is_covered = |(arm, row): (&Expr, &Vec<(&Expr, &Expr)>)| {
+        conjuncts_of(arm).iter().all(|conjunct| row[..width].iter().any(|it| std::ptr::eq(it.0, conjunct)))
     };
-    let [a, b] = args.as_slice() else { return None };
-    let comparison = function.comparison().filter(|it| *it != Comparison::NotEqual)?;
-    let is_widened =
-        |expr: &Expr| matches!(expr, Expr::Cast { input, ty, .. } if is_it(input) && widens(input.ty(), *ty));
-    let (column, value, op) = if is_it(a) || is_widened(a) {
-        (a, b, comparison)
-    } else if is_it(b) || is_widened(b) {
-        (b, a, comparison.turned())
-    } else {
-        return None;
-    };
-    if value.has_columns() || !is_repeatable(value) {
+    if arms.iter().zip(&pinned).all(is_covered) {
+        return Some((KeyMatch::Rows(rows), None));
+    }
+    // The rest of an arm may protect its value from an error.
+    if pinned.iter().flatten().any(|it| raises(it.1)) {
         return None;
     }
-    let value = if is_it(column) { as_key(value, ty)? } else { narrowed(value, ty)? };
-    Some((op, value))
+    let implied = pinned.iter().map(|row| Expr::And(row[..width].iter().map(|it| it.0.clone()).collect()));
+    Some((KeyMatch::Rows(rows), Some(Expr::Or(implied.collect()))))
 }
 
-/// `column IN (…)`: the values that the column may have, of exactly its type. A value that no column of the type has is left out; where
-/// none is left, the list stays a filter.
-pub(super) fn list_bound(predicate: &Expr, id: ColumnId, ty: SqlType) -> Option<Vec<Datum>> {
-    let Expr::InList { input, list } = predicate else { return None };
-    let is_it = |expr: &Expr| matches!(expr, Expr::Column { id: column, .. } if *column == id);
-    let is_widened =
-        matches!(&**input, Expr::Cast { input, ty, .. } if is_it(input) && widens(input.ty(), *ty));
-    let values: Vec<Datum> = match ty {
-        SqlType::Int2 | SqlType::Int4 | SqlType::Int8 if is_widened || is_it(input) => {
-            list.iter().filter_map(|value| narrowed_datum(value, ty)).collect()
-        }
-        SqlType::Decimal { .. } if is_it(input) => {
-            let number = |value: &Datum| Expr::Literal { value: value.clone(), ty: SqlType::Numeric };
-            let fitting = list.iter().filter_map(|value| match as_key(&number(value), ty)? {
-                Expr::Literal { value, .. } => Some(value),
-                _ => None,
-            });
-            fitting.collect()
-        }
-        SqlType::Text
-        | SqlType::Varchar(_)
-        | SqlType::Bytea
-        | SqlType::Bool
-        | SqlType::Date
-        | SqlType::Timestamp
-        | SqlType::Timestamptz
-        | SqlType::Uuid
-            if is_it(input) =>
-        {
-            list.clone()
-        }
-        _ => return None,
-    };
-    let values: Vec<Datum> = values.into_iter().filter(|value| !value.is_null()).collect();
-    (!values.is_empty()).then_some(values)
-}
-
-/// Whether the value is the same however often it is computed while the statement runs, and needs no waiting for.
-fn is_repeatable(value: &Expr) -> bool {
-    !value.is_volatile() && !value.has_correlated()
-}
-
-/// Whether the cast is from an integer type to a larger one: equal values stay equal, order stays order.
-fn widens(from: SqlType, to: SqlType) -> bool {
-    matches!((from, to), (SqlType::Int2, SqlType::Int4 | SqlType::Int8) | (SqlType::Int4, SqlType::Int8))
-}
-
-/// An integer constant in a smaller type, when it fits.
-fn narrowed(value: &Expr, ty: SqlType) -> Option<Expr> {
-    let Expr::Literal { value, .. } = value else { return None };
-    narrowed_datum(value, ty).map(|value| Expr::Literal { value, ty })
-}
-
-fn narrowed_datum(value: &Datum, ty: SqlType) -> Option<Datum> {
-    let value = match value {
-        Datum::Null => return Some(Datum::Null),
-        Datum::Int2(value) => i64::from(*value),
-        Datum::Int4(value) => i64::from(*value),
-        Datum::Int8(value) => *value,
-        _ => return None,
-    };
-    match ty {
-        SqlType::Int2 => value.try_into().ok().map(Datum::Int2),
-        SqlType::Int4 => value.try_into().ok().map(Datum::Int4),
-        SqlType::Int8 => Some(Datum::Int8(value)),
-        _ => None,
+/// `a > x OR (a = x AND …)`, the form of `(a, b) > (x, y)`: whether it is a lower end, and inclusive bounds of the first key columns.
+fn row_comparison(predicate: &Expr, key: &[KeyPart]) -> Option<(bool, Vec<Expr>)> {
+    let (first, rest) = conditions::keyset(predicate).filter(|it| it.0.column == key[0].0)?;
+    let is_lower = is_lower_end(first.comparison)?;
+    let mut values = vec![first.value.clone()];
+    if key.get(1).is_some_and(|next| next.1 == key[0].1) {
+        let tail = rest.iter().find_map(|it| match compared(it) {
+            Some(last) if last.column == key[1].0 => {
+                Some((is_lower_end(last.comparison)?, vec![last.value.clone()]))
+            }
+            _ => row_comparison(it, &key[1..]),
+        });
+        values.extend(
+            tail.into_iter().filter(|it| it.0 == is_lower).flat_map(|it| it.1).take_while(|it| !raises(it)),
+        );
     }
-}
-
-/// The value as the key column's very type, if nothing of it is lost.
-pub(super) fn as_key(value: &Expr, ty: SqlType) -> Option<Expr> {
-    let from = value.ty();
-    // A literal of a modified type may still be another value than the modifier allows (a folded cast is not).
-    if from == ty && !matches!((value, ty), (Expr::Literal { .. }, SqlType::Decimal { .. })) {
-        return Some(value.clone());
-    }
-    match (value, ty) {
-        (Expr::Literal { value: Datum::Null, .. }, _) if from.base() == ty.base() => {
-            Some(Expr::Literal { value: Datum::Null, ty })
-        }
-        // Text is text, whatever its limit.
-        (_, SqlType::Text | SqlType::Varchar(_)) if from.base() == SqlType::Text => match value {
-            Expr::Literal { value, .. } => Some(Expr::Literal { value: value.clone(), ty }),
-            Expr::Param { index, .. } => Some(Expr::Param { index: *index, ty }),
-            _ => None,
-        },
-        (Expr::Literal { value: Datum::Numeric(number), .. }, SqlType::Numeric) => {
-            Some(Expr::Literal { value: Datum::Numeric(number.clone()), ty })
-        }
-        (Expr::Literal { value: Datum::Numeric(number), .. }, SqlType::Decimal { precision, scale }) => {
-            let coefficient = number.to_decimal128(scale)?;
-            let scaled = number.with_scale(u32::from(scale));
-            let fits = scaled == *number && coefficient.unsigned_abs() < 10u128.pow(u32::from(precision));
-            fits.then_some(Expr::Literal { value: Datum::Numeric(scaled), ty })
-        }
-        _ => None,
-    }
-}
-
-/// `column LIKE 'prefix…'`: the bounds of all texts that begin so; the upper one is exclusive. The predicate must still be
-/// asked.
-pub(super) fn prefix_bounds(predicate: &Expr, id: ColumnId, ty: SqlType) -> Option<(Expr, Option<Expr>)> {
-    let Expr::Call { function, args, .. } = predicate else { return None };
-    let [Expr::Column { id: column, .. }, Expr::Literal { value: Datum::Text(pattern), .. }] =
-        args.as_slice()
-    else {
-        return None;
-    };
-    if function.operator != Some(Operator::Like) || *column != id || ty.base() != SqlType::Text {
-        return None;
-    }
-    let prefix = fixed_prefix(pattern);
-    if prefix.is_empty() {
-        return None;
-    }
-    let literal = |text: &str| Expr::Literal { value: Datum::Text(Arc::from(text)), ty };
-    Some((literal(&prefix), after_prefix(&prefix).map(|text| literal(&text))))
-}
-
-/// What every text that matches the pattern begins with.
-fn fixed_prefix(pattern: &str) -> String {
-    let mut prefix = String::new();
-    let mut chars = pattern.chars();
-    while let Some(c) = chars.next() {
-        match c {
-            '%' | '_' => break,
-            '\\' => match chars.next() {
-                Some(c) => prefix.push(c),
-                None => break,
-            },
-            c => prefix.push(c),
-        }
-    }
-    prefix
-}
-
-/// The least text above all that begin with the prefix; none when there is no such text.
-fn after_prefix(prefix: &str) -> Option<String> {
-    let mut chars: Vec<char> = prefix.chars().collect();
-    while let Some(last) = chars.pop() {
-        // The order of code points is the order of UTF-8 bytes; surrogates are not characters.
-        let next = if last == '\u{d7ff}' { Some('\u{e000}') } else { char::from_u32(last as u32 + 1) };
-        if let Some(next) = next {
-            chars.push(next);
-            return Some(chars.into_iter().collect());
-        }
-    }
-    None
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn prefixes() {
-        assert_eq!(fixed_prefix("ab%c"), "ab");
-        assert_eq!(fixed_prefix("a\\%b_"), "a%b");
-        assert_eq!(fixed_prefix("%a"), "");
-        assert_eq!(after_prefix("ab").as_deref(), Some("ac"));
-        assert_eq!(after_prefix("a\u{10ffff}").as_deref(), Some("b"));
-        assert_eq!(after_prefix("\u{d7ff}").as_deref(), Some("\u{e000}"));
-        assert_eq!(after_prefix("\u{10ffff}"), None);
-    }
-
-    #[test]
-    fn values_that_fit_and_values_that_do_not() {
-        let number =
-            |text: &str| Expr::Literal { value: Datum::Numeric(text.parse().unwrap()), ty: SqlType::Numeric };
-        let decimal = SqlType::Decimal { precision: 5, scale: 2 };
-        assert!(as_key(&number("1.5"), decimal).is_some());
-        assert!(as_key(&number("1.500"), decimal).is_some());
-        assert!(as_key(&number("1.505"), decimal).is_none());
-        assert!(as_key(&number("1000.00"), decimal).is_none());
-        assert!(as_key(&number("NaN"), decimal).is_none());
-    }
+    Some((is_lower, values))
 }

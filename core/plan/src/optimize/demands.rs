@@ -1,6 +1,7 @@
 //! What a query asks of each large table that it reads ([`Demand`]): what an index advisor makes its candidates of. Whether one would be
 //! used, only planning with it says.
 
+use super::conditions::{conjuncts_of, equals_any};
 use super::guide::is_large;
 use super::statistics::{Known, Tables};
 use super::{ColumnSet, Planner};
@@ -16,6 +17,9 @@ use std::sync::Arc;
 const RARE_SHARE_MAX: f64 = 0.1;
 /// A column of more values than this does not tell kinds of rows apart.
 const KIND_COUNT_MAX: f64 = 20.0;
+
+/// So many arms of disjunctions give candidates.
+const ARM_COUNT_MAX: usize = 4;
 
 /// What stands above a scan.
 #[derive(Clone, Default)]
@@ -47,7 +51,20 @@ impl Planner {
         };
         if let Logical::Scan { table, columns } = scan {
             let asked = Asked { scan, table, columns, predicates };
-            all.extend(is_large(table).then(|| self.demand(&asked, &above, used)));
+            if is_large(table) {
+                all.push(self.demand(&asked, &above, used));
+                // Each arm of a disjunction may use an index of its own.
+                let arms = predicates
+                    .iter()
+                    .filter_map(|it| if let Expr::Or(arms) = it { Some(arms) } else { None });
+                for arm in arms.flatten().take(ARM_COUNT_MAX) {
+                    all.push(self.demand(
+                        &Asked { predicates: conjuncts_of(arm), ..asked },
+                        &Above::default(),
+                        used,
+                    ));
+                }
+            }
             return;
         }
         match node {
@@ -118,6 +135,8 @@ fn key_of(predicate: &Expr) -> Option<(&Expr, bool)> {
         Expr::Column { .. } => (predicate, true),
         Expr::Not(inner) if column_of(inner).is_some() => (&**inner, true),
         Expr::InList { input, .. } => (&**input, false),
+        Expr::IsNull(input) => (&**input, true),
+        _ if let Some((input, _)) = equals_any(predicate) => (input, false),
         Expr::Call { function, args, .. } => {
             let comparison = function.comparison().filter(|it| *it != Comparison::NotEqual);
             let key = match args.as_slice() {

@@ -155,13 +155,13 @@ impl Planner {
             PathOp::Aggregate { input, groups, aggregates, sorted } => {
                 self.emit_aggregate(input, groups, aggregates, *sorted, path, required)
             }
-            PathOp::Sort { input, keys, limit } => {
+            PathOp::Sort { input, keys, limit, presorted } => {
                 let mut needed = required.clone();
                 keys.iter().for_each(|key| needed.insert(key.column));
                 let input = self.emit(input, &needed);
                 let keys = keys.iter().map(|key| self.sort_key(key, &input.layout)).collect();
                 let fields = input.node.fields.clone();
-                let op = Op::Sort { input: Box::new(input.node), keys, limit: *limit };
+                let op = Op::Sort { input: Box::new(input.node), keys, limit: *limit, presorted: *presorted };
                 Emitted { node: node(op, fields, path), layout: input.layout }
             }
             PathOp::Limit { input, limit, offset } => self.emit_limit(input, (limit, offset), path, required),
@@ -254,10 +254,11 @@ impl Planner {
         let (left, right) = (self.emit(left, &outer), self.emit(right, &needed));
         let both = concatenated(&left.layout, &right.layout);
         let on = conjunction(on, &both);
+        let layout = join_layout(&left.layout, both, kind);
         let args = args.iter().map(|(slot, arg)| (*slot, placed(arg.clone(), &left.layout))).collect();
         let (left, right) = (Box::new(left.node), Box::new(right.node));
         let op = Op::Apply { left, right, kind, on, args, unread: Vec::new() };
-        Emitted { node: node(op, self.fields(&both), path), layout: both }
+        Emitted { node: node(op, self.fields(&layout), path), layout }
     }
 
     fn emit_append(
@@ -274,7 +275,8 @@ impl Planner {
             let own: Vec<ColumnId> = places.iter().map(|place| own[*place]).collect();
             self.exactly(input, &own)
         });
-        let op = Op::Append { inputs: inputs.collect() };
+        let inputs: Vec<PlanNode> = inputs.collect();
+        let op = Op::Append { pruning: super::partitions::pruning(&inputs), inputs };
         Emitted { node: node(op, self.fields(&layout), path), layout }
     }
 
@@ -500,7 +502,9 @@ fn placed(mut expr: Expr, layout: &[ColumnId]) -> Expr {
 }
 
 fn conjunction(predicates: &[Expr], layout: &[ColumnId]) -> Option<Expr> {
-    Expr::conjunction(predicates.iter().map(|it| placed(it.clone(), layout)).collect())
+    let mut all = Expr::conjunction(predicates.iter().map(|it| placed(it.clone(), layout)).collect())?;
+    super::conditions::search_long_lists(&mut all);
+    Some(all)
 }
 
 /// Whether it does something, so that it is computed although nobody looks at it.

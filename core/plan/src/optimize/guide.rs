@@ -14,6 +14,7 @@ use orrery_learn::decision::{Alternative, Facts, Question, Rule};
 use orrery_learn::fixed::exp2;
 use orrery_learn::{Corrections, Network};
 use orrery_types::catalog::Table;
+use orrery_types::datum::Datum;
 use std::sync::{Arc, Mutex};
 
 /// Plans that are compared, at most.
@@ -42,6 +43,10 @@ pub struct Guide {
     pub lists_rivals: bool,
     /// See [`crate::Reasons::demands`].
     pub lists_demands: bool,
+    /// For a custom plan: the values of the parameters, cast to their types.
+    pub values: Arc<[Datum]>,
+    /// The value of `now()` in estimates; 0 if it is unknown.
+    pub now: orrery_base::time::Micros,
 }
 
 /// Whether it matters how a table is read: nothing is learned of statements over none such.

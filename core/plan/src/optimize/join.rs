@@ -1,19 +1,17 @@
 //! Join order and join method: dynamic programming over connected sets up to [`DYNAMIC_MAX`] relations, greedy above.
 
-use super::access::{key_columns, prune, rows_per_lookup};
-use super::bounds::{as_key, column_bound};
+use super::access::prune;
+
 use super::corrected::{JoinBasis, JoinParts, Relation};
 use super::cost::{Step, switched};
 use super::join_graph::Graph;
-use super::paths::{EquiJoin, Lookup, Path, PathOp};
+use super::paths::{EquiJoin, Path, PathOp};
 use super::statistics::Tables;
 use super::steering::Steering;
 use super::{ColumnSet, Planner, Wanted, disjunct, rules};
 use crate::JoinKind;
 use crate::logical::{ColumnId, Logical};
-use crate::virtual_table::VirtualTable;
 use orrery_expr::Expr;
-use orrery_expr::functions::compare::Comparison;
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use std::rc::Rc;
@@ -53,12 +51,12 @@ struct Joined {
 /// Two sides to be joined.
 pub(super) struct Sides<'a> {
     left: &'a [Rc<Path>],
-    right: &'a [Rc<Path>],
-    left_columns: &'a dyn Fn(ColumnId) -> bool,
+    pub(super) right: &'a [Rc<Path>],
+    pub(super) left_columns: &'a dyn Fn(ColumnId) -> bool,
     right_columns: &'a dyn Fn(ColumnId) -> bool,
     /// The right side when it can be looked up in.
     pub(super) right_table: Option<&'a LookupTable>,
-    on: Vec<Expr>,
+    pub(super) on: Vec<Expr>,
     pub(super) kind: JoinKind,
     pub(super) rows: f64,
     pub(super) basis: Option<JoinBasis>,
@@ -173,7 +171,7 @@ impl Planner {
                 let rows = self.joined_rows(a, b, conditions);
                 first_rows.get_or_insert(rows);
                 let basis = parts.map(|parts| self.join_basis(parts, set as u128, rows));
-                for path in self.join_pair((a, b), (rows, basis), leaves, conditions, wanted) {
+                for path in self.join_pair((a, b), (rows, basis), leaves, conditions) {
                     least = least.min(path.total);
                     paths.push(path);
                 }
@@ -212,8 +210,8 @@ impl Planner {
             let Some((_, rows, a, b)) = choice else { break };
             let right = left.swap_remove(b);
             let first = left.swap_remove(a);
-            let mut paths = self.join_pair((&first, &right), (rows, None), leaves, conditions, wanted);
-            paths.extend(self.join_pair((&right, &first), (rows, None), leaves, conditions, wanted));
+            let mut paths = self.join_pair((&first, &right), (rows, None), leaves, conditions);
+            paths.extend(self.join_pair((&right, &first), (rows, None), leaves, conditions));
             let joined = Joined { paths: prune(paths, wanted), leaves: first.leaves | right.leaves, rows };
             left.push(joined);
         }
@@ -236,7 +234,6 @@ impl Planner {
         (rows, basis): (f64, Option<JoinBasis>),
         leaves: &[Leaf],
         conditions: &[Condition],
-        wanted: &Wanted,
     ) -> Vec<Rc<Path>> {
         let both = a.leaves | b.leaves;
         let on = conditions
@@ -251,20 +248,17 @@ impl Planner {
             1 => leaves[b.leaves.trailing_zeros() as usize].table.as_ref(),
             _ => None,
         };
-        self.join_methods(
-            &Sides {
-                left: &a.paths,
-                right: &b.paths,
-                left_columns: &|id| within(a.leaves, id),
-                right_columns: &|id| within(b.leaves, id),
-                right_table,
-                on,
-                kind: JoinKind::Inner,
-                rows: basis.as_ref().map_or(rows, JoinBasis::corrected),
-                basis,
-            },
-            wanted,
-        )
+        self.join_methods(&Sides {
+            left: &a.paths,
+            right: &b.paths,
+            left_columns: &|id| within(a.leaves, id),
+            right_columns: &|id| within(b.leaves, id),
+            right_table,
+            on,
+            kind: JoinKind::Inner,
+            rows: basis.as_ref().map_or(rows, JoinBasis::corrected),
+            basis,
+        })
     }
 
     /// LEFT, SEMI, ANTI: the sides stay where they are.
@@ -303,10 +297,10 @@ impl Planner {
             rows: basis.as_ref().map_or(rows, JoinBasis::corrected),
             basis,
         };
-        prune(self.join_methods(&sides, wanted), wanted)
+        prune(self.join_methods(&sides), wanted)
     }
 
-    fn join_methods(&self, sides: &Sides<'_>, wanted: &Wanted) -> Vec<Rc<Path>> {
+    fn join_methods(&self, sides: &Sides<'_>) -> Vec<Rc<Path>> {
         let mut keys = Vec::new();
         let mut residual = Vec::new();
         for condition in &sides.on {
@@ -319,11 +313,10 @@ impl Planner {
         let lookup_table = sides.right_table.filter(|_| sides.kind != JoinKind::Full);
         let indexes =
             lookup_table.map(|(table, columns, predicates)| self.usable_indexes(table, columns, predicates));
+        let parameterized = lookup_table.and_then(|table| self.parameterized_scan(table, &inner, sides));
         let tries_all = !self.methods.hash_join || matches!(self.steering, Steering::Only(_));
         let mut paths = Vec::new();
         for outer in sides.left {
-            let ordered = !wanted.order.is_empty() && outer.satisfies(&wanted.order, |_| true);
-            // A costlier outer side is worth a try only for its order.
             if !keys.is_empty() {
                 paths.push(self.steered(self.hash_path(outer, &inner, &keys, &residual, sides)));
                 let sorted = sides
@@ -332,9 +325,11 @@ impl Planner {
                     .filter_map(|inner| self.merge_path(outer, inner, &keys, &residual, sides));
                 paths.extend(sorted.map(|path| self.steered(path)));
             }
-            // System relations have no indexes: a hash join's runtime filter stands in for one.
-            let is_tiny = inner.rows <= 2.0 && !begins_in_catalog(outer);
-            if keys.is_empty() || ordered || is_tiny || tries_all {
+            if let Some(scan) = &parameterized {
+                paths.push(self.parameterized_join(outer, scan, sides));
+            }
+            // With equalities a nested loop gains little when the estimate is right, and is quadratic when it is not.
+            if keys.is_empty() || tries_all {
                 paths.push(self.steered(self.loop_path(outer, &inner, sides)));
             }
             if let Some((table, columns, predicates)) = lookup_table {
@@ -401,93 +396,6 @@ impl Planner {
             },
         }
     }
-
-    /// For each outer row the inner rows by key: columns of the key pinned by the outer side or by constants.
-    fn lookup_path(
-        &self,
-        outer: &Rc<Path>,
-        table: &Arc<Table>,
-        columns: &[(usize, ColumnId)],
-        predicates: &[Expr],
-        index: Option<usize>,
-        sides: &Sides<'_>,
-    ) -> Option<Path> {
-        let key = key_columns(table, index);
-        let mut keys = Vec::new();
-        let mut said: Vec<&Expr> = Vec::new();
-        let mut joined = false;
-        for (ordinal, _) in &key {
-            let Some(id) = columns.iter().find(|it| it.0 == *ordinal).map(|it| it.1) else { break };
-            let ty = table.columns[*ordinal].ty;
-            let by_outer =
-                sides.on.iter().find_map(|it| outer_key(it, id, ty, sides).map(|value| (it, value)));
-            let by_constant = || {
-                predicates.iter().find_map(|it| {
-                    column_bound(it, id, ty).filter(|it| it.0 == Comparison::Equal).map(|found| (it, found.1))
-                })
-            };
-            joined |= by_outer.is_some();
-            let Some((condition, value)) = by_outer.or_else(by_constant) else { break };
-            said.push(condition);
-            keys.push(value);
-        }
-        if !joined {
-            return None;
-        }
-        let residual: Vec<Expr> = sides
-            .on
-            .iter()
-            .chain(predicates)
-            .filter(|it| !said.iter().any(|said| std::ptr::eq(*said, *it)))
-            .cloned()
-            .collect();
-        let unique = index.is_none_or(|index| table.indexes[index].unique);
-        let mut found = rows_per_lookup(table, &key, keys.len(), unique);
-        // What is given was found first.
-        if sides.kind == JoinKind::Inner && sides.basis.as_ref().is_some_and(JoinBasis::is_raised) {
-            found = found.max(sides.rows / outer.rows.max(1.0));
-        }
-        let work = self.costs.of(Step::Lookup {
-            outer: outer.rows,
-            found,
-            by_index: index.is_some(),
-            residual: residual.len(),
-            rows: sides.rows,
-        });
-        let inner = &sides.right[0];
-        Some(Path {
-            rows: sides.rows,
-            width: output_width(outer, inner, sides.kind),
-            startup: outer.startup + work.startup,
-            total: outer.total + work.total + switched(self.methods.nested_loop && self.methods.index_scan),
-            // LEFT: what found nothing comes after the rest of its batch.
-            order: if sides.kind == JoinKind::Left { Vec::new() } else { outer.order.clone() },
-            constant: outer.constant.clone(),
-            op: PathOp::Lookup(Lookup {
-                outer: outer.clone(),
-                table: table.clone(),
-                columns: columns.to_vec(),
-                index,
-                keys,
-                kind: sides.kind,
-                residual,
-                visited: outer.rows * found,
-                basis: sides.basis.clone(),
-            }),
-        })
-    }
-}
-
-/// Whether its outermost relation is one of the catalog's.
-fn begins_in_catalog(path: &Path) -> bool {
-    match &path.op {
-        PathOp::VirtualScan { source, .. } => matches!(source, VirtualTable::Catalog(_)),
-        PathOp::Filter { input, .. } | PathOp::Extend { input, .. } => begins_in_catalog(input),
-        PathOp::Equi(EquiJoin { left, .. }) | PathOp::Loop { left, .. } | PathOp::Apply { left, .. } => {
-            begins_in_catalog(left)
-        }
-        _ => false,
-    }
 }
 
 /// `a = b` with one side of each relation and types that compare as they are.
@@ -533,35 +441,4 @@ pub(super) fn output_width(left: &Path, right: &Path, kind: JoinKind) -> f64 {
 /// What is the same in all rows of the left side still is, unless rows without one are added.
 pub(super) fn left_constant(left: &Path, kind: JoinKind) -> Vec<ColumnId> {
     if kind == JoinKind::Full { Vec::new() } else { left.constant.clone() }
-}
-
-/// `column = outer expression`, of exactly the column's type.
-fn outer_key(condition: &Expr, id: ColumnId, ty: SqlType, sides: &Sides<'_>) -> Option<Expr> {
-    let Expr::Call { function, args, .. } = condition else { return None };
-    let [a, b] = args.as_slice() else { return None };
-    if !function.is_equality() || condition.is_volatile() || condition.has_correlated() {
-        return None;
-    }
-    let is_it = |expr: &Expr| matches!(expr, Expr::Column { id: column, .. } if *column == id);
-    let value = if is_it(a) {
-        b
-    } else if is_it(b) {
-        a
-    } else {
-        return None;
-    };
-    if !value.columns_all(sides.left_columns) {
-        return None;
-    }
-    match as_key(value, ty) {
-        Some(value) => Some(value),
-        // Text of another limit has the same key.
-        None if ty.base() == SqlType::Text && value.ty().base() == SqlType::Text => Some(Expr::Cast {
-            input: Box::new(value.clone()),
-            ty: SqlType::Text,
-            explicit: false,
-            position: 0,
-        }),
-        None => None,
-    }
 }

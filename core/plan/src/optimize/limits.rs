@@ -3,6 +3,7 @@
 //!
 //! Where several rows are equal in the order, SQL leaves open which of them are given.
 
+use super::parameters::Parameters;
 use crate::JoinKind;
 use crate::logical::{ColumnId, Logical, LogicalKey};
 use orrery_expr::Expr;
@@ -13,9 +14,10 @@ use orrery_types::datum::Datum;
 const ROW_COUNT_MAX: i64 = 10_000;
 
 /// Takes all limits of a tree down.
-pub(super) fn push_down(node: &mut Logical) {
+pub(super) fn push_down(node: &mut Logical, parameters: &Parameters) {
     if let Logical::Limit { input, limit, offset } = node
-        && let Some(row_count) = row_count(limit.as_ref(), offset.as_ref())
+        && let Some(row_count) = parameters.row_count(limit.as_ref(), offset.as_ref())
+        && row_count <= ROW_COUNT_MAX
     {
         match &mut **input {
             Logical::Sort { input, keys } => {
@@ -25,17 +27,26 @@ pub(super) fn push_down(node: &mut Logical) {
             other => narrow(other, &[], row_count),
         }
     }
-    node.inputs_mut().into_iter().for_each(push_down);
+    node.inputs_mut().into_iter().for_each(|input| push_down(input, parameters));
 }
 
-/// How many rows are taken at most, if the text says it and they are few.
-fn row_count(limit: Option<&Expr>, offset: Option<&Expr>) -> Option<i64> {
-    let count = |expr: &Expr| match expr {
-        Expr::Literal { value: Datum::Int8(count), .. } if *count >= 0 => Some(*count),
-        _ => None,
+/// Moves the correlated subqueries of a select list above ORDER BY and LIMIT, so that they run only for the rows that are returned.
+pub(super) fn postpone_subqueries(node: &mut Logical) {
+    node.inputs_mut().into_iter().for_each(postpone_subqueries);
+    let Logical::Limit { input, limit: Some(_), .. } = node else { return };
+    let (below, keys) = match &mut **input {
+        Logical::Sort { input, keys } => (&mut **input, &keys[..]),
+        other => (other, &[][..]),
     };
-    let skipped = offset.map_or(Some(0), count)?;
-    count(limit?)?.checked_add(skipped).filter(|count| *count <= ROW_COUNT_MAX)
+    let Logical::Extend { exprs, .. } = below else { return };
+    let can_wait = |(id, expr): &mut (ColumnId, Expr)| {
+        expr.has_correlated() && !has_effect(expr) && keys.iter().all(|key| key.column != *id)
+    };
+    let exprs: Vec<_> = exprs.extract_if(.., can_wait).collect();
+    if !exprs.is_empty() {
+        let input = Box::new(std::mem::replace(node, Logical::one_row()));
+        *node = Logical::Extend { input, exprs };
+    }
 }
 
 /// Only the first rows of a node are wanted, in this order.
@@ -47,7 +58,8 @@ fn narrow(node: &mut Logical, keys: &[LogicalKey], row_count: i64) {
                 narrow(input, keys, row_count);
             }
         }
-        Logical::Join { left, kind: JoinKind::Left, on, .. } => {
+        Logical::Join { left, kind: JoinKind::Left, on, .. }
+        | Logical::Apply { left, kind: JoinKind::Left, on, .. } => {
             let columns = left.columns();
             let is_told = keys.iter().all(|key| columns.contains(&key.column));
             if is_told && !on.iter().any(has_effect) && !locks_rows(left) {
@@ -71,7 +83,7 @@ fn narrow(node: &mut Logical, keys: &[LogicalKey], row_count: i64) {
 }
 
 /// Leaves of a node its first rows.
-fn limit(node: &mut Logical, keys: Vec<LogicalKey>, row_count: i64) {
+pub(super) fn limit(node: &mut Logical, keys: Vec<LogicalKey>, row_count: i64) {
     // What is one row, or has such a limit already, stays as it is.
     if matches!(node, Logical::Values { .. } | Logical::Limit { .. }) {
         return;

@@ -9,6 +9,7 @@ mod access;
 mod barriers;
 mod batched;
 mod bounds;
+mod conditions;
 mod corrected;
 pub mod cost;
 mod demands;
@@ -16,13 +17,17 @@ mod disjunct;
 mod eager_aggregation;
 mod emit;
 mod fingerprint;
+mod grouping;
 mod guide;
 mod hidden;
 mod join;
 mod join_graph;
 mod limits;
+mod lookup;
 mod merge;
 mod nullness;
+mod ordering;
+mod parameters;
 mod partial;
 mod partitions;
 mod paths;
@@ -32,6 +37,7 @@ mod simplify;
 mod statistics;
 mod steering;
 mod union;
+mod unique;
 mod unnest;
 mod unread;
 
@@ -43,7 +49,9 @@ use crate::{Demand, Op, Outline, Plan, PlanNode, Reasons};
 use cost::CostModel;
 pub use guide::{Guide, is_large};
 use orrery_base::{Error, Result, TreeId};
+use orrery_expr::Expr;
 use orrery_types::SqlType;
+pub use parameters::ParameterGuard;
 pub use rules::stays_small;
 use std::sync::Arc;
 use steering::Steering;
@@ -117,12 +125,33 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
     subqueries.iter().chain([&query]).for_each(|it| add_scanned(&it.root, &columns, &mut scanned));
     let has_effects =
         subqueries.iter().chain([&query]).any(|it| it.root.any_expr(&mut |expr| expr.has_effect()));
+    let first_free_param = first_free_param(subqueries.iter().chain([&query]), param_types.len());
+    let peeks = methods.for_many || tables.iter().any(|table| is_large(table));
+    let mut parameters = parameters::Parameters {
+        count: if peeks { param_types.len() } else { 0 },
+        values: guide.values.clone(),
+        now: guide.now,
+        guards: Default::default(),
+    };
+    for query in subqueries.iter_mut().chain([&mut query]) {
+        parameters.fold_conditions(&mut query.root);
+        limits::postpone_subqueries(&mut query.root);
+    }
     let mut batched = Vec::new();
     if methods.decorrelate {
-        batched = unnest::statement(&mut columns, &mut subqueries, &mut query, costs);
+        batched = unnest::statement(&mut columns, &mut subqueries, &mut query, costs, &mut parameters);
     }
     let hidden = hidden::Hidden::new(hidden);
-    let mut planner = Planner { methods, hidden, guide, steering, scanned, ..Planner::new(columns, costs) };
+    let mut planner = Planner {
+        methods,
+        hidden,
+        guide,
+        steering,
+        scanned,
+        parameters,
+        first_free_param,
+        ..Planner::new(columns, costs)
+    };
     let mut planned = Vec::with_capacity(subqueries.len());
     for subquery in subqueries {
         governor.check()?;
@@ -155,7 +184,21 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
         splits_batches,
         has_effects,
         reasons,
+        guards: planner.parameters.guards.into_inner(),
     })
+}
+
+/// See [`Planner::first_free_param`].
+fn first_free_param<'a>(queries: impl Iterator<Item = &'a Query>, mut count: usize) -> usize {
+    for query in queries {
+        query.root.any_expr(&mut |expr| {
+            if let Expr::Param { index, .. } = expr {
+                count = count.max(index + 1);
+            }
+            false
+        });
+    }
+    count
 }
 
 /// See [`Planner::scanned`].
@@ -187,6 +230,9 @@ struct Planner {
     hidden: hidden::Hidden,
     guide: Guide,
     steering: Steering,
+    parameters: parameters::Parameters,
+    /// Parameters from this number on are free for parameterized scans.
+    first_free_param: usize,
     /// The tables that the statement reads, each with its occurrence.
     scanned: Vec<(TreeId, usize)>,
     /// Of the queries that were planned so far.
@@ -230,7 +276,20 @@ impl Planner {
     /// One that is told nothing else.
     fn new(columns: Vec<ColumnInfo>, costs: &'static dyn CostModel) -> Self {
         let (methods, hidden, guide, steering, scanned, choices, demands) = Default::default();
-        Planner { columns, methods, costs, hidden, guide, steering, scanned, choices, demands }
+        let (parameters, first_free_param) = Default::default();
+        Planner {
+            columns,
+            methods,
+            costs,
+            hidden,
+            guide,
+            steering,
+            parameters,
+            first_free_param,
+            scanned,
+            choices,
+            demands,
+        }
     }
 
     fn query(&mut self, query: Query) -> crate::PlanNode {
@@ -238,7 +297,8 @@ impl Planner {
         simplify::tree(&mut root);
         let mut root = rules::push_down(root, Vec::new());
         barriers::remove_idle(&mut root, false);
-        limits::push_down(&mut root);
+        unique::remove_joins(&mut root, &mut ColumnSet::of(output.iter().copied()));
+        limits::push_down(&mut root, &self.parameters);
         let used = |root: &Logical| {
             let mut used = ColumnSet::of(output.iter().copied());
             rules::used_columns(root, &mut used);
@@ -248,6 +308,7 @@ impl Planner {
             self.demands.extend(self.demands(&root, &used(&root)));
         }
         self.hidden.put_in(&mut root);
+        self.parameters.guard_estimates(&root);
         self.group_early(&mut root);
         let paths = self.paths(&root, &Wanted::default(), &used(&root));
         let best = paths::cheapest(&paths, None);

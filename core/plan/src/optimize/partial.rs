@@ -4,6 +4,7 @@
 //! Invariant PIX1: what is not sure to be implied is not. An index that is passed over is slow; one that lacks a row is wrong.
 
 use super::Planner;
+use super::conditions::compared;
 use crate::logical::ColumnId;
 use orrery_expr::Expr;
 use orrery_expr::functions::compare::Comparison;
@@ -19,7 +20,10 @@ impl Planner {
         columns: &[(usize, ColumnId)],
         predicates: &[Expr],
     ) -> Vec<usize> {
-        let is_implied = |condition: &Expr| predicates.iter().any(|it| implies(it, condition));
+        let is_implied = |condition: &Expr| {
+            predicates.iter().any(|it| implies(it, condition))
+                || predicates.iter().any(|it| self.parameters.implies(it, condition))
+        };
         let is_usable = |index: &usize| match self.conditions_of(table, Some(*index), columns) {
             Some(conditions) => conditions.iter().all(is_implied),
             None => false,
@@ -43,7 +47,7 @@ impl Planner {
 }
 
 /// Whether `wanted` is true of each row of which `given` is.
-fn implies(given: &Expr, wanted: &Expr) -> bool {
+pub(super) fn implies(given: &Expr, wanted: &Expr) -> bool {
     match (given, wanted) {
         _ if given.same(wanted) => true,
         (Expr::Or(arms), _) => arms.iter().all(|arm| implies(arm, wanted)),
@@ -51,6 +55,13 @@ fn implies(given: &Expr, wanted: &Expr) -> bool {
         (_, Expr::Or(arms)) if arms.iter().any(|arm| implies(given, arm)) => true,
         (Expr::And(parts), _) => parts.iter().any(|part| implies(part, wanted)),
         (_, Expr::Not(inner)) if let Expr::IsNull(value) = &**inner => needs_value(given, value),
+        // `flag`, `flag = true` and `flag IS TRUE` accept the same rows.
+        _ if let Some((a, b)) = compared(given).zip(compared(wanted))
+            && (a.column, a.comparison) == (b.column, b.comparison)
+            && a.value.same(b.value) =>
+        {
+            true
+        }
         _ => match (against_literals(given), against_literals(wanted)) {
             (Some(given), Some(wanted)) => given.0.same(wanted.0) && narrows(&given, &wanted),
             _ => false,
@@ -61,6 +72,7 @@ fn implies(given: &Expr, wanted: &Expr) -> bool {
 /// Whether the predicate is never true where `value` is NULL.
 fn needs_value(predicate: &Expr, value: &Expr) -> bool {
     match predicate {
+        _ if let Some((input, _)) = super::conditions::equals_any(predicate) => is_null_with(input, value),
         Expr::Call { function, args, .. } => {
             function.strict && args.iter().any(|arg| is_null_with(arg, value))
         }

@@ -6,6 +6,7 @@
 
 use super::simplify::simplify;
 use crate::logical::PartitionedScan;
+use crate::{Op, PlanNode, Pruning};
 use orrery_expr::Expr;
 use orrery_expr::functions::compare::Comparison;
 use orrery_types::SqlType;
@@ -29,6 +30,35 @@ pub(super) fn may_have_rows(scan: &PartitionedScan, input: usize, predicates: &[
     let mut all = Expr::And(all);
     simplify(&mut all);
     all
+}
+
+/// Finds the call that the inputs' one-time filters share, so that it is evaluated once and not for each partition.
+pub(super) fn pruning(inputs: &[PlanNode]) -> Option<Pruning> {
+    let partition = inputs.iter().find_map(required_partition)?.0.clone();
+    let ids = inputs
+        .iter()
+        .map(|it| required_partition(it).filter(|it| it.0.same(&partition)).map(|it| it.1.clone()))
+        .collect();
+    Some(Pruning { partition, ids })
+}
+
+/// A call and the id that it must give for the node to have rows.
+fn required_partition(node: &PlanNode) -> Option<(&Expr, &Datum)> {
+    match &node.op {
+        Op::Project { input, .. } | Op::Limit { input, .. } | Op::Sort { input, .. } => {
+            required_partition(input)
+        }
+        Op::Filter { predicate, .. }
+        | Op::TableScan { filter: Some(predicate), .. }
+        | Op::IndexScan { filter: Some(predicate), .. } => {
+            super::conditions::conjuncts_of(predicate).iter().find_map(|it| {
+                let Expr::IsNotDistinct(call, id) = it else { return None };
+                let Expr::Literal { value: id @ Datum::Int4(_), .. } = &**id else { return None };
+                is_constant(call).then_some((&**call, id))
+            })
+        }
+        _ => None,
+    }
 }
 
 struct Partition<'a> {

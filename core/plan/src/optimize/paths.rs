@@ -3,7 +3,7 @@
 
 use super::access::Access;
 use super::corrected::JoinBasis;
-use super::cost::{CostModel, Grouping, Size, Step, switched};
+use super::cost::{CostModel, Size, Step};
 use super::statistics::Tables;
 use super::{ColumnSet, Planner, Wanted};
 use crate::JoinKind;
@@ -36,7 +36,7 @@ pub(super) struct Path {
 /// What a candidate does; [`super::emit`] makes the operator of it.
 #[derive(Debug)]
 pub(super) enum PathOp {
-    Access(Access),
+    Access(Box<Access>),
     Values {
         columns: Vec<ColumnId>,
         rows: Vec<Vec<Expr>>,
@@ -102,6 +102,7 @@ pub(super) enum PathOp {
         input: Rc<Path>,
         keys: Vec<LogicalKey>,
         limit: Option<u64>,
+        presorted: usize,
     },
     LockRows {
         input: Rc<Path>,
@@ -155,7 +156,7 @@ pub(super) struct Lookup {
 
 impl Path {
     /// Cost of the first `rows` rows.
-    fn cost_of(&self, rows: Option<f64>) -> f64 {
+    pub(super) fn cost_of(&self, rows: Option<f64>) -> f64 {
         match rows {
             Some(rows) if rows < self.rows => {
                 self.startup + (self.total - self.startup) * rows / self.rows.max(1.0)
@@ -169,17 +170,36 @@ impl Path {
         Size { rows: self.rows, width: self.width }
     }
 
-    /// Whether its order is the wanted one, or a finer one.
-    pub(super) fn satisfies(&self, keys: &[LogicalKey], is_not_null: impl Fn(ColumnId) -> bool) -> bool {
+    /// By how many of the first keys its rows are sorted. Constant columns alone are no partial order.
+    pub(super) fn sorted_prefix(&self, keys: &[LogicalKey], is_not_null: impl Fn(ColumnId) -> bool) -> usize {
         let mut own = self.order.iter();
-        keys.iter().all(|key| {
-            self.constant.contains(&key.column)
+        let is_constant = |key: &LogicalKey| self.constant.contains(&key.column);
+        let is_next = |key: &&LogicalKey| {
+            is_constant(key)
                 || own.next().is_some_and(|it| {
                     it.column == key.column
                         && it.descending == key.descending
                         && (it.nulls_first == key.nulls_first || is_not_null(key.column))
                 })
-        })
+        };
+        let count = keys.iter().take_while(is_next).count();
+        if count < keys.len() && keys[..count].iter().all(is_constant) { 0 } else { count }
+    }
+
+    /// The rows of several candidates over the same columns, one after the other.
+    pub(super) fn concatenation(inputs: Vec<Rc<Path>>, columns: Vec<ColumnId>) -> Path {
+        Path {
+            rows: inputs.iter().map(|it| it.rows).sum(),
+            width: inputs[0].width,
+            startup: inputs.iter().map(|it| it.startup).sum(),
+            total: inputs.iter().map(|it| it.total).sum(),
+            order: Vec::new(),
+            constant: Vec::new(),
+            op: PathOp::Append {
+                inputs: inputs.into_iter().map(|it| (it, columns.clone())).collect(),
+                columns,
+            },
+        }
     }
 }
 
@@ -223,8 +243,12 @@ impl Planner {
                 }
             },
             Logical::Extend { input, exprs } => {
-                let passes = wanted.order.iter().all(|key| exprs.iter().all(|it| it.0 != key.column));
-                let order = if passes { wanted.order.clone() } else { Vec::new() };
+                let order = wanted
+                    .order
+                    .iter()
+                    .take_while(|key| exprs.iter().all(|it| it.0 != key.column))
+                    .copied()
+                    .collect();
                 let inputs = self.paths(input, &Wanted { order, ..wanted.clone() }, used);
                 inputs.into_iter().map(|input| self.extend_path(input, exprs)).collect()
             }
@@ -242,7 +266,7 @@ impl Planner {
                 self.apply_paths((left, right), *kind, on, args, wanted, used)
             }
             Logical::Window { input, partition, order, calls } => {
-                vec![self.window_path(input, partition, order, calls, used)]
+                self.window_paths(input, partition, order, calls, used)
             }
             Logical::Recursive { anchor, step, columns, working, distinct } => {
                 vec![self.recursive_path(anchor, step, columns, *working, *distinct, used)]
@@ -273,7 +297,7 @@ impl Planner {
             Logical::LockRows { input, rows, recheck } => {
                 vec![self.lock_path(input, rows, recheck, wanted, used)]
             }
-            Logical::Distinct { input, columns } => self.distinct_paths(input, columns, used),
+            Logical::Distinct { input, columns } => self.distinct_paths(input, columns, wanted, used),
             Logical::Append { inputs, columns, .. } => {
                 // Few rows are taken of each, if few are taken in all.
                 let rows = wanted.row_count.filter(|_| wanted.order.is_empty());
@@ -329,43 +353,6 @@ impl Planner {
         Some(Logical::Join { left: Box::new(left.clone()), right, kind: JoinKind::Inner, on: on.to_vec() })
     }
 
-    fn window_path(
-        &self,
-        input: &Logical,
-        partition: &[ColumnId],
-        order: &[LogicalKey],
-        calls: &[(ColumnId, WindowCall)],
-        used: &ColumnSet,
-    ) -> Rc<Path> {
-        let mut keys: Vec<LogicalKey> = partition
-            .iter()
-            .map(|id| LogicalKey { column: *id, descending: false, nulls_first: false })
-            .collect();
-        keys.extend(order.iter().filter(|key| !partition.contains(&key.column)));
-        let sorted = if keys.is_empty() {
-            self.paths(input, &Wanted::default(), used)
-        } else {
-            self.sort_paths(input, &keys, &Wanted::default(), used)
-        };
-        let input = cheapest(&sorted, None);
-        let ids: Vec<ColumnId> = calls.iter().map(|it| it.0).collect();
-        let work = self.costs.of(Step::Window { rows: input.rows, calls: calls.len() });
-        Rc::new(Path {
-            rows: input.rows,
-            width: input.width + self.width(&ids),
-            startup: input.startup,
-            total: input.total + work.total,
-            order: input.order.clone(),
-            constant: input.constant.clone(),
-            op: PathOp::Window {
-                input,
-                partition: partition.to_vec(),
-                order: order.to_vec(),
-                calls: calls.to_vec(),
-            },
-        })
-    }
-
     fn recursive_path(
         &self,
         anchor: &(Logical, Vec<ColumnId>),
@@ -404,20 +391,43 @@ impl Planner {
         let mut tables = Tables::of(left, self);
         tables.add(right, self);
         let share = self.selectivity(on, &tables);
-        let outer = cheapest(&self.paths(left, &Wanted { row_count: None, ..wanted.clone() }, used), None);
         let inner = cheapest(&self.paths(right, &Wanted::default(), used), None);
-        let matches = (outer.rows * inner.rows * share).max(1.0);
-        let rows = if kind == JoinKind::Left { matches.max(outer.rows) } else { matches };
+        let outers = self.paths(left, &Wanted { row_count: None, ..wanted.clone() }, used);
+        outers
+            .iter()
+            .map(|outer| {
+                let matches = (outer.rows * inner.rows * share).max(1.0);
+                let rows = if kind == JoinKind::Left { matches.max(outer.rows) } else { matches };
+                Rc::new(self.apply_path((outer, &inner), kind, on, args, rows))
+            })
+            .collect()
+    }
+
+    pub(super) fn apply_path(
+        &self,
+        (outer, inner): (&Rc<Path>, &Rc<Path>),
+        kind: JoinKind,
+        on: &[Expr],
+        args: &[(usize, Expr)],
+        rows: f64,
+    ) -> Path {
         let work = self.costs.of(Step::Apply { outer: outer.rows, run: inner.total, rows });
-        vec![Rc::new(Path {
+        Path {
             rows,
-            width: outer.width + inner.width,
+            width: super::join::output_width(outer, inner, kind),
             startup: outer.startup + inner.startup,
             total: outer.total + work.total,
-            order: Vec::new(),
+            // Rows without a match come after the rest of their batch.
+            order: if kind == JoinKind::Left { Vec::new() } else { outer.order.clone() },
             constant: outer.constant.clone(),
-            op: PathOp::Apply { left: outer, right: inner, kind, on: on.to_vec(), args: args.to_vec() },
-        })]
+            op: PathOp::Apply {
+                left: outer.clone(),
+                right: inner.clone(),
+                kind,
+                on: on.to_vec(),
+                args: args.to_vec(),
+            },
+        }
     }
 
     pub(super) fn width(&self, columns: &[ColumnId]) -> f64 {
@@ -463,156 +473,6 @@ impl Planner {
         }
     }
 
-    fn aggregate_paths(
-        &self,
-        input: &Logical,
-        groups: &[(ColumnId, Expr)],
-        aggregates: &[(ColumnId, AggregateCall)],
-        wanted: &Wanted,
-        used: &ColumnSet,
-    ) -> Vec<Rc<Path>> {
-        let tables = Tables::of(input, self);
-        let exprs: Vec<&Expr> = groups.iter().map(|it| &it.1).collect();
-        let inner: Option<Vec<ColumnId>> = exprs
-            .iter()
-            .map(|expr| match expr {
-                Expr::Column { id, .. } => Some(*id),
-                _ => None,
-            })
-            .collect();
-        let order = self.group_order(groups, wanted);
-        let inputs = self.paths(input, &Wanted { order, row_count: None }, used);
-        let mut ids: Vec<ColumnId> = groups.iter().map(|it| it.0).collect();
-        ids.extend(aggregates.iter().map(|it| it.0));
-        let width = self.width(&ids);
-        let mut paths = Vec::new();
-        for input in &inputs {
-            let sorted =
-                !groups.is_empty() && inner.as_ref().is_some_and(|inner| grouped_order(input, inner));
-            let rows = if groups.is_empty() { 1.0 } else { self.group_count(&exprs, input.rows, &tables) };
-            let grouping = match sorted {
-                true => Grouping::Sorted,
-                false if groups.is_empty() => Grouping::Whole,
-                false => Grouping::Hashed,
-            };
-            let work = self.costs.of(Step::Aggregate {
-                input: input.size(),
-                groups: Size { rows, width },
-                exprs: groups.len() + aggregates.len(),
-                grouping,
-            });
-            let method = switched(grouping != Grouping::Hashed || self.methods.hash_aggregate);
-            let total = input.total + work.total + method;
-            paths.push(Rc::new(Path {
-                rows,
-                width,
-                startup: if sorted { input.startup } else { total },
-                total,
-                // Even sorted input may be grouped by hashing: the groups come in no order.
-                order: Vec::new(),
-                constant: Vec::new(),
-                op: PathOp::Aggregate {
-                    input: input.clone(),
-                    groups: groups.to_vec(),
-                    aggregates: aggregates.to_vec(),
-                    sorted,
-                },
-            }));
-        }
-        paths
-    }
-
-    /// The input order in which groups come together, the parent's wish first.
-    fn group_order(&self, groups: &[(ColumnId, Expr)], wanted: &Wanted) -> Vec<LogicalKey> {
-        let input_of = |id: ColumnId| {
-            groups.iter().find(|it| it.0 == id).and_then(|it| match &it.1 {
-                Expr::Column { id, .. } => Some(*id),
-                _ => None,
-            })
-        };
-        let mut order: Vec<LogicalKey> = Vec::with_capacity(groups.len());
-        for key in &wanted.order {
-            let Some(column) = input_of(key.column) else { break };
-            order.push(LogicalKey { column, ..*key });
-        }
-        for (_, expr) in groups {
-            match expr {
-                Expr::Column { id, .. } if order.iter().all(|key| key.column != *id) => {
-                    order.push(LogicalKey { column: *id, descending: false, nulls_first: false });
-                }
-                _ => {}
-            }
-        }
-        order
-    }
-
-    fn sort_paths(
-        &self,
-        input: &Logical,
-        keys: &[LogicalKey],
-        wanted: &Wanted,
-        used: &ColumnSet,
-    ) -> Vec<Rc<Path>> {
-        let limit = wanted.row_count.filter(|rows| *rows < 1e6);
-        // How many rows are wanted is said of this order only: a sort further down must keep all of its own.
-        let inputs = self.paths(input, &Wanted { order: keys.to_vec(), row_count: None }, used);
-        let not_null = |id: ColumnId| self.is_not_null(input, id);
-        let mut paths = Vec::with_capacity(inputs.len());
-        for input in inputs {
-            if input.satisfies(keys, not_null) {
-                paths.push(input);
-                continue;
-            }
-            let work = self.costs.of(Step::Sort { input: input.size(), limit });
-            let before = input.total + switched(self.methods.sort);
-            paths.push(Rc::new(Path {
-                rows: input.rows,
-                width: input.width,
-                startup: before + work.startup,
-                total: before + work.total,
-                order: keys.to_vec(),
-                constant: input.constant.clone(),
-                op: PathOp::Sort { input, keys: keys.to_vec(), limit: limit.map(|rows| rows as u64) },
-            }));
-        }
-        paths
-    }
-
-    fn limit_paths(
-        &self,
-        input: &Logical,
-        limit: &Option<Expr>,
-        offset: &Option<Expr>,
-        wanted: &Wanted,
-        used: &ColumnSet,
-    ) -> Vec<Rc<Path>> {
-        let count = |expr: &Option<Expr>| match expr {
-            Some(Expr::Literal { value: Datum::Int8(rows), .. }) if *rows >= 0 => Some(*rows as f64),
-            _ => None,
-        };
-        let skipped = if offset.is_some() { count(offset) } else { Some(0.0) };
-        let rows = count(limit).zip(skipped).map(|(limit, skipped)| limit + skipped);
-        // Not known: a tenth, as PostgreSQL guesses; never for the size of a top-N.
-        let inner = Wanted { order: wanted.order.clone(), row_count: rows };
-        let inputs = self.paths(input, &inner, used);
-        let best = cheapest(&inputs, rows);
-        let taken = match rows {
-            Some(rows) => rows.min(best.rows),
-            None if limit.is_some() => (best.rows / 10.0).max(1.0),
-            None => best.rows,
-        };
-        let given = (taken - skipped.unwrap_or(0.0)).max(0.0);
-        vec![Rc::new(Path {
-            rows: given.max(1.0).min(best.rows.max(1.0)),
-            width: best.width,
-            startup: best.startup,
-            total: best.cost_of(Some(taken)),
-            order: best.order.clone(),
-            constant: best.constant.clone(),
-            op: PathOp::Limit { input: best, limit: limit.clone(), offset: offset.clone() },
-        })]
-    }
-
     /// The order that is wanted is that of other columns: only how many rows are wanted counts below.
     fn lock_path(
         &self,
@@ -629,8 +489,8 @@ impl Planner {
         let read: Vec<ColumnId> =
             rows.old.iter().zip(&rows.columns).filter(is_read).map(|it| *it.0).collect();
         read.into_iter().for_each(|id| used.insert(id));
-        let below = Wanted { row_count: wanted.row_count, ..Wanted::default() };
-        let best = cheapest(&self.paths(input, &below, &used), wanted.row_count);
+        // Locking may skip rows, so a sort below must keep them all.
+        let best = cheapest(&self.paths(input, &Wanted::default(), &used), wanted.row_count);
         Rc::new(Path {
             rows: best.rows,
             width: best.width,
@@ -640,24 +500,6 @@ impl Planner {
             constant: Vec::new(),
             op: PathOp::LockRows { input: best, rows: rows.clone(), recheck: recheck.clone() },
         })
-    }
-
-    fn distinct_paths(&self, input: &Logical, columns: &[ColumnId], used: &ColumnSet) -> Vec<Rc<Path>> {
-        let tables = Tables::of(input, self);
-        let best = cheapest(&self.paths(input, &Wanted::default(), used), None);
-        let exprs: Vec<Expr> =
-            columns.iter().map(|id| Expr::Column { id: *id, ty: self.columns[*id].ty }).collect();
-        let rows = self.group_count(&exprs.iter().collect::<Vec<_>>(), best.rows, &tables);
-        let work = self.costs.of(Step::Distinct { rows: best.rows, columns: columns.len(), kept: rows });
-        vec![Rc::new(Path {
-            rows,
-            width: self.width(columns),
-            startup: best.startup,
-            total: best.total + work.total,
-            order: Vec::new(),
-            constant: best.constant.clone(),
-            op: PathOp::Distinct { input: best, columns: columns.to_vec() },
-        })]
     }
 }
 
@@ -692,11 +534,4 @@ fn series_path(
         constant: Vec::new(),
         op: PathOp::Series { function, args: args.to_vec(), column, position },
     }
-}
-
-/// Whether rows of equal group columns come one after the other.
-fn grouped_order(input: &Path, groups: &[ColumnId]) -> bool {
-    let varying: Vec<ColumnId> = groups.iter().copied().filter(|id| !input.constant.contains(id)).collect();
-    let prefix = input.order.iter().take(varying.len());
-    prefix.len() == varying.len() && prefix.into_iter().all(|key| varying.contains(&key.column))
 }

@@ -1,6 +1,7 @@
 //! Rules: predicates go down to where their columns come from, outer joins whose made-up rows a predicate refuses
 //! become inner joins, equalities with constants spread over joined columns, impossible conditions become no rows.
 
+use super::conditions::ordered_column;
 use super::{ColumnSet, barriers, disjunct, partitions};
 use crate::JoinKind;
 use crate::logical::{ColumnId, Logical, PartitionedScan};
@@ -363,6 +364,7 @@ fn column_is_constant(expr: &Expr) -> Option<(&'static orrery_expr::functions::S
     let Expr::Call { function, args, .. } = expr else { return None };
     match args.as_slice() {
         [Expr::Column { id, .. }, constant @ (Expr::Literal { .. } | Expr::Param { .. })]
+        | [constant @ (Expr::Literal { .. } | Expr::Param { .. }), Expr::Column { id, .. }]
             if function.is_equality() =>
         {
             Some((function, *id, constant.clone()))
@@ -407,8 +409,44 @@ fn push_outer(
         it.has_columns() && !it.is_volatile() && it.columns_all(|id| right_columns.contains(id))
     });
     let left = Box::new(push_down(left, to_left));
+    let mut to_right = to_right;
+    // A table can be looked up by the join's keys, but a grouped view needs the constant.
+    if !is_table(&right) {
+        let carried = on.iter().filter_map(|it| with_constant_of(it, &left));
+        to_right
+            .extend(carried.filter(|it| it.has_columns() && it.columns_all(|id| right_columns.contains(id))));
+    }
     let right = Box::new(push_down(right, to_right));
     filter(Logical::Join { left, right, kind, on }, above)
+}
+
+fn is_table(node: &Logical) -> bool {
+    match node {
+        Logical::Filter { input, .. } => is_table(input),
+        _ => matches!(node, Logical::Scan { .. } | Logical::VirtualScan { .. }),
+    }
+}
+
+/// An equality of two columns, with the one that `left` pins replaced by its value.
+fn with_constant_of(condition: &Expr, left: &Logical) -> Option<Expr> {
+    let Expr::Call { function, args, .. } = condition else { return None };
+    let columns: Vec<_> = args
+        .iter()
+        .map(|it| ordered_column(it).filter(|it| it.1 && function.is_equality()))
+        .collect::<Option<_>>()?;
+    let (pinned, value) = columns.iter().find_map(|it| Some((it.0, constant_of(left, it.0)?)))?;
+    Some(condition.clone().replace_columns(&|id| (id == pinned).then(|| value.clone())))
+}
+
+/// The value that a column has wherever it is not NULL.
+fn constant_of(node: &Logical, id: ColumnId) -> Option<Expr> {
+    let predicates = match node {
+        Logical::Filter { predicates, .. } => &predicates[..],
+        Logical::Join { .. } | Logical::Extend { .. } => &[],
+        _ => return None,
+    };
+    let own = predicates.iter().filter_map(column_is_constant).find(|it| it.1 == id).map(|it| it.2);
+    own.or_else(|| node.inputs().into_iter().find_map(|input| constant_of(input, id)))
 }
 
 /// Whether the predicate is not true for rows in which all columns of a side are NULL.
@@ -446,6 +484,12 @@ fn becomes_null(expr: &Expr, is_null: &dyn Fn(ColumnId) -> bool) -> bool {
 
 /// Adds the columns that anything but a filter directly over a scan looks at.
 pub(super) fn used_columns(node: &Logical, used: &mut ColumnSet) {
+    own_used_columns(node, used);
+    node.inputs().into_iter().for_each(|it| used_columns(it, used));
+}
+
+/// The same for one node.
+pub(super) fn own_used_columns(node: &Logical, used: &mut ColumnSet) {
     // What waits for a subquery is not for a scan.
     let of_scan = matches!(node, Logical::Filter { input, .. } if matches!(**input, Logical::Scan { .. }));
     for expr in node.exprs() {
@@ -472,5 +516,4 @@ pub(super) fn used_columns(node: &Logical, used: &mut ColumnSet) {
         }
         _ => {}
     }
-    node.inputs().into_iter().for_each(|input| used_columns(input, used));
 }

@@ -1,10 +1,12 @@
 //! How many rows a condition lets through (PostgreSQL's selfuncs), from what ANALYZE found, with PostgreSQL's defaults
 //! where it found nothing.
 
+use super::conditions;
 use super::{Planner, cost};
 use crate::catalog_rows::CatalogRows;
 use crate::logical::ColumnId;
 use crate::virtual_table::VirtualTable;
+use crate::{JoinKind, PatternKind};
 use orrery_expr::functions::Operator;
 use orrery_expr::functions::compare::Comparison;
 use orrery_expr::{Expr, SubqueryUse};
@@ -20,6 +22,11 @@ const DEFAULT_MATCH: f64 = 0.005;
 const DEFAULT_NULL: f64 = 0.005;
 const DEFAULT_OTHER: f64 = 0.5;
 const DEFAULT_DISTINCT: f64 = 200.0;
+const DEFAULT_ARRAY_LENGTH: f64 = 10.0;
+/// The estimate of a longer list is extrapolated.
+const LIST_SAMPLE_LENGTH: usize = 64;
+/// A value with fewer rows is cheap under any plan.
+const SKEWED_ROW_COUNT_MIN: f64 = 250.0;
 
 /// Rows of a table.
 pub(super) fn table_rows(table: &Table) -> f64 {
@@ -56,6 +63,8 @@ pub(super) struct Quantile {
 #[derive(Clone, Copy)]
 pub(super) struct Known<'a> {
     rows: f64,
+    /// How many rows the table had at its last ANALYZE.
+    analyzed_rows: f64,
     unique: bool,
     statistics: Option<&'a ColumnStatistics>,
 }
@@ -67,11 +76,18 @@ impl<'a> Known<'a> {
                 .indexes
                 .iter()
                 .any(|it| it.unique && it.columns.len() == 1 && it.columns[0].ordinal == ordinal);
-        let statistics = table.statistics.as_ref().and_then(|it| it.columns.get(ordinal));
-        Known { rows: table_rows(table), unique, statistics }
+        // The statistics of an empty table say nothing about the rows that came since.
+        let of_table = table.statistics.as_ref().filter(|it| it.row_count > 0);
+        let analyzed_rows = of_table.map_or(1.0, |it| it.row_count as f64);
+        Known {
+            rows: table_rows(table),
+            analyzed_rows,
+            unique,
+            statistics: of_table.and_then(|it| it.columns.get(ordinal)),
+        }
     }
 
-    fn null_fraction(&self) -> f64 {
+    pub(super) fn null_fraction(&self) -> f64 {
         self.statistics.map_or(0.0, |it| it.null_fraction)
     }
 
@@ -80,13 +96,17 @@ impl<'a> Known<'a> {
             return self.rows;
         }
         match self.statistics {
+            // As in PostgreSQL, many distinct values are expected to grow with the table.
+            Some(statistics) if statistics.distinct_count > 0.1 * self.analyzed_rows => {
+                (statistics.distinct_count * (self.rows / self.analyzed_rows)).clamp(1.0, self.rows)
+            }
             Some(statistics) if statistics.distinct_count >= 1.0 => statistics.distinct_count.min(self.rows),
             Some(_) => 1.0,
             None => DEFAULT_DISTINCT.min(self.rows),
         }
     }
 
-    fn equal(&self, value: Option<&Datum>) -> f64 {
+    pub(super) fn equal(&self, value: Option<&Datum>) -> f64 {
         if self.unique {
             return 1.0 / self.rows;
         }
@@ -106,8 +126,31 @@ impl<'a> Known<'a> {
         }
     }
 
+    /// Share of rows with one of these values.
+    pub(super) fn one_of(&self, values: &[Datum]) -> f64 {
+        let sample = &values[..values.len().min(LIST_SAMPLE_LENGTH)];
+        let share: f64 = sample.iter().map(|it| self.equal(Some(it))).sum();
+        (share * (values.len() as f64 / sample.len().max(1) as f64)).min(1.0)
+    }
+
+    /// Whether values differ so much in frequency that they may need different plans.
+    pub(super) fn is_skewed(&self) -> bool {
+        let (Some(statistics), mean) = (self.statistics, self.equal(None)) else { return false };
+        let shares = || statistics.most_common.iter().map(|it| it.1);
+        let has_rare_rest = shares().sum::<f64>() + statistics.null_fraction > 0.9;
+        shares().any(|it| it * self.rows > SKEWED_ROW_COUNT_MIN && (it > 8.0 * mean || has_rare_rest))
+    }
+
+    /// Share of rows that begin with a pattern's fixed prefix, if it has one.
+    pub(super) fn with_prefix(&self, kind: PatternKind, pattern: &Datum) -> Option<f64> {
+        let Datum::Text(pattern) = pattern else { return None };
+        let (lower, upper) = kind.range(pattern);
+        let share = self.below(Some(&upper?.into()), false) - self.below(Some(&lower.into()), false);
+        Some(if self.statistics.is_some() { share.max(DEFAULT_MATCH / 10.0) } else { DEFAULT_MATCH })
+    }
+
     /// Share of rows below `value` (or equal to it).
-    fn below(&self, value: Option<&Datum>, inclusive: bool) -> f64 {
+    pub(super) fn below(&self, value: Option<&Datum>, inclusive: bool) -> f64 {
         let (Some(statistics), Some(value)) = (self.statistics, value) else { return DEFAULT_INEQUALITY };
         let wanted = |order: Option<Ordering>| {
             order == Some(Ordering::Less) || inclusive && order == Some(Ordering::Equal)
@@ -155,7 +198,9 @@ fn scalar(value: &Datum) -> Option<f64> {
     Some(match value {
         Datum::Bool(value) => f64::from(u8::from(*value)),
         Datum::Int2(value) => f64::from(*value),
-        Datum::Int4(value) | Datum::Date(value) => f64::from(*value),
+        Datum::Int4(value) => f64::from(*value),
+        // In microseconds, to compare with timestamps.
+        Datum::Date(days) => f64::from(*days) * 86_400e6,
         Datum::Int8(value) | Datum::Timestamp(value) | Datum::Timestamptz(value) | Datum::Time(value) => {
             *value as f64
         }
@@ -169,6 +214,7 @@ fn scalar(value: &Datum) -> Option<f64> {
 fn compare(a: &Datum, b: &Datum) -> Option<Ordering> {
     match (a, b) {
         (Datum::Int8(a), Datum::Int8(b)) => Some(a.cmp(b)),
+        (Datum::Int4(a), Datum::Int4(b)) => Some(a.cmp(b)),
         // Of character(n) one side may be padded; for an estimate blanks at the end never matter.
         (Datum::Text(a), Datum::Text(b)) => Some(text::unpadded(a).cmp(text::unpadded(b))),
         (Datum::Bytea(a), Datum::Bytea(b)) => Some(a.cmp(b)),
@@ -187,13 +233,6 @@ fn plain(expr: &Expr) -> &Expr {
     }
 }
 
-fn literal(expr: &Expr) -> Option<&Datum> {
-    match expr {
-        Expr::Literal { value, .. } if !value.is_null() => Some(value),
-        _ => None,
-    }
-}
-
 impl Planner {
     /// What is known of a column, given the scans it may come from.
     fn known<'a>(&self, expr: &Expr, tables: &'a Tables<'a>) -> Option<(ColumnId, Option<Known<'a>>)> {
@@ -202,6 +241,33 @@ impl Planner {
             .origin
             .and_then(|(occurrence, ordinal)| tables.find(occurrence).map(|table| Known::of(table, ordinal)));
         Some((*id, known.or_else(|| tables.of_catalog(*id))))
+    }
+
+    fn estimated(&self, expr: &Expr) -> Option<Datum> {
+        self.parameters.peek(expr).filter(|it| !it.is_null())
+    }
+
+    pub(super) fn array_length(&self, array: &Expr) -> f64 {
+        match self.estimated(array) {
+            Some(Datum::Array(array)) => array.items.len().max(1) as f64,
+            _ => DEFAULT_ARRAY_LENGTH,
+        }
+    }
+
+    /// `input = ANY (array)`
+    fn membership(&self, input: &Expr, array: &Expr, tables: &Tables<'_>) -> f64 {
+        match (self.known(input, tables).and_then(|it| it.1), self.estimated(array)) {
+            (Some(known), Some(Datum::Array(array))) => known.one_of(&array.items),
+            (known, _) => {
+                (known.map_or(DEFAULT_EQUAL, |it| it.equal(None)) * self.array_length(array)).min(1.0)
+            }
+        }
+    }
+
+    fn prefix_share(&self, predicate: &Expr, tables: &Tables<'_>) -> Option<f64> {
+        let (id, kind, pattern) = conditions::pattern(predicate)?;
+        let known = self.known(&Expr::Column { id, ty: self.columns[id].ty }, tables)?.1?;
+        known.with_prefix(kind, &self.estimated(pattern)?)
     }
 
     /// The share of rows for which all of the predicates are true.
@@ -268,7 +334,7 @@ impl Planner {
         let (id, known) = self.known(column, tables)?;
         let Some(known) = known else { return Some((id, is_lower, DEFAULT_INEQUALITY, 0.0)) };
         let inclusive = matches!(op, Comparison::LessEqual | Comparison::Greater);
-        let below = known.below(literal(constant), inclusive);
+        let below = known.below(self.estimated(constant).as_ref(), inclusive);
         let share = match is_lower {
             true if below == DEFAULT_INEQUALITY => DEFAULT_INEQUALITY,
             true => (1.0 - known.null_fraction() - below).clamp(1e-6, 1.0),
@@ -292,12 +358,14 @@ impl Planner {
                 inner => 1.0 - self.selectivity(std::slice::from_ref(inner), tables),
             },
             Expr::IsNull(input) => match self.known(input, tables) {
+                // The table's statistics do not count the NULLs that an outer join adds.
+                Some((id, _)) if tables.is_null_extended(id) => DEFAULT_OTHER,
                 Some((_, Some(known))) if known.statistics.is_some() => known.null_fraction(),
                 _ => DEFAULT_NULL,
             },
             Expr::IsNotDistinct(a, b) => self.equality(a, b, tables),
             Expr::InList { input, list } => match self.known(input, tables) {
-                Some((_, Some(known))) => list.iter().map(|it| known.equal(Some(it))).sum::<f64>().min(1.0),
+                Some((_, Some(known))) => known.one_of(list),
                 _ => (DEFAULT_EQUAL * list.len() as f64).min(1.0),
             },
             Expr::Call { function, args, .. } if args.len() == 2 => match function.operator {
@@ -306,7 +374,10 @@ impl Planner {
                     1.0 - self.equality(&args[0], &args[1], tables)
                 }
                 Some(Operator::Compare(_)) => DEFAULT_INEQUALITY,
-                Some(Operator::Like | Operator::LikeFolded) => DEFAULT_MATCH,
+                Some(Operator::Like | Operator::LikeFolded | Operator::Matches | Operator::StartsWith) => {
+                    self.prefix_share(predicate, tables).unwrap_or(DEFAULT_MATCH)
+                }
+                Some(Operator::EqualsAny) => self.membership(&args[0], &args[1], tables),
                 Some(Operator::NotLike | Operator::NotLikeFolded) => 1.0 - DEFAULT_MATCH,
                 _ => DEFAULT_OTHER,
             },
@@ -326,8 +397,8 @@ impl Planner {
                 let nulls = |known: Option<Known<'_>>| known.map_or(0.0, |it| it.null_fraction());
                 (1.0 - nulls(a)) * (1.0 - nulls(b)) / distinct(a).max(distinct(b))
             }
-            (Some((_, Some(known))), None) if !b.has_columns() => known.equal(literal(b)),
-            (None, Some((_, Some(known)))) if !a.has_columns() => known.equal(literal(a)),
+            (Some((_, Some(known))), None) if !b.has_columns() => known.equal(self.estimated(b).as_ref()),
+            (None, Some((_, Some(known)))) if !a.has_columns() => known.equal(self.estimated(a).as_ref()),
             _ => DEFAULT_EQUAL,
         }
     }
@@ -379,6 +450,8 @@ pub(super) struct Tables<'a> {
     stored: Vec<(usize, &'a Table)>,
     /// With the ids of their columns.
     system: Vec<(&'a [ColumnId], &'a CatalogRows)>,
+    /// The inner sides of outer joins.
+    null_extended: Vec<&'a crate::logical::Logical>,
 }
 
 impl<'a> Tables<'a> {
@@ -414,7 +487,9 @@ impl<'a> Tables<'a> {
             | Logical::Limit { input, .. }
             | Logical::LockRows { input, .. }
             | Logical::Distinct { input, .. } => self.add(input, planner),
-            Logical::Join { left, right, .. } | Logical::Apply { left, right, .. } => {
+            Logical::Join { left, right, kind, .. } | Logical::Apply { left, right, kind, .. } => {
+                self.null_extended
+                    .extend(matches!(kind, JoinKind::Left | JoinKind::Full).then_some(&**right));
                 self.add(left, planner);
                 self.add(right, planner);
             }
@@ -426,8 +501,13 @@ impl<'a> Tables<'a> {
     fn of_catalog(&self, id: ColumnId) -> Option<Known<'a>> {
         self.system.iter().find_map(|(columns, rows)| {
             let statistics = rows.statistics(columns.iter().position(|it| *it == id)?);
-            Some(Known { rows: rows.row_count.max(1) as f64, unique: false, statistics })
+            let rows = rows.row_count.max(1) as f64;
+            Some(Known { rows, analyzed_rows: rows, unique: false, statistics })
         })
+    }
+
+    fn is_null_extended(&self, id: ColumnId) -> bool {
+        self.null_extended.iter().any(|it| it.columns().contains(&id))
     }
 
     fn find(&self, occurrence: usize) -> Option<&'a Table> {

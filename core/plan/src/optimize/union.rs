@@ -1,6 +1,7 @@
 //! A disjunction as several ways into one table: each arm by the index that serves it, the rows one after the other. No row comes twice,
 //! because an arm leaves out what an earlier one gave (PostgreSQL merges bitmaps of rows instead).
 
+use super::conditions::{compared, conjuncts_of, equals_any, pattern};
 use super::paths::{Path, PathOp, cheapest};
 use super::unnest::raises;
 use super::{ColumnSet, Planner, Wanted};
@@ -10,7 +11,7 @@ use orrery_types::catalog::Table;
 use std::sync::Arc;
 
 /// More arms than this are looked at row by row.
-const ARM_COUNT_MAX: usize = 8;
+const ARM_COUNT_MAX: usize = 32;
 /// Trying one plans the table again with all other predicates.
 const DISJUNCTION_COUNT_MAX: usize = 16;
 
@@ -28,7 +29,7 @@ impl Planner {
         let disjunctions = predicates.iter().enumerate().filter(|it| matches!(it.1, Expr::Or(_)));
         for (position, predicate) in disjunctions.take(DISJUNCTION_COUNT_MAX) {
             let Expr::Or(arms) = predicate else { continue };
-            let is_plain = |arm: &Expr| !arm.is_volatile() && !arm.has_correlated() && !raises(arm);
+            let is_plain = |arm: &Expr| !arm.is_volatile() && !arm.has_correlated() && !raises_for_a_row(arm);
             if arms.len() > ARM_COUNT_MAX || !arms.iter().all(is_plain) {
                 continue;
             }
@@ -78,4 +79,12 @@ impl Planner {
             op: PathOp::Append { inputs, columns: ids },
         })
     }
+}
+
+/// The value that a column is compared with does not count: it would raise for all rows.
+fn raises_for_a_row(arm: &Expr) -> bool {
+    let is_sargable = |it: &Expr| {
+        compared(it).is_some() || pattern(it).is_some() || equals_any(it).is_some_and(|it| !raises(it.0))
+    };
+    raises(arm) && !conjuncts_of(arm).iter().all(is_sargable)
 }

@@ -4,14 +4,16 @@
 //!
 //! Each rule asks that nothing that may raise is computed for rows that the subquery would not have come to.
 
+use super::conditions::comparison;
 use super::cost::{CostModel, FixedPrices, Step};
+use super::parameters::Parameters;
 use super::statistics::Tables;
 use super::{ColumnSet, Planner, Wanted, batched, paths, rules, simplify};
 use crate::logical::{ColumnId, ColumnInfo, Logical, Query};
 use crate::{BatchedSubquery, JoinKind};
 use orrery_expr::eval::may_raise;
 use orrery_expr::functions::Operator;
-use orrery_expr::functions::{self, Scalar};
+use orrery_expr::functions::Scalar;
 use orrery_expr::{AggregateCall, Expr, SubqueryUse};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
@@ -23,6 +25,7 @@ pub(super) fn statement(
     subqueries: &mut Vec<Query>,
     root: &mut Query,
     costs: &'static dyn CostModel,
+    parameters: &mut Parameters,
 ) -> Vec<BatchedSubquery> {
     if subqueries.is_empty() && !has_apply(&root.root) {
         return Vec::new();
@@ -45,6 +48,7 @@ pub(super) fn statement(
         beside: Vec::new(),
         batched: Vec::new(),
         costs,
+        parameters,
     };
     // Each subquery refers to those before it only.
     for index in 0..unnest.subqueries.len() {
@@ -79,6 +83,7 @@ struct Unnest<'a> {
     /// Second plans of subqueries.
     batched: Vec<(BatchedSubquery, Query)>,
     costs: &'static dyn CostModel,
+    parameters: &'a mut Parameters,
 }
 
 /// The arguments of a subquery: parameters and what they stand for.
@@ -188,7 +193,7 @@ impl Unnest<'_> {
         let right = pull(root, &|expr| sees(expr, args), &mut pulled);
         let test = match kind {
             SubqueryUse::Exists | SubqueryUse::Scalar => None,
-            SubqueryUse::In(value) => Some(equality((**value).clone(), self.column_expr(output[0]))?),
+            SubqueryUse::In(value) => Some(comparison("=", (**value).clone(), self.column_expr(output[0]))?),
             SubqueryUse::Any { inputs, test } => {
                 let width = inputs.len();
                 let of = |place: usize| match place.checked_sub(width) {
@@ -242,23 +247,30 @@ impl Unnest<'_> {
             return;
         }
         expr.children_mut(|child| self.scalars(input, child));
-        let Expr::Subquery { index, kind: SubqueryUse::Scalar, args, .. } = expr else { return };
+        let Expr::Subquery { index, kind: kind @ (SubqueryUse::Scalar | SubqueryUse::Exists), args, .. } =
+            expr
+        else {
+            return;
+        };
         if args.is_empty() || self.uses.get(*index) != Some(&1) || !args.iter().all(|it| !it.1.is_volatile())
         {
             return;
         }
         let Some(query) = self.subqueries[*index].clone() else { return };
-        let [output] = query.output[..] else { return };
-        let found = match self.grouped(input, &query, output, args) {
-            Some(found) => Some(found),
-            None => self.unique_row(&query, output, args),
+        let is_scalar = matches!(kind, SubqueryUse::Scalar);
+        let found = match query.output[..] {
+            _ if !is_scalar => self.existing(input, &query, args),
+            [output] => {
+                self.grouped(input, &query, output, args).or_else(|| self.unique_row(&query, output, args))
+            }
+            _ => return,
         };
         if let Some((right, on, value)) = found {
             self.subqueries[*index] = None;
             let left = Box::new(std::mem::replace(input, Logical::one_row()));
             *input = Logical::Join { left, right: Box::new(right), kind: JoinKind::Left, on };
             *expr = value;
-        } else {
+        } else if is_scalar {
             self.batched.extend(batched::second_plan(self.columns, *index, &query, args));
         }
     }
@@ -282,11 +294,7 @@ impl Unnest<'_> {
         if !groups.is_empty() {
             return None;
         }
-        let mut pulled = Vec::new();
-        let rows = pull((**rows).clone(), &|expr| sees(expr, args), &mut pulled);
-        if pulled.is_empty() || rows.any_expr(&mut |expr| sees(expr, args) || raises(expr)) {
-            return None;
-        }
+
         let calls = || aggregates.iter().flat_map(|it| it.1.exprs());
         if calls().any(|expr| raises(expr) || expr.any(&mut |it| sees(it, args))) {
             return None;
@@ -300,6 +308,36 @@ impl Unnest<'_> {
             value = value.replace_columns(&|id| exprs.iter().find(|it| it.0 == id).map(|it| it.1.clone()));
         }
         value = value.replace_columns(&|id| empty.iter().find(|it| it.0 == id).map(|it| it.1.clone()));
+        let (right, on) = self.group_by_correlation((**rows).clone(), aggregates, args)?;
+        self.pays(input, query, &right, args).then(|| (right, on, substituted(value, args)))
+    }
+
+    /// EXISTS that is no conjunct, as in `a OR EXISTS (…)`: whether a left join finds one of the subquery's distinct keys.
+    fn existing(
+        &mut self,
+        input: &Logical,
+        query: &Query,
+        args: &Args,
+    ) -> Option<(Logical, Vec<Expr>, Expr)> {
+        let rows = rows_matter(query.root.clone())?;
+        let (right, on) = self.group_by_correlation(rows.clone(), &[], args)?;
+        let is_missing = Expr::IsNull(Box::new(self.column_expr(right.columns()[0])));
+        self.pays(input, &Query { root: rows, ..query.clone() }, &right, args)
+            .then(|| (right, on, Expr::Not(Box::new(is_missing))))
+    }
+
+    /// Groups a subquery's rows by what it equates with the outer row. Returns the groups and the conditions that join them.
+    fn group_by_correlation(
+        &mut self,
+        rows: Logical,
+        aggregates: &[(ColumnId, AggregateCall)],
+        args: &Args,
+    ) -> Option<(Logical, Vec<Expr>)> {
+        let mut pulled = Vec::new();
+        let rows = pull(rows, &|expr| sees(expr, args), &mut pulled);
+        if pulled.is_empty() || rows.any_expr(&mut |expr| sees(expr, args) || raises(expr)) {
+            return None;
+        }
         let (mut keys, mut on) = (Vec::new(), Vec::new());
         for predicate in pulled {
             let (function, outside, inside) = equality_across(&predicate, args)?;
@@ -307,12 +345,10 @@ impl Unnest<'_> {
             on.push(call(function, vec![substituted(outside, args), self.column_expr(id)]));
             keys.push((id, inside));
         }
-        let right =
-            Logical::Aggregate { input: Box::new(rows), groups: keys, aggregates: aggregates.clone() };
-        if !self.pays(input, query, &right, args) {
-            return None;
-        }
-        Some((right, on, substituted(value, args)))
+        Some((
+            Logical::Aggregate { input: Box::new(rows), groups: keys, aggregates: aggregates.to_vec() },
+            on,
+        ))
     }
 
     /// The value of an aggregate, NULL where there is no group, as that of no row.
@@ -328,7 +364,14 @@ impl Unnest<'_> {
 
     /// Whether grouping all rows once is cheaper than to run the subquery for each of the values it sees outside.
     fn pays(&mut self, input: &Logical, query: &Query, grouped: &Logical, args: &Args) -> bool {
-        let planner = Planner::new(std::mem::take(self.columns), self.costs);
+        let parameters = std::mem::take(self.parameters);
+        // These plans are only priced, so their parameters need not differ from those of subqueries.
+        let first_free_param = parameters.count;
+        let planner = Planner {
+            parameters,
+            first_free_param,
+            ..Planner::new(std::mem::take(self.columns), self.costs)
+        };
         let cost = |node: &Logical| {
             let mut node = node.clone();
             simplify::tree(&mut node);
@@ -344,7 +387,7 @@ impl Unnest<'_> {
         let (_, once) = cost(grouped);
         let values: Vec<&Expr> = args.iter().map(|it| &it.1).collect();
         let runs = planner.group_count(&values, rows, &Tables::of(input, &planner));
-        *self.columns = planner.columns;
+        (*self.columns, *self.parameters) = (planner.columns, planner.parameters);
         once < self.costs.of(Step::Apply { outer: runs, run: each, rows: 0.0 }).total
     }
 
@@ -437,7 +480,8 @@ pub(super) fn raises(expr: &Expr) -> bool {
         }
         Expr::Call { function, args, .. } => {
             let is_comparison = function.comparison().is_some();
-            let is_match = matches!(function.operator, Some(Operator::Like | Operator::NotLike));
+            let is_match =
+                matches!(function.operator, Some(Operator::Like | Operator::NotLike | Operator::EqualsAny));
             !(is_comparison || is_match) || args.iter().any(raises)
         }
         Expr::And(parts) | Expr::Or(parts) => parts.iter().any(raises),
@@ -545,13 +589,6 @@ fn equality_across(expr: &Expr, args: &Args) -> Option<(&'static Scalar, Expr, E
     } else {
         None
     }
-}
-
-/// `a = b` of one type.
-fn equality(a: Expr, b: Expr) -> Option<Expr> {
-    let ty = a.ty().base();
-    let function = functions::scalars("=").iter().find(|it| it.args == [ty, ty])?;
-    Some(call(function, vec![a, b]))
 }
 
 fn call(function: &'static Scalar, args: Vec<Expr>) -> Expr {

@@ -44,8 +44,8 @@ fn walk(node: &mut PlanNode, read: Vec<bool>) {
             let read = reading(read, keys.chain(calls.iter().flat_map(|call| call.exprs())));
             walk(input, read);
         }
-        Op::Apply { left, right, on, args, unread, .. } => {
-            let mut read = reading(read, &*on);
+        Op::Apply { left, right, kind, on, args, unread } => {
+            let mut read = reading(both(read, *kind, (left, right)), &*on);
             let right_read = read.split_off(left.fields.len());
             *unread = (0..read.len()).filter(|&column| !read[column]).collect();
             walk(left, reading(read, args.iter().map(|arg| &arg.1)));
@@ -70,7 +70,7 @@ fn walk(node: &mut PlanNode, read: Vec<bool>) {
         Op::LockRows { input, .. } | Op::Distinct { input } | Op::IndexJoin { outer: input, .. } => {
             mark(input)
         }
-        Op::Append { inputs } => inputs.iter_mut().for_each(mark),
+        Op::Append { inputs, .. } => inputs.iter_mut().for_each(mark),
         Op::Values { .. }
         | Op::TableScan { .. }
         | Op::IndexScan { .. }

@@ -81,6 +81,7 @@ pub(crate) use writes::updatable::is_updatable;
 pub struct BindSettings {
     /// What the plan may be made of.
     pub methods: Methods,
+    pub executor: orrery_exec::row::ExecutorChoice,
     /// How literals are read; without a time.
     pub format: FormatSettings,
     /// The texts of functions are not looked at when they are made (`check_function_bodies = off`): they may read what comes later.

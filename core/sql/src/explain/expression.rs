@@ -22,7 +22,12 @@ pub fn print(expr: &Expr, names: &[String]) -> String {
     for arg in shown {
         texts.push(print(arg, names));
     }
-    call(function.name, &texts)
+    match function.name.split_once(' ') {
+        Some((operator, word @ ("any" | "all"))) => {
+            format!("({} {operator} {} ({}))", texts[0], word.to_uppercase(), texts[1])
+        }
+        _ => call(function.name, &texts),
+    }
 }
 
 #[inline(never)]

@@ -394,6 +394,12 @@ impl WriteSet {
         }
     }
 
+    /// About how many keys of the tree were written.
+    pub fn entry_count(&self, tree: TreeId) -> u64 {
+        let in_memory = self.trees.get(&tree).map_or(0, |it| it.sorted.len() + it.newest.len());
+        in_memory as u64 + self.pieces.iter().map(|piece| piece.version().row_count(tree)).sum::<u64>()
+    }
+
     /// Whether something was written to the tree.
     pub fn has_tree(&self, tree: TreeId) -> bool {
         self.trees.contains_key(&tree)

@@ -75,16 +75,6 @@ impl Transaction for Txn {
         Ok(Box::new(self.scan_range(tree, range, mode, reverse)?))
     }
 
-    fn first(
-        &self,
-        tree: TreeId,
-        range: KeyRange,
-        reverse: bool,
-        wants: &mut dyn FnMut(&[u8]) -> bool,
-    ) -> Result<Option<Lookup>> {
-        if self.is_time_travel { Ok(None) } else { self.first_row(tree, range, reverse, wants) }
-    }
-
     fn versions_since(&self, tree: TreeId) -> Result<Timestamp> {
         self.known_since(tree)
     }
@@ -120,7 +110,9 @@ impl Transaction for Txn {
         };
         let in_tree = self.store.pages.tree_stats(&view.tree, tree).entry_count;
         // New and changed rows cannot be told apart without reading the tree: an estimate from above.
-        in_tree + view.layers.iter().map(|layer| layer.entry_count(tree)).sum::<u64>()
+        let own =
+            if self.has_writes.load(Ordering::Acquire) { lock(&self.writes).entry_count(tree) } else { 0 };
+        own + in_tree + view.layers.iter().map(|layer| layer.entry_count(tree)).sum::<u64>()
     }
 
     fn estimated_byte_count(&self, tree: TreeId) -> u64 {

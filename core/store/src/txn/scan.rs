@@ -12,7 +12,8 @@ use crate::mem::view::View;
 use crate::mem::write_set::WriteSet;
 use crate::pages::{CursorStep, LeafRows, LeafValue, PageStore, Pin, Reader, TreeCursor};
 use crate::store::Store;
-use orrery_base::kv::{Flow, KeyRange, Lookup, ReadMode, RowRef, RowSink, SINK_ROW_COUNT_MAX, Scan};
+use orrery_base::kv::ScanStep;
+use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink, SINK_ROW_COUNT_MAX, Scan};
 use orrery_base::prefetch::Ahead;
 use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Cx, Error, PagePtr, Result, Timestamp, TreeId, buggify, probe};
@@ -25,9 +26,8 @@ use std::sync::{Arc, Mutex};
 const STEP_BYTES_MAX: usize = 64 << 10;
 /// A longer value is the last of its call to the sink.
 const LONG_VALUE_BYTES: usize = 16 << 10;
-/// Newer entries that a search for the first row reads at first, and its steps before it is left to a scan.
+/// Newer entries that a scan for very few rows reads at first.
 const FIRST_ENTRY_COUNT: usize = 4;
-const FIRST_STEP_COUNT_MAX: usize = 16;
 
 /// See the file's head.
 pub struct StoreScan {
@@ -44,6 +44,7 @@ pub struct StoreScan {
     cursor: Option<TreeCursor>,
     patches: Patches,
     last_key: LastKey,
+    has_begun: bool,
     is_done: bool,
     progress: Progress,
     /// Space for the rows of a push, used again leaf after leaf.
@@ -148,59 +149,11 @@ impl Txn {
             reverse,
             cursor,
             last_key: LastKey::default(),
+            has_begun: false,
             is_done: false,
             progress: Progress::default(),
             buffer: Rows::default(),
         })
-    }
-
-    /// See [`orrery_base::kv::Transaction::first`].
-    pub(crate) fn first_row(
-        &self,
-        tree: TreeId,
-        range: KeyRange,
-        reverse: bool,
-        wants: &mut dyn FnMut(&[u8]) -> bool,
-    ) -> Result<Option<Lookup>> {
-        let mut scan = self.scan_range(tree, range, ReadMode::Snapshot, reverse)?;
-        scan.patches.begin_with(FIRST_ENTRY_COUNT);
-        let mut sink = OneRow::default();
-        for _ in 0..FIRST_STEP_COUNT_MAX {
-            match scan.step(&mut sink)? {
-                Step::Full if wants(&sink.value) => return Ok(Some(Lookup::Found { newer: false })),
-                Step::End => return Ok(Some(Lookup::Absent { newer: false })),
-                Step::Load(page) => return Ok(Some(Lookup::Missing(page))),
-                Step::Gap(last_key) => scan.pass_gap(last_key),
-                Step::Full | Step::Leaf => {}
-            }
-        }
-        Ok(None)
-    }
-}
-
-/// Takes one row.
-#[derive(Default)]
-struct OneRow {
-    value: Vec<u8>,
-}
-
-impl RowSink for OneRow {
-    fn rows(&mut self, _: &[RowRef<'_>]) -> Result<Flow> {
-        unreachable!("it wants no keys")
-    }
-
-    fn values(&mut self, values: &[&[u8]], _: Ahead) -> Result<Flow> {
-        self.value.clear();
-        values.iter().for_each(|value| self.value.extend_from_slice(value));
-        Ok(Flow::Full)
-    }
-
-    fn wants_keys(&self) -> bool {
-        false
-    }
-
-    fn wanted_rows(&self) -> usize {
-        1
     }
 }
 
@@ -221,6 +174,20 @@ impl Scan for StoreScan {
             }
             Ok(false)
         })
+    }
+
+    fn try_next(&mut self, sink: &mut dyn RowSink) -> Result<ScanStep> {
+        if !std::mem::replace(&mut self.has_begun, true) && sink.wanted_rows() <= FIRST_ENTRY_COUNT {
+            self.patches.begin_with(FIRST_ENTRY_COUNT);
+        }
+        self.progress.byte_count = 0;
+        match self.step(sink)? {
+            Step::Full | Step::Leaf => {}
+            Step::Gap(last_key) => self.pass_gap(last_key),
+            Step::Load(page) => return Ok(ScanStep::Missing(page)),
+            Step::End => return Ok(ScanStep::End),
+        }
+        Ok(ScanStep::More)
     }
 
     fn restart(&mut self, prefix: &[u8]) -> bool {

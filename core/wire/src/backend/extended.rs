@@ -180,7 +180,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             params.truncate(prepared.param_count());
             let (bound, is_last) =
                 (Some((&portal.statement, &portal.formats)), self.channel.peek() == Some(b'S'));
-            portal.cursor = self.start(Call { prepared, params, bound, is_last }).await?;
+            portal.cursor = self.start(Call { prepared, params, bound, is_last, row_count_max }).await?;
         } else if let Some(cursor) = &mut portal.cursor {
             self.session.check_usable_for(prepared)?;
             cursor.resume(self.deadline());

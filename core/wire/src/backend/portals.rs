@@ -63,7 +63,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         params.truncate(prepared.param_count());
         self.set_results_aside().await;
         // The described types hold, but no row may go straight to the client.
-        let direct = Some(DirectOutput { described: &portal.statement, write_row: &mut |_| false });
+        let direct = Some(DirectOutput { described: &portal.statement, write_rows: &mut |_| false });
         let answer =
             self.session.run(&mut self.host, Request { direct, ..Request::new(prepared, params) }).await?;
         if let Execution::Rows(rows) = answer.into_execution() {
@@ -112,7 +112,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         self.session.cursor_fields(name).ok_or_else(|| no_portal(name))?;
         let count = row_count_max.map_or("ALL".to_owned(), |it| it.to_string());
         let prepared = &self.session.prepare(&format!("FETCH FORWARD {count} FROM {}", quoted(name)))?;
-        let call = Call { prepared, params: Vec::new(), bound: None, is_last: true };
+        let call = Call { prepared, params: Vec::new(), bound: None, is_last: true, row_count_max };
         let Some(mut cursor) = self.start(call).await? else { return Ok(()) };
         cursor.tag_as_query();
         let portal = self.portals.get(name);

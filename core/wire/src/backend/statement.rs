@@ -7,7 +7,7 @@ use crate::channel::Transport;
 use crate::frontend::Formats;
 use crate::output::{RowLayout, Severity, Signal};
 use orrery_base::{Error, Result, SqlState, WARNING_PREFIX};
-use orrery_engine::{Answer, Described, DirectOutput, Execution, ForText, PointRow, Prepared, Request, Tag};
+use orrery_engine::{Answer, Described, DirectOutput, Execution, ForText, Prepared, Request, RowSet, Tag};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 use orrery_types::encodings::Charset;
@@ -21,6 +21,8 @@ pub(super) struct Call<'a> {
     pub(super) bound: Option<(&'a Arc<Described>, &'a Formats)>,
     /// Nothing follows it in its round.
     pub(super) is_last: bool,
+    /// The limit of an Execute message.
+    pub(super) row_count_max: Option<u64>,
 }
 
 impl<T: Transport, H: Host> Backend<T, H> {
@@ -37,8 +39,15 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 self.check_not_ended()?;
             }
             let begun = self.host.now();
-            let outcome =
-                self.run_whole(Call { prepared: &prepared, params, bound: None, is_last: count == 1 }).await;
+            let outcome = self
+                .run_whole(Call {
+                    prepared: &prepared,
+                    params,
+                    bound: None,
+                    is_last: count == 1,
+                    row_count_max: None,
+                })
+                .await;
             self.host.observe(&prepared, begun, &self.settings, outcome.as_ref().err().map(Ends::error));
             outcome.map_err(|ends| ends.map(|error| places.restore(error).shifted(offset)))?;
             self.flush_if_full().await?;
@@ -61,7 +70,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
 
     /// Runs a statement up to its rows; `None`: it is answered in full.
     pub(super) async fn start(&mut self, call: Call<'_>) -> Step<Option<Box<Cursor>>> {
-        let Call { prepared, params, bound, is_last } = call;
+        let Call { prepared, params, bound, is_last, row_count_max } = call;
         if prepared.ends_block() {
             self.portals.clear();
         } else if !is_last && !prepared.runs_alone() || self.may_fail_after_commit(prepared, bound) {
@@ -78,7 +87,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             return Box::pin(self.copy_out(prepared)).await.map(|()| None);
         }
         let answer = match bound {
-            Some(bound) => self.run_described(prepared, params, bound).await,
+            Some(bound) => self.run_described(prepared, params, bound, row_count_max).await,
             None => self.session.run(&mut self.host, Request::new(prepared, params)).await,
         };
         if let Ok(Answer::Written(tag)) = answer {
@@ -122,22 +131,30 @@ impl<T: Transport, H: Host> Backend<T, H> {
             && prepared.may_write_and_give_rows()
     }
 
-    /// Runs a statement of the extended protocol. The row of a point statement goes from its page into the
+    /// Runs a statement of the extended protocol. The rows of the fast path go straight into the
     /// output buffer.
     async fn run_described(
         &mut self,
         prepared: &Arc<Prepared>,
         params: Vec<Datum>,
         (described, formats): (&Arc<Described>, &Formats),
+        row_count_max: Option<u64>,
     ) -> Result<Answer> {
         let fields = described.description.fields.as_deref().unwrap_or_default();
         let layout = RowLayout { fields, formats, settings: self.settings.format };
         let output = &mut self.channel.output;
         let start = output.bytes.len();
-        let write_row = &mut |row: &PointRow<'_>| {
-            output.data_row(layout, |index| row.value(index).map(Datum::from)).is_ok()
+        let write_rows = &mut |rows: &RowSet<'_>| {
+            // A portal that reaches its limit is suspended.
+            let is_whole = rows.fields().is_none()
+                || rows.is_point()
+                || row_count_max.is_none_or(|it| (rows.row_count() as u64) < it);
+            is_whole
+                && rows
+                    .rows()
+                    .all(|row| output.data_row(layout, |index| row.value(index).map(Datum::from)).is_ok())
         };
-        let direct = Some(DirectOutput { described, write_row });
+        let direct = Some(DirectOutput { described, write_rows });
         let answer =
             self.session.run(&mut self.host, Request { direct, ..Request::new(prepared, params) }).await;
         if !matches!(answer, Ok(Answer::Written(_))) {

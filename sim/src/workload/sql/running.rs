@@ -5,7 +5,7 @@ use crate::history::Statement;
 use orrery_base::kv::Isolation;
 use orrery_base::task::{Task, lock};
 use orrery_base::{Error, Result, Timestamp};
-use orrery_engine::{Execution, PointStep, Prepared};
+use orrery_engine::{Admits, Execution, FastStep, Prepared};
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
 use std::sync::Arc;
@@ -65,7 +65,7 @@ impl Client {
         let floor = self.snapshot_floor();
         let prepared = self.session.prepare(text)?;
         let short = if self.in_block { self.rng.chance(1, 2) } else { self.number.is_multiple_of(2) };
-        let answer = match if short { self.run_point(&prepared, &params).await? } else { None } {
+        let answer = match if short { self.run_fast(&prepared, &params).await? } else { None } {
             Some(answer) => answer,
             None => {
                 let task = self.session.execute(&prepared, params);
@@ -82,25 +82,28 @@ impl Client {
         Ok(answer)
     }
 
-    /// The path without tasks (`Session::point`); `None` when it leaves the statement to the general one.
-    async fn run_point(&mut self, prepared: &Arc<Prepared>, params: &[Datum]) -> Result<Option<Answer>> {
+    /// The path without tasks (`Session::try_fast`); `None` when it leaves the statement to the general one.
+    async fn run_fast(&mut self, prepared: &Arc<Prepared>, params: &[Datum]) -> Result<Option<Answer>> {
         let now = self.cx.now();
         loop {
             let mut rows = vec![];
-            let step = self.session.point(prepared, params, &|| now, &mut |row| {
-                rows.push((0..row.column_count()).map(|index| row.value(index).map(Datum::from)).collect());
+            let step = self.session.try_fast(prepared, params, &|| now, Admits::All, &mut |found| {
+                rows.extend(found.rows().map(|row| {
+                    (0..row.column_count()).map(|index| row.value(index).map(Datum::from)).collect()
+                }));
+                true
             });
+            let rows = rows.into_iter().collect::<Result<Vec<Vec<Datum>>>>()?;
             match step {
-                PointStep::Done(row_count) => {
-                    let rows = rows.into_iter().collect::<Result<Vec<Vec<Datum>>>>()?;
+                FastStep::Done(row_count) => {
                     return Ok(Some(Answer { rows, row_count }));
                 }
-                PointStep::Commit(row_count, task) => {
+                FastStep::Commit(row_count, task) => {
                     self.tracked(task).await?;
-                    return Ok(Some(Answer { rows: vec![], row_count }));
+                    return Ok(Some(Answer { rows, row_count }));
                 }
-                PointStep::Load(task) => self.cx.run(task).await?,
-                PointStep::General => return Ok(None),
+                FastStep::Load(task) => self.cx.run(task).await?,
+                FastStep::General => return Ok(None),
             }
         }
     }

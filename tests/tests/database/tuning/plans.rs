@@ -92,9 +92,9 @@ fn why_names_the_plans_that_lost_and_the_index_that_mattered() {
     assert!(why.last().unwrap().starts_with("  Without orders_customer: "), "{why:#?}");
 }
 
-/// Of two indexes, texts take the narrow one and the statement with parameters the covering one.
+/// A generic plan would take the covering index.
 #[test]
-fn texts_are_not_planned_one_by_one_for_a_choice_that_does_not_matter() {
+fn texts_keep_their_plan_when_their_literals_become_parameters() {
     let mut bench = Bench::with_orders();
     bench
         .run("create index narrow on orders (total); create index covering on orders (total, city); analyze");
@@ -103,5 +103,5 @@ fn texts_are_not_planned_one_by_one_for_a_choice_that_does_not_matter() {
         assert_eq!(bench.connection.query(&text, &[]).unwrap().count(), 1);
     }
     let calls = "select plan, calls from orrery.plans where statement like 'select city%' order by 1";
-    assert_eq!(bench.lines(calls), ["index covering|14", "index narrow|6"]);
+    assert_eq!(bench.lines(calls), ["index narrow|20"]);
 }

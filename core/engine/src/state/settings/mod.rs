@@ -9,10 +9,12 @@ mod tests;
 pub(crate) mod tuning;
 pub(crate) mod values;
 
+use crate::state::custom_plans::PlanCacheMode;
 use crate::state::database::DatabaseState;
 use crate::state::identity::Assumed;
 use crate::state::settings::tuning::Overrides;
 use orrery_base::{Error, Result, SqlState};
+use orrery_exec::row::ExecutorChoice;
 use orrery_parse::ast::Level;
 use orrery_plan::optimize::Methods;
 use orrery_sql::bind::BindSettings;
@@ -52,6 +54,10 @@ pub struct Settings {
     pub format: FormatSettings,
     /// `enable_hashjoin` and the like: what plans may be made of.
     pub methods: Methods,
+    /// `orrery.executor`
+    pub(crate) executor: ExecutorChoice,
+    /// `plan_cache_mode`
+    pub(crate) plan_cache_mode: PlanCacheMode,
     /// `orrery.tuning` and the switches of its parts, as far as they are not the database's.
     pub(crate) tuning: Overrides,
     /// `application_name`
@@ -105,6 +111,8 @@ impl Default for Settings {
             temp_file_limit_bytes: None,
             format: FormatSettings::default(),
             methods: Methods::default(),
+            executor: ExecutorChoice::Auto,
+            plan_cache_mode: PlanCacheMode::Auto,
             tuning: Default::default(),
             application_name: String::new(),
             search_path: table::SEARCH_PATH.to_owned(),
@@ -285,6 +293,7 @@ impl Settings {
     pub(crate) fn bind_settings(&self) -> BindSettings {
         BindSettings {
             methods: self.methods,
+            executor: self.executor,
             format: self.format,
             trusts_bodies: self.trusts_bodies,
             is_validation: false,

@@ -152,6 +152,14 @@ impl<'a> Assignment<'a> {
     pub(super) fn parse<T>(self, parser: fn(&str, &str) -> Result<T>) -> Result<T> {
         parser(self.name, self.value())
     }
+
+    /// The position of the value among these words. Errors: 22023.
+    pub(super) fn one_of(self, words: &[&str]) -> Result<usize> {
+        words
+            .iter()
+            .position(|it| it.eq_ignore_ascii_case(self.value()))
+            .ok_or_else(|| invalid(self.setting.name, self.value()))
+    }
 }
 
 impl Setting {

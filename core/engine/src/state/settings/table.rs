@@ -10,10 +10,15 @@ use super::setting::{
 };
 use super::tuning::{Feature, MODES, TuningSetting};
 use super::values::{self, boolean, bytes, invalid, milliseconds};
+use crate::state::custom_plans::PlanCacheMode;
 use orrery_base::Result;
+use orrery_exec::row::ExecutorChoice;
 use orrery_store::Store;
 use orrery_types::civil::Zone;
 use orrery_types::encodings::Charset;
+
+const EXECUTORS: &[&str] = &["auto", "row", "batch"];
+const PLAN_CACHE_MODES: &[&str] = &["auto", "force_generic_plan", "force_custom_plan"];
 
 /// Returns the setting with exactly this name.
 pub(crate) fn find(name: &str) -> Option<&'static Setting> {
@@ -213,6 +218,21 @@ pub(super) static TABLE: &[Setting] = &[
         .about(PLANNER, "For tests: whether optimizations for large inputs also apply to small ones.")
         .set(|s, to| to.parse(boolean).map(|on| s.methods.for_many = on))
         .show(|it| switch(it.session.methods.for_many)),
+    Setting::new("orrery.executor", "auto", Enum(EXECUTORS))
+        .about(PLANNER, "For tests: which executor runs the plans that both can run.")
+        .set(|s, to| {
+            to.one_of(EXECUTORS)
+                .map(|at| s.executor = [ExecutorChoice::Auto, ExecutorChoice::Row, ExecutorChoice::Batch][at])
+        })
+        .show(|it| text(EXECUTORS[it.session.executor as usize])),
+    Setting::new("plan_cache_mode", "auto", Enum(PLAN_CACHE_MODES))
+        .about(PLANNER, "Whether the planner sees the values of parameters.")
+        .set(|s, to| {
+            to.one_of(PLAN_CACHE_MODES).map(|at| {
+                s.plan_cache_mode = [PlanCacheMode::Auto, PlanCacheMode::Generic, PlanCacheMode::Custom][at]
+            })
+        })
+        .show(|it| text(PLAN_CACHE_MODES[it.session.plan_cache_mode as usize])),
     // Self-tuning.
     Setting::tuning(TuningSetting::Mode, "advise", Enum(MODES))
         .about(TUNING, "Whether the database tunes itself; auto also builds and drops indexes."),
@@ -275,7 +295,6 @@ pub(super) static TABLE: &[Setting] = &[
     Setting::word("default_tablespace", &["", "pg_default"]),
     Setting::word("default_toast_compression", &["pglz", "lz4"]),
     Setting::word("log_statement", &["none", "ddl", "mod", "all"]),
-    Setting::word("plan_cache_mode", &["auto", "force_generic_plan", "force_custom_plan"]),
     // The database's option `durability` decides when a commit returns.
     Setting::word("synchronous_commit", &["on", "off", "local", "remote_write", "remote_apply"]),
     Setting::word("xmloption", &["content", "document"]),

@@ -175,15 +175,15 @@ impl StatementLog {
         (prepared, statement): (&Prepared, Option<&Statement>),
         calls: u64,
         rows: u64,
+        scanned_rows: u64,
         times: &[u64],
     ) {
         let logged = self.of(prepared);
         let mut record = logged.record();
         record.add_calls(calls, rows, self.clock());
         times.iter().for_each(|micros| record.add_time(*micros));
-        if !prepared.is_insert() {
-            record.counters.scanned_rows += rows;
-        }
+        record.counters.scanned_rows += scanned_rows;
+        record.history.uncounted_rows += scanned_rows;
         if record.history.writes.is_none() {
             record.history.writes = statement.and_then(Writes::of);
         }

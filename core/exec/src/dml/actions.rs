@@ -1,0 +1,167 @@
+//! Works off a statement's queue of foreign-key checks and actions (FK2).
+
+use orrery_base::kv::{Isolation, ReadMode, RowLock};
+use orrery_base::{Cx, Error, Result, SqlState};
+use orrery_expr::eval;
+use orrery_plan::{Referrer, Related, Relations};
+use orrery_types::catalog::{Action, ForeignKey, Table};
+use orrery_types::datum::Datum;
+
+use super::change::RowsToChange;
+use super::foreign::{
+    Event, converted, must_be_free, must_be_one, must_refer, pick, referring, related, same,
+};
+use super::tables::{TableChange, Tables};
+use super::writer::RowWriter;
+use super::{Newest, Target, changed_concurrently};
+use crate::query::reserve_sequences;
+
+impl RowWriter<'_> {
+    /// Works the queue off, or leaves it to the end of the statement that this one is a part of (CTE2). Errors: 23503; of actions, those of
+    /// UPDATE and DELETE.
+    pub(super) async fn settle(&mut self, cx: &Cx) -> Result<()> {
+        if let (Some(parts), Some(referential)) = (&self.runtime.context.parts, &mut self.referential) {
+            parts.leave(referential.relations, std::mem::take(&mut referential.queue));
+        }
+        self.work_off(cx).await
+    }
+
+    pub(super) fn enqueue(&mut self, events: impl IntoIterator<Item = Event>) {
+        if let Some(referential) = &mut self.referential {
+            referential.queue.extend(events);
+        }
+    }
+
+    pub(super) async fn work_off(&mut self, cx: &Cx) -> Result<()> {
+        let context = &self.runtime.context;
+        while let Some(referential) = &mut self.referential
+            && let Some(event) = referential.queue.pop_front()
+        {
+            cx.charge(256).await?;
+            if referential.is_skipped(context, &event)?
+                || referential.waits(context.deferred.as_deref(), &event)?
+            {
+                continue;
+            }
+            let relations = referential.relations;
+            match event {
+                Event::Refers { table, key, values } => {
+                    let child = &related(relations, table)?.table;
+                    let parent = related(relations, child.foreign_keys[key].target)?;
+                    must_refer(
+                        cx,
+                        context,
+                        child,
+                        &child.foreign_keys[key],
+                        (&parent.table, &parent.parts),
+                        &values,
+                    )
+                    .await?;
+                }
+                Event::Repeats { table, index, values } => {
+                    must_be_one(cx, context, &related(relations, table)?.table, index, &values).await?
+                }
+                Event::Left { table, referrer, old, new } => {
+                    self.act(cx, relations, (related(relations, table)?, referrer), &old, new.as_deref())
+                        .await?
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Does ON UPDATE, or without a `new` key ON DELETE, to the rows that refer to the `old` one.
+    async fn act(
+        &mut self,
+        cx: &Cx,
+        relations: &Relations,
+        (parent, referrer): (&Related, usize),
+        old: &[Datum],
+        new: Option<&[Datum]>,
+    ) -> Result<()> {
+        let (context, Referrer { table, key }) = (&self.runtime.context, &parent.referrers[referrer]);
+        let action = if new.is_some() { key.on_update } else { key.on_delete };
+        if matches!(action, Action::NoAction | Action::Restrict) {
+            return must_be_free(cx, context, relations, (parent, referrer), action, old).await;
+        }
+        let child = related(relations, *table)?;
+        let target = Target::new(context, &child.table);
+        let for_child =
+            |values| converted(values, &parent.table, &key.target_columns, &child.table, &key.columns);
+        let Some(wanted) = for_child(old) else { return Ok(()) };
+        let columns =
+            if new.is_none() && !key.delete_columns.is_empty() { &key.delete_columns } else { &key.columns };
+        for row_key in referring(cx, context, &child.table, &key.columns, &wanted).await? {
+            let Some(row) = lock_referrer(cx, &target, &row_key, key, &wanted).await? else { continue };
+            let values = match (action, new) {
+                (Action::Cascade, None) => {
+                    self.delete(cx, &target, (&row_key, &row), None).await?;
+                    continue;
+                }
+                (Action::Cascade, Some(new)) => {
+                    for_child(new).ok_or_else(|| out_of_range(&child.table, key))?
+                }
+                (Action::SetDefault, _) => self.defaults(cx, child, columns).await?,
+                _ => vec![Datum::Null; columns.len()],
+            };
+            let mut new_rows = [row.clone()];
+            columns.iter().zip(values).for_each(|(column, value)| new_rows[0][*column] = value);
+            let found = RowsToChange::one(row_key, row);
+            if let Some(root) = &child.root {
+                let tables = Tables::new(context, TableChange::of_table(&child.table), Some(root));
+                if Box::pin(tables.move_row(cx, self, &child.table, &found, &new_rows[0])).await? {
+                    continue;
+                }
+            }
+            self.update(cx, &target, (&child.generated, &child.checks), &found, &mut new_rows).await?;
+            if action == Action::SetDefault {
+                // The same value again must be there, too.
+                let place = child.table.foreign_keys.iter().position(|it| it.name == key.name);
+                let place = place.ok_or_else(|| Error::internal("a foreign key that is not its table's"))?;
+                self.enqueue([Event::Refers {
+                    table: child.table.id.0,
+                    key: place,
+                    values: pick(&new_rows[0], &key.columns),
+                }]);
+            }
+        }
+        Ok(())
+    }
+
+    async fn defaults(&self, cx: &Cx, child: &Related, columns: &[usize]) -> Result<Vec<Datum>> {
+        let mut values = Vec::with_capacity(columns.len());
+        for &column in columns {
+            let default = &child.defaults[column];
+            reserve_sequences(cx, self.runtime, std::slice::from_ref(default), 1).await?;
+            values.push(self.runtime.evaluate(cx, |context| eval::constant(default, context)).await?);
+        }
+        Ok(values)
+    }
+}
+
+/// Locks a row, and returns it if it still refers to these values. Errors: 40001 (FK3).
+async fn lock_referrer(
+    cx: &Cx,
+    target: &Target<'_>,
+    row_key: &[u8],
+    key: &ForeignKey,
+    values: &[Datum],
+) -> Result<Option<Vec<Datum>>> {
+    cx.charge(256).await?;
+    target.lock(cx, target.table.tree, row_key, RowLock::Update).await?;
+    let Newest::Row(bytes, is_newer) =
+        target.newest(cx, target.table.tree, row_key, ReadMode::Current).await?
+    else {
+        return Ok(None);
+    };
+    let row = Some(target.decode(&bytes)?).filter(|row| same(&pick(row, &key.columns), values));
+    if row.is_some() && is_newer && target.context.txn.isolation() != Isolation::ReadCommitted {
+        return Err(changed_concurrently("update"));
+    }
+    Ok(row)
+}
+
+fn out_of_range(child: &Table, key: &ForeignKey) -> Error {
+    let ty = child.columns[key.columns[0]].ty;
+    Error::new(SqlState::NUMERIC_VALUE_OUT_OF_RANGE, format!("{} out of range", ty.name()))
+}

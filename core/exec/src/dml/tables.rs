@@ -1,0 +1,392 @@
+//! Applies a statement to batches of its source, table by table. An ordinary table is the case of one. A row whose new values belong to
+//! another partition is deleted from the one and inserted into the other.
+//!
+//! Invariant PRT1: rows are taken in the order of the source, so that RETURNING gives them in that order.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+use arrow_array::cast::AsArray;
+use arrow_array::{Array, ArrayRef, UInt32Array};
+use orrery_base::kv::RowLock;
+use orrery_base::{Cx, Error, Result};
+use orrery_expr::Expr;
+use orrery_plan::{
+    Arbiters, ConflictUpdate, Insert, MergeAction, PartitionedChange, Recheck, Returning, Statement,
+};
+use orrery_types::catalog::Table;
+use orrery_types::datum::Datum;
+
+use super::change::{RowsToChange, assign, assigned_exprs, lock_keys, lock_rows, update_lock};
+use super::conflict::Upsert;
+use super::insert::insert_batch;
+use super::partitioned::{self, named_columns, own_columns};
+use super::writer::{RowWriter, Rules};
+use super::{Target, returned};
+use crate::partition::take;
+use crate::query::reserve_sequences;
+use crate::{Batch, ExecContext};
+
+/// What a statement does to one table, over that table's columns.
+#[derive(Clone, Copy)]
+pub(super) struct TableChange<'a> {
+    pub(super) table: &'a Arc<Table>,
+    pub(super) rules: Rules<'a>,
+    pub(super) skip: Option<&'a Arbiters>,
+    pub(super) conflict_update: Option<&'a ConflictUpdate>,
+    pub(super) assignments: &'a [(usize, Expr)],
+    pub(super) recheck: Option<&'a Recheck>,
+    pub(super) actions: &'a [MergeAction],
+    pub(super) returning: Option<&'a Returning>,
+}
+
+impl<'a> TableChange<'a> {
+    pub(super) fn of_table(table: &'a Arc<Table>) -> Self {
+        TableChange {
+            table,
+            rules: (&[], &[]),
+            skip: None,
+            conflict_update: None,
+            assignments: &[],
+            recheck: None,
+            actions: &[],
+            returning: None,
+        }
+    }
+
+    pub(super) fn of_insert(it: &'a Insert) -> Self {
+        TableChange {
+            rules: (&it.generated, &it.checks),
+            skip: it.skip.as_ref(),
+            conflict_update: it.conflict_update.as_ref(),
+            returning: it.returning.as_ref(),
+            ..TableChange::of_table(&it.table)
+        }
+    }
+
+    /// The change of the table that a statement names, and the source of its rows.
+    pub(super) fn of(statement: &'a Statement) -> Option<(Self, &'a Arc<orrery_plan::Plan>)> {
+        let plain =
+            TableChange { returning: statement.returning(), ..TableChange::of_table(statement.target()?) };
+        Some(match statement {
+            Statement::Insert(it) => (TableChange::of_insert(it), &it.source),
+            Statement::Update(it) => (
+                TableChange {
+                    rules: (&it.generated, &it.checks),
+                    assignments: &it.assignments,
+                    recheck: it.recheck.as_ref(),
+                    ..plain
+                },
+                &it.source,
+            ),
+            Statement::Delete(it) => (TableChange { recheck: it.recheck.as_ref(), ..plain }, &it.source),
+            Statement::Merge(it) => (
+                TableChange { rules: (&it.generated, &it.checks), actions: &it.actions, ..plain },
+                &it.source,
+            ),
+            Statement::Query(_) | Statement::With(_) => return None,
+        })
+    }
+
+    /// The expressions whose values are kept for each row.
+    pub(super) fn computed(self) -> impl Iterator<Item = &'a Expr> {
+        let of_actions = self.actions.iter().flat_map(|action| match action {
+            MergeAction::Update(assignments) => assignments.iter().map(|it| &it.1).collect(),
+            MergeAction::Insert(values) => values.iter().collect(),
+            MergeAction::Nothing | MergeAction::Delete => Vec::new(),
+        });
+        self.assignments
+            .iter()
+            .chain(self.rules.0)
+            .map(|it| &it.1)
+            .chain(of_actions)
+            .chain(self.returning.into_iter().flat_map(|it| &it.exprs))
+    }
+}
+
+/// The tables that a statement writes to, by their places among the members.
+pub(super) struct Tables<'a> {
+    context: &'a ExecContext,
+    named: TableChange<'a>,
+    members: Option<&'a PartitionedChange>,
+    targets: Vec<OnceLock<Target<'a>>>,
+    upserts: BTreeMap<usize, Upsert<'a>>,
+}
+
+/// How many rows were changed, and RETURNING of them.
+#[derive(Default)]
+pub(super) struct Changed {
+    pub(super) row_count: u64,
+    pub(super) returning: Vec<Batch>,
+}
+
+impl Changed {
+    pub(super) fn add(&mut self, more: Changed) {
+        self.row_count += more.row_count;
+        self.returning.extend(more.returning);
+    }
+}
+
+/// Rows of the source that are in one table.
+pub(super) struct TableRows {
+    pub(super) place: usize,
+    pub(super) batch: Batch,
+}
+
+impl<'a> Tables<'a> {
+    pub(super) fn new(
+        context: &'a ExecContext,
+        named: TableChange<'a>,
+        members: Option<&'a PartitionedChange>,
+    ) -> Self {
+        let targets = (0..members.map_or(1, |it| it.tables.len())).map(|_| OnceLock::new()).collect();
+        Tables { context, named, members, targets, upserts: BTreeMap::new() }
+    }
+
+    /// The position of the row's key in the source. Members have the number of the row's table before it.
+    pub(super) fn key_column(&self) -> usize {
+        self.members.map_or(self.named.table.columns.len(), |it| it.types.len() + 1)
+    }
+
+    pub(super) fn change(&self, place: usize) -> TableChange<'a> {
+        let Some(it) = self.members.map(|members| &members.tables[place]) else { return self.named };
+        TableChange {
+            assignments: &it.assignments,
+            recheck: it.recheck.as_ref(),
+            actions: &it.actions,
+            ..TableChange::of_insert(&it.insert)
+        }
+    }
+
+    pub(super) fn target(&self, place: usize) -> &Target<'a> {
+        self.targets[place].get_or_init(|| Target::new(self.context, self.change(place).table))
+    }
+
+    /// Cuts a batch where the table changes (PRT1).
+    pub(super) fn runs(&self, batch: Batch) -> Result<Vec<TableRows>> {
+        let runs = match self.members {
+            Some(members) => partitioned::runs(members, &batch)?,
+            None => vec![(0, batch)],
+        };
+        Ok(runs.into_iter().map(|(place, batch)| TableRows { place, batch }).collect())
+    }
+
+    /// Inserts rows with the columns of the named table where they belong.
+    pub(super) async fn insert(
+        &mut self,
+        cx: &Cx,
+        writer: &mut RowWriter<'_>,
+        batch: &Batch,
+    ) -> Result<Changed> {
+        let mut changed = Changed::default();
+        for rows in self.route(batch, writer)? {
+            let mut upsert = self.upserts.remove(&rows.place).or_else(|| Upsert::of(self.change(rows.place)));
+            changed.add(self.insert_into(cx, writer, &rows, upsert.as_mut(), &[]).await?);
+            self.upserts.extend(upsert.map(|it| (rows.place, it)));
+        }
+        Ok(changed)
+    }
+
+    fn route(&self, batch: &Batch, writer: &RowWriter<'_>) -> Result<Vec<TableRows>> {
+        let row_count = batch.row_count;
+        if row_count == 0 {
+            return Ok(Vec::new());
+        }
+        let Some(members) = self.members else { return self.runs(batch.clone()) };
+        let columns = &batch.columns[..members.types.len()];
+        let mut groups: Vec<(usize, Vec<u32>)> = Vec::new();
+        for (row, place) in
+            partitioned::places(members, columns, row_count, &writer.runtime.eval())?.into_iter().enumerate()
+        {
+            // In order where RETURNING shows it; otherwise each table's rows together.
+            let candidates = if self.named.returning.is_some() { 1 } else { groups.len() };
+            match groups.iter_mut().rev().take(candidates).find(|it| it.0 == place) {
+                Some(group) => group.1.push(row as u32),
+                None => groups.push((place, vec![row as u32])),
+            }
+        }
+        groups
+            .into_iter()
+            .map(|(place, rows)| {
+                let columns = own_columns(&members.tables[place], columns, row_count)?;
+                Ok(TableRows { place, batch: take(&Batch { columns, row_count }, &UInt32Array::from(rows))? })
+            })
+            .collect()
+    }
+
+    async fn insert_into(
+        &self,
+        cx: &Cx,
+        writer: &mut RowWriter<'_>,
+        rows: &TableRows,
+        upsert: Option<&mut Upsert<'_>>,
+        beside: &[ArrayRef],
+    ) -> Result<Changed> {
+        let inserted =
+            insert_batch(cx, self.target(rows.place), self.change(rows.place), &rows.batch, writer, upsert)
+                .await?;
+        let beside = [beside, inserted.changed_by(self.context).as_slice()].concat();
+        Ok(Changed {
+            row_count: inserted.row_count,
+            ..self.returned(cx, writer, rows.place, &inserted.rows, &beside).await?
+        })
+    }
+
+    /// Updates rows, or without assignments deletes them. `None`: the statement must start again.
+    pub(super) async fn update_or_delete(
+        &self,
+        cx: &Cx,
+        writer: &mut RowWriter<'_>,
+        rows: &TableRows,
+        assignments: Option<&[(usize, Expr)]>,
+    ) -> Result<Option<Changed>> {
+        let (target, runtime) = (self.target(rows.place), writer.runtime);
+        let lock = assignments.map_or(RowLock::Update, |it| update_lock(target.table, it));
+        let Some(found) = self.lock(cx, writer, rows, lock).await? else { return Ok(None) };
+        // What the source computed beside the rows. A statement that has such columns drops no row when it locks.
+        let beside = &rows.batch.columns[self.key_column() + 1..];
+        let Some(assignments) = assignments else {
+            for (key, row) in found.keys.iter().zip(&found.rows) {
+                writer.delete(cx, target, (key, row), None).await?;
+            }
+            return self.returned(cx, writer, rows.place, &found.rows, beside).await.map(Some);
+        };
+        reserve_sequences(cx, runtime, &assigned_exprs(assignments)?, found.rows.len()).await?;
+        let new_rows =
+            runtime.evaluate(cx, |context| assign(target, assignments, &found.rows, beside, context)).await?;
+        let places = self.members.map_or(Ok(Vec::new()), |it| {
+            partitioned::new_places(it, rows.place, assignments, &new_rows, &runtime.eval())
+        })?;
+        match places.iter().all(|it| *it == rows.place) {
+            true => self.replace(cx, writer, rows.place, &found, new_rows, beside).await,
+            false => {
+                Box::pin(self.replace_or_move(cx, writer, rows.place, found, (new_rows, places), beside))
+                    .await
+            }
+        }
+        .map(Some)
+    }
+
+    async fn lock(
+        &self,
+        cx: &Cx,
+        writer: &RowWriter<'_>,
+        rows: &TableRows,
+        lock: RowLock,
+    ) -> Result<Option<RowsToChange>> {
+        let (target, recheck) = (self.target(rows.place), self.change(rows.place).recheck);
+        self.context.spill_writes(cx, target.table).await?;
+        if self.members.is_none() {
+            return lock_rows(cx, target, recheck, &rows.batch, lock, &writer.runtime.eval()).await;
+        }
+        // A member may have columns that the source does not give.
+        let keys = rows.batch.columns[self.key_column()].as_binary();
+        lock_keys(
+            cx,
+            target,
+            recheck,
+            keys,
+            std::iter::repeat_n(None, keys.len()),
+            lock,
+            &writer.runtime.eval(),
+        )
+        .await
+    }
+
+    async fn replace(
+        &self,
+        cx: &Cx,
+        writer: &mut RowWriter<'_>,
+        place: usize,
+        found: &RowsToChange,
+        mut new_rows: Vec<Vec<Datum>>,
+        beside: &[ArrayRef],
+    ) -> Result<Changed> {
+        writer.update(cx, self.target(place), self.change(place).rules, found, &mut new_rows).await?;
+        self.returned(cx, writer, place, &new_rows, beside).await
+    }
+
+    /// Changes rows of which some go to other places. Those are deleted first, which frees their keys.
+    async fn replace_or_move(
+        &self,
+        cx: &Cx,
+        writer: &mut RowWriter<'_>,
+        from: usize,
+        found: RowsToChange,
+        (new_rows, places): (Vec<Vec<Datum>>, Vec<usize>),
+        beside: &[ArrayRef],
+    ) -> Result<Changed> {
+        for at in 0..places.len() {
+            if places[at] != from {
+                writer
+                    .delete(cx, self.target(from), (&found.keys[at], &found.rows[at]), Some(&new_rows[at]))
+                    .await?;
+            }
+        }
+        let mut changed = Changed::default();
+        for (at, ((key, row), new_row)) in found.keys.into_iter().zip(found.rows).zip(new_rows).enumerate() {
+            let beside: Vec<ArrayRef> = beside.iter().map(|column| column.slice(at, 1)).collect();
+            changed.add(match self.members.filter(|_| places[at] != from) {
+                None => {
+                    self.replace(cx, writer, from, &RowsToChange::one(key, row), vec![new_row], &beside)
+                        .await?
+                }
+                Some(members) => {
+                    let columns = own_columns(
+                        &members.tables[places[at]],
+                        &named_columns(members, from, &[new_row])?,
+                        1,
+                    )?;
+                    self.insert_into(
+                        cx,
+                        writer,
+                        &TableRows { place: places[at], batch: Batch { columns, row_count: 1 } },
+                        None,
+                        &beside,
+                    )
+                    .await?
+                }
+            });
+        }
+        Ok(changed)
+    }
+
+    /// Moves a locked row if its new values belong to another partition, and returns whether it did.
+    pub(super) async fn move_row(
+        &self,
+        cx: &Cx,
+        writer: &mut RowWriter<'_>,
+        table: &Table,
+        found: &RowsToChange,
+        new_row: &[Datum],
+    ) -> Result<bool> {
+        let Some(members) = self.members else { return Ok(false) };
+        let from = members.tables.iter().position(|member| member.table().id == table.id);
+        let (from, new_rows) =
+            (from.ok_or_else(|| Error::internal("a table that is no partition"))?, vec![new_row.to_vec()]);
+        let places = partitioned::places(
+            members,
+            &named_columns(members, from, &new_rows)?,
+            1,
+            &writer.runtime.eval(),
+        )?;
+        if places == [from] {
+            return Ok(false);
+        }
+        self.replace_or_move(cx, writer, from, found.clone(), (new_rows, places), &[]).await.map(|_| true)
+    }
+
+    async fn returned(
+        &self,
+        cx: &Cx,
+        writer: &RowWriter<'_>,
+        place: usize,
+        rows: &[Vec<Datum>],
+        beside: &[ArrayRef],
+    ) -> Result<Changed> {
+        let (returning, types) = (self.change(place).returning, &self.target(place).types);
+        let batch =
+            writer.runtime.evaluate(cx, |context| returned(returning, rows, types, beside, context)).await?;
+        Ok(Changed { row_count: rows.len() as u64, returning: batch.into_iter().collect() })
+    }
+}

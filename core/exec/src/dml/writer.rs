@@ -1,0 +1,139 @@
+//! The row writer. INSERT, UPDATE, DELETE, MERGE, upserts, rows that move between partitions and the actions of foreign keys all change rows
+//! through it, so that whatever belongs before or after a change is in [`RowWriter::before`] and [`RowWriter::after`].
+
+use std::sync::Arc;
+
+use arrow_array::ArrayRef;
+use orrery_base::{Cx, Result};
+use orrery_expr::{Expr, eval};
+use orrery_plan::{Arbiters, Relations, Rule, Written};
+use orrery_types::columns::datum_at;
+use orrery_types::datum::Datum;
+
+use super::change::{RowsToChange, put_changed_row};
+use super::check::Checks;
+use super::foreign::Referential;
+use super::insert::put_new_row;
+use super::unique::Conflict;
+use super::{Target, columns_of};
+use crate::query::Shared;
+
+/// What a table computes and requires of its rows: generated columns by ordinal, and checks.
+pub(super) type Rules<'a> = (&'a [(usize, Expr)], &'a [(Rule, Expr)]);
+
+/// The writer of one statement.
+pub(super) struct RowWriter<'a> {
+    pub(super) runtime: &'a Shared,
+    pub(super) referential: Option<Referential<'a>>,
+}
+
+/// What has happened to a row.
+enum RowEvent<'r> {
+    Inserted(&'r [Datum]),
+    Updated {
+        old: &'r [Datum],
+        new: &'r [Datum],
+    },
+    Deleted(&'r [Datum]),
+    /// It has left for another partition.
+    Moved {
+        old: &'r [Datum],
+        new: &'r [Datum],
+    },
+}
+
+impl<'a> RowWriter<'a> {
+    pub(super) fn new(runtime: &'a Shared, relations: Option<&'a Arc<Relations>>) -> Self {
+        RowWriter { runtime, referential: relations.map(Referential::new) }
+    }
+
+    /// Whether anything is done before or after a change. If not, a bulk load need not decode its rows.
+    pub(super) fn has_hooks(&self, (generated, checks): Rules<'_>) -> bool {
+        self.referential.is_some() || !generated.is_empty() || !checks.is_empty()
+    }
+
+    /// Before new rows are written: computes their generated columns, and evaluates the checks.
+    pub(super) async fn before<'r>(
+        &self,
+        cx: &Cx,
+        (generated, checks): Rules<'r>,
+        written: Written,
+        columns: &mut [ArrayRef],
+        row_count: usize,
+    ) -> Result<Checks<'r>> {
+        for (ordinal, expr) in generated {
+            columns[*ordinal] = eval::evaluate_array(expr, columns, row_count, &self.runtime.eval())?;
+        }
+        Checks::of_written(cx, self.runtime, (checks, written), columns, row_count).await
+    }
+
+    /// After a row is written: queues the work of foreign keys and deferrable constraints.
+    fn after(&mut self, target: &Target<'_>, event: RowEvent<'_>) -> Result<()> {
+        let Some(referential) = &mut self.referential else { return Ok(()) };
+        match event {
+            RowEvent::Inserted(row) => referential.inserted(target.table, row),
+            RowEvent::Updated { old, new } => referential.updated(target.table, old, new),
+            RowEvent::Deleted(row) => referential.deleted(target.table, row),
+            RowEvent::Moved { old, new } => referential.moved(target.table, old, new),
+        }
+    }
+
+    /// Inserts a row that has passed [`RowWriter::before`], or returns the conflict on one of the arbiters. Errors: 23505 for other keys.
+    pub(super) async fn insert(
+        &mut self,
+        cx: &Cx,
+        target: &Target<'_>,
+        (key, row): (&[u8], &[Datum]),
+        arbiters: Option<&Arbiters>,
+        scratch: &mut Vec<u8>,
+    ) -> Result<Option<Conflict>> {
+        let conflict =
+            put_new_row(cx, target, key, row, target.table.primary_key.is_empty(), arbiters, scratch).await?;
+        if conflict.is_none() {
+            self.after(target, RowEvent::Inserted(row))?;
+        }
+        Ok(conflict)
+    }
+
+    /// Replaces locked rows, and returns their new keys. Errors: 23502, 23514, 23505.
+    pub(super) async fn update(
+        &mut self,
+        cx: &Cx,
+        target: &Target<'_>,
+        rules: Rules<'_>,
+        found: &RowsToChange,
+        new_rows: &mut [Vec<Datum>],
+    ) -> Result<Vec<Vec<u8>>> {
+        let (mut new_keys, mut scratch) = (Vec::with_capacity(new_rows.len()), Vec::new());
+        if new_rows.is_empty() {
+            return Ok(new_keys);
+        }
+        let mut columns = columns_of(new_rows, &target.types)?;
+        let checks = self.before(cx, rules, Written::Updated, &mut columns, new_rows.len()).await?;
+        for (at, new) in new_rows.iter_mut().enumerate() {
+            cx.charge(256).await?;
+            for &(ordinal, _) in rules.0 {
+                new[ordinal] = datum_at(&*columns[ordinal], target.types[ordinal], at)?;
+            }
+            checks.row(target, at, new)?;
+            new_keys.push(
+                put_changed_row(cx, target, (&found.keys[at], &found.rows[at]), new, &mut scratch).await?,
+            );
+            self.after(target, RowEvent::Updated { old: &found.rows[at], new })?;
+        }
+        Ok(new_keys)
+    }
+
+    /// Deletes a locked row. `moved` is what it becomes, if it goes to another partition.
+    pub(super) async fn delete(
+        &mut self,
+        cx: &Cx,
+        target: &Target<'_>,
+        (key, old): (&[u8], &[Datum]),
+        moved: Option<&[Datum]>,
+    ) -> Result<()> {
+        cx.charge(256).await?;
+        target.delete_row(cx, key, old).await?;
+        self.after(target, moved.map_or(RowEvent::Deleted(old), |new| RowEvent::Moved { old, new }))
+    }
+}

@@ -1,0 +1,150 @@
+//! Compiles a physical plan for the row executor. Every function here returns `None` for what only the batch executor should run.
+
+mod expr;
+mod query;
+mod write;
+
+use orrery_expr::Expr;
+use orrery_plan::{Field, Plan, Statement};
+use orrery_types::SqlType;
+
+use super::expr::{Assignment, Node, RowExpr};
+use super::frame::{Budget, Slot};
+use super::operator::RowOp;
+use super::{ExecutorChoice, RowPlan};
+
+/// Beyond these estimates, batches are faster.
+const COST_MAX: f64 = 600.0;
+const ROW_COUNT_MAX: f64 = 600.0;
+/// A run recurses as deep as its plan and expressions are, on a stack that may be small.
+const DEPTH_MAX: usize = 32;
+const OPERATOR_COUNT_MAX: usize = 48;
+const EXPRESSION_COUNT_MAX: usize = 4096;
+
+const BUDGET: Budget = Budget { work: 1 << 13, bytes: 1 << 20 };
+const FORCED_BUDGET: Budget = Budget { work: 1 << 16, bytes: 4 << 20 };
+
+/// An operator, and the registers of its columns.
+type Compiled = (RowOp, Vec<Slot>);
+
+struct Compiler<'a> {
+    plan: &'a Plan,
+    checks_estimates: bool,
+    is_write: bool,
+    /// The registers of the parameters that stand for columns of outer rows, the innermost last.
+    outer: Vec<(usize, Slot)>,
+    register_count: usize,
+    operator_count: usize,
+    expression_count: usize,
+    depth: usize,
+    calls_functions: bool,
+}
+
+pub(super) fn statement(statement: &Statement, choice: ExecutorChoice) -> Option<RowPlan> {
+    let (plan, is_point) = (statement.source(), statement.is_point());
+    let checks_estimates = choice == ExecutorChoice::Auto && !is_point;
+    if choice == ExecutorChoice::Batch
+        || statement.members().is_some()
+        || checks_estimates && plan.root.cost_estimate > COST_MAX
+    {
+        return None;
+    }
+    let is_write = statement.target().is_some();
+    let mut compiler = Compiler {
+        plan,
+        checks_estimates,
+        is_write,
+        outer: Vec::new(),
+        register_count: 0,
+        operator_count: 0,
+        expression_count: 0,
+        depth: 0,
+        calls_functions: false,
+    };
+    let rows = match statement {
+        Statement::Query(_) => compiler.node(&plan.root, None),
+        Statement::Insert(insert) => compiler.insert(insert),
+        Statement::Update(update) => compiler.update(update),
+        Statement::Delete(delete) => compiler.delete(delete),
+        Statement::Merge(_) | Statement::With(_) => None,
+    }?;
+    let (rows, fields) = match statement.returning() {
+        // The batch executor refuses this, and success must not depend on the number of rows.
+        Some(returning) if returning.exprs.iter().any(|it| it.any(&mut |it| it.has_effect())) => return None,
+        Some(returning) => (compiler.project(rows, &returning.exprs)?, Some(&returning.fields[..])),
+        None => (rows, (!is_write).then_some(&plan.root.fields[..])),
+    };
+    let (root, output) = compiler.convert(rows, types_of(fields.unwrap_or_default()));
+    Some(RowPlan {
+        root,
+        output,
+        fields: fields.map(Into::into),
+        register_count: compiler.register_count,
+        budget: if choice == ExecutorChoice::Row { FORCED_BUDGET } else { BUDGET },
+        takes_locks: is_write || plan.locks_rows(),
+        calls_functions: compiler.calls_functions,
+        is_point,
+        skipped_runs: 0.into(),
+    })
+}
+
+fn types_of(fields: &[Field]) -> impl Iterator<Item = SqlType> {
+    fields.iter().map(|it| it.ty)
+}
+
+impl Compiler<'_> {
+    fn slot(&mut self, ty: SqlType) -> Slot {
+        self.register_count += 1;
+        Slot { register: self.register_count - 1, ty }
+    }
+
+    fn slots(&mut self, types: impl Iterator<Item = SqlType>) -> Vec<Slot> {
+        types.map(|ty| self.slot(ty)).collect()
+    }
+
+    fn nested<T>(&mut self, compile: impl FnOnce(&mut Self) -> Option<T>) -> Option<T> {
+        if self.depth >= DEPTH_MAX
+            || self.operator_count > OPERATOR_COUNT_MAX
+            || self.expression_count > EXPRESSION_COUNT_MAX
+        {
+            return None;
+        }
+        self.depth += 1;
+        let compiled = compile(self);
+        self.depth -= 1;
+        compiled
+    }
+
+    /// The values of expressions over each row.
+    fn project<'e>(
+        &mut self,
+        (input, row): Compiled,
+        exprs: impl IntoIterator<Item = &'e Expr>,
+    ) -> Option<Compiled> {
+        let values = exprs.into_iter().map(|it| self.expr(it, &row)).collect::<Option<_>>()?;
+        Some(self.computed((input, row), values))
+    }
+
+    /// The first columns, in the form of these types.
+    fn convert(&mut self, (input, row): Compiled, types: impl Iterator<Item = SqlType>) -> Compiled {
+        let values = row.iter().zip(types).map(|(slot, ty)| RowExpr::of(*slot).into_type(ty)).collect();
+        self.computed((input, row), values)
+    }
+
+    /// A column of the input keeps its register. A column of an outer row is copied, since an outer join may set the copy to NULL.
+    fn computed(&mut self, (input, row): Compiled, values: Vec<RowExpr>) -> Compiled {
+        let mut assignments: Vec<Assignment> = Vec::new();
+        let place = |value: RowExpr| match value.node {
+            Node::Register(register) if row.iter().any(|it| it.register == register) => {
+                Slot { register, ty: value.ty }
+            }
+            _ => {
+                let slot = self.slot(value.ty);
+                assignments.push((slot, value));
+                slot
+            }
+        };
+        let slots = values.into_iter().map(place).collect();
+        (if assignments.is_empty() { input } else { RowOp::Project(Box::new(input), assignments) }, slots)
+    }
+}

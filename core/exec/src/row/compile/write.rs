@@ -1,0 +1,174 @@
+//! Compiles INSERT, UPDATE, DELETE and row locks. The registers that they return are what RETURNING reads.
+
+use std::sync::Arc;
+
+use orrery_base::kv::RowLock;
+use orrery_expr::Expr;
+use orrery_plan::{Delete, Insert, Op, Recheck, Relations, Rule, Update, Written};
+use orrery_types::SqlType;
+use orrery_types::catalog::{Entries, Table};
+use orrery_types::encode;
+
+use super::{Compiled, Compiler};
+use crate::dml::update_lock;
+use crate::row::expr::RowExpr;
+use crate::row::foreign::ForeignKeys;
+use crate::row::frame::Slot;
+use crate::row::operator::RowOp;
+use crate::row::table::RowCodec;
+use crate::row::write::{Action, Change, ConflictUpdate, OnConflict, Target, Write};
+
+/// What a table computes and requires of its rows.
+#[derive(Clone, Copy)]
+struct Rules<'a> {
+    table: &'a Arc<Table>,
+    generated: &'a [(usize, Expr)],
+    checks: &'a [(Rule, Expr)],
+    relations: &'a Option<Arc<Relations>>,
+}
+
+impl Compiler<'_> {
+    pub(super) fn insert(&mut self, insert: &Insert) -> Option<Compiled> {
+        let Insert { table, generated, checks, relations, .. } = insert;
+        let rules = Rules { table, generated, checks, relations };
+        let (input, row, _) = self.source(table)?;
+        let change = self.change(rules, None, Some(row), &[], &[])?;
+        let (mut returned, mut update) = (change.new.clone()?, None);
+        if let Some(planned) = &insert.conflict_update {
+            let old = self.slots(encode::types(table).into_iter());
+            let both = [&old[..], &returned].concat();
+            returned = self.slots(
+                encode::types(table)
+                    .into_iter()
+                    .chain([SqlType::Int8])
+                    .filter(|_| insert.returning.is_some()),
+            );
+            update = Some(ConflictUpdate {
+                lock: update_lock(table, &planned.assignments),
+                filter: self.optional(&planned.filter, &both)?,
+                change: self.change(rules, Some(old.clone()), Some(old), &planned.assignments, &both)?,
+                returned: returned.clone(),
+            });
+        }
+        let conflict = insert.skip.clone().map(|arbiters| Box::new(OnConflict { arbiters, update }));
+        Some((write(input, table, Action::Insert(change, conflict)), returned))
+    }
+
+    pub(super) fn update(&mut self, update: &Update) -> Option<Compiled> {
+        let Update { table, generated, checks, relations, assignments, recheck, .. } = update;
+        let (input, row, rest) = self.source(table)?;
+        let (key, beside) = rest.split_first()?;
+        let rules = Rules { table, generated, checks, relations };
+        let change = self.change(
+            rules,
+            Some(row.clone()),
+            Some(row.clone()),
+            assignments,
+            &[&row[..], beside].concat(),
+        )?;
+        let returned = [change.new.as_deref()?, beside].concat();
+        let target = Target {
+            key: *key,
+            lock: update_lock(table, assignments),
+            recheck: self.recheck(recheck.as_ref(), &row),
+            row,
+        };
+        Some((write(input, table, Action::Change(target, change)), returned))
+    }
+
+    pub(super) fn delete(&mut self, Delete { table, relations, recheck, .. }: &Delete) -> Option<Compiled> {
+        let (input, row, rest) = self.source(table)?;
+        let (key, beside) = rest.split_first()?;
+        let change = self.change(
+            Rules { table, generated: &[], checks: &[], relations },
+            Some(row.clone()),
+            None,
+            &[],
+            &[],
+        )?;
+        let returned = [&row[..], beside].concat();
+        let target =
+            Target { key: *key, lock: RowLock::Update, recheck: self.recheck(recheck.as_ref(), &row), row };
+        Some((write(input, table, Action::Change(target, change)), returned))
+    }
+
+    pub(super) fn lock_rows(&mut self, (input, below): Compiled, op: &Op) -> Option<Compiled> {
+        let Op::LockRows { table, columns, recheck, can_recheck, lock, wait, .. } = op else { return None };
+        // The newest version of a row would show the statement's own change.
+        if self.is_write {
+            return None;
+        }
+        let row = self.slots(encode::types(table).into_iter());
+        let output: Vec<Slot> = columns.iter().map(|it| row.get(*it).copied()).collect::<Option<_>>()?;
+        let recheck = (*can_recheck && *lock != RowLock::KeyShare).then(|| Recheck(recheck.clone()));
+        let target = Target {
+            key: *below.last()?,
+            row,
+            lock: *lock,
+            recheck: self.recheck(recheck.as_ref(), &output),
+        };
+        Some((write(input, table, Action::Lock(target, *wait)), output))
+    }
+
+    /// The statement's source, the registers of the table's columns in it, and those that follow.
+    fn source(&mut self, table: &Table) -> Option<(RowOp, Vec<Slot>, Vec<Slot>)> {
+        let (input, mut row) =
+            self.node(&self.plan.root, None).filter(|it| it.1.len() >= table.columns.len())?;
+        let rest = row.split_off(table.columns.len());
+        let (input, row) = self.convert((input, row), encode::types(table).into_iter());
+        Some((input, row, rest))
+    }
+
+    fn recheck(&mut self, recheck: Option<&Recheck>, row: &[Slot]) -> Option<RowExpr> {
+        self.expr(recheck?.0.as_ref().unwrap_or(&Expr::bool(true)), row)
+    }
+
+    /// `new` is the new row before its assignments, which read `inputs`.
+    fn change(
+        &mut self,
+        rules: Rules<'_>,
+        old: Option<Vec<Slot>>,
+        mut new: Option<Vec<Slot>>,
+        assignments: &[(usize, Expr)],
+        inputs: &[Slot],
+    ) -> Option<Change> {
+        let (table, mut computed, mut checks) = (rules.table, Vec::new(), Vec::new());
+        if let Some(new) = &mut new {
+            for (position, (ordinal, expr)) in assignments.iter().chain(rules.generated).enumerate() {
+                let value = self.expr(expr, if position < assignments.len() { inputs } else { new })?;
+                new[*ordinal] = self.slot(table.columns[*ordinal].ty);
+                computed.push((new[*ordinal], value.into_type(new[*ordinal].ty)));
+            }
+            let written = if old.is_some() { Written::Updated } else { Written::Inserted };
+            checks = rules
+                .checks
+                .iter()
+                .filter(|it| it.0.is_for(written))
+                .map(|it| self.expr(&it.1, new))
+                .collect::<Option<_>>()?;
+        }
+        let may_change = |ordinal: &usize| {
+            old.as_ref().zip(new.as_ref()).is_none_or(|(old, new)| old[*ordinal] != new[*ordinal])
+        };
+        let indexes: Vec<usize> = (0..table.indexes.len())
+            .filter(|it| table.indexes[*it].columns.iter().any(|it| may_change(&it.ordinal)))
+            .collect();
+        if indexes
+            .iter()
+            .map(|it| &table.indexes[*it])
+            .any(|it| it.timing.0 || it.unique && it.entries != Entries::Sound)
+        {
+            return None;
+        }
+        let foreign_keys = match rules.relations {
+            Some(relations) => Some(ForeignKeys::new(relations, table, &may_change)?),
+            None => None,
+        };
+        let assigns_key = table.primary_key.iter().any(may_change);
+        Some(Change { old, new, computed, checks, assigns_key, indexes, foreign_keys })
+    }
+}
+
+fn write(input: RowOp, table: &Arc<Table>, action: Action) -> RowOp {
+    RowOp::Write(Box::new(input), Box::new(Write { codec: RowCodec::new(table), action }))
+}

@@ -1,0 +1,286 @@
+//! The state of one run: registers, budget, and what must be undone if it stops.
+
+use std::sync::Arc;
+
+use orrery_base::kv::{Lookup, ReadMode, RowLock, Savepoint, Transaction, Wait};
+use orrery_base::time::Micros;
+use orrery_base::{Cx, Error, PagePtr, Result, SimHooks, TreeId, injected_bug};
+use orrery_expr::functions::{Randomness, SessionSequences};
+use orrery_plan::Relations;
+use orrery_types::SqlType;
+use orrery_types::datum::Datum;
+use orrery_types::text::FormatSettings;
+
+use super::RowOutcome;
+use super::cell::{Arena, Cell, Span};
+use crate::dml::{Deferred, Event};
+
+/// An idle session keeps buffers up to this size.
+const KEPT_BYTES_MAX: usize = 128 << 10;
+
+/// What a run needs from the engine.
+pub struct RowContext<'a> {
+    pub hooks: &'a SimHooks,
+    /// The caller has begun the statement and holds its table locks.
+    pub txn: &'a dyn Transaction,
+    /// `$1…`, of the plan's types.
+    pub params: &'a [Datum],
+    pub transaction_start: Micros,
+    pub format: &'a FormatSettings,
+    pub random: &'a Randomness,
+    pub sequences: &'a dyn RowSequences,
+    pub session_sequences: &'a SessionSequences,
+    /// Where checks wait for the end of a transaction block.
+    pub deferred: Option<&'a Deferred>,
+    /// Whether `session_replication_role` is `replica`.
+    pub is_replica: bool,
+    /// Whether the caller handles [`RowOutcome::Locked`].
+    pub may_wait: bool,
+}
+
+/// The values of sequences that are reserved already.
+pub trait RowSequences: Sync {
+    fn take(&self, sequence: u32) -> Option<i64>;
+    /// Undoes [`RowSequences::take`], unless another session has taken a value since.
+    fn give_back(&self, sequence: u32, value: i64);
+}
+
+/// The buffers that a session's runs reuse.
+#[derive(Default)]
+pub struct RowScratch {
+    pub(super) arena: Arena,
+    pub(super) registers: Vec<Cell>,
+    pub(super) result: Vec<Cell>,
+    /// The key that is being built, read or locked.
+    pub(super) key: Vec<u8>,
+    pub(super) row: Vec<u8>,
+    /// A stack of the keys and values that open scans have read.
+    pub(super) entries: Vec<(Span, Span)>,
+    pub(super) deferred: Vec<(Arc<Relations>, Event)>,
+    pub(super) scanned_rows: u64,
+    drawn: Vec<Drawn>,
+    missing: Option<PagePtr>,
+    awaited: Option<(TreeId, RowLock)>,
+}
+
+struct Drawn {
+    sequence: u32,
+    value: i64,
+    is_row_id: bool,
+}
+
+impl RowScratch {
+    /// How many rows and index entries the last run read.
+    pub fn scanned_rows(&self) -> u64 {
+        self.scanned_rows
+    }
+
+    /// Takes the lock that the last run found [`RowOutcome::Locked`]. Errors: 40P01, 55P03, 57014.
+    pub async fn wait_for_row(&self, cx: &Cx, txn: &dyn Transaction) -> Result<()> {
+        let (tree, mode) = self.awaited.ok_or_else(|| Error::internal("no row is awaited"))?;
+        txn.lock(cx, tree, &self.key, mode, Wait::Block).await.map(drop)
+    }
+}
+
+/// Why a run ends early (ROW1).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stop {
+    Fallback,
+    OverBudget,
+    Missing,
+    Locked,
+}
+
+impl From<Error> for Stop {
+    #[cold]
+    fn from(_: Error) -> Stop {
+        Stop::Fallback
+    }
+}
+
+pub(super) type Step<T = ()> = std::result::Result<T, Stop>;
+
+/// Leaves the statement to the batch executor unless the condition holds.
+#[inline]
+pub(super) fn require(condition: bool) -> Step {
+    if condition { Ok(()) } else { Err(Stop::Fallback) }
+}
+
+/// Takes the row that is in the registers, and returns whether it wants another.
+pub(super) type Sink<'s, 'a> = &'s mut dyn FnMut(&mut Frame<'a>) -> Step<bool>;
+
+/// A register, and the type of its values.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Slot {
+    pub(super) register: usize,
+    pub(super) ty: SqlType,
+}
+
+/// The limits of a run (ROW2). A unit of work is about one row that a scan reads.
+#[derive(Clone, Copy)]
+pub(super) struct Budget {
+    pub(super) work: usize,
+    pub(super) bytes: usize,
+}
+
+pub(super) struct Frame<'a> {
+    pub(super) context: &'a RowContext<'a>,
+    pub(super) scratch: &'a mut RowScratch,
+    pub(super) budget: Budget,
+}
+
+impl<'a> Frame<'a> {
+    #[inline]
+    pub(super) fn new(
+        context: &'a RowContext<'a>,
+        scratch: &'a mut RowScratch,
+        register_count: usize,
+        budget: Budget,
+    ) -> Self {
+        scratch.arena.0.clear();
+        scratch.result.clear();
+        scratch.registers.clear();
+        scratch.registers.resize(register_count, Cell::Unset);
+        scratch.scanned_rows = 0;
+        Frame { context, scratch, budget }
+    }
+
+    #[inline]
+    pub(super) fn get(&self, slot: Slot) -> Cell {
+        self.scratch.registers[slot.register]
+    }
+
+    #[inline]
+    pub(super) fn set(&mut self, slot: Slot, cell: Cell) {
+        self.scratch.registers[slot.register] = cell;
+    }
+
+    /// Copies a row out of its registers.
+    pub(super) fn save(&mut self, slots: &[Slot], into: &mut Vec<Cell>) -> Step {
+        into.extend(slots.iter().map(|it| self.get(*it)));
+        self.spend(1 + slots.len() / 16)
+    }
+
+    /// Copies the saved row with this number back.
+    pub(super) fn restore(&mut self, slots: &[Slot], saved: &[Cell], row: usize) {
+        slots.iter().zip(&saved[row * slots.len()..]).for_each(|(slot, cell)| self.set(*slot, *cell));
+    }
+
+    #[inline]
+    pub(super) fn push_result(&mut self, slots: &[Slot]) -> Step {
+        let RowScratch { result, registers, .. } = &mut *self.scratch;
+        // A join may repeat a long value, which whoever takes the result copies each time.
+        let mut byte_count = 16 * slots.len();
+        result.extend(slots.iter().map(|it| registers[it.register]).inspect(|cell| {
+            if let Cell::Bytes(span) = cell {
+                byte_count += (span.end - span.start) as usize;
+            }
+        }));
+        self.spend_bytes(byte_count)
+    }
+
+    #[inline]
+    pub(super) fn spend(&mut self, work: usize) -> Step {
+        self.budget.work = self.budget.work.checked_sub(work).ok_or(Stop::OverBudget)?;
+        if self.scratch.arena.0.len() > self.budget.bytes { Err(Stop::OverBudget) } else { Ok(()) }
+    }
+
+    /// Counts the work of copying or comparing bytes.
+    #[inline]
+    pub(super) fn spend_bytes(&mut self, byte_count: usize) -> Step {
+        self.spend(byte_count / 256)
+    }
+
+    /// Makes the current key a copy of these bytes.
+    #[inline]
+    pub(super) fn set_key(&mut self, key: Span) {
+        self.scratch.key.clear();
+        self.scratch.key.extend_from_slice(self.scratch.arena.get(key));
+    }
+
+    /// Copies the current key into the arena.
+    #[inline]
+    pub(super) fn keep_key(&mut self) -> Span {
+        self.scratch.arena.push(&self.scratch.key)
+    }
+
+    /// Reads the current key's value, and whether it was committed after the snapshot.
+    #[inline]
+    pub(super) fn read(&mut self, tree: TreeId, mode: ReadMode) -> Step<Option<(Span, bool)>> {
+        let (RowScratch { key, arena, .. }, bytes_max, mut value) =
+            (&mut *self.scratch, self.budget.bytes, None);
+        let mut take = |bytes: &[u8]| value = (bytes.len() <= bytes_max).then(|| arena.push(bytes));
+        match self.context.txn.get(tree, key, mode, &mut take)? {
+            Lookup::Found { newer } => Ok(Some((value.ok_or(Stop::OverBudget)?, newer))),
+            Lookup::Absent { .. } => Ok(None),
+            Lookup::Missing(page) => Err(self.miss(page)),
+        }
+    }
+
+    #[cold]
+    pub(super) fn miss(&mut self, page: PagePtr) -> Stop {
+        self.scratch.missing = Some(page);
+        Stop::Missing
+    }
+
+    /// Locks the current key, or falls back.
+    #[inline]
+    pub(super) fn lock(&self, tree: TreeId, mode: RowLock) -> Step {
+        require(self.context.txn.try_lock(tree, &self.scratch.key, mode)?)
+    }
+
+    /// Locks the current key, or has the caller wait for it.
+    pub(super) fn lock_or_wait(&mut self, tree: TreeId, mode: RowLock) -> Step {
+        if self.context.txn.try_lock(tree, &self.scratch.key, mode)? {
+            return Ok(());
+        }
+        self.scratch.awaited = Some((tree, mode));
+        Err(if self.context.may_wait { Stop::Locked } else { Stop::Fallback })
+    }
+
+    pub(super) fn next_value(&mut self, sequence: u32, is_row_id: bool) -> Step<i64> {
+        let value = self.context.sequences.take(sequence).ok_or(Stop::Fallback)?;
+        self.scratch.drawn.push(Drawn { sequence, value, is_row_id });
+        Ok(value)
+    }
+
+    /// Publishes what a successful run has kept to itself.
+    #[inline]
+    pub(super) fn finish(mut self) {
+        for drawn in self.scratch.drawn.iter().filter(|it| !it.is_row_id) {
+            self.context.session_sequences.got(drawn.sequence, drawn.value);
+        }
+        self.scratch.drawn.clear();
+        if let Some(deferred) = self.context.deferred.filter(|_| !self.scratch.deferred.is_empty()) {
+            self.scratch.deferred.drain(..).for_each(|(relations, event)| deferred.push(relations, event));
+        }
+        self.release_memory();
+    }
+
+    pub(super) fn undo(mut self, stop: Stop, start: Option<Savepoint>) -> RowOutcome {
+        let RowContext { txn, sequences, hooks, .. } = self.context;
+        match start.filter(|_| !injected_bug!(hooks, FallbackKeepsWrites)) {
+            // Earlier rows stay locked during a wait, so that statements which lock in one order do not deadlock.
+            Some(start) if stop == Stop::Locked => txn.undo_writes_to(start),
+            Some(start) => txn.rollback_to(start),
+            None => {}
+        }
+        self.scratch.drawn.drain(..).rev().for_each(|it| sequences.give_back(it.sequence, it.value));
+        self.scratch.deferred.clear();
+        self.scratch.entries.clear();
+        self.release_memory();
+        match (stop, self.scratch.missing) {
+            (Stop::Missing, Some(page)) => RowOutcome::Missing(page),
+            (Stop::Locked, _) => RowOutcome::Locked,
+            _ => RowOutcome::Fallback,
+        }
+    }
+
+    #[inline]
+    fn release_memory(&mut self) {
+        let RowScratch { arena, row, result, .. } = &mut *self.scratch;
+        if arena.0.capacity() + result.capacity() * size_of::<Cell>() > KEPT_BYTES_MAX {
+            (*arena, *row, *result) = Default::default();
+        }
+    }
+}

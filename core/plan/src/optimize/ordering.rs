@@ -1,0 +1,173 @@
+//! Candidates for ORDER BY, LIMIT and windows.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use orrery_expr::{Expr, WindowCall};
+use orrery_types::catalog::Table;
+use orrery_types::datum::Datum;
+
+use super::access::prune;
+use super::cost::{Size, Step, switched};
+use super::paths::{Path, PathOp, cheapest};
+use super::statistics::Tables;
+use super::unique::is_determined;
+use super::{ColumnSet, Planner, Wanted};
+use crate::logical::{ColumnId, Logical, LogicalKey};
+
+impl Planner {
+    pub(super) fn sort_paths(
+        &self,
+        node: &Logical,
+        keys: &[LogicalKey],
+        wanted: &Wanted,
+        used: &ColumnSet,
+    ) -> Vec<Rc<Path>> {
+        let limit = wanted.row_count.filter(|rows| *rows < 1e6);
+        // How many rows are wanted is said of this order only: a sort further down must keep all of its own.
+        let inputs = self.paths(node, &Wanted { order: keys.to_vec(), row_count: None }, used);
+        inputs.into_iter().map(|input| self.sorted(node, input, keys, limit)).collect()
+    }
+
+    fn sorted(&self, node: &Logical, input: Rc<Path>, keys: &[LogicalKey], limit: Option<f64>) -> Rc<Path> {
+        let presorted = input.sorted_prefix(keys, |id| self.is_not_null(node, id));
+        let known: Vec<ColumnId> =
+            keys[..presorted].iter().map(|it| it.column).chain(input.constant.iter().copied()).collect();
+        if keys[presorted..].iter().all(|key| is_determined(node, key.column, &known)) {
+            return input;
+        }
+        let presorted = if limit.is_some() { presorted } else { 0 };
+        let read = limit.filter(|_| presorted > 0).map_or(input.rows, |limit| {
+            let prefix: Vec<Expr> =
+                known[..presorted].iter().map(|&id| Expr::Column { id, ty: self.columns[id].ty }).collect();
+            let groups =
+                self.group_count(&prefix.iter().collect::<Vec<_>>(), input.rows, &Tables::of(node, self));
+            (limit + input.rows / groups).min(input.rows)
+        });
+        let work = self.costs.of(Step::Sort { input: Size { rows: read, width: input.width }, limit });
+        let before = input.cost_of(Some(read)) + switched(self.methods.sort);
+        Rc::new(Path {
+            rows: input.rows,
+            width: input.width,
+            startup: before + work.startup,
+            total: before + work.total,
+            order: keys.to_vec(),
+            constant: input.constant.clone(),
+            op: PathOp::Sort { input, keys: keys.to_vec(), limit: limit.map(|rows| rows as u64), presorted },
+        })
+    }
+
+    /// `DESC NULLS LAST` or `NULLS FIRST`, which no tree has: one scan for the values, and one for the NULLs.
+    pub(super) fn path_with_other_nulls(
+        &self,
+        table: &Arc<Table>,
+        columns: &[(usize, ColumnId)],
+        predicates: &[Expr],
+        wanted: &Wanted,
+        used: &ColumnSet,
+    ) -> Option<Rc<Path>> {
+        let first = wanted
+            .order
+            .first()
+            .filter(|it| it.nulls_first != it.descending && !predicates.iter().any(Expr::is_volatile))?;
+        let column =
+            table.columns.get(columns.iter().find(|it| it.1 == first.column)?.0).filter(|it| !it.not_null)?;
+        let mut order = wanted.order.clone();
+        order[0].nulls_first = first.descending;
+        let natural = Wanted { order, row_count: None };
+        let sorted_count = |it: &Path| {
+            it.sorted_prefix(&natural.order, |_| false).max(it.constant.contains(&first.column).into())
+        };
+        let part = |test: Expr| {
+            let paths = self.single_paths(table, columns, &[predicates, &[test]].concat(), &natural, used);
+            paths.into_iter().max_by_key(|it| sorted_count(it))
+        };
+        let is_null = Expr::IsNull(Box::new(Expr::Column { id: first.column, ty: column.ty }));
+        let (values, nulls) = (part(Expr::Not(Box::new(is_null.clone())))?, part(is_null)?);
+        let count = Some(sorted_count(&values).min(sorted_count(&nulls))).filter(|it| *it > 0)?;
+        let parts = if first.nulls_first { vec![nulls, values] } else { vec![values, nulls] };
+        let both = Path::concatenation(parts, columns.iter().map(|it| it.1).collect());
+        Some(Rc::new(Path { order: wanted.order[..count].to_vec(), ..both }))
+    }
+
+    pub(super) fn limit_paths(
+        &self,
+        input: &Logical,
+        limit: &Option<Expr>,
+        offset: &Option<Expr>,
+        wanted: &Wanted,
+        used: &ColumnSet,
+    ) -> Vec<Rc<Path>> {
+        let row_count = self.parameters.row_count(limit.as_ref(), offset.as_ref()).map(|it| it as f64);
+        let inputs = self.paths(input, &Wanted { order: wanted.order.clone(), row_count }, used);
+        vec![self.limited(&inputs, limit, offset)]
+    }
+
+    /// The best of the candidates, under a limit.
+    pub(super) fn limited(
+        &self,
+        inputs: &[Rc<Path>],
+        limit: &Option<Expr>,
+        offset: &Option<Expr>,
+    ) -> Rc<Path> {
+        let estimate = |expr: &Expr| match self.parameters.peek(expr) {
+            Some(Datum::Int8(rows @ 0..)) => rows as f64,
+            // A tenth, as PostgreSQL guesses.
+            _ => (inputs[0].rows / 10.0).max(1.0),
+        };
+        let skipped = offset.as_ref().map_or(0.0, estimate);
+        let rows = limit.as_ref().map(|it| estimate(it) + skipped);
+        let best = cheapest(inputs, rows);
+        let taken = rows.map_or(best.rows, |rows| rows.min(best.rows));
+        Rc::new(Path {
+            rows: (taken - skipped).max(1.0),
+            width: best.width,
+            startup: best.startup,
+            total: best.cost_of(Some(taken)),
+            order: best.order.clone(),
+            constant: best.constant.clone(),
+            op: PathOp::Limit { input: best, limit: limit.clone(), offset: offset.clone() },
+        })
+    }
+
+    pub(super) fn window_paths(
+        &self,
+        input: &Logical,
+        partition: &[ColumnId],
+        order: &[LogicalKey],
+        calls: &[(ColumnId, WindowCall)],
+        used: &ColumnSet,
+    ) -> Vec<Rc<Path>> {
+        let mut keys: Vec<LogicalKey> = partition
+            .iter()
+            .map(|id| LogicalKey { column: *id, descending: false, nulls_first: false })
+            .collect();
+        keys.extend(order.iter().filter(|key| !partition.contains(&key.column)));
+        let sorted = if keys.is_empty() {
+            self.paths(input, &Wanted::default(), used)
+        } else {
+            self.sort_paths(input, &keys, &Wanted::default(), used)
+        };
+
+        let ids: Vec<ColumnId> = calls.iter().map(|it| it.0).collect();
+        let over = |input: Rc<Path>| {
+            let work = self.costs.of(Step::Window { rows: input.rows, calls: calls.len() });
+            Rc::new(Path {
+                rows: input.rows,
+                width: input.width + self.width(&ids),
+                // A partition is read whole before its first row is given.
+                startup: if partition.is_empty() { input.total } else { input.startup },
+                total: input.total + work.total,
+                order: input.order.clone(),
+                constant: input.constant.clone(),
+                op: PathOp::Window {
+                    input,
+                    partition: partition.to_vec(),
+                    order: order.to_vec(),
+                    calls: calls.to_vec(),
+                },
+            })
+        };
+        prune(sorted.into_iter().map(over).collect(), &Wanted::default())
+    }
+}

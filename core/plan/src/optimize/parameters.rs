@@ -1,0 +1,326 @@
+//! Custom plans: the planner peeks at the values of parameters, and the plan records in guards what it concluded from them. A guard sorts
+//! values into a few classes, so one custom plan serves all values of its classes. A generic plan lists the guards that a custom one would have.
+//!
+//! Invariant PAR1: a plan is correct for all values that pass its strict guards. The other guards only protect estimates.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use orrery_base::Governor;
+use orrery_base::time::Micros;
+use orrery_expr::functions::{EvalContext, Volatility};
+use orrery_expr::{Expr, eval};
+use orrery_types::SqlType;
+use orrery_types::catalog::Table;
+use orrery_types::datum::Datum;
+
+use super::bounds::is_lower_end;
+use super::conditions::{self, compared, equals_any, is_column};
+use super::statistics::{Known, table_rows};
+use super::unnest::raises;
+use super::{is_large, partial};
+use crate::logical::{ColumnId, Logical};
+use crate::{PatternKind, Plan};
+
+/// Guards are checked at each execution, so there are at most this many of each sort.
+const GUARD_COUNT_MAX: usize = 16;
+/// The limits on computing one value while planning.
+const PEEK_WORK_MAX: u64 = 1 << 20;
+const PEEK_BYTES_MAX: usize = 4 << 20;
+/// Estimates below this are in one class.
+const FEW_ROWS: u64 = 64;
+
+/// One conclusion that a plan draws from the values of parameters.
+#[derive(Clone, Debug)]
+pub struct ParameterGuard {
+    test: Test,
+    /// `None`: the values were unknown, or the test fails on them.
+    class: Option<u8>,
+    now: Micros,
+}
+
+#[derive(Clone, Debug)]
+enum Test {
+    /// A condition without columns is false, true or NULL.
+    Truth(Expr),
+    /// A predicate implies the condition of a partial index.
+    Implies(Expr, Expr),
+    /// LIMIT plus OFFSET is at most 4 to the power of the class.
+    RowCount(Vec<Expr>),
+    /// The selectivity class of a condition on the column with this ordinal.
+    Selectivity(Arc<Table>, usize, Condition),
+}
+
+#[derive(Clone, Debug)]
+enum Condition {
+    /// It equals one of these values, or an element of one of these arrays.
+    OneOf(Vec<Expr>),
+    Between(Option<Expr>, Option<Expr>),
+    Matches(PatternKind, Expr),
+}
+
+/// What the planner knows of the parameters.
+#[derive(Default)]
+pub(super) struct Parameters {
+    /// How many of them may be peeked at. Higher numbers stand for columns of outer rows.
+    pub(super) count: usize,
+    /// Empty for a generic plan.
+    pub(super) values: Arc<[Datum]>,
+    /// The value of `now()` in estimates; 0 if it is unknown.
+    pub(super) now: Micros,
+    pub(super) guards: RefCell<Vec<ParameterGuard>>,
+}
+
+impl Plan {
+    /// How many selectivity classes lie between these values and those that it was planned for, if that is at most `limit`. `None` also if it
+    /// would be wrong for them (PAR1).
+    pub fn distance_to(&self, values: &[Datum], limit: u32) -> Option<u32> {
+        self.guards.iter().try_fold(0, |sum, guard| {
+            let class = guard.test.class(values, guard.now);
+            let distance = match class.zip(guard.class) {
+                _ if class == guard.class => 0,
+                _ if guard.test.is_strict() => return None,
+                both => both.map_or(u8::MAX, |(a, b)| a.abs_diff(b)),
+            };
+            Some(sum + u32::from(distance)).filter(|sum| *sum <= limit)
+        })
+    }
+}
+
+impl Parameters {
+    /// The value of an expression without columns, for an estimate.
+    pub(super) fn peek(&self, expr: &Expr) -> Option<Datum> {
+        peek(expr, &self.values, self.now)
+    }
+
+    /// An upper limit on LIMIT plus OFFSET.
+    pub(super) fn row_count(&self, limit: Option<&Expr>, offset: Option<&Expr>) -> Option<i64> {
+        let parts: Vec<Expr> = [limit?].into_iter().chain(offset).cloned().collect();
+        if parts.iter().all(|it| matches!(it, Expr::Literal { .. })) {
+            return sum_of_counts(&parts, &[]);
+        }
+        parts.iter().all(|it| matches!(it, Expr::Literal { .. }) || self.decides(it)).then_some(())?;
+        4_i64.checked_pow(self.guard(Test::RowCount(parts))?.into())
+    }
+
+    /// Whether a predicate with parameters implies the condition of a partial index.
+    pub(super) fn implies(&self, given: &Expr, wanted: &Expr) -> bool {
+        let is_shared = |id| !wanted.columns_all(|other| other != id);
+        self.are_in(given)
+            && given.columns_all(is_shared)
+            && self.guard(Test::Implies(given.clone(), wanted.clone())) == Some(1)
+    }
+
+    /// Replaces conditions on parameters alone, as in `$1 IS NULL OR k = $1`, by their values.
+    pub(super) fn fold_conditions(&self, node: &mut Logical) {
+        if self.count == 0 {
+            return;
+        }
+        if let Logical::Filter { predicates, .. } | Logical::Join { on: predicates, .. } = node {
+            predicates.iter_mut().for_each(|it| self.fold(it));
+        }
+        node.inputs_mut().into_iter().for_each(|input| self.fold_conditions(input));
+    }
+
+    fn fold(&self, expr: &mut Expr) {
+        match expr {
+            Expr::And(_) | Expr::Or(_) | Expr::Not(_) | Expr::Case { .. } => {
+                expr.children_mut(|child| self.fold(child))
+            }
+            _ if expr.ty() == SqlType::Bool && self.decides(expr) => {
+                if let Some(class) = self.guard(Test::Truth(expr.clone())) {
+                    *expr =
+                        Expr::Literal { value: (class < 2).then_some(class == 1).into(), ty: SqlType::Bool };
+                }
+            }
+            // `k = coalesce($1, k)`
+            Expr::Call { function, args, .. } if function.comparison().is_some() => {
+                for arg in args {
+                    if let Expr::Coalesce { args, ty } = arg
+                        && self.decides(&args[0])
+                        && args[0].ty() == *ty
+                        && self.guard(Test::Truth(Expr::IsNull(Box::new(args[0].clone())))) == Some(0)
+                    {
+                        *arg = args[0].clone();
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Adds guards for the estimates of scans that depend much on a value.
+    pub(super) fn guard_estimates(&self, node: &Logical) {
+        if self.count == 0 {
+            return;
+        }
+        node.inputs().into_iter().for_each(|input| self.guard_estimates(input));
+        let Logical::Filter { input, predicates } = node else { return };
+        let Logical::Scan { table, columns } = &**input else { return };
+        let is_pinned = |id| predicates.iter().any(|it| conditions::equal_value(it, id).is_some());
+        if !is_large(table) || super::unique::has_key(table, columns, &is_pinned) {
+            return;
+        }
+        let predicates: Vec<&Expr> = predicates.iter().filter(|it| self.are_in(it)).collect();
+        for &(ordinal, id) in columns {
+            for condition in conditions_on(id, Known::of(table, ordinal), &predicates) {
+                self.guard(Test::Selectivity(table.clone(), ordinal, condition));
+            }
+        }
+    }
+
+    fn are_in(&self, expr: &Expr) -> bool {
+        expr.any(&mut |it| matches!(it, Expr::Param { index, .. } if *index < self.count))
+    }
+
+    /// Whether the parameters alone decide its value.
+    fn decides(&self, expr: &Expr) -> bool {
+        self.are_in(expr) && is_exact(expr, self.count)
+    }
+
+    /// Records a guard, and returns the class of the values.
+    fn guard(&self, test: Test) -> Option<u8> {
+        let mut guards = self.guards.borrow_mut();
+        if let Some(known) = guards.iter().find(|it| it.test.same(&test)) {
+            return known.class;
+        }
+        if guards.iter().filter(|it| it.test.is_strict() == test.is_strict()).count() >= GUARD_COUNT_MAX {
+            return None;
+        }
+        let class = test.class(&self.values, self.now).filter(|_| !self.values.is_empty());
+        guards.push(ParameterGuard { test, class, now: self.now });
+        class
+    }
+}
+
+fn conditions_on(id: ColumnId, known: Known<'_>, predicates: &[&Expr]) -> Vec<Condition> {
+    let (mut all, mut lower, mut upper) = (Vec::new(), None, None);
+    for &predicate in predicates {
+        let arms = if let Expr::Or(arms) = predicate { arms } else { std::slice::from_ref(predicate) };
+        let range = compared(predicate)
+            .or_else(|| Some(conditions::keyset(predicate)?.0))
+            .filter(|it| it.column == id);
+        if let Some(values) = arms.iter().map(|it| conditions::equal_value(it, id).cloned()).collect() {
+            all.extend(known.is_skewed().then_some(Condition::OneOf(values)));
+        } else if let Some(range) = range {
+            *if is_lower_end(range.comparison) == Some(true) { &mut lower } else { &mut upper } =
+                Some(range.value.clone());
+        } else if let Some((_, array)) = equals_any(predicate).filter(|it| is_column(it.0, id)) {
+            all.push(Condition::OneOf(vec![array.clone()]));
+        } else if let Some((_, kind, pattern)) = conditions::pattern(predicate).filter(|it| it.0 == id) {
+            all.push(Condition::Matches(kind, pattern.clone()));
+        }
+    }
+    if lower.is_some() || upper.is_some() {
+        all.push(Condition::Between(lower, upper));
+    }
+    all
+}
+
+impl Test {
+    fn is_strict(&self) -> bool {
+        !matches!(self, Test::Selectivity(..))
+    }
+
+    fn same(&self, other: &Test) -> bool {
+        match (self, other) {
+            (Test::Truth(a), Test::Truth(b)) => a.same(b),
+            (Test::Implies(a, b), Test::Implies(c, d)) => a.same(c) && b.same(d),
+            (Test::RowCount(a), Test::RowCount(b)) => {
+                a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.same(b))
+            }
+            _ => false,
+        }
+    }
+
+    fn class(&self, values: &[Datum], now: Micros) -> Option<u8> {
+        Some(match self {
+            Test::Truth(condition) => match peek(condition, values, 0)? {
+                Datum::Bool(truth) => truth.into(),
+                _ => 2,
+            },
+            Test::Implies(given, wanted) => {
+                let mut given = given.clone();
+                inline(&mut given, values);
+                partial::implies(&given, wanted).into()
+            }
+            Test::RowCount(parts) => {
+                (sum_of_counts(parts, values)? as u64).next_power_of_two().ilog2().div_ceil(2) as u8
+            }
+            Test::Selectivity(table, ordinal, condition) => {
+                let rows = table_rows(table)
+                    * condition.share(Known::of(table, *ordinal), &|it| peek(it, values, now))?;
+                ((rows as u64).max(FEW_ROWS - 1).ilog2() / 2) as u8
+            }
+        })
+    }
+}
+
+impl Condition {
+    fn share(&self, known: Known<'_>, peek: &dyn Fn(&Expr) -> Option<Datum>) -> Option<f64> {
+        match self {
+            Condition::OneOf(values) => values
+                .iter()
+                .map(|it| {
+                    Some(match peek(it)? {
+                        Datum::Array(array) => known.one_of(&array.items),
+                        value => known.equal(Some(&value)),
+                    })
+                })
+                .sum(),
+            Condition::Between(lower, upper) => {
+                let below = |end: &Option<Expr>, open| {
+                    end.as_ref().map_or(Some(open), |it| Some(known.below(Some(&peek(it)?), false)))
+                };
+                Some(below(upper, 1.0 - known.null_fraction())? - below(lower, 0.0)?)
+            }
+            Condition::Matches(kind, pattern) => known.with_prefix(*kind, &peek(pattern)?),
+        }
+    }
+}
+
+/// Whether it depends on nothing but the first parameters: not on the time, nor on a setting.
+fn is_exact(expr: &Expr, param_count: usize) -> bool {
+    is_computable(expr, param_count, false) && !raises(expr)
+}
+
+fn is_computable(expr: &Expr, param_count: usize, knows_time: bool) -> bool {
+    !expr.any(&mut |it| match it {
+        Expr::Column { .. } | Expr::Subquery { .. } => true,
+        Expr::Param { index, .. } => *index >= param_count,
+        Expr::Call { function, .. } => match function.volatility {
+            Volatility::Immutable => false,
+            Volatility::Stable => !knows_time || function.needs_statement(),
+            Volatility::Volatile => true,
+        },
+        _ => false,
+    })
+}
+
+fn peek(expr: &Expr, values: &[Datum], now: Micros) -> Option<Datum> {
+    match expr {
+        Expr::Literal { value, .. } => Some(value.clone()),
+        Expr::Param { index, .. } => values.get(*index).cloned(),
+        Expr::IsNull(input) => peek(input, values, now).map(|it| it.is_null().into()),
+        _ if is_computable(expr, values.len(), now > 0) => {
+            let governor = Governor::bounded(PEEK_WORK_MAX, PEEK_BYTES_MAX);
+            let context = EvalContext::constant(now, now, Default::default(), &governor);
+            eval::constant(expr, &EvalContext { params: values, ..context }).ok()
+        }
+        _ => None,
+    }
+}
+
+fn inline(expr: &mut Expr, values: &[Datum]) {
+    match is_exact(expr, values.len()).then(|| peek(expr, values, 0)).flatten() {
+        Some(value) => *expr = Expr::Literal { value, ty: expr.ty() },
+        None => expr.children_mut(|child| inline(child, values)),
+    }
+}
+
+fn sum_of_counts(parts: &[Expr], values: &[Datum]) -> Option<i64> {
+    parts.iter().try_fold(0_i64, |sum, part| match peek(part, values, 0)? {
+        Datum::Int8(count @ 0..) => sum.checked_add(count),
+        _ => None,
+    })
+}
