@@ -141,6 +141,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seeds", type=int, default=20)
     parser.add_argument("--only", default="", help="run the shapes whose names start with one of these words")
     parser.add_argument("--skip", default="", help="leave out the shapes with exactly these names")
+    parser.add_argument("--tolerate", type=int, default=0, help="how many findings about rows read do not fail the run")
     parser.add_argument("--brief", action="store_true", help="print one line for each finding")
     parser.add_argument("--print", action="store_true", help="print the first seed as a SQL script, and start no server")
     args = parser.parse_args()
@@ -169,7 +170,8 @@ def main() -> bool:
         for seed in range(args.first, args.first + args.seeds):
             run_seed(args, seed, ours, theirs, counts)
     print(", ".join(f"{count} {name}" for name, count in counts.items()))
-    return counts["findings"] > 0
+    slow = sum(count for name, count in counts.items() if "rows read" in name)
+    return counts["findings"] > slow or slow > int(args.tolerate)
 
 
 if __name__ == "__main__":

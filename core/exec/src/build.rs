@@ -2,6 +2,7 @@
 
 use super::entries::put_entry;
 use super::{ExecContext, scan};
+use crate::VirtualColumns;
 use orrery_base::kv::{Flow, Isolation, KeyRange, Lookup, ReadMode, RowRef, RowSink};
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_types::catalog::{Index, Table};
@@ -11,6 +12,8 @@ use orrery_types::text::{self, FormatSettings};
 
 /// Rows of one run.
 const RUN_ROW_COUNT: usize = 1024;
+/// A run also ends when one call brings this many bytes.
+const RUN_BYTES: usize = 64 << 10;
 
 /// Rows copied out of a scan, some at a time: key and value.
 #[derive(Default)]
@@ -23,7 +26,8 @@ impl RowSink for CopiedRows {
             row.key_into(&mut key);
             self.0.push((key, row.value.to_vec()));
         }
-        Ok(if self.0.len() >= RUN_ROW_COUNT { Flow::Full } else { Flow::More })
+        let is_long = rows.iter().map(|it| it.value.len()).sum::<usize>() > RUN_BYTES;
+        Ok(if is_long || self.0.len() >= RUN_ROW_COUNT { Flow::Full } else { Flow::More })
     }
 }
 
@@ -32,7 +36,13 @@ impl RowSink for CopiedRows {
 ///
 /// Errors: 23505 when rows share a key that must be unique; 54000 for a key that is too long; 40001 above READ COMMITTED
 /// when a row changed since the snapshot.
-pub async fn build_index(cx: &Cx, context: &ExecContext, table: &Table, index: &Index) -> Result<()> {
+pub async fn build_index(
+    cx: &Cx,
+    context: &ExecContext,
+    table: &Table,
+    index: &Index,
+    computed: &VirtualColumns,
+) -> Result<()> {
     let (layout, rows) = (encode::layout(table), encode::OldRows::of(table));
     if context.txn.isolation() != Isolation::ReadCommitted {
         refuse_newer_rows(cx, context, table).await?;
@@ -44,9 +54,10 @@ pub async fn build_index(cx: &Cx, context: &ExecContext, table: &Table, index: &
         let mut run = CopiedRows::default();
         more = scan.next_batch(cx, &mut run).await?;
         context.spill_writes(cx, table).await?;
-        for (key, value) in run.0 {
+        let mut decoded = run.0.iter().map(|it| rows.decode(&layout, &it.1)).collect::<Result<Vec<_>>>()?;
+        computed.fill(&mut decoded, &context.governor)?;
+        for ((key, value), row) in run.0.into_iter().zip(decoded) {
             cx.charge(value.len() + 128).await?;
-            let row = rows.decode(&layout, &value)?;
             if encode::index_key(table, index, &row, &key, &mut entry)? {
                 let taken =
                     scan::get(cx, context, index.tree, &entry, ReadMode::Current, &mut |_| {}).await?;
@@ -94,7 +105,8 @@ pub async fn refuse_newer_rows(cx: &Cx, context: &ExecContext, table: &Table) ->
     Ok(())
 }
 
-fn duplicated(table: &Table, index: &Index, row: &[Datum], settings: FormatSettings) -> Error {
+/// 23505 for an index that is being built.
+pub fn duplicated(table: &Table, index: &Index, row: &[Datum], settings: FormatSettings) -> Error {
     let key = &index.columns[..index.key_column_count()];
     let columns = key.iter().map(|column| &table.columns[column.ordinal]);
     let names: Vec<&str> = columns.map(|column| column.name.as_str()).collect();

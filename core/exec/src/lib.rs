@@ -49,9 +49,10 @@ mod testing;
 mod tests;
 mod values;
 mod versions;
+mod virtual_columns;
 mod window;
 
-pub use build::{CopiedRows, build_index, refuse_newer_rows};
+pub use build::{CopiedRows, build_index, duplicated, refuse_newer_rows};
 pub use dml::violated_domain;
 pub use dml::{ConstraintModes, Deferred, Parts, change, check_foreign_key, insert_many, repeated};
 pub use environment::{AdvisoryLocks, Environment, SequenceSource, Signals, SystemViews, WorkSpace};
@@ -69,6 +70,7 @@ pub use params::{cast_param_columns, cast_params, check_exact, constant_in};
 pub use query::{Operator, Query, Shared};
 pub use scan::get;
 use std::sync::Arc;
+pub use virtual_columns::VirtualColumns;
 
 /// What a statement runs in.
 #[derive(Clone)]

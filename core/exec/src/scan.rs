@@ -101,7 +101,7 @@ impl RowDecoder {
         let reads = |column: &usize| !self.is_filtered() || self.filter_columns.contains(column);
         let is_variable = |column: usize| {
             let ordinal = self.columns[column];
-            ordinal != ROW_KEY && self.layout.place(ordinal).ty.width().is_none()
+            ordinal < self.layout.column_count() && self.layout.place(ordinal).ty.width().is_none()
         };
         let has_variable = (0..self.columns.len()).filter(reads).any(is_variable);
         self.wanted_bytes = if has_variable { usize::MAX } else { self.layout.variable_offset() };

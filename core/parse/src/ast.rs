@@ -121,6 +121,7 @@ pub enum Statement {
     CreateIndex(CreateIndex),
     DropIndex {
         names: Vec<Name>,
+        concurrently: bool,
         /// CASCADE: foreign keys that need them go, too.
         cascade: bool,
         if_exists: bool,

@@ -102,9 +102,7 @@ impl Parser<'_> {
             }
             return Err(Error::unsupported(format!("DROP {what}")).at(at));
         }
-        if !table && !view && !sequence {
-            self.accept("concurrently")?;
-        }
+        let concurrently = !table && !view && !sequence && self.accept("concurrently")?;
         let if_exists = self.accept_all(&["if", "exists"])?;
         let names = self.list(|parser| parser.table_name())?;
 
@@ -119,7 +117,7 @@ impl Parser<'_> {
         } else if sequence {
             Statement::DropSequence { names, if_exists, cascade }
         } else {
-            Statement::DropIndex { names, if_exists, cascade }
+            Statement::DropIndex { names, concurrently, if_exists, cascade }
         })
     }
 
@@ -552,8 +550,7 @@ impl Parser<'_> {
     }
 
     fn create_index(&mut self, unique: bool) -> Result<CreateIndex> {
-        // The same index, but made under a lock: writers wait for it.
-        self.accept("concurrently")?;
+        let concurrently = self.accept("concurrently")?;
         let if_not_exists = self.accept_all(&["if", "not", "exists"])?;
         let name = if self.is_word("on")? { None } else { Some(self.name()?) };
         if if_not_exists && name.is_none() {
@@ -564,6 +561,7 @@ impl Parser<'_> {
         let (table, only) = self.table_with_only()?;
         let mut create = CreateIndex {
             name,
+            concurrently,
             if_not_exists,
             table,
             only,

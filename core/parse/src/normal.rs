@@ -1,5 +1,5 @@
 //! A statement's text without what differs from run to run: literals become `?` (several in a row `?, ...`), blanks one space, comments
-//! nothing, unquoted names and keywords small letters. Parameters stay.
+//! nothing, unquoted names and keywords small letters. Parameters stay, but in the list of an IN, whose length varies.
 
 use super::lexer::{Kind, Lexer};
 
@@ -7,12 +7,16 @@ use super::lexer::{Kind, Lexer};
 pub fn normal_text(text: &str, bytes_max: usize) -> String {
     let mut out = String::with_capacity(text.len().min(bytes_max));
     let mut lexer = Lexer::new(text);
-    let (mut end, mut literals) = (0, Literals::None);
+    let (mut end, mut literals, mut in_list) = (0, Literals::None, false);
     while let Ok(token) = lexer.next() {
-        let is_literal = matches!(
-            token.kind,
-            Kind::String | Kind::EscapeString | Kind::DollarString | Kind::BitString | Kind::Number
-        );
+        let is_listed =
+            token.kind == Kind::Param && (in_list || out.ends_with(" in (") || out.ends_with(" in("));
+        in_list = is_listed || in_list && token.kind == Kind::Punct(b',');
+        let is_literal = is_listed
+            || matches!(
+                token.kind,
+                Kind::String | Kind::EscapeString | Kind::DollarString | Kind::BitString | Kind::Number
+            );
         literals = match (token.kind, is_literal, literals) {
             (Kind::End, ..) => break,
             (_, true, Literals::Comma(at)) => {

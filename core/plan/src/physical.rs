@@ -584,6 +584,8 @@ pub struct Delete {
     pub table: Arc<Table>,
     /// The rows to delete.
     pub source: Arc<Plan>,
+    /// As in `Insert`, for the index entries of virtual columns.
+    pub generated: Vec<(usize, Expr)>,
     /// As in `Update`.
     pub recheck: Option<Recheck>,
     /// As in `Insert`.

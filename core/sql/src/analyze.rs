@@ -9,6 +9,7 @@ use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink};
 use orrery_base::rng::Rng;
 use orrery_base::{Cx, Result};
 use orrery_exec::ExecContext;
+use orrery_types::catalog::Catalog;
 use orrery_types::catalog::{ColumnGroup, ColumnStatistics, Table, TableStatistics};
 use orrery_types::codec::{RowLayout, RowView};
 use orrery_types::datum::Datum;
@@ -61,7 +62,12 @@ impl RowSink for Sample {
 }
 
 /// Collects a table's statistics. Suspends on pages and budget. Errors: XX001 for damaged rows.
-pub async fn analyze(cx: &Cx, context: &ExecContext, table: &Table) -> Result<TableStatistics> {
+pub async fn analyze(
+    cx: &Cx,
+    context: &ExecContext,
+    catalog: &Catalog,
+    table: &Table,
+) -> Result<TableStatistics> {
     let mut sample = Sample {
         rng: Rng::fork(u64::from(table.id.0), "analyze"),
         capacity: SAMPLE_ROW_COUNT,
@@ -73,12 +79,7 @@ pub async fn analyze(cx: &Cx, context: &ExecContext, table: &Table) -> Result<Ta
     let mut scan = context.txn.scan(table.tree, KeyRange::all(), ReadMode::Snapshot, false)?;
     while scan.next_batch(cx, &mut sample).await? {}
     sample.rows.sort_by_key(|row| row.0);
-    let (layout, old) = (encode::layout(table), encode::OldRows::of(table));
-    for (_, row) in &mut sample.rows {
-        if !layout.fits(row) {
-            *row = old.upgrade(&layout, row)?;
-        }
-    }
+    let layout = complete(cx, context, catalog, table, &mut sample).await?;
     let mut columns = Vec::with_capacity(table.columns.len());
     for ordinal in 0..table.columns.len() {
         cx.charge(sample.rows.len() * 64).await?;
@@ -268,6 +269,28 @@ fn correlation(sorted: &[(Datum, usize)], places: &[usize]) -> f64 {
         covariance += (rank as f64 - mean) * (rank_of_place[place] - mean);
     }
     (covariance / count / variance).clamp(-1.0, 1.0)
+}
+
+/// Encodes the sampled rows with all columns, the added and the virtual ones too, and returns that layout.
+async fn complete(
+    cx: &Cx,
+    context: &ExecContext,
+    catalog: &Catalog,
+    table: &Table,
+    sample: &mut Sample,
+) -> Result<RowLayout> {
+    let mut whole = table.clone();
+    whole.columns.iter_mut().for_each(|it| it.is_virtual = false);
+    let (stored, layout, types, old) =
+        (encode::layout(table), encode::layout(&whole), encode::types(table), encode::OldRows::of(table));
+    let (computed, has_virtual) =
+        (crate::ddl::virtual_columns(catalog, table)?, table.columns.iter().any(|it| it.is_virtual));
+    for (_, row) in sample.rows.iter_mut().filter(|it| has_virtual || !layout.fits(&it.1)) {
+        cx.charge(row.len() + 256).await?;
+        let values = old.decode(&stored, row)?;
+        encode::row(&layout, &types, &computed.filled(&values, &context.governor)?, row)?;
+    }
+    Ok(layout)
 }
 
 #[cfg(test)]

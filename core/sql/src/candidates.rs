@@ -43,8 +43,6 @@ pub struct Candidate {
     /// Of the table's rows that have an entry.
     pub share: f64,
     pub bytes: u64,
-    /// It has an expression or a predicate, whose values are written into all rows.
-    pub rewrites_rows: bool,
     /// Computing its entry fails for no row: else making it could make somebody's INSERT fail.
     pub is_total: bool,
 }
@@ -112,6 +110,11 @@ impl Candidate {
     /// What makes it as self-tuning's own.
     pub fn statement(&self) -> String {
         format!("CREATE INDEX {} {}", quoted(&self.name), self.definition)
+    }
+
+    /// The same, to be run beside writers.
+    pub fn online_statement(&self) -> String {
+        format!("CREATE INDEX CONCURRENTLY {} {}", quoted(&self.name), self.definition)
     }
 
     /// The catalog as if it had been made; `None` if it cannot be.
@@ -183,7 +186,6 @@ fn candidate(
         columns,
         share,
         bytes: (table.assumed_rows() as f64 * share * (key_bytes + ENTRY_BYTES)) as u64,
-        rewrites_rows: rare.is_some() || keys.iter().any(|it| !matches!(it.0, Expr::Column { .. })),
         is_total: exprs().all(|expr| !expr.any(&mut |it| may_raise(it))),
     })
 }

@@ -48,3 +48,4 @@ pub use txn::Txn;
 
 /// The message of the error 54000 that a write gets whose key is beyond the limit.
 pub const KEY_TOO_LONG: &str = "key is too long";
+pub use commit::watch::KeyWatch;

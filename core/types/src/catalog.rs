@@ -275,6 +275,9 @@ pub struct Column {
     /// Users do not see it: it was dropped (then rows written since have NULL there), or holds the values of an
     /// expression that is indexed.
     pub hidden: bool,
+    /// A hidden column for an index's expression that is computed from the row whenever an entry is needed. What a row holds in its place
+    /// means nothing, and after the last other column it holds nothing.
+    pub is_virtual: bool,
     /// What rows have that were written before the column was added.
     pub missing: Datum,
     pub declared: declared::DeclaredColumn,
@@ -333,6 +336,7 @@ impl Column {
             identity: None,
             generated: None,
             hidden: false,
+            is_virtual: false,
             missing: Datum::Null,
             declared: declared::DeclaredColumn::default(),
         }

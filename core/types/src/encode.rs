@@ -98,7 +98,9 @@ impl OldRows {
 
 /// The layout of a table's rows.
 pub fn layout(table: &Table) -> RowLayout {
-    let types: Vec<_> = table.columns.iter().map(|column| physical_type(column.ty)).collect();
+    // Virtual columns at the end are left out, so that an index changes nothing about the rows.
+    let count = table.columns.iter().rposition(|column| !column.is_virtual).map_or(0, |last| last + 1);
+    let types: Vec<_> = table.columns[..count].iter().map(|column| physical_type(column.ty)).collect();
     RowLayout::new(ROW_VERSION, &types)
 }
 
@@ -172,7 +174,7 @@ pub fn write_column(writer: &mut RowWriter<'_>, column: usize, value: &Datum, ty
 /// Encodes a whole row into `into`, which is cleared.
 pub fn row(layout: &RowLayout, types: &[SqlType], values: &[Datum], into: &mut Vec<u8>) -> Result<()> {
     let mut writer = RowWriter::new(layout, into);
-    for (column, (value, &ty)) in values.iter().zip(types).enumerate() {
+    for (column, (value, &ty)) in values.iter().zip(types).enumerate().take(layout.column_count()) {
         write_column(&mut writer, column, value, ty)?;
     }
     writer.finish();
@@ -182,7 +184,10 @@ pub fn row(layout: &RowLayout, types: &[SqlType], values: &[Datum], into: &mut V
 /// Decodes a whole row. Errors: XX001.
 pub fn decode_row(layout: &RowLayout, types: &[SqlType], bytes: &[u8]) -> Result<Vec<Datum>> {
     let view = RowView::new(layout, bytes)?;
-    types.iter().enumerate().map(|(column, &ty)| decode_column(&view, column, ty)).collect()
+    let value = |(column, &ty): (usize, &SqlType)| {
+        if column < layout.column_count() { decode_column(&view, column, ty) } else { Ok(Datum::Null) }
+    };
+    types.iter().enumerate().map(value).collect()
 }
 
 /// Decodes one column of a row. Errors: XX001.
@@ -296,6 +301,10 @@ pub fn decode_rows<R: RowBytes>(
     builder: &mut ColumnBuilder,
     ahead: &mut Ahead,
 ) -> Result<()> {
+    if column >= layout.column_count() {
+        rows.iter().for_each(|_| builder.push_null());
+        return Ok(());
+    }
     let (null_at, null_mask) = layout.null_bit(column);
     let at = layout.place(column).at;
     // All rows are looked at: a loop without another way out is the faster one.

@@ -26,8 +26,8 @@ const SCHEMA: [&str; 6] = [
     "INSERT INTO accounts SELECT n, 0 FROM generate_series(0, 19) AS s(n)",
 ];
 const CHANGES: [&str; 6] = [
-    "CREATE INDEX IF NOT EXISTS by_balance ON accounts (balance)",
-    "DROP INDEX IF EXISTS by_balance",
+    "CREATE INDEX CONCURRENTLY IF NOT EXISTS by_balance ON accounts (balance)",
+    "DROP INDEX CONCURRENTLY IF EXISTS by_balance",
     "ALTER TABLE accounts ADD COLUMN IF NOT EXISTS note text DEFAULT 'none'",
     "ALTER TABLE accounts DROP COLUMN IF EXISTS note",
     "ALTER TABLE accounts ALTER COLUMN balance TYPE bigint USING balance + 0",

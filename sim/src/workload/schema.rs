@@ -54,12 +54,13 @@ async fn define(cx: &Cx, shared: &Shared, session: &Session, rng: &mut Rng) -> R
     let table = rng.below(shared.mix.tree_count);
     let column = rng.below(3);
     let index = rng.below(INDEXES.len() as u64);
+    let how = if (table + column + index).is_multiple_of(3) { "" } else { "CONCURRENTLY" };
     let change = match rng.below(5) {
         0 | 1 => {
             let (unique, columns) = INDEXES[index as usize];
-            format!("CREATE {unique} INDEX IF NOT EXISTS t{table}_i{index} ON t{table} {columns}")
+            format!("CREATE {unique} INDEX {how} IF NOT EXISTS t{table}_i{index} ON t{table} {columns}")
         }
-        2 => format!("DROP INDEX IF EXISTS t{table}_i{index}"),
+        2 => format!("DROP INDEX {how} IF EXISTS t{table}_i{index}"),
         3 => format!("ALTER TABLE t{table} ADD COLUMN IF NOT EXISTS e{column} bigint DEFAULT {column}"),
         _ => format!("ALTER TABLE t{table} DROP COLUMN IF EXISTS e{column}"),
     };

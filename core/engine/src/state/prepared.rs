@@ -395,6 +395,15 @@ impl Prepared {
         }
     }
 
+    /// Whether it is CREATE INDEX CONCURRENTLY or DROP INDEX CONCURRENTLY.
+    pub(crate) fn is_concurrent(&self) -> bool {
+        match &*self.parsed.statement {
+            ast::Statement::CreateIndex(it) => it.concurrently,
+            ast::Statement::DropIndex { concurrently, .. } => *concurrently,
+            _ => false,
+        }
+    }
+
     /// Whether it is an INSERT.
     pub fn is_insert(&self) -> bool {
         matches!(*self.parsed.statement, ast::Statement::Insert(_))

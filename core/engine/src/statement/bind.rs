@@ -14,7 +14,7 @@ use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_plan::{Plan, Relations, Statement, With};
 use orrery_sql::bind::{Bound, Control};
 use orrery_sql::ddl;
-use orrery_store::{Txn, TxnOptions};
+use orrery_store::Txn;
 use orrery_types::catalog::{Catalog, Table};
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ pub(crate) async fn prepare_to_run(
     prepared: &Prepared,
     params: &Params,
 ) -> Result<Ready> {
-    let (mut held, mut settings) = (Vec::new(), scope.settings);
+    let (mut held, mut settings, mut adopted_version) = (Vec::new(), scope.settings, None);
     if orrery_sql::bind::defines(&prepared.parsed.statement) {
         settings.format.now = Some(scope.start as i64);
     }
@@ -70,8 +70,9 @@ pub(crate) async fn prepare_to_run(
             continue;
         }
         if scope.isolation != Isolation::ReadCommitted {
-            check_definitions(db, cx, scope, &bound).await?;
-            return Ok(planned);
+            let Some(newest) = changed_definitions(db, cx, scope, &bound).await? else { return Ok(planned) };
+            adopt(scope, &newest, &mut adopted_version)?;
+            continue;
         }
         // If the schema changed between the snapshot and the locks, repeat everything while holding the
         // locks. A newer snapshot alone would not match the views, functions and policies in the plan.
@@ -85,6 +86,22 @@ pub(crate) async fn prepare_to_run(
         SqlState::SERIALIZATION_FAILURE,
         "the schema kept changing while the statement was planned",
     ))
+}
+
+/// Binds a definition under the newest catalog, and takes no lock. The transaction is READ COMMITTED.
+pub(crate) async fn bind_unlocked(
+    db: &Arc<DatabaseState>,
+    cx: &Cx,
+    scope: &mut Scope,
+    prepared: &Prepared,
+) -> Result<Ready> {
+    scope.txn.begin_statement()?;
+    let base = catalog(db, cx, scope).await?;
+    let catalog = privileges::current(db, cx, scope, &base).await?;
+    let mut settings = scope.settings;
+    settings.format.now = Some(scope.start as i64);
+    let planned = db.binding(prepared, &catalog, || prepared.bind(&catalog, settings, &scope.governor))?;
+    privileges::check_bound(scope, &catalog, &planned.bound).map(|()| planned)
 }
 
 /// Takes the session's state and returns it with a scope and its catalog, for callers that only read the
@@ -271,27 +288,38 @@ fn locks_on_definitions(bound: &Bound) -> Vec<(TreeId, TableLock)> {
 }
 
 /// Above READ COMMITTED a transaction reads under its snapshot's schema but may write only under the newest
-/// one: otherwise an index that the snapshot does not know would miss an entry. Errors: 40001.
-async fn check_definitions(db: &Arc<DatabaseState>, cx: &Cx, scope: &Scope, bound: &Bound) -> Result<()> {
+/// one: otherwise an index that the snapshot does not know would miss an entry. Returns the newest catalog if it differs in that way.
+async fn changed_definitions(
+    db: &Arc<DatabaseState>,
+    cx: &Cx,
+    scope: &Scope,
+    bound: &Bound,
+) -> Result<Option<Arc<Catalog>>> {
     let (written, mut read) = tables_of(bound);
     // A read-only transaction serializes before the one that changed the definition.
     if scope.isolation != Isolation::Serializable || scope.read_only || scope.is_time_travel {
         read.clear();
     }
-    let Some(snapshot) = &scope.own.snapshot else { return Ok(()) };
+    let Some(snapshot) = &scope.own.snapshot else { return Ok(None) };
     if written.is_empty() && read.is_empty() || db.schema.is_current(snapshot) {
-        return Ok(());
+        return Ok(None);
     }
-    let newest = {
-        let options = TxnOptions { isolation: Isolation::ReadCommitted, read_only: true };
-        let txn = db.store.begin(options)?;
-        ddl::load_catalog(cx, &*txn).await?
-    };
+    let newest = crate::state::catalog_cache::newest(db, cx).await?;
     let holds = |tables: Vec<&Arc<Table>>, is_fit: fn(&Table, &Table) -> bool| {
         let mut before = tables.into_iter().filter_map(|table| snapshot.table(&table.name));
         before.all(|before| newest.table(&before.name).is_some_and(|newest| is_fit(newest, before)))
     };
-    if holds(written, same_definition) && holds(read, keeps_trees) {
+    Ok((!holds(written, same_definition) || !holds(read, keeps_trees)).then_some(newest))
+}
+
+/// Lets a transaction that keeps its snapshot go on under the newest definitions. Errors: 40001 if it has changed the schema itself, or has
+/// adopted this version already and still uses a table that was rewritten.
+fn adopt(scope: &mut Scope, newest: &Catalog, adopted_version: &mut Option<u64>) -> Result<()> {
+    if let Some(snapshot) = scope.own.snapshot.as_ref().filter(|_| !scope.own.changed)
+        && adopted_version.replace(newest.version) != Some(newest.version)
+    {
+        scope.own.snapshot = Some(Arc::new(ddl::newest_for_snapshot(newest, snapshot)));
+        scope.own.catalog.clone_from(&scope.own.snapshot);
         return Ok(());
     }
     let message = "could not serialize access due to a concurrent change of the table's definition";

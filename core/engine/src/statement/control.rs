@@ -552,7 +552,7 @@ async fn analyze_tables(
     let context = running.context(&ready.catalog, &[], &[])?;
     let mut catalog = (*ready.catalog).clone();
     for table in tables {
-        let statistics = analyze::analyze(running.cx, &context, table).await?;
+        let statistics = analyze::analyze(running.cx, &context, &ready.catalog, table).await?;
         catalog = ddl::set_statistics(running.cx, &context, &catalog, table, statistics).await?;
     }
     running.scope.own.catalog = Some(Arc::new(catalog));

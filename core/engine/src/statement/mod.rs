@@ -16,6 +16,7 @@ pub(crate) mod explain;
 pub(crate) mod fast_path;
 pub(crate) mod functions;
 pub(crate) mod on_commit;
+pub(crate) mod online_index;
 pub(crate) mod privileges;
 pub(crate) mod result;
 mod row_path;

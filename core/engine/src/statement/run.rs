@@ -14,8 +14,8 @@ use crate::statement::environment::StatementEnvironment;
 use crate::statement::errors::{shown_error, with_schema};
 use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::{
-    bind, control, copy, cursors, execute_many, explain, functions, on_commit, privileges, show, temporary,
-    tuning_commands,
+    bind, control, copy, cursors, execute_many, explain, functions, on_commit, online_index, privileges,
+    show, temporary, tuning_commands,
 };
 use orrery_base::kv::{Isolation, Transaction};
 use orrery_base::{Cx, Error, Result, SqlState};
@@ -152,7 +152,9 @@ async fn within_transaction(
         return Err(Error::new(SqlState::NO_ACTIVE_SQL_TRANSACTION, message));
     }
     let keeps_snapshot = !only_locks || !transaction::may_take_snapshot_later(state);
-    let mut scope = scope(session, cx, state)?;
+    // In a block, CONCURRENTLY is accepted and changes nothing.
+    let is_online = is_implicit && prepared.is_concurrent();
+    let mut scope = scope_at(session, cx, state, is_online.then_some(Isolation::ReadCommitted))?;
     scope.is_locking = !keeps_snapshot;
     if let Some(explicit) = state.explicit.as_mut().filter(|it| it.deferrable && !it.is_safe) {
         scope.txn.wait_until_safe(cx).await?;
@@ -160,8 +162,15 @@ async fn within_transaction(
     }
     let start = scope.txn.savepoint();
     let mut running = Running { session, cx, state, scope: &mut scope, deadline, is_implicit };
-    let outcome =
-        running.prepared(prepared, params).await.map_err(|error| privileges::redacted(&scope.own, error));
+    let online = match is_online && !running.scope.read_only {
+        true => Box::pin(online_index::run(&mut running, prepared)).await.transpose(),
+        false => None,
+    };
+    let outcome = match online {
+        Some(outcome) => outcome,
+        None => running.prepared(prepared, params).await,
+    };
+    let outcome = outcome.map_err(|error| privileges::redacted(&scope.own, error));
     if is_implicit && scope.txn.is_open() {
         state.last_snapshot = Some(scope.txn.snapshot_timestamp());
     }
@@ -183,6 +192,16 @@ async fn within_transaction(
 }
 
 pub(crate) fn scope(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) -> Result<Scope> {
+    scope_at(session, cx, state, None)
+}
+
+/// `isolation` overrides the session's default outside a block.
+fn scope_at(
+    session: &SessionHandle,
+    cx: &Cx,
+    state: &mut StateGuard,
+    isolation: Option<Isolation>,
+) -> Result<Scope> {
     let settings = state.settings.bind_settings();
     let view = state.view(&session.db).clone();
     let guided = state.run.as_ref().and_then(|run| session.db.guided(&state.settings, || run.logged.clone()));
@@ -225,7 +244,8 @@ pub(crate) fn scope(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) ->
             governor,
         });
     }
-    let (isolation, read_only) = (state.settings.isolation.isolation(), state.settings.read_only);
+    let (isolation, read_only) =
+        (isolation.unwrap_or(state.settings.isolation.isolation()), state.settings.read_only);
     let txn = prepare(session.db.store.begin(TxnOptions { isolation, read_only })?);
     publish(&txn, cx.now());
     let own = OwnCatalog::default();

@@ -70,7 +70,8 @@ async fn all(
 ) -> Result<()> {
     for table in catalog.tables.values() {
         let due_counts = vec![0; table.indexes.len()];
-        let mut look = TableCheck { cx, txn, table, due_counts, wrong_count: 0, report };
+        let computed = orrery_sql::ddl::virtual_columns(catalog, table)?;
+        let mut look = TableCheck { cx, computed, txn, table, due_counts, wrong_count: 0, report };
         if let Err(error) = look.rows().await {
             damage(error, &format!("table {}", table.name), look.report)?;
             continue;
@@ -142,6 +143,7 @@ struct TableCheck<'a> {
     cx: &'a Cx,
     txn: &'a dyn Transaction,
     table: &'a Table,
+    computed: orrery_exec::VirtualColumns,
     /// For each index, the rows that should have an entry in it.
     due_counts: Vec<u64>,
     wrong_count: u64,
@@ -172,7 +174,7 @@ impl TableCheck<'_> {
 
     async fn row(&mut self, layout: &RowLayout, old: &OldRows, key: &[u8], value: &[u8]) -> Result<()> {
         let here = || format!("table {}, row {}", self.table.name, hex(key));
-        let row = match old.decode(layout, value) {
+        let row = match old.decode(layout, value).and_then(|row| self.computed.complete(row)) {
             Ok(row) => row,
             Err(error) => {
                 let place = here();

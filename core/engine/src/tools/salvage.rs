@@ -136,6 +136,7 @@ impl Database {
                     store: &db.store,
                     cx: &cx,
                     table,
+                    computed: orrery_sql::ddl::virtual_columns(&catalog, table)?,
                     is_damaged,
                     made: RepairedTable {
                         table: name,
@@ -158,6 +159,7 @@ struct Repair<'a> {
     store: &'a Arc<Store>,
     cx: &'a Cx,
     table: &'a Table,
+    computed: orrery_exec::VirtualColumns,
     is_damaged: bool,
     made: RepairedTable,
 }
@@ -215,7 +217,7 @@ impl Repair<'_> {
         let (layout, old) = (encode::layout(self.table), encode::OldRows::of(self.table));
         let mut own: BTreeMap<(TreeId, Vec<u8>), ()> = BTreeMap::new();
         for (key, value) in rows {
-            let Ok(row) = old.decode(&layout, value) else {
+            let Ok(row) = old.decode(&layout, value).and_then(|row| self.computed.complete(row)) else {
                 txn.delete(self.table.tree, key)?;
                 self.made.undecoded_count += 1;
                 continue;

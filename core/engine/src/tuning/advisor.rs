@@ -27,10 +27,11 @@ const ADVICE_COUNT_MAX: usize = 32;
 const ALTERNATIVE_COUNT_MAX: usize = 6;
 /// Statements that have not run for this long are ignored. Eight days keep weekly jobs in view.
 pub(super) const MEMORY_MICROS: Micros = 8 * DAY_MICROS;
-/// In the planner's units: maintaining one index entry, building one, and rewriting one row.
+/// In the planner's units: maintaining one index entry, and building one.
 const UPKEEP_COST: f64 = 2.0;
 const BUILD_COST: f64 = 1.2;
-const REWRITE_COST: f64 = 3.0;
+/// After this long the advisor tries no further candidates, and chooses among those that it has priced.
+const TIME_BUDGET_MICROS: Micros = 2_000_000;
 
 /// An index whose benefit exceeds its cost.
 pub(super) struct Advice {
@@ -96,6 +97,7 @@ struct Advisor<'a> {
     writers: Vec<(Writes, Counters)>,
     /// How long a unit of cost takes on this machine.
     unit_micros: f64,
+    deadline: Micros,
     budget_bytes: u64,
 }
 
@@ -112,6 +114,7 @@ impl Tuner {
             statements,
             writers,
             unit_micros: 1.0,
+            deadline: cx.now().saturating_add(TIME_BUDGET_MICROS),
             budget_bytes,
         };
         advisor.read_log(self).await?;
@@ -152,12 +155,8 @@ impl Advisor<'_> {
             let price_statement = self.price_statement(logged).await?;
             self.statements.extend(price_statement);
         }
-        let sum = |of: fn(&PricedStatement) -> f64| {
-            self.statements.iter().map(|it| it.counters.calls as f64 * of(it)).sum::<f64>()
-        };
-        let (micros, cost) = (sum(|it| it.micros), sum(|it| it.priced.cost));
-        if micros > 0.0 {
-            self.unit_micros = micros / cost.max(1.0);
+        if self.statements.iter().any(|it| it.micros > 0.0) {
+            self.unit_micros = unit_micros(&self.statements);
         } else {
             // The clock is fixed, so costs stand in for times.
             self.statements.iter_mut().for_each(|it| it.micros = it.priced.cost);
@@ -259,7 +258,8 @@ impl Advisor<'_> {
             let mut catalog = None;
             for (statement, cost) in self.statements.iter().zip(costs).filter(|it| it.1.is_none()) {
                 *cost = Some(statement.priced.cost);
-                if statement.could_use(candidate)
+                if self.cx.now() < self.deadline
+                    && statement.could_use(candidate)
                     && let Some(catalog) = catalog.get_or_insert_with(|| candidate.added_to(&self.catalog))
                     && let Some(priced) = self.price(&statement.examples, catalog, &self.guide).await?
                     && priced.indexes.contains(&candidate.name)
@@ -389,9 +389,7 @@ impl Advisor<'_> {
     fn build_micros(&self, candidate: &Candidate) -> u64 {
         // A longer entry takes longer: a key of 40 bytes, twice as long as one of none.
         let entries = BUILD_COST * candidate.bytes as f64 / 48.0;
-        let rows =
-            if candidate.rewrites_rows { REWRITE_COST * candidate.table.assumed_rows() as f64 } else { 0.0 };
-        ((entries + rows) * self.unit_micros) as u64
+        (entries * self.unit_micros) as u64
     }
 }
 
@@ -414,4 +412,21 @@ fn keep_common_predicates(demands: &mut [Vec<Demand>], is_settled: bool) {
             demand.rare.iter().filter(|rare| is_settled && earlier.iter().all(|it| has(it, &rare.0)));
         demand.rare = steady.cloned().collect();
     }
+}
+
+/// The median time of a unit of cost, over all units. A statement that waited has much time and little cost, and does not move it.
+fn unit_micros(statements: &[PricedStatement]) -> f64 {
+    let mut rates: Vec<(f64, f64)> = statements
+        .iter()
+        .map(|it| (it.micros / it.priced.cost.max(1.0), it.counters.calls as f64 * it.priced.cost))
+        .collect();
+    rates.sort_by(|a, b| a.0.total_cmp(&b.0));
+    let mut rest = rates.iter().map(|it| it.1).sum::<f64>() / 2.0;
+    rates
+        .into_iter()
+        .find(|it| {
+            rest -= it.1;
+            rest <= 0.0
+        })
+        .map_or(1.0, |it| it.0)
 }

@@ -13,6 +13,7 @@ use orrery_base::time::Micros;
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
 use orrery_sql::bind::Bound;
 use orrery_sql::candidates::is_own;
+use orrery_types::catalog::IndexColumn;
 use orrery_types::catalog::{Catalog, Index, Table, full_name};
 use orrery_types::names;
 use std::sync::Arc;
@@ -71,7 +72,12 @@ impl Tuner {
             let serves_key =
                 table.foreign_keys.iter().any(|key| key.columns.contains(&index.columns[0].ordinal));
             let is_part = !table.inheritance.parents.is_empty() && !is_own(index);
-            let used = uses.get(&index.tree.0).filter(|_| !index.unique && !serves_key && !is_part)?;
+            let used = uses.get(&index.tree.0).filter(|_| {
+                !index.unique
+                    && !serves_key
+                    && !is_part
+                    && !table.indexes.iter().any(|own| replaces(table, index, own))
+            })?;
             let idle_seconds = now.saturating_sub(used.since) / 1_000_000;
             let known = Facts::default().one("statements", used.passed).one("idle_seconds", idle_seconds);
             let alternatives = ["keep it".to_owned(), drop_statement(catalog, index)];
@@ -122,6 +128,22 @@ impl Tuner {
             ..decision
         })
     }
+}
+
+/// Whether a user's index does all that an automatic one does.
+pub(super) fn replaces(table: &Table, index: &Index, own: &Index) -> bool {
+    let expression = |it: &IndexColumn| {
+        table.columns[it.ordinal].generated.as_ref().filter(|_| table.columns[it.ordinal].hidden)
+    };
+    let is_same = |(a, b): (&IndexColumn, &IndexColumn)| {
+        a.descending == b.descending
+            && (a.ordinal == b.ordinal || expression(a).is_some() && expression(a) == expression(b))
+    };
+    is_own(own)
+        && !is_own(index)
+        && index.predicate == own.predicate
+        && index.key_column_count() >= own.key_column_count()
+        && index.columns.iter().zip(&own.columns[..own.key_column_count()]).all(is_same)
 }
 
 pub(super) fn drop_statement(catalog: &Catalog, index: &Index) -> String {

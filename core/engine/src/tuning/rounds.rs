@@ -5,7 +5,7 @@
 //! - ROUND1: each change is a transaction in an internal session, so a crash leaves an index complete or
 //!   absent.
 //! - ROUND2: a round never blocks users for long. It gives up on a lock after a short timeout, is the victim
-//!   of every deadlock, and a build has a timeout.
+//!   of every deadlock, and builds online.
 //! - ROUND3: between two rounds, statements run for many times as long as the advisor took.
 
 use super::Tuner;
@@ -117,6 +117,7 @@ pub(super) async fn round(tuner: &Tuner, db: &Arc<DatabaseState>, cx: &Cx) -> Re
     }
     let mut round = Round { tuner, db, cx, decided: Vec::new() };
     auto_analyze::refresh(db, cx).await;
+    round.drop_replaced().await?;
     round.judge_trials().await?;
     round.drop_unused().await?;
     let (catalog, begun) = (catalog_cache::newest(db, cx).await?, cx.now());
@@ -146,7 +147,7 @@ impl Round<'_> {
         if tuner.obstacle(&advice).is_some() {
             return Ok(());
         }
-        let built = run(self.db, self.cx, &candidate.statement(), Some(build_ms)).await;
+        let built = run(self.db, self.cx, &candidate.online_statement(), Some(build_ms)).await;
         self.cx.check_cancel()?;
         if built.as_ref().is_err_and(|error| is_busy(error.code())) {
             return Ok(());
@@ -225,6 +226,32 @@ impl Round<'_> {
             state.trials.retain(|it| it.index != trial.index);
             state.decisions.close_those_of(&trial.index, DecisionState::Done);
             self.decided.push(state.decisions.add(decision));
+        }
+        Ok(())
+    }
+
+    /// Drops the automatic indexes that a user has since created, too.
+    async fn drop_replaced(&mut self) -> Result<()> {
+        let catalog = catalog_cache::newest(self.db, self.cx).await?;
+        for table in catalog.tables.values() {
+            for own in &table.indexes {
+                if let Some(index) =
+                    table.indexes.iter().find(|it| super::own_indexes::replaces(table, it, own))
+                {
+                    let (subject, reason) = (
+                        catalog.shown_name(&table.name),
+                        format!("{} does the same", names::last(&index.name)),
+                    );
+                    let decision = Decision::forced(
+                        self.cx.now(),
+                        &subject,
+                        drop_statement(&catalog, own),
+                        &reason,
+                        Undo::Nothing,
+                    );
+                    self.drop_index(&catalog, (table, own), decision).await?;
+                }
+            }
         }
         Ok(())
     }

@@ -11,7 +11,7 @@ use orrery_learn::trust::Trust;
 use std::sync::atomic::Ordering;
 
 /// The limits for automatic indexes.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Budget {
     /// The space limit; 0 means as much as the tables use.
     pub(super) bytes: u64,
@@ -19,12 +19,6 @@ pub(super) struct Budget {
     pub(super) build_ms: u64,
 }
 stored!(Budget { bytes, build_ms });
-
-impl Default for Budget {
-    fn default() -> Self {
-        Budget { bytes: 0, build_ms: 10_000 }
-    }
-}
 
 impl Tuner {
     /// The database's value of a setting, as SHOW prints it.

@@ -85,7 +85,7 @@ impl RowWriter<'_> {
             return must_be_free(cx, context, relations, (parent, referrer), action, old).await;
         }
         let child = related(relations, *table)?;
-        let target = Target::new(context, &child.table);
+        let target = Target::for_writing(context, &child.table, &child.generated);
         let for_child =
             |values| converted(values, &parent.table, &key.target_columns, &child.table, &key.columns);
         let Some(wanted) = for_child(old) else { return Ok(()) };

@@ -186,7 +186,7 @@ async fn replace_row(
     new_row: &[Datum],
     scratch: &mut Vec<u8>,
 ) -> Result<()> {
-    let (old, new) = (target.entries(row, key)?, target.entries(new_row, key)?);
+    let (old, new) = (target.stored_entries(row, key)?, target.entries(new_row, key)?);
     for (old, new) in old.iter().zip(&new) {
         if old.key == new.key {
             continue;
@@ -212,7 +212,7 @@ async fn move_row(
     if new_key.is_empty() {
         return Err(Error::internal("a row with an empty key"));
     }
-    let entries = target.entries(row, key)?;
+    let entries = target.stored_entries(row, key)?;
     target.delete_entries(cx, &entries).await?;
     target.delete_key(key)?;
     target.vacate(target.table.tree, key);

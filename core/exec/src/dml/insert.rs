@@ -173,6 +173,7 @@ fn is_plain(target: &Target<'_>, statement: TableChange<'_>, batch: &Batch) -> b
     statement.skip.is_none()
         && statement.returning.is_none()
         && target.table.indexes.is_empty()
+        && target.layout.column_count() == target.types.len()
         && !target.context.parts.as_ref().is_some_and(|parts| parts.remembers_rows())
         && is_laid_out
 }

@@ -79,7 +79,10 @@ impl<'a> TableChange<'a> {
                 },
                 &it.source,
             ),
-            Statement::Delete(it) => (TableChange { recheck: it.recheck.as_ref(), ..plain }, &it.source),
+            Statement::Delete(it) => (
+                TableChange { rules: (&it.generated, &[]), recheck: it.recheck.as_ref(), ..plain },
+                &it.source,
+            ),
             Statement::Merge(it) => (
                 TableChange { rules: (&it.generated, &it.checks), actions: &it.actions, ..plain },
                 &it.source,
@@ -159,7 +162,9 @@ impl<'a> Tables<'a> {
     }
 
     pub(super) fn target(&self, place: usize) -> &Target<'a> {
-        self.targets[place].get_or_init(|| Target::new(self.context, self.change(place).table))
+        self.targets[place].get_or_init(|| {
+            Target::for_writing(self.context, self.change(place).table, self.change(place).rules.0)
+        })
     }
 
     /// Cuts a batch where the table changes (PRT1).

@@ -3,10 +3,12 @@
 use super::changed_concurrently;
 use super::parts::Keys;
 use crate::ExecContext;
+use crate::VirtualColumns;
 use orrery_base::kv;
 use orrery_base::kv::{Isolation, Lookup, ReadMode, RowLock, Wait};
 use orrery_base::task::lock;
 use orrery_base::{Cx, Result, TreeId};
+use orrery_expr::Expr;
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use orrery_types::codec::RowLayout;
@@ -21,6 +23,7 @@ pub(crate) struct Target<'a> {
     pub(super) layout: RowLayout,
     pub(crate) types: Vec<SqlType>,
     old: OldRows,
+    pub(super) computed: VirtualColumns,
     /// Keys, by tree, that rows of this statement moved away from, where it has no others beside it.
     vacated: Keys,
 }
@@ -34,13 +37,23 @@ pub(crate) enum Newest {
 }
 
 impl<'a> Target<'a> {
+    /// For locking and reading rows.
     pub(crate) fn new(context: &'a ExecContext, table: &'a Arc<Table>) -> Self {
+        Target::for_writing(context, table, &[])
+    }
+
+    pub(super) fn for_writing(
+        context: &'a ExecContext,
+        table: &'a Arc<Table>,
+        generated: &[(usize, Expr)],
+    ) -> Self {
         Target {
             context,
             table,
             layout: encode::layout(table),
             types: encode::types(table),
             old: OldRows::of(table),
+            computed: VirtualColumns::new(table, generated),
             vacated: Keys::default(),
         }
     }
@@ -105,7 +118,7 @@ impl<'a> Target<'a> {
 
     /// Removes a locked row with its index entries.
     pub(super) async fn delete_row(&self, cx: &Cx, key: &[u8], row: &[Datum]) -> Result<()> {
-        let entries = self.entries(row, key)?;
+        let entries = self.stored_entries(row, key)?;
         self.delete_entries(cx, &entries).await?;
         if self.context.parts.is_some() {
             self.vacate(self.table.tree, key);

@@ -25,7 +25,12 @@ pub(super) struct Conflict {
 }
 
 impl Target<'_> {
-    /// The index entries of a row.
+    /// The index entries of a row that was read from the table.
+    pub(super) fn stored_entries(&self, row: &[Datum], primary_key: &[u8]) -> Result<Vec<Entry>> {
+        self.entries(&self.computed.filled(row, &self.context.governor)?, primary_key)
+    }
+
+    /// The index entries of a row whose generated columns are computed.
     pub(super) fn entries(&self, row: &[Datum], primary_key: &[u8]) -> Result<Vec<Entry>> {
         let entries = encode::index_entries(self.table, row, primary_key)?;
         Ok(entries.into_iter().map(|(tree, key, is_unique)| Entry { tree, key, is_unique }).collect())

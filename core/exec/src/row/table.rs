@@ -33,8 +33,11 @@ impl RowCodec {
         let RowScratch { arena, registers, .. } = &mut *frame.scratch;
         let view = RowView::new(&self.layout, arena.get(row))?;
         for (ordinal, slot) in columns {
+            if ordinal >= self.layout.column_count() || view.is_null(ordinal) {
+                registers[slot.register] = Cell::Null;
+                continue;
+            }
             registers[slot.register] = match view.stored(ordinal)? {
-                _ if view.is_null(ordinal) => Cell::Null,
                 bytes if is_word(slot.ty) => Cell::Word(word_of(bytes)?),
                 bytes => {
                     let start = (bytes.as_ptr().addr() - arena.0.as_ptr().addr()) as u32;
@@ -56,7 +59,7 @@ impl RowCodec {
     pub(super) fn encode(&self, row: &[Slot], frame: &mut Frame<'_>) -> Step {
         let RowScratch { arena, registers, row: bytes, .. } = &mut *frame.scratch;
         let mut writer = RowWriter::new(&self.layout, bytes);
-        for (ordinal, slot) in row.iter().enumerate() {
+        for (ordinal, slot) in row[..self.layout.column_count()].iter().enumerate() {
             match (registers[slot.register], self.layout.place(ordinal).ty.width()) {
                 (Cell::Null, _) if !self.table.columns[ordinal].not_null => {}
                 (Cell::Word(word), Some(8)) => writer.fixed(ordinal, &word.to_le_bytes()),

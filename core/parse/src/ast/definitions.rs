@@ -378,6 +378,7 @@ pub struct UniqueKey {
 /// CREATE INDEX
 #[derive(Clone, Debug)]
 pub struct CreateIndex {
+    pub concurrently: bool,
     /// Its name, if given.
     pub name: Option<Name>,
     /// IF NOT EXISTS

@@ -61,12 +61,6 @@ fn order_columns(table: &Table, index: Option<usize>) -> Vec<KeyColumn> {
     key
 }
 
-fn key_parts(key: Vec<KeyColumn>, columns: &[(usize, ColumnId)]) -> Vec<KeyPart> {
-    key.into_iter()
-        .map_while(|(ordinal, descending)| Some((columns.iter().find(|it| it.0 == ordinal)?.1, descending)))
-        .collect()
-}
-
 impl Planner {
     /// All sensible ways into a table whose rows must satisfy `predicates`: each by itself, and several together.
     pub(super) fn access_paths(
@@ -102,7 +96,8 @@ impl Planner {
         let mut paths = Vec::new();
         let indexes = self.usable_indexes(table, columns, predicates);
         for index in std::iter::once(None).chain(indexes.into_iter().map(Some)) {
-            let mut matched = self.match_bounds(&key_parts(key_columns(table, index), columns), predicates);
+            let mut matched =
+                self.match_bounds(&self.key_parts(key_columns(table, index), columns), predicates);
             let conditions = self.conditions_of(table, index, columns).unwrap_or_default();
             let is_whole = matched.bounds.is_unbounded() && conditions.is_empty();
             let entries = self.count_entries(&mut matched, table, (predicates, &output), conditions, &tables);
@@ -114,7 +109,7 @@ impl Planner {
             {
                 continue;
             }
-            let keys = key_parts(order_columns(table, index), columns);
+            let keys = self.key_parts(order_columns(table, index), columns);
             for reverse in [false, true].into_iter().take(1 + usize::from(!wanted.order.is_empty())) {
                 let path = self.access_path(
                     table,
@@ -145,6 +140,14 @@ impl Planner {
             }
         }
         prune(paths, wanted)
+    }
+
+    fn key_parts(&self, key: Vec<KeyColumn>, columns: &[(usize, ColumnId)]) -> Vec<KeyPart> {
+        key.into_iter()
+            .map_while(|(ordinal, descending)| {
+                Some((self.hidden.representative(columns.iter().find(|it| it.0 == ordinal)?.1), descending))
+            })
+            .collect()
     }
 
     fn passing(&self, table: &Table, predicates: &[Expr], tables: &Tables<'_>) -> Output {
@@ -191,7 +194,7 @@ impl Planner {
             .iter()
             .enumerate()
             .filter(|(position, _)| !matched.exact.contains(position))
-            .map(|it| it.1.clone())
+            .map(|it| self.hidden.restored(it.1))
             .collect();
         let (all, visited) = (table_rows(table), entries.rows);
         let covering = self.covers(table, index, columns, &filter, used);

@@ -24,7 +24,7 @@ const RANKED_COST_MIN: f64 = 5000.0;
 /// The network may not choose a plan that costs more than so many times the least.
 const RANKED_FACTOR_MAX: f64 = 4.0;
 /// Up to so many rows, any plan will do.
-const SMALL_ROW_COUNT: u64 = 1000;
+pub(super) const SMALL_ROW_COUNT: u64 = 1000;
 
 /// The default says nothing.
 #[derive(Clone, Default)]

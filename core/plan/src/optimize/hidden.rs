@@ -43,6 +43,31 @@ impl Hidden {
         Some(conjuncts)
     }
 
+    /// Undoes [`Hidden::put_in`] for a predicate that is evaluated over rows, which need not hold these columns.
+    pub(super) fn restored(&self, predicate: &Expr) -> Expr {
+        let expr_of = |column| {
+            self.0
+                .iter()
+                .find(|it| matches!(it.1, Expr::Column { id, .. } if id == column))
+                .map(|it| it.0.clone())
+        };
+        if self.0.is_empty() { predicate.clone() } else { predicate.clone().replace_columns(&expr_of) }
+    }
+
+    /// The column whose order is that of an expression.
+    pub(super) fn column_of(&self, expr: &Expr) -> Option<ColumnId> {
+        match self.0.iter().find(|it| it.0.same(expr)).map_or(expr, |it| &it.1) {
+            Expr::Column { id, .. } => Some(*id),
+            _ => None,
+        }
+    }
+
+    /// The column that stands in predicates for this one: several indexes may have one expression.
+    pub(super) fn representative(&self, column: ColumnId) -> ColumnId {
+        let own = self.0.iter().find(|it| matches!(it.1, Expr::Column { id, .. } if id == column));
+        own.and_then(|it| self.column_of(&it.0)).unwrap_or(column)
+    }
+
     fn replace(&self, expr: &mut Expr) {
         if matches!(expr, Expr::Literal { .. } | Expr::Column { .. } | Expr::Param { .. }) {
             return;

@@ -1,6 +1,7 @@
 //! Join order and join method: dynamic programming over connected sets up to [`DYNAMIC_MAX`] relations, greedy above.
 
 use super::access::prune;
+use super::lookup::LookupSubtree;
 
 use super::corrected::{JoinBasis, JoinParts, Relation};
 use super::cost::{Step, switched};
@@ -31,6 +32,7 @@ struct Leaf {
     paths: Vec<Rc<Path>>,
     columns: ColumnSet,
     table: Option<LookupTable>,
+    subtree: Option<LookupSubtree>,
 }
 
 /// A join condition and which relations it names, as bits.
@@ -50,12 +52,13 @@ struct Joined {
 
 /// Two sides to be joined.
 pub(super) struct Sides<'a> {
-    left: &'a [Rc<Path>],
+    pub(super) left: &'a [Rc<Path>],
     pub(super) right: &'a [Rc<Path>],
     pub(super) left_columns: &'a dyn Fn(ColumnId) -> bool,
     right_columns: &'a dyn Fn(ColumnId) -> bool,
     /// The right side when it can be looked up in.
     pub(super) right_table: Option<&'a LookupTable>,
+    right_subtree: Option<&'a LookupSubtree>,
     pub(super) on: Vec<Expr>,
     pub(super) kind: JoinKind,
     pub(super) rows: f64,
@@ -119,7 +122,8 @@ impl Planner {
             },
             _ => None,
         };
-        Leaf { paths, columns: ColumnSet::of(part.columns()), table }
+        let subtree = table.is_none().then(|| LookupSubtree::of(part, used)).flatten();
+        Leaf { paths, columns: ColumnSet::of(part.columns()), table, subtree }
     }
 
     fn parts_of(
@@ -244,16 +248,14 @@ impl Planner {
         let within = |bits: u128, id: ColumnId| {
             leaves.iter().enumerate().any(|(index, leaf)| bits >> index & 1 == 1 && leaf.columns.contains(id))
         };
-        let right_table = match b.leaves.count_ones() {
-            1 => leaves[b.leaves.trailing_zeros() as usize].table.as_ref(),
-            _ => None,
-        };
+        let right = (b.leaves.count_ones() == 1).then(|| &leaves[b.leaves.trailing_zeros() as usize]);
         self.join_methods(&Sides {
             left: &a.paths,
             right: &b.paths,
             left_columns: &|id| within(a.leaves, id),
             right_columns: &|id| within(b.leaves, id),
-            right_table,
+            right_table: right.and_then(|it| it.table.as_ref()),
+            right_subtree: right.and_then(|it| it.subtree.as_ref()),
             on,
             kind: JoinKind::Inner,
             rows: basis.as_ref().map_or(rows, JoinBasis::corrected),
@@ -292,6 +294,7 @@ impl Planner {
             left_columns: &|id| a.columns.contains(id),
             right_columns: &|id| b.columns.contains(id),
             right_table: b.table.as_ref(),
+            right_subtree: b.subtree.as_ref(),
             on: on.to_vec(),
             kind,
             rows: basis.as_ref().map_or(rows, JoinBasis::corrected),
@@ -313,7 +316,9 @@ impl Planner {
         let lookup_table = sides.right_table.filter(|_| sides.kind != JoinKind::Full);
         let indexes =
             lookup_table.map(|(table, columns, predicates)| self.usable_indexes(table, columns, predicates));
-        let parameterized = lookup_table.and_then(|table| self.parameterized_scan(table, &inner, sides));
+        let parameterized = lookup_table
+            .and_then(|table| self.parameterized_scan(table, &inner, sides))
+            .or_else(|| self.parameterized_subtree(sides.right_subtree?, &inner, sides));
         let tries_all = !self.methods.hash_join || matches!(self.steering, Steering::Only(_));
         let mut paths = Vec::new();
         for outer in sides.left {

@@ -14,17 +14,47 @@ use super::corrected::JoinBasis;
 use super::cost::{Step, switched};
 use super::join::{LookupTable, Sides, output_width};
 use super::paths::{Lookup, Path, PathOp, cheapest};
-use super::{ColumnSet, Planner, Wanted, is_large};
+use super::unnest::raises;
+use super::{ColumnSet, Planner, Wanted, is_large, rules};
 use crate::JoinKind;
-use crate::logical::ColumnId;
+use crate::logical::{ColumnId, Logical};
 
 /// A scan that is started for each outer row costs about this many descents more than a lookup.
 const RESTART_DESCENT_COUNT: f64 = 4.0;
+/// An estimate of fewer outer rows is not trusted.
+const OUTER_ROWS_MIN: f64 = 10.0;
 
 /// The inner side of a join, with the join's conditions as its predicates.
 pub(super) struct ParameterizedScan {
     path: Rc<Path>,
     args: Vec<(usize, Expr)>,
+}
+
+/// The inner side of a join that is more than a table, and has no join of its own, whose parameters would clash.
+pub(super) struct LookupSubtree {
+    root: Logical,
+    used: ColumnSet,
+}
+
+impl LookupSubtree {
+    pub(super) fn of(node: &Logical, used: &ColumnSet) -> Option<Self> {
+        fn takes_predicates(node: &Logical) -> bool {
+            matches!(
+                node,
+                Logical::Scan { .. }
+                    | Logical::Filter { .. }
+                    | Logical::Extend { .. }
+                    | Logical::Append { .. }
+                    | Logical::Aggregate { .. }
+            ) && node.inputs().into_iter().all(takes_predicates)
+        }
+        (takes_predicates(node) && !node.any_expr(&mut |it| !is_repeatable(it)))
+            .then(|| LookupSubtree { root: node.clone(), used: used.clone() })
+    }
+}
+
+fn is_repeatable(expr: &Expr) -> bool {
+    !expr.is_volatile() && !expr.has_correlated()
 }
 
 impl Planner {
@@ -44,9 +74,10 @@ impl Planner {
         let mut joined = false;
         for (ordinal, _) in &key {
             let Some(id) = columns.iter().find(|it| it.0 == *ordinal).map(|it| it.1) else { break };
-            let ty = table.columns[*ordinal].ty;
+            let (id, ty) = (self.hidden.representative(id), table.columns[*ordinal].ty);
+            let is_key = |side: &Expr| is_column(side, id) || self.hidden.column_of(side) == Some(id);
             let by_outer =
-                sides.on.iter().find_map(|it| outer_key(it, id, ty, sides).map(|value| (it, value)));
+                sides.on.iter().find_map(|it| outer_key(it, &is_key, ty, sides).map(|value| (it, value)));
             let by_constant =
                 || predicates.iter().find_map(|it| Some((it, as_key(equal_value(it, id)?, ty)?)));
             joined |= by_outer.is_some();
@@ -62,7 +93,7 @@ impl Planner {
             .iter()
             .chain(predicates)
             .filter(|it| !said.iter().any(|said| std::ptr::eq(*said, *it)))
-            .cloned()
+            .map(|it| self.hidden.restored(it))
             .collect();
         let unique = index.is_none_or(|index| table.indexes[index].unique);
         let mut found = rows_per_lookup(table, &key, keys.len(), unique);
@@ -108,8 +139,48 @@ impl Planner {
     ) -> Option<ParameterizedScan> {
         let is_lookup = |it: &Expr| matches!(it, Expr::Call { function, args, .. } if function.is_equality() && args[0].ty().base() != SqlType::Numeric);
         let is_worth_it = (is_large(table) || self.methods.for_many) && !sides.on.iter().all(is_lookup);
-        if !is_worth_it || sides.on.iter().chain(predicates).any(|it| it.is_volatile() || it.has_correlated())
+        if !is_worth_it || !predicates.iter().all(is_repeatable) {
+            return None;
+        }
+        self.parameterized(whole, sides, &|on| {
+            let used = ColumnSet::of(columns.iter().map(|it| it.1));
+            self.access_paths(table, columns, &[&predicates[..], &on].concat(), &Wanted::default(), &used)
+        })
+    }
+
+    /// Partitions, a UNION ALL or a grouped view, with the join's conditions pushed into it.
+    pub(super) fn parameterized_subtree(
+        &self,
+        subtree: &LookupSubtree,
+        whole: &Path,
+        sides: &Sides<'_>,
+    ) -> Option<ParameterizedScan> {
+        // It is planned again for each outer side, so only where that can pay.
+        let starts = self.costs.of(Step::Apply {
+            outer: RESTART_DESCENT_COUNT * sides.left[0].rows.max(OUTER_ROWS_MIN),
+            run: 0.0,
+            rows: 0.0,
+        });
+        if sides.kind == JoinKind::Full
+            || sides.on.is_empty()
+            || sides.on.iter().any(raises)
+            || starts.total > whole.total && !self.methods.for_many
         {
+            return None;
+        }
+        self.parameterized(whole, sides, &|on| {
+            self.paths(&rules::push_down(subtree.root.clone(), on), &Wanted::default(), &subtree.used)
+        })
+    }
+
+    /// `paths` plans the inner side under the join's conditions, in which parameters stand for the outer columns.
+    fn parameterized(
+        &self,
+        whole: &Path,
+        sides: &Sides<'_>,
+        paths: &dyn Fn(Vec<Expr>) -> Vec<Rc<Path>>,
+    ) -> Option<ParameterizedScan> {
+        if !sides.on.iter().all(is_repeatable) {
             return None;
         }
         let mut outer = Vec::new();
@@ -125,18 +196,7 @@ impl Planner {
                 ty: self.columns[id].ty,
             })
         };
-        let all: Vec<Expr> = predicates
-            .iter()
-            .cloned()
-            .chain(sides.on.iter().map(|it| it.clone().replace_columns(&param)))
-            .collect();
-        let paths = self.access_paths(
-            table,
-            columns,
-            &all,
-            &Wanted::default(),
-            &ColumnSet::of(columns.iter().map(|it| it.1)),
-        );
+        let paths = paths(sides.on.iter().map(|it| it.clone().replace_columns(&param)).collect());
         // Without bounds from the outer row, it would read the same rows again and again.
         let mut path = Some(cheapest(&paths, None))
             .filter(|it| it.total < 0.5 * whole.total || self.methods.for_many)?;
@@ -166,10 +226,15 @@ impl Planner {
 }
 
 /// The other side of `column = outer expression`, as a key of the column's type.
-fn outer_key(condition: &Expr, id: ColumnId, ty: SqlType, sides: &Sides<'_>) -> Option<Expr> {
+fn outer_key(
+    condition: &Expr,
+    is_key: &dyn Fn(&Expr) -> bool,
+    ty: SqlType,
+    sides: &Sides<'_>,
+) -> Option<Expr> {
     let Expr::Call { function, args, .. } = condition else { return None };
     let [a, b] = args.as_slice() else { return None };
-    let (_, value) = [(a, b), (b, a)].into_iter().find(|it| function.is_equality() && is_column(it.0, id))?;
+    let (_, value) = [(a, b), (b, a)].into_iter().find(|it| function.is_equality() && is_key(it.0))?;
     if !value.columns_all(sides.left_columns) || value.is_volatile() || value.has_correlated() {
         return None;
     }

@@ -126,7 +126,8 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
     let has_effects =
         subqueries.iter().chain([&query]).any(|it| it.root.any_expr(&mut |expr| expr.has_effect()));
     let first_free_param = first_free_param(subqueries.iter().chain([&query]), param_types.len());
-    let peeks = methods.for_many || tables.iter().any(|table| is_large(table));
+    let peeks =
+        methods.for_many || tables.iter().map(|it| it.assumed_rows()).sum::<u64>() > guide::SMALL_ROW_COUNT;
     let mut parameters = parameters::Parameters {
         count: if peeks { param_types.len() } else { 0 },
         values: guide.values.clone(),

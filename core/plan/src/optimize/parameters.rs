@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use orrery_base::Governor;
 use orrery_base::time::Micros;
+use orrery_expr::functions::records::READ;
 use orrery_expr::functions::{EvalContext, Volatility};
 use orrery_expr::{Expr, eval};
 use orrery_types::SqlType;
@@ -281,13 +282,19 @@ impl Condition {
 
 /// Whether it depends on nothing but the first parameters: not on the time, nor on a setting.
 fn is_exact(expr: &Expr, param_count: usize) -> bool {
-    is_computable(expr, param_count, false) && !raises(expr)
+    is_computable(expr, param_count, false) && (reads_label(expr) || !raises(expr))
+}
+
+/// Whether it turns a parameter into an enum's value, which no setting affects.
+fn reads_label(expr: &Expr) -> bool {
+    matches!(expr, Expr::Call { function, args, ty: SqlType::Enum(_), .. } if std::ptr::eq(*function, &READ) && matches!(args[0], Expr::Param { .. }))
 }
 
 fn is_computable(expr: &Expr, param_count: usize, knows_time: bool) -> bool {
     !expr.any(&mut |it| match it {
         Expr::Column { .. } | Expr::Subquery { .. } => true,
         Expr::Param { index, .. } => *index >= param_count,
+        _ if reads_label(it) => false,
         Expr::Call { function, .. } => match function.volatility {
             Volatility::Immutable => false,
             Volatility::Stable => !knows_time || function.needs_statement(),

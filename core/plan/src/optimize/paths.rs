@@ -242,16 +242,7 @@ impl Planner {
                         .collect()
                 }
             },
-            Logical::Extend { input, exprs } => {
-                let order = wanted
-                    .order
-                    .iter()
-                    .take_while(|key| exprs.iter().all(|it| it.0 != key.column))
-                    .copied()
-                    .collect();
-                let inputs = self.paths(input, &Wanted { order, ..wanted.clone() }, used);
-                inputs.into_iter().map(|input| self.extend_path(input, exprs)).collect()
-            }
+            Logical::Extend { input, exprs } => self.extend_paths(input, exprs, wanted, used),
             Logical::Join { kind: JoinKind::Inner, .. } => self.inner_join(node, wanted, used),
             Logical::Join { left, right, kind: JoinKind::Semi, on } => {
                 let mut paths = self.outer_join(left, right, JoinKind::Semi, on, wanted, used);
@@ -443,18 +434,52 @@ impl Planner {
             total: input.total + work.total,
             order: input.order.clone(),
             constant: input.constant.clone(),
-            op: PathOp::Filter { input, predicates },
+            op: PathOp::Filter {
+                input,
+                predicates: predicates.iter().map(|it| self.hidden.restored(it)).collect(),
+            },
         })
     }
 
-    fn extend_path(&self, input: Rc<Path>, exprs: &[(ColumnId, Expr)]) -> Rc<Path> {
+    /// An index on an expression gives the order of a column that computes it.
+    fn extend_paths(
+        &self,
+        input: &Logical,
+        exprs: &[(ColumnId, Expr)],
+        wanted: &Wanted,
+        used: &ColumnSet,
+    ) -> Vec<Rc<Path>> {
+        let source =
+            |id| exprs.iter().find(|it| it.0 == id).map_or(Some(id), |it| self.hidden.column_of(&it.1));
+        let order = wanted
+            .order
+            .iter()
+            .map_while(|key| Some(LogicalKey { column: source(key.column)?, ..*key }))
+            .collect();
+        let renamed = |key: &LogicalKey| LogicalKey {
+            column: wanted
+                .order
+                .iter()
+                .find(|it| source(it.column) == Some(key.column))
+                .unwrap_or(key)
+                .column,
+            ..*key
+        };
+        let inputs = self.paths(input, &Wanted { order, row_count: wanted.row_count }, used);
+        inputs
+            .into_iter()
+            .map(|input| self.extend_path(input.order.iter().map(renamed).collect(), input, exprs))
+            .collect()
+    }
+
+    fn extend_path(&self, order: Vec<LogicalKey>, input: Rc<Path>, exprs: &[(ColumnId, Expr)]) -> Rc<Path> {
         let ids: Vec<ColumnId> = exprs.iter().map(|it| it.0).collect();
         Rc::new(Path {
             rows: input.rows,
             width: input.width + self.width(&ids),
             startup: input.startup,
             total: input.total + self.costs.of(Step::Evaluate { rows: input.rows, exprs: exprs.len() }).total,
-            order: input.order.clone(),
+            order,
             constant: input.constant.clone(),
             op: PathOp::Extend { input, exprs: exprs.to_vec() },
         })

@@ -7,7 +7,8 @@ use orrery_base::Governor;
 use orrery_expr::Expr;
 use orrery_expr::eval;
 use orrery_expr::eval::sizes::datum_bytes;
-use orrery_expr::functions::{EvalContext, Volatility};
+use orrery_expr::functions::compare::Comparison;
+use orrery_expr::functions::{EvalContext, Volatility, scalars};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 
@@ -49,7 +50,7 @@ pub(super) fn simplify(expr: &mut Expr) {
         }
         Expr::Cast { input, ty, .. } if is_null(input) => Some(null(*ty)),
         Expr::Not(input) if is_null(input) => Some(null(SqlType::Bool)),
-        Expr::Not(input) => truth(input).map(|value| Expr::bool(!value)),
+        Expr::Not(input) => truth(input).map(|value| Expr::bool(!value)).or_else(|| negated(input)),
         Expr::IsNull(input) => match &**input {
             Expr::Literal { value, .. } => Some(Expr::bool(value.is_null())),
             _ => None,
@@ -79,6 +80,29 @@ pub(super) fn simplify(expr: &mut Expr) {
     };
     if let Some(smaller) = smaller {
         *expr = smaller;
+    }
+}
+
+/// The opposite of comparisons, without NOT, so that they can bound an index scan.
+fn negated(expr: &Expr) -> Option<Expr> {
+    match expr {
+        Expr::Not(input) => Some((**input).clone()),
+        Expr::And(parts) => parts.iter().map(negated).collect::<Option<_>>().map(Expr::Or),
+        Expr::Or(parts) => parts.iter().map(negated).collect::<Option<_>>().map(Expr::And),
+        Expr::Call { function, args, ty, position } if !function.args.contains(&SqlType::Unknown) => {
+            let opposite = match function.comparison()? {
+                // NOT IN is recognised in this form, and `<>` bounds nothing.
+                Comparison::Equal => return None,
+                Comparison::NotEqual => "=",
+                Comparison::Less => ">=",
+                Comparison::LessEqual => ">",
+                Comparison::Greater => "<=",
+                Comparison::GreaterEqual => "<",
+            };
+            let function = scalars(opposite).iter().find(|it| it.args == function.args)?;
+            Some(Expr::Call { function, args: args.clone(), ty: *ty, position: *position })
+        }
+        _ => None,
     }
 }
 

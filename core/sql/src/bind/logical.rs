@@ -128,6 +128,7 @@ impl LogicalPlan {
                 members: it.members,
             }),
             Action::Delete(it) => plan::Statement::Delete(plan::Delete {
+                generated: it.generated,
                 table: it.table,
                 source: optimize::plan(input, it.source)?,
                 recheck: it.recheck.map(plan::Recheck),

@@ -299,7 +299,7 @@ fn bind_definition(mut ddl: DdlBinder<'_, '_>, statement: &ast::Statement) -> Re
         ast::Statement::IndexOptions { name, if_exists, changes } => {
             ddl.index_options(name, *if_exists, changes)
         }
-        ast::Statement::DropIndex { names, if_exists, cascade } => {
+        ast::Statement::DropIndex { names, if_exists, cascade, .. } => {
             ddl.drop_index(names, *if_exists, *cascade)
         }
         ast::Statement::Extension(statement) => ddl.extension(statement),

@@ -223,14 +223,26 @@ impl Change {
         mut new: Table,
         fills: &mut [Fill],
     ) -> Result<(Table, u64)> {
+        // An automatic index must not fail the change with a long value. It is built again if it is missed.
+        let is_changed = |ordinal: usize| !matches!(fills[ordinal], Fill::Keep(_));
+        let is_plain = |index: &Index| {
+            index.columns.iter().all(|it| old.columns.get(it.ordinal).is_some_and(|it| !it.hidden))
+        };
+        new.indexes.retain(|it| {
+            !(crate::candidates::is_own(it)
+                && is_plain(it)
+                && it.columns.iter().any(|it| is_changed(it.ordinal)))
+        });
         new.tree = TreeId(self.next_id()?);
         for index in &mut new.indexes {
             index.tree = TreeId(self.next_id()?);
         }
         for column in &mut new.columns {
-            column.missing = Datum::Null;
+            (column.missing, column.is_virtual) = (Datum::Null, false);
         }
-        let row_count = rewrite(at.cx, at.ctx, old, &new, fills).await?;
+        // A type may be changing, so the old rows are read under the catalog from before. Their virtual columns become stored ones.
+        let computed = super::virtual_columns(&self.before, old)?;
+        let row_count = rewrite(at.cx, at.ctx, (old, &computed), &new, fills).await?;
         // Only now: what is dropped is not read any more.
         self.drop_trees(old)?;
         Ok((new, row_count))
@@ -244,11 +256,9 @@ impl Change {
         table: &Table,
         hidden: &[Column],
     ) -> Result<Table> {
-        let mut new = table.clone();
-        new.columns.extend(hidden.iter().cloned());
-        if new.columns.len() > limits::COLUMN_COUNT_MAX {
-            let message = format!("tables can have at most {} columns", limits::COLUMN_COUNT_MAX);
-            return Err(Error::new(SqlState::TOO_MANY_COLUMNS, message));
+        let new = super::virtual_columns::with_index_columns(&self.catalog, table, hidden)?;
+        if new.columns.last().is_some_and(|it| it.is_virtual) {
+            return Ok(new);
         }
         let mut fills = keep_all(table);
         let generated = Alter::new(&self.catalog, &Arc::new(new.clone())).generated()?;
@@ -609,7 +619,11 @@ pub(super) fn drop_hidden(table: &mut Table, index: &Index) -> bool {
         index.columns.iter().map(|it| it.ordinal).filter(|&ordinal| table.columns[ordinal].hidden).collect();
     for &ordinal in &hidden {
         let name = format!("{}{ordinal}", Column::OF_DROPPED_INDEX);
-        table.columns[ordinal] = Column { name, ..dropped_column(ordinal, table.columns[ordinal].ty) };
+        table.columns[ordinal] = Column {
+            name,
+            is_virtual: table.columns[ordinal].is_virtual,
+            ..dropped_column(ordinal, table.columns[ordinal].ty)
+        };
     }
     !hidden.is_empty()
 }

@@ -147,9 +147,9 @@ async fn take_locks(cx: &Cx, ctx: &ExecContext, ddl: &Ddl) -> Result<()> {
             (TableLock::AccessExclusive, tables.iter().collect())
         }
         Ddl::Schema(_) | Ddl::Extension(_) | Ddl::Comment(..) => (TableLock::AccessShare, Vec::new()),
-        // Hidden columns are written into all rows.
+        // Hidden columns may be written into all rows.
         Ddl::CreateIndex(indexes) => {
-            let has_hidden = indexes.iter().any(|it| !it.1.hidden.is_empty());
+            let has_hidden = indexes.iter().any(|it| !it.1.hidden.is_empty() && it.1.built.is_none());
             let mode = if has_hidden { TableLock::AccessExclusive } else { TableLock::Share };
             (mode, indexes.iter().map(|it| &it.0).collect())
         }
@@ -198,7 +198,7 @@ pub(super) struct Change {
 }
 
 impl Change {
-    async fn begin(cx: &Cx, ctx: &ExecContext, bound_under: &Catalog) -> Result<Change> {
+    pub(super) async fn begin(cx: &Cx, ctx: &ExecContext, bound_under: &Catalog) -> Result<Change> {
         let txn = ctx.txn.clone();
         txn.lock(cx, STATE, STATE_KEY, RowLock::Update, Wait::Block).await?;
         let State { version, next_tree, .. } = read_state(cx, &*txn, ReadMode::Current).await?;
@@ -228,7 +228,7 @@ impl Change {
         Ok(Change { txn, before: catalog.clone(), catalog, commented, is_inherited: false })
     }
 
-    fn finish(mut self) -> Result<Catalog> {
+    pub(super) fn finish(mut self) -> Result<Catalog> {
         self.catalog.version += 1;
         self.txn.put(STATE, STATE_KEY, &encode_state(&self.catalog))?;
         Ok(self.catalog)
@@ -416,8 +416,17 @@ impl Change {
             table = self.with_hidden(cx, ctx, &table, &new.hidden).await?;
         }
         let has_hidden = !new.hidden.is_empty();
-        let index = self.new_index(new)?;
-        orrery_exec::build_index(cx, ctx, &table, &index).await?;
+        let index = match new.built {
+            Some(tree) => {
+                self.txn.delete(STATE, &super::online::unfinished_key(tree))?;
+                new.into_index(tree)
+            }
+            None => {
+                let index = self.new_index(new)?;
+                self.build_index(At { cx, ctx }, &table, &index).await?;
+                index
+            }
+        };
         table.indexes.push(index);
         if has_hidden { self.put_altered(table) } else { self.put_table(table) }
     }
@@ -428,8 +437,29 @@ impl Change {
             let shown = format!("index {}", orrery_types::names::last(name));
             self.drop_keys_over(&self.current(table)?, name, &shown, cascade)?;
             self.drop_index(table, name)?;
+            self.trim_virtual_columns(table)?;
         }
         Ok(())
+    }
+
+    /// Forgets the virtual columns of dropped indexes where they are the last, which no row has.
+    fn trim_virtual_columns(&mut self, table: &Table) -> Result<()> {
+        let mut table = self.current(table)?;
+        let count = table
+            .columns
+            .iter()
+            .rposition(|it| !it.is_virtual || it.generated.is_some())
+            .map_or(0, |last| last + 1);
+        if count == table.columns.len() {
+            return Ok(());
+        }
+        table.columns.truncate(count);
+        if let Some(statistics) = table.statistics.as_mut().map(Arc::make_mut) {
+            statistics.columns.truncate(count);
+            statistics.groups.retain(|it| it.columns.iter().all(|it| *it < count));
+            self.txn.put(STATISTICS, &table.id.0.to_be_bytes(), &codec::encode_statistics(statistics))?;
+        }
+        self.put_altered(table)
     }
 
     pub(super) fn drop_index(&mut self, table: &Table, name: &str) -> Result<()> {

@@ -52,7 +52,7 @@ impl Change {
         if let Some(made) = indexes.into_iter().nth(table.indexes.len()) {
             self.check_free(&made.name)?;
             let index = self.new_index(made)?;
-            orrery_exec::build_index(at.cx, at.ctx, &new, &index).await?;
+            self.build_index(at, &new, &index).await?;
             new.indexes.push(index);
         }
         let unchecked = constraint.not_valid;
@@ -174,7 +174,7 @@ impl Change {
             if constraint.deferrable.0 {
                 // Its entries end in the rows' keys, which those of the index do not.
                 let old = std::mem::replace(&mut index.tree, TreeId(self.next_id()?));
-                orrery_exec::build_index(at.cx, at.ctx, table, index).await?;
+                self.build_index(at, table, index).await?;
                 self.txn.drop_tree(old)?;
             }
             return self.put_altered(new);

@@ -50,25 +50,30 @@ impl Change {
         }
         let mut index = table.indexes.remove(position);
         self.txn.drop_tree(index.tree)?;
-        if index.columns.iter().any(|it| table.columns[it.ordinal].hidden) {
+        if index.columns.iter().map(|it| &table.columns[it.ordinal]).any(|it| it.hidden && !it.is_virtual) {
             table = self.with_expressions_computed(at, table, &index).await?;
             self.txn.begin_statement()?;
         }
         index.timing.0 &= index.is_constraint;
         (index.tree, index.entries) = (TreeId(self.next_id()?), Entries::Sound);
-        match orrery_exec::build_index(at.cx, at.ctx, &table, &index).await {
+        match self.build_index(at, &table, &index).await {
             Err(error) if keeps_repeated && error.code() == SqlState::UNIQUE_VIOLATION => {
                 self.txn.drop_tree(index.tree)?;
                 (index.tree, index.entries) = (TreeId(self.next_id()?), Entries::Repeated);
                 // The entries of a deferrable index may be equal, and new ones are checked all the same.
                 index.timing.0 |= index.columns.iter().any(|it| table.columns[it.ordinal].hidden);
                 let built = Index { unique: index.is_always_unique(), ..index.clone() };
-                orrery_exec::build_index(at.cx, at.ctx, &table, &built).await?;
+                self.build_index(at, &table, &built).await?;
             }
             outcome => outcome?,
         }
         table.indexes.insert(position, index);
         self.put_altered(table)
+    }
+
+    pub(super) async fn build_index(&self, at: At<'_>, table: &Table, index: &Index) -> Result<()> {
+        orrery_exec::build_index(at.cx, at.ctx, table, index, &super::virtual_columns(&self.catalog, table)?)
+            .await
     }
 
     /// Whether every row holds the values that an index's expressions give now.

@@ -617,7 +617,7 @@ impl Change {
                 false => Arc::new(self.with_hidden(at.cx, at.ctx, &table, &hidden).await?),
             };
             let made = self.index_of(parent, &table, index, first_hidden)?;
-            orrery_exec::build_index(at.cx, at.ctx, &table, &made).await?;
+            self.build_index(at, &table, &made).await?;
             let mut new = (*table).clone();
             new.indexes.push(made);
             self.put_altered(new)?;

@@ -10,6 +10,7 @@ use orrery_base::{Cx, Error, Result, TreeId};
 use orrery_types::catalog::access::{Access, PUBLIC_SCHEMA};
 use orrery_types::catalog::trees::{EXTENSIONS, ROLES, SECURITY};
 use orrery_types::catalog::{Catalog, CatalogFormat, Table, TableStatistics};
+use orrery_types::catalog::{Entries, Index};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -19,6 +20,41 @@ use std::sync::Arc;
 /// XX001 when a row cannot be read, and the store's.
 pub async fn load_catalog(cx: &Cx, txn: &dyn Transaction) -> Result<Catalog> {
     load(cx, txn, ReadMode::Snapshot).await
+}
+
+/// The `newest` catalog, as a transaction can use it whose rows are those of an older `snapshot`. It maintains the indexes that were built
+/// since, and reads none of them. A table that was rewritten or dropped keeps its old definition.
+pub fn newest_for_snapshot(newest: &Catalog, snapshot: &Catalog) -> Catalog {
+    // The old version keeps the transaction from storing these definitions (invariant 2).
+    let mut merged = Catalog { version: snapshot.version, ..newest.clone() };
+    // A renamed table would be there twice. New tables stay, since they may refer to old ones.
+    let is_renamed = |it: &Table| {
+        it.id.0 < snapshot.next_tree && snapshot.tables.get(&it.name).is_none_or(|old| old.id != it.id)
+    };
+    if newest.tables.values().any(|it| is_renamed(it)) {
+        return snapshot.clone();
+    }
+    for old in snapshot.tables.values() {
+        let is_readable = |index: &Index| old.readable_indexes().any(|it| old.indexes[it].tree == index.tree);
+        // An unchecked index in which NULLs are equal refuses new rows.
+        let is_usable = |new: &&Arc<Table>| {
+            new.tree == old.tree && new.indexes.iter().all(|it| !it.nulls_equal || is_readable(it))
+        };
+        match newest.tables.get(&old.name).filter(is_usable) {
+            Some(new) if new.indexes.iter().all(is_readable) => {}
+            Some(new) => {
+                let mut table = (**new).clone();
+                table
+                    .indexes
+                    .iter_mut()
+                    .filter(|it| !is_readable(it))
+                    .for_each(|it| it.entries = Entries::Unchecked);
+                insert(&mut merged, table);
+            }
+            None => insert(&mut merged, (**old).clone()),
+        }
+    }
+    merged
 }
 
 pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Result<Catalog> {

@@ -6,6 +6,7 @@
 //! | 11 statistics | table id, u32 big-endian | what ANALYZE found |
 //! | 12 sequences | sequence id, u32 big-endian | the definition |
 //! | 13 state | one zero byte | u8 version = 1 (2 while trees 20 and 21 have rows, 3 in format 4), u64 schema version, u32 next free id |
+//! | 13 state | u8 1, tree id u32 big-endian | nothing: the tree belongs to an index build that has not finished |
 //! | 14 sequence values | value id, u32 big-endian | i64 the last value reserved and u8 1; or i64 the next one (and u8 0) |
 //! | 15 views | view id, u32 big-endian | the view |
 //! | 16 types | type id, u32 big-endian | the user's type |
@@ -41,6 +42,7 @@ mod functions;
 mod index_expressions;
 mod inheritance;
 mod load;
+pub mod online;
 mod rename;
 mod rewrite;
 mod schemas;
@@ -49,11 +51,13 @@ mod type_values;
 mod upgrade;
 mod user_types;
 mod views;
+mod virtual_columns;
 
 pub use apply::{execute, set_statistics};
 pub use inheritance::locks_of_new;
-pub use load::load_catalog;
+pub use load::{load_catalog, newest_for_snapshot};
 pub use sequences::apply_options;
+pub use virtual_columns::virtual_columns;
 
 use orrery_parse::ast::{
     AccessStatement, AlterTable, FunctionSecurity, OnCommit, SequenceOptions, ViewSecurity,
@@ -349,6 +353,8 @@ pub struct NewIndex {
     pub hash: bool,
     /// It is a placeholder index: see [`orrery_types::catalog::PlaceholderIndex`].
     pub placeholder: Option<String>,
+    /// The tree in which an [`online`] build has put its entries.
+    pub built: Option<orrery_base::TreeId>,
     pub declared: DeclaredIndex,
 }
 
@@ -367,6 +373,7 @@ impl NewIndex {
             hidden: _,
             hash,
             placeholder: _,
+            built: _,
             declared,
         } = self;
         orrery_types::catalog::Index {
@@ -400,6 +407,7 @@ impl NewIndex {
             hidden: Vec::new(),
             hash: false,
             placeholder: None,
+            built: None,
             declared: DeclaredIndex::default(),
         }
     }

@@ -5,6 +5,7 @@ use crate::bind;
 use arrow_array::{Array, ArrayRef, BooleanArray};
 use orrery_base::kv::{Isolation, KeyRange, Lookup, ReadMode, Scan};
 use orrery_base::{Cx, Error, Result, SqlState};
+use orrery_exec::VirtualColumns;
 use orrery_exec::query::reserve_sequences;
 use orrery_exec::{CopiedRows, ExecContext, Query, Shared, refuse_newer_rows, violated_domain};
 use orrery_expr::Expr;
@@ -84,7 +85,7 @@ async fn runtime(cx: &Cx, context: &ExecContext) -> Result<Arc<Shared>> {
 pub(super) async fn rewrite(
     cx: &Cx,
     context: &ExecContext,
-    old: &Table,
+    (old, computed): (&Table, &VirtualColumns),
     new: &Table,
     fills: &mut [Fill],
 ) -> Result<u64> {
@@ -92,7 +93,8 @@ pub(super) async fn rewrite(
     let (old_types, types, layout) = (encode::types(old), encode::types(new), encode::layout(new));
     let mut source = Rows::open(cx, context, old).await?;
     let (mut row_count, mut key, mut bytes) = (0_u64, Vec::new(), Vec::new());
-    while let Some((keys, rows)) = source.next(cx).await? {
+    while let Some((keys, mut rows)) = source.next(cx).await? {
+        computed.fill(&mut rows, &context.governor)?;
         let input = columns_of(&rows, &old_types)?;
         let mut made: Vec<Vec<Datum>> = vec![Vec::with_capacity(types.len()); rows.len()];
         for (fill, &ty) in fills.iter_mut().zip(&types) {
@@ -115,7 +117,7 @@ pub(super) async fn rewrite(
         }
     }
     for index in &new.indexes {
-        orrery_exec::build_index(cx, context, new, index).await?;
+        orrery_exec::build_index(cx, context, new, index, &VirtualColumns::default()).await?;
     }
     Ok(row_count)
 }

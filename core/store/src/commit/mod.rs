@@ -21,5 +21,6 @@ pub mod queue;
 pub mod schema;
 pub mod slot;
 pub mod verify;
+pub mod watch;
 
 pub use access::{Access, AccessSet};

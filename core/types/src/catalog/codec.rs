@@ -24,7 +24,7 @@
 //!             DISTINCT, DEFERRABLE, INITIALLY DEFERRED, and of NULLS NOT DISTINCT: entries are sound (not there: see
 //!             [`crate::catalog::Entries`]), rows repeat; USING hash; sparse
 //! check       str name, str expression
-//! column more bits hidden and of a domain, u32 domain if so, opt str generated, datum of rows from before the column
+//! column more bits hidden, of a domain and virtual, u32 domain if so, opt str generated, datum of rows from before the column
 //! index more  opt str predicate, list u32 included columns
 //! foreign key str name, list u32 columns, u32 target table, list u32 target columns, bool match full, u8 on delete, u8 on
 //!             update (0 no action, 1 restrict, 2 cascade, 3 set null, 4 set default), list u32 columns set on delete,
@@ -128,6 +128,7 @@ pub fn encode_table(table: &Table) -> Vec<u8> {
             identity,
             generated: _,
             hidden: _,
+            is_virtual: _,
             missing: _,
             declared: _,
         } = column;

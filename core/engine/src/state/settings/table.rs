@@ -248,7 +248,7 @@ pub(super) static TABLE: &[Setting] = &[
         .about(TUNING, "Whether the learned cost model is scored, and may choose plans."),
     Setting::tuning(TuningSetting::Space, "0", Text)
         .about(TUNING, "The space for automatic indexes; 0: as much as the tables use."),
-    Setting::tuning(TuningSetting::BuildTimeout, "10s", Text)
+    Setting::tuning(TuningSetting::BuildTimeout, "0", Text)
         .about(TUNING, "How long building an automatic index may block the table's writers."),
     Setting::tuning(TuningSetting::Model, "shipped", Text)
         .about(TUNING, "The learned cost model: a trained model's file, in hexadecimal."),

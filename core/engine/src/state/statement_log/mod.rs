@@ -372,8 +372,8 @@ mod tests {
             statements.list().iter().find(|it| &*it.text == text).map(|it| it.record().counters.calls)
         };
         let first = prepared("select 1 as c0");
-        statements.add_calls((&first, None), 2, 2, &[]);
-        statements.add_calls((&prepared("SELECT   2 AS c0"), None), 1, 1, &[]);
+        statements.add_calls((&first, None), 2, 2, 0, &[]);
+        statements.add_calls((&prepared("SELECT   2 AS c0"), None), 1, 1, 0, &[]);
         assert_eq!((statements.list().len(), calls("select ? as c0")), (1, Some(3)));
         let used = prepared("select 1 as kept");
         for number in 0..3 * TEXT_COUNT_MAX {
@@ -384,7 +384,7 @@ mod tests {
         assert!(statements.byte_count() <= BYTES_MAX);
         assert_eq!(calls("select ? as kept"), Some(3 * TEXT_COUNT_MAX as u64), "what is used stays");
         assert_eq!(calls("select ? as c0"), None);
-        statements.add_calls((&first, None), 1, 1, &[]);
+        statements.add_calls((&first, None), 1, 1, 0, &[]);
         assert_eq!(calls("select ? as c0"), Some(1), "what was forgotten begins anew");
     }
 }

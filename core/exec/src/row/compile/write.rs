@@ -76,11 +76,14 @@ impl Compiler<'_> {
         Some((write(input, table, Action::Change(target, change)), returned))
     }
 
-    pub(super) fn delete(&mut self, Delete { table, relations, recheck, .. }: &Delete) -> Option<Compiled> {
+    pub(super) fn delete(
+        &mut self,
+        Delete { table, generated, relations, recheck, .. }: &Delete,
+    ) -> Option<Compiled> {
         let (input, row, rest) = self.source(table)?;
         let (key, beside) = rest.split_first()?;
         let change = self.change(
-            Rules { table, generated: &[], checks: &[], relations },
+            Rules { table, generated, checks: &[], relations },
             Some(row.clone()),
             None,
             &[],
@@ -135,6 +138,10 @@ impl Compiler<'_> {
         let (table, mut computed, mut checks) = (rules.table, Vec::new(), Vec::new());
         if let Some(new) = &mut new {
             for (position, (ordinal, expr)) in assignments.iter().chain(rules.generated).enumerate() {
+                let keeps_inputs = |old: &Vec<Slot>| expr.columns_all(|id| old[id] == new[id]);
+                if table.columns[*ordinal].is_virtual && old.as_ref().is_some_and(keeps_inputs) {
+                    continue;
+                }
                 let value = self.expr(expr, if position < assignments.len() { inputs } else { new })?;
                 new[*ordinal] = self.slot(table.columns[*ordinal].ty);
                 computed.push((new[*ordinal], value.into_type(new[*ordinal].ty)));
@@ -159,6 +166,14 @@ impl Compiler<'_> {
             .any(|it| it.timing.0 || it.unique && it.entries != Entries::Sound)
         {
             return None;
+        }
+        // The old row lacks the virtual columns of the entries that may change.
+        for (ordinal, expr) in rules.generated.iter().filter(|it| table.columns[it.0].is_virtual) {
+            if let Some(old) = &old
+                && indexes.iter().any(|it| table.indexes[*it].columns.iter().any(|it| it.ordinal == *ordinal))
+            {
+                computed.push((old[*ordinal], self.expr(expr, old)?.into_type(old[*ordinal].ty)));
+            }
         }
         let foreign_keys = match rules.relations {
             Some(relations) => Some(ForeignKeys::new(relations, table, &may_change)?),

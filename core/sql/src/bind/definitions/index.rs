@@ -1,4 +1,4 @@
-//! CREATE INDEX. What an expression gives is in a hidden generated column of the table, and an index is one of columns; that of a
+//! CREATE INDEX. What an expression gives is a hidden column of the table, mostly a virtual one, and an index is one of columns; that of a
 //! predicate is true where the row passes and NULL elsewhere, and stands last in the key: NULLs are distinct, so a unique index
 //! asks nothing of the rows that do not pass.
 

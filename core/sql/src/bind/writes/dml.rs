@@ -429,8 +429,10 @@ impl DmlBinder<'_, '_> {
         }
         fields.push(Field { name: "row_key".to_owned(), ty: SqlType::Bytea });
         let (mut generated, mut checks, mut view_checks) = (Vec::new(), Vec::new(), Vec::new());
-        if !assignments.is_empty() {
+        if !assignments.is_empty() || table.columns.iter().any(|it| it.is_virtual) {
             generated = self.binder.for_table(&table).generated(&scope)?;
+        }
+        if !assignments.is_empty() {
             checks = self.binder.for_table(&table).checks(&scope)?;
             if let Some(through) = &through {
                 view_checks = through.checks(&table, &scope)?;

@@ -7,7 +7,7 @@ use orrery_base::Result;
 /// Appends what version 2 has after version 1.
 pub fn encode(out: &mut Writer, columns: &[Column], indexes: &[Index], foreign_keys: &[ForeignKey]) {
     out.list(columns, |out, column| {
-        out.bits(&[column.hidden, column.domain.is_some()]);
+        out.bits(&[column.hidden, column.domain.is_some(), column.is_virtual]);
         column.domain.iter().for_each(|domain| out.u32(*domain));
         out.opt(column.generated.as_ref(), Writer::definition);
         out.datum(&column.missing);
@@ -48,15 +48,18 @@ pub fn encode(out: &mut Writer, columns: &[Column], indexes: &[Index], foreign_k
 /// The other way round, into a table that has its version 1.
 pub fn decode(input: &mut Reader<'_>, table: &mut Table) -> Result<()> {
     let columns = input.list(|input| {
-        let [hidden, has_domain] = input.bits()?;
+        let [hidden, has_domain, is_virtual] = input.bits()?;
         let domain = if has_domain { Some(input.u32()?) } else { None };
-        Ok((hidden, domain, input.opt(Reader::definition)?, input.datum()?))
+        if is_virtual && !hidden {
+            return Err(damaged());
+        }
+        Ok(((hidden, is_virtual), domain, input.opt(Reader::definition)?, input.datum()?))
     })?;
     if columns.len() != table.columns.len() {
         return Err(damaged());
     }
-    for (column, (hidden, domain, generated, missing)) in table.columns.iter_mut().zip(columns) {
-        (column.hidden, column.domain) = (hidden, domain);
+    for (column, (flags, domain, generated, missing)) in table.columns.iter_mut().zip(columns) {
+        ((column.hidden, column.is_virtual), column.domain) = (flags, domain);
         column.generated = generated;
         column.missing = missing;
     }

@@ -1,0 +1,193 @@
+//! The parts of an online index build that know the catalog and the rows. The engine runs them in several transactions.
+//!
+//! The entries go into a tree that no table has yet. A row of the catalog's state names it, so that it can be dropped after a crash.
+
+use orrery_base::kv::{self, KeyRange, ReadMode, RowLock, Transaction, Wait};
+use orrery_base::{Cx, Governor, Result, TreeId};
+use orrery_exec::{CopiedRows, ExecContext, VirtualColumns, duplicated};
+use orrery_types::catalog::trees::STATE;
+use orrery_types::catalog::{Catalog, CatalogFormat, Index, Table};
+use orrery_types::datum::Datum;
+use orrery_types::encode::{self, OldRows};
+
+use super::apply::Change;
+use super::virtual_columns::{virtual_columns, with_index_columns};
+use super::{NewIndex, STATE_KEY};
+
+const UNFINISHED: u8 = 1;
+
+/// An index that is being built.
+pub struct IndexBuild {
+    /// With the index's virtual columns.
+    table: Table,
+    pub index: Index,
+    computed: VirtualColumns,
+}
+
+/// Brings the entries from the rows of one snapshot to those of a later one.
+#[derive(Clone, Copy)]
+pub struct CatchUp<'a> {
+    pub cx: &'a Cx,
+    pub governor: &'a Governor,
+    /// `None`: there are no entries yet.
+    pub from: Option<&'a dyn Transaction>,
+    pub to: &'a dyn Transaction,
+    /// The rows that may differ; `None`: all.
+    pub keys: Option<&'a [Vec<u8>]>,
+    pub writer: &'a dyn Transaction,
+}
+
+/// A row's entry, which is empty if it has none, and whether that must be unique.
+type Entry = (Vec<u8>, bool);
+
+impl IndexBuild {
+    /// Returns `None` for an index that must be built under a lock. Its tree is still to be set.
+    pub fn new(catalog: &Catalog, table: &Table, new: &NewIndex) -> Result<Option<IndexBuild>> {
+        let extended = with_index_columns(catalog, table, &new.hidden)?;
+        let keeps_rows = extended.columns[table.columns.len()..].iter().all(|it| it.is_virtual);
+        if !keeps_rows
+            || new.placeholder.is_some()
+            || table.is_partitioned()
+            || catalog.format < CatalogFormat::V4
+        {
+            return Ok(None);
+        }
+        Ok(Some(IndexBuild {
+            computed: virtual_columns(catalog, &extended)?,
+            index: new.clone().into_index(TreeId(0)),
+            table: extended,
+        }))
+    }
+
+    /// Whether the statement, bound again, still has the same columns and expressions.
+    pub fn is_for(&self, new: &NewIndex) -> bool {
+        let own = self.table.columns.iter().rev().take(new.hidden.len());
+        self.index.columns == new.columns
+            && own.zip(new.hidden.iter().rev()).all(|(a, b)| a.generated == b.generated)
+    }
+
+    /// Errors: 23505 if rows of the later snapshot share a unique key; 54000; what the expressions raise.
+    pub async fn catch_up(&self, step: &CatchUp<'_>) -> Result<()> {
+        // All old entries go first, since a unique key may have passed from one row to another.
+        if let Some(from) = step.from {
+            self.pass(step, from, Some(step.to), false).await?;
+        }
+        self.pass(step, step.to, step.from, true).await
+    }
+
+    /// Adds or removes the entries that the rows of `source` have, and those of `other` have not.
+    async fn pass(
+        &self,
+        step: &CatchUp<'_>,
+        source: &dyn Transaction,
+        other: Option<&dyn Transaction>,
+        adds: bool,
+    ) -> Result<()> {
+        if let Some(keys) = step.keys {
+            for key in keys {
+                if let Some(row) =
+                    kv::value_of(step.cx, source, self.table.tree, key, ReadMode::Snapshot).await?
+                {
+                    self.apply(step, &[(key.clone(), row)], other, adds).await?;
+                }
+            }
+            return Ok(());
+        }
+        let (mut scan, mut has_more) =
+            (source.scan(self.table.tree, KeyRange::all(), ReadMode::Snapshot, false)?, true);
+        while has_more {
+            let mut rows = CopiedRows::default();
+            has_more = scan.next_batch(step.cx, &mut rows).await?;
+            self.apply(step, &rows.0, other, adds).await?;
+        }
+        Ok(())
+    }
+
+    async fn apply(
+        &self,
+        step: &CatchUp<'_>,
+        rows: &[(Vec<u8>, Vec<u8>)],
+        other: Option<&dyn Transaction>,
+        adds: bool,
+    ) -> Result<()> {
+        let (CatchUp { cx, writer, governor, .. }, tree) = (*step, self.index.tree);
+        for ((key, bytes), row) in rows.iter().zip(self.decode(rows.iter().map(|it| &it.1), governor)?) {
+            cx.charge(bytes.len() + 128).await?;
+            let (entry, is_unique) = self.entry(&row, key)?;
+            if let Some(other) = other
+                && let Some(version) =
+                    kv::value_of(cx, other, self.table.tree, key, ReadMode::Snapshot).await?
+                && (version == *bytes
+                    || self.entry(&self.decode([&version].into_iter(), governor)?[0], key)?.0 == entry)
+            {
+                continue;
+            }
+            match adds {
+                _ if entry.is_empty() => {}
+                false => writer.delete(tree, &entry)?,
+                true if is_unique
+                    && kv::value_of(cx, writer, tree, &entry, ReadMode::Current).await?.is_some() =>
+                {
+                    return Err(duplicated(&self.table, &self.index, &row, Default::default()));
+                }
+                true => writer.put(tree, &entry, key)?,
+            }
+        }
+        if writer.needs_spill_or_escalation() { writer.spill_writes(cx).await } else { Ok(()) }
+    }
+
+    fn decode<'r>(
+        &self,
+        rows: impl Iterator<Item = &'r Vec<u8>>,
+        governor: &Governor,
+    ) -> Result<Vec<Vec<Datum>>> {
+        let (layout, old) = (encode::layout(&self.table), OldRows::of(&self.table));
+        let mut rows = rows.map(|it| old.decode(&layout, it)).collect::<Result<Vec<_>>>()?;
+        self.computed.fill(&mut rows, governor).map(|()| rows)
+    }
+
+    fn entry(&self, row: &[Datum], key: &[u8]) -> Result<Entry> {
+        let mut entry = Vec::new();
+        encode::index_key(&self.table, &self.index, row, key, &mut entry).map(|is_unique| (entry, is_unique))
+    }
+}
+
+/// Takes the lock that every change of the catalog needs. Errors: those of locks.
+pub async fn lock_catalog(cx: &Cx, txn: &dyn Transaction) -> Result<()> {
+    txn.lock(cx, STATE, STATE_KEY, RowLock::Update, Wait::Block).await.map(drop)
+}
+
+/// Takes an id for a tree, and records it as unfinished. It is safe from [`drop_abandoned`] for as long as `owner` lasts.
+pub async fn reserve_tree(
+    cx: &Cx,
+    context: &ExecContext,
+    catalog: &Catalog,
+    owner: &dyn Transaction,
+) -> Result<TreeId> {
+    let mut change = Change::begin(cx, context, catalog).await?;
+    let tree = TreeId(change.next_id()?);
+    owner.lock(cx, tree, &[], RowLock::Update, Wait::Block).await?;
+    change.txn.put(STATE, &unfinished_key(tree), &[])?;
+    change.finish().map(|_| tree)
+}
+
+/// Whether a reserved tree is neither published nor dropped.
+pub async fn is_unfinished(cx: &Cx, txn: &dyn Transaction, tree: TreeId) -> Result<bool> {
+    Ok(kv::value_of(cx, txn, STATE, &unfinished_key(tree), ReadMode::Current).await?.is_some())
+}
+
+/// Drops the trees of builds that failed or were cut off.
+pub async fn drop_abandoned(cx: &Cx, txn: &dyn Transaction) -> Result<()> {
+    for (key, _) in kv::rows_of(cx, txn, STATE, KeyRange::prefix(&[UNFINISHED]), ReadMode::Current).await? {
+        let Ok(tree) = key[1..].try_into().map(u32::from_be_bytes).map(TreeId) else { continue };
+        if txn.try_lock(tree, &[], RowLock::Update)? && is_unfinished(cx, txn, tree).await? {
+            txn.drop_tree(tree)?;
+            txn.delete(STATE, &key)?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn unfinished_key(tree: TreeId) -> Vec<u8> {
+    [&[UNFINISHED][..], &tree.0.to_be_bytes()].concat()
+}
