@@ -713,6 +713,7 @@ mod tests {
         }
         connection.run("commit").unwrap();
         assert_eq!(point(&connection, &select, &params[..1]), Some(0));
+        connection.run("insert into t values (5, 5); analyze").unwrap();
         let other = connection.prepare("select a from t where a = $1").unwrap();
         assert_eq!(
             point(&connection, &other, &params[1..]),

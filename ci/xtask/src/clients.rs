@@ -27,6 +27,22 @@ const MODULE_TESTS: [&str; 5] = [
     "py/tests/sqlalchemy_suite",
 ];
 
+/// How many generated statements may read far more rows than in PostgreSQL. It is lowered with the count, never raised.
+const ROWS_READ_FINDINGS_MAX: &str = "500";
+
+/// The programs that compare Orrery with PostgreSQL. They import each other.
+const COMPARISONS: &[&str] = &[
+    "bench/server.py",
+    "bench/engines.py",
+    "bench/statements.py",
+    "bench/online_index.py",
+    "bench/tpcc.py",
+    "bench/tpcc_schema.py",
+    "bench/ycsb.py",
+    "tests/plans_on_postgres.py",
+    "tests/plan_generator",
+];
+
 /// Debian's packages, each with a file that says it is there.
 const PACKAGES: &[(&str, &str)] = &[
     ("default-jdk-headless", "/usr/bin/javac"),
@@ -43,7 +59,7 @@ pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
     }
     let (python, node) = (python_environment()?, npm::install(NODE_TESTS, "node-clients")?);
     let module = |name: &str| program(&python.to_string_lossy()).args(["-B", "-m", name]);
-    for path in [TESTS, "bench/server.py", "bench/cluster.py", "bench/python/scans.py"]
+    for path in [TESTS, "bench/cluster.py", "bench/python/scans.py"]
         .into_iter()
         .filter(|path| Path::new(path).exists())
     {
@@ -51,6 +67,12 @@ pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         let cache = target_folder().join("bindings/mypy");
         module("mypy").args(["--config-file", LINT_CONFIG, path]).env("MYPY_CACHE_DIR", cache).run()?;
     }
+    module("ruff").args(["check", "--no-cache", "--config", LINT_CONFIG]).args(COMPARISONS).run()?;
+    module("mypy")
+        .args(["--config-file", LINT_CONFIG])
+        .args(COMPARISONS)
+        .env("MYPY_CACHE_DIR", target_folder().join("bindings/mypy"))
+        .run()?;
     module("ruff")
         .args(["check", "--no-cache", "--config", LINT_CONFIG])
         .args(MODULE_SOURCES)
@@ -69,6 +91,26 @@ pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
     };
     let tests = module("pytest").args(arguments).folder(TESTS).env("ORRERY", server()?);
     tests.env("CHROMIUM", chromium).env("NODE_MODULES", node.join("node_modules")).run()
+}
+
+/// Compares the answers and the rows read of generated statements with PostgreSQL's.
+pub fn compare_plans(orrery: &Path) -> Result<Outcome, Failure> {
+    if let skipped @ Outcome::Skipped(_) = install_packages()? {
+        return Ok(skipped);
+    }
+    program(&python_environment()?.to_string_lossy())
+        .args([
+            "-B",
+            "tests/plans_on_postgres.py",
+            "--brief",
+            "--seeds",
+            "20",
+            "--tolerate",
+            ROWS_READ_FINDINGS_MAX,
+            "--orrery",
+            &orrery.to_string_lossy(),
+        ])
+        .run()
 }
 
 /// The program that `ORRERY` names, or the one of the other tests.

@@ -178,6 +178,7 @@ injected_bugs! {
     ReleaseLocksBeforeInstall = "release row locks before the commit is installed",
     FallbackKeepsWrites = "the row executor leaves its writes when it gives a statement up",
     PublishIndexEarly = "publish an index that was built online without its last catch-up",
+    SkipSchemaRerun = "keep a schema change although another committed before it had its locks",
     IgnorePageChecksum = "accept a page whose checksum differs from its pointer's",
     IgnoreIndexOnDelete = "leave the index entries of a deleted row",
     StaleFilter = "skip adding a key to the memtable's filter",

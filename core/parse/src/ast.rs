@@ -186,6 +186,7 @@ pub enum Statement {
     Analyze(Vec<(Name, Vec<Name>)>),
     /// VACUUM: all tables when none is named.
     Vacuum {
+        full: bool,
         /// ANALYZE too.
         analyze: bool,
         tables: Vec<Name>,

@@ -156,8 +156,7 @@ impl Parser<'_> {
         }
     }
 
-    /// What follows VACUUM. There is nothing to reclaim (a checkpoint keeps what somebody may read, and nothing else), so
-    /// only ANALYZE is of meaning.
+    /// What follows VACUUM. Checkpoints reclaim dead rows, so only FULL and ANALYZE have an effect.
     pub(super) fn vacuum(&mut self) -> Result<Statement> {
         const OPTIONS: [&str; 10] = [
             "analyze",
@@ -171,8 +170,10 @@ impl Parser<'_> {
             "truncate",
             "verbose",
         ];
-        let mut analyze = self.maintenance_options("VACUUM", &OPTIONS)?.iter().any(|it| it == "analyze");
-        for word in ["full", "freeze", "verbose"] {
+        let options = self.maintenance_options("VACUUM", &OPTIONS)?;
+        let mut analyze = options.iter().any(|it| it == "analyze");
+        let full = self.accept("full")? || options.iter().any(|it| it == "full");
+        for word in ["freeze", "verbose"] {
             self.accept(word)?;
         }
         analyze |= self.accept("analyze")? || self.accept("analyse")?;
@@ -184,7 +185,7 @@ impl Parser<'_> {
         if self.is_punct(b'(')? {
             return self.refuse("VACUUM of single columns");
         }
-        Ok(Statement::Vacuum { analyze, tables })
+        Ok(Statement::Vacuum { analyze, full, tables })
     }
 
     /// Options in parentheses, if there are any; returns those that are not switched off. Errors: 42601 for one that is not `known`.

@@ -90,7 +90,7 @@ fn catalog() -> Catalog {
         table(1010, "mid", 10_000, &mid, &[("mid_big", &[1])]),
         table(1020, "small", 10, &small, &[]),
     ] {
-        catalog.tables.insert(table.name.clone(), Arc::new(table));
+        catalog.insert_table(table);
     }
     catalog
 }

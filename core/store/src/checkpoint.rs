@@ -127,6 +127,19 @@ impl Store {
         self.write_both_generations(cx, false).await
     }
 
+    /// One round of VACUUM FULL: cuts the unused end off the data file, and moves the last pages into its holes, for the next round to cut.
+    /// Returns the file's length in units. Errors: as [`Store::checkpoint`].
+    pub async fn vacuum(self: &Arc<Self>, cx: &Cx) -> Result<u64> {
+        let _guard = self.checkpointing.enter().await;
+        self.refuse_if_closed()?;
+        self.pages.forget_demand();
+        self.checkpoint_alone(cx, CheckpointReason::Requested).await?;
+        self.write_both_generations(cx, false).await?;
+        self.pages.forget_demand();
+        self.shrink(cx).await?;
+        Ok(self.pages.file_unit_count())
+    }
+
     /// Freezes the active memtable; says what the superblock will say.
     pub(crate) fn freeze_for_checkpoint(&self) -> (Vec<Arc<Layer>>, StoreState) {
         let _installing = lock(&self.install);

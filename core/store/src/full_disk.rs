@@ -33,6 +33,8 @@ use std::sync::atomic::Ordering;
 const FIRST_PART_ENTRIES: u64 = 4096;
 /// Bytes of log that are admitted at a time while there is little in the layers.
 const ADMITTED_BYTES_FIRST: u64 = 128 << 10;
+/// The same at most: the data file grows by four times as much.
+const ADMITTED_BYTES_MAX: u64 = 4 << 20;
 /// Bytes of log that are admitted at a time at least, where there is that much of it.
 const ADMITTED_BYTES_MIN: u64 = 64 << 10;
 
@@ -162,7 +164,7 @@ impl Store {
         let page_bytes = unfolded.page_bytes(self.pages.page_unit_bytes() as u64);
         let least = growth.bytes.max(ADMITTED_BYTES_MIN.min(space));
         // Not far ahead of its use: the data file need not grow for it long before.
-        let step = (unfolded.bytes / 4).max(ADMITTED_BYTES_FIRST).min(space);
+        let step = (unfolded.bytes / 4).clamp(ADMITTED_BYTES_FIRST, ADMITTED_BYTES_MAX).min(space);
         for admitted in [step.max(least), least] {
             // What will be written is not known: values that just do not fit into leaves take four times their bytes.
             let reserved = self.pages.reserve(cx, page_bytes + 4 * admitted).await;

@@ -10,6 +10,7 @@ mod dependencies;
 mod format;
 mod functions;
 mod inheritance;
+mod lookups;
 mod memo;
 mod statistics;
 pub mod trees;
@@ -63,6 +64,8 @@ pub struct Catalog {
     pub comments: SharedMap<Commented, String>,
     /// How many tables inherit from one, by its id.
     pub child_counts: SharedMap<u32, u32>,
+    /// Kept by [`Catalog::insert_table`] and its like.
+    pub lookups: lookups::Lookups,
     /// The next free tree id and object id.
     pub next_tree: u32,
     /// What the names of the session's temporary tables begin with, in the view of a session that has some: see
@@ -634,21 +637,11 @@ impl Catalog {
         self.views.get(name)
     }
 
-    /// The user's sequence of this name.
-    pub fn sequence(&self, name: &str) -> Option<&Sequence> {
-        self.sequences.values().find(|it| it.name.as_deref() == Some(name))
-    }
-
     /// The stored name of a table, a view or a sequence.
     pub fn relation_name(&self, id: u32) -> Option<&str> {
         let table = self.table_by_id(id).map(|it| it.name.as_str());
         let view = || self.views.values().find(|it| it.id == id).map(|it| it.name.as_str());
         table.or_else(view).or_else(|| self.sequences.get(&id)?.name.as_deref())
-    }
-
-    /// The table with this id.
-    pub fn table_by_id(&self, id: u32) -> Option<&Arc<Table>> {
-        self.tables.values().find(|table| table.id.0 == id)
     }
 
     /// Whether a table, a view, an index or a sequence has this name: they share one space.
@@ -683,12 +676,6 @@ impl Catalog {
     /// The user's type of this name.
     pub fn user_type(&self, name: &str) -> Option<&Arc<UserType>> {
         self.types.values().find(|it| it.name == name)
-    }
-
-    /// Whether an index or a primary key constraint has this name.
-    pub fn has_index_named(&self, name: &str) -> bool {
-        self.index_owner.contains_key(name)
-            || self.tables.values().any(|table| table.primary_key_name.as_deref() == Some(name))
     }
 }
 

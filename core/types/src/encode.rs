@@ -16,7 +16,10 @@ use crate::json;
 use crate::key::{KeyReader, KeyWriter};
 use crate::text;
 use crate::value_ref::ValueRef;
+use orrery_base::SqlState;
+use orrery_base::error::Subject;
 use orrery_base::kv::RowRef;
+use orrery_base::limits::KEY_BYTES_MAX;
 use orrery_base::prefetch::Ahead;
 use orrery_base::{Error, Result, TreeId};
 
@@ -224,6 +227,14 @@ pub fn entry_key(
     let is_unique = index.is_always_unique() && !has_null;
     if !is_unique {
         key.extend_from_slice(primary_key);
+    }
+    if key.len() > KEY_BYTES_MAX {
+        let name = crate::names::last(&index.name);
+        let detail =
+            format!("the entry of index \"{name}\" has {} bytes; the limit is {KEY_BYTES_MAX}", key.len());
+        return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "key is too long")
+            .with_detail(detail)
+            .about(Subject::Constraint, name));
     }
     Ok(is_unique)
 }

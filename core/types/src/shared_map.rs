@@ -94,6 +94,27 @@ impl<K: Ord, V> SharedMap<K, V> {
         Some(&self.chunks[chunk][place].1)
     }
 
+    /// The pairs whose keys are not below this one.
+    pub fn iter_from(&self, key: &K) -> impl Iterator<Item = &(K, V)> + use<'_, K, V> {
+        let (chunk, Ok(place) | Err(place)) = self.find(key);
+        self.chunks[chunk..].iter().flat_map(|chunk| chunk.iter()).skip(place)
+    }
+
+    /// The pairs that `other` lacks or has with another value. Chunks that both share are skipped.
+    pub fn difference<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a (K, V)>
+    where
+        V: PartialEq,
+    {
+        let is_shared = |chunk: &Chunk<K, V>| {
+            other.chunks.get(other.find(&chunk[0].0).0).is_some_and(|it| Arc::ptr_eq(it, chunk))
+        };
+        self.chunks
+            .iter()
+            .filter(move |it| !is_shared(it))
+            .flat_map(|chunk| chunk.iter())
+            .filter(|it| other.get(&it.0) != Some(&it.1))
+    }
+
     /// Whether the key is there.
     pub fn contains_key<Q: Ord + ?Sized>(&self, key: &Q) -> bool
     where

@@ -36,9 +36,11 @@ pub async fn run(cx: Cx, shared: Arc<Shared>, mut rng: Rng, pause_max: u64) {
     let session = shared.db.as_ref().expect("the run has an engine").session();
     while !shared.stop_checkpoints.load(Ordering::Relaxed) {
         kv::pause(&cx, rng.range(1..pause_max)).await;
-        let outcome = match rng.chance(1, 3) {
-            true => draw(&cx, &shared, &session).await,
-            false => define(&cx, &shared, &session, &mut rng).await,
+        let outcome = match rng.below(4) {
+            0 if rng.chance(1, 8) => execute(&cx, &session, "VACUUM FULL").await.map(drop),
+            0 => draw(&cx, &shared, &session).await,
+            1 => define_spare(&cx, &session, &mut rng, pause_max).await,
+            _ => define(&cx, &shared, &session, &mut rng).await,
         };
         // Two may find at once that there is no such index; one of them is told later that there is, as in PostgreSQL.
         if let Err(error) = outcome
@@ -71,6 +73,24 @@ async fn define(cx: &Cx, shared: &Shared, session: &Session, rng: &mut Rng) -> R
     let outcome = execute(cx, session, &change).await;
     execute(cx, session, if rng.chance(1, 2) { "COMMIT" } else { "ROLLBACK" }).await?;
     outcome.map(drop)
+}
+
+/// Creates or drops a table or a view that no traffic uses, and stays open for a while, so that others meet the change.
+async fn define_spare(cx: &Cx, session: &Session, rng: &mut Rng, pause_max: u64) -> Result<()> {
+    let changes = [
+        "CREATE TABLE spare (a int PRIMARY KEY)",
+        "CREATE OR REPLACE VIEW on_spare AS SELECT a FROM spare",
+        "DROP TABLE spare CASCADE",
+    ];
+    execute(cx, session, "BEGIN").await?;
+    let outcome = execute(cx, session, changes[rng.below(3) as usize]).await;
+    if outcome.is_ok() {
+        kv::pause(cx, rng.range(1..4 * pause_max)).await;
+    }
+    execute(cx, session, "COMMIT").await?;
+    outcome
+        .map(drop)
+        .or_else(|error| if error.code() == SqlState::UNDEFINED_TABLE { Ok(()) } else { Err(error) })
 }
 
 async fn draw(cx: &Cx, shared: &Shared, session: &Session) -> Result<()> {

@@ -20,6 +20,8 @@ use orrery_base::{Cx, Error, Result, Timestamp, TreeId};
 use orrery_engine::{Database, Execution};
 use orrery_sql::ddl;
 use orrery_store::TxnOptions;
+use orrery_types::catalog::Catalog;
+use orrery_types::catalog::trees::{TABLES, VIEWS};
 use orrery_types::catalog::{Index, Table};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
@@ -154,28 +156,44 @@ pub async fn read_all(cx: &Cx, db: &Database, mix: &Mix) -> Result<Contents> {
     let txn = db.store().begin(TxnOptions { isolation: Isolation::RepeatableRead, read_only: true })?;
     txn.begin_statement()?;
     let catalog = ddl::load_catalog(cx, &*txn).await?;
+    check_catalog(cx, &*txn, &catalog).await?;
     let mut contents = Contents { state: State::new(), previous: vec![], snapshot: txn.snapshot_timestamp() };
     for number in 0..mix.tree_count {
         let table = catalog.table(&format!("t{number}"));
         let table = table.ok_or_else(|| Error::internal(format!("table t{number} is not in the catalog")))?;
-        read_table(cx, &*txn, table, table_id(number), mix, &mut contents).await?;
+        read_table(cx, &*txn, &catalog, table, table_id(number), mix, &mut contents).await?;
     }
     txn.rollback();
     Ok(contents)
 }
 
+/// What concurrent schema changes would break without their locks.
+async fn check_catalog(cx: &Cx, txn: &dyn Transaction, catalog: &Catalog) -> Result<()> {
+    if scan(cx, txn, TABLES).await?.len() != catalog.tables.len()
+        || scan(cx, txn, VIEWS).await?.len() != catalog.views.len()
+    {
+        return Err(Error::internal("two relations have one name"));
+    }
+    match catalog.dependencies().into_iter().find(|it| catalog.object(it.on.object()).is_none()) {
+        Some(lost) => Err(Error::internal(format!("a dependency on what is gone: {lost:?}"))),
+        None => Ok(()),
+    }
+}
+
 async fn read_table(
     cx: &Cx,
     txn: &dyn Transaction,
+    catalog: &Catalog,
     table: &Table,
     id: TreeId,
     mix: &Mix,
     contents: &mut Contents,
 ) -> Result<()> {
     let (layout, old) = (encode::layout(table), encode::OldRows::of(table));
+    let computed = ddl::virtual_columns(catalog, table)?;
     let mut entries: Vec<BTreeMap<Vec<u8>, Vec<u8>>> = vec![BTreeMap::new(); table.indexes.len()];
     for (row_key, bytes) in scan(cx, txn, table.tree).await? {
-        let datums = old.decode(&layout, &bytes)?;
+        let datums = computed.complete(old.decode(&layout, &bytes)?)?;
         // Columns that were added come last.
         let row = Row::of(&datums[..COLUMNS.split(',').count()], mix)
             .map_err(|what| Error::internal(format!("{}: {what}", table.name)))?;

@@ -26,6 +26,10 @@ pub const SLICES: &[Step] = &[
     Step::optional("chaos-long", chaos_at_length),
     Step::optional("corpora", || given(&[Need::Shared("corpora/postgres")], corpora)),
     Step::required("differential", differential),
+    Step::optional("plans", || {
+        Checked::build("orrery-cli", &[])?;
+        crate::clients::compare_plans(&target_folder().join("checked/orrery"))
+    }),
     Step::optional("tpch-large", || ignored(&[Need::Shared("corpora/tpch")], &["at_a_tenth_and_at_one"])),
     Step::optional("flights-year", || {
         ignored(&[Need::Flights, Need::PythonSqlite], &["the_whole_year", "all_flights"])

@@ -25,6 +25,7 @@ pub(crate) struct SchemaCache {
     epoch: AtomicU64,
     in_flight: AtomicU64,
     cached: Mutex<Option<Cached>>,
+    ids: Arc<ddl::IdAllocator>,
     /// The server whose roles are laid over each catalog.
     pub(crate) roles: OnceLock<Arc<dyn RoleServer>>,
 }
@@ -145,6 +146,12 @@ impl ChangeInFlight {
             }),
         };
         cache.offer(before + 2, at, &catalog);
+    }
+}
+
+impl DatabaseState {
+    pub(crate) fn ddl_host(&self) -> ddl::DdlHost {
+        ddl::DdlHost { newest_format: self.newest_format(), ids: self.schema.ids.clone() }
     }
 }
 

@@ -215,10 +215,11 @@ pub(crate) async fn commit(
     txn: &Arc<Txn>,
     own: &OwnCatalog,
 ) -> Result<Timestamp> {
-    if own.changed
-        && let Some(commit) = db.commit_roles(txn, own).inspect_err(|_| txn.rollback())?
-    {
-        return commit.await.inspect_err(|_| txn.rollback());
+    if own.changed {
+        Box::pin(orrery_sql::ddl::prepare_commit(cx, &**txn)).await.inspect_err(|_| txn.rollback())?;
+        if let Some(commit) = db.commit_roles(txn, own).inspect_err(|_| txn.rollback())? {
+            return commit.await.inspect_err(|_| txn.rollback());
+        }
     }
     let change: Option<ChangeInFlight> = own.changed.then(|| db.schema.begin_change());
     let outcome = txn.commit(cx).await;

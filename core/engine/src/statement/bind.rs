@@ -172,13 +172,26 @@ async fn lock_tables(cx: &Cx, txn: &Arc<Txn>, bound: &Bound) -> Result<bool> {
         }
         return Ok(false);
     }
-    for (table, mode) in table_locks(bound) {
+    for (table, mode) in table_locks(bound).into_iter().chain(index_locks(txn, bound)) {
         if !txn.try_lock_table(table, mode)? {
             txn.lock_table(cx, table, mode, Wait::Block).await?;
             waited = true;
         }
     }
     Ok(waited)
+}
+
+/// An automatic index is dropped beside readers, except SERIALIZABLE ones, whose conflicts would be lost with it (SSI5).
+#[inline]
+pub(crate) fn index_locks(txn: &Txn, bound: &Bound) -> Vec<(TreeId, TableLock)> {
+    if txn.isolation() != Isolation::Serializable {
+        return Vec::new();
+    }
+    let indexes = own_tables_of(bound).1.into_iter().flat_map(|table| &table.indexes);
+    indexes
+        .filter(|it| orrery_sql::candidates::is_own(it))
+        .map(|it| (it.tree, TableLock::AccessShare))
+        .collect()
 }
 
 pub(crate) fn table_locks(bound: &Bound) -> Vec<(TreeId, TableLock)> {
@@ -272,7 +285,7 @@ fn sequences_of(bound: &Bound) -> Vec<u32> {
 }
 
 /// Whether no schema change has committed or begun to commit since `catalog` was current.
-fn is_newest(db: &DatabaseState, own: &OwnCatalog, catalog: &Arc<Catalog>) -> bool {
+pub(super) fn is_newest(db: &DatabaseState, own: &OwnCatalog, catalog: &Arc<Catalog>) -> bool {
     match own.changed {
         true => own.base_epoch.is_some() && own.base_epoch == db.schema.quiet_epoch(),
         false => db.schema.is_current(catalog),

@@ -19,6 +19,7 @@ use orrery_parse::shift;
 use orrery_sql::bind::{BindSettings, Bound, Control, TableAs};
 use orrery_sql::{analyze, ddl};
 use orrery_types::SqlType;
+use orrery_types::catalog::access::DATABASE;
 use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
 use std::sync::{Arc, LazyLock};
@@ -463,7 +464,7 @@ pub(crate) async fn in_transaction(
         }
         Control::Execute { name, args } => execute(running, name, args, ready).await,
         Control::Analyze(tables) => analyze_tables(running, tables, ready).await,
-        Control::Vacuum { analyze, tables } => vacuum(running, *analyze, tables, ready).await,
+        Control::Vacuum { analyze, full, tables } => vacuum(running, *analyze, *full, tables, ready).await,
         Control::TableAs(create) => table_as(running, create, ready).await,
         Control::SetConstraints { constraints, deferred } => {
             set_constraints(running, constraints.as_deref(), *deferred, ready).await
@@ -510,12 +511,17 @@ pub(crate) fn prepared_with_arguments(
 async fn vacuum(
     running: &mut Running<'_>,
     analyze: bool,
+    full: bool,
     tables: &[Arc<Table>],
     ready: &Ready,
 ) -> Result<Execution> {
     if !running.is_implicit {
         let message = "VACUUM cannot run inside a transaction block";
         return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, message));
+    }
+    // The file belongs to all tables, so it takes the database's owner.
+    if full && ready.catalog.access.owns(ready.catalog.viewer.current, DATABASE) {
+        shrink_file(running).await?;
     }
     if analyze {
         analyze_tables(running, tables, ready).await?;
@@ -544,6 +550,20 @@ async fn table_as(running: &mut Running<'_>, create: &TableAs, ready: &Ready) ->
     }
 }
 
+async fn shrink_file(running: &Running<'_>) -> Result<()> {
+    /// One round frees pages, the next moves others there, and the third cuts.
+    const IDLE_ROUND_COUNT_MAX: u32 = 3;
+    let (mut shortest, mut idle_count) = (u64::MAX, 0);
+    while idle_count < IDLE_ROUND_COUNT_MAX {
+        // The statement's own snapshot would keep the moved pages.
+        running.scope.txn.begin_statement()?;
+        running.cx.check_cancel()?;
+        let length = running.session.db.store.vacuum(running.cx).await?;
+        (shortest, idle_count) = if length < shortest { (length, 0) } else { (shortest, idle_count + 1) };
+    }
+    Ok(())
+}
+
 async fn analyze_tables(
     running: &mut Running<'_>,
     tables: &[Arc<Table>],
@@ -553,7 +573,15 @@ async fn analyze_tables(
     let mut catalog = (*ready.catalog).clone();
     for table in tables {
         let statistics = analyze::analyze(running.cx, &context, &ready.catalog, table).await?;
-        catalog = ddl::set_statistics(running.cx, &context, &catalog, table, statistics).await?;
+        catalog = ddl::set_statistics(
+            running.cx,
+            &context,
+            &catalog,
+            table,
+            statistics.into(),
+            &running.session.db.ddl_host(),
+        )
+        .await?;
     }
     running.scope.own.catalog = Some(Arc::new(catalog));
     running.scope.own.changed = true;

@@ -347,7 +347,10 @@ fn enter_block(
 fn begin_statement(db: &DatabaseState, txn: &Txn, entry: &Entry, plan: &RowPlan) -> Option<()> {
     txn.begin_statement().ok().filter(|()| !(plan.takes_locks() && txn.is_on_follower()))?;
     let locks = entry.locks.get_or_init(|| strongest(bind::table_locks(&entry.planned.bound)));
-    (locks.iter().all(|&(table, mode)| txn.try_lock_table(table, mode) == Ok(true))
+    (locks
+        .iter()
+        .chain(&bind::index_locks(txn, &entry.planned.bound))
+        .all(|&(table, mode)| txn.try_lock_table(table, mode) == Ok(true))
         && db.schema.quiet_epoch() == entry.epoch)
         .then_some(())
 }

@@ -118,9 +118,9 @@ async fn build_and_publish(
         }
         let (since, unlocked) = (*waiting_since.get_or_insert(cx.now()), running.scope.txn.savepoint());
         // Self-tuning has a very short lock timeout, which must not waste a long build.
-        let patience =
+        let timeout_min =
             if running.session.id == INTERNAL_SESSION_ID { 2 * since.saturating_sub(begun) } else { 0 };
-        if try_locks(running, &[(table.id, TableLock::Share)], since, patience).await? {
+        if try_locks(running, &[(table.id, TableLock::Share)], since, timeout_min).await? {
             if progress.watch.backlog() <= BACKLOG_MAX
                 || count == CATCH_UP_COUNT_MAX
                 || cx.now().saturating_sub(since) > LOCK_WAIT_MICROS_MAX
@@ -147,7 +147,8 @@ async fn reserve_tree(running: &Running<'_>, ready: &Ready) -> Result<TreeId> {
     let txn = begin(db)?;
     txn.set_lock_timeout(lock_timeout(running));
     let context = ExecContext { txn: txn.clone(), ..running.context(&ready.catalog, &[], &[])? };
-    let tree = online::reserve_tree(cx, &context, &ready.catalog, &*running.scope.txn).await?;
+    let tree =
+        online::reserve_tree(cx, &context, &ready.catalog, &*running.scope.txn, &db.ddl_host()).await?;
     transaction::commit(db, cx, &txn, &OwnCatalog { changed: true, ..OwnCatalog::default() })
         .await
         .map(|_| tree)
@@ -205,13 +206,13 @@ fn lock_timeout(running: &Running<'_>) -> Option<Micros> {
     Some(running.state.settings.lock_timeout_ms.saturating_mul(1000)).filter(|it| *it > 0)
 }
 
-/// Takes the catalog's lock and these, or none of them and pauses (ONL2). Errors: 55P03 once `lock_timeout` and `patience` have passed since
+/// Takes the catalog's lock and these, or none of them and pauses (ONL2). Errors: 55P03 once `lock_timeout` and `timeout_min` have passed since
 /// the first request; 57014.
 async fn try_locks(
     running: &Running<'_>,
     locks: &[(TreeId, TableLock)],
     since: Micros,
-    patience: Micros,
+    timeout_min: Micros,
 ) -> Result<bool> {
     let (cx, txn) = (running.cx, &*running.scope.txn);
     let (start, wait) = (
@@ -221,7 +222,7 @@ async fn try_locks(
     txn.set_lock_timeout(Some(wait));
     // The shortest timeout makes it the victim of any deadlock.
     txn.set_deadlock_timeout(1);
-    let mut outcome = online::lock_catalog(cx, txn).await;
+    let mut outcome = online::lock_catalog(cx, txn, locks.iter().map(|it| it.0).collect()).await;
     for &(table, mode) in locks {
         if outcome.is_ok() {
             outcome = txn.lock_table(cx, table, mode, Wait::Block).await.map(drop);
@@ -231,7 +232,8 @@ async fn try_locks(
     let Err(error) = outcome else { return Ok(true) };
     txn.rollback_to(start);
     let is_busy = matches!(error.code(), SqlState::LOCK_NOT_AVAILABLE | SqlState::DEADLOCK_DETECTED);
-    if !is_busy || lock_timeout(running).is_some_and(|it| cx.now().saturating_sub(since) >= it.max(patience))
+    if !is_busy
+        || lock_timeout(running).is_some_and(|it| cx.now().saturating_sub(since) >= it.max(timeout_min))
     {
         return Err(error);
     }

@@ -11,6 +11,7 @@ use crate::state::settings::Settings;
 use crate::state::transaction::{OwnCatalog, Scope};
 use crate::statement::bind::written_tables;
 use orrery_base::kv::Isolation;
+use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Error, Result};
 use orrery_parse::ast::{AccessStatement, SetValue, StoredSetting};
 use orrery_sql::bind::{Bound, Control, Run, refuse_old_rights};
@@ -27,7 +28,7 @@ pub(crate) async fn current(
     scope: &Scope,
     then: &Arc<Catalog>,
 ) -> Result<Arc<Catalog>> {
-    // A transaction that changed the schema holds the lock that keeps others from changing it, but for the server's roles.
+    // A transaction that changed the schema has the newest catalog (DDL3), but for the server's roles.
     if scope.own.changed {
         return Ok(scope.view.of(&then.followed().map_or_else(|| then.clone(), Arc::new)));
     }
@@ -171,9 +172,19 @@ pub(crate) async fn newest_catalog(
     cx: &Cx,
     state: &mut SessionState,
 ) -> Result<Arc<Catalog>> {
-    let own = state.explicit.as_ref().filter(|it| it.own.changed).and_then(|it| it.own.catalog.clone());
-    let catalog = match own {
-        Some(own) => own.followed().map_or(own, Arc::new),
+    let block = state.explicit.as_ref().filter(|it| it.own.changed);
+    let catalog = match block.and_then(|it| Some((it, it.own.catalog.clone()?, it.txn.clone()?))) {
+        Some((block, own, txn))
+            if !block.failed
+                && txn.isolation() == Isolation::ReadCommitted
+                && !super::bind::is_newest(&session.db, &block.own, &own) =>
+        {
+            txn.begin_statement()?;
+            Arc::new(
+                session.db.schema.with_roles(orrery_sql::ddl::load_catalog(cx, &*txn).await?, Some(&own)),
+            )
+        }
+        Some((_, own, _)) => own.followed().map_or(own, Arc::new),
         None => catalog_cache::newest(&session.db, cx).await?,
     };
     Ok(state.view(&session.db).of(&catalog))

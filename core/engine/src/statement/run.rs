@@ -664,8 +664,7 @@ impl Running<'_> {
         for table in ddl.changed_tables() {
             self.scope.txn.redefine(table.tree);
         }
-        let newest = self.session.db.newest_format();
-        let catalog = ddl::execute(self.cx, &context, catalog, ddl.clone(), newest).await?;
+        let catalog = ddl::execute(self.cx, &context, catalog, ddl, &self.session.db.ddl_host()).await?;
         if let (Ddl::Access { .. }, Some(keeper), Some(served)) =
             (ddl, self.session.db.server.roles.get(), &catalog.access.served)
         {

@@ -83,7 +83,7 @@ pub(crate) async fn drop_orphans(
         if let Ok(catalog) = &dropped
             && let Some(ddl) = drop(catalog, &|name| is_orphan(db, name))
         {
-            dropped = ddl::execute(cx, &context, &Arc::new(catalog.clone()), ddl, db.newest_format()).await;
+            dropped = ddl::execute(cx, &context, catalog, &ddl, &db.ddl_host()).await;
         }
     }
     match dropped {

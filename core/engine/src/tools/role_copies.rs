@@ -8,6 +8,7 @@ use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::state::transaction;
 use crate::statement::bind;
 use crate::statement::run::Running;
+use orrery_base::SqlState;
 use orrery_base::kv::{self, Isolation, ReadMode, RowLock, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{Cx, Result};
@@ -73,7 +74,15 @@ async fn copy(db: &Arc<DatabaseState>, cx: &Cx, first_mark: Option<Vec<u8>>) -> 
         let ddl = Ddl::Access { statement, tables: Vec::new(), notices: Vec::new() };
         let (state, scope) = (&mut state, &mut scope);
         let mut running = Running { session: &session, cx, state, scope, deadline: None, is_implicit: true };
-        running.change_schema(&ddl, &catalog).await?;
+        running.scope.txn.set_lock_timeout(Some(1));
+        match running.change_schema(&ddl, &catalog).await {
+            Err(error)
+                if matches!(error.code(), SqlState::LOCK_NOT_AVAILABLE | SqlState::DEADLOCK_DETECTED) =>
+            {
+                return Ok(false);
+            }
+            outcome => outcome?,
+        }
     }
     transaction::commit(db, cx, &scope.txn, &scope.own).await.map(|_| true)
 }

@@ -9,6 +9,8 @@ use crate::state::transaction::Scope;
 use crate::state::tuning_hooks::{
     BindOutput, CommandOutput, Guided, Profile, Stamp, TableIndex, TuningHooks, Watch,
 };
+use orrery_base::SqlState;
+use orrery_base::error::Subject;
 use orrery_base::time::Micros;
 use orrery_base::{BoxFuture, Cx, Error, Result};
 use orrery_parse::ast::TuningCommand;
@@ -64,7 +66,9 @@ impl TuningHooks for Tuner {
     }
 
     fn blocking_indexes<'a>(&self, error: &Error, bound: &'a Bound) -> Vec<TableIndex<'a>> {
-        if error.message() == orrery_store::KEY_TOO_LONG { own_indexes::suspects(bound) } else { Vec::new() }
+        let index =
+            error.subject(Subject::Constraint).filter(|_| error.code() == SqlState::PROGRAM_LIMIT_EXCEEDED);
+        index.map(|name| own_indexes::named(bound, name)).unwrap_or_default()
     }
 
     fn record_dropped_indexes(&self, catalog: &Catalog, indexes: &[TableIndex<'_>], now: Micros) {

@@ -156,17 +156,11 @@ fn span(seconds: u64) -> String {
     format!("{} {unit}", seconds / size)
 }
 
-/// The automatic indexes with variable-length keys on the tables that a statement writes.
-pub(super) fn suspects(bound: &Bound) -> Vec<TableIndex<'_>> {
-    let is_variable = |table: &Table, index: &Index| {
-        index
-            .columns
-            .iter()
-            .any(|it| orrery_types::encode::physical_type(table.columns[it.ordinal].ty).width().is_none())
-    };
+/// The automatic indexes of this name on the tables that a statement writes.
+pub(super) fn named<'a>(bound: &'a Bound, name: &str) -> Vec<TableIndex<'a>> {
     let mut tables = if matches!(bound, Bound::Ddl(_)) { Vec::new() } else { written_tables(bound) };
     tables.sort_by_key(|it| it.id);
     tables.dedup_by_key(|it| it.id);
     let all = tables.into_iter().flat_map(|table| table.indexes.iter().map(move |index| (table, index)));
-    all.filter(|(table, index)| is_own(index) && is_variable(table, index)).collect()
+    all.filter(|(_, index)| is_own(index) && names::last(&index.name) == name).collect()
 }

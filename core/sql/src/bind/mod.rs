@@ -181,8 +181,10 @@ pub enum Control {
     Explain { options: ast::ExplainOptions, statement: Arc<Parsed> },
     /// ANALYZE: all tables when none is named.
     Analyze(Vec<Arc<Table>>),
-    /// VACUUM: there is nothing to reclaim.
+    /// VACUUM
     Vacuum {
+        /// The data file is made as short as it can be.
+        full: bool,
         /// ANALYZE too.
         analyze: bool,
         tables: Vec<Arc<Table>>,

@@ -258,10 +258,10 @@ fn bind_utility(binder: &mut Binder<'_>, parsed: &Parsed, statement: &ast::State
         ast::Statement::Analyze(names) => {
             control(Control::Analyze(alter::analyzed_tables(binder.names(), names)?))
         }
-        ast::Statement::Vacuum { analyze, tables: names } => {
+        ast::Statement::Vacuum { analyze, full, tables: names } => {
             let named = alter::with_all_descendants(binder.names(), names)?;
             let tables = if names.is_empty() { all_tables(binder.catalog) } else { named };
-            control(Control::Vacuum { analyze: *analyze, tables })
+            control(Control::Vacuum { analyze: *analyze, full: *full, tables })
         }
         ast::Statement::CreateTableAs(create) => {
             binder.shared.with.allows_changes = false;

@@ -83,10 +83,7 @@ pub(crate) fn catalog() -> Catalog {
     );
     let w = table(1020, "w", vec![column("x", SqlType::Int4)], vec![]);
     for table in [t, u, w] {
-        for index in &table.indexes {
-            catalog.index_owner.insert(index.name.clone(), table.name.clone());
-        }
-        catalog.tables.insert(table.name.clone(), Arc::new(table));
+        catalog.insert_table(table);
     }
     for id in [1900, 1901] {
         catalog.sequences.insert(id, Sequence::new(id, 1, 1, 32));

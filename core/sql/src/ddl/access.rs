@@ -5,19 +5,21 @@
 //! privileges on databases go into the transaction's change of the server's list, and the file gets copies.
 
 use super::alter::At;
-use super::apply::Change;
+use super::change::Change;
 use super::codec;
+use super::drop::has_object;
+use super::locks::CatalogWriter;
 use crate::bind::Edit;
 use orrery_base::kv::Transaction;
 use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_parse::ast::{AccessStatement, AlterAction};
 use orrery_types::catalog::Table;
+use orrery_types::catalog::access::PUBLIC_SCHEMA;
 use orrery_types::catalog::access::server::Copies;
 use orrery_types::catalog::access::{Access, Acl, DATABASE, ObjectKind, RoleId, schema_id};
 use orrery_types::catalog::trees::{ROLES, SECURITY};
 use orrery_types::shared_map::SharedMap;
 use orrery_types::text::FormatSettings;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Change {
@@ -35,7 +37,8 @@ impl Change {
             self.before.access = self.catalog.access.clone();
         }
         if takes_id {
-            self.next_id()?;
+            let assumed = self.catalog.next_tree;
+            self.is_outdated |= self.next_id()? != assumed;
         }
         match statement {
             AccessStatement::DropOwned { cascade, .. } => self.drop_ids(at, dropped, *cascade).await,
@@ -84,24 +87,28 @@ impl Change {
         if let Some((had, has)) = self.catalog.record(&before)? {
             (before, now) = (as_stored(before, had), as_stored(now, has));
         }
-        let txn = &*self.txn;
+        let txn = &self.txn;
         write_difference(txn, ROLES, (&before.roles, &now.roles), |id| id.0, codec::encode_role)?;
         write_difference(txn, SECURITY, (&before.objects, &now.objects), |id| *id, codec::encode_security)
     }
 
     fn forget_dropped(&mut self) {
-        let ids = BTreeSet::from_iter(self.catalog.objects().map(|it| it.id));
-        let access = &mut self.catalog.access;
-        access.objects.retain(|id, _| ids.contains(id));
-        if self.catalog.schemas.len() < self.before.schemas.len() {
-            access.update_roles(|role| {
-                role.default_acls.retain(|it| it.schema.is_none_or(|id| ids.contains(&id)))
-            });
-        }
-        for table in self.catalog.tables.values() {
+        for id in self.txn.redefined() {
+            let (exists, table, access) = (
+                has_object(&self.catalog, id),
+                self.catalog.table_by_id(id).cloned(),
+                &mut self.catalog.access,
+            );
+            if !exists {
+                access.objects.remove(&id);
+            }
+            if !exists && (id == PUBLIC_SCHEMA || self.before.schemas.contains_key(&id)) {
+                access.update_roles(|role| role.default_acls.retain(|it| it.schema != Some(id)));
+            }
+            let Some(table) = table else { continue };
             let is_there = |ordinal: &usize| table.columns.get(*ordinal).is_some_and(|it| !it.hidden);
-            if !access.of(table.id.0).columns.keys().all(is_there) {
-                access.update(table.id.0, |it| it.columns.retain(|ordinal, _| is_there(ordinal)));
+            if !access.of(id).columns.keys().all(is_there) {
+                access.update(id, |it| it.columns.retain(|ordinal, _| is_there(ordinal)));
             }
         }
     }
@@ -121,19 +128,17 @@ fn as_stored(mut access: Access, copies: Copies) -> Access {
 type Rows<K, V> = SharedMap<K, Arc<V>>;
 
 fn write_difference<K: Ord, V: PartialEq>(
-    txn: &dyn Transaction,
+    txn: &CatalogWriter,
     tree: TreeId,
     (before, now): (&Rows<K, V>, &Rows<K, V>),
     id: fn(&K) -> u32,
     encode: fn(&V) -> Vec<u8>,
 ) -> Result<()> {
-    for key in before.keys().filter(|key| !now.contains_key(*key)) {
+    for (key, _) in before.difference(now).filter(|it| !now.contains_key(&it.0)) {
         txn.delete(tree, &id(key).to_be_bytes())?;
     }
-    for (key, value) in now.iter() {
-        if !before.get(key).is_some_and(|old| Arc::ptr_eq(old, value) || old == value) {
-            txn.put(tree, &id(key).to_be_bytes(), &encode(value))?;
-        }
+    for (key, value) in now.difference(before) {
+        txn.put(tree, &id(key).to_be_bytes(), &encode(value))?;
     }
     Ok(())
 }

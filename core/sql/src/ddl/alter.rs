@@ -7,7 +7,7 @@
 //! - ALT2: each action sees what the one before wrote: the transaction begins a new statement between them.
 
 use super::NewColumnSequence;
-use super::apply::Change;
+use super::change::Change;
 use super::rewrite::{Fill, constant, has_rows, keep_all, rewrite, validate};
 use crate::bind::{Alter, comparable};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId, limits};
@@ -210,7 +210,7 @@ impl Change {
         table.schema_version += 1;
         let before = self.catalog.table_by_id(table.id.0).map(|old| old.name.clone());
         if let Some(before) = before {
-            super::load::remove(&mut self.catalog, &before);
+            self.catalog.remove_table(&before);
         }
         self.put_table(table)
     }

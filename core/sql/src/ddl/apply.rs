@@ -1,13 +1,11 @@
 //! Schema changes as catalog rows.
 
 use super::alter::{At, drop_hidden};
-use super::inheritance::locks_of_new;
-use super::load::{State, encode_state, insert, load, read_state};
-use super::{
-    Ddl, NewColumnSequence, NewIndex, NewTable, STATE, STATE_KEY, STATISTICS, SchemaChange, TABLES, codec,
-};
+use super::change::{Change, DdlHost};
+use super::locks::SchemaLocks;
+use super::{Ddl, NewColumnSequence, NewIndex, NewTable, STATE, STATISTICS, TABLES, codec};
 use crate::bind::ITSELF;
-use orrery_base::kv::{Isolation, ReadMode, RowLock, TableLock, Transaction, Wait};
+use orrery_base::kv::{Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::ExecContext;
 use orrery_types::catalog::Commented;
@@ -22,7 +20,6 @@ use std::sync::Arc;
 pub(super) const ROW_ID_CACHE: u32 = 1024;
 
 /// Carries out a schema change in the transaction and gives the catalog as it is then. Suspends for locks and pages.
-/// `newest` is the newest format that every reader of the database understands.
 ///
 /// # Errors
 /// 42P07, 42P01, 42704 when another transaction was first; 40001 when it was and the level is above READ COMMITTED; 23505
@@ -31,15 +28,35 @@ pub async fn execute(
     cx: &Cx,
     ctx: &ExecContext,
     catalog: &Catalog,
-    ddl: Ddl,
-    newest: CatalogFormat,
+    ddl: &Ddl,
+    host: &DdlHost,
 ) -> Result<Catalog> {
     if matches!(ddl, Ddl::Nothing(_)) {
         return Ok(catalog.clone());
     }
-    take_locks(cx, ctx, &ddl).await?;
-    let mut change = Change::begin(cx, ctx, catalog).await?;
-    change.catalog.format = change.catalog.format.max(newest);
+    for (table, mode) in ddl.locks() {
+        ctx.txn.lock_table(cx, table, mode, Wait::Block).await?;
+    }
+    let mut held = SchemaLocks::default();
+    held.acquire(cx, &*ctx.txn, SchemaLocks::expected(ddl)).await?;
+    loop {
+        let mut change = Change::begin(cx, ctx, catalog, host).await?;
+        change.catalog.format = change.catalog.format.max(host.newest_format);
+        apply(&mut change, cx, ctx, ddl.clone()).await?;
+        if change.before.version != catalog.version {
+            change.check_references()?;
+        }
+        change.keep_comments()?;
+        change.keep_extensions()?;
+        change.keep_access()?;
+        change.store_old_definitions()?;
+        if let Some(changed) = change.finish(cx, &mut held).await? {
+            return Ok(changed);
+        }
+    }
+}
+
+async fn apply(change: &mut Change, cx: &Cx, ctx: &ExecContext, ddl: Ddl) -> Result<()> {
     let at = At { cx, ctx };
     match ddl {
         Ddl::Nothing(_) => {}
@@ -92,77 +109,6 @@ pub async fn execute(
             }
         }
     }
-    if change.before.version != catalog.version {
-        change.check_references()?;
-    }
-    change.keep_comments()?;
-    change.keep_extensions()?;
-    change.keep_access()?;
-    change.store_old_definitions()?;
-    change.finish()
-}
-
-/// Locks what a change of the schema touches. Errors: those of locks.
-async fn take_locks(cx: &Cx, ctx: &ExecContext, ddl: &Ddl) -> Result<()> {
-    let (mode, tables): (_, Vec<&Arc<Table>>) = match ddl {
-        Ddl::Nothing(_) => return Ok(()),
-        Ddl::CreateTable(new) => {
-            for (other, mode) in locks_of_new(new) {
-                ctx.txn.lock_table(cx, other, mode, Wait::Block).await?;
-            }
-            (TableLock::AccessExclusive, Vec::new())
-        }
-        Ddl::AlterTable { table, others, parts, .. } => {
-            for other in others {
-                ctx.txn.lock_table(cx, other.id, TableLock::ShareRowExclusive, Wait::Block).await?;
-            }
-            (TableLock::AccessExclusive, std::iter::once(table).chain(parts).collect())
-        }
-        Ddl::CreateView(_)
-        | Ddl::AlterView(..)
-        | Ddl::DropView { .. }
-        | Ddl::CreateSequence(_)
-        | Ddl::CreateType(_)
-        | Ddl::AlterType(_)
-        | Ddl::DropTypes { .. }
-        | Ddl::Function(_) => (TableLock::AccessShare, Vec::new()),
-        Ddl::RewriteType(change) => (TableLock::AccessExclusive, change.tables.iter().collect()),
-        Ddl::AlterDomain { columns, .. } => {
-            (TableLock::ShareRowExclusive, columns.iter().map(|it| &it.0).collect())
-        }
-        Ddl::AlterSequence(change, table) => {
-            ctx.txn.lock_table(cx, TreeId(change.id), TableLock::AccessExclusive, Wait::Block).await?;
-            (TableLock::ShareRowExclusive, table.iter().collect())
-        }
-        Ddl::DropSequence { ids, .. } => {
-            for id in ids {
-                ctx.txn.lock_table(cx, TreeId(*id), TableLock::AccessExclusive, Wait::Block).await?;
-            }
-            (TableLock::AccessExclusive, Vec::new())
-        }
-        Ddl::DropTable { tables, .. }
-        | Ddl::Access { tables, .. }
-        | Ddl::Truncate { tables, .. }
-        | Ddl::Schema(SchemaChange::Drop { tables, .. }) => {
-            (TableLock::AccessExclusive, tables.iter().collect())
-        }
-        Ddl::Schema(_) | Ddl::Extension(_) | Ddl::Comment(..) => (TableLock::AccessShare, Vec::new()),
-        // Hidden columns may be written into all rows.
-        Ddl::CreateIndex(indexes) => {
-            let has_hidden = indexes.iter().any(|it| !it.1.hidden.is_empty() && it.1.built.is_none());
-            let mode = if has_hidden { TableLock::AccessExclusive } else { TableLock::Share };
-            (mode, indexes.iter().map(|it| &it.0).collect())
-        }
-        Ddl::Reindex { indexes, .. } => {
-            (TableLock::AccessExclusive, indexes.iter().map(|it| &it.0).collect())
-        }
-        Ddl::DropIndex(indexes) | Ddl::DropIndexCascade(indexes) => {
-            (TableLock::AccessExclusive, indexes.iter().map(|it| &it.0).collect())
-        }
-    };
-    for table in tables {
-        ctx.txn.lock_table(cx, table.id, mode, Wait::Block).await?;
-    }
     Ok(())
 }
 
@@ -175,73 +121,22 @@ pub async fn set_statistics(
     ctx: &ExecContext,
     catalog: &Catalog,
     table: &Table,
-    statistics: TableStatistics,
+    statistics: Arc<TableStatistics>,
+    host: &DdlHost,
 ) -> Result<Catalog> {
-    let mut change = Change::begin(cx, ctx, catalog).await?;
-    let mut table = change.current(table)?;
-    change.txn.put(STATISTICS, &table.id.0.to_be_bytes(), &codec::encode_statistics(&statistics))?;
-    table.statistics = Some(Arc::new(statistics));
-    insert(&mut change.catalog, table);
-    change.finish()
-}
-
-/// A change under way: the newest catalog, under the lock (invariants 1 and 2).
-pub(super) struct Change {
-    pub(super) txn: Arc<dyn Transaction>,
-    pub(super) catalog: Catalog,
-    /// As it was when the change began.
-    pub(super) before: Catalog,
-    /// The tables with comments as they were before.
-    pub(super) commented: Vec<Arc<Table>>,
-    /// What is being done to a table follows from what was done to one that it inherits from.
-    pub(super) is_inherited: bool,
+    let mut held = SchemaLocks::default();
+    loop {
+        let mut change = Change::begin(cx, ctx, catalog, host).await?;
+        let table = change.current(table)?;
+        change.txn.put(STATISTICS, &table.id.0.to_be_bytes(), &codec::encode_statistics(&statistics))?;
+        change.catalog.insert_table(Table { statistics: Some(statistics.clone()), ..table });
+        if let Some(changed) = change.finish(cx, &mut held).await? {
+            return Ok(changed);
+        }
+    }
 }
 
 impl Change {
-    pub(super) async fn begin(cx: &Cx, ctx: &ExecContext, bound_under: &Catalog) -> Result<Change> {
-        let txn = ctx.txn.clone();
-        txn.lock(cx, STATE, STATE_KEY, RowLock::Update, Wait::Block).await?;
-        let State { version, next_tree, .. } = read_state(cx, &*txn, ReadMode::Current).await?;
-        let mut catalog = if version == bound_under.version && next_tree == bound_under.next_tree {
-            bound_under.clone()
-        } else if txn.isolation() != Isolation::ReadCommitted {
-            // The newest catalog may name an index that was filled after this transaction's snapshot was taken.
-            let message = "could not serialize access due to a concurrent schema change";
-            return Err(Error::new(SqlState::SERIALIZATION_FAILURE, message));
-        } else {
-            let (temporary, path) = (bound_under.temporary.clone(), bound_under.path.clone());
-            Catalog {
-                temporary,
-                path,
-                viewer: bound_under.viewer.clone(),
-                ..load(cx, &*txn, ReadMode::Current).await?
-            }
-        };
-        if let Some(served) = &bound_under.access.served {
-            // The lock's last holder may have changed roles.
-            served.server.settled().await;
-            if catalog.access.served.is_none() || !served.is_current() {
-                catalog.follow(&served.server, served.change.clone());
-            }
-        }
-        let commented = super::comments::commented_tables(&catalog);
-        Ok(Change { txn, before: catalog.clone(), catalog, commented, is_inherited: false })
-    }
-
-    pub(super) fn finish(mut self) -> Result<Catalog> {
-        self.catalog.version += 1;
-        self.txn.put(STATE, STATE_KEY, &encode_state(&self.catalog))?;
-        Ok(self.catalog)
-    }
-
-    pub(super) fn next_id(&mut self) -> Result<u32> {
-        let id = self.catalog.next_tree;
-        self.catalog.next_tree = id
-            .checked_add(1)
-            .ok_or_else(|| Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, "no object id is left"))?;
-        Ok(id)
-    }
-
     /// The newest definition of a table that binding found.
     pub(super) fn current(&self, table: &Table) -> Result<Table> {
         match self.catalog.tables.get(&table.name) {
@@ -275,7 +170,7 @@ impl Change {
             (table.declared.options, table.declared.is_unlogged) = Default::default();
         }
         self.txn.put(TABLES, &table.id.0.to_be_bytes(), &codec::encode_table(&table))?;
-        insert(&mut self.catalog, table);
+        self.catalog.insert_table(table);
         Ok(())
     }
 

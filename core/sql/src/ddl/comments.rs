@@ -3,20 +3,10 @@
 //! Invariant CMT1: every comment is on something that is there. Each change of the catalog ends with [`Change::keep_comments`]: comments
 //! go with what they are on, and those on indexes and constraints that got another name go with them.
 
-use super::apply::Change;
+use super::change::Change;
 use super::{COMMENTS, codec};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::{Catalog, Commented, CommentedPart, Table};
-use std::sync::Arc;
-
-/// The tables that have comments on them or on what is theirs.
-pub(super) fn commented_tables(catalog: &Catalog) -> Vec<Arc<Table>> {
-    let is_commented = |table: &&Arc<Table>| catalog.comments.keys().any(|it| it.object == table.id.0);
-    match catalog.comments.is_empty() {
-        true => Vec::new(),
-        false => catalog.tables.values().filter(is_commented).cloned().collect(),
-    }
-}
 
 impl Change {
     /// Errors: 42704 when what it is on has gone.
@@ -50,8 +40,14 @@ impl Change {
             return Ok(());
         }
         let mut moved: Vec<(Commented, Option<Commented>)> = Vec::new();
-        for on in self.catalog.comments.keys() {
-            let before = self.commented.iter().find(|it| it.id.0 == on.object);
+        let on_object = |object| {
+            self.catalog
+                .comments
+                .iter_from(&Commented { object, part: CommentedPart::Whole })
+                .take_while(move |it| it.0.object == object)
+        };
+        for (on, _) in self.txn.redefined().into_iter().flat_map(on_object) {
+            let before = self.before.table_by_id(on.object);
             let after = self.catalog.table_by_id(on.object);
             let renamed = before.zip(after).and_then(|(before, after)| new_name(&on.part, before, after));
             if let Some(part) = renamed {

@@ -2,7 +2,8 @@
 
 use super::NewTable;
 use super::alter::At;
-use super::apply::{Change, ROW_ID_CACHE};
+use super::apply::ROW_ID_CACHE;
+use super::change::Change;
 use super::comments::has_constraint;
 use super::rewrite::{keep_all, validate};
 use crate::bind::{Alter, view_error};

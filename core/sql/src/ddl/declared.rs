@@ -1,6 +1,6 @@
 //! Changes of what the catalog only keeps ([`orrery_types::catalog::declared`]), and switching foreign keys off.
 
-use super::apply::Change;
+use super::change::Change;
 use super::{ExtensionChange, codec};
 use crate::bind::Alter;
 use crate::system::type_length;

@@ -1,7 +1,7 @@
 //! DROP, with or without CASCADE: the dependency graph says what goes, and in which order.
 
 use super::alter::At;
-use super::apply::Change;
+use super::change::Change;
 use super::{FUNCTIONS, STATISTICS, TABLES, TYPES, VIEWS};
 use orrery_base::kv::{TableLock, Wait};
 use orrery_base::{Error, Result, SqlState, TreeId};
@@ -116,7 +116,7 @@ impl Change {
         self.txn.delete(TABLES, &key)?;
         self.txn.delete(STATISTICS, &key)?;
         self.drop_trees(table)?;
-        super::load::remove(&mut self.catalog, &table.name);
+        self.catalog.remove_table(&table.name);
         table.row_id_sequence.map_or(Ok(()), |row_ids| self.drop_sequence(row_ids))
     }
 
@@ -148,7 +148,7 @@ impl Change {
     }
 }
 
-fn has_object(catalog: &Catalog, id: u32) -> bool {
+pub(super) fn has_object(catalog: &Catalog, id: u32) -> bool {
     catalog.schemas.contains_key(&id)
         || id == PUBLIC_SCHEMA && !catalog.lacks_public
         || catalog.name_by_id(id).is_some()

@@ -1,7 +1,7 @@
 //! Functions as catalog rows.
 
 use super::alter::At;
-use super::apply::Change;
+use super::change::Change;
 use super::{FUNCTIONS, FunctionChange, codec};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::FunctionSecurity;

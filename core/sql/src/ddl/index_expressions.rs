@@ -1,7 +1,8 @@
 //! Indexes that are made anew: after a column in their expressions got another type, and by REINDEX.
 
 use super::alter::At;
-use super::apply::{Change, no_index};
+use super::apply::no_index;
+use super::change::Change;
 use super::rewrite::{Fill, has_values, keep_all};
 use crate::bind::Alter;
 use orrery_base::{Result, SqlState, TreeId};

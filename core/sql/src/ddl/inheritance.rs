@@ -8,7 +8,7 @@
 mod attach;
 
 use super::alter::At;
-use super::apply::Change;
+use super::change::Change;
 use super::rewrite::validate;
 use super::{NewTable, has_constraint};
 use crate::bind::{Alter, ITSELF, check_bound, index_name, index_words, same_type};

@@ -1,8 +1,7 @@
 //! Reading the catalog's rows.
 
-use super::{
-    COMMENTS, FUNCTIONS, SCHEMAS, SEQUENCES, STATE, STATE_KEY, STATISTICS, TABLES, TYPES, VIEWS, codec,
-};
+use super::state::State;
+use super::{COMMENTS, FUNCTIONS, SCHEMAS, SEQUENCES, STATISTICS, TABLES, TYPES, VIEWS, codec};
 use crate::bind::{free_name, resolve_old_texts};
 use orrery_base::kv;
 use orrery_base::kv::{KeyRange, ReadMode, Transaction};
@@ -25,12 +24,10 @@ pub async fn load_catalog(cx: &Cx, txn: &dyn Transaction) -> Result<Catalog> {
 /// The `newest` catalog, as a transaction can use it whose rows are those of an older `snapshot`. It maintains the indexes that were built
 /// since, and reads none of them. A table that was rewritten or dropped keeps its old definition.
 pub fn newest_for_snapshot(newest: &Catalog, snapshot: &Catalog) -> Catalog {
-    // The old version keeps the transaction from storing these definitions (invariant 2).
+    // The old version keeps the transaction from storing these definitions .
     let mut merged = Catalog { version: snapshot.version, ..newest.clone() };
     // A renamed table would be there twice. New tables stay, since they may refer to old ones.
-    let is_renamed = |it: &Table| {
-        it.id.0 < snapshot.next_tree && snapshot.tables.get(&it.name).is_none_or(|old| old.id != it.id)
-    };
+    let is_renamed = |it: &Table| snapshot.table_by_id(it.id.0).is_some_and(|old| old.name != it.name);
     if newest.tables.values().any(|it| is_renamed(it)) {
         return snapshot.clone();
     }
@@ -49,20 +46,21 @@ pub fn newest_for_snapshot(newest: &Catalog, snapshot: &Catalog) -> Catalog {
                     .iter_mut()
                     .filter(|it| !is_readable(it))
                     .for_each(|it| it.entries = Entries::Unchecked);
-                insert(&mut merged, table);
+                merged.insert_table(table);
             }
-            None => insert(&mut merged, (**old).clone()),
+            None => merged.insert_table((**old).clone()),
         }
     }
     merged
 }
 
 pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Result<Catalog> {
-    let State { version, next_tree, format } = read_state(cx, txn, mode).await?;
+    let state = State::read(cx, txn, mode).await?;
+    let (version, next_tree, format) = (state.version, state.next_tree, state.format());
     let mut catalog = Catalog { version, next_tree, format, ..Catalog::default() };
     for (_, value) in rows(cx, txn, SEQUENCES, mode).await? {
         let sequence = codec::decode_sequence(&value)?;
-        catalog.sequences.insert(sequence.id, sequence);
+        catalog.insert_sequence(sequence);
     }
     let mut statistics: BTreeMap<Vec<u8>, Arc<TableStatistics>> = BTreeMap::new();
     for (key, value) in rows(cx, txn, STATISTICS, mode).await? {
@@ -77,7 +75,7 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
             )));
         }
         table.statistics = statistics.remove(&key);
-        insert(&mut catalog, table);
+        catalog.insert_table(table);
     }
     name_old_sequences(&mut catalog);
     for (key, value) in rows(cx, txn, VIEWS, mode).await? {
@@ -159,75 +157,9 @@ fn name_old_sequences(catalog: &mut Catalog) {
             sequence.ty = column.ty;
             sequence.min = sequence.min.max(column.ty.integer_min());
             sequence.max = sequence.max.min(column.ty.integer_max());
-            catalog.sequences.insert(id, sequence);
+            catalog.insert_sequence(sequence);
         }
     }
-}
-
-/// Puts a table with its indexes in, or in place of its older definition.
-pub(super) fn insert(catalog: &mut Catalog, table: Table) {
-    remove(catalog, &table.name);
-    for name in table.index_names() {
-        catalog.index_owner.insert(name.clone(), table.name.clone());
-    }
-    for parent in &table.inheritance.parents {
-        let count = catalog.child_counts.get(parent).unwrap_or(&0) + 1;
-        catalog.child_counts.insert(*parent, count);
-    }
-    catalog.tables.insert(table.name.clone(), Arc::new(table));
-}
-
-/// Takes a table with its indexes out.
-pub(super) fn remove(catalog: &mut Catalog, name: &str) {
-    if let Some(table) = catalog.tables.remove(name) {
-        for name in table.index_names() {
-            catalog.index_owner.remove(name);
-        }
-        for parent in &table.inheritance.parents {
-            if let Some(&count) = catalog.child_counts.get(parent) {
-                catalog.child_counts.insert(*parent, count - 1);
-            }
-        }
-    }
-}
-
-/// The row of the state tree.
-pub(super) struct State {
-    pub(super) version: u64,
-    pub(super) next_tree: u32,
-    pub(super) format: CatalogFormat,
-}
-
-/// That of an empty database when there is no row.
-pub(super) async fn read_state(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Result<State> {
-    let Some(bytes) = kv::value_of(cx, txn, STATE, STATE_KEY, mode).await? else {
-        return Ok(State { version: 0, next_tree: TreeId::FIRST_USER.0, format: CatalogFormat::V3 });
-    };
-    let bytes: [u8; 13] = bytes
-        .try_into()
-        .ok()
-        .filter(|bytes: &[u8; 13]| matches!(bytes[0], 1..=3))
-        .ok_or_else(|| Error::corrupt("the catalog's state cannot be read"))?;
-    let version = u64::from_le_bytes(bytes[1..9].try_into().expect("eight bytes"));
-    let next = u32::from_le_bytes(bytes[9..].try_into().expect("four bytes"));
-    if next < TreeId::FIRST_USER.0 {
-        return Err(Error::corrupt("the catalog's next id is one of the fixed trees"));
-    }
-    let format = if bytes[0] == 3 { CatalogFormat::V4 } else { CatalogFormat::V3 };
-    Ok(State { version, next_tree: next, format })
-}
-
-/// A release refuses a first byte that it does not know, and with it a catalog that it would misread: 2 once there are roles or
-/// policies, 3 in format 4.
-pub(super) fn encode_state(catalog: &Catalog) -> Vec<u8> {
-    let mut bytes = vec![match catalog.format {
-        CatalogFormat::V3 if catalog.access.is_empty() => 1,
-        CatalogFormat::V3 => 2,
-        CatalogFormat::V4 => 3,
-    }];
-    bytes.extend_from_slice(&catalog.version.to_le_bytes());
-    bytes.extend_from_slice(&catalog.next_tree.to_le_bytes());
-    bytes
 }
 
 type Row = (Vec<u8>, Vec<u8>);

@@ -1,6 +1,7 @@
 //! What a schema change means to those around it: its tag, the tables it changes, the locks it takes.
 
 use super::{Ddl, ExtensionChange, FunctionChange, SchemaChange, locks_of_new};
+use crate::candidates::is_own;
 use orrery_base::TreeId;
 use orrery_base::kv::TableLock;
 use orrery_types::catalog::{Table, UserTypeKind};
@@ -74,10 +75,22 @@ impl Ddl {
                 locks.extend(tables.iter().map(|table| (table.id, TableLock::AccessExclusive)));
             }
             Ddl::CreateIndex(indexes) => {
-                // Hidden columns are written into all rows.
-                let is_plain = indexes.iter().all(|(_, index)| index.hidden.is_empty());
+                // Hidden columns may be written into all rows.
+                let is_plain =
+                    indexes.iter().all(|(_, index)| index.hidden.is_empty() || index.built.is_some());
                 let mode = if is_plain { TableLock::Share } else { TableLock::AccessExclusive };
                 locks.extend(indexes.iter().map(|(table, _)| (table.id, mode)));
+            }
+            // A write may have to drop an automatic index, and must not hold up queries for it. They read it in their snapshots.
+            Ddl::DropIndex(indexes)
+                if indexes
+                    .iter()
+                    .all(|(table, name)| table.indexes.iter().any(|it| it.name == *name && is_own(it))) =>
+            {
+                locks.extend(indexes.iter().map(|(table, _)| (table.id, TableLock::Exclusive)));
+                let trees =
+                    indexes.iter().flat_map(|(table, name)| table.indexes.iter().find(|it| it.name == *name));
+                locks.extend(trees.map(|it| (it.tree, TableLock::AccessExclusive)));
             }
             Ddl::DropIndex(indexes) | Ddl::DropIndexCascade(indexes) | Ddl::Reindex { indexes, .. } => {
                 locks.extend(indexes.iter().map(|(table, _)| (table.id, TableLock::AccessExclusive)));

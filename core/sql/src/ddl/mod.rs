@@ -17,11 +17,7 @@
 //! | 21 security | object id, u32 big-endian | its owner, privileges and policies |
 //! | 25 extensions | the name | the extension |
 //!
-//! Invariants:
-//! 1. Whoever changes the catalog holds the lock on the state row until the end of the transaction: changes are serial, and
-//!    ids are never handed out twice.
-//! 2. Under that lock the catalog is read anew (mode `Current`) unless its version is the one the statement was bound
-//!    under; what binding found is checked again then.
+//! `change.rs` has the invariants of concurrent changes. What binding found is checked again, since the catalog may be newer by then.
 
 use orrery_types::catalog::codec;
 use orrery_types::catalog::trees::{
@@ -32,8 +28,11 @@ pub use type_values::{TypeRewrite, ValueChange};
 mod access;
 mod alter;
 mod apply;
+mod change;
 mod comments;
+mod locks;
 mod meaning;
+mod state;
 pub(crate) use comments::has_constraint;
 mod constraints;
 mod declared;
@@ -54,9 +53,11 @@ mod views;
 mod virtual_columns;
 
 pub use apply::{execute, set_statistics};
+pub use change::DdlHost;
 pub use inheritance::locks_of_new;
 pub use load::{load_catalog, newest_for_snapshot};
 pub use sequences::apply_options;
+pub use state::{IdAllocator, prepare_commit};
 pub use virtual_columns::virtual_columns;
 
 use orrery_parse::ast::{

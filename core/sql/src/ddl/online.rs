@@ -10,7 +10,9 @@ use orrery_types::catalog::{Catalog, CatalogFormat, Index, Table};
 use orrery_types::datum::Datum;
 use orrery_types::encode::{self, OldRows};
 
-use super::apply::Change;
+use super::change::Change;
+use super::change::DdlHost;
+use super::locks::SchemaLocks;
 use super::virtual_columns::{virtual_columns, with_index_columns};
 use super::{NewIndex, STATE_KEY};
 
@@ -152,8 +154,9 @@ impl IndexBuild {
     }
 }
 
-/// Takes the lock that every change of the catalog needs. Errors: those of locks.
-pub async fn lock_catalog(cx: &Cx, txn: &dyn Transaction) -> Result<()> {
+/// Takes the locks for changing these tables' definitions and for committing that. Errors: those of locks.
+pub async fn lock_catalog(cx: &Cx, txn: &dyn Transaction, tables: Vec<TreeId>) -> Result<()> {
+    SchemaLocks::default().acquire(cx, txn, SchemaLocks::on_tables(tables)).await?;
     txn.lock(cx, STATE, STATE_KEY, RowLock::Update, Wait::Block).await.map(drop)
 }
 
@@ -163,12 +166,13 @@ pub async fn reserve_tree(
     context: &ExecContext,
     catalog: &Catalog,
     owner: &dyn Transaction,
+    host: &DdlHost,
 ) -> Result<TreeId> {
-    let mut change = Change::begin(cx, context, catalog).await?;
+    let mut change = Change::begin(cx, context, catalog, host).await?;
     let tree = TreeId(change.next_id()?);
     owner.lock(cx, tree, &[], RowLock::Update, Wait::Block).await?;
     change.txn.put(STATE, &unfinished_key(tree), &[])?;
-    change.finish().map(|_| tree)
+    change.finish(cx, &mut SchemaLocks::default()).await.map(|_| tree)
 }
 
 /// Whether a reserved tree is neither published nor dropped.

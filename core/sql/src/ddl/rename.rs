@@ -1,6 +1,6 @@
 //! ALTER TABLE … RENAME and SET SCHEMA: only names change, since definitions name objects by id.
 
-use super::apply::Change;
+use super::change::Change;
 use crate::bind::print;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::Name;

@@ -4,7 +4,7 @@
 //! another schema to it, moves every object.
 
 use super::alter::At;
-use super::apply::Change;
+use super::change::Change;
 use super::{SCHEMAS, SchemaChange, codec};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::Name;

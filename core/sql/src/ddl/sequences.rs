@@ -1,7 +1,7 @@
 //! Sequences as catalog rows.
 
 use super::alter::At;
-use super::apply::Change;
+use super::change::Change;
 use super::{SEQUENCE_VALUES, SEQUENCES, SequenceChange, codec};
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec::ExecContext;
@@ -126,7 +126,7 @@ impl Change {
             sequence.declared_cache = 1;
         }
         self.txn.put(SEQUENCES, &sequence.id.to_be_bytes(), &codec::encode_sequence(&sequence))?;
-        self.catalog.sequences.insert(sequence.id, sequence);
+        self.catalog.insert_sequence(sequence);
         Ok(())
     }
 
@@ -134,7 +134,7 @@ impl Change {
         let Some(sequence) = self.catalog.sequences.get(&id) else { return Ok(()) };
         self.txn.delete(SEQUENCES, &id.to_be_bytes())?;
         self.txn.delete(SEQUENCE_VALUES, &sequence.value_id.to_be_bytes())?;
-        self.catalog.sequences.remove(&id);
+        self.catalog.remove_sequence(id);
         Ok(())
     }
 

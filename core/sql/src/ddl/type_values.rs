@@ -4,7 +4,7 @@
 //! definitions are replaced. Where a definition cannot follow, the change is refused.
 
 use super::alter::At;
-use super::apply::Change;
+use super::change::Change;
 use super::rewrite::{Fill, keep_all};
 use crate::bind::Alter;
 use orrery_base::{Error, Result, SqlState};
@@ -267,8 +267,10 @@ impl Change {
         };
         let mut fills: Vec<Fill> = keep_all(table).into_iter().map(convert).collect();
         self.txn.delete(super::STATISTICS, &table.id.0.to_be_bytes())?;
+        // The old rows go with the index expressions that have the old labels.
+        let old = self.before.table_by_id(table.id.0).map_or(table, |it| it).clone();
         let (mut new, _) =
-            self.rewrite(at, table, Table { statistics: None, ..table.clone() }, &mut fills).await?;
+            self.rewrite(at, &old, Table { statistics: None, ..table.clone() }, &mut fills).await?;
         // Generated columns and index expressions are computed from the new values, in a second pass.
         let converted = Arc::new(new.clone());
         let mut computed = Alter::new(&self.catalog, &converted).generated()?;

@@ -3,7 +3,7 @@
 //! Its texts were resolved in memory when it was loaded. The change that moves it to format 4 stores all of them. While a cluster
 //! holds it in format 3, each change prints all of them as texts again, since any of the names in them may have changed.
 
-use super::apply::Change;
+use super::change::Change;
 use super::{FUNCTIONS, TABLES, TYPES, VIEWS, codec};
 use crate::bind::as_format_3;
 use orrery_base::Result;

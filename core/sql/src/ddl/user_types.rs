@@ -1,7 +1,7 @@
 //! Users' types as catalog rows.
 
 use super::alter::At;
-use super::apply::Change;
+use super::change::Change;
 use super::rewrite::validate;
 use super::{TYPES, codec};
 use crate::bind::Alter;

@@ -1,6 +1,6 @@
 //! Views as catalog rows.
 
-use super::apply::Change;
+use super::change::Change;
 use super::{NewView, VIEWS, codec};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::ViewSecurity;

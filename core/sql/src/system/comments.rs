@@ -57,8 +57,7 @@ fn place(catalog: &Catalog, on: &Commented) -> Option<(i64, i64, i64)> {
         CommentedPart::Column(ordinal) => {
             let relation =
                 if catalog.types.contains_key(object) { oids::row_type(*object) } else { oids::of(*object) };
-            let number =
-                super::tables_by_id(catalog).get(object).map_or(ordinal + 1, |it| it.column_number(*ordinal));
+            let number = catalog.table_by_id(*object).map_or(ordinal + 1, |it| it.column_number(*ordinal));
             (relation, CLASS, number as i64)
         }
         CommentedPart::Index(name) => {

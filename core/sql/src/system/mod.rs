@@ -37,7 +37,7 @@ pub use lookups::PRETTY_EXPRESSION;
 pub use named::{key, known_names, named};
 pub use orrery_plan::{SystemView, SystemViewKind};
 use orrery_types::array::ArrayValue;
-use orrery_types::catalog::{Catalog, Table};
+use orrery_types::catalog::Catalog;
 pub use orrery_types::catalog::{full_name, is_visible, visible_name};
 use orrery_types::datum::Datum;
 pub use orrery_types::names::{ROLE_NAME, quoted};
@@ -45,7 +45,6 @@ use orrery_types::{Element, SqlType};
 pub use partition_rules::constraint_text;
 pub use partitions::{bound_text, edges, key_definition, key_list};
 pub use routines::{function_definition, path, type_text};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 pub use system_views::{SEQUENCE_POSITIONS, SYSTEM_VIEW_SCHEMA, system_view, system_views};
 pub use texts::{Written, is_written, written_functions, written_relation};
@@ -143,12 +142,6 @@ fn vector(items: impl IntoIterator<Item = usize>) -> Datum {
 /// An `oidvector`.
 fn oid_vector(items: impl IntoIterator<Item = i64>) -> Datum {
     Datum::Array(ArrayValue::vector(SqlType::Int8, items.into_iter().map(oid).collect()).into())
-}
-
-/// For whoever looks up a table for each of many objects: [`Catalog::table_by_id`] searches.
-pub(crate) fn tables_by_id(catalog: &Catalog) -> Arc<BTreeMap<u32, Arc<Table>>> {
-    let all = || Ok(Arc::new(catalog.tables.values().map(|it| (it.id.0, it.clone())).collect()));
-    catalog.memoized("tables by id", all).unwrap_or_default()
 }
 
 /// Numbers and names of schemas.

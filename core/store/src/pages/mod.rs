@@ -638,7 +638,7 @@ impl PageStore {
     }
 
     /// How many page units the file has.
-    fn file_unit_count(&self) -> u64 {
+    pub(crate) fn file_unit_count(&self) -> u64 {
         lock(&self.state).free.file_unit_count()
     }
 

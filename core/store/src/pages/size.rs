@@ -50,6 +50,11 @@ impl Demand {
         Demand { recent: [unit_count; RECENT_COUNT], written: 0 }
     }
 
+    /// Only the live units are needed, and the next checkpoint may move many.
+    fn only(live: u64) -> Self {
+        Demand { recent: [live; RECENT_COUNT], written: 2 * LAST_MOVED_UNITS_MAX }
+    }
+
     fn saw(&mut self, unit_count: u64) {
         self.recent[0] = self.recent[0].max(unit_count);
     }
@@ -254,9 +259,15 @@ impl PageStore {
         let (live, end) = (state.free.live().set_count(), state.free.live().end());
         let is_loose = end > live + live / 4 + TAIL_UNITS_MAX;
         if is_loose {
-            state.demand = Demand { recent: [live; RECENT_COUNT], written: 2 * LAST_MOVED_UNITS_MAX };
+            state.demand = Demand::only(live);
         }
         is_loose
+    }
+
+    /// Lets the next checkpoint and cut disregard what the file needed of late (SIZE1).
+    pub fn forget_demand(&self) {
+        let mut state = lock(&self.state);
+        state.demand = Demand::only(state.free.live().set_count());
     }
 
     /// Cuts the file after its last page, if much is unused there: at a clean close, when both generations are at one

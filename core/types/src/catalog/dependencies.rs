@@ -4,6 +4,7 @@
 
 use super::access::PUBLIC_SCHEMA;
 use super::{Catalog, Definition, Table, Use, UserTypeKind, ValueType, is_temporary, visible_name};
+use super::{Function, Sequence, UserType, View};
 use crate::{SqlType, names};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -144,39 +145,60 @@ impl Edges {
         }
     }
 
-    fn of_types_and_functions(&mut self, catalog: &Catalog) {
-        for ty in catalog.types.values() {
-            let whole = Node::Object(ty.id);
-            self.on_schema(ty.id, &ty.name);
-            match &ty.kind {
-                UserTypeKind::Enum(_) => {}
-                UserTypeKind::Composite(fields) => {
-                    for (place, (_, of, domain)) in fields.iter().enumerate() {
-                        self.on_type(&Node::Column(ty.id, place), *of, *domain);
-                    }
+    fn of_type(&mut self, ty: &UserType) {
+        let whole = Node::Object(ty.id);
+        self.on_schema(ty.id, &ty.name);
+        match &ty.kind {
+            UserTypeKind::Enum(_) => {}
+            UserTypeKind::Composite(fields) => {
+                for (place, (_, of, domain)) in fields.iter().enumerate() {
+                    self.on_type(&Node::Column(ty.id, place), *of, *domain);
                 }
-                UserTypeKind::Domain(domain) => {
-                    self.on_type(&whole, domain.base, domain.parent);
-                    domain.default.iter().for_each(|it| self.on_uses(&whole, it, None));
-                    for check in &domain.checks {
-                        self.on_uses(&Node::Check(ty.id, check.name.clone()), &check.expression, None);
-                    }
+            }
+            UserTypeKind::Domain(domain) => {
+                self.on_type(&whole, domain.base, domain.parent);
+                domain.default.iter().for_each(|it| self.on_uses(&whole, it, None));
+                for check in &domain.checks {
+                    self.on_uses(&Node::Check(ty.id, check.name.clone()), &check.expression, None);
                 }
             }
         }
-        for function in catalog.functions.values() {
-            let whole = Node::Object(function.id);
-            self.on_schema(function.id, &function.name);
-            for ty in function.parameters.iter().map(|it| it.ty).chain([function.result]) {
-                match ty {
-                    ValueType::Plain(ty) => self.on_type(&whole, ty, None),
-                    ValueType::Domain(ty, id) => self.on_type(&whole, ty, Some(id)),
-                    ValueType::Pseudo(_) => {}
-                }
+    }
+
+    fn of_function(&mut self, function: &Function) {
+        let whole = Node::Object(function.id);
+        self.on_schema(function.id, &function.name);
+        for ty in function.parameters.iter().map(|it| it.ty).chain([function.result]) {
+            match ty {
+                ValueType::Plain(ty) => self.on_type(&whole, ty, None),
+                ValueType::Domain(ty, id) => self.on_type(&whole, ty, Some(id)),
+                ValueType::Pseudo(_) => {}
             }
-            let defaults = function.parameters.iter().filter_map(|it| it.default.as_ref());
-            defaults.chain([&function.body]).for_each(|it| self.on_uses(&whole, it, None));
         }
+        let defaults = function.parameters.iter().filter_map(|it| it.default.as_ref());
+        defaults.chain([&function.body]).for_each(|it| self.on_uses(&whole, it, None));
+    }
+
+    fn of_view(&mut self, view: &View) {
+        let whole = Node::Object(view.id);
+        self.on_schema(view.id, &view.name);
+        self.on_uses(&whole, &view.query, None);
+        view.depends.iter().for_each(|id| self.add(&whole, Node::Object(*id), false));
+        view.columns.iter().for_each(|column| self.on_type(&whole, column.ty, None));
+    }
+
+    fn of_sequence(&mut self, sequence: &Sequence) {
+        let Some(name) = &sequence.name else { return };
+        self.on_schema(sequence.id, name);
+        if let Some((table, ordinal)) = sequence.owner {
+            self.add(&Node::Object(sequence.id), Node::Column(table, ordinal), true);
+        }
+    }
+
+    fn sorted(mut self) -> Vec<Dependency> {
+        self.0.sort();
+        self.0.dedup();
+        self.0
     }
 }
 
@@ -195,24 +217,22 @@ impl Catalog {
     pub fn dependencies(&self) -> Vec<Dependency> {
         let mut edges = Edges::default();
         self.tables.values().for_each(|table| edges.of_table(self, table));
-        edges.of_types_and_functions(self);
-        for view in self.views.values().chain(self.materialized.values()) {
-            let whole = Node::Object(view.id);
-            edges.on_schema(view.id, &view.name);
-            edges.on_uses(&whole, &view.query, None);
-            view.depends.iter().for_each(|id| edges.add(&whole, Node::Object(*id), false));
-            view.columns.iter().for_each(|column| edges.on_type(&whole, column.ty, None));
-        }
-        for sequence in self.sequences.values() {
-            let Some(name) = &sequence.name else { continue };
-            edges.on_schema(sequence.id, name);
-            if let Some((table, ordinal)) = sequence.owner {
-                edges.add(&Node::Object(sequence.id), Node::Column(table, ordinal), true);
-            }
-        }
-        edges.0.sort();
-        edges.0.dedup();
-        edges.0
+        self.types.values().for_each(|it| edges.of_type(it));
+        self.functions.values().for_each(|it| edges.of_function(it));
+        self.views.values().chain(self.materialized.values()).for_each(|it| edges.of_view(it));
+        self.sequences.values().for_each(|it| edges.of_sequence(it));
+        edges.sorted()
+    }
+
+    /// The dependencies of one object and of its parts, sorted.
+    pub fn dependencies_of(&self, id: u32) -> Vec<Dependency> {
+        let mut edges = Edges::default();
+        self.table_by_id(id).into_iter().for_each(|it| edges.of_table(self, it));
+        self.types.get(&id).into_iter().for_each(|it| edges.of_type(it));
+        self.functions.get(&id).into_iter().for_each(|it| edges.of_function(it));
+        self.view_by_id(id).into_iter().for_each(|it| edges.of_view(it));
+        self.sequences.get(&id).into_iter().for_each(|it| edges.of_sequence(it));
+        edges.sorted()
     }
 
     /// What goes with `roots`.

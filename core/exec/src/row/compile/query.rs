@@ -106,25 +106,7 @@ impl Compiler<'_> {
             Op::Distinct { input } => self
                 .node(input, wanted)
                 .map(|(input, row)| (RowOp::Distinct(Box::new(input), row.clone()), row))?,
-            Op::Append { inputs, pruning: None } => {
-                let slots = self.slots(types_of(&node.fields));
-                let copied = |(input, row): Compiled| {
-                    RowOp::Project(
-                        Box::new(input),
-                        slots
-                            .iter()
-                            .zip(row)
-                            .map(|(to, from)| (*to, RowExpr::of(from).into_type(to.ty)))
-                            .collect(),
-                    )
-                };
-                (
-                    RowOp::Append(
-                        inputs.iter().map(|it| self.node(it, wanted).map(copied)).collect::<Option<_>>()?,
-                    ),
-                    slots,
-                )
-            }
+            Op::Append { inputs, pruning: None } => self.append(node, inputs, wanted)?,
             Op::LockRows { input, .. } => {
                 self.node(input, wanted).and_then(|rows| self.lock_rows(rows, &node.op))?
             }
@@ -135,6 +117,16 @@ impl Compiler<'_> {
             | Op::Recursive { .. }
             | Op::Working { .. } => return None,
         })
+    }
+
+    fn append(&mut self, node: &PlanNode, inputs: &[PlanNode], wanted: Option<usize>) -> Option<Compiled> {
+        let slots = self.slots(types_of(&node.fields));
+        let copied = |(input, row): Compiled| {
+            let values = slots.iter().zip(row).map(|(to, from)| (*to, RowExpr::of(from).into_type(to.ty)));
+            RowOp::Project(Box::new(input), values.collect())
+        };
+        let inputs = inputs.iter().map(|it| self.node(it, wanted).map(copied)).collect::<Option<_>>()?;
+        Some((RowOp::Append(inputs), slots))
     }
 
     /// A plan whose parameters are computed from an outer row.

@@ -255,9 +255,7 @@ impl Subject {
 
 /// `attnum` of a column of a table or a view.
 fn column_number(catalog: &Catalog, relation: u32, ordinal: usize) -> usize {
-    crate::system::tables_by_id(catalog)
-        .get(&relation)
-        .map_or(ordinal + 1, |table| table.column_number(ordinal))
+    catalog.table_by_id(relation).map_or(ordinal + 1, |table| table.column_number(ordinal))
 }
 
 /// What a role is to each of its groups, as grants on those.

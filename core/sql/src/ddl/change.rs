@@ -1,0 +1,126 @@
+//! The beginning and the end of one change of the catalog, beside those of other transactions.
+//!
+//! - DDL1: a change starts from the newest committed catalog plus its transaction's earlier changes.
+//! - DDL2: a change stands only if it held its [locks](super::locks) when it started, or if no other change committed before it got them.
+//!   Otherwise it is undone and runs again, and keeps the locks.
+//! - DDL3: a transaction commits changes under the exclusive lock on the state row. It takes that lock with its first change if it cannot
+//!   follow those of others: above READ COMMITTED, and in a cluster that is still in format 3.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use orrery_base::injected_bug;
+use orrery_base::kv::{Isolation, ReadMode, RowLock, Savepoint, Transaction, Wait};
+use orrery_base::{Cx, Error, Result, SqlState};
+use orrery_exec::ExecContext;
+use orrery_types::catalog::{Catalog, CatalogFormat};
+
+use super::load::load;
+use super::locks::{CatalogWriter, SchemaLocks};
+use super::state::{IdAllocator, State, count_change};
+use super::{STATE, STATE_KEY};
+
+/// What a schema change needs from its database.
+pub struct DdlHost {
+    /// The newest format that every reader of the database understands.
+    pub newest_format: CatalogFormat,
+    pub ids: Arc<IdAllocator>,
+}
+
+/// A change under way.
+pub(super) struct Change {
+    pub(super) txn: CatalogWriter,
+    pub(super) catalog: Catalog,
+    /// As it was when the change began.
+    pub(super) before: Catalog,
+    /// What is being done to a table follows from what was done to one that it inherits from.
+    pub(super) is_inherited: bool,
+    /// It used an id that another transaction took first.
+    pub(super) is_outdated: bool,
+    ids: Arc<IdAllocator>,
+    new_ids: BTreeSet<u32>,
+    start: Savepoint,
+}
+
+impl Change {
+    pub(super) async fn begin(
+        cx: &Cx,
+        ctx: &ExecContext,
+        bound_under: &Catalog,
+        host: &DdlHost,
+    ) -> Result<Change> {
+        let txn = &*ctx.txn;
+        let is_alone = txn.isolation() != Isolation::ReadCommitted
+            || bound_under.format.max(host.newest_format) < CatalogFormat::V4;
+        // The shared lock keeps commits out while the catalog's trees are read one after the other.
+        let unlocked = txn.savepoint();
+        txn.lock(cx, STATE, STATE_KEY, if is_alone { RowLock::Update } else { RowLock::Share }, Wait::Block)
+            .await?;
+        let mut catalog = newest(cx, txn, bound_under).await?;
+        if !is_alone {
+            txn.rollback_to(unlocked);
+        }
+        catalog.next_tree = catalog.next_tree.max(host.ids.peek());
+        Ok(Change {
+            txn: CatalogWriter::new(ctx.txn.clone()),
+            before: catalog.clone(),
+            catalog,
+            is_inherited: false,
+            is_outdated: false,
+            ids: host.ids.clone(),
+            new_ids: BTreeSet::new(),
+            start: txn.savepoint(),
+        })
+    }
+
+    /// Returns the changed catalog, or `None` if the change was undone and must run again (DDL2).
+    pub(super) async fn finish(mut self, cx: &Cx, held: &mut SchemaLocks) -> Result<Option<Catalog>> {
+        let (txn, needed) =
+            (&*self.txn, SchemaLocks::needed(&self.txn, &self.before, &self.catalog, &self.new_ids));
+        let was_unprotected =
+            held.acquire(cx, txn, needed).await? && !injected_bug!(cx.hooks(), SkipSchemaRerun);
+        if self.is_outdated
+            || was_unprotected
+                && State::read(cx, txn, ReadMode::Current).await?.version != self.before.version
+        {
+            txn.undo_writes_to(self.start);
+            return txn.begin_statement().map(|()| None);
+        }
+        count_change(cx, txn, &mut self.catalog).await?;
+        Ok(Some(self.catalog))
+    }
+
+    pub(super) fn next_id(&mut self) -> Result<u32> {
+        let id = self.ids.take(self.catalog.next_tree)?;
+        self.catalog.next_tree = id + 1;
+        self.new_ids.insert(id);
+        Ok(id)
+    }
+}
+
+/// DDL1, as the session of `bound_under` sees it.
+async fn newest(cx: &Cx, txn: &dyn Transaction, bound_under: &Catalog) -> Result<Catalog> {
+    let mut catalog = if State::read(cx, txn, ReadMode::Current).await?.version == bound_under.version {
+        bound_under.clone()
+    } else if txn.isolation() != Isolation::ReadCommitted {
+        // The newest catalog may name an index that was filled after this transaction's snapshot was taken.
+        let message = "could not serialize access due to a concurrent schema change";
+        return Err(Error::new(SqlState::SERIALIZATION_FAILURE, message));
+    } else {
+        let (temporary, path) = (bound_under.temporary.clone(), bound_under.path.clone());
+        Catalog {
+            temporary,
+            path,
+            viewer: bound_under.viewer.clone(),
+            ..load(cx, txn, ReadMode::Current).await?
+        }
+    };
+    if let Some(served) = &bound_under.access.served {
+        // The last commit may have changed roles.
+        served.server.settled().await;
+        if catalog.access.served.is_none() || !served.is_current() {
+            catalog.follow(&served.server, served.change.clone());
+        }
+    }
+    Ok(catalog)
+}

@@ -1,0 +1,78 @@
+//! Finds tables and sequences by other keys than those of the catalog's maps, without a search.
+
+use std::sync::Arc;
+
+use super::{Catalog, Sequence, Table};
+use crate::shared_map::SharedMap;
+
+/// The secondary indexes of a catalog.
+#[derive(Clone, Debug, Default)]
+pub struct Lookups {
+    table_names: SharedMap<u32, String>,
+    primary_keys: SharedMap<String, ()>,
+    sequence_ids: SharedMap<String, u32>,
+}
+
+impl Catalog {
+    pub fn table_by_id(&self, id: u32) -> Option<&Arc<Table>> {
+        self.tables.get(self.lookups.table_names.get(&id)?)
+    }
+
+    /// The sequence of this stored name.
+    pub fn sequence(&self, name: &str) -> Option<&Sequence> {
+        self.sequences.get(self.lookups.sequence_ids.get(name)?)
+    }
+
+    /// Whether an index or a primary key has this stored name.
+    pub fn has_index_named(&self, name: &str) -> bool {
+        self.index_owner.contains_key(name) || self.lookups.primary_keys.contains_key(name)
+    }
+
+    /// Adds a table with its indexes, or replaces the one of that name.
+    pub fn insert_table(&mut self, table: Table) {
+        self.remove_table(&table.name);
+        for name in table.index_names() {
+            self.index_owner.insert(name.clone(), table.name.clone());
+        }
+        if let Some(name) = &table.primary_key_name {
+            self.lookups.primary_keys.insert(name.clone(), ());
+        }
+        for parent in &table.inheritance.parents {
+            let count = self.child_counts.get(parent).unwrap_or(&0) + 1;
+            self.child_counts.insert(*parent, count);
+        }
+        self.lookups.table_names.insert(table.id.0, table.name.clone());
+        self.tables.insert(table.name.clone(), Arc::new(table));
+    }
+
+    pub fn remove_table(&mut self, name: &str) {
+        let Some(table) = self.tables.remove(name) else { return };
+        self.lookups.table_names.remove(&table.id.0);
+        for name in table.index_names() {
+            self.index_owner.remove(name);
+        }
+        if let Some(name) = &table.primary_key_name {
+            self.lookups.primary_keys.remove(name);
+        }
+        for parent in &table.inheritance.parents {
+            if let Some(&count) = self.child_counts.get(parent) {
+                self.child_counts.insert(*parent, count - 1);
+            }
+        }
+    }
+
+    /// Adds a sequence, or replaces the one of that id.
+    pub fn insert_sequence(&mut self, sequence: Sequence) {
+        self.remove_sequence(sequence.id);
+        if let Some(name) = &sequence.name {
+            self.lookups.sequence_ids.insert(name.clone(), sequence.id);
+        }
+        self.sequences.insert(sequence.id, sequence);
+    }
+
+    pub fn remove_sequence(&mut self, id: u32) {
+        if let Some(name) = self.sequences.remove(&id).and_then(|it| it.name) {
+            self.lookups.sequence_ids.remove(&name);
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! Statements with parameters read few rows where an index allows that, and give the answers of a sequential scan.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use orrery_tests::sessions::{database, number, value};
+
+const SETUP: &str = "create type state as enum ('open', 'done');
+    create table t (id int primary key, k int, name text, day date, state state);
+    insert into t select n, nullif(n % 1000, 0), 'N' || n, date '2020-01-01' + n / 4,
+        (case when n % 500 = 0 then 'open' else 'done' end)::state from generate_series(1, 8000) n;
+    create index on t (k); create index on t (name); create index on t (lower(name)); create index on t (day);
+    create index on t (id) where state = 'open';
+    create table p (id int primary key, v int) partition by hash (id);
+    create table p0 partition of p for values with (modulus 2, remainder 0);
+    create table p1 partition of p for values with (modulus 2, remainder 1);
+    insert into p select id, k from t;
+    create view totals as select k, count(*) as n from t group by k; analyze";
+
+const CASES: &[(&str, &str)] = &[
+    ("select id from t where id = any($1)", "'{3,5,5,NULL,9000}'"),
+    ("select id from t where k is null and id > $1", "1"),
+    ("select id from t where (day, id) > ($1, $2) order by day, id limit 5", "'2022-01-01', 2925"),
+    ("select id from t where id = $1::bigint", "77"),
+    ("select id from t where k > $1::numeric", "997.5"),
+    ("select id from t where day < $1::timestamp", "'2020-01-03 12:00'"),
+    ("select id from t where name like $1", "'N777%'"),
+    ("select id from t where state = $1", "'open'"),
+    ("select id from t where $1::int is null or k = $1", "7"),
+    ("select id from t where not (k < $1 or k > $2)", "7, 8"),
+    ("select min(day), max(k) + $1 from t", "1"),
+    ("select id from t order by day, name limit $1", "5"),
+    ("select id from t order by lower(name) desc limit $1", "5"),
+    ("select k, count(*) from t group by k order by k limit $1", "3"),
+    ("select distinct k from t order by k limit $1", "3"),
+    ("select b.id from t a join t b on b.id between a.id and a.id + 2 where a.id = $1", "7"),
+    ("select n from t left join totals using (k) where t.k = $1", "7"),
+    ("select n from t left join totals using (k) where t.id = $1", "7"),
+    ("select v from t join p using (id) where t.k = $1", "7"),
+];
+
+#[test]
+fn indexes_bound_the_rows_that_are_read() {
+    let mut connection = database(SETUP).connect();
+    let scanned = "select sum(rows_scanned) from orrery.statements where statement not like '%rows_scanned%'";
+    let mut wasteful = Vec::new();
+    for (query, values) in CASES {
+        connection
+            .run(&format!(
+                "deallocate all; prepare q as select array_agg(r::text order by r::text) from ({query}) r"
+            ))
+            .unwrap();
+        let mut run = |settings: &str| {
+            connection.run(&format!("reset all; {settings}")).unwrap();
+            let before = number(&mut connection, scanned);
+            (
+                value(&mut connection, &format!("execute q({values})")),
+                number(&mut connection, scanned) - before,
+            )
+        };
+        let expected = run("set enable_indexscan = off; set plan_cache_mode = force_generic_plan").0;
+        for executor in ["row", "batch"] {
+            let (answer, count) = run(&format!("set orrery.executor = {executor}"));
+            assert_eq!(answer, expected, "{executor}: {query}");
+            wasteful.extend((!(1..1000).contains(&count)).then_some((executor, query, count)));
+        }
+    }
+    assert_eq!(wasteful, []);
+}
