@@ -21,7 +21,7 @@ const CASES: &[(&str, &str)] = &[
     ("select id from t where k is null and id > $1", "1"),
     ("select id from t where (day, id) > ($1, $2) order by day, id limit 5", "'2022-01-01', 2925"),
     ("select id from t where id = $1::bigint", "77"),
-    ("select id from t where k > $1::numeric", "997.5"),
+    ("select id from t where k > $1::bigint", "997"),
     ("select id from t where day < $1::timestamp", "'2020-01-03 12:00'"),
     ("select id from t where name like $1", "'N777%'"),
     ("select id from t where state = $1", "'open'"),

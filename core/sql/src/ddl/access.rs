@@ -10,7 +10,6 @@ use super::codec;
 use super::drop::has_object;
 use super::locks::CatalogWriter;
 use crate::bind::Edit;
-use orrery_base::kv::Transaction;
 use orrery_base::{Error, Result, SqlState, TreeId};
 use orrery_parse::ast::{AccessStatement, AlterAction};
 use orrery_types::catalog::Table;

@@ -5,7 +5,7 @@ use super::change::{Change, DdlHost};
 use super::locks::SchemaLocks;
 use super::{Ddl, NewColumnSequence, NewIndex, NewTable, STATE, STATISTICS, TABLES, codec};
 use crate::bind::ITSELF;
-use orrery_base::kv::{Transaction, Wait};
+use orrery_base::kv::Wait;
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::ExecContext;
 use orrery_types::catalog::Commented;
