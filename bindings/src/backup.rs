@@ -26,6 +26,8 @@ pub struct BackupSummary {
 
 /// How often a copy of a file that another process writes to begins anew.
 const ATTEMPT_COUNT_MAX: usize = 5;
+/// The buffer pools and the memtable of a backup, which reads and writes each page once.
+const BUFFER_BYTES: Option<u64> = Some(16 << 20);
 
 impl Database {
     /// Copies what is committed now into a new database file at `target`, while others go on reading and writing here. The history for time travel
@@ -44,7 +46,7 @@ impl Database {
     /// 72000 when that other process replaces what is to be read faster than it is read.
     pub fn backup_file(source: impl AsRef<Path>, target: impl AsRef<Path>) -> Result<BackupSummary> {
         let (source, target) = (source.as_ref(), target.as_ref());
-        let options = Options { create: false, ..Options::default() };
+        let options = Options { create: false, pool_bytes: BUFFER_BYTES, ..Options::default() };
         match open_file(source, &options) {
             Ok(database) => {
                 let summary = database.backup(target)?;
@@ -76,6 +78,8 @@ impl Database {
             create: true,
             // The rows come once; a past of this copy would be empty.
             history_seconds: 0,
+            pool_bytes: BUFFER_BYTES,
+            memtable_bytes: BUFFER_BYTES,
             ..Options::default()
         };
         let permissions = match &self.0.engine {

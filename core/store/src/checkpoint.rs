@@ -106,7 +106,7 @@ impl Store {
                 let removed = self.after_superblock(&state, reason == CheckpointReason::Disk);
                 // A file that could not be cut is only longer than it need be.
                 let _ = self.shrink(cx).await;
-                self.measure_data(cx).await?;
+                self.measure_data();
                 remove_segments(cx, removed).await?;
                 Ok(report)
             }

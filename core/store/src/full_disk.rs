@@ -147,6 +147,7 @@ impl Store {
             let mut sequencer = lock(&self.sequencer);
             let log = sequencer.log.as_mut().expect("the log stays");
             log.space.grown(segment, growth.is_bulk);
+            log.space.limit_segments(self.log_budget());
         }
         self.admit(cx, growth).await
     }
@@ -161,7 +162,7 @@ impl Store {
             unfolded += sequencer.uninstalled();
             sequencer.log.as_ref().map_or(0, |log| log.space.space())
         };
-        let page_bytes = unfolded.page_bytes(self.pages.page_unit_bytes() as u64);
+        let page_bytes = self.checkpoint_bytes(unfolded);
         let least = growth.bytes.max(ADMITTED_BYTES_MIN.min(space));
         // Not far ahead of its use: the data file need not grow for it long before.
         let step = (unfolded.bytes / 4).clamp(ADMITTED_BYTES_FIRST, ADMITTED_BYTES_MAX).min(space);
@@ -179,6 +180,10 @@ impl Store {
         Err(Error::internal("the last amount is tried and answered"))
     }
 
+    fn checkpoint_bytes(&self, unfolded: Footprint) -> u64 {
+        unfolded.page_bytes_beside(self.pages.live_bytes(), self.pages.page_unit_bytes() as u64)
+    }
+
     /// After a checkpoint: gives back what of the data file neither it nor the log that is admitted needs. Errors: disk errors.
     pub(crate) async fn shrink(&self, cx: &Cx) -> Result<()> {
         // A task that is growing the log needs that space itself.
@@ -189,7 +194,7 @@ impl Store {
             unfolded += sequencer.uninstalled();
             sequencer.log.as_ref().map_or(0, |log| log.space.admitted())
         };
-        let page_bytes = unfolded.page_bytes(self.pages.page_unit_bytes() as u64);
+        let page_bytes = self.checkpoint_bytes(unfolded);
         self.pages.shrink(cx, page_bytes + 4 * admitted).await
     }
 
@@ -202,7 +207,7 @@ impl Store {
             sequencer.log.as_ref().map_or(0, |log| log.space.space())
         };
         unfolded += piece;
-        let page_bytes = unfolded.page_bytes(self.pages.page_unit_bytes() as u64);
+        let page_bytes = self.checkpoint_bytes(unfolded);
         self.pages.reserve(cx, page_bytes + 4 * admitted.min(ADMITTED_BYTES_FIRST)).await
     }
 

@@ -59,7 +59,7 @@ impl Store {
         check_time(state.commit_timestamp.max(state.clock_bound))?;
         let group = RecoveredLog::from_superblock(state, &mut options)?;
         let store = Store::assemble(cx, options, pages, state);
-        store.measure_data(cx).await?;
+        store.measure_data();
         if store.options.in_memory {
             return match state.clean {
                 true => Ok(store),

@@ -169,7 +169,7 @@ impl Store {
             StoreState { log_position: position, next_txn_id: 1, clean: true, ..StoreState::default() };
         let pages = PageStore::create(cx, page_options(&options), state.clone()).await?;
         let store = Store::assemble(cx, options, pages, &state);
-        store.measure_data(cx).await?;
+        store.measure_data();
         Ok(store)
     }
 
@@ -393,9 +393,11 @@ impl Store {
         if given == 0 { budget.min(self.memtable_share_bytes.load(Ordering::Relaxed)) } else { budget }
     }
 
-    fn log_budget(&self) -> u64 {
+    pub(crate) fn log_budget(&self) -> u64 {
         match self.options.log_budget_bytes {
-            0 => (4 * self.memtable_budget()).max(64 << 20),
+            // The log of two checkpoints is kept, and one of a small database is cheap.
+            0 => (self.data_bytes.load(Ordering::Relaxed) / 2)
+                .clamp(16 << 20, (4 * self.memtable_budget()).max(64 << 20)),
             bytes => bytes,
         }
     }
@@ -461,12 +463,9 @@ impl Store {
         self.options.durability
     }
 
-    /// Asks how large the data file is: the default memtable grows with it.
-    pub(crate) async fn measure_data(&self, cx: &Cx) -> Result<()> {
-        if let DiskReply::Len(len) = cx.disk(DiskOp::Len { file: FileId::Data }).await? {
-            self.data_bytes.store(len, Ordering::Relaxed);
-        }
-        Ok(())
+    /// Budgets follow the pages in use. The file's length includes what is reserved for those budgets.
+    pub(crate) fn measure_data(&self) {
+        self.data_bytes.store(self.pages.live_bytes(), Ordering::Relaxed);
     }
 }
 

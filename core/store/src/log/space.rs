@@ -279,6 +279,13 @@ impl LogSpace {
         self.ready.push_back(segment);
     }
 
+    /// Keeps the segments to come in proportion to the log, since several lie unused at any time.
+    pub fn limit_segments(&mut self, log_budget: u64) {
+        let limit = (log_budget / 4).max(self.used_bytes() / 8).max(self.first_len);
+        self.next_len = self.next_len.min(limit);
+        self.next_bulk_len = self.next_bulk_len.min(limit);
+    }
+
     /// How large the next segment would be.
     pub fn preallocation(&self) -> u64 {
         self.idle.iter().map(|it| it.len).max().unwrap_or(self.next_len)

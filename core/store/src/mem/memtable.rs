@@ -225,6 +225,7 @@ impl Memtable {
             bytes: self.byte_count(),
             long_bytes: self.long_bytes.load(Ordering::Relaxed),
             long_count: self.long_count.load(Ordering::Relaxed),
+            split_bytes: 0,
         }
     }
 

@@ -39,6 +39,8 @@ pub struct Footprint {
     /// Of these, values that are in pages of their own.
     pub long_bytes: u64,
     pub long_count: u64,
+    /// The part of its pages that only splits of existing leaves can take; 0 if that is not known.
+    pub split_bytes: u64,
 }
 
 impl Footprint {
@@ -48,6 +50,18 @@ impl Footprint {
         let rows = self.bytes.saturating_sub(self.long_bytes);
         rows / 2 * 5 + self.long_bytes + self.long_count * unit_bytes
     }
+
+    /// The same for a merge into trees of `live_bytes`. Between two old leaves pages are filled whole, so splits add no more than a page for each.
+    pub fn page_bytes_beside(&self, live_bytes: u64, unit_bytes: u64) -> u64 {
+        self.page_bytes(unit_bytes).saturating_sub(self.split_bytes.saturating_sub(live_bytes))
+    }
+
+    /// For writes that took `packed_bytes` in full pages. When they are packed again, each page wastes less than a row.
+    #[must_use]
+    pub fn packed(self, packed_bytes: u64, row_bytes_max: u64, unit_bytes: u64) -> Footprint {
+        let repacked = packed_bytes.div_ceil(unit_bytes - row_bytes_max.min(unit_bytes / 2)) * unit_bytes;
+        Footprint { split_bytes: self.page_bytes(unit_bytes).saturating_sub(repacked), ..self }
+    }
 }
 
 impl std::ops::AddAssign for Footprint {
@@ -55,6 +69,7 @@ impl std::ops::AddAssign for Footprint {
         self.bytes += other.bytes;
         self.long_bytes += other.long_bytes;
         self.long_count += other.long_count;
+        self.split_bytes += other.split_bytes;
     }
 }
 

@@ -133,7 +133,13 @@ impl SpilledPiece {
         let mut run = FrozenRun::new(frozen.clone(), &spans);
         let trees = pages.spill(cx, &mut run).await?;
         debug_assert!(spans.keys().copied().eq(trees.version().trees()), "every spilled tree has its span");
-        let (marks, footprint) = (frozen.marks(), frozen.footprint());
+        let packed_bytes = spans.keys().map(|tree| pages.tree_stats(trees.version(), *tree).page_bytes).sum();
+        let footprint = frozen.footprint().packed(
+            packed_bytes,
+            run.key_bytes_max + run.value_bytes_max,
+            pages.page_unit_bytes() as u64,
+        );
+        let marks = frozen.marks();
         let (key_count, value_bytes_max) = (frozen.key_count(), run.value_bytes_max);
         Ok(SpilledPiece { trees, filter, spans, marks, footprint, tier: 0, key_count, value_bytes_max })
     }
@@ -219,6 +225,7 @@ struct FrozenRun {
     /// Of a plain row.
     number: Timestamp,
     value_bytes_max: u64,
+    key_bytes_max: u64,
 }
 
 impl FrozenRun {
@@ -231,6 +238,7 @@ impl FrozenRun {
             value: Vec::new(),
             number: Timestamp::ZERO,
             value_bytes_max: 0,
+            key_bytes_max: 0,
         };
         run.settle();
         run
@@ -252,6 +260,7 @@ impl FrozenRun {
                 }
             }) {
                 self.value_bytes_max = self.value_bytes_max.max(self.value.len() as u64);
+                self.key_bytes_max = self.key_bytes_max.max(self.frozen.key(tree, self.index).len() as u64);
                 return;
             }
             (self.tree, self.index) = (self.tree + 1, 0);

@@ -264,6 +264,11 @@ impl PageStore {
         is_loose
     }
 
+    /// Bytes of the pages that the newest superblock reaches.
+    pub fn live_bytes(&self) -> u64 {
+        lock(&self.state).free.live().set_count() * self.unit_bytes as u64
+    }
+
     /// Lets the next checkpoint and cut disregard what the file needed of late (SIZE1).
     pub fn forget_demand(&self) {
         let mut state = lock(&self.state);
