@@ -38,6 +38,8 @@ pub struct Spec {
     pub kind: JoinKind,
     /// What else must hold.
     pub residual: Option<Expr>,
+    /// The left side is expected to have fewer rows than the right.
+    pub is_left_smaller: bool,
 }
 
 /// No row: the end of a chain, or a left row without a match.
@@ -59,6 +61,9 @@ pub struct HashJoin {
     place: Place,
     /// What of its right keys scans are told: places in the plan's list, and keys.
     tells: Vec<(usize, usize)>,
+    /// The left side is asked first, so that no table is built if it is empty. Not with runtime filters, which it has to wait for (RTF2).
+    peeks: bool,
+    peeked: Option<Batch>,
 }
 
 /// The right side in memory. Rows of one key are a chain, in the order they came.
@@ -90,7 +95,10 @@ struct Probe {
 impl HashJoin {
     /// Joins `left` and `right`.
     pub fn new(left: BoxOperator, right: BoxOperator, spec: Spec, place: Place) -> Self {
+        let tells = place.shared.runtime_filters.by_join(place.number);
         HashJoin {
+            peeks: spec.is_left_smaller && spec.kind != JoinKind::Full && tells.is_empty(),
+            peeked: None,
             left: Source::Operator(left),
             right: Source::Operator(right),
             level: 0,
@@ -106,7 +114,7 @@ impl HashJoin {
             probe: None,
             waiting: Vec::new(),
             reservation: place.reserve(),
-            tells: place.shared.runtime_filters.by_join(place.number),
+            tells,
             place,
         }
     }
@@ -115,13 +123,24 @@ impl HashJoin {
         matches!(self.matcher.kind, JoinKind::Left | JoinKind::Full | JoinKind::Anti)
     }
 
+    async fn next_left(&mut self, cx: &Cx) -> Result<Option<Batch>> {
+        if self.peeked.is_some() { Ok(self.peeked.take()) } else { self.left.next(cx).await }
+    }
+
     async fn step(&mut self, cx: &Cx) -> Result<Option<Batch>> {
+        while self.peeks {
+            let Some(batch) = self.left.next(cx).await? else {
+                self.left = Source::Empty;
+                return Ok(None);
+            };
+            (self.peeks, self.peeked) = (batch.row_count == 0, Some(batch));
+        }
         loop {
             if self.build.is_none() && !self.open_build(cx).await? {
                 return Ok(None);
             }
             if self.probe.is_none() {
-                let Some(batch) = self.left.next(cx).await? else {
+                let Some(batch) = self.next_left(cx).await? else {
                     if let Some(alone) = self.right_only()? {
                         return Ok(Some(alone));
                     }
@@ -238,7 +257,7 @@ impl HashJoin {
         let rights = rights.finish(cx).await?;
         let keeps_unmatched = self.keeps_unmatched();
         let mut lefts = Partitions::new(&self.place, self.level);
-        while let Some(batch) = self.left.next(cx).await? {
+        while let Some(batch) = self.next_left(cx).await? {
             cx.charge(batch_bytes(&batch)).await?;
             let columns = evaluate_all(&self.left_keys, &batch, &self.place)?;
             let keys = layout.encode(&columns, batch.row_count)?;

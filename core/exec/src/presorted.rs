@@ -1,15 +1,42 @@
-//! The input of an incremental sort. It is sorted by the first keys, so no row after the group that reaches the limit can be among the first.
+//! Incremental sort, of an input that is sorted by the first keys. Under a limit, no row after the group that reaches it can be among the
+//! first. Without one, a few groups are sorted and given at a time.
 
+use orrery_base::task::lock;
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_expr::eval;
 use orrery_plan::SortKey;
+use orrery_types::SqlType;
 use orrery_types::columns::{Batch, datum_at};
 use orrery_types::encode::push_key;
+use std::sync::{Arc, Mutex};
 
 use super::query::{BoxOperator, Operator, Place};
+use super::sort::Sort;
+
+/// The sort of an input that is sorted by the first `presorted` keys already.
+pub fn sort(
+    input: BoxOperator,
+    keys: &[SortKey],
+    presorted: usize,
+    limit: Option<u64>,
+    types: Vec<SqlType>,
+    place: Place,
+) -> BoxOperator {
+    if presorted > 0 && limit.is_none() {
+        let rest = Arc::new(Mutex::new(Some(Rest { input, first: None })));
+        return Box::new(IncrementalSort { rest, sort: None, keys: keys.to_vec(), presorted, types, place });
+    }
+    Box::new(Sort::new(
+        first_groups(input, &keys[..presorted], limit, &place),
+        keys.to_vec(),
+        limit,
+        types,
+        place,
+    ))
+}
 
 /// Ends `input`, which is sorted by `keys`, once it has given `limit` rows and all their peers.
-pub fn first_groups(input: BoxOperator, keys: &[SortKey], limit: Option<u64>, place: &Place) -> BoxOperator {
+fn first_groups(input: BoxOperator, keys: &[SortKey], limit: Option<u64>, place: &Place) -> BoxOperator {
     match limit.filter(|_| !keys.is_empty()).and_then(|it| usize::try_from(it.max(1)).ok()) {
         Some(missing_count) => Box::new(FirstGroups {
             input: Some(input),
@@ -36,25 +63,16 @@ impl FirstGroups {
         let Some(input) = &mut self.input else { return Ok(None) };
         let Some(batch) = input.next(cx).await? else { return Ok(None) };
         if (1..=batch.row_count).contains(&self.missing_count) {
-            self.last_group = Some(self.key(&batch, self.missing_count - 1)?);
+            self.last_group = Some(key_at(&self.keys, &self.place, &batch, self.missing_count - 1)?);
         }
         self.missing_count = self.missing_count.saturating_sub(batch.row_count);
         if let Some(last_group) = &self.last_group
             && batch.row_count > 0
-            && self.key(&batch, batch.row_count - 1)? != *last_group
+            && key_at(&self.keys, &self.place, &batch, batch.row_count - 1)? != *last_group
         {
             self.input = None;
         }
         Ok(Some(batch))
-    }
-
-    fn key(&self, batch: &Batch, row: usize) -> Result<Vec<u8>> {
-        let (row, mut key) = (batch.slice(row, 1), Vec::new());
-        for SortKey { expr, .. } in &self.keys {
-            let value = eval::evaluate_array(expr, &row.columns, 1, &self.place.eval())?;
-            push_key(&mut key, &datum_at(&*value, expr.ty(), 0)?, expr.ty(), false)?;
-        }
-        Ok(key)
     }
 }
 
@@ -62,4 +80,109 @@ impl Operator for FirstGroups {
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(self.step(cx))
     }
+}
+
+/// Sorts runs of whole groups, one after the other.
+struct IncrementalSort {
+    rest: Arc<Mutex<Option<Rest>>>,
+    sort: Option<Sort>,
+    keys: Vec<SortKey>,
+    presorted: usize,
+    types: Vec<SqlType>,
+    place: Place,
+}
+
+/// The input that no run has taken.
+struct Rest {
+    input: BoxOperator,
+    first: Option<Batch>,
+}
+
+/// A batch and the peers of its last row.
+struct Run {
+    rest: Option<Rest>,
+    /// Where the input goes when the run ends before it.
+    next_run: Arc<Mutex<Option<Rest>>>,
+    last_group: Option<Vec<u8>>,
+    keys: Vec<SortKey>,
+    place: Place,
+}
+
+impl IncrementalSort {
+    async fn step(&mut self, cx: &Cx) -> Result<Option<Batch>> {
+        loop {
+            if let Some(sort) = &mut self.sort
+                && let Some(batch) = sort.next(cx).await?
+            {
+                return Ok(Some(batch));
+            }
+            self.sort = None;
+            let Some(rest) = lock(&self.rest).take() else { return Ok(None) };
+            let keys = self.keys[..self.presorted].to_vec();
+            let run = Run {
+                rest: Some(rest),
+                next_run: self.rest.clone(),
+                last_group: None,
+                keys,
+                place: self.place.clone(),
+            };
+            self.sort = Some(Sort::new(
+                Box::new(run),
+                self.keys.clone(),
+                None,
+                self.types.clone(),
+                self.place.clone(),
+            ));
+        }
+    }
+}
+
+impl Run {
+    async fn step(&mut self, cx: &Cx) -> Result<Option<Batch>> {
+        let Some(rest) = &mut self.rest else { return Ok(None) };
+        let batch = loop {
+            let next = if rest.first.is_some() { rest.first.take() } else { rest.input.next(cx).await? };
+            let Some(batch) = next else { return Ok(None) };
+            if batch.row_count > 0 {
+                break batch;
+            }
+        };
+        let key = |row| key_at(&self.keys, &self.place, &batch, row);
+        let Some(last_group) = &self.last_group else {
+            self.last_group = Some(key(batch.row_count - 1)?);
+            return Ok(Some(batch));
+        };
+        let (mut peer_count, mut end) = (0, batch.row_count);
+        while peer_count < end {
+            let middle = peer_count.midpoint(end);
+            if key(middle)? == *last_group { peer_count = middle + 1 } else { end = middle }
+        }
+        if peer_count < batch.row_count {
+            rest.first = Some(batch.slice(peer_count, batch.row_count - peer_count));
+            *lock(&self.next_run) = self.rest.take();
+        }
+        Ok((peer_count > 0).then(|| batch.slice(0, peer_count)))
+    }
+}
+
+impl Operator for IncrementalSort {
+    fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
+        Box::pin(self.step(cx))
+    }
+}
+
+impl Operator for Run {
+    fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
+        Box::pin(self.step(cx))
+    }
+}
+
+/// Bytes that are equal for the rows of one group.
+fn key_at(keys: &[SortKey], place: &Place, batch: &Batch, row: usize) -> Result<Vec<u8>> {
+    let (row, mut key) = (batch.slice(row, 1), Vec::new());
+    for SortKey { expr, .. } in keys {
+        let value = eval::evaluate_array(expr, &row.columns, 1, &place.eval())?;
+        push_key(&mut key, &datum_at(&*value, expr.ty(), 0)?, expr.ty(), false)?;
+    }
+    Ok(key)
 }

@@ -13,7 +13,7 @@ use super::small_batches::Pace;
 use super::subquery::each_sequence;
 use super::{
     Batch, ExecContext, SubqueryResults, aggregate, append, apply, distinct, filter, function_scan,
-    hash_join, index, limit, lock_rows, merge_join, nested_loop, parallel, project, recursive, scan, sort,
+    hash_join, index, limit, lock_rows, merge_join, nested_loop, parallel, project, recursive, scan,
     system_view_scan, values, versions, window,
 };
 use arrow_array::{Array, ArrayRef};
@@ -318,8 +318,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
         Op::Append { .. } => Box::new(append::Append::new(inputs.collect())),
         Op::Distinct { input: below } => Box::new(distinct::Distinct::new(input()?, &types(below), place)),
         Op::Sort { keys, limit, presorted, input: below } => {
-            let input = crate::presorted::first_groups(input()?, &keys[..*presorted], *limit, &place);
-            Box::new(sort::Sort::new(input, keys.clone(), *limit, types(below), place))
+            crate::presorted::sort(input()?, keys, *presorted, *limit, types(below), place)
         }
         Op::Aggregate { input: below, groups, aggregates, parallel: true, .. } => {
             let (below, groups) = (below.as_ref().clone(), groups.clone());
@@ -350,6 +349,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
                 right_keys: right_keys.clone(),
                 kind: *kind,
                 residual: residual.clone(),
+                is_left_smaller: left.row_estimate < right.row_estimate,
             };
             match sorted {
                 true => Box::new(merge_join::MergeJoin::new(input()?, input()?, spec, place)),

@@ -310,7 +310,7 @@ pub enum Op {
         keys: Vec<SortKey>,
         /// Rows wanted, if few: LIMIT + OFFSET.
         limit: Option<u64>,
-        /// Incremental sort: the input is sorted by this many keys, so reading stops with the group that reaches `limit`.
+        /// Incremental sort: the input is sorted by this many keys, so reading stops with the group that reaches `limit`, or when the consumer does.
         presorted: usize,
     },
     /// Locks rows one after the other, as they are asked for, and gives them in their newest version.

@@ -36,6 +36,8 @@ const CASES: &[(&str, &str)] = &[
     ("select n from t left join totals using (k) where t.k = $1", "7"),
     ("select n from t left join totals using (k) where t.id = $1", "7"),
     ("select v from t join p using (id) where t.k = $1", "7"),
+    ("select id from t order by day, name limit $1 for update skip locked", "3"),
+    ("select id, rank() over (order by day) from t order by day limit $1", "7"),
 ];
 
 #[test]

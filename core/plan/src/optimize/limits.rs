@@ -6,7 +6,7 @@
 use super::parameters::Parameters;
 use crate::JoinKind;
 use crate::logical::{ColumnId, Logical, LogicalKey};
-use orrery_expr::Expr;
+use orrery_expr::{Expr, WindowFunction};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 
@@ -64,6 +64,21 @@ fn narrow(node: &mut Logical, keys: &[LogicalKey], row_count: i64) {
             let is_told = keys.iter().all(|key| columns.contains(&key.column));
             if is_told && !on.iter().any(has_effect) && !locks_rows(left) {
                 limit(left, keys.to_vec(), row_count);
+            }
+        }
+        // A rank depends on earlier rows only.
+        Logical::Window { input, partition, order, calls } if partition.is_empty() && order == keys => {
+            let is_rank = |function| {
+                matches!(
+                    function,
+                    WindowFunction::RowNumber | WindowFunction::Rank | WindowFunction::DenseRank
+                )
+            };
+            if calls.iter().all(|it| is_rank(it.1.function))
+                && !locks_rows(input)
+                && !input.any_expr(&mut |it| has_effect(it))
+            {
+                limit(input, keys.to_vec(), row_count);
             }
         }
         // Without an order the inputs are asked one after the other, and no further than needed.

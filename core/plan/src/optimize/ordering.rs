@@ -9,6 +9,7 @@ use orrery_types::datum::Datum;
 
 use super::access::prune;
 use super::cost::{Size, Step, switched};
+use super::guide::SMALL_ROW_COUNT;
 use super::paths::{Path, PathOp, cheapest};
 use super::statistics::Tables;
 use super::unique::is_determined;
@@ -36,21 +37,25 @@ impl Planner {
         if keys[presorted..].iter().all(|key| is_determined(node, key.column, &known)) {
             return input;
         }
-        let presorted = if limit.is_some() { presorted } else { 0 };
-        let read = limit.filter(|_| presorted > 0).map_or(input.rows, |limit| {
+        // Without a limit it sorts group by group, for a reader that may stop early. That gains nothing on a few rows.
+        let presorted = if limit.is_some() || input.rows > SMALL_ROW_COUNT as f64 { presorted } else { 0 };
+        let first_rows = if presorted == 0 {
+            input.rows
+        } else {
             let prefix: Vec<Expr> =
                 known[..presorted].iter().map(|&id| Expr::Column { id, ty: self.columns[id].ty }).collect();
             let groups =
                 self.group_count(&prefix.iter().collect::<Vec<_>>(), input.rows, &Tables::of(node, self));
-            (limit + input.rows / groups).min(input.rows)
-        });
-        let work = self.costs.of(Step::Sort { input: Size { rows: read, width: input.width }, limit });
-        let before = input.cost_of(Some(read)) + switched(self.methods.sort);
+            (limit.unwrap_or(0.0) + input.rows / groups).min(input.rows)
+        };
+        let work = |rows| self.costs.of(Step::Sort { input: Size { rows, width: input.width }, limit });
+        let before = |rows| input.cost_of(Some(rows)) + switched(self.methods.sort);
+        let all_rows = if limit.is_some() { first_rows } else { input.rows };
         Rc::new(Path {
             rows: input.rows,
             width: input.width,
-            startup: before + work.startup,
-            total: before + work.total,
+            startup: before(first_rows) + work(first_rows).startup,
+            total: before(all_rows) + work(all_rows).total,
             order: keys.to_vec(),
             constant: input.constant.clone(),
             op: PathOp::Sort { input, keys: keys.to_vec(), limit: limit.map(|rows| rows as u64), presorted },

@@ -159,7 +159,10 @@ impl Parameters {
         let Logical::Filter { input, predicates } = node else { return };
         let Logical::Scan { table, columns } = &**input else { return };
         let is_pinned = |id| predicates.iter().any(|it| conditions::equal_value(it, id).is_some());
-        if !is_large(table) || super::unique::has_key(table, columns, &is_pinned) {
+        // Many small partitions add up.
+        if !is_large(table) && table.inheritance.parents.is_empty()
+            || super::unique::has_key(table, columns, &is_pinned)
+        {
             return;
         }
         let predicates: Vec<&Expr> = predicates.iter().filter(|it| self.are_in(it)).collect();

@@ -482,7 +482,9 @@ pub(super) fn raises(expr: &Expr) -> bool {
             let is_comparison = function.comparison().is_some();
             let is_match =
                 matches!(function.operator, Some(Operator::Like | Operator::NotLike | Operator::EqualsAny));
-            !(is_comparison || is_match) || args.iter().any(raises)
+            let is_total = function.args == [SqlType::Text]
+                && ["lower", "upper", "btrim", "md5"].contains(&function.name);
+            !(is_comparison || is_match || is_total) || args.iter().any(raises)
         }
         Expr::And(parts) | Expr::Or(parts) => parts.iter().any(raises),
         Expr::Not(input) | Expr::IsNull(input) | Expr::InList { input, .. } => raises(input),

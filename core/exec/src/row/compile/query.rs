@@ -78,6 +78,8 @@ impl Compiler<'_> {
                 let rows = self.node(input, wanted.filter(|_| *sorted))?;
                 self.aggregate(rows, groups, aggregates, *sorted)?
             }
+            // Only the batch executor sorts group by group.
+            Op::Sort { limit: None, presorted: 1.., .. } => return None,
             Op::Sort { input, keys, limit, presorted } => {
                 let limit = limit.filter(|_| *presorted > 0);
                 let (input, slots) = self.node(input, limit.map(|it| it as usize))?;
