@@ -80,6 +80,15 @@ class ServedSession:
             self.names[sql] = name
         return self.rows(sql, self.connection.exec_prepared(self.names[sql], [str(it).encode() for it in values]))
 
+    def copy(self, sql: str, path: Path) -> None:
+        self.rows(sql, self.connection.exec_(sql.encode()))
+        with path.open("rb") as file:
+            while chunk := file.read(1 << 16):
+                self.connection.put_copy_data(chunk)
+        self.connection.put_copy_end()
+        while result := self.connection.get_result():
+            self.rows(sql, result)
+
     @staticmethod
     def rows(sql: str, result: pq.abc.PGresult) -> Rows:
         if result.status == pq.ExecStatus.FATAL_ERROR:

@@ -38,6 +38,7 @@ const COMPARISONS: &[&str] = &[
     "bench/online_index.py",
     "bench/tpcc.py",
     "bench/tpcc_schema.py",
+    "bench/tpcds.py",
     "bench/ycsb.py",
     "tests/plans_on_postgres.py",
     "tests/plan_generator",
