@@ -28,7 +28,7 @@ pub fn of_workload(schema: Schema, name: &str) {
     let mut auto = compare(name, &fill, &workload.best_indexes().join(";"), &passes[..3], 1);
 
     // A twin has the same rows and indexes, and is told of the drift at once.
-    let own = auto.texts("select indexdef from pg_indexes where indexname like '%orrery%'").join(";");
+    let own = auto.texts("select definition from orrery.indexes").join(";");
     let mut twin = Contender::new("off", fill);
     twin.run(&own);
     run(&passes[..3], [&mut twin]);

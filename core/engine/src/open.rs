@@ -33,7 +33,10 @@ impl Database {
             let tuner = Arc::new(Tuner::new(statements.clone()));
             tuner.open(&store, &cx).await;
             let name = options.name.map(Arc::from);
-            let db = Arc::new(DatabaseState::new(store, name, seed, statements, tuner, hooks, cx.now()));
+            let db =
+                Arc::new(DatabaseState::new(store, name, seed, statements, tuner.clone(), hooks, cx.now()));
+            // Damage to them must not keep anybody from the data; `check` reports it.
+            drop(tuner.load_directives(&db, &cx).await);
             match db.store.member() {
                 Some(member) => member.set_observer(Arc::new(Caches(Arc::downgrade(&db)))),
                 None if db.store.refuse_if_read_only().is_ok() => repair::indexes(&db, &cx).await?,

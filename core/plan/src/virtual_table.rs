@@ -136,6 +136,7 @@ pub enum TuningView {
     Advice,
     Decisions,
     HotStatements,
+    Indexes,
     PlanSamples,
     Plans,
     SlowStatements,

@@ -13,6 +13,7 @@ use orrery_plan::Demand;
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Index, Table, full_name};
 use orrery_types::names::{self, quoted};
+use std::borrow::Cow;
 use std::sync::Arc;
 
 /// What the name of an index ends with that self-tuning made, before four hexadecimal digits. Such are its own to drop.
@@ -104,6 +105,23 @@ pub fn entrances(demand: &Demand) -> Vec<String> {
 pub fn is_own(index: &Index) -> bool {
     let digits = index.name.rsplit_once(OWN_MARK).map(|it| it.1);
     !index.unique && digits.is_some_and(|it| it.len() == 4 && it.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
+/// Whether `pg_catalog` leaves it out, so that tools which compare a model with the database find no difference.
+pub fn is_hidden(catalog: &Catalog, index: &Index) -> bool {
+    !catalog.viewer.sees_automatic_indexes && is_own(index)
+}
+
+/// The catalog that the relations of `pg_catalog` list.
+pub(crate) fn without_hidden(catalog: &Catalog) -> Cow<'_, Catalog> {
+    let mut shown = Cow::Borrowed(catalog);
+    for table in catalog.tables.values().filter(|table| table.indexes.iter().any(|it| is_hidden(catalog, it)))
+    {
+        let mut table = Table::clone(table);
+        table.indexes.retain(|it| !is_hidden(catalog, it));
+        shown.to_mut().insert_table(table);
+    }
+    shown
 }
 
 impl Candidate {

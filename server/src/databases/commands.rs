@@ -125,8 +125,14 @@ impl Databases {
                 self.platform.blocking(|| self.storage.copy(template, new.name))?;
             }
             let database = self.open_file(new.name, Cluster::None).await?;
-            let listed =
-                self.roles()?.add(&database, |draft, key, entry| new.describe(draft, key, entry)).await;
+            let listed = async {
+                // A copy has the settings of its template.
+                if new.template.is_none() {
+                    database.runner().run(database.engine.enable_auto_tuning()).await?;
+                }
+                self.roles()?.add(&database, |draft, key, entry| new.describe(draft, key, entry)).await
+            }
+            .await;
             match listed {
                 Ok(()) => self.publish(new.name, Some(database)),
                 Err(_) => drop(database.close().await),

@@ -4,6 +4,7 @@ use crate::session::Session;
 use crate::state::database::DatabaseState;
 use crate::state::sequences;
 use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
+use crate::state::settings::tuning::TuningSetting;
 use orrery_base::task::{Task, lock};
 use orrery_base::{Result, SimHooks};
 use orrery_store::{Store, StoreStats};
@@ -100,6 +101,14 @@ impl Database {
         })
     }
 
+    /// Does what `ALTER SYSTEM SET orrery.tuning = auto` does.
+    pub fn enable_auto_tuning(&self) -> Task<Result<()>> {
+        let db = self.0.clone();
+        Task::new(self.0.hooks.clone(), move |cx| async move {
+            db.tuning.alter_system(&db, &cx, TuningSetting::Mode, Some("auto")).await
+        })
+    }
+
     /// Closes cleanly. Sessions still open get 57P03 afterwards.
     pub fn close(&self) -> Task<Result<()>> {
         let db = self.0.clone();
@@ -110,6 +119,10 @@ impl Database {
                 true => Ok(()),
                 false => sequences::release_unused(&db, &cx).await,
             };
+            // The store writes nothing when it closes after reads alone. What was learned is not worth an error.
+            if db.tuning.has_unsaved_measurements() && db.store.stats().commit_count == 0 {
+                drop(db.store.checkpoint(&cx).await);
+            }
             db.store.close(&cx).await.and(released)
         })
     }

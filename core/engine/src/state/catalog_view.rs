@@ -20,6 +20,7 @@ pub(crate) struct Viewpoint {
     pub(crate) path: Option<SearchPath>,
     /// What the names of the session's temporary tables begin with.
     pub(crate) temporary: Option<Arc<str>>,
+    pub(crate) sees_automatic_indexes: bool,
 }
 
 /// One viewpoint with its cached catalog and plans.
@@ -39,6 +40,7 @@ impl Viewpoint {
         let nobody = Viewer { session: RoleId::NOBODY, current: RoleId::NOBODY, ..Viewer::default() };
         let viewer = Viewer {
             database: self.database.clone(),
+            sees_automatic_indexes: self.sees_automatic_indexes,
             ..self.identity.viewer(&catalog.access).unwrap_or(nobody)
         };
         Catalog { viewer, path: self.path.clone(), temporary: self.temporary.clone(), ..catalog }
@@ -50,7 +52,9 @@ impl CatalogView {
     /// stay valid.
     pub(crate) fn of(&self, catalog: &Arc<Catalog>) -> Arc<Catalog> {
         let has_names = self.from.path == catalog.path && self.from.temporary == catalog.temporary;
-        let is_opener = self.from.database.is_none() && self.from.identity == Identity::default();
+        let is_opener = self.from.database.is_none()
+            && self.from.identity == Identity::default()
+            && !self.from.sees_automatic_indexes;
         if has_names && is_opener && catalog.viewer == Viewer::default() {
             return catalog.clone();
         }

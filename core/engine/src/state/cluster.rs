@@ -6,6 +6,7 @@ use orrery_base::{Error, SqlState, TreeId};
 use orrery_store::Observer;
 use orrery_types::catalog::CatalogFormat;
 use orrery_types::catalog::trees::SEQUENCE_VALUES;
+use orrery_types::catalog::trees::TUNING_DIRECTIVES;
 use std::sync::Weak;
 use std::sync::atomic::Ordering;
 
@@ -20,6 +21,9 @@ impl Observer for Caches {
         install();
         if let Some(change) = change {
             change.done();
+        }
+        if let Some(db) = db.as_ref().filter(|_| trees.contains(&TUNING_DIRECTIVES)) {
+            db.tuning.invalidate_directives();
         }
         if let Some(db) = db.filter(|_| trees.contains(&SEQUENCE_VALUES)) {
             db.sequences.forget_all();

@@ -129,11 +129,20 @@ impl SessionState {
             lock(&self.activity.latest).login = Some(login.clone());
         }
         let from = &self.view.from;
-        let has_names =
-            from.path.as_ref() == path && from.temporary.as_ref() == temporary && from.database == db.name;
+        let sees_automatic_indexes = !db.tuning.switches(self.settings.tuning).hides_indexes();
+        let has_names = from.path.as_ref() == path
+            && from.temporary.as_ref() == temporary
+            && from.database == db.name
+            && from.sees_automatic_indexes == sees_automatic_indexes;
         if !has_names || from.identity.login != self.login || from.identity.assumed != self.settings.assumed {
             let (database, path, temporary) = (db.name.clone(), path.cloned(), temporary.cloned());
-            self.view = db.views.at(Viewpoint { database, identity: self.identity(), path, temporary });
+            self.view = db.views.at(Viewpoint {
+                database,
+                identity: self.identity(),
+                path,
+                temporary,
+                sees_automatic_indexes,
+            });
         }
         &self.view
     }

@@ -62,8 +62,14 @@ pub(crate) trait TuningHooks: Send + Sync {
     /// The automatic indexes that may have caused a statement's error.
     fn blocking_indexes<'a>(&self, error: &Error, bound: &'a Bound) -> Vec<TableIndex<'a>>;
 
-    /// Records that a statement dropped its [`TuningHooks::blocking_indexes`] and then succeeded.
-    fn record_dropped_indexes(&self, catalog: &Catalog, indexes: &[TableIndex<'_>], now: Micros);
+    /// Records that a statement dropped automatic indexes that were in its way.
+    fn record_dropped_indexes(
+        &self,
+        catalog: &Catalog,
+        indexes: &[TableIndex<'_>],
+        reason: &str,
+        now: Micros,
+    );
 
     /// The lines that EXPLAIN (WHY) adds. Errors: 57014.
     fn explain_why<'a>(
@@ -108,6 +114,12 @@ pub(crate) trait TuningHooks: Send + Sync {
         setting: TuningSetting,
         value: Option<&'a str>,
     ) -> BoxFuture<'a, Result<()>>;
+
+    /// Called when another node's ALTER SYSTEM, pin or revert has arrived.
+    fn invalidate_directives(&self);
+
+    /// Whether what was learned since the last checkpoint is worth one of its own.
+    fn has_unsaved_measurements(&self) -> bool;
 
     /// Analyses the tables whose statistics are stale. The CHECKPOINT statement calls it.
     fn refresh_statistics<'a>(&'a self, db: &'a Arc<DatabaseState>, cx: &'a Cx) -> BoxFuture<'a, ()>;

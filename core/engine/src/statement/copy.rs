@@ -205,6 +205,7 @@ pub struct CopyIn {
     start: Savepoint,
     into: Option<copy::CopyIn>,
     layout: CopyLayout,
+    prepared: Arc<Prepared>,
     ready: Ready,
     /// While it lives, the session shows as active.
     run: Arc<StatementRun>,
@@ -239,7 +240,17 @@ impl CopyIn {
         let into =
             Some(copy::CopyIn::new(copy.clone(), context, ready.catalog.clone(), state.settings.charset));
         let layout = CopyLayout { is_binary: copy.format.binary, column_count: copy.columns.len() };
-        Ok(CopyIn { session: session.clone(), state, scope, start, into, layout, ready, run })
+        Ok(CopyIn {
+            session: session.clone(),
+            state,
+            scope,
+            start,
+            into,
+            layout,
+            prepared: prepared.clone(),
+            ready,
+            run,
+        })
     }
 
     pub fn layout(&self) -> CopyLayout {
@@ -250,8 +261,9 @@ impl CopyIn {
     pub fn write(mut self, bytes: Vec<u8>) -> Task<Result<CopyIn>> {
         let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel().clone());
         Task::with_cancel(hooks, cancel, move |cx| async move {
-            let into = self.into.as_mut().ok_or_else(|| Error::internal("a COPY was used after its end"))?;
-            into.write(&cx, &bytes).await.map_err(|error| self.shown(error))?;
+            if let Err(error) = self.input()?.write(&cx, &bytes).await {
+                self.recover(&cx, error).await?;
+            }
             Ok(self)
         })
     }
@@ -260,8 +272,9 @@ impl CopyIn {
     pub fn flush(mut self) -> Task<Result<CopyIn>> {
         let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel().clone());
         Task::with_cancel(hooks, cancel, move |cx| async move {
-            let into = self.into.as_mut().ok_or_else(|| Error::internal("a COPY was used after its end"))?;
-            into.flush(&cx).await.map_err(|error| self.shown(error))?;
+            if let Err(error) = self.input()?.flush(&cx).await {
+                self.recover(&cx, error).await?;
+            }
             Ok(self)
         })
     }
@@ -270,14 +283,13 @@ impl CopyIn {
     pub fn finish(mut self) -> Task<Result<Tag>> {
         let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel().clone());
         Task::with_cancel(hooks, cancel, move |cx| async move {
-            let into = self.into.take().ok_or_else(|| Error::internal("a COPY was used after its end"))?;
-            let count = match into.finish(&cx).await {
-                Ok(count) => count,
-                Err(error) => {
-                    self.undo();
-                    return Err(self.shown(error));
+            let count = loop {
+                match self.input()?.finish(&cx).await {
+                    Ok(count) => break count,
+                    Err(error) => self.recover(&cx, error).await?,
                 }
             };
+            self.into = None;
             match &mut self.state.explicit {
                 Some(explicit) => explicit.own = self.scope.own.clone(),
                 None => {
@@ -293,9 +305,47 @@ impl CopyIn {
         })
     }
 
-    fn shown(&self, error: Error) -> Error {
-        let error = tuning_commands::with_index_hint(&self.session.db, error, &self.ready);
-        shown_error(redacted(&self.scope.own, error))
+    fn input(&mut self) -> Result<&mut copy::CopyIn> {
+        self.into.as_mut().ok_or_else(|| Error::internal("a COPY was used after its end"))
+    }
+
+    /// Goes on after an error if automatic indexes caused it. Errors: any other, as the client is to see it.
+    async fn recover(&mut self, cx: &Cx, error: Error) -> Result<()> {
+        let outcome = Box::pin(self.resume_without_indexes(cx, error)).await;
+        outcome.map_err(|error| shown_error(redacted(&self.scope.own, error)))
+    }
+
+    async fn resume_without_indexes(&mut self, cx: &Cx, mut error: Error) -> Result<()> {
+        let db = self.session.db.clone();
+        loop {
+            let (bound, catalog) = (self.ready.bound.clone(), self.ready.catalog.clone());
+            let indexes = db.tuning.blocking_indexes(&error, &bound);
+            if indexes.is_empty() {
+                return Err(error);
+            }
+            let batch = self.input()?.take_refused().ok_or(error)?;
+            let (is_implicit, session) = (self.state.explicit.is_none(), &self.session);
+            let mut running = Running {
+                session,
+                cx,
+                state: &mut self.state,
+                scope: &mut self.scope,
+                deadline: None,
+                is_implicit,
+            };
+            tuning_commands::drop_indexes(&mut running, &indexes, &catalog).await?;
+            db.tuning.record_dropped_indexes(&catalog, &indexes, tuning_commands::VALUE_TOO_LONG, cx.now());
+            self.ready =
+                bind::prepare_to_run(&db, cx, &mut self.scope, &self.prepared, &Params::NONE).await?;
+            let bound = self.ready.bound.clone();
+            let Bound::Control(Control::Copy(copy)) = &*bound else {
+                return Err(not_a("COPY … FROM STDIN"));
+            };
+            match self.input()?.resume(cx, copy, batch).await {
+                Ok(()) => return Ok(()),
+                Err(next) => error = next,
+            }
+        }
     }
 
     fn undo(&mut self) {

@@ -312,7 +312,21 @@ impl Running<'_> {
         params.check_texts()?;
         let positioned = cursors::positioned(self.state, prepared)?;
         let prepared = positioned.as_ref().unwrap_or(prepared);
-        let ready = bind::prepare_to_run(&self.session.db, self.cx, self.scope, prepared, &params).await?;
+        let ready = match bind::prepare_to_run(&self.session.db, self.cx, self.scope, prepared, &params).await
+        {
+            Ok(ready) => ready,
+            Err(error) => {
+                let start = self.scope.txn.savepoint();
+                return Box::pin(tuning_commands::retry_without_indexes(
+                    self,
+                    error,
+                    start,
+                    (prepared, None),
+                    params,
+                ))
+                .await;
+            }
+        };
         self.state.plans.observed(prepared, &ready);
         let ready = self.plan_for_values(prepared, ready, params.values())?;
         if let Some(profile) = &ready.profile {
@@ -328,12 +342,8 @@ impl Running<'_> {
             Ok(execution) => return Ok(execution),
             Err(error) => error,
         };
-        let indexes = self.session.db.tuning.blocking_indexes(&error, &ready.bound);
-        if indexes.is_empty() {
-            return Err(error);
-        }
-        self.scope.txn.undo_writes_to(start);
-        Box::pin(tuning_commands::retry_without(self, indexes, prepared, &ready, params)).await
+        Box::pin(tuning_commands::retry_without_indexes(self, error, start, (prepared, Some(&ready)), params))
+            .await
     }
 
     /// Replaces a generic plan by the custom plan for these values, if they matter. Both use the same tables, and so the same locks.

@@ -1,20 +1,23 @@
-//! The statement side of self-tuning: its commands, and the retry of a write that an automatic index made
+//! The statement side of self-tuning: its commands, and the retry of a statement that an automatic index made
 //! fail. The work is done through [`crate::state::tuning_hooks::TuningHooks`].
 
-use crate::state::database::DatabaseState;
 use crate::state::params::Params;
 use crate::state::prepared::{Prepared, Ready};
+use crate::state::session::INTERNAL_SESSION_ID;
 use crate::state::session::{SessionHandle, SessionState};
 use crate::state::tuning_hooks::{CommandOutput, TableIndex};
 use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::run::Running;
+use crate::statement::{bind, privileges};
+use orrery_base::kv::{Savepoint, Transaction};
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec::Batch;
 use orrery_parse::ast::TuningCommand;
 use orrery_plan::Field;
+use orrery_sql::candidates::is_hidden;
 use orrery_sql::ddl::Ddl;
 use orrery_types::SqlType;
-use orrery_types::catalog::full_name;
+use orrery_types::catalog::Catalog;
 use orrery_types::columns::array_of;
 use std::sync::Arc;
 
@@ -43,33 +46,63 @@ pub(crate) async fn run(
     }
 }
 
-/// Drops the automatic indexes that made a statement fail, in the statement's own transaction, and runs it
-/// again. Errors: those of the locks and of the statement.
-pub(crate) async fn retry_without(
+/// Why an automatic index is dropped for a statement.
+pub(crate) const VALUE_TOO_LONG: &str = "a value was too long for a key";
+const NAME_NEEDED: &str = "a statement needed its name";
+
+/// Drops automatic indexes in the statement's own transaction. Errors: those of the locks.
+pub(crate) async fn drop_indexes(
     running: &mut Running<'_>,
-    indexes: Vec<TableIndex<'_>>,
-    prepared: &Arc<Prepared>,
-    ready: &Ready,
+    indexes: &[TableIndex<'_>],
+    catalog: &Arc<Catalog>,
+) -> Result<()> {
+    let names = indexes.iter().map(|(table, index)| ((*table).clone(), index.name.clone())).collect();
+    running.change_schema(&Ddl::DropIndex(names), catalog).await
+}
+
+/// Runs a statement again without the automatic indexes that made it fail. Errors: `error` if there are none; those of the locks and of
+/// the statement.
+pub(crate) async fn retry_without_indexes(
+    running: &mut Running<'_>,
+    error: Error,
+    start: Savepoint,
+    (prepared, ready): (&Arc<Prepared>, Option<&Ready>),
     params: Params,
 ) -> Result<Execution> {
-    let names = indexes.iter().map(|(table, index)| ((*table).clone(), index.name.clone())).collect();
-    running.ddl(&Ddl::DropIndex(names), ready).await?;
-    let dropped_at = running.cx.now();
+    let db = &running.session.db;
+    let catalog;
+    let (indexes, reason) = if error.code() == SqlState::DUPLICATE_TABLE
+        && running.session.id != INTERNAL_SESSION_ID
+        && !running.scope.read_only
+    {
+        let base = bind::catalog(db, running.cx, running.scope).await?;
+        catalog = privileges::current(db, running.cx, running.scope, &base).await?;
+        (holders_of_name(&catalog, &error), NAME_NEEDED)
+    } else if let Some(ready) = ready {
+        catalog = ready.catalog.clone();
+        (db.tuning.blocking_indexes(&error, &ready.bound), VALUE_TOO_LONG)
+    } else {
+        return Err(error);
+    };
+    if indexes.is_empty() {
+        return Err(error);
+    }
+    running.scope.txn.undo_writes_to(start);
+    drop_indexes(running, &indexes, &catalog).await?;
     let execution = Box::pin(running.prepared(prepared, params)).await?;
-    running.session.db.tuning.record_dropped_indexes(&ready.catalog, &indexes, dropped_at);
+    db.tuning.record_dropped_indexes(&catalog, &indexes, reason, running.cx.now());
     Ok(execution)
 }
 
-/// Names the automatic indexes that may have caused an error of COPY FROM STDIN, which cannot be retried
-/// because its input is gone.
-pub(crate) fn with_index_hint(db: &DatabaseState, error: Error, ready: &Ready) -> Error {
-    let indexes = db.tuning.blocking_indexes(&error, &ready.bound);
-    if indexes.is_empty() {
-        return error;
-    }
-    let drop = |(_, index): &TableIndex<'_>| format!("DROP INDEX {}", full_name(&ready.catalog, &index.name));
-    let drops: Vec<String> = indexes.iter().map(drop).collect();
-    error.with_hint(format!("An index that self-tuning made may be the cause: {}", drops.join("; ")))
+/// The hidden index whose name 42P07 is about. Only the owner of its table may displace it, since that locks the table.
+fn holders_of_name<'a>(catalog: &'a Catalog, error: &Error) -> Vec<TableIndex<'a>> {
+    let all = catalog.tables.values().flat_map(|table| table.indexes.iter().map(move |index| (table, index)));
+    all.filter(|(table, index)| {
+        is_hidden(catalog, index)
+            && error.message().contains(&format!("\"{}\"", index.name))
+            && catalog.access.owns(catalog.viewer.current, table.id.0)
+    })
+    .collect()
 }
 
 /// The columns of REPLAY DECISION.

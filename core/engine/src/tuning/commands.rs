@@ -2,12 +2,13 @@
 //! return.
 
 use super::decisions::{Decision, DecisionState, Undo};
+use super::directives::Directive;
 use super::{Tuner, rounds};
 use crate::state::database::DatabaseState;
 use crate::state::statement_log::{LoggedStatement, TEXT_COUNT_MAX};
 use crate::state::tuning_hooks::CommandOutput;
 use crate::statement::system_views::{ViewRows, int, text};
-use orrery_base::time::Micros;
+
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_learn::decision::REFUSED;
 use orrery_parse::ast::TuningCommand;
@@ -34,8 +35,8 @@ pub(super) async fn run(
             let notice = decided.into_iter().filter_map(line).reduce(|all, line| all + "\n" + &line);
             return Ok(CommandOutput::Done { notice });
         }
-        TuningCommand::Pin(id) => tuner.pin(id, true, cx.now())?,
-        TuningCommand::Unpin(id) => tuner.pin(id, false, cx.now())?,
+        TuningCommand::Pin(id) => tuner.pin(db, cx, id, true).await?,
+        TuningCommand::Unpin(id) => tuner.pin(db, cx, id, false).await?,
         TuningCommand::Revert(id) => revert(tuner, db, cx, id).await?,
     }
     tuner.save(db, cx).await?;
@@ -67,22 +68,20 @@ async fn revert(tuner: &Tuner, db: &Arc<DatabaseState>, cx: &Cx, id: u64) -> Res
     match undo {
         Undo::Run(statement, index) => {
             rounds::run(db, cx, &statement, None).await?;
+            tuner.direct(db, cx, vec![Directive::LeaveIndex { name: index.clone() }]).await?;
             let mut state = tuner.state();
             state.trials.retain(|it| it.index != index);
             state.decisions.close_those_of(&index, DecisionState::Reverted);
-            state.blocked_indexes.insert(index, Micros::MAX);
         }
-        Undo::Pin(statement, outline) => drop(tuner.set_pin(&*tuner.statement(statement)?, outline)?),
+        Undo::Pin(statement, outline) => {
+            drop(tuner.set_pin(db, cx, &*tuner.statement(statement)?, outline).await?)
+        }
         Undo::Accept(statement, outline) => {
-            let logged = tuner.statement(statement)?;
-            logged.record().history.guard.accept(&outline);
-            logged.replan();
+            let statement = tuner.statement(statement)?.text.to_string();
+            tuner.direct(db, cx, vec![Directive::Accept { statement, outline }]).await?;
         }
         Undo::Trust(feature, is_trusted) => {
-            let mut state = tuner.state();
-            let trust = state.trust(feature);
-            (trust.is_trusted, trust.is_by_hand) = (is_trusted, true);
-            tuner.replan();
+            tuner.direct(db, cx, vec![Directive::Trust { feature, is_trusted: Some(is_trusted) }]).await?
         }
         Undo::Nothing => {}
     }
@@ -92,7 +91,7 @@ async fn revert(tuner: &Tuner, db: &Arc<DatabaseState>, cx: &Cx, id: u64) -> Res
 
 impl Tuner {
     /// Pins or unpins the plan of this number. Errors: 42704, 55000, 54000.
-    fn pin(&self, id: u64, pins: bool, now: Micros) -> Result<()> {
+    async fn pin(&self, db: &DatabaseState, cx: &Cx, id: u64, pins: bool) -> Result<()> {
         let found = self.statements.list().into_iter().find_map(|logged| {
             let history = logged.record().history.clone();
             let mut outlines = history.plans.into_iter().map(|it| it.outline).chain(history.guard.pinned);
@@ -108,15 +107,22 @@ impl Tuner {
                 format!("plan {id} is not pinned"),
             ));
         }
-        let before = self.set_pin(&logged, pins.then_some(outline))?;
+        let before = self.set_pin(db, cx, &logged, pins.then_some(outline)).await?;
         let action = format!("{}PIN PLAN {id}", if pins { "" } else { "UN" });
-        let decision = Decision::forced(now, &logged.text, action, "by hand", Undo::Pin(logged.id, before));
+        let decision =
+            Decision::forced(cx.now(), &logged.text, action, "by hand", Undo::Pin(logged.id, before));
         self.state().decisions.add(decision);
         Ok(())
     }
 
     /// Sets the pinned plan and returns the previous one. Errors: 54000.
-    fn set_pin(&self, logged: &LoggedStatement, outline: Option<Outline>) -> Result<Option<Outline>> {
+    async fn set_pin(
+        &self,
+        db: &DatabaseState,
+        cx: &Cx,
+        logged: &LoggedStatement,
+        outline: Option<Outline>,
+    ) -> Result<Option<Outline>> {
         let others = self.statements.list().into_iter().filter(|it| it.id != logged.id);
         if outline.is_some()
             && others.filter(|it| it.record().history.guard.is_pinned()).count() >= PIN_COUNT_MAX
@@ -124,8 +130,8 @@ impl Tuner {
             let message = format!("at most {PIN_COUNT_MAX} statements can have a pinned plan");
             return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
         }
-        let before = logged.record().history.guard.pin(outline);
-        logged.replan();
+        let before = logged.record().history.guard.pinned.clone();
+        self.direct(db, cx, vec![Directive::Pin { statement: logged.text.to_string(), outline }]).await?;
         Ok(before)
     }
 

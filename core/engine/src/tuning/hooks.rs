@@ -71,8 +71,14 @@ impl TuningHooks for Tuner {
         index.map(|name| own_indexes::named(bound, name)).unwrap_or_default()
     }
 
-    fn record_dropped_indexes(&self, catalog: &Catalog, indexes: &[TableIndex<'_>], now: Micros) {
-        indexes.iter().for_each(|&index| self.record_forced_drop(catalog, index, now));
+    fn record_dropped_indexes(
+        &self,
+        catalog: &Catalog,
+        indexes: &[TableIndex<'_>],
+        reason: &str,
+        now: Micros,
+    ) {
+        indexes.iter().for_each(|&index| self.record_forced_drop(catalog, index, reason, now));
     }
 
     fn explain_why<'a>(
@@ -120,10 +126,15 @@ impl TuningHooks for Tuner {
         setting: TuningSetting,
         value: Option<&'a str>,
     ) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move {
-            self.set(setting, value)?;
-            self.save(db, cx).await
-        })
+        Box::pin(self.alter(db, cx, setting, value))
+    }
+
+    fn invalidate_directives(&self) {
+        self.directives.invalidate();
+    }
+
+    fn has_unsaved_measurements(&self) -> bool {
+        self.has_learned.load(Ordering::Relaxed)
     }
 
     fn refresh_statistics<'a>(&'a self, db: &'a Arc<DatabaseState>, cx: &'a Cx) -> BoxFuture<'a, ()> {
@@ -134,8 +145,13 @@ impl TuningHooks for Tuner {
         Box::pin(async move {
             let mut statistics = pin!(auto_analyze::run_in_background(db, cx));
             let mut rounds = pin!(rounds::run_in_background(self, db, cx));
+            let mut directives = pin!(self.follow_directives(db, cx));
             std::future::poll_fn(|context| {
-                let _never_ready = (statistics.as_mut().poll(context), rounds.as_mut().poll(context));
+                let _never_ready = (
+                    statistics.as_mut().poll(context),
+                    rounds.as_mut().poll(context),
+                    directives.as_mut().poll(context),
+                );
                 Poll::Pending
             })
             .await

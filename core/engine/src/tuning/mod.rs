@@ -8,7 +8,7 @@
 //!
 //! - TUNING1: it changes plans and indexes, never a result. Only a round changes what the database stores.
 //! - TUNING2: nothing here blocks a running statement. Only a round or a user's command causes a write; what
-//!   was learned is saved with checkpoints that happen anyway ([`saved`]).
+//!   was learned is saved with checkpoints that happen anyway, and when the database closes ([`saved`]).
 //! - TUNING3: its behaviour depends only on the statements, their order and the driver's clock (L2).
 //! - TUNING4: lock order: a statement's record before [`State`].
 
@@ -16,6 +16,7 @@ mod advisor;
 mod auto_analyze;
 mod commands;
 mod decisions;
+mod directives;
 mod feedback;
 mod hooks;
 mod own_indexes;
@@ -34,7 +35,7 @@ use orrery_base::task::lock;
 use orrery_learn::trust::Trust;
 use orrery_learn::{Corrections, Network};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicU8, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 /// The self-tuning state of one database.
@@ -50,6 +51,9 @@ pub(crate) struct Tuner {
     index_uses: Mutex<BTreeMap<u32, own_indexes::IndexUse>>,
     alarm: rounds::Alarm,
     progress: Mutex<saved::Progress>,
+    directives: directives::Directives,
+    /// A statement over a large table has been measured since the last checkpoint.
+    has_learned: AtomicBool,
 }
 
 /// The state that belongs to no single statement.
@@ -104,9 +108,21 @@ impl State {
 
 impl Tuner {
     pub(crate) fn new(statements: Arc<StatementLog>) -> Self {
-        let (generation, corrections, state, index_uses, alarm, progress) = Default::default();
+        let (generation, corrections, state, index_uses, alarm, progress, directives, has_learned) =
+            Default::default();
         let switches = AtomicU8::new(Switches::DEFAULT.0);
-        Tuner { statements, switches, generation, corrections, state, index_uses, alarm, progress }
+        Tuner {
+            statements,
+            switches,
+            generation,
+            corrections,
+            state,
+            index_uses,
+            alarm,
+            progress,
+            directives,
+            has_learned,
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -103,11 +103,16 @@ impl Tuner {
         indexes.filter_map(|(table, index)| unused(table, index)).collect()
     }
 
-    /// Records that an automatic index was dropped because it made a write fail.
-    pub(super) fn record_forced_drop(&self, catalog: &Catalog, (table, index): TableIndex<'_>, now: Micros) {
+    /// Records that an automatic index was dropped because it was in a statement's way.
+    pub(super) fn record_forced_drop(
+        &self,
+        catalog: &Catalog,
+        (table, index): TableIndex<'_>,
+        reason: &str,
+        now: Micros,
+    ) {
         let (subject, action) = (catalog.shown_name(&table.name), drop_statement(catalog, index));
-        let decision =
-            Decision::forced(now, &subject, action, "a value was too long for a key", Undo::Nothing);
+        let decision = Decision::forced(now, &subject, action, reason, Undo::Nothing);
         self.record_drop(catalog, (table, index), decision);
     }
 

@@ -250,6 +250,8 @@ impl Round<'_> {
                         Undo::Nothing,
                     );
                     self.drop_index(&catalog, (table, own), decision).await?;
+                    // Plans passed it over only for its twin.
+                    lock(&self.tuner.index_uses).remove(&index.tree.0);
                 }
             }
         }

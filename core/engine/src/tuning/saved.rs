@@ -76,6 +76,7 @@ impl Tuner {
     }
 
     fn to_bytes(&self) -> Vec<u8> {
+        self.has_learned.store(false, Ordering::Relaxed);
         let mut body = Vec::new();
         self.switches.load(Ordering::Relaxed).put(&mut body);
         self.state().put(&mut body);
@@ -100,7 +101,7 @@ impl Tuner {
         let (switches, state) = <(u8, State)>::take(input)?;
         let (corrections, index_uses) = Stored::take(input)?;
         let statements = <Vec<(String, Record)>>::take(input)?;
-        self.switches.store(switches, Ordering::Relaxed);
+        self.switches.store(Switches::from_saved(switches).0, Ordering::Relaxed);
         *self.state() = state;
         *lock(&self.corrections) = corrections;
         *lock(&self.index_uses) = index_uses;

@@ -1,10 +1,13 @@
 //! ALTER SYSTEM and SHOW for self-tuning's database-wide settings.
 
 use super::Tuner;
+use super::directives::Directive;
+use crate::state::database::DatabaseState;
 use crate::state::settings::setting::Value;
 use crate::state::settings::tuning::{Feature, Overrides, Switches, TuningSetting};
 use crate::state::settings::values::{bytes, milliseconds};
 use crate::state::tuning_hooks::TuningHooks as _;
+use orrery_base::Cx;
 use orrery_base::{Error, Result, SqlState, stored};
 use orrery_learn::Network;
 use orrery_learn::trust::Trust;
@@ -27,10 +30,35 @@ impl Tuner {
             TuningSetting::Space => Value::Bytes(self.state().budget.bytes).shown(),
             TuningSetting::BuildTimeout => Value::Milliseconds(self.state().budget.build_ms).shown(),
             TuningSetting::Model => if self.state().model.is_some() { "own" } else { "shipped" }.to_owned(),
-            TuningSetting::Mode | TuningSetting::Feature(_) => {
+            TuningSetting::Mode | TuningSetting::Feature(_) | TuningSetting::HideIndexes => {
                 self.switches(Overrides::default()).show(setting)
             }
         }
+    }
+
+    /// Runs ALTER SYSTEM. Errors: 22023, those of a commit.
+    pub(super) async fn alter(
+        &self,
+        db: &DatabaseState,
+        cx: &Cx,
+        setting: TuningSetting,
+        value: Option<&str>,
+    ) -> Result<()> {
+        // A trial on a blank tuner keeps an invalid value from being stored.
+        Tuner::new(Default::default()).set(setting, value)?;
+        let mut directives =
+            vec![Directive::Setting { name: setting.name().to_owned(), value: value.map(str::to_owned) }];
+        // Setting a feature ends a manual override of its trust.
+        match setting {
+            TuningSetting::Feature(feature @ (Feature::Estimates | Feature::Network)) => {
+                directives.push(Directive::Trust { feature, is_trusted: None })
+            }
+            TuningSetting::Model => {
+                directives.push(Directive::Trust { feature: Feature::Network, is_trusted: None })
+            }
+            _ => {}
+        }
+        self.direct(db, cx, directives).await
     }
 
     /// Changes the database's value in memory. `None` means the default. Errors: 22023.
@@ -44,15 +72,12 @@ impl Tuner {
                 self.state().budget.build_ms = milliseconds(name, value)?
             }
             (TuningSetting::Model, _) => self.set_model(value.map(from_hexadecimal).transpose()?)?,
-            (TuningSetting::Mode | TuningSetting::Feature(_), _) => {
+            (TuningSetting::Mode | TuningSetting::Feature(_) | TuningSetting::HideIndexes, _) => {
                 let mut change = Overrides::to_default(setting);
                 if value.is_some() {
                     change.set(setting, value)?;
                 }
-                // Setting the switch ends a manual override of the feature's trust.
-                if let TuningSetting::Feature(feature @ (Feature::Estimates | Feature::Network)) = setting {
-                    self.state().trust(feature).is_by_hand = false;
-                }
+
                 self.switches.update(Ordering::Relaxed, Ordering::Relaxed, |it| change.over(Switches(it)).0);
             }
         }
@@ -63,6 +88,9 @@ impl Tuner {
     /// so far.
     fn set_model(&self, model: Option<Vec<u8>>) -> Result<()> {
         model.as_deref().map(Network::from_bytes).transpose()?;
+        if self.state().model == model {
+            return Ok(());
+        }
         for logged in self.statements.list() {
             logged.record().history.is_known_to_model =
                 model.is_some() && !orrery_learn::is_held_out(logged.id);

@@ -12,13 +12,17 @@ use crate::state::statement_log::plan_history::PlanRecord;
 use crate::state::statement_log::{LoggedStatement, Record};
 use crate::state::tuning_hooks::TuningHooks as _;
 use crate::statement::system_views::{ViewRows, array, int, milliseconds, text, timestamp};
+use crate::tools::export::create_index;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Result};
 use orrery_learn::decision::{Facts, REFUSED};
 use orrery_plan::{TuningView, factor};
+use orrery_sql::candidates::is_own;
 use orrery_types::SqlType;
+use orrery_types::catalog::{Catalog, is_temporary};
 use orrery_types::datum::Datum;
 use orrery_types::json::{self, Node, Value};
+use orrery_types::names;
 use std::sync::Arc;
 
 /// A statement is slow from this 95th percentile on.
@@ -48,6 +52,7 @@ pub(super) async fn rows(
         TuningView::Advice => Box::pin(advice(tuner, db, cx)).await?,
         TuningView::Decisions => tuner.state().decisions.all.iter().map(decision).collect(),
         TuningView::HotStatements => hot(log(tuner)),
+        TuningView::Indexes => indexes(tuner, db, &*catalog_cache::newest(db, cx).await?),
         TuningView::PlanSamples => samples(tuner),
         TuningView::Plans => log(tuner).iter().flat_map(plans).collect(),
         TuningView::SlowStatements => ranked(log(tuner), slow),
@@ -193,6 +198,25 @@ async fn advice(tuner: &Tuner, db: &DatabaseState, cx: &Cx) -> Result<ViewRows> 
         ]
     }));
     Ok(rows)
+}
+
+fn indexes(tuner: &Tuner, db: &DatabaseState, catalog: &Catalog) -> ViewRows {
+    let mut rows = Vec::new();
+    for table in catalog.tables.values().filter(|it| !is_temporary(&it.name)) {
+        for index in table.indexes.iter().filter(|it| is_own(it)) {
+            let name = names::last(&index.name);
+            let is_on_trial = tuner.state().trials.iter().any(|it| it.index == name);
+            rows.push(vec![
+                text(name),
+                text(catalog.shown_name(&table.name)),
+                text(create_index(catalog, table, index)),
+                text(if is_on_trial { "on trial" } else { "kept" }),
+                int(db.store.tree_stats(index.tree).page_bytes),
+                int(tuner.index_scan_count(index)),
+            ]);
+        }
+    }
+    rows
 }
 
 fn decision(it: &Decision) -> Vec<Datum> {

@@ -17,6 +17,7 @@ use orrery_learn::decision::Question;
 use orrery_plan::{Outline, Statement};
 use orrery_sql::bind::Bound;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// Operators count their rows in a statement's first runs, and then once per this many scanned rows, so that
 /// learning stays a small share of the work.
@@ -88,6 +89,9 @@ impl Tuner {
         }
         if !watch.switches.has(Feature::Log) {
             return;
+        }
+        if watch.profile.is_large {
+            self.has_learned.store(true, Ordering::Relaxed);
         }
         let (is_known_to_model, is_followed) = (history.is_known_to_model, history.following.is_some());
         let record = history.ran(plan, measured.begun);

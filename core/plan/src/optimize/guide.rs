@@ -19,8 +19,10 @@ use std::sync::{Arc, Mutex};
 
 /// Plans that are compared, at most.
 const PLAN_COUNT_MAX: usize = 8;
-/// From this cost on, some five milliseconds, making the rivals is a small part of a run.
-const RANKED_COST_MIN: f64 = 5000.0;
+/// The share of a plan's cost that may go into planning and scoring its rivals.
+const RANKING_SHARE: f64 = 1.0 / 20.0;
+/// What one rival of a statement over one table costs, in the units of plans. It grows with the square of the tables.
+const RIVAL_COST: f64 = 60.0;
 /// The network may not choose a plan that costs more than so many times the least.
 const RANKED_FACTOR_MAX: f64 = 4.0;
 /// Up to so many rows, any plan will do.
@@ -73,16 +75,23 @@ pub(super) fn choose(input: Input, query: Query) -> Result<Plan> {
     let mut plans = vec![attempt(Steering::Free)?];
     let (cheapest, cost) = (plans[0].reasons.outline.clone(), plans[0].cost());
     plans.extend(guide.earlier.as_ref().filter(|it| **it != cheapest).and_then(held_to));
-    let ranks = network.filter(|_| cost >= RANKED_COST_MIN);
+    let rival_cost = RIVAL_COST * input.statement.tables.len().max(1).pow(2) as f64;
+    let affordable_count = (cost * RANKING_SHARE / rival_cost) as usize;
+    let ranks = network.filter(|_| affordable_count > 0);
+    let rival_count = if guide.lists_rivals { usize::MAX } else { affordable_count };
     if guide.lists_rivals || ranks.is_some() {
-        for choice in cheapest.choices().iter().take(PLAN_COUNT_MAX - plans.len()) {
+        for choice in cheapest.choices().iter().take(rival_count.min(PLAN_COUNT_MAX - plans.len())) {
             let is_new = |plan: &Plan| plans.iter().all(|it| it.reasons.outline != plan.reasons.outline);
             let rival = attempt(Steering::Without(*choice)).ok();
             plans.extend(rival.filter(|plan| plan.cost() < switched(false) && is_new(plan)));
         }
     }
     plans[1..].sort_by(|a, b| a.cost().total_cmp(&b.cost()));
-    let predict = |plan: &Plan| network.map(|network| exp2(network.plan(&plan.features())));
+    let predict = |plan: &Plan| {
+        network
+            .filter(|_| guide.lists_rivals || ranks.is_some())
+            .map(|network| exp2(network.plan(&plan.features())))
+    };
     let mut rivals: Vec<Rival> = plans.iter().map(|plan| as_rival(plan, predict(plan))).collect();
     let mut winner = forced.unwrap_or_else(|| ranked(plans, &rivals, ranks.is_some()));
     rivals.retain(|it| it.outline != winner.reasons.outline);

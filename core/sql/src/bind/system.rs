@@ -277,7 +277,12 @@ impl Binder<'_> {
             return Err(Error::denied(format!("permission denied for table {}", view.name)));
         }
         let rows = self.catalog.memoized((view.schema, view.name), || {
-            CatalogRows::new(view.name, view.columns, &(view.rows)(self.catalog)).map(Arc::new)
+            CatalogRows::new(
+                view.name,
+                view.columns,
+                &(view.rows)(&crate::candidates::without_hidden(self.catalog)),
+            )
+            .map(Arc::new)
         })?;
         let columns = view.columns.iter().zip(&ids).map(|((name, ty), id)| (*name, *id, *ty));
         let scope = named(shown, columns, renamed)?;

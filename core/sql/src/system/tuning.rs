@@ -58,6 +58,18 @@ pub(super) static VIEWS: &[SystemView] = &[
         &[("id", Int8), ("statement", TEXT), ("calls", Int8), ("total_ms", Float8), ("share", Float8)],
     ),
     view(
+        TuningView::Indexes,
+        "indexes",
+        &[
+            ("name", TEXT),
+            ("relation", TEXT),
+            ("definition", TEXT),
+            ("state", TEXT),
+            ("bytes", Int8),
+            ("scans", Int8),
+        ],
+    ),
+    view(
         TuningView::PlanSamples,
         "plan_samples",
         &[("statement", Int8), ("nodes", TEXT), ("nanos", Int8), ("cost", Float8)],

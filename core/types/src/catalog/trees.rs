@@ -36,6 +36,8 @@ pub const SERVER_MARK: TreeId = TreeId(30);
 
 /// The extensions that were created, by their names.
 pub const EXTENSIONS: TreeId = TreeId(25);
+/// Self-tuning's settings, pins and reverted decisions. They change no answer, so they are no part of the logical state.
+pub const TUNING_DIRECTIVES: TreeId = TreeId(26);
 
 /// The catalogue's trees that are part of a database's logical state (statistics are not: they are derived).
 pub const STATE_TREES: [TreeId; 12] = [

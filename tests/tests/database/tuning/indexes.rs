@@ -6,7 +6,7 @@ use orrery_workload::{Schema, Workload};
 use orrerydb::SqlState;
 
 const BY_CUSTOMER: &str = "select * from orders where customer = #";
-const OWN: &str = "select count(*) from pg_indexes where indexname like '%orrery%'";
+const OWN: &str = "select count(*) from orrery.indexes";
 
 fn advice_after(sql: &str) -> String {
     let mut bench = Bench::with_orders();
@@ -107,7 +107,7 @@ fn unused_indexes_are_proposed_for_dropping_and_only_its_own_go() {
     bench.repeat(120, 10, BY_CUSTOMER);
     bench.run("tune");
     assert_eq!(bench.lines("select statement from orrery.advice"), ["DROP INDEX public.by_hand"]);
-    let scans = "select idx_scan from pg_stat_user_indexes where indexrelname like '%orrery%'";
+    let scans = "select scans from orrery.indexes";
     assert_eq!(bench.value(scans), "120");
     bench.wait(9 * DAY_MICROS);
     bench.repeat(120, 1000, "select count(*) from orders where city <> #");
@@ -116,6 +116,17 @@ fn unused_indexes_are_proposed_for_dropping_and_only_its_own_go() {
         bench.lines("select indexname from pg_indexes where tablename = 'orders' order by 1"),
         ["by_email", "by_hand", "orders_pkey"]
     );
+    assert_eq!(bench.value(OWN), "0");
+}
+
+#[test]
+fn the_twin_of_a_users_index_goes_and_the_users_stays() {
+    let mut bench = Bench::with_orders();
+    bench.repeat(30, 1000, BY_CUSTOMER);
+    bench.run("tune; create index mine on orders (customer)");
+    bench.repeat(120, 10, BY_CUSTOMER);
+    bench.run("tune");
+    assert_eq!([bench.value(OWN), bench.value("select statement from orrery.advice")], ["0", ""]);
 }
 
 #[test]
@@ -165,7 +176,9 @@ fn who_may_not_make_indexes_has_none_made_and_sees_nothing() {
     bench.run("create role clerk; grant select on orders to clerk; set role clerk; set orrery.tuning = auto");
     bench.repeat(30, 1000, BY_CUSTOMER);
     bench.wait(2_000_000);
+    bench.run("reset role");
     assert_eq!(bench.value(OWN), "0");
+    bench.run("set role clerk");
     for relation in ["advice", "decisions", "plans", "plan_samples", "hot_statements"] {
         assert_eq!(bench.value(&format!("select count(*) from orrery.{relation}")), "0");
     }
@@ -177,6 +190,65 @@ fn who_may_not_make_indexes_has_none_made_and_sees_nothing() {
         "alter system set orrery.tuning = auto",
     ] {
         assert_eq!(bench.code(sql), SqlState::INSUFFICIENT_PRIVILEGE, "{sql}");
+    }
+}
+
+#[test]
+fn pg_catalog_hides_automatic_indexes() {
+    let mut bench = Bench::with_orders();
+    let listed = "select (select count(*) from pg_class), (select count(*) from pg_index), (select count(*) from pg_attribute),
+        (select count(*) from pg_depend), (select count(*) from pg_indexes), (select count(*) from pg_stat_user_indexes)";
+    let before = bench.value(listed);
+    bench.repeat(100, 1000, "select * from orders where lower(email) = 'user#@example.org'");
+    bench.run("tune");
+    assert_eq!(
+        bench.value("select relation, state, bytes = pg_indexes_size('orders') from orrery.indexes"),
+        "orders|on trial|t"
+    );
+    assert_eq!(bench.value(listed), before);
+    bench.run("set orrery.tuning_hide_indexes = off");
+    let shown = bench.value(listed);
+    assert_ne!(shown, before);
+    let name = bench.value("select name from orrery.indexes");
+    bench.run(&format!("reset all; alter index {name} rename to mine"));
+    assert_eq!((bench.value(listed), bench.value(OWN)), (shown, "0".to_owned()));
+}
+
+#[test]
+fn a_hidden_index_yields_its_name() {
+    for sql in [
+        "create table # ()",
+        "create view # as select 1",
+        "create sequence #",
+        "create unique index # on orders (email)",
+        "alter table orders rename to #",
+    ] {
+        let mut bench = Bench::with_orders();
+        bench.repeat(30, 1000, BY_CUSTOMER);
+        bench.run("tune; create role clerk; grant create on schema public to clerk");
+        let name = bench.value("select name from orrery.indexes");
+        bench.run("set role clerk");
+        assert_eq!(bench.code(&format!("create table {name} ()")), SqlState::DUPLICATE_TABLE);
+        bench.run(&format!("reset role; {}", sql.replace('#', &name)));
+        assert_eq!(bench.value(OWN), "0", "{sql}");
+        assert!(bench.db.check().unwrap().1.is_empty());
+    }
+}
+
+#[test]
+fn copy_from_the_client_goes_on_without_an_index_that_refuses_a_row() {
+    // In the first batch, in a later one, and in the last line, which has no end.
+    for long in [5001, 9000, 12_000] {
+        let mut bench = Bench::with_orders();
+        bench.run("create index a_orrery_0001 on orders (email); create index b_orrery_0002 on orders (lower(email)); create index on orders ((id + 1))");
+        let line = |id| format!("{id}\t{}", "x".repeat(if id == long { 9000 } else { 1 }));
+        let text = (5001..=12_000).map(line).collect::<Vec<_>>().join("\n");
+        let mut copy = bench.connection.copy_in("copy orders (id, email) from stdin").unwrap();
+        copy.write(text.as_bytes()).unwrap();
+        copy.finish().unwrap();
+        assert_eq!(bench.value("select count(*), max(length(email)) from orders"), "12000|9000");
+        assert_eq!(bench.value(OWN), "0");
+        assert!(bench.db.check().unwrap().1.is_empty());
     }
 }
 

@@ -33,6 +33,31 @@ fn reading_writes_nothing() {
 }
 
 #[test]
+fn a_program_that_only_reads_keeps_what_was_learned() {
+    let mut bench = Bench::with_orders().reopened();
+    bench.repeat(30, 1000, BY_CUSTOMER);
+    assert_eq!(bench.reopened().value("select count(*) from orrery.advice"), "1");
+}
+
+#[test]
+fn alter_system_is_a_commit() {
+    let mut bench = Bench::with_orders();
+    bench.run("alter system set orrery.tuning = auto; checkpoint; alter system reset orrery.tuning; alter system set orrery.tuning_space = '1MB'");
+    assert_eq!(
+        bench.code("alter system set orrery.tuning_space = 'much'"),
+        orrerydb::SqlState::INVALID_PARAMETER_VALUE
+    );
+    // A crash: nothing is closed.
+    let driver = bench.driver.clone();
+    std::mem::forget(bench);
+    let mut bench = Bench::on(driver);
+    assert_eq!(
+        [bench.value("show orrery.tuning"), bench.value("show orrery.tuning_space")],
+        ["advise", "1MB"]
+    );
+}
+
+#[test]
 fn no_literal_is_kept_in_the_file() {
     let mut bench = Bench::with_orders();
     bench.repeat(30, 1000, "select * from orders where email = 'secret#'");

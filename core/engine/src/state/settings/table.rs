@@ -246,10 +246,12 @@ pub(super) static TABLE: &[Setting] = &[
         .about(TUNING, "Whether actual row counts correct the cardinality estimates."),
     Setting::tuning(TuningSetting::Feature(Feature::Network), "on", Bool)
         .about(TUNING, "Whether the learned cost model is scored, and may choose plans."),
+    Setting::tuning(TuningSetting::HideIndexes, "on", Bool)
+        .about(TUNING, "Whether pg_catalog leaves automatic indexes out."),
     Setting::tuning(TuningSetting::Space, "0", Text)
         .about(TUNING, "The space for automatic indexes; 0: as much as the tables use."),
     Setting::tuning(TuningSetting::BuildTimeout, "0", Text)
-        .about(TUNING, "How long building an automatic index may block the table's writers."),
+        .about(TUNING, "How long building an automatic index may take."),
     Setting::tuning(TuningSetting::Model, "shipped", Text)
         .about(TUNING, "The learned cost model: a trained model's file, in hexadecimal."),
     // Settings with one possible value.

@@ -7,12 +7,14 @@ use orrery_base::{Result, stored};
 /// The values of `orrery.tuning`, in the order of their codes.
 pub(super) const MODES: &[&str] = &["off", "advise", "auto"];
 const MODE_BITS: u8 = 0b11;
+const HIDE_BIT: u8 = 1 << 7;
 
 /// One of self-tuning's settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TuningSetting {
     Mode,
     Feature(Feature),
+    HideIndexes,
     Space,
     BuildTimeout,
     Model,
@@ -27,16 +29,23 @@ impl TuningSetting {
             TuningSetting::Feature(Feature::Indexes) => "orrery.tuning_indexes",
             TuningSetting::Feature(Feature::Estimates) => "orrery.tuning_estimates",
             TuningSetting::Feature(Feature::Network) => "orrery.tuning_network",
+            TuningSetting::HideIndexes => "orrery.tuning_hide_indexes",
             TuningSetting::Space => "orrery.tuning_space",
             TuningSetting::BuildTimeout => "orrery.tuning_build_timeout",
             TuningSetting::Model => "orrery.tuning_model",
         }
     }
 
+    pub(crate) fn named(name: &str) -> Option<TuningSetting> {
+        let others = [Self::Mode, Self::HideIndexes, Self::Space, Self::BuildTimeout, Self::Model];
+        Feature::ALL.map(Self::Feature).into_iter().chain(others).find(|it| it.name() == name)
+    }
+
     /// Its bits in [`Switches`]; none if it is not a switch.
     const fn mask(self) -> u8 {
         match self {
             TuningSetting::Mode => MODE_BITS,
+            TuningSetting::HideIndexes => HIDE_BIT,
             TuningSetting::Feature(feature) => feature as u8,
             TuningSetting::Space | TuningSetting::BuildTimeout | TuningSetting::Model => 0,
         }
@@ -78,13 +87,22 @@ impl Feature {
     }
 }
 
-/// The mode in the two lowest bits, and a bit for each [`Feature`]. The byte is stored in the file.
+/// The mode in the two lowest bits, a bit for each [`Feature`], and one for hiding indexes. The byte is stored in the file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Switches(pub(crate) u8);
 
 impl Switches {
     /// `advise` mode with all features on.
-    pub(crate) const DEFAULT: Switches = Switches(0b111_1101);
+    pub(crate) const DEFAULT: Switches = Switches(0b1111_1101);
+
+    /// Those of a file. One from before indexes were hidden keeps them visible if it is in `auto`: its migrations may name them.
+    pub(crate) fn from_saved(byte: u8) -> Switches {
+        Switches(if Switches(byte).is_auto() { byte } else { byte | HIDE_BIT })
+    }
+
+    pub(crate) fn hides_indexes(self) -> bool {
+        self.0 & HIDE_BIT != 0
+    }
 
     pub(crate) fn is_off(self) -> bool {
         self.0 & MODE_BITS == 0

@@ -222,6 +222,16 @@ impl StatementLog {
         lock(&self.texts).insert(logged.text.clone(), logged);
     }
 
+    /// The entry of a normalised text, which need not have run here.
+    pub(crate) fn entry(&self, text: &str) -> Arc<LoggedStatement> {
+        let mut texts = lock(&self.texts);
+        let logged = texts
+            .entry(text.into())
+            .or_insert_with_key(|text| LoggedStatement::new(text.clone(), Record::default()));
+        logged.is_listed.store(true, Ordering::Release);
+        logged.clone()
+    }
+
     /// The entry of a statement's text.
     pub(crate) fn of(&self, prepared: &Prepared) -> Arc<LoggedStatement> {
         let used = self.uses.fetch_add(1, Ordering::Relaxed);

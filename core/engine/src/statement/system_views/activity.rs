@@ -5,6 +5,7 @@ use crate::statement::environment::StatementEnvironment;
 use crate::statement::system_views::{TABLE_MODES, ViewRows, int, opt, text, timestamp};
 use orrery_base::kv::{AdvisoryKey, Transaction};
 use orrery_base::{TreeId, TxnId};
+use orrery_sql::candidates::is_hidden;
 use orrery_sql::system::oids;
 use orrery_store::{LockInfo, LockMode};
 use orrery_types::catalog::{Table, is_temporary};
@@ -127,7 +128,11 @@ pub(crate) fn indexes(environment: &StatementEnvironment) -> ViewRows {
         let key =
             table.primary_key_name.as_ref().map(|name| row(oids::primary_key(table), name, Datum::Null));
         let scans = |index| int(environment.db.tuning.scan_count(index));
-        let others = table.indexes.iter().map(|index| row(oids::of(index.tree.0), &index.name, scans(index)));
+        let others = table
+            .indexes
+            .iter()
+            .filter(|it| !is_hidden(catalog, it))
+            .map(|index| row(oids::of(index.tree.0), &index.name, scans(index)));
         key.into_iter().chain(others).collect::<ViewRows>()
     };
     known_tables(environment).filter(|table| !table.is_partitioned()).flat_map(of_table).collect()

@@ -109,6 +109,8 @@ pub struct Viewer {
     pub refuses_policies: bool,
     /// It reads AS OF SYSTEM TIME.
     pub is_past: bool,
+    /// `orrery.tuning_hide_indexes = off`
+    pub sees_automatic_indexes: bool,
 }
 
 impl Security {
