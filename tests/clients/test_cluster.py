@@ -61,6 +61,17 @@ def test_a_file_becomes_the_first_node_and_a_plain_file_again(unfounded: Cluster
     assert (cluster.home / "data3/aside-1/postgres.db").exists()
 
 
+def test_tuning_settings_reach_every_node(cluster: Cluster) -> None:
+    def is_everywhere() -> bool:
+        # Until the leader knows that all nodes run this release, it keeps the setting to itself.
+        cluster.value("ALTER SYSTEM SET orrery.tuning_space = '3MB'")
+        return all(cluster.value("SHOW orrery.tuning_space", node) == "3MB" for node in NODES)
+
+    until(is_everywhere)
+    cluster.kill(cluster.leader())
+    assert cluster.value("SHOW orrery.tuning_space", cluster.leader()) == "3MB"
+
+
 def test_a_follower_reads_what_was_just_committed_and_refuses_to_write(cluster: Cluster) -> None:
     with cluster.connect() as leader, cluster.connect(cluster.follower()) as follower:
         for step in range(30):

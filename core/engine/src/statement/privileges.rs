@@ -73,7 +73,7 @@ fn hide_dropped_columns(catalog: &mut Catalog, then: &Catalog, now: &Catalog) {
         if !dropped.is_empty() && !catalog.access.owns(user, table.id.0) {
             let mut table = Table::clone(table);
             dropped.into_iter().for_each(|ordinal| table.columns[ordinal].hidden = true);
-            catalog.tables.insert(table.name.clone(), Arc::new(table));
+            catalog.insert_table(table);
         }
     }
 }

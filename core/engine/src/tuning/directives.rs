@@ -5,6 +5,7 @@
 //! override whatever an earlier checkpoint has saved.
 
 use super::Tuner;
+use crate::state::catalog_cache;
 use crate::state::database::DatabaseState;
 use crate::state::settings::tuning::{Feature, TuningSetting};
 use orrery_base::codec::Stored;
@@ -85,7 +86,7 @@ impl Tuner {
         let _guard = self.directives.mutex.enter().await;
         if db.store.refuse_if_read_only().is_err()
             || db.store.is_following()
-            || db.newest_format() < CatalogFormat::V4
+            || db.newest_format().max(catalog_cache::newest(db, cx).await?.format) < CatalogFormat::V4
         {
             directives.iter().for_each(|it| self.apply(it));
             return self.save(db, cx).await;

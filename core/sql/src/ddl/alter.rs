@@ -117,7 +117,8 @@ impl Change {
         let is_changed = |table: &Table, ordinals: &[usize]| {
             changed.contains(&table.id) && ordinals.iter().any(|&ordinal| is_named(table, ordinal))
         };
-        let tables: Vec<Arc<Table>> = self.catalog.tables.values().cloned().collect();
+        let tables: Vec<Arc<Table>> =
+            self.catalog.tables_around(changed.iter().copied()).into_iter().cloned().collect();
         let mut is_first = true;
         for table in tables {
             for key in &table.foreign_keys {

@@ -330,7 +330,7 @@ impl Change {
         let mut changed = Vec::new();
         // What refers to a partitioned table refers to each of its partitions.
         let line = self.catalog.partition_line(table);
-        for other in self.catalog.tables.values() {
+        for other in self.catalog.tables_around(line.iter().map(|it| it.id)) {
             let is_gone = |key: &orrery_types::catalog::ForeignKey| {
                 let target = line.iter().find(|it| it.id.0 == key.target);
                 let columns = target.and_then(|it| table.columns_like(it, &key.target_columns));

@@ -123,7 +123,12 @@ impl Change {
     /// What directly depends on a node.
     pub(super) fn dependents(&self, on: &Node) -> Vec<Node> {
         let is_on_it = |it: &Dependency| it.on == *on || *on == Node::Object(it.on.object());
-        self.catalog.dependencies().into_iter().filter(is_on_it).map(|it| it.dependent).collect()
+        self.catalog
+            .dependencies_around(std::slice::from_ref(on))
+            .into_iter()
+            .filter(is_on_it)
+            .map(|it| it.dependent)
+            .collect()
     }
 
     /// A statement that was bound under an older catalog may name what is gone by now. Errors: 42P01.

@@ -96,8 +96,13 @@ impl Edges {
     }
 
     fn of_table(&mut self, catalog: &Catalog, table: &Table) {
+        self.on_schema(table.id.0, &table.name);
+        self.of_definition(catalog, table);
+        self.of_policies(catalog, table.id.0);
+    }
+
+    fn of_definition(&mut self, catalog: &Catalog, table: &Table) {
         let (id, whole) = (table.id.0, Node::Object(table.id.0));
-        self.on_schema(id, &table.name);
         for parent in &table.inheritance.parents {
             self.add(&whole, Node::Object(*parent), table.inheritance.bound.is_some());
         }
@@ -138,6 +143,9 @@ impl Edges {
                 catalog.table_by_id(key.target).map_or(&[][..], |it| included(it, &key.target_columns));
             included.iter().for_each(|it| self.add(&node, Node::Column(key.target, *it), false));
         }
+    }
+
+    fn of_policies(&mut self, catalog: &Catalog, id: u32) {
         for policy in &catalog.access.of(id).policies {
             let node = Node::Policy(id, policy.name.clone());
             policy.using.iter().chain(&policy.check).for_each(|it| self.on_uses(&node, it, None));
@@ -195,6 +203,13 @@ impl Edges {
         }
     }
 
+    /// Of all types, functions and views.
+    fn of_others(&mut self, catalog: &Catalog) {
+        catalog.types.values().for_each(|it| self.of_type(it));
+        catalog.functions.values().for_each(|it| self.of_function(it));
+        catalog.views.values().chain(catalog.materialized.values()).for_each(|it| self.of_view(it));
+    }
+
     fn sorted(mut self) -> Vec<Dependency> {
         self.0.sort();
         self.0.dedup();
@@ -217,9 +232,7 @@ impl Catalog {
     pub fn dependencies(&self) -> Vec<Dependency> {
         let mut edges = Edges::default();
         self.tables.values().for_each(|table| edges.of_table(self, table));
-        self.types.values().for_each(|it| edges.of_type(it));
-        self.functions.values().for_each(|it| edges.of_function(it));
-        self.views.values().chain(self.materialized.values()).for_each(|it| edges.of_view(it));
+        edges.of_others(self);
         self.sequences.values().for_each(|it| edges.of_sequence(it));
         edges.sorted()
     }
@@ -235,9 +248,49 @@ impl Catalog {
         edges.sorted()
     }
 
+    /// The other objects that a table's own row refers to.
+    pub(super) fn used_by_table(&self, table: &Table) -> Vec<u32> {
+        let mut edges = Edges::default();
+        edges.of_definition(self, table);
+        edges.0.iter().map(|it| it.on.object()).filter(|id| *id != table.id.0).collect()
+    }
+
+    /// A part of the graph, sorted, that has every dependency on what goes with `roots`. It visits no unrelated table.
+    pub fn dependencies_around(&self, roots: &[Node]) -> Vec<Dependency> {
+        let mut next: Vec<u32> = roots.iter().map(Node::object).collect();
+        if next.iter().any(|id| *id == PUBLIC_SCHEMA || self.schemas.contains_key(id)) {
+            return self.dependencies();
+        }
+        let mut edges = Edges::default();
+        edges.of_others(self);
+        let with_policies = self
+            .access
+            .objects
+            .iter()
+            .filter(|(id, it)| !it.policies.is_empty() && self.table_by_id(**id).is_some());
+        with_policies.for_each(|(id, _)| edges.of_policies(self, *id));
+        let others = BTreeSet::from_iter(edges.0.iter().map(|it| (it.on.object(), it.dependent.object())));
+        let mut seen = BTreeSet::new();
+        while let Some(id) = next.pop() {
+            if seen.insert(id) {
+                self.table_by_id(id).into_iter().for_each(|it| edges.of_definition(self, it));
+                self.sequences.get(&id).into_iter().for_each(|it| edges.of_sequence(it));
+                next.extend(self.users_of(id).chain(others.range((id, 0)..=(id, u32::MAX)).map(|it| it.1)));
+            }
+        }
+        let found = edges.sorted();
+        debug_assert!(
+            self.dependencies()
+                .iter()
+                .all(|it| !seen.contains(&it.on.object()) || found.binary_search(it).is_ok()),
+            "the lookups know every user of an object"
+        );
+        found
+    }
+
     /// What goes with `roots`.
     pub fn cascade(&self, roots: &[Node]) -> Cascade {
-        let all = self.dependencies();
+        let all = self.dependencies_around(roots);
         let mut by_object: BTreeMap<u32, Vec<&Dependency>> = BTreeMap::new();
         all.iter().for_each(|it| by_object.entry(it.on.object()).or_default().push(it));
         // What depends on a column depends on its table.

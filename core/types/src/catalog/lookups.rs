@@ -1,5 +1,6 @@
 //! Finds tables and sequences by other keys than those of the catalog's maps, without a search.
 
+use orrery_base::TreeId;
 use std::sync::Arc;
 
 use super::{Catalog, Sequence, Table};
@@ -11,6 +12,8 @@ pub struct Lookups {
     table_names: SharedMap<u32, String>,
     primary_keys: SharedMap<String, ()>,
     sequence_ids: SharedMap<String, u32>,
+    /// Pairs of an object and a table or sequence that depends on it. Schemas and policies are left out.
+    users: SharedMap<(u32, u32), ()>,
 }
 
 impl Catalog {
@@ -28,6 +31,23 @@ impl Catalog {
         self.index_owner.contains_key(name) || self.lookups.primary_keys.contains_key(name)
     }
 
+    /// The ids of the other tables and the sequences that depend on an object, except through a policy.
+    pub(super) fn users_of(&self, id: u32) -> impl Iterator<Item = u32> {
+        self.lookups
+            .users
+            .iter_from(&(id, 0))
+            .map_while(move |&((used, user), ())| (used == id).then_some(user))
+    }
+
+    /// These tables and those that depend on one of them, as by a foreign key, in the order of their names.
+    pub fn tables_around(&self, ids: impl IntoIterator<Item = TreeId>) -> Vec<&Arc<Table>> {
+        let ids = ids.into_iter().flat_map(|id| self.users_of(id.0).chain([id.0]));
+        let mut tables: Vec<&Arc<Table>> = ids.filter_map(|id| self.table_by_id(id)).collect();
+        tables.sort_by(|a, b| a.name.cmp(&b.name));
+        tables.dedup_by_key(|it| it.id);
+        tables
+    }
+
     /// Adds a table with its indexes, or replaces the one of that name.
     pub fn insert_table(&mut self, table: Table) {
         self.remove_table(&table.name);
@@ -41,6 +61,9 @@ impl Catalog {
             let count = self.child_counts.get(parent).unwrap_or(&0) + 1;
             self.child_counts.insert(*parent, count);
         }
+        for used in self.used_by_table(&table) {
+            self.lookups.users.insert((used, table.id.0), ());
+        }
         self.lookups.table_names.insert(table.id.0, table.name.clone());
         self.tables.insert(table.name.clone(), Arc::new(table));
     }
@@ -48,6 +71,9 @@ impl Catalog {
     pub fn remove_table(&mut self, name: &str) {
         let Some(table) = self.tables.remove(name) else { return };
         self.lookups.table_names.remove(&table.id.0);
+        for used in self.used_by_table(&table) {
+            self.lookups.users.remove(&(used, table.id.0));
+        }
         for name in table.index_names() {
             self.index_owner.remove(name);
         }
@@ -67,11 +93,18 @@ impl Catalog {
         if let Some(name) = &sequence.name {
             self.lookups.sequence_ids.insert(name.clone(), sequence.id);
         }
+        if let Some((table, _)) = sequence.owner {
+            self.lookups.users.insert((table, sequence.id), ());
+        }
         self.sequences.insert(sequence.id, sequence);
     }
 
     pub fn remove_sequence(&mut self, id: u32) {
-        if let Some(name) = self.sequences.remove(&id).and_then(|it| it.name) {
+        let Some(sequence) = self.sequences.remove(&id) else { return };
+        if let Some((table, _)) = sequence.owner {
+            self.lookups.users.remove(&(table, id));
+        }
+        if let Some(name) = sequence.name {
             self.lookups.sequence_ids.remove(&name);
         }
     }

@@ -69,7 +69,7 @@ pub(super) fn remove_users_of_temporary(catalog: &mut Catalog) {
             Node::Check(_, name) => table.checks.retain(|it| it.name != *name),
             _ => continue,
         }
-        catalog.tables.insert(table.name.clone(), Arc::new(table));
+        catalog.insert_table(table);
     }
 }
 

@@ -326,7 +326,7 @@ pub(crate) fn truncated(catalog: &Catalog, named: Vec<Arc<Table>>, cascade: bool
     let mut at = 0;
     while at < all.len() {
         let line = catalog.partition_line(&all[at]);
-        for other in catalog.tables.values() {
+        for other in catalog.tables_around(line.iter().map(|it| it.id)) {
             let refers = other.foreign_keys.iter().any(|key| line.iter().any(|it| it.id.0 == key.target));
             if !refers || all.iter().any(|known| known.id == other.id) {
                 continue;

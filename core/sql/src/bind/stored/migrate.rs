@@ -19,7 +19,7 @@ use std::sync::Arc;
 pub(crate) fn resolve_old_texts(catalog: &mut Catalog) {
     let old = catalog.clone();
     for table in old.tables.values().filter(|it| it.has_definitions()) {
-        catalog.tables.insert(table.name.clone(), Arc::new(resolved_table(&old, table)));
+        catalog.insert_table(resolved_table(&old, table));
     }
     for view in old.views.values().chain(old.materialized.values()) {
         let Ok(query) = in_context(&old, Some(view.id), |binder| resolved_query(binder, view)) else {

@@ -17,7 +17,8 @@ impl DmlBinder<'_, '_> {
             other.foreign_keys.iter().any(|key| line.iter().any(|it| it.id.0 == key.target))
         };
         let is_tied = !table.foreign_keys.is_empty() || table.indexes.iter().any(|index| index.timing.0);
-        let is_referred = || leaves && catalog.tables.values().any(refers);
+        let is_referred =
+            || leaves && catalog.tables_around(line.iter().map(|it| it.id)).into_iter().any(refers);
         if !is_tied && !is_referred() {
             return Ok(None);
         }
@@ -27,7 +28,7 @@ impl DmlBinder<'_, '_> {
         while let Some((table, leaves)) = open.pop() {
             let mut referrers = Vec::new();
             let line = catalog.partition_line(&table);
-            for other in catalog.tables.values().filter(|_| leaves) {
+            for other in catalog.tables_around(line.iter().filter(|_| leaves).map(|it| it.id)) {
                 for key in &other.foreign_keys {
                     let Some(target) = line.iter().find(|it| it.id.0 == key.target) else { continue };
                     let target_columns = match target.id == table.id {

@@ -82,10 +82,7 @@ impl Catalog {
             new(PUBLIC_SCHEMA, ObjectKind::Schema, "public"),
         ];
         let schemas = self.schemas.iter().map(move |(id, name)| new(*id, ObjectKind::Schema, name));
-        let tables = self.tables.values().map(move |it| {
-            let word = if self.materialized.contains_key(&it.id.0) { "materialized view" } else { "table" };
-            Object { word, ..new(it.id.0, ObjectKind::Table, &it.name) }
-        });
+        let tables = self.tables.values().map(|it| self.table_object(it));
         let views = self
             .views
             .values()
@@ -113,7 +110,12 @@ impl Catalog {
     }
 
     pub fn object(&self, id: u32) -> Option<Object<'_>> {
-        self.objects().find(|it| it.id == id)
+        self.table_by_id(id).map(|it| self.table_object(it)).or_else(|| self.objects().find(|it| it.id == id))
+    }
+
+    fn table_object<'a>(&self, table: &'a crate::catalog::Table) -> Object<'a> {
+        let word = if self.materialized.contains_key(&table.id.0) { "materialized view" } else { "table" };
+        Object { id: table.id.0, kind: ObjectKind::Table, word, name: &table.name }
     }
 
     /// The ordinals and names of a table's or a view's columns.
