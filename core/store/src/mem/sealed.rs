@@ -6,7 +6,9 @@ use super::filter::Filter;
 use super::spill::{SpilledPiece, Undone};
 use super::write_set::{Entry, TOMBSTONE, sorted_span};
 use super::{Footprint, KeyBounds, key_hash};
+use crate::pages::{CHILD_FIXED_BYTES, HEADER_BYTES, ROW_FIXED_BYTES};
 use orrery_base::TreeId;
+use orrery_base::limits::PAGE_UNIT_BYTES;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -95,6 +97,23 @@ impl SealedWrites {
         }
         self.byte_count += filter.byte_count();
         self.filter = Some(filter);
+    }
+
+    /// Tightens the footprint of a large commit by the lengths of its rows.
+    pub(super) fn measure(&mut self) {
+        if self.long.long_count > 0 {
+            return;
+        }
+        let (mut packed_bytes, mut waste_bytes) = (0, 0);
+        for (key, value) in self.trees.values().flat_map(|it| (0..it.len()).map(|index| it.pair(index))) {
+            let row_bytes = ROW_FIXED_BYTES + key.len() + value.map_or(0, <[u8]>::len);
+            packed_bytes += row_bytes as u64;
+            // Each leaf also has a header, and an entry in its parent.
+            waste_bytes = waste_bytes.max(row_bytes + HEADER_BYTES + CHILD_FIXED_BYTES + key.len());
+        }
+        let loose = Footprint { bytes: self.byte_count as u64, ..self.long };
+        self.long.split_bytes =
+            loose.packed(packed_bytes, waste_bytes as u64, PAGE_UNIT_BYTES as u64).split_bytes;
     }
 
     /// An injected bug.

@@ -517,6 +517,7 @@ impl WriteSet {
         sealed.dropped = dropped;
         if with_filter {
             sealed.build_filter();
+            sealed.measure();
         }
         sealed
     }

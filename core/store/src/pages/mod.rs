@@ -41,7 +41,10 @@ pub use history::{History, HistoryPlan, HistoryRun, is_history};
 pub(crate) use history::{
     KEY_PREFIX_BYTES as HISTORY_KEY_PREFIX_BYTES, encode_version, version_at, versions,
 };
+pub(crate) use inner::CHILD_FIXED_BYTES;
 pub use leaf::LeafValue;
+pub(crate) use leaf::ROW_FIXED_BYTES;
+pub(crate) use page::HEADER_BYTES;
 pub use pool::{Pin, Reader};
 pub use salvage::{FileSalvage, Loss, TakeRow, TreeSalvage};
 pub use shape::TreeShape;
