@@ -25,6 +25,9 @@ use orrery_types::catalog::{Catalog, Table};
 use orrery_types::datum::Datum;
 use std::sync::{Arc, Mutex, OnceLock};
 
+/// What [`ParamUse::takes`] said of the first other type that a parameter was given. Asking resolves an operator, which costs more than a lookup by key.
+type FirstVerdict = OnceLock<(SqlType, bool)>;
+
 /// A parsed statement with its latest plan.
 pub struct Prepared {
     /// See [`Prepared::read_under`].
@@ -74,7 +77,7 @@ pub(crate) struct Planned {
     /// Its tables, each with the row count that the plan assumes.
     sizes: Arc<[(Arc<Table>, u64)]>,
     /// How the type of each parameter was inferred.
-    uses: Arc<[ParamUse]>,
+    uses: Arc<[(ParamUse, FirstVerdict)]>,
     pub(crate) signature: Arc<Signature>,
     /// No operator accepts the values' own types, so they are cast like strings, and the cast must be
     /// lossless.
@@ -583,7 +586,7 @@ impl Prepared {
     pub(crate) fn reads(&self, planned: &Planned, params: &(impl ParamTypes + ?Sized)) -> bool {
         let Bound::Dml(statement) = &*planned.bound else { return false };
         let mut types = statement.param_types().iter().zip(&*planned.uses).enumerate();
-        types.all(|(index, (&ty, asked))| {
+        types.all(|(index, (&ty, (asked, first)))| {
             self.declared.get(index).is_some_and(|it| *it != SqlType::Unknown)
                 || match params.type_of(index) {
                     SqlType::Unknown => true,
@@ -593,7 +596,11 @@ impl Prepared {
                     }
                     from => {
                         let is_wider = || *asked != ParamUse::Shown && params.holds_integers(index, ty);
-                        asked.takes(from, ty) || is_wider()
+                        let takes = || {
+                            let &(known, verdict) = first.get_or_init(|| (from, asked.takes(from, ty)));
+                            if known == from { verdict } else { asked.takes(from, ty) }
+                        };
+                        from == ty || is_wider() || takes()
                     }
                 }
         })
@@ -662,7 +669,8 @@ impl Prepared {
         let tables =
             with_choice.into_iter().flat_map(Statement::parts).flat_map(|part| &part.source().tables);
         let sizes = tables.map(|table| (table.clone(), table.assumed_rows())).collect();
-        let (uses, signature) = (uses.into(), Arc::new(signature));
+        let (uses, signature) =
+            (uses.into_iter().map(|it| (it, FirstVerdict::new())).collect(), Arc::new(signature));
         let profile = with_choice.and_then(|it| Profile::of(it, catalog, stamp)).map(Arc::new);
         Ok(Planned {
             catalog: catalog.clone(),
