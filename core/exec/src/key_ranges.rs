@@ -44,7 +44,7 @@ pub fn key_ranges_under(
     condition: Option<&Expr>,
     context: &EvalContext<'_>,
 ) -> Result<Vec<KeyRange>> {
-    if condition.is_some_and(|it| is_never(it, context)) {
+    if condition.is_some_and(|it| is_never(it, context) || rejects_by_null(it, context.params)) {
         return Ok(Vec::new());
     }
     key_ranges(bounds, key_columns, context)
@@ -56,6 +56,24 @@ fn is_never(condition: &Expr, context: &EvalContext<'_>) -> bool {
         |part: &Expr| part.any(&mut |it| matches!(it, Expr::Column { .. } | Expr::Subquery { .. }));
     let mut alone = parts.iter().filter(|part| !needs_more(part) && !part.is_volatile());
     alone.any(|part| matches!(eval::constant(part, context), Ok(Datum::Null | Datum::Bool(false))))
+}
+
+/// Whether parameters that are NULL keep a condition from being true for any row, as in `name = $1`.
+fn rejects_by_null(condition: &Expr, params: &[Datum]) -> bool {
+    match condition {
+        Expr::And(parts) => parts.iter().any(|it| rejects_by_null(it, params)),
+        Expr::Or(arms) => arms.iter().all(|it| rejects_by_null(it, params)),
+        _ => is_null_by(condition, params),
+    }
+}
+
+fn is_null_by(expr: &Expr, params: &[Datum]) -> bool {
+    match expr {
+        Expr::Param { index, .. } => params.get(*index).is_some_and(Datum::is_null),
+        Expr::Call { function, args, .. } => function.strict && args.iter().any(|it| is_null_by(it, params)),
+        Expr::Cast { input, .. } | Expr::Not(input) => is_null_by(input, params),
+        _ => false,
+    }
 }
 
 /// [`key_ranges`] of evaluated bounds.

@@ -36,6 +36,8 @@ const CASES: &[(&str, &str)] = &[
     ("select n from t left join totals using (k) where t.k = $1", "7"),
     ("select n from t left join totals using (k) where t.id = $1", "7"),
     ("select v from t join p using (id) where t.k = $1", "7"),
+    ("select k, v from t full join p using (id) where id = $1", "7"),
+    ("select id from p where v = $1 + 1 union all select id from p where id = 7", "NULL"),
     ("select id from t order by day, name limit $1 for update skip locked", "3"),
     ("select id, rank() over (order by day) from t order by day limit $1", "7"),
 ];

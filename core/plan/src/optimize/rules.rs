@@ -1,7 +1,7 @@
 //! Rules: predicates go down to where their columns come from, outer joins whose made-up rows a predicate refuses
 //! become inner joins, equalities with constants spread over joined columns, impossible conditions become no rows.
 
-use super::conditions::ordered_column;
+use super::conditions::{is_stable, ordered_column};
 use super::{ColumnSet, barriers, disjunct, partitions};
 use crate::JoinKind;
 use crate::logical::{ColumnId, Logical, PartitionedScan};
@@ -391,8 +391,10 @@ fn push_outer(
             (true, _) => push_outer(left, right, JoinKind::Left, on, predicates),
             (false, true) => push_outer(right, left, JoinKind::Left, on, predicates),
             (false, false) => {
-                let left = Box::new(push_down(left, Vec::new()));
-                let right = Box::new(push_down(right, Vec::new()));
+                let of_side =
+                    |side| predicates.iter().filter_map(|it| on_merged_column(it, &on, side)).collect();
+                let left = Box::new(push_down(left, of_side(&left_columns)));
+                let right = Box::new(push_down(right, of_side(&right_columns)));
                 filter(Logical::Join { left, right, kind, on }, predicates)
             }
         };
@@ -418,6 +420,29 @@ fn push_outer(
     }
     let right = Box::new(push_down(right, to_right));
     filter(Logical::Join { left, right, kind, on }, above)
+}
+
+/// What `coalesce(a, b) < value` says of one side of a FULL JOIN on `a = b`, which is what USING makes. Rows that match go or stay together.
+fn on_merged_column(predicate: &Expr, on: &[Expr], side: &ColumnSet) -> Option<Expr> {
+    let Expr::Call { function, args, ty, position } = predicate else { return None };
+    let [Expr::Coalesce { args: merged, .. }, value] = &args[..] else { return None };
+    let [a, b] = &merged[..] else { return None };
+    let is_key = |it: &Expr| {
+        matches!(it, Expr::Call { function: equal, args, .. }
+        if equal.is_equality() && equal.args == function.args && args[0].same(a) && args[1].same(b))
+    };
+    let is_own = |it: &Expr| ordered_column(it).map(|it| side.contains(it.0));
+    let own = match (is_own(a)?, is_own(b)?) {
+        (true, false) => a,
+        (false, true) => b,
+        _ => return None,
+    };
+    (function.comparison().is_some() && is_stable(value) && on.iter().any(is_key)).then(|| Expr::Call {
+        function,
+        args: vec![own.clone(), value.clone()],
+        ty: *ty,
+        position: *position,
+    })
 }
 
 fn is_table(node: &Logical) -> bool {
