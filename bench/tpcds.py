@@ -13,7 +13,6 @@ import time
 from pathlib import Path
 
 import duckdb
-
 import engines
 
 # The key of a dimension is its first column.

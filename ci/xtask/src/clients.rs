@@ -33,6 +33,7 @@ const ROWS_READ_FINDINGS_MAX: &str = "500";
 /// The programs that compare Orrery with PostgreSQL. They import each other.
 const COMPARISONS: &[&str] = &[
     "bench/server.py",
+    "bench/disk.py",
     "bench/engines.py",
     "bench/statements.py",
     "bench/online_index.py",

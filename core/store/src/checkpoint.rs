@@ -135,6 +135,8 @@ impl Store {
         self.pages.forget_demand();
         self.checkpoint_alone(cx, CheckpointReason::Requested).await?;
         self.write_both_generations(cx, false).await?;
+        // The next commit reserves again what it needs.
+        lock(&self.sequencer).log.iter_mut().for_each(|log| log.space.admit(0));
         self.pages.forget_demand();
         self.shrink(cx).await?;
         Ok(self.pages.file_unit_count())

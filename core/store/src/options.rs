@@ -51,7 +51,7 @@ pub struct StoreOptions {
     pub log_segment_first_bytes: u64,
     /// Bytes of the largest log segment (a single larger commit still gets what it needs).
     pub log_segment_max_bytes: u64,
-    /// Bytes of used log at which a checkpoint is due; 0: half of the data, from 16 MiB up to four memtables or 64 MiB.
+    /// Bytes of used log at which a checkpoint is due; 0: as much as the data beyond the history, from 16 MiB up to four memtables or 64 MiB.
     pub log_budget_bytes: u64,
     /// Bytes of one transaction's writes; 0: half of the memory.
     pub write_set_budget_bytes: u64,

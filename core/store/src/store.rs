@@ -396,7 +396,10 @@ impl Store {
     pub(crate) fn log_budget(&self) -> u64 {
         match self.options.log_budget_bytes {
             // The log of two checkpoints is kept, and one of a small database is cheap.
-            0 => (self.data_bytes.load(Ordering::Relaxed) / 2)
+            0 => self
+                .data_bytes
+                .load(Ordering::Relaxed)
+                .saturating_sub(self.history_budget())
                 .clamp(16 << 20, (4 * self.memtable_budget()).max(64 << 20)),
             bytes => bytes,
         }
@@ -435,12 +438,16 @@ impl Store {
         self.options.history_micros > 0
     }
 
-    /// What a checkpoint up to `to` does with replaced versions.
-    pub(crate) fn history_plan(&self, now: Micros, to: Timestamp) -> HistoryPlan {
-        let bytes_max = match self.options.history_bytes_max {
+    fn history_budget(&self) -> u64 {
+        match self.options.history_bytes_max {
             0 => (64 << 20).max(self.data_bytes.load(Ordering::Relaxed) / 5),
             bytes => bytes,
-        };
+        }
+    }
+
+    /// What a checkpoint up to `to` does with replaced versions.
+    pub(crate) fn history_plan(&self, now: Micros, to: Timestamp) -> HistoryPlan {
+        let bytes_max = self.history_budget();
         let expire_before = Timestamp::from_micros(now.saturating_sub(self.options.history_micros));
         let hides_expiry = orrery_base::injected_bug!(self.hooks, HistoryHidesExpiry);
         HistoryPlan {

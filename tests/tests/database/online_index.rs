@@ -69,7 +69,7 @@ fn an_index_on_an_expression_keeps_the_history() {
 #[test]
 fn a_long_value_costs_one_automatic_index_and_holds_up_no_query() {
     let db = database(&format!(
-        "{SETUP}; set orrery.tuning_hide_indexes = off; create index whole_orrery_0001 on t (mail); create index start_orrery_0002 on t (left(mail, 5))"
+        "{SETUP}; create index whole_orrery_0001 on t (mail); create index start_orrery_0002 on t (left(mail, 5))"
     ));
     let (mut writer, mut reader) = (db.connect(), db.connect());
     let query = "select id from t where mail = 'U7'";
@@ -78,8 +78,5 @@ fn a_long_value_costs_one_automatic_index_and_holds_up_no_query() {
     assert_eq!(number(&mut reader, query), 7);
     writer.run("commit; checkpoint").unwrap();
     assert_eq!(number(&mut reader, query), 7);
-    assert_eq!(
-        value(&mut writer, "select string_agg(indexname, ',') from pg_indexes where indexname ~ 'orrery'"),
-        "start_orrery_0002"
-    );
+    assert_eq!(value(&mut writer, "select string_agg(name, ',') from orrery.indexes"), "start_orrery_0002");
 }
