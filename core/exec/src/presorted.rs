@@ -6,10 +6,10 @@ use orrery_base::{BoxFuture, Cx, Result};
 use orrery_expr::eval;
 use orrery_plan::SortKey;
 use orrery_types::SqlType;
-use orrery_types::columns::{Batch, datum_at};
-use orrery_types::encode::push_key;
+use orrery_types::columns::Batch;
 use std::sync::{Arc, Mutex};
 
+use super::keys::{SortForm, encode_sort};
 use super::query::{BoxOperator, Operator, Place};
 use super::sort::Sort;
 
@@ -36,7 +36,7 @@ pub fn sort(
 }
 
 /// Ends `input`, which is sorted by `keys`, once it has given `limit` rows and all their peers.
-fn first_groups(input: BoxOperator, keys: &[SortKey], limit: Option<u64>, place: &Place) -> BoxOperator {
+pub fn first_groups(input: BoxOperator, keys: &[SortKey], limit: Option<u64>, place: &Place) -> BoxOperator {
     match limit.filter(|_| !keys.is_empty()).and_then(|it| usize::try_from(it.max(1)).ok()) {
         Some(missing_count) => Box::new(FirstGroups {
             input: Some(input),
@@ -65,12 +65,14 @@ impl FirstGroups {
         if (1..=batch.row_count).contains(&self.missing_count) {
             self.last_group = Some(key_at(&self.keys, &self.place, &batch, self.missing_count - 1)?);
         }
-        self.missing_count = self.missing_count.saturating_sub(batch.row_count);
-        if let Some(last_group) = &self.last_group
-            && batch.row_count > 0
-            && key_at(&self.keys, &self.place, &batch, batch.row_count - 1)? != *last_group
-        {
-            self.input = None;
+        let counted = self.missing_count.min(batch.row_count);
+        self.missing_count -= counted;
+        if let Some(last_group) = &self.last_group {
+            let end = end_of_group(&self.keys, &self.place, &batch, counted, last_group)?;
+            if end < batch.row_count {
+                self.input = None;
+                return Ok((end > 0).then(|| batch.slice(0, end)));
+            }
         }
         Ok(Some(batch))
     }
@@ -147,16 +149,12 @@ impl Run {
                 break batch;
             }
         };
-        let key = |row| key_at(&self.keys, &self.place, &batch, row);
+
         let Some(last_group) = &self.last_group else {
-            self.last_group = Some(key(batch.row_count - 1)?);
+            self.last_group = Some(key_at(&self.keys, &self.place, &batch, batch.row_count - 1)?);
             return Ok(Some(batch));
         };
-        let (mut peer_count, mut end) = (0, batch.row_count);
-        while peer_count < end {
-            let middle = peer_count.midpoint(end);
-            if key(middle)? == *last_group { peer_count = middle + 1 } else { end = middle }
-        }
+        let peer_count = end_of_group(&self.keys, &self.place, &batch, 0, last_group)?;
         if peer_count < batch.row_count {
             rest.first = Some(batch.slice(peer_count, batch.row_count - peer_count));
             *lock(&self.next_run) = self.rest.take();
@@ -177,12 +175,30 @@ impl Operator for Run {
     }
 }
 
+/// The first row from `start` on that is not of `group`.
+fn end_of_group(
+    keys: &[SortKey],
+    place: &Place,
+    batch: &Batch,
+    mut start: usize,
+    group: &[u8],
+) -> Result<usize> {
+    let mut end = batch.row_count;
+    while start < end {
+        let middle = start.midpoint(end);
+        if key_at(keys, place, batch, middle)? == group { start = middle + 1 } else { end = middle }
+    }
+    Ok(start)
+}
+
 /// Bytes that are equal for the rows of one group.
 fn key_at(keys: &[SortKey], place: &Place, batch: &Batch, row: usize) -> Result<Vec<u8>> {
-    let (row, mut key) = (batch.slice(row, 1), Vec::new());
-    for SortKey { expr, .. } in keys {
-        let value = eval::evaluate_array(expr, &row.columns, 1, &place.eval())?;
-        push_key(&mut key, &datum_at(&*value, expr.ty(), 0)?, expr.ty(), false)?;
-    }
-    Ok(key)
+    let row = batch.slice(row, 1);
+    let values = keys
+        .iter()
+        .map(|it| eval::evaluate_array(&it.expr, &row.columns, 1, &place.eval()))
+        .collect::<Result<Vec<_>>>()?;
+    let forms: Vec<SortForm> =
+        keys.iter().map(|it| SortForm { ty: it.expr.ty(), descending: false, nulls_first: false }).collect();
+    Ok(encode_sort(&values, &forms, 1)?.row(0).to_vec())
 }

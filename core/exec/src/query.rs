@@ -333,8 +333,8 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
         Op::Working { working, columns } => {
             Box::new(recursive::Working::new(*working, columns.clone(), place))
         }
-        Op::Window { partition, order, calls, input: below } => Box::new(window::Window::new(
-            input()?,
+        Op::Window { partition, order, calls, row_limit, input: below } => Box::new(window::Window::new(
+            crate::presorted::first_groups(input()?, order, *row_limit, &place),
             partition.clone(),
             order.clone(),
             calls.clone(),

@@ -30,6 +30,8 @@ use std::sync::Arc;
 
 /// Rows of a block, about; a partition is never cut.
 const BLOCK_ROW_COUNT: usize = 8192;
+/// Blocks grow from this size on, for a reader that wants few rows.
+const FIRST_BLOCK_ROW_COUNT: usize = 32;
 /// What a call takes for each row beside its value, about.
 const FRAME_BYTES: usize = 64;
 
@@ -44,6 +46,7 @@ pub struct Window {
     held: Vec<Batch>,
     held_rows: usize,
     held_bytes: usize,
+    block_row_count: usize,
     /// Where its partitions begin.
     starts: Vec<usize>,
     /// The key of its last partition.
@@ -73,6 +76,7 @@ impl Window {
             held: Vec::new(),
             held_rows: 0,
             held_bytes: 0,
+            block_row_count: FIRST_BLOCK_ROW_COUNT,
             starts: Vec::new(),
             last_key: None,
             ready: VecDeque::new(),
@@ -120,7 +124,8 @@ impl Window {
             }
             self.hold(slice(&batch, first, row - first))?;
             first = row;
-            if self.held_rows >= BLOCK_ROW_COUNT {
+            if self.held_rows >= self.block_row_count {
+                self.block_row_count = (2 * self.block_row_count).min(BLOCK_ROW_COUNT);
                 self.close(cx).await?;
             }
             self.starts.push(self.held_rows);

@@ -120,6 +120,8 @@ pub enum Logical {
         order: Vec<LogicalKey>,
         /// What is added.
         calls: Vec<(ColumnId, WindowCall)>,
+        /// Only this many rows and their peers are wanted, and no call looks beyond them.
+        row_limit: Option<u64>,
     },
     /// The rows of `anchor`, then those of `step` as long as it gives any, each time over the rows before (WITH RECURSIVE).
     Recursive {

@@ -285,6 +285,8 @@ pub enum Op {
         order: Vec<SortKey>,
         /// What is added.
         calls: Vec<WindowCall>,
+        /// Only this many rows and their peers are wanted, and no call looks beyond them.
+        row_limit: Option<u64>,
     },
     /// The rows of `anchor`, then those of `step`, run over the rows that came last until it gives none.
     Recursive {

@@ -9,7 +9,7 @@ const SETUP: &str = "create type state as enum ('open', 'done');
     insert into t select n, nullif(n % 1000, 0), 'N' || n, date '2020-01-01' + n / 4,
         (case when n % 500 = 0 then 'open' else 'done' end)::state from generate_series(1, 8000) n;
     create index on t (k); create index on t (name); create index on t (lower(name)); create index on t (day);
-    create index on t (id) where state = 'open';
+    create index on t (id) where state = 'open'; create index on t (left(name, 4));
     create table p (id int primary key, v int) partition by hash (id);
     create table p0 partition of p for values with (modulus 2, remainder 0);
     create table p1 partition of p for values with (modulus 2, remainder 1);
@@ -36,6 +36,10 @@ const CASES: &[(&str, &str)] = &[
     ("select n from t left join totals using (k) where t.k = $1", "7"),
     ("select n from t left join totals using (k) where t.id = $1", "7"),
     ("select v from t join p using (id) where t.k = $1", "7"),
+    ("select id, sum(id) over (order by day) from t order by day, id limit $1", "5"),
+    ("select id from t order by day fetch first ($1) rows with ties", "5"),
+    ("select distinct on (day) id from t order by day desc, name limit $1", "5"),
+    ("select id from t where left(name, $1) = $2", "4, 'N777'"),
     ("select k, v from t full join p using (id) where id = $1", "7"),
     ("select id from p where v = $1 + 1 union all select id from p where id = 7", "NULL"),
     ("select id from t order by day, name limit $1 for update skip locked", "3"),

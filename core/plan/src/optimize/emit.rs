@@ -135,8 +135,8 @@ impl Planner {
             PathOp::Apply { left, right, kind, on, args } => {
                 self.emit_apply((left, right), *kind, on, args, path, required)
             }
-            PathOp::Window { input, partition, order, calls } => {
-                self.emit_window(input, partition, order, calls, path, required)
+            PathOp::Window { input, partition, order, calls, row_limit } => {
+                self.emit_window(input, (partition, order), calls, *row_limit, path, required)
             }
             PathOp::Recursive { anchor, step, columns, working, distinct } => {
                 let op = Op::Recursive {
@@ -414,9 +414,9 @@ impl Planner {
     fn emit_window(
         &self,
         input: &Path,
-        partition: &[ColumnId],
-        order: &[LogicalKey],
+        (partition, order): (&[ColumnId], &[LogicalKey]),
         calls: &[(ColumnId, orrery_expr::WindowCall)],
+        row_limit: Option<u64>,
         path: &Path,
         required: &ColumnSet,
     ) -> Emitted {
@@ -439,7 +439,7 @@ impl Planner {
             call
         });
         let calls = calls.collect();
-        let op = Op::Window { input: Box::new(input.node), partition, order, calls };
+        let op = Op::Window { input: Box::new(input.node), partition, order, calls, row_limit };
         Emitted { node: node(op, self.fields(&layout), path), layout }
     }
 

@@ -1,8 +1,10 @@
 //! Expressions that an index is on: where a predicate over a table has one, the hidden column with its values stands in its place,
 //! and access by that index is access by a column like any other.
 
+use super::parameters::Parameters;
 use crate::logical::{ColumnId, Logical};
 use orrery_expr::Expr;
+use orrery_types::SqlType;
 
 /// The hidden columns of a statement's tables.
 #[derive(Default)]
@@ -19,16 +21,16 @@ impl Hidden {
     }
 
     /// Puts the columns in place of their expressions, in the predicates over tables.
-    pub(super) fn put_in(&self, node: &mut Logical) {
+    pub(super) fn put_in(&self, node: &mut Logical, parameters: &Parameters) {
         if self.0.is_empty() {
             return;
         }
         if let Logical::Filter { input, predicates } = node
             && matches!(**input, Logical::Scan { .. })
         {
-            predicates.iter_mut().for_each(|predicate| self.replace(predicate));
+            predicates.iter_mut().for_each(|predicate| self.replace(predicate, parameters));
         }
-        node.inputs_mut().into_iter().for_each(|input| self.put_in(input));
+        node.inputs_mut().into_iter().for_each(|input| self.put_in(input, parameters));
     }
 
     /// The conjuncts of the partial index's predicate that a hidden column is of, in the form that they have in a scan's predicates.
@@ -39,7 +41,7 @@ impl Hidden {
         let (mut predicate, mut conjuncts) = (predicate.clone(), Vec::new());
         super::simplify::simplify(&mut predicate);
         predicate.into_conjuncts(&mut conjuncts);
-        conjuncts.iter_mut().for_each(|it| self.replace(it));
+        conjuncts.iter_mut().for_each(|it| self.replace(it, &Parameters::default()));
         Some(conjuncts)
     }
 
@@ -68,13 +70,45 @@ impl Hidden {
         own.and_then(|it| self.column_of(&it.0)).unwrap_or(column)
     }
 
-    fn replace(&self, expr: &mut Expr) {
+    fn replace(&self, expr: &mut Expr, parameters: &Parameters) {
         if matches!(expr, Expr::Literal { .. } | Expr::Column { .. } | Expr::Param { .. }) {
             return;
         }
-        match self.0.iter().find(|it| it.0.same(expr)) {
+        match self.0.iter().find(|it| it.0.same(expr) || is_same_for(parameters, &it.0, expr)) {
             Some((_, column)) => *expr = column.clone(),
-            None => expr.children_mut(|child| self.replace(child)),
+            None => expr.children_mut(|child| self.replace(child, parameters)),
         }
+    }
+}
+
+/// Whether `expr` is `indexed` with parameters for some literals, and they have these values: ORMs send `doc ->> $1`.
+fn is_same_for(parameters: &Parameters, indexed: &Expr, expr: &Expr) -> bool {
+    let mut pairs = Vec::new();
+    parameters.count > 0
+        && unify(indexed, expr, &mut pairs)
+        && pairs.into_iter().all(|(literal, value)| parameters.equals(value, literal))
+}
+
+fn unify<'a>(indexed: &'a Expr, expr: &'a Expr, pairs: &mut Vec<(&'a Expr, &'a Expr)>) -> bool {
+    let mut all =
+        |a: &'a [Expr], b: &'a [Expr]| a.len() == b.len() && a.iter().zip(b).all(|(a, b)| unify(a, b, pairs));
+    match (indexed, expr) {
+        (Expr::Call { function: f, args: a, .. }, Expr::Call { function: g, args: b, .. }) => {
+            std::ptr::eq(*f, *g) && all(a, b)
+        }
+        (Expr::Coalesce { args: a, ty: s }, Expr::Coalesce { args: b, ty: t }) => s == t && all(a, b),
+        (
+            Expr::Cast { input: a, ty: s, explicit: e, .. },
+            Expr::Cast { input: b, ty: t, explicit: f, .. },
+        ) => (s, e) == (t, f) && unify(a, b, pairs),
+        _ if indexed.same(expr) => true,
+        // Equal values of these types are identical.
+        (Expr::Literal { ty: ty @ (SqlType::Text | SqlType::Int4 | SqlType::Int8), .. }, _)
+            if expr.ty().base() == *ty =>
+        {
+            pairs.push((indexed, expr));
+            true
+        }
+        _ => false,
     }
 }

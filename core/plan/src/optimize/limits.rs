@@ -3,10 +3,13 @@
 //!
 //! Where several rows are equal in the order, SQL leaves open which of them are given.
 
+use super::bounds::is_lower_end;
+use super::conditions::compared;
 use super::parameters::Parameters;
 use crate::JoinKind;
 use crate::logical::{ColumnId, Logical, LogicalKey};
-use orrery_expr::{Expr, WindowFunction};
+use orrery_expr::functions::Operator;
+use orrery_expr::{Expr, FrameBound, WindowCall, WindowFunction};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 
@@ -27,7 +30,56 @@ pub(super) fn push_down(node: &mut Logical, parameters: &Parameters) {
             other => narrow(other, &[], row_count),
         }
     }
+    if let Logical::Filter { input, predicates } = node
+        && let Some(row_count) = predicates.iter().find_map(|it| last_rank(it, input, parameters))
+    {
+        limit_window(input, row_count);
+    }
     node.inputs_mut().into_iter().for_each(|input| push_down(input, parameters));
+}
+
+/// The `n` of `row_number() <= n` or `rank() <= n` over a window, which is also what WITH TIES becomes.
+fn last_rank(predicate: &Expr, window: &Logical, parameters: &Parameters) -> Option<i64> {
+    let Logical::Window { calls, partition, .. } = window else { return None };
+    let bound =
+        compared(predicate).filter(|it| partition.is_empty() && is_lower_end(it.comparison) != Some(true))?;
+    calls.iter().find(|it| {
+        it.0 == bound.column && matches!(it.1.function, WindowFunction::RowNumber | WindowFunction::Rank)
+    })?;
+    match bound.value {
+        Expr::Call { function, args, .. } if function.operator == Some(Operator::Add) => {
+            parameters.row_count(args.first(), args.get(1))
+        }
+        value => parameters.row_count(Some(value), None),
+    }
+}
+
+/// Lets a window without partitions stop after its first rows and their peers, unless a call looks further.
+fn limit_window(node: &mut Logical, row_count: i64) {
+    let Logical::Window { input, partition, calls, row_limit, .. } = node else { return };
+    let looks_back = |call: &WindowCall| match call.function {
+        WindowFunction::RowNumber | WindowFunction::Rank | WindowFunction::DenseRank => true,
+        WindowFunction::Lag => {
+            matches!(call.args.get(1), None | Some(Expr::Literal { value: Datum::Int4(0..), .. }))
+        }
+        WindowFunction::FirstValue
+        | WindowFunction::LastValue
+        | WindowFunction::NthValue
+        | WindowFunction::Aggregate(_) => {
+            matches!(call.frame.end, FrameBound::Current | FrameBound::Count { back: true, .. })
+        }
+        WindowFunction::PercentRank
+        | WindowFunction::CumeDist
+        | WindowFunction::Ntile
+        | WindowFunction::Lead => false,
+    };
+    if partition.is_empty()
+        && calls.iter().all(|it| looks_back(&it.1))
+        && !locks_rows(input)
+        && !input.any_expr(&mut |it| has_effect(it))
+    {
+        *row_limit = u64::try_from(row_count).ok();
+    }
 }
 
 /// Moves the correlated subqueries of a select list above ORDER BY and LIMIT, so that they run only for the rows that are returned.
@@ -66,20 +118,8 @@ fn narrow(node: &mut Logical, keys: &[LogicalKey], row_count: i64) {
                 limit(left, keys.to_vec(), row_count);
             }
         }
-        // A rank depends on earlier rows only.
-        Logical::Window { input, partition, order, calls } if partition.is_empty() && order == keys => {
-            let is_rank = |function| {
-                matches!(
-                    function,
-                    WindowFunction::RowNumber | WindowFunction::Rank | WindowFunction::DenseRank
-                )
-            };
-            if calls.iter().all(|it| is_rank(it.1.function))
-                && !locks_rows(input)
-                && !input.any_expr(&mut |it| has_effect(it))
-            {
-                limit(input, keys.to_vec(), row_count);
-            }
+        Logical::Window { order, .. } if keys.starts_with(order) || order.starts_with(keys) => {
+            limit_window(node, row_count)
         }
         // Without an order the inputs are asked one after the other, and no further than needed.
         Logical::Append { inputs, columns, .. } if !keys.is_empty() => {

@@ -308,7 +308,7 @@ impl Planner {
         if self.guide.lists_demands {
             self.demands.extend(self.demands(&root, &used(&root)));
         }
-        self.hidden.put_in(&mut root);
+        self.hidden.put_in(&mut root, &self.parameters);
         self.parameters.guard_estimates(&root);
         self.group_early(&mut root);
         let paths = self.paths(&root, &Wanted::default(), &used(&root));

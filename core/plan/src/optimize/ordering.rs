@@ -138,14 +138,19 @@ impl Planner {
     pub(super) fn window_paths(
         &self,
         input: &Logical,
-        partition: &[ColumnId],
-        order: &[LogicalKey],
+        (partition, order): (&[ColumnId], &[LogicalKey]),
         calls: &[(ColumnId, WindowCall)],
+        row_limit: Option<u64>,
+        wanted: &Wanted,
         used: &ColumnSet,
     ) -> Vec<Rc<Path>> {
+        // Partitions may come in any order, so they come in the one that is wanted.
+        let wanted_key = |id| wanted.order.iter().find(|it| it.column == id).copied();
         let mut keys: Vec<LogicalKey> = partition
             .iter()
-            .map(|id| LogicalKey { column: *id, descending: false, nulls_first: false })
+            .map(|id| {
+                wanted_key(*id).unwrap_or(LogicalKey { column: *id, descending: false, nulls_first: false })
+            })
             .collect();
         keys.extend(order.iter().filter(|key| !partition.contains(&key.column)));
         let sorted = if keys.is_empty() {
@@ -156,13 +161,15 @@ impl Planner {
 
         let ids: Vec<ColumnId> = calls.iter().map(|it| it.0).collect();
         let over = |input: Rc<Path>| {
-            let work = self.costs.of(Step::Window { rows: input.rows, calls: calls.len() });
+            let rows = row_limit.map_or(input.rows, |limit| input.rows.min(limit.max(1) as f64));
+            let (reading, work) =
+                (input.cost_of(Some(rows)), self.costs.of(Step::Window { rows, calls: calls.len() }));
             Rc::new(Path {
-                rows: input.rows,
+                rows,
                 width: input.width + self.width(&ids),
                 // A partition is read whole before its first row is given.
-                startup: if partition.is_empty() { input.total } else { input.startup },
-                total: input.total + work.total,
+                startup: if partition.is_empty() { reading } else { input.startup },
+                total: reading + work.total,
                 order: input.order.clone(),
                 constant: input.constant.clone(),
                 op: PathOp::Window {
@@ -170,6 +177,7 @@ impl Planner {
                     partition: partition.to_vec(),
                     order: order.to_vec(),
                     calls: calls.to_vec(),
+                    row_limit,
                 },
             })
         };

@@ -112,6 +112,13 @@ impl Parameters {
             && self.guard(Test::Implies(given.clone(), wanted.clone())) == Some(1)
     }
 
+    /// Whether an expression of parameters has a literal's value.
+    pub(super) fn equals(&self, value: &Expr, literal: &Expr) -> bool {
+        self.decides(value)
+            && conditions::comparison("=", value.clone(), literal.clone())
+                .is_some_and(|it| self.guard(Test::Truth(it)) == Some(1))
+    }
+
     /// Replaces conditions on parameters alone, as in `$1 IS NULL OR k = $1`, by their values.
     pub(super) fn fold_conditions(&self, node: &mut Logical) {
         if self.count == 0 {

@@ -79,6 +79,7 @@ pub(super) enum PathOp {
         partition: Vec<ColumnId>,
         order: Vec<LogicalKey>,
         calls: Vec<(ColumnId, WindowCall)>,
+        row_limit: Option<u64>,
     },
     Recursive {
         anchor: (Rc<Path>, Vec<ColumnId>),
@@ -256,8 +257,8 @@ impl Planner {
             Logical::Apply { left, right, kind, on, args } => {
                 self.apply_paths((left, right), *kind, on, args, wanted, used)
             }
-            Logical::Window { input, partition, order, calls } => {
-                self.window_paths(input, partition, order, calls, used)
+            Logical::Window { input, partition, order, calls, row_limit } => {
+                self.window_paths(input, (partition, order), calls, *row_limit, wanted, used)
             }
             Logical::Recursive { anchor, step, columns, working, distinct } => {
                 vec![self.recursive_path(anchor, step, columns, *working, *distinct, used)]

@@ -77,13 +77,13 @@ pub(super) fn push_down(node: Logical, predicates: Vec<Expr>) -> Logical {
         Logical::Append { inputs, columns, partitions } => {
             push_append(inputs, columns, partitions.as_deref(), predicates)
         }
-        Logical::Window { input, partition, order, calls } => {
+        Logical::Window { input, partition, order, calls, row_limit } => {
             // A condition on the partition alone takes whole partitions away.
             let (down, above): (Vec<Expr>, Vec<Expr>) = predicates.into_iter().partition(|it| {
                 it.has_columns() && !it.is_volatile() && it.columns_all(|id| partition.contains(&id))
             });
             let input = Box::new(push_down(*input, down));
-            filter(Logical::Window { input, partition, order, calls }, above)
+            filter(Logical::Window { input, partition, order, calls, row_limit }, above)
         }
         Logical::Recursive { anchor, step, columns, working, distinct } => {
             let plain = |it: (Logical, Vec<ColumnId>)| Box::new((push_down(it.0, Vec::new()), it.1));

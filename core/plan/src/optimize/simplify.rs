@@ -55,6 +55,9 @@ pub(super) fn simplify(expr: &mut Expr) {
             Expr::Literal { value, .. } => Some(Expr::bool(value.is_null())),
             _ => None,
         },
+        Expr::IsNotDistinct(a, b) if is_null(b) && !matches!(a.ty(), SqlType::Record(_)) => {
+            Some(Expr::IsNull(a.clone()))
+        }
         Expr::And(operands) => connected(operands, true),
         Expr::Or(operands) => connected(operands, false).or_else(|| factored(operands)),
         Expr::Case { branches, otherwise, .. } => {

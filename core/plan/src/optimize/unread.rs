@@ -37,7 +37,7 @@ fn walk(node: &mut PlanNode, read: Vec<bool>) {
             let read = reading(none(input), groups.iter().chain(calls));
             walk(input, read);
         }
-        Op::Window { input, partition, order, calls } => {
+        Op::Window { input, partition, order, calls, .. } => {
             let mut read = read;
             read.truncate(input.fields.len());
             let keys = partition.iter().chain(order.iter().map(|key| &key.expr));

@@ -547,7 +547,7 @@ impl Binder<'_> {
             if !exprs.is_empty() {
                 root = Logical::Extend { input: Box::new(root), exprs };
             }
-            root = Logical::Window { input: Box::new(root), partition, order: keys, calls };
+            root = Logical::Window { input: Box::new(root), partition, order: keys, calls, row_limit: None };
         }
         root
     }

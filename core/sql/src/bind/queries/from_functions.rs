@@ -163,7 +163,7 @@ impl Binder<'_> {
         let number = self.column(SqlType::Int8);
         let calls = vec![(number, crate::bind::queries::select::ranking(WindowFunction::RowNumber))];
         let input = Box::new(std::mem::replace(root, Logical::one_row()));
-        *root = Logical::Window { input, partition: Vec::new(), order: Vec::new(), calls };
+        *root = Logical::Window { input, partition: Vec::new(), order: Vec::new(), calls, row_limit: None };
         number
     }
 

@@ -186,7 +186,8 @@ impl Binder<'_> {
         let skipped = offset.unwrap_or(skipped);
         let (number, rank) = (self.column(SqlType::Int8), self.column(SqlType::Int8));
         let calls = vec![(number, ranking(WindowFunction::RowNumber)), (rank, ranking(WindowFunction::Rank))];
-        let root = Logical::Window { input, partition: Vec::new(), order: keys.clone(), calls };
+        let root =
+            Logical::Window { input, partition: Vec::new(), order: keys.clone(), calls, row_limit: None };
         let last = self.operator("+", vec![(limit, at), (skipped.clone(), at)], at)?;
         let after = self.operator(">", vec![(self.column_expr(number), at), (skipped, at)], at)?;
         let within = self.operator("<=", vec![(self.column_expr(rank), at), (last, at)], at)?;

@@ -358,7 +358,7 @@ impl Binder<'_> {
         let number = self.column(SqlType::Int8);
         let call = ranking(WindowFunction::RowNumber);
         let calls = vec![(number, call)];
-        let root = Logical::Window { input: Box::new(root), partition: once, order, calls };
+        let root = Logical::Window { input: Box::new(root), partition: once, order, calls, row_limit: None };
         let one = Expr::Literal { value: Datum::Int8(1), ty: SqlType::Int8 };
         let is_first = self.operator("=", vec![(self.column_expr(number), 0), (one, 0)], 0)?;
         Ok(Logical::Filter { input: Box::new(root), predicates: vec![is_first] })

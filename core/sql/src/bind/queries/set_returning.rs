@@ -330,7 +330,7 @@ impl Binder<'_> {
             let number = self.column(SqlType::Int8);
             let calls = vec![(number, crate::bind::queries::select::ranking(WindowFunction::RowNumber))];
             let (partition, order) = (Vec::new(), Vec::new());
-            let part = Logical::Window { input: Box::new(part), partition, order, calls };
+            let part = Logical::Window { input: Box::new(part), partition, order, calls, row_limit: None };
             let Some((left, before)) = all else {
                 all = Some((part, number));
                 continue;

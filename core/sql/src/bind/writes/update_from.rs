@@ -57,7 +57,7 @@ impl DmlBinder<'_, '_> {
         let number = self.binder.column(SqlType::Int8);
         let calls = vec![(number, crate::bind::queries::select::ranking(WindowFunction::RowNumber))];
         let (input, order) = (Box::new(root), Vec::new());
-        let root = Logical::Window { input, partition: key, order, calls };
+        let root = Logical::Window { input, partition: key, order, calls, row_limit: None };
         let one = Expr::Literal { value: Datum::Int8(1), ty: SqlType::Int8 };
         let is_first = self.binder.operator("=", vec![(self.binder.column_expr(number), 0), (one, 0)], 0)?;
         Ok(Logical::Filter { input: Box::new(root), predicates: vec![is_first] })
