@@ -16,8 +16,6 @@ use orrery_types::names::{self, quoted};
 use std::borrow::Cow;
 use std::sync::Arc;
 
-/// What the name of an index ends with that self-tuning made, before four hexadecimal digits. Such are its own to drop.
-const OWN_MARK: &str = "_orrery_";
 /// Columns of equalities in one key, at most, and those that are added to cover a statement.
 const EQUAL_COUNT_MAX: usize = 3;
 const COVERED_COUNT_MAX: usize = 3;
@@ -101,15 +99,9 @@ pub fn entrances(demand: &Demand) -> Vec<String> {
     exprs.map(|it| key_text(it, &names)).chain(columns).collect()
 }
 
-/// Whether self-tuning made it. One that is renamed is the user's.
-pub fn is_own(index: &Index) -> bool {
-    let digits = index.name.rsplit_once(OWN_MARK).map(|it| it.1);
-    !index.unique && digits.is_some_and(|it| it.len() == 4 && it.bytes().all(|byte| byte.is_ascii_hexdigit()))
-}
-
 /// Whether `pg_catalog` leaves it out, so that tools which compare a model with the database find no difference.
 pub fn is_hidden(catalog: &Catalog, index: &Index) -> bool {
-    !catalog.viewer.sees_automatic_indexes && is_own(index)
+    !catalog.viewer.sees_automatic_indexes && index.is_automatic()
 }
 
 /// The catalog that the relations of `pg_catalog` list.
@@ -194,7 +186,12 @@ fn candidate(
     let words =
         std::iter::once(names::last(&table.name)).chain(columns.iter().map(|it| &*table.columns[*it].name));
     let words = words.collect::<Vec<_>>().join("_");
-    let name = format!("{}{OWN_MARK}{:04x}", names::cut(&words, 50), hash64(0, definition.as_bytes()) >> 48);
+    let name = format!(
+        "{}{}{:04x}",
+        names::cut(&words, 50),
+        Index::AUTOMATIC_MARK,
+        hash64(0, definition.as_bytes()) >> 48
+    );
     let share = rare.map_or(1.0, |it| it.1);
     Some(Candidate {
         table: table.clone(),

@@ -479,6 +479,16 @@ pub enum Entries {
 }
 
 impl Index {
+    /// The name of an automatic index ends in this and four hexadecimal digits.
+    pub const AUTOMATIC_MARK: &str = "_orrery_";
+
+    /// Whether self-tuning made it. One that is renamed is the user's.
+    pub fn is_automatic(&self) -> bool {
+        let digits = self.name.rsplit_once(Index::AUTOMATIC_MARK).map(|it| it.1);
+        !self.unique
+            && digits.is_some_and(|it| it.len() == 4 && it.bytes().all(|byte| byte.is_ascii_hexdigit()))
+    }
+
     /// Whether no two rows ever have equal keys without NULLs.
     pub fn is_always_unique(&self) -> bool {
         self.unique && !self.timing.0

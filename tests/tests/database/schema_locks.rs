@@ -90,9 +90,35 @@ fn two_changes_of_one_object_both_stand() {
             "grant insert on t to ann",
             "select has_table_privilege('ann', 't', 'select') and has_table_privilege('ann', 't', 'insert')",
         ),
+        (
+            "alter table t alter n type text",
+            "create view later as select n from t",
+            "select data_type = 'text' from information_schema.columns where table_name = 'later'",
+        ),
+        (
+            "alter type letter add value 'b'",
+            "alter type letter add value 'c'",
+            "select enum_range(null::letter)::text = '{a,b,c}'",
+        ),
+        (
+            "alter domain amount add check (value > 0)",
+            "alter domain amount add check (value < 9)",
+            "select count(*) = 2 from pg_constraint where contypid = 'amount'::regtype",
+        ),
+        (
+            "create or replace view one as select 2 as n",
+            "alter view one rename to two",
+            "select n = 2 from two",
+        ),
+        (
+            "create or replace function unit() returns int return 2",
+            "alter function unit rename to pair",
+            "select pair() = 2",
+        ),
     ];
+    let objects = "create type letter as enum ('a'); create domain amount int; create view one as select 1 as n; create function unit() returns int return 1";
     for (first, second, check) in cases {
-        let db = database(SETUP);
+        let db = database(&format!("{SETUP}; {objects}"));
         let mut holder = db.connect();
         holder.run(&format!("begin; {first}")).unwrap();
         let waiter = start(db.connect(), second);

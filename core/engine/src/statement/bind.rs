@@ -188,10 +188,7 @@ pub(crate) fn index_locks(txn: &Txn, bound: &Bound) -> Vec<(TreeId, TableLock)> 
         return Vec::new();
     }
     let indexes = own_tables_of(bound).1.into_iter().flat_map(|table| &table.indexes);
-    indexes
-        .filter(|it| orrery_sql::candidates::is_own(it))
-        .map(|it| (it.tree, TableLock::AccessShare))
-        .collect()
+    indexes.filter(|it| it.is_automatic()).map(|it| (it.tree, TableLock::AccessShare)).collect()
 }
 
 pub(crate) fn table_locks(bound: &Bound) -> Vec<(TreeId, TableLock)> {

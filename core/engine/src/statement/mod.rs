@@ -18,6 +18,7 @@ pub(crate) mod functions;
 pub(crate) mod on_commit;
 pub(crate) mod online_index;
 pub(crate) mod privileges;
+mod rebind;
 pub(crate) mod result;
 mod row_path;
 pub(crate) mod run;

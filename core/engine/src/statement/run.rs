@@ -4,6 +4,7 @@ use crate::state::custom_plans::PlanCacheMode;
 use crate::state::params::Params;
 use crate::state::prepared::Planning;
 use crate::state::tuning_hooks::Steering;
+use crate::statement::rebind;
 
 use crate::state::prepared::{Prepared, Ready, fields_of};
 use crate::state::server::SHORT_TEXT_BYTES;
@@ -17,6 +18,7 @@ use crate::statement::{
     bind, control, copy, cursors, execute_many, explain, functions, on_commit, online_index, privileges,
     show, temporary, tuning_commands,
 };
+
 use orrery_base::kv::{Isolation, Transaction};
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec as exec;
@@ -342,6 +344,9 @@ impl Running<'_> {
             Ok(execution) => return Ok(execution),
             Err(error) => error,
         };
+        if matches!(&*ready.bound, Bound::Ddl(_)) && rebind::may_help(self, &error) {
+            return Box::pin(rebind::run(self, prepared, &params, start)).await;
+        }
         Box::pin(tuning_commands::retry_without_indexes(self, error, start, (prepared, Some(&ready)), params))
             .await
     }
@@ -374,7 +379,12 @@ impl Running<'_> {
     }
 
     /// Runs a statement that is bound and holds its table locks.
-    async fn ready(&mut self, prepared: &Arc<Prepared>, ready: &Ready, params: &Params) -> Result<Execution> {
+    pub(super) async fn ready(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        ready: &Ready,
+        params: &Params,
+    ) -> Result<Execution> {
         if let (true, Bound::Dml(statement)) = (ready.is_exact, &*ready.bound) {
             let context = self.context(&ready.catalog, &[], &[])?;
             params.check_exact(&context, param_types(statement))?;

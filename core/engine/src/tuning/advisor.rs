@@ -120,6 +120,15 @@ impl Tuner {
         advisor.read_log(self).await?;
         let blocked_indexes = self.state().blocked_indexes.clone();
         let mut tried = advisor.candidates();
+        // A reverted index must not come back with more columns.
+        let start = |it: &Candidate| (it.table.id, it.entrance.clone());
+        let reverted: Vec<_> = tried
+            .iter()
+            .map(|it| &it.candidate)
+            .filter(|it| blocked_indexes.get(&it.name) == Some(&Micros::MAX))
+            .map(start)
+            .collect();
+        tried.retain(|it| !reverted.contains(&start(&it.candidate)));
         tried.retain(|it| blocked_indexes.get(&it.candidate.name).is_none_or(|until| *until < cx.now()));
         let mut all: Vec<Advice> = Vec::new();
         while all.len() < ADVICE_COUNT_MAX {

@@ -12,7 +12,6 @@ use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
 use orrery_sql::bind::Bound;
-use orrery_sql::candidates::is_own;
 use orrery_types::catalog::IndexColumn;
 use orrery_types::catalog::{Catalog, Index, Table, full_name};
 use orrery_types::names;
@@ -71,7 +70,7 @@ impl Tuner {
         let unused = |table: &Arc<Table>, index: &Index| {
             let serves_key =
                 table.foreign_keys.iter().any(|key| key.columns.contains(&index.columns[0].ordinal));
-            let is_part = !table.inheritance.parents.is_empty() && !is_own(index);
+            let is_part = !table.inheritance.parents.is_empty() && !index.is_automatic();
             let used = uses.get(&index.tree.0).filter(|_| {
                 !index.unique
                     && !serves_key
@@ -144,8 +143,8 @@ pub(super) fn replaces(table: &Table, index: &Index, own: &Index) -> bool {
         a.descending == b.descending
             && (a.ordinal == b.ordinal || expression(a).is_some() && expression(a) == expression(b))
     };
-    is_own(own)
-        && !is_own(index)
+    own.is_automatic()
+        && !index.is_automatic()
         && index.predicate == own.predicate
         && index.key_column_count() >= own.key_column_count()
         && index.columns.iter().zip(&own.columns[..own.key_column_count()]).all(is_same)
@@ -167,5 +166,5 @@ pub(super) fn named<'a>(bound: &'a Bound, name: &str) -> Vec<TableIndex<'a>> {
     tables.sort_by_key(|it| it.id);
     tables.dedup_by_key(|it| it.id);
     let all = tables.into_iter().flat_map(|table| table.indexes.iter().map(move |index| (table, index)));
-    all.filter(|(_, index)| is_own(index) && names::last(&index.name) == name).collect()
+    all.filter(|(_, index)| index.is_automatic() && names::last(&index.name) == name).collect()
 }

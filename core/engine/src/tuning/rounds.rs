@@ -25,7 +25,6 @@ use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Cx, Error, Result, SqlState, stored};
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
-use orrery_sql::candidates::is_own;
 use orrery_store::AsyncMutex;
 use orrery_types::catalog::{Catalog, Index, Table};
 use orrery_types::names;
@@ -263,7 +262,7 @@ impl Round<'_> {
         for unused in self.tuner.unused(&catalog, now, MEMORY_MICROS) {
             let is_kept =
                 self.tuner.state().blocked_indexes.get(names::last(&unused.index.name)) == Some(&Micros::MAX);
-            if is_own(&unused.index) && !is_kept {
+            if unused.index.is_automatic() && !is_kept {
                 let subject = catalog.shown_name(&unused.table.name);
                 let decision =
                     Decision { reason: unused.reason, ..Decision::new(now, &subject, unused.question) };
@@ -292,7 +291,7 @@ impl Tuner {
     /// The unused part of the space budget for automatic indexes.
     pub(super) fn free_bytes(&self, db: &DatabaseState, catalog: &Catalog) -> u64 {
         let bytes = |tree| db.store.tree_stats(tree).page_bytes;
-        let own = catalog.tables.values().flat_map(|table| &table.indexes).filter(|it| is_own(it));
+        let own = catalog.tables.values().flat_map(|table| &table.indexes).filter(|it| it.is_automatic());
         let budget = match self.state().budget.bytes {
             0 => catalog.tables.values().map(|table| bytes(table.tree)).sum::<u64>().max(SPACE_BYTES_MIN),
             given => given,

@@ -17,7 +17,6 @@ use orrery_base::time::Micros;
 use orrery_base::{Cx, Result};
 use orrery_learn::decision::{Facts, REFUSED};
 use orrery_plan::{TuningView, factor};
-use orrery_sql::candidates::is_own;
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, is_temporary};
 use orrery_types::datum::Datum;
@@ -203,7 +202,7 @@ async fn advice(tuner: &Tuner, db: &DatabaseState, cx: &Cx) -> Result<ViewRows> 
 fn indexes(tuner: &Tuner, db: &DatabaseState, catalog: &Catalog) -> ViewRows {
     let mut rows = Vec::new();
     for table in catalog.tables.values().filter(|it| !is_temporary(&it.name)) {
-        for index in table.indexes.iter().filter(|it| is_own(it)) {
+        for index in table.indexes.iter().filter(|it| it.is_automatic()) {
             let name = names::last(&index.name);
             let is_on_trial = tuner.state().trials.iter().any(|it| it.index == name);
             rows.push(vec![

@@ -230,9 +230,7 @@ impl Change {
             index.columns.iter().all(|it| old.columns.get(it.ordinal).is_some_and(|it| !it.hidden))
         };
         new.indexes.retain(|it| {
-            !(crate::candidates::is_own(it)
-                && is_plain(it)
-                && it.columns.iter().any(|it| is_changed(it.ordinal)))
+            !(it.is_automatic() && is_plain(it) && it.columns.iter().any(|it| is_changed(it.ordinal)))
         });
         new.tree = TreeId(self.next_id()?);
         for index in &mut new.indexes {

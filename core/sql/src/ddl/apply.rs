@@ -10,6 +10,7 @@ use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_exec::ExecContext;
 use orrery_types::catalog::Commented;
 use orrery_types::catalog::access::ObjectKind;
+
 use orrery_types::catalog::{
     Catalog, CatalogFormat, Definition, Entries, Identity, Index, IndexColumn, LiveRows, PlaceholderIndex,
     Sequence, Table, TableStatistics,
@@ -42,8 +43,10 @@ pub async fn execute(
     loop {
         let mut change = Change::begin(cx, ctx, catalog, host).await?;
         change.catalog.format = change.catalog.format.max(host.newest_format);
+        change.check_redefined(ddl, catalog)?;
         apply(&mut change, cx, ctx, ddl.clone()).await?;
         if change.before.version != catalog.version {
+            change.check_used(catalog)?;
             change.check_references()?;
         }
         change.keep_comments()?;

@@ -5,6 +5,8 @@
 //!   Otherwise it is undone and runs again, and keeps the locks.
 //! - DDL3: a transaction commits changes under the exclusive lock on the state row. It takes that lock with its first change if it cannot
 //!   follow those of others: above READ COMMITTED, and in a cluster that is still in format 3.
+//! - DDL4: a change fails with 40001 if an object that it replaces or newly uses was redefined after the statement was bound. At
+//!   READ COMMITTED the engine then binds it again, with the locks still held.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,8 +15,10 @@ use orrery_base::injected_bug;
 use orrery_base::kv::{Isolation, ReadMode, RowLock, Savepoint, Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec::ExecContext;
+use orrery_types::catalog::Node;
 use orrery_types::catalog::{Catalog, CatalogFormat};
 
+use super::Ddl;
 use super::load::load;
 use super::locks::{CatalogWriter, SchemaLocks};
 use super::state::{IdAllocator, State, count_change};
@@ -90,6 +94,36 @@ impl Change {
         Ok(Some(self.catalog))
     }
 
+    /// DDL4, before the change is applied.
+    pub(super) fn check_redefined(&self, ddl: &Ddl, bound_under: &Catalog) -> Result<()> {
+        let Some(id) = ddl.replaced_object().filter(|_| bound_under.version != self.before.version) else {
+            return Ok(());
+        };
+        let users = |it: &Catalog| it.cascade(&[Node::Object(id)]).order;
+        if is_redefined(id, bound_under, &self.before) || users(bound_under) != users(&self.before) {
+            Err(concurrent_change())
+        } else {
+            Ok(())
+        }
+    }
+
+    /// DDL4, after it.
+    pub(super) fn check_used(&self, bound_under: &Catalog) -> Result<()> {
+        for id in self.txn.redefined() {
+            let old = self.before.dependencies_of(id);
+            let mut used = self
+                .catalog
+                .dependencies_of(id)
+                .into_iter()
+                .filter(|it| old.binary_search(it).is_err())
+                .map(|it| it.on.object());
+            if used.any(|on| on != id && is_redefined(on, bound_under, &self.before)) {
+                return Err(concurrent_change());
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn next_id(&mut self) -> Result<u32> {
         let id = self.ids.take(self.catalog.next_tree)?;
         self.catalog.next_tree = id + 1;
@@ -104,8 +138,7 @@ async fn newest(cx: &Cx, txn: &dyn Transaction, bound_under: &Catalog) -> Result
         bound_under.clone()
     } else if txn.isolation() != Isolation::ReadCommitted {
         // The newest catalog may name an index that was filled after this transaction's snapshot was taken.
-        let message = "could not serialize access due to a concurrent schema change";
-        return Err(Error::new(SqlState::SERIALIZATION_FAILURE, message));
+        return Err(concurrent_change());
     } else {
         let (temporary, path) = (bound_under.temporary.clone(), bound_under.path.clone());
         Catalog {
@@ -123,4 +156,19 @@ async fn newest(cx: &Cx, txn: &dyn Transaction, bound_under: &Catalog) -> Result
         }
     }
     Ok(catalog)
+}
+
+fn is_redefined(id: u32, then: &Catalog, now: &Catalog) -> bool {
+    let table = |it: &Catalog| it.table_by_id(id).map(|it| it.schema_version);
+    table(then) != table(now)
+        || then.types.get(&id) != now.types.get(&id)
+        || then.functions.get(&id) != now.functions.get(&id)
+        || then.view_by_id(id) != now.view_by_id(id)
+}
+
+fn concurrent_change() -> Error {
+    Error::new(
+        SqlState::SERIALIZATION_FAILURE,
+        "could not serialize access due to a concurrent schema change",
+    )
 }

@@ -100,7 +100,8 @@ impl Change {
 
     /// Makes indexes of the table as it was before once more.
     pub(super) async fn index_again(&mut self, at: At<'_>, before: &Table, indexes: &[Index]) -> Result<()> {
-        for index in indexes {
+        // An automatic one may not fit the new types, and must not fail the change. It is built again if it is missed.
+        for index in indexes.iter().filter(|it| !it.is_automatic()) {
             self.txn.begin_statement()?;
             let table = self.newest(before.id.0)?;
             let new = Alter::new(&self.catalog, &table).index_again(before, index)?;

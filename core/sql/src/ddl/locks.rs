@@ -78,6 +78,7 @@ impl SchemaLocks {
     /// What a statement that reads whole tables is known to need. Taking it first saves running that twice.
     pub(super) fn expected(ddl: &Ddl) -> Self {
         let mut locks = SchemaLocks::on_tables(ddl.changed_tables().iter().map(|it| it.id));
+        ddl.replaced_object().into_iter().for_each(|id| locks.add(Resource::Object(id), true));
         if let Ddl::CreateIndex(indexes) = ddl {
             indexes.iter().for_each(|it| locks.add(Resource::Name(it.1.name.clone()), true));
         }

@@ -1,7 +1,6 @@
 //! What a schema change means to those around it: its tag, the tables it changes, the locks it takes.
 
 use super::{Ddl, ExtensionChange, FunctionChange, SchemaChange, locks_of_new};
-use crate::candidates::is_own;
 use orrery_base::TreeId;
 use orrery_base::kv::TableLock;
 use orrery_types::catalog::{Table, UserTypeKind};
@@ -83,9 +82,9 @@ impl Ddl {
             }
             // A write may have to drop an automatic index, and must not hold up queries for it. They read it in their snapshots.
             Ddl::DropIndex(indexes)
-                if indexes
-                    .iter()
-                    .all(|(table, name)| table.indexes.iter().any(|it| it.name == *name && is_own(it))) =>
+                if indexes.iter().all(|(table, name)| {
+                    table.indexes.iter().any(|it| it.name == *name && it.is_automatic())
+                }) =>
             {
                 locks.extend(indexes.iter().map(|(table, _)| (table.id, TableLock::Exclusive)));
                 let trees =
@@ -130,6 +129,17 @@ impl Ddl {
             | Ddl::Nothing(_) => {}
         }
         locks
+    }
+
+    /// The object whose new definition it has made from the old one while it was bound (DDL4).
+    pub(super) fn replaced_object(&self) -> Option<u32> {
+        match self {
+            Ddl::AlterType(ty) | Ddl::AlterDomain { domain: ty, .. } => Some(ty.id),
+            Ddl::RewriteType(change) => Some(change.ty.id),
+            Ddl::AlterView(view, _) => Some(view.id),
+            Ddl::Function(FunctionChange::Alter(function, _)) => Some(function.id),
+            _ => None,
+        }
     }
 
     /// The tables that it changes.

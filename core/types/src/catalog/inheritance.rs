@@ -257,6 +257,7 @@ impl Table {
                     && (a.descending, a.other_nulls) == (b.descending, b.other_nulls)
             };
             own.unique == index.unique
+                && (!own.is_automatic() || index.is_automatic())
                 && (own.is_constraint || !index.is_constraint)
                 && own.nulls_equal == index.nulls_equal
                 && own.columns.len() == index.columns.len()

@@ -77,11 +77,7 @@ fn auto_builds_in_the_background_measures_and_keeps() {
     let mut bench = bench.reopened();
     bench.repeat(30, 1000, BY_CUSTOMER);
     bench.run("tune");
-    assert_eq!(
-        bench.value("select count(*) from orrery.decisions where action like '%(customer)'"),
-        "1",
-        "it stays away"
-    );
+    assert_eq!(bench.value(OWN), "0", "it stays away, and so does a wider one");
 }
 
 #[test]
@@ -212,6 +208,30 @@ fn pg_catalog_hides_automatic_indexes() {
     let name = bench.value("select name from orrery.indexes");
     bench.run(&format!("reset all; alter index {name} rename to mine"));
     assert_eq!((bench.value(listed), bench.value(OWN)), (shown, "0".to_owned()));
+}
+
+#[test]
+fn an_automatic_index_yields_to_a_change_of_type() {
+    for key in ["(email)", "(lower(email))", "(total) where email = 'x'"] {
+        let mut bench = Bench::with_orders();
+        bench.run(&format!(
+            "create index a_orrery_0001 on orders {key}; alter table orders alter email type int using id"
+        ));
+        assert_eq!(bench.value(OWN), "0", "{key}");
+        assert!(bench.db.check().unwrap().1.is_empty());
+    }
+}
+
+#[test]
+fn a_partitioned_index_adopts_no_automatic_one() {
+    let attach = "alter table whole attach partition orders default";
+    let index = "create index on whole (customer)";
+    for [first, second] in [[attach, index], [index, attach]] {
+        let mut bench = Bench::with_orders();
+        bench.run("create index a_orrery_0001 on orders (customer); create table whole (like orders) partition by range (id)");
+        bench.run(&format!("{first}; {second}; drop index a_orrery_0001"));
+        assert_eq!(bench.value("select count(*) from pg_indexes where indexdef ~ 'customer'"), "2");
+    }
 }
 
 #[test]

@@ -102,7 +102,7 @@ impl DdlBinder<'_, '_> {
         let mut pair = |old: &str, new: &str| {
             parts.push((CommentedPart::Index(old.into()), CommentedPart::Index(new.into())))
         };
-        for index in table.indexes.iter().filter(|it| !it.is_constraint && !crate::candidates::is_own(it)) {
+        for index in table.indexes.iter().filter(|it| !it.is_constraint && !it.is_automatic()) {
             let copy = self.index_like(new, table, index)?;
             pair(&index.name, &copy.name);
             new.indexes.push(copy);
