@@ -96,8 +96,11 @@ pub(super) fn postpone_subqueries(node: &mut Logical) {
     };
     let exprs: Vec<_> = exprs.extract_if(.., can_wait).collect();
     if !exprs.is_empty() {
-        let input = Box::new(std::mem::replace(node, Logical::one_row()));
-        *node = Logical::Extend { input, exprs };
+        let keys = keys.to_vec();
+        let extended =
+            Logical::Extend { input: Box::new(std::mem::replace(node, Logical::one_row())), exprs };
+        // A subquery may become a join that loses the order. Where none does, the planner leaves this sort out.
+        *node = if keys.is_empty() { extended } else { Logical::Sort { input: Box::new(extended), keys } };
     }
 }
 
