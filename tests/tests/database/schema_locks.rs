@@ -53,7 +53,6 @@ fn of_two_changes_that_exclude_each_other_the_second_waits_and_fails() {
         ("create index x on t (n)", "alter table u rename to x"),
         ("create schema x", "create schema x"),
         ("create role x", "create role x"),
-        ("create table x as select 'sad'::feeling as f", "alter type mood rename value 'sad' to 'blue'"),
         ("create table s.x (a int)", "drop schema s"),
         ("create table x (a feeling)", "drop domain feeling"),
         ("create view x as select n from t", "alter table t drop column n"),
@@ -94,6 +93,11 @@ fn two_changes_of_one_object_both_stand() {
             "alter table t alter n type text",
             "create view later as select n from t",
             "select data_type = 'text' from information_schema.columns where table_name = 'later'",
+        ),
+        (
+            "create table x as select 'sad'::feeling as f",
+            "alter type mood rename value 'sad' to 'blue'",
+            "select f::text = 'blue' from x",
         ),
         (
             "alter type letter add value 'b'",
@@ -140,4 +144,15 @@ fn a_revoke_reaches_a_transaction_that_has_changed_the_schema() {
         assert_eq!(code(ann.run(refused)), SqlState::INSUFFICIENT_PRIVILEGE, "{refused}");
         ann.run("rollback to s").unwrap();
     }
+}
+
+#[test]
+fn a_change_that_was_rolled_back_fails_no_writer() {
+    let db = database(SETUP);
+    let (mut changer, mut writer) = (db.connect(), db.connect());
+    changer.run("begin; savepoint s; create index on t (n); rollback to s; create table k (a int)").unwrap();
+    writer.run("begin; insert into t values (2, 2)").unwrap();
+    changer.run("commit").unwrap();
+    writer.run("commit").unwrap();
+    assert_eq!(number(&mut changer, "select count(*) from t"), 2);
 }

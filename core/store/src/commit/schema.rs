@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 /// A transaction's record of schema changes.
 #[derive(Default)]
 pub struct SchemaChanges {
-    /// The trees of the tables that the transaction redefines.
-    pub redefined: Vec<TreeId>,
+    /// The trees of the tables that the transaction redefines, each with its mark for savepoints.
+    pub redefined: Vec<(TreeId, u32)>,
     /// The trees that it first wrote to under a newer version than its initial one, each with that version.
     pub later: BTreeMap<TreeId, u64>,
 }
@@ -58,7 +58,7 @@ impl Definitions {
     pub fn change(&mut self, under: &WrittenUnder) -> u64 {
         if !under.changes.redefined.is_empty() {
             self.version += 1;
-            for &tree in &under.changes.redefined {
+            for &(tree, _) in &under.changes.redefined {
                 self.changed.insert(tree, self.version);
             }
         }
@@ -75,7 +75,7 @@ mod tests {
         let (one, two) = (TreeId(1000), TreeId(1001));
         let mut definitions = Definitions::default();
         let mut redefines = WrittenUnder::default();
-        redefines.changes.redefined.push(one);
+        redefines.changes.redefined.push((one, 0));
         let writes = |later: &[(TreeId, u64)]| {
             let changes =
                 SchemaChanges { later: later.iter().copied().collect(), ..SchemaChanges::default() };

@@ -195,6 +195,8 @@ impl Transaction for Txn {
             let recorded = lock(&self.read_under_locks).take().unwrap_or_default();
             self.store.conflicts.read_under_locks(self.id, &recorded);
         }
+        // With its lock gone others write to the table, and must not fail for a change that was undone.
+        lock(&self.schema).redefined.retain(|it| it.1 < mark_of(savepoint));
         let mut held = lock(&self.held);
         held.rollback_to(mark_of(savepoint), &self.store.locks, self.id);
         self.record_row_locks_anew(&held);

@@ -173,7 +173,7 @@ impl Txn {
     /// The transaction changes the definition of this tree's table: others that have written to it by then cannot commit (40001).
     /// Locks keep that from happening; this is what notices when they do not.
     pub fn redefine(&self, tree: TreeId) {
-        lock(&self.schema).redefined.push(tree);
+        lock(&self.schema).redefined.push((tree, self.mark.load(Ordering::Relaxed)));
     }
 
     /// Before a write: records under which version of the schema it writes to a tree first.
