@@ -28,7 +28,7 @@ const MODULE_TESTS: [&str; 5] = [
 ];
 
 /// How many generated statements may read far more rows than in PostgreSQL. It is lowered with the count, never raised.
-const ROWS_READ_FINDINGS_MAX: &str = "500";
+const ROWS_READ_FINDINGS_MAX: &str = "434";
 
 /// The programs that compare Orrery with PostgreSQL. They import each other.
 const COMPARISONS: &[&str] = &[

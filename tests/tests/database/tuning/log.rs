@@ -49,7 +49,7 @@ fn alter_system_is_a_commit() {
     );
     // A crash: nothing is closed.
     let driver = bench.driver.clone();
-    std::mem::forget(bench);
+    let _crashed = std::mem::ManuallyDrop::new(bench);
     let mut bench = Bench::on(driver);
     assert_eq!(
         [bench.value("show orrery.tuning"), bench.value("show orrery.tuning_space")],
