@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// A tree of the store: a table's rows, or an index.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TreeId(pub u32);
 
 impl TreeId {

@@ -385,6 +385,11 @@ pub trait Transaction: Send + Sync {
         false
     }
 
+    /// Whether it holds so many row locks that it should take coarser ones where it can.
+    fn has_many_locks(&self) -> bool {
+        false
+    }
+
     /// If the transaction has very many row locks and an `Exclusive` lock on this table can be had at once, takes that: from then on, until
     /// it is rolled back to before, row locks in these trees, which are the table's, are as good as held. Whoever locks rows of the table holds a table lock that this one keeps out.
     fn escalate_locks(&self, table: TreeId, trees: &[TreeId]) -> Result<()> {

@@ -178,6 +178,8 @@ injected_bugs! {
     ReleaseLocksBeforeInstall = "release row locks before the commit is installed",
     FallbackKeepsWrites = "the row executor leaves its writes when it gives a statement up",
     PublishIndexEarly = "publish an index that was built online without its last catch-up",
+    GinKeepsOldPostings = "leave a changed row in the posting lists of keys that it lost",
+    PreparedForgetsLocks = "recover a prepared transaction without its locks",
     SkipSchemaRerun = "keep a schema change although another committed before it had its locks",
     IgnorePageChecksum = "accept a page whose checksum differs from its pointer's",
     IgnoreIndexOnDelete = "leave the index entries of a deleted row",

@@ -1,12 +1,13 @@
 //! Access by secondary index, and joins that look the inner rows up by key.
 
+use super::entries::{EntryScan, may_have_long_keys};
 use super::metrics::Counters;
 use super::query::{Operator, Place, Shared};
 use super::row_widths::RowWidths;
 use super::scan::{Ranges, RowDecoder, column_type, get};
 use super::{Batch, ExecContext};
 use arrow_array::{ArrayRef, BooleanArray, UInt32Array};
-use orrery_base::kv::{Flow, Lookup, PREFETCH_KEY_COUNT_MAX, ReadMode, RowRef, RowSink, Scan};
+use orrery_base::kv::{Flow, KeyRange, Lookup, PREFETCH_KEY_COUNT_MAX, ReadMode, RowRef, RowSink, Scan};
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::prefetch::Ahead;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, TreeId};
@@ -115,8 +116,9 @@ impl RowSink for EntrySink<'_> {
 struct First(bool);
 
 impl RowSink for First {
-    fn rows(&mut self, _: &[RowRef<'_>]) -> Result<Flow> {
-        unreachable!("it wants no keys")
+    fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
+        self.0 |= !rows.is_empty();
+        Ok(if self.0 { Flow::Full } else { Flow::More })
     }
 
     fn values(&mut self, values: &[&[u8]], _: Ahead) -> Result<Flow> {
@@ -298,6 +300,8 @@ impl Operator for IndexScan {
     fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
         Box::pin(async move {
             if self.ranges.is_new() {
+                self.ranges.has_long_keys =
+                    may_have_long_keys(&self.table, self.table.indexes[self.index].tree);
                 let columns = encode::index_columns(&self.table, &self.table.indexes[self.index]);
                 self.ranges.set(super::key_ranges::key_ranges_under(
                     &self.bounds,
@@ -358,6 +362,7 @@ pub struct IndexJoin {
     ready: VecDeque<Batch>,
     counters: Option<Arc<Counters>>,
     tree: TreeId,
+    has_long_keys: bool,
     /// Types and directions of the columns of the tree's keys.
     key_columns: Vec<(SqlType, bool)>,
     /// Scratch: what the entries of one outer row point to.
@@ -424,6 +429,7 @@ impl IndexJoin {
         };
         let (shared, ready, entries) = (shared.clone(), VecDeque::new(), RowKeys::default());
         IndexJoin {
+            has_long_keys: may_have_long_keys(&table, tree),
             shared,
             outer,
             table,
@@ -489,7 +495,7 @@ impl IndexJoin {
             } else {
                 let mut scan = match pending.scan.take() {
                     Some(scan) => scan,
-                    None => context.txn.scan_prefix(self.tree, prefix, self.idle.take())?,
+                    None => scan_prefix(context, (self.tree, self.has_long_keys), prefix, self.idle.take())?,
                 };
                 let has_more = if self.index.is_none() {
                     let keys = wants_keys.then_some(keys);
@@ -541,7 +547,7 @@ impl IndexJoin {
             let found = get(cx, context, self.tree, prefix, ReadMode::Snapshot, &mut |_| {}).await?;
             return Ok(matches!(found, Lookup::Found { .. }));
         }
-        let mut scan = context.txn.scan_prefix(self.tree, prefix, self.idle.take())?;
+        let mut scan = scan_prefix(context, (self.tree, self.has_long_keys), prefix, self.idle.take())?;
         let mut first = First(false);
         while !first.0 && scan.next_batch(cx, &mut first).await? {}
         self.idle = Some(scan);
@@ -710,6 +716,21 @@ impl Operator for IndexJoin {
             }
         })
     }
+}
+
+fn scan_prefix(
+    context: &ExecContext,
+    (tree, has_long_keys): (TreeId, bool),
+    prefix: &[u8],
+    used: Option<Box<dyn Scan>>,
+) -> Result<Box<dyn Scan>> {
+    if !has_long_keys {
+        return context.txn.scan_prefix(tree, prefix, used);
+    }
+    let restarted = used.and_then(|mut it| it.restart(prefix).then_some(it));
+    Ok(restarted.unwrap_or_else(|| {
+        EntryScan::open(&context.txn, tree, KeyRange::prefix(prefix), ReadMode::Snapshot, false)
+    }))
 }
 
 /// Inner rows beside their outer rows, of which only the columns are in place that the condition reads.

@@ -55,6 +55,7 @@ mod window;
 pub use build::{CopiedRows, build_index, duplicated, refuse_newer_rows};
 pub use dml::violated_domain;
 pub use dml::{ConstraintModes, Deferred, Parts, change, check_foreign_key, insert_many, repeated};
+pub use entries::{delete_entry, put_entry, stored_entry};
 pub use environment::{AdvisoryLocks, Environment, SequenceSource, Signals, SystemViews, WorkSpace};
 pub use memory::MemoryQuota;
 pub use metrics::{NodeMetrics, RunMetrics};

@@ -311,6 +311,8 @@ pub struct TableScan {
 /// The ranges of one tree that a scan goes through, one after the other.
 pub struct Ranges {
     reverse: bool,
+    /// See [`may_have_long_keys`](crate::entries::may_have_long_keys).
+    pub(crate) has_long_keys: bool,
     /// Those to come, the next one last; `None` before the first is asked for.
     waiting: Option<Vec<KeyRange>>,
     scan: Option<Box<dyn Scan>>,
@@ -319,7 +321,7 @@ pub struct Ranges {
 impl Ranges {
     /// None yet.
     pub fn new(reverse: bool) -> Self {
-        Ranges { reverse, waiting: None, scan: None }
+        Ranges { reverse, has_long_keys: false, waiting: None, scan: None }
     }
 
     /// Whether [`Ranges::set`] is still to come.
@@ -345,7 +347,16 @@ impl Ranges {
     ) -> Result<bool> {
         if self.scan.is_none() {
             let Some(range) = self.waiting.as_mut().and_then(Vec::pop) else { return Ok(false) };
-            self.scan = Some(context.txn.scan(tree, range, ReadMode::Snapshot, self.reverse)?);
+            self.scan = Some(match self.has_long_keys {
+                true => crate::entries::EntryScan::open(
+                    &context.txn,
+                    tree,
+                    range,
+                    ReadMode::Snapshot,
+                    self.reverse,
+                ),
+                false => context.txn.scan(tree, range, ReadMode::Snapshot, self.reverse)?,
+            });
         }
         let Some(scan) = &mut self.scan else { return Ok(false) };
         if !scan.next_batch(cx, sink).await? {

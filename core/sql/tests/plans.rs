@@ -61,6 +61,7 @@ fn table(
                 entries: Default::default(),
                 hash: false,
                 declared: Default::default(),
+                limits_keys: false,
                 is_sparse: false,
             })
             .collect(),

@@ -461,6 +461,8 @@ pub struct Index {
     /// Rows that do not pass the predicate have no entry. So is every partial index that is not unique, unless it is of a file from before
     /// format version 2.
     pub is_sparse: bool,
+    /// It refuses long keys even if it is not unique, because catalog format 3 has none. Not stored.
+    pub limits_keys: bool,
     pub declared: declared::DeclaredIndex,
 }
 
@@ -476,6 +478,8 @@ pub enum Entries {
     /// Rows are equal that should not be: until REINDEX finds them gone, NULLs differ in the entries, and no further row with a NULL in
     /// the key comes in. An index in which NULLs differ has the entries of a deferrable one until then.
     Repeated,
+    /// Sound, and stored so, but built after the snapshot of the transaction that has this catalog, which must not read it.
+    AfterSnapshot,
 }
 
 impl Index {
@@ -697,7 +701,8 @@ impl Table {
 
     /// The positions of the indexes that may be read.
     pub fn readable_indexes(&self) -> impl Iterator<Item = usize> {
-        (0..self.indexes.len()).filter(|&index| self.indexes[index].entries != Entries::Unchecked)
+        (0..self.indexes.len())
+            .filter(|&index| matches!(self.indexes[index].entries, Entries::Sound | Entries::Repeated))
     }
 
     /// The stored name of the constraint that users call so: some are stored with their schema.

@@ -228,7 +228,7 @@ pub fn entry_key(
     if !is_unique {
         key.extend_from_slice(primary_key);
     }
-    if key.len() > KEY_BYTES_MAX {
+    if key.len() > KEY_BYTES_MAX && (index.unique || index.limits_keys) {
         let name = crate::names::last(&index.name);
         let detail =
             format!("the entry of index \"{name}\" has {} bytes; the limit is {KEY_BYTES_MAX}", key.len());

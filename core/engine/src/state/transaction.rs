@@ -223,9 +223,19 @@ pub(crate) async fn commit(
     }
     let change: Option<ChangeInFlight> = own.changed.then(|| db.schema.begin_change());
     let outcome = txn.commit(cx).await;
+    let is_for_snapshot = |catalog: &Catalog| {
+        own.snapshot.is_some()
+            && catalog
+                .tables
+                .values()
+                .flat_map(|it| &it.indexes)
+                .any(|it| it.entries == orrery_types::catalog::Entries::AfterSnapshot)
+    };
     match (change, &outcome, &own.catalog) {
         (None, ..) => {}
-        (Some(change), Ok(at), Some(changed)) => change.done_with(*at, own.base_epoch, changed),
+        (Some(change), Ok(at), Some(changed)) if !is_for_snapshot(changed) => {
+            change.done_with(*at, own.base_epoch, changed)
+        }
         (Some(change), ..) => change.done(),
     }
     outcome

@@ -8,7 +8,7 @@ use crate::state::statement_log::{LoggedStatement, Measured, StatementRun};
 use crate::state::transaction::Scope;
 use orrery_base::hash::hash64;
 use orrery_base::time::Micros;
-use orrery_base::{BoxFuture, Cx, Error, Result, TreeId};
+use orrery_base::{BoxFuture, Cx, Result, TreeId};
 use orrery_exec::metrics::Metrics;
 use orrery_parse::ast::TuningCommand;
 use orrery_plan::optimize::{Guide, is_large};
@@ -58,9 +58,6 @@ pub(crate) trait TuningHooks: Send + Sync {
 
     /// Called when a watched execution has ended.
     fn after_run(&self, watch: &Watch, logged: &LoggedStatement, measured: Measured);
-
-    /// The automatic indexes that may have caused a statement's error.
-    fn blocking_indexes<'a>(&self, error: &Error, bound: &'a Bound) -> Vec<TableIndex<'a>>;
 
     /// Records that a statement dropped automatic indexes that were in its way.
     fn record_dropped_indexes(

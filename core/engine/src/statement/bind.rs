@@ -311,7 +311,9 @@ async fn changed_definitions(
         read.clear();
     }
     let Some(snapshot) = &scope.own.snapshot else { return Ok(None) };
-    if written.is_empty() && read.is_empty() || db.schema.is_current(snapshot) {
+    // Its own schema change started from the newest catalog, and keeps others out (DDL3).
+    let has_newest = scope.own.catalog.as_ref().is_some_and(|it| it.version != snapshot.version);
+    if has_newest || written.is_empty() && read.is_empty() || db.schema.is_current(snapshot) {
         return Ok(None);
     }
     let newest = crate::state::catalog_cache::newest(db, cx).await?;

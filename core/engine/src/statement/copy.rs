@@ -5,11 +5,11 @@ use crate::state::prepared::{Prepared, Ready};
 use crate::state::session::{SessionHandle, StateGuard};
 use crate::state::statement_log::StatementRun;
 use crate::state::transaction::Scope;
+use crate::statement::bind;
 use crate::statement::errors::shown_error;
 use crate::statement::privileges::redacted;
 use crate::statement::result::{Execution, Rows, Tag};
 use crate::statement::run::{self, Running};
-use crate::statement::{bind, tuning_commands};
 use orrery_base::disk::{DiskOp, DiskReply, FileId};
 use orrery_base::kv::{Savepoint, Transaction};
 use orrery_base::task::Task;
@@ -205,8 +205,7 @@ pub struct CopyIn {
     start: Savepoint,
     into: Option<copy::CopyIn>,
     layout: CopyLayout,
-    prepared: Arc<Prepared>,
-    ready: Ready,
+
     /// While it lives, the session shows as active.
     run: Arc<StatementRun>,
 }
@@ -240,17 +239,7 @@ impl CopyIn {
         let into =
             Some(copy::CopyIn::new(copy.clone(), context, ready.catalog.clone(), state.settings.charset));
         let layout = CopyLayout { is_binary: copy.format.binary, column_count: copy.columns.len() };
-        Ok(CopyIn {
-            session: session.clone(),
-            state,
-            scope,
-            start,
-            into,
-            layout,
-            prepared: prepared.clone(),
-            ready,
-            run,
-        })
+        Ok(CopyIn { session: session.clone(), state, scope, start, into, layout, run })
     }
 
     pub fn layout(&self) -> CopyLayout {
@@ -261,9 +250,7 @@ impl CopyIn {
     pub fn write(mut self, bytes: Vec<u8>) -> Task<Result<CopyIn>> {
         let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel().clone());
         Task::with_cancel(hooks, cancel, move |cx| async move {
-            if let Err(error) = self.input()?.write(&cx, &bytes).await {
-                self.recover(&cx, error).await?;
-            }
+            self.input()?.write(&cx, &bytes).await.map_err(|error| self.shown(error))?;
             Ok(self)
         })
     }
@@ -272,9 +259,7 @@ impl CopyIn {
     pub fn flush(mut self) -> Task<Result<CopyIn>> {
         let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel().clone());
         Task::with_cancel(hooks, cancel, move |cx| async move {
-            if let Err(error) = self.input()?.flush(&cx).await {
-                self.recover(&cx, error).await?;
-            }
+            self.input()?.flush(&cx).await.map_err(|error| self.shown(error))?;
             Ok(self)
         })
     }
@@ -283,12 +268,7 @@ impl CopyIn {
     pub fn finish(mut self) -> Task<Result<Tag>> {
         let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel().clone());
         Task::with_cancel(hooks, cancel, move |cx| async move {
-            let count = loop {
-                match self.input()?.finish(&cx).await {
-                    Ok(count) => break count,
-                    Err(error) => self.recover(&cx, error).await?,
-                }
-            };
+            let count = self.input()?.finish(&cx).await.map_err(|error| self.shown(error))?;
             self.into = None;
             match &mut self.state.explicit {
                 Some(explicit) => explicit.own = self.scope.own.clone(),
@@ -309,43 +289,8 @@ impl CopyIn {
         self.into.as_mut().ok_or_else(|| Error::internal("a COPY was used after its end"))
     }
 
-    /// Goes on after an error if automatic indexes caused it. Errors: any other, as the client is to see it.
-    async fn recover(&mut self, cx: &Cx, error: Error) -> Result<()> {
-        let outcome = Box::pin(self.resume_without_indexes(cx, error)).await;
-        outcome.map_err(|error| shown_error(redacted(&self.scope.own, error)))
-    }
-
-    async fn resume_without_indexes(&mut self, cx: &Cx, mut error: Error) -> Result<()> {
-        let db = self.session.db.clone();
-        loop {
-            let (bound, catalog) = (self.ready.bound.clone(), self.ready.catalog.clone());
-            let indexes = db.tuning.blocking_indexes(&error, &bound);
-            if indexes.is_empty() {
-                return Err(error);
-            }
-            let batch = self.input()?.take_refused().ok_or(error)?;
-            let (is_implicit, session) = (self.state.explicit.is_none(), &self.session);
-            let mut running = Running {
-                session,
-                cx,
-                state: &mut self.state,
-                scope: &mut self.scope,
-                deadline: None,
-                is_implicit,
-            };
-            tuning_commands::drop_indexes(&mut running, &indexes, &catalog).await?;
-            db.tuning.record_dropped_indexes(&catalog, &indexes, tuning_commands::VALUE_TOO_LONG, cx.now());
-            self.ready =
-                bind::prepare_to_run(&db, cx, &mut self.scope, &self.prepared, &Params::NONE).await?;
-            let bound = self.ready.bound.clone();
-            let Bound::Control(Control::Copy(copy)) = &*bound else {
-                return Err(not_a("COPY … FROM STDIN"));
-            };
-            match self.input()?.resume(cx, copy, batch).await {
-                Ok(()) => return Ok(()),
-                Err(next) => error = next,
-            }
-        }
+    fn shown(&self, error: Error) -> Error {
+        shown_error(redacted(&self.scope.own, error))
     }
 
     fn undo(&mut self) {

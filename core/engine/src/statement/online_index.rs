@@ -145,6 +145,7 @@ async fn reserve_tree(running: &Running<'_>, ready: &Ready) -> Result<TreeId> {
     let (db, cx) = (&running.session.db, running.cx);
     drop_abandoned(db, cx).await;
     let txn = begin(db)?;
+    txn.set_background();
     txn.set_lock_timeout(lock_timeout(running));
     let context = ExecContext { txn: txn.clone(), ..running.context(&ready.catalog, &[], &[])? };
     let tree =

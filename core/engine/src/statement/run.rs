@@ -213,6 +213,9 @@ fn scope_at(
     let lock_timeout = Some(state.settings.lock_timeout_ms.saturating_mul(1000)).filter(|&it| it > 0);
     let deadlock_timeout = state.settings.deadlock_timeout_ms.saturating_mul(1000);
     let prepare = |txn: Arc<Txn>| {
+        if session.id == crate::state::session::INTERNAL_SESSION_ID {
+            txn.set_background();
+        }
         txn.set_lock_timeout(lock_timeout);
         txn.set_deadlock_timeout(deadlock_timeout);
         if let Some(advisory) = &advisory {
@@ -319,12 +322,8 @@ impl Running<'_> {
             Ok(ready) => ready,
             Err(error) => {
                 let start = self.scope.txn.savepoint();
-                return Box::pin(tuning_commands::retry_without_indexes(
-                    self,
-                    error,
-                    start,
-                    (prepared, None),
-                    params,
+                return Box::pin(tuning_commands::retry_with_freed_name(
+                    self, error, start, prepared, params,
                 ))
                 .await;
             }
@@ -344,11 +343,13 @@ impl Running<'_> {
             Ok(execution) => return Ok(execution),
             Err(error) => error,
         };
-        if matches!(&*ready.bound, Bound::Ddl(_)) && rebind::may_help(self, &error) {
+        if !matches!(&*ready.bound, Bound::Ddl(_)) {
+            return Err(error);
+        }
+        if rebind::may_help(self, &error) {
             return Box::pin(rebind::run(self, prepared, &params, start)).await;
         }
-        Box::pin(tuning_commands::retry_without_indexes(self, error, start, (prepared, Some(&ready)), params))
-            .await
+        Box::pin(tuning_commands::retry_with_freed_name(self, error, start, prepared, params)).await
     }
 
     /// Replaces a generic plan by the custom plan for these values, if they matter. Both use the same tables, and so the same locks.

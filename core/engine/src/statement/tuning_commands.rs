@@ -1,8 +1,8 @@
-//! The statement side of self-tuning: its commands, and the retry of a statement that an automatic index made
-//! fail. The work is done through [`crate::state::tuning_hooks::TuningHooks`].
+//! The statement side of self-tuning: its commands, and the retry of a statement that needs an automatic index's
+//! name. The work is done through [`crate::state::tuning_hooks::TuningHooks`].
 
 use crate::state::params::Params;
-use crate::state::prepared::{Prepared, Ready};
+use crate::state::prepared::Prepared;
 use crate::state::session::INTERNAL_SESSION_ID;
 use crate::state::session::{SessionHandle, SessionState};
 use crate::state::tuning_hooks::{CommandOutput, TableIndex};
@@ -47,50 +47,35 @@ pub(crate) async fn run(
 }
 
 /// Why an automatic index is dropped for a statement.
-pub(crate) const VALUE_TOO_LONG: &str = "a value was too long for a key";
 const NAME_NEEDED: &str = "a statement needed its name";
 
-/// Drops automatic indexes in the statement's own transaction. Errors: those of the locks.
-pub(crate) async fn drop_indexes(
-    running: &mut Running<'_>,
-    indexes: &[TableIndex<'_>],
-    catalog: &Arc<Catalog>,
-) -> Result<()> {
-    let names = indexes.iter().map(|(table, index)| ((*table).clone(), index.name.clone())).collect();
-    running.change_schema(&Ddl::DropIndex(names), catalog).await
-}
-
-/// Runs a statement again without the automatic indexes that made it fail. Errors: `error` if there are none; those of the locks and of
+/// Drops the automatic index whose name a definition needs, and runs that again. Errors: `error` if there is none; those of the locks and of
 /// the statement.
-pub(crate) async fn retry_without_indexes(
+pub(crate) async fn retry_with_freed_name(
     running: &mut Running<'_>,
     error: Error,
     start: Savepoint,
-    (prepared, ready): (&Arc<Prepared>, Option<&Ready>),
+    prepared: &Arc<Prepared>,
     params: Params,
 ) -> Result<Execution> {
-    let db = &running.session.db;
-    let catalog;
-    let (indexes, reason) = if error.code() == SqlState::DUPLICATE_TABLE
-        && running.session.id != INTERNAL_SESSION_ID
-        && !running.scope.read_only
+    if error.code() != SqlState::DUPLICATE_TABLE
+        || running.session.id == INTERNAL_SESSION_ID
+        || running.scope.read_only
     {
-        let base = bind::catalog(db, running.cx, running.scope).await?;
-        catalog = privileges::current(db, running.cx, running.scope, &base).await?;
-        (holders_of_name(&catalog, &error), NAME_NEEDED)
-    } else if let Some(ready) = ready {
-        catalog = ready.catalog.clone();
-        (db.tuning.blocking_indexes(&error, &ready.bound), VALUE_TOO_LONG)
-    } else {
         return Err(error);
-    };
+    }
+    let db = &running.session.db;
+    let base = bind::catalog(db, running.cx, running.scope).await?;
+    let catalog = privileges::current(db, running.cx, running.scope, &base).await?;
+    let indexes = holders_of_name(&catalog, &error);
     if indexes.is_empty() {
         return Err(error);
     }
     running.scope.txn.undo_writes_to(start);
-    drop_indexes(running, &indexes, &catalog).await?;
+    let names = indexes.iter().map(|(table, index)| ((*table).clone(), index.name.clone())).collect();
+    running.change_schema(&Ddl::DropIndex(names), &catalog).await?;
     let execution = Box::pin(running.prepared(prepared, params)).await?;
-    db.tuning.record_dropped_indexes(&catalog, &indexes, reason, running.cx.now());
+    db.tuning.record_dropped_indexes(&catalog, &indexes, NAME_NEEDED, running.cx.now());
     Ok(execution)
 }
 

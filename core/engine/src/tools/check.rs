@@ -57,7 +57,7 @@ fn stale(table: &Table, index: &Index) -> Option<CheckFinding> {
             let name = orrery_types::names::last(&index.name);
             format!("its expression may have meant another function. Run REINDEX INDEX {name}.")
         }
-        Entries::Unchecked | Entries::Sound => return None,
+        Entries::Unchecked | Entries::Sound | Entries::AfterSnapshot => return None,
     };
     Some(CheckFinding { place: place(table, index), message })
 }
@@ -196,9 +196,10 @@ impl TableCheck<'_> {
                 self.due_counts[position] -= 1;
                 continue;
             }
+            let (entry, value) = orrery_exec::stored_entry(&entry, key);
             let problem = match self.value_of(tree, &entry).await? {
                 None => format!("no entry for row {}", hex(key)),
-                Some(found) if found != key => {
+                Some(found) if found != *value => {
                     format!("the entry of row {} leads to {}", hex(key), hex(&found))
                 }
                 Some(_) => continue,

@@ -225,7 +225,7 @@ impl Repair<'_> {
             let mut entries = encode::index_entries(self.table, &row, key)?;
             entries.retain(|(_, entry, _)| !entry.is_empty());
             let mut is_duplicate = false;
-            for (tree, entry, _) in &entries {
+            for (tree, entry, _) in entries.iter().filter(|it| it.2) {
                 let is_known =
                     own.contains_key(&(*tree, entry.clone())) || has(txn, self.cx, *tree, entry).await?;
                 is_duplicate |= is_known;
@@ -236,7 +236,7 @@ impl Repair<'_> {
                 continue;
             }
             for (tree, entry, _) in entries {
-                txn.put(tree, &entry, key)?;
+                orrery_exec::put_entry(&**txn, tree, &entry, key)?;
                 own.insert((tree, entry), ());
             }
             self.made.row_count += 1;

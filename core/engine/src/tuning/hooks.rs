@@ -1,6 +1,6 @@
 //! Self-tuning's implementation of [`TuningHooks`]. Each method forwards to the module that does the work.
 
-use super::{Tuner, auto_analyze, commands, own_indexes, rounds, views};
+use super::{Tuner, auto_analyze, commands, rounds, views};
 use crate::state::database::DatabaseState;
 use crate::state::prepared::{Prepared, Ready};
 use crate::state::settings::tuning::{Overrides, Switches, TuningSetting};
@@ -9,14 +9,11 @@ use crate::state::transaction::Scope;
 use crate::state::tuning_hooks::{
     BindOutput, CommandOutput, Guided, Profile, Stamp, TableIndex, TuningHooks, Watch,
 };
-use orrery_base::SqlState;
-use orrery_base::error::Subject;
 use orrery_base::time::Micros;
-use orrery_base::{BoxFuture, Cx, Error, Result};
+use orrery_base::{BoxFuture, Cx, Result};
 use orrery_parse::ast::TuningCommand;
 use orrery_plan::optimize::Guide;
 use orrery_plan::{Plan, TuningView};
-use orrery_sql::bind::Bound;
 use orrery_types::catalog::{Catalog, Index};
 use orrery_types::datum::Datum;
 use std::pin::pin;
@@ -63,12 +60,6 @@ impl TuningHooks for Tuner {
 
     fn after_run(&self, watch: &Watch, logged: &LoggedStatement, measured: Measured) {
         self.finish_watch(watch, logged, measured);
-    }
-
-    fn blocking_indexes<'a>(&self, error: &Error, bound: &'a Bound) -> Vec<TableIndex<'a>> {
-        let index =
-            error.subject(Subject::Constraint).filter(|_| error.code() == SqlState::PROGRAM_LIMIT_EXCEEDED);
-        index.map(|name| own_indexes::named(bound, name)).unwrap_or_default()
     }
 
     fn record_dropped_indexes(

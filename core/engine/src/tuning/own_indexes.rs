@@ -1,17 +1,15 @@
-//! Index usage statistics, and the indexes that self-tuning created. Keys have a size limit that values do
-//! not have, so such an index is dropped when it would make a user's write fail.
+//! Index usage statistics, and the indexes that self-tuning created.
 
 use super::Tuner;
 use super::advisor::MEMORY_MICROS;
 use super::decisions::{Decision, DecisionState, Undo};
 use crate::state::tuning_hooks::{Profile, TableIndex};
-use crate::statement::bind::written_tables;
+
 use crate::tools::export::create_index;
 use orrery_base::stored;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_learn::decision::{Alternative, Facts, Question, Rule};
-use orrery_sql::bind::Bound;
 use orrery_types::catalog::IndexColumn;
 use orrery_types::catalog::{Catalog, Index, Table, full_name};
 use orrery_types::names;
@@ -158,13 +156,4 @@ fn span(seconds: u64) -> String {
     let units = [(86_400, "days"), (3600, "hours"), (60, "minutes")];
     let (size, unit) = units.into_iter().find(|it| seconds >= 2 * it.0).unwrap_or((1, "seconds"));
     format!("{} {unit}", seconds / size)
-}
-
-/// The automatic indexes of this name on the tables that a statement writes.
-pub(super) fn named<'a>(bound: &'a Bound, name: &str) -> Vec<TableIndex<'a>> {
-    let mut tables = if matches!(bound, Bound::Ddl(_)) { Vec::new() } else { written_tables(bound) };
-    tables.sort_by_key(|it| it.id);
-    tables.dedup_by_key(|it| it.id);
-    let all = tables.into_iter().flat_map(|table| table.indexes.iter().map(move |index| (table, index)));
-    all.filter(|(_, index)| index.is_automatic() && names::last(&index.name) == name).collect()
 }

@@ -15,6 +15,7 @@ use super::deferred::Deferred;
 
 use super::target::{Newest, Target};
 use crate::ExecContext;
+use crate::entries::{EntryScan, may_have_long_keys};
 use orrery_base::kv::{Flow, KeyRange, Lookup, ReadMode, RowLock, RowRef, RowSink, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_expr::functions::cast::cast_datum;
@@ -506,7 +507,10 @@ pub(super) async fn referring(
         range = KeyRange::prefix(&prefix);
     }
     let target = Target::new(context, table);
-    let mut scan = context.txn.scan(tree, range, ReadMode::Current, false)?;
+    let mut scan = match may_have_long_keys(table, tree) {
+        true => EntryScan::open(&context.txn, tree, range, ReadMode::Current, false),
+        false => context.txn.scan(tree, range, ReadMode::Current, false)?,
+    };
     let (mut found, mut more) = (Vec::new(), true);
     while more {
         let mut pairs = Pairs::default();

@@ -150,6 +150,7 @@ impl Probe {
         if !self.make_key(row, frame)? {
             return Ok(());
         }
+        require(frame.scratch.key.len() <= crate::entries::PREFIX_BYTES)?;
         let mut scan = frame.context.txn.scan(
             self.tree,
             KeyRange::prefix(&frame.scratch.key),

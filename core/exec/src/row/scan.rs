@@ -111,6 +111,9 @@ impl Scan {
 
     #[inline(never)]
     fn read_range<'a>(&self, range: KeyRange, frame: &mut Frame<'a>, sink: Sink<'_, 'a>) -> Step<bool> {
+        if crate::entries::splits_a_group(&range) {
+            return Err(Stop::Fallback);
+        }
         let mut scan = frame.context.txn.scan(self.tree, range, ReadMode::Snapshot, self.reverse)?;
         let (base, mut wanted) = (frame.scratch.entries.len(), self.read_ahead);
         loop {
@@ -220,7 +223,8 @@ impl RowSink for Copier<'_> {
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         let RowScratch { arena, entries, .. } = self.scratch;
         for row in rows {
-            self.is_too_large |= arena.0.len() + row.value.len() > self.bytes_max;
+            self.is_too_large |=
+                arena.0.len() + row.value.len() > self.bytes_max || crate::entries::is_in_group(row);
             if self.is_too_large {
                 return Ok(Flow::Full);
             }

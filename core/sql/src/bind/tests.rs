@@ -61,6 +61,7 @@ pub(crate) fn catalog() -> Catalog {
         entries: Default::default(),
         hash: false,
         declared: Default::default(),
+        limits_keys: false,
         is_sparse: false,
     });
     t.checks.push(Check {

@@ -6,7 +6,7 @@ mod tuples;
 
 use crate::binary;
 use crate::bind::CopyFrom;
-use orrery_base::kv::Savepoint;
+
 use orrery_base::{Cx, Error, Result, SqlState, Subject, limits};
 use orrery_exec as exec;
 use orrery_exec::{Batch, ExecContext};
@@ -36,8 +36,7 @@ pub struct CopyIn {
     /// The rows that are not inserted yet, by column of the text.
     columns: Vec<ColumnBuilder>,
     pending_count: usize,
-    /// The batch that could not be inserted, and the transaction before it.
-    refused: Option<(Batch, Savepoint)>,
+
     line: u64,
     row_count: u64,
     skip_header: bool,
@@ -65,7 +64,7 @@ impl CopyIn {
             charset,
             catalog,
             pending_count: 0,
-            refused: None,
+
             copy,
             context,
             records,
@@ -224,26 +223,10 @@ impl CopyIn {
         self.insert_batch(cx, Batch { columns, row_count }).await
     }
 
-    /// Undoes what a refused batch has written, and returns the batch.
-    pub fn take_refused(&mut self) -> Option<Batch> {
-        let (batch, start) = self.refused.take()?;
-        self.context.txn.undo_writes_to(start);
-        Some(batch)
-    }
-
-    /// Goes on with a refused batch and the bytes that had arrived after it. `copy` is the same statement, bound to a table with fewer
-    /// indexes. Errors: as [`CopyIn::write`].
-    pub async fn resume(&mut self, cx: &Cx, copy: &CopyFrom, batch: Batch) -> Result<()> {
-        self.insert = insert_of(copy);
-        self.insert_batch(cx, batch).await?;
-        if self.copy.format.binary { self.take_tuples(cx, &[]).await } else { self.take_records(cx).await }
-    }
-
     async fn insert_batch(&mut self, cx: &Cx, batch: Batch) -> Result<()> {
-        let start = self.context.txn.savepoint();
         // A later batch sees the rows of this one when it checks for duplicates, which current reads do.
         let inserted = exec::insert_many(cx, &self.context, &self.insert, &batch).await;
-        self.refused = inserted.is_err().then_some((batch, start));
+
         let inserted = inserted.map_err(|error| self.in_line(error, self.line))?;
         self.row_count += inserted.ok_or_else(|| Error::internal("COPY is an INSERT of one row"))?;
         Ok(())

@@ -224,7 +224,7 @@ impl Change {
         mut new: Table,
         fills: &mut [Fill],
     ) -> Result<(Table, u64)> {
-        // An automatic index must not fail the change with a long value. It is built again if it is missed.
+        // An automatic index was chosen for the old type. It is built again if it is missed.
         let is_changed = |ordinal: usize| !matches!(fills[ordinal], Fill::Keep(_));
         let is_plain = |index: &Index| {
             index.columns.iter().all(|it| old.columns.get(it.ordinal).is_some_and(|it| !it.hidden))

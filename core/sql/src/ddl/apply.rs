@@ -42,10 +42,10 @@ pub async fn execute(
     held.acquire(cx, &*ctx.txn, SchemaLocks::expected(ddl)).await?;
     loop {
         let mut change = Change::begin(cx, ctx, catalog, host).await?;
-        change.catalog.format = change.catalog.format.max(host.newest_format);
+        change.raise_format(host.newest_format);
         change.check_redefined(ddl, catalog)?;
         apply(&mut change, cx, ctx, ddl.clone()).await?;
-        if change.before.version != catalog.version {
+        if change.follows_others(catalog) {
             change.check_used(catalog)?;
             change.check_references()?;
         }
@@ -284,7 +284,10 @@ impl Change {
     }
 
     pub(super) fn new_index(&mut self, new: NewIndex) -> Result<Index> {
-        Ok(new.into_index(TreeId(self.next_id()?)))
+        Ok(Index {
+            limits_keys: self.catalog.format < CatalogFormat::V4,
+            ..new.into_index(TreeId(self.next_id()?))
+        })
     }
 
     pub(super) fn drop_trees(&self, table: &Table) -> Result<()> {

@@ -94,9 +94,14 @@ impl Change {
         Ok(Some(self.catalog))
     }
 
+    /// Whether users' changes may have committed since the statement was bound. Above READ COMMITTED, [`newest`] has ruled that out.
+    pub(super) fn follows_others(&self, bound_under: &Catalog) -> bool {
+        bound_under.version != self.before.version && self.txn.isolation() == Isolation::ReadCommitted
+    }
+
     /// DDL4, before the change is applied.
     pub(super) fn check_redefined(&self, ddl: &Ddl, bound_under: &Catalog) -> Result<()> {
-        let Some(id) = ddl.replaced_object().filter(|_| bound_under.version != self.before.version) else {
+        let Some(id) = ddl.replaced_object().filter(|_| self.follows_others(bound_under)) else {
             return Ok(());
         };
         let users = |it: &Catalog| it.cascade(&[Node::Object(id)]).order;
@@ -136,17 +141,13 @@ impl Change {
 async fn newest(cx: &Cx, txn: &dyn Transaction, bound_under: &Catalog) -> Result<Catalog> {
     let mut catalog = if State::read(cx, txn, ReadMode::Current).await?.version == bound_under.version {
         bound_under.clone()
-    } else if txn.isolation() != Isolation::ReadCommitted {
-        // The newest catalog may name an index that was filled after this transaction's snapshot was taken.
-        return Err(concurrent_change());
     } else {
+        let loaded = match txn.isolation() {
+            Isolation::ReadCommitted => load(cx, txn, ReadMode::Current).await?,
+            _ => super::load::load_if_only_tuned(cx, txn).await?.ok_or_else(concurrent_change)?,
+        };
         let (temporary, path) = (bound_under.temporary.clone(), bound_under.path.clone());
-        Catalog {
-            temporary,
-            path,
-            viewer: bound_under.viewer.clone(),
-            ..load(cx, txn, ReadMode::Current).await?
-        }
+        Catalog { temporary, path, viewer: bound_under.viewer.clone(), ..loaded }
     };
     if let Some(served) = &bound_under.access.served {
         // The last commit may have changed roles.

@@ -54,6 +54,32 @@ pub fn newest_for_snapshot(newest: &Catalog, snapshot: &Catalog) -> Catalog {
     merged
 }
 
+/// The newest catalog, if it differs from the snapshot's only in statistics and automatic indexes.
+pub(super) async fn load_if_only_tuned(cx: &Cx, txn: &dyn Transaction) -> Result<Option<Catalog>> {
+    for tree in [SEQUENCES, VIEWS, SCHEMAS, TYPES, FUNCTIONS, COMMENTS, EXTENSIONS, ROLES, SECURITY] {
+        if rows(cx, txn, tree, ReadMode::Snapshot).await? != rows(cx, txn, tree, ReadMode::Current).await? {
+            return Ok(None);
+        }
+    }
+    let (snapshot, mut newest) = (load_catalog(cx, txn).await?, load(cx, txn, ReadMode::Current).await?);
+    let untuned = |table: &Arc<Table>| {
+        let mut table = Table { schema_version: 0, ..(**table).clone() };
+        table.indexes.retain(|it| !it.is_automatic());
+        table.columns.retain(|it| !it.is_of_index());
+        codec::encode_table(&table)
+    };
+    if !snapshot.tables.values().map(untuned).eq(newest.tables.values().map(untuned)) {
+        return Ok(None);
+    }
+    for (old, new) in snapshot.tables.values().zip(newest.tables.clone().values()) {
+        let mut new = (**new).clone();
+        let built = new.indexes.iter_mut().filter(|new| old.indexes.iter().all(|it| it.tree != new.tree));
+        built.for_each(|it| it.entries = Entries::AfterSnapshot);
+        newest.insert_table(new);
+    }
+    Ok(Some(newest))
+}
+
 pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Result<Catalog> {
     let state = State::read(cx, txn, mode).await?;
     let (version, next_tree, format) = (state.version, state.next_tree, state.format());
@@ -75,6 +101,7 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
             )));
         }
         table.statistics = statistics.remove(&key);
+        table.indexes.iter_mut().for_each(|it| it.limits_keys = format < CatalogFormat::V4);
         catalog.insert_table(table);
     }
     name_old_sequences(&mut catalog);

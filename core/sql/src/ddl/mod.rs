@@ -385,6 +385,7 @@ impl NewIndex {
             nulls_equal,
             timing,
             is_constraint,
+            limits_keys: false,
             is_sparse: predicate.is_some() && !unique,
             predicate,
             include,

@@ -126,13 +126,13 @@ impl IndexBuild {
             }
             match adds {
                 _ if entry.is_empty() => {}
-                false => writer.delete(tree, &entry)?,
+                false => orrery_exec::delete_entry(writer, tree, &entry)?,
                 true if is_unique
                     && kv::value_of(cx, writer, tree, &entry, ReadMode::Current).await?.is_some() =>
                 {
                     return Err(duplicated(&self.table, &self.index, &row, Default::default()));
                 }
-                true => writer.put(tree, &entry, key)?,
+                true => orrery_exec::put_entry(writer, tree, &entry, key)?,
             }
         }
         if writer.needs_spill_or_escalation() { writer.spill_writes(cx).await } else { Ok(()) }

@@ -11,6 +11,18 @@ use orrery_types::catalog::trees::SECURITY;
 use orrery_types::catalog::{Catalog, CatalogFormat};
 
 impl Change {
+    pub(super) fn raise_format(&mut self, format: CatalogFormat) {
+        if self.catalog.format >= format {
+            return;
+        }
+        self.catalog.format = format;
+        for table in self.before.tables.values() {
+            let mut table = (**table).clone();
+            table.indexes.iter_mut().for_each(|it| it.limits_keys = false);
+            self.catalog.insert_table(table);
+        }
+    }
+
     /// See the module.
     pub(super) fn store_old_definitions(&self) -> Result<()> {
         match (self.before.format, self.catalog.format) {

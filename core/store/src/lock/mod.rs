@@ -361,6 +361,19 @@ impl LockTable {
         self.privacy.verify();
     }
 
+    pub(crate) fn set_background(&self, txn: TxnId, is_background: bool) {
+        let background = &mut lock(&self.contended).background;
+        if is_background {
+            background.insert(txn);
+        } else {
+            background.remove(&txn);
+        }
+    }
+
+    pub(crate) fn waits_for_background(&self, txn: TxnId) -> bool {
+        lock(&self.contended).waits_for_background(txn)
+    }
+
     /// How many transactions wait.
     pub fn waiting_count(&self) -> usize {
         lock(&self.contended).waiting_count()

@@ -181,6 +181,8 @@ pub(super) struct Contended {
     sessions: BTreeMap<TxnId, TxnId>,
     /// The last lock that went, without holders: the next one has its memory.
     spare: Fat,
+    /// See [`crate::Txn::set_background`].
+    pub(super) background: BTreeSet<TxnId>,
 }
 
 impl Contended {
@@ -336,6 +338,15 @@ impl Contended {
         }
         others.remove(&txn);
         others
+    }
+
+    /// Whether `txn` waits for a background transaction, directly or through others.
+    pub(super) fn waits_for_background(&self, txn: TxnId) -> bool {
+        let (mut seen, mut next) = (BTreeSet::new(), vec![txn]);
+        while let Some(txn) = next.pop() {
+            next.extend(self.waits_for(txn).into_iter().filter(|it| seen.insert(*it)));
+        }
+        !seen.is_disjoint(&self.background)
     }
 
     /// The transaction that holds up what `owner` holds.

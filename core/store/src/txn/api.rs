@@ -146,6 +146,10 @@ impl Transaction for Txn {
         self.has_writes.load(Ordering::Relaxed) && self.is_under_pressure()
     }
 
+    fn has_many_locks(&self) -> bool {
+        lock(&self.held).row_count() >= self.store.locks.many_rows() / 16
+    }
+
     fn escalate_locks(&self, table: TreeId, trees: &[TreeId]) -> Result<()> {
         if !self.has_many_row_locks() {
             return Ok(());
@@ -477,7 +481,12 @@ impl Txn {
                 // The clock may have been set back: the wait is no longer for that.
                 *until = cx.now().saturating_add(timeout).min(*until);
                 if cx.now() >= *until {
-                    return Poll::Ready(Err(timed_out()));
+                    let is_excused = !self.is_background.load(Ordering::Relaxed)
+                        && self.store.locks.waits_for_background(self.id);
+                    if !is_excused && waiting.slot.outcome() == WaitOutcome::Waiting {
+                        return Poll::Ready(Err(timed_out()));
+                    }
+                    *until = cx.now().saturating_add(timeout);
                 }
                 cx.wake_no_later_than(*until);
             }

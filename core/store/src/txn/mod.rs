@@ -74,6 +74,7 @@ pub struct Txn {
     pressure: pressure::MemoryPressure,
     /// A table lock covers rows, or did.
     pub(crate) has_escalated: AtomicBool,
+    is_background: AtomicBool,
     /// The session it belongs to, if that holds locks of its own.
     pub(crate) session: OnceLock<Arc<SessionLocks>>,
     /// A wait for a lock ends after so long; 0: never.
@@ -143,6 +144,7 @@ impl Txn {
             read_under_locks: Mutex::default(),
             pressure: pressure::MemoryPressure::default(),
             has_escalated: AtomicBool::new(false),
+            is_background: AtomicBool::new(false),
             session: OnceLock::new(),
             lock_timeout_micros: AtomicU64::new(0),
             deadlock_timeout_micros: AtomicU64::new(DEADLOCK_TIMEOUT_MICROS),
@@ -162,6 +164,12 @@ impl Txn {
     /// Waits for locks end after so long, with 55P03; `None`: never.
     pub fn set_lock_timeout(&self, micros: Option<Micros>) {
         self.lock_timeout_micros.store(micros.unwrap_or(0), Ordering::Relaxed);
+    }
+
+    /// Marks work that no user asked for. A wait for its locks does not count towards a user's lock timeout.
+    pub fn set_background(&self) {
+        self.is_background.store(true, Ordering::Relaxed);
+        self.store.locks.set_background(self.id, true);
     }
 
     /// Sets the deadlock timeout. In a cycle of waiting transactions, the one with the shortest timeout is
@@ -458,6 +466,9 @@ impl Drop for Txn {
     fn drop(&mut self) {
         // Rows of a query that commits by itself were read until now; nobody is left to hear that it was refused.
         let _ = self.finish();
+        if *self.is_background.get_mut() {
+            self.store.locks.set_background(self.id, false);
+        }
         if let Some(reader) = self.reader.take() {
             self.store.give_reader(reader);
         }

@@ -177,6 +177,7 @@ fn encode_index(out: &mut Writer, index: &Index) {
         entries,
         hash,
         is_sparse,
+        limits_keys: _,
         declared: _,
     } = index;
     out.u32(tree.0);
@@ -294,6 +295,7 @@ fn decode_index(input: &mut Reader<'_>) -> Result<Index> {
         entries,
         hash,
         is_sparse,
+        limits_keys: false,
         declared: Default::default(),
     })
 }

@@ -162,8 +162,7 @@ fn no_statement_fails_for_an_index_that_nobody_asked_for() {
     assert_eq!(bench.value(OWN), "1");
     bench.run("insert into orders (id, city, email) values (0, -1, repeat('x', 100000))");
     assert_eq!(bench.value("select length(email) from orders where id = 0"), "100000");
-    assert_eq!(bench.decisions().last().unwrap(), "drop index|done");
-    assert_eq!(bench.value(OWN), "0");
+    assert_eq!(bench.value(OWN), "1");
 }
 
 #[test]
@@ -256,7 +255,7 @@ fn a_hidden_index_yields_its_name() {
 }
 
 #[test]
-fn copy_from_the_client_goes_on_without_an_index_that_refuses_a_row() {
+fn copy_from_the_client_puts_long_values_into_automatic_indexes() {
     // In the first batch, in a later one, and in the last line, which has no end.
     for long in [5001, 9000, 12_000] {
         let mut bench = Bench::with_orders();
@@ -267,7 +266,27 @@ fn copy_from_the_client_goes_on_without_an_index_that_refuses_a_row() {
         copy.write(text.as_bytes()).unwrap();
         copy.finish().unwrap();
         assert_eq!(bench.value("select count(*), max(length(email)) from orders"), "12000|9000");
-        assert_eq!(bench.value(OWN), "0");
+        assert_eq!(bench.value(OWN), "2");
+        assert!(bench.db.check().unwrap().1.is_empty());
+    }
+}
+
+#[test]
+fn an_older_snapshot_changes_the_schema_after_self_tuning() {
+    const FIND: &str = "select count(*) from orders where lower(email) = 'user7@example.org'";
+    for (level, ddl) in [
+        ("repeatable read", "create view v as select id from orders"),
+        ("serializable", "alter table orders add note text"),
+        ("repeatable read", "create index on orders ((city + 1))"),
+    ] {
+        let mut bench = Bench::with_orders();
+        bench.run(&format!("begin isolation level {level}; select 1"));
+        bench.db.connect().run("create index concurrently a_orrery_0001 on orders (lower(email))").unwrap();
+        bench.db.connect().run("analyze").unwrap();
+        bench.run(&format!("{ddl}; insert into orders (id, email) values (0, 'USER7@example.org')"));
+        assert_eq!(bench.value(FIND), "2");
+        bench.run("commit");
+        assert!(bench.value(&format!("explain {FIND}")).contains("a_orrery_0001"));
         assert!(bench.db.check().unwrap().1.is_empty());
     }
 }

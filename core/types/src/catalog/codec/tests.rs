@@ -46,6 +46,7 @@ fn table() -> Table {
             entries: Entries::Repeated,
             hash: true,
             declared: Default::default(),
+            limits_keys: false,
             is_sparse: false,
         }],
         checks: vec![Check {
