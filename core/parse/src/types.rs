@@ -35,11 +35,9 @@ const UNSUPPORTED: &[&str] = &[
     "polygon",
     "timetz",
     "tsmultirange",
-    "tsquery",
     "tsrange",
     "tstzmultirange",
     "tstzrange",
-    "tsvector",
     "varbit",
     "xml",
 ];

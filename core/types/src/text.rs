@@ -27,6 +27,42 @@ pub struct FormatSettings {
     pub escapes_bytea: bool,
     /// The transaction's start, µs UTC: what `now`, `today` and the like mean. `None` where there is no transaction.
     pub now: Option<i64>,
+    /// `pg_trgm.similarity_threshold` and the like.
+    pub thresholds: Thresholds,
+}
+
+/// What `pg_trgm` compares a text with: all of another one, a stretch of it, or a stretch of whole words.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Similarity {
+    Whole,
+    Word,
+    StrictWord,
+}
+
+/// From which [`Similarity`] on texts count as similar, in billionths.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Thresholds {
+    pub whole: u32,
+    pub word: u32,
+    pub strict_word: u32,
+}
+
+impl Thresholds {
+    pub fn get(mut self, kind: Similarity) -> f64 {
+        f64::from(*self.field(kind)) / 1e9
+    }
+
+    pub fn set(&mut self, kind: Similarity, value: f64) {
+        *self.field(kind) = (value * 1e9).round() as u32;
+    }
+
+    fn field(&mut self, kind: Similarity) -> &mut u32 {
+        match kind {
+            Similarity::Whole => &mut self.whole,
+            Similarity::Word => &mut self.word,
+            Similarity::StrictWord => &mut self.strict_word,
+        }
+    }
 }
 
 impl Default for FormatSettings {
@@ -39,6 +75,7 @@ impl Default for FormatSettings {
             extra_float_digits: 1,
             escapes_bytea: false,
             now: None,
+            thresholds: Thresholds { whole: 300_000_000, word: 600_000_000, strict_word: 500_000_000 },
         }
     }
 }

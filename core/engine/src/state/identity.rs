@@ -33,12 +33,13 @@ pub(crate) struct Login {
     pub(crate) id: Option<RoleId>,
 }
 
-/// `session_authorization`, `role` and `row_security`.
+/// The settings that binding depends on: `session_authorization`, `role`, `row_security` and `default_text_search_config`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Assumed {
     pub(crate) authorization: Option<Arc<str>>,
     pub(crate) role: Option<Arc<str>>,
     pub(crate) refuses_policies: bool,
+    pub(crate) text_search: Option<Arc<str>>,
 }
 
 impl Login {
@@ -77,7 +78,8 @@ impl Identity {
             return Err(Error::denied(format!("permission denied to set role \"{}\"", access.name_of(role))));
         }
         let (current, refuses_policies) = (self.definer.unwrap_or(role), self.assumed.refuses_policies);
-        Ok(Viewer { login, session, current, refuses_policies, ..Viewer::default() })
+        let text_search = self.assumed.text_search.clone();
+        Ok(Viewer { login, session, current, refuses_policies, text_search, ..Viewer::default() })
     }
 }
 

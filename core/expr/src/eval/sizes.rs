@@ -97,7 +97,9 @@ pub(super) fn check_argument(
         (SqlType::Array(_), _) => orrery_types::array::element_count(bytes),
         _ if is_json(ty) || is_json(read_as) => orrery_types::json::node_count(bytes),
         _ if ty != read_as && expands_numbers(read_as) => orrery_types::json::quoted_node_count(bytes),
-        (_, SqlType::Array(_)) => 2 * bytes.iter().filter(|it| **it == b',').count(),
+        (_, SqlType::Array(_) | SqlType::TextBacked(TextBacked::Hstore)) => {
+            2 * bytes.iter().filter(|it| **it == b',').count()
+        }
         _ => return Ok(()),
     };
     governor.check_value(item_count.saturating_mul(ITEM_BYTES))

@@ -104,5 +104,5 @@ impl Aggregate {
 /// Whether a function takes microseconds a row: a batch of those may be long when somebody waits for its end.
 fn takes_long(name: &str) -> bool {
     matches!(name, "md5" | "sha224" | "sha256" | "sha384" | "sha512" | "format")
-        || ["to_", "json", "row_to_json", "array_to_"].iter().any(|start| name.starts_with(start))
+        || ["to_", "ts_", "json", "row_to_json", "array_to_"].iter().any(|start| name.starts_with(start))
 }

@@ -25,6 +25,7 @@ mod digests;
 mod double;
 pub mod effort;
 pub mod enums;
+pub mod extensions;
 pub mod extras;
 pub mod extremes;
 mod format;
@@ -58,6 +59,7 @@ mod signals;
 mod spread;
 mod strings;
 pub mod text_backed_casts;
+pub mod text_search;
 mod times;
 pub mod unbuilt;
 mod units;
@@ -482,6 +484,7 @@ static SCALARS: LazyLock<Index<Scalar>> = LazyLock::new(|| {
         .chain(&signals::ENTRIES)
         .chain(&passwords::ENTRIES)
         .chain(extras::entries())
+        .chain(text_search::entries())
     {
         index.entry(scalar.name).or_default().push(scalar);
     }
@@ -499,6 +502,7 @@ static AGGREGATES: LazyLock<Index<Aggregate>> = LazyLock::new(|| {
 /// Whether PostgreSQL has a function in an extension, and thus in a schema, which is built in here.
 pub fn is_of_extension(name: &str) -> bool {
     name == "gen_random_uuid"
+        || extensions::own_name(name)
         || [crypto::ENTRIES, ciphers::ENTRIES, armor::ENTRIES, &passwords::ENTRIES]
             .into_iter()
             .flatten()

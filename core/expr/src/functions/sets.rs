@@ -37,6 +37,17 @@ pub(super) const fn set(
     SetFunction { signature, label: None, rows }
 }
 
+/// One of several columns of a strict function.
+pub(super) const fn column(
+    name: &'static str,
+    args: &'static [SqlType],
+    label: &'static str,
+    ty: SqlType,
+    rows: fn(&[Datum], &SetCall<'_>) -> Result<Vec<Datum>>,
+) -> SetFunction {
+    SetFunction { label: Some(label), ..set(name, args, ResultType::Fixed(ty), true, rows) }
+}
+
 fn element_type(types: &[SqlType]) -> SqlType {
     types[0].element().unwrap_or(SqlType::Text)
 }
@@ -86,6 +97,8 @@ fn all() -> impl Iterator<Item = &'static SetFunction> {
         .chain(&json_sets::JSONB_SETS)
         .chain(&json_records::SETS)
         .chain(super::extras::sets())
+        .chain(super::text_search::sets())
+        .chain(super::extensions::hstore::SETS)
 }
 
 /// Whether a name is that of a set-returning function.

@@ -1,6 +1,10 @@
 //! Casts to and from these types.
 
+use super::arrays::text_of;
 use super::cast::cast_datum;
+use super::extensions::citext::CITEXT;
+use super::extensions::hstore::{self, HSTORE};
+use super::extras::TEXTS;
 use orrery_base::{Error, Result};
 use orrery_types::CastContext;
 use orrery_types::SqlType;
@@ -16,6 +20,10 @@ pub fn context(from: SqlType, to: SqlType) -> Option<CastContext> {
     Some(match (from, to) {
         (Unknown, _) => Implicit,
         (_, Unknown) => return None,
+        (CITEXT, Text) => Implicit,
+        (_, CITEXT) if from != to => Assignment,
+        (CITEXT, _) if !matches!(to, CITEXT | Char(_)) => Explicit,
+        (HSTORE, SqlType::Json | SqlType::Jsonb) | (TEXTS, HSTORE) => Explicit,
         (SqlType::TextBacked(a), SqlType::TextBacked(b)) => match (a.base(), b.base()) {
             (a, b) if a == b => Implicit,
             (TextBacked::Bit(_), TextBacked::Varbit(_))
@@ -46,6 +54,15 @@ pub fn cast(
     explicit: bool,
     settings: FormatSettings,
 ) -> Result<Datum> {
+    match (from, to) {
+        (CITEXT, SqlType::TextBacked(_)) => return cast(value, SqlType::Text, to, explicit, settings),
+        (SqlType::TextBacked(_), CITEXT) => return cast(value, from, SqlType::Text, explicit, settings),
+        (SqlType::Char(_), CITEXT) => return Ok(Datum::Text(text_of(value)?.trim_end_matches(' ').into())),
+        (_, CITEXT) => return cast_datum(value, SqlType::Text, explicit, settings),
+        (HSTORE, SqlType::Json | SqlType::Jsonb) => return hstore::to_json(value, to, false),
+        (SqlType::Array(_), HSTORE) => return hstore::from_array(value),
+        _ => {}
+    }
     if let SqlType::TextBacked(own) = from
         && !matches!(to, SqlType::TextBacked(_))
     {

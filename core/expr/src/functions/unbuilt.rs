@@ -13,14 +13,11 @@ const NAMES: &[&str] = &[
     "float8send",
     "json_to_record",
     "json_to_recordset",
-    "json_to_tsvector",
     "jsonb_path_query_tz",
     "jsonb_to_record",
     "jsonb_to_recordset",
-    "jsonb_to_tsvector",
     "line",
     "lseg",
-    "numnode",
     "path",
     "pg_current_snapshot",
     "pg_snapshot_xip",
@@ -33,23 +30,14 @@ const NAMES: &[&str] = &[
     "pgp_pub_decrypt_bytea",
     "pgp_pub_encrypt",
     "pgp_pub_encrypt_bytea",
-    "phraseto_tsquery",
-    "plainto_tsquery",
     "point",
     "polygon",
-    "setweight",
     "to_ascii",
-    "to_tsquery",
-    "to_tsvector",
-    "ts_headline",
-    "ts_rank",
-    "ts_rank_cd",
     "txid_current_snapshot",
     "txid_snapshot_xip",
     "txid_snapshot_xmax",
     "txid_snapshot_xmin",
     "txid_visible_in_snapshot",
-    "websearch_to_tsquery",
     "xmlagg",
     "xpath",
     "xpath_exists",
@@ -57,9 +45,9 @@ const NAMES: &[&str] = &[
 
 /// Functions for administration, large objects, XML and text search. A final `*` stands for a family.
 const SPECIALISED: &str = "
-    array_to_tsvector brin_desummarize_range brin_summarize_new_values brin_summarize_range cursor_to_xml
+    brin_desummarize_range brin_summarize_new_values brin_summarize_range cursor_to_xml
     cursor_to_xmlschema database_to_xml database_to_xml_and_xmlschema database_to_xmlschema
-    get_current_ts_config gin_clean_pending_list has_parameter_privilege lo_close lo_creat lo_create lo_export
+    gin_clean_pending_list has_parameter_privilege lo_close lo_creat lo_create lo_export
     lo_from_bytea lo_get lo_import lo_lseek lo_lseek64 lo_open lo_put lo_tell lo_tell64 lo_truncate
     lo_truncate64 lo_unlink loread lowrite makeaclitem pg_available_extension_versions pg_backup_*
     pg_collation_actual_version pg_collation_for pg_column_compression pg_column_is_updatable
@@ -80,7 +68,7 @@ const SPECIALISED: &str = "
     pg_tablespace_databases pg_tablespace_size pg_terminate_backend pg_timezone_abbrevs pg_timezone_names
     pg_wal_replay_* pg_xact_* query_to_xml query_to_xml_and_xmlschema query_to_xmlschema schema_to_xml
     schema_to_xml_and_xmlschema schema_to_xmlschema table_to_xml table_to_xml_and_xmlschema table_to_xmlschema
-    ts_debug ts_parse ts_stat ts_token_type txid_status xml xml_is_well_formed xml_is_well_formed_content
+    ts_rewrite ts_stat txid_status xml xml_is_well_formed xml_is_well_formed_content
     xml_is_well_formed_document xmlcomment";
 
 /// Whether a call that fits no function here probably means one of PostgreSQL's. Unlike those of [`is_known`], these names take no part
@@ -108,16 +96,7 @@ pub fn is_known_aggregate(name: &str, first_type: &str) -> bool {
 pub fn is_known_type(name: &str) -> bool {
     matches!(
         name,
-        "pg_node_tree"
-            | "pg_snapshot"
-            | "refcursor"
-            | "tid"
-            | "regcollation"
-            | "regconfig"
-            | "regdictionary"
-            | "regoper"
-            | "regoperator"
-            | "txid_snapshot"
+        "pg_node_tree" | "pg_snapshot" | "tid" | "regcollation" | "regoper" | "regoperator" | "txid_snapshot"
     )
 }
 

@@ -3,6 +3,7 @@
 
 mod receive;
 mod send;
+mod text_search;
 
 use orrery_base::{Error, Result, SqlState};
 pub use receive::{receive, receive_text};

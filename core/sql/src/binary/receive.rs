@@ -1,7 +1,9 @@
 //! A value from its binary format. The bytes are a client's: what comes out is a value that the type's text input could have made.
 
 use super::send::element_of;
+use super::text_search::{receive_hstore, receive_query, receive_vector};
 use super::{EPOCH_DAYS, EPOCH_MICROS, IPV4, IPV6, JSON_VERSION, Reader, range_flag, sign};
+use crate::system::text_search;
 use crate::system::type_of_oid;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::array::{ArrayValue, DIMENSION_COUNT_MAX, Dimension};
@@ -42,7 +44,7 @@ struct Receiver<'a> {
     depth: usize,
 }
 
-fn require(holds: bool) -> Result<()> {
+pub(super) fn require(holds: bool) -> Result<()> {
     match holds {
         true => Ok(()),
         false => Err(Error::new(SqlState::INVALID_BINARY_REPRESENTATION, "incorrect binary data format")),
@@ -154,6 +156,15 @@ impl Receiver<'_> {
                 let (micros, west) = (time(reader.i64()?)?, reader.i32()?);
                 require(west.unsigned_abs() < 16 * 3600)?;
                 timetz::shown(micros, -west)
+            }
+            TextBacked::Tsvector => receive_vector(reader, self.charset)?,
+            TextBacked::Tsquery => receive_query(reader, self.charset)?,
+            TextBacked::Hstore => receive_hstore(reader, self.charset)?,
+            TextBacked::Citext | TextBacked::Refcursor => {
+                receive_text(reader.rest(), self.charset)?.into_owned()
+            }
+            TextBacked::Regconfig | TextBacked::Regdictionary => {
+                text_search::find(self.catalog, ty, &reader.u32()?.to_string())?.name
             }
             TextBacked::Money => money::shown(reader.i64()?),
             TextBacked::Inet | TextBacked::Cidr => {

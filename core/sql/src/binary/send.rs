@@ -1,6 +1,8 @@
 //! A value to its binary format.
 
+use super::text_search::{send_hstore, send_query, send_vector};
 use super::{EPOCH_DAYS, EPOCH_MICROS, IPV4, IPV6, JSON_VERSION, range_flag, sign};
+use crate::system::text_search;
 use crate::system::{oids, type_oid};
 use orrery_types::catalog::{Catalog, UserTypeKind};
 use orrery_types::record::RecordValue;
@@ -49,7 +51,7 @@ pub fn send(
         (Datum::Float4(value), _) => out.extend(value.to_be_bytes()),
         (Datum::Float8(value), _) => out.extend(value.to_be_bytes()),
         (Datum::Numeric(value), _) => numeric(out, value),
-        (Datum::Text(text), SqlType::TextBacked(own)) => text_backed(out, text, own, charset)?,
+        (Datum::Text(text), SqlType::TextBacked(own)) => text_backed(out, text, own, charset, catalog)?,
         (Datum::Text(text), SqlType::QuotedChar) => out.push(text.bytes().next().unwrap_or(0)),
         (Datum::Text(text), _) => out.extend_from_slice(&charset.encode(text)?),
         (Datum::Jsonb(text), _) => {
@@ -157,7 +159,13 @@ fn record(
     Ok(())
 }
 
-fn text_backed(out: &mut Vec<u8>, text: &str, ty: TextBacked, charset: Charset) -> Result<()> {
+fn text_backed(
+    out: &mut Vec<u8>,
+    text: &str,
+    ty: TextBacked,
+    charset: Charset,
+    catalog: Option<&Catalog>,
+) -> Result<()> {
     let damaged = || Error::corrupt(format!("a value of type {} is not in its normal form", ty.name()));
     match ty {
         TextBacked::JsonPath => {
@@ -173,6 +181,14 @@ fn text_backed(out: &mut Vec<u8>, text: &str, ty: TextBacked, charset: Charset) 
             let (micros, east) = timetz::parts(text).ok_or_else(damaged)?;
             out.extend(micros.to_be_bytes());
             out.extend((-east).to_be_bytes());
+        }
+        TextBacked::Tsvector => send_vector(out, text, charset)?,
+        TextBacked::Tsquery => send_query(out, text, charset)?,
+        TextBacked::Hstore => send_hstore(out, text, charset)?,
+        TextBacked::Citext | TextBacked::Refcursor => out.extend_from_slice(&charset.encode(text)?),
+        TextBacked::Regconfig | TextBacked::Regdictionary => {
+            let number = text_search::find(catalog.unwrap_or(&Catalog::default()), ty, text)?.number;
+            out.extend((number as u32).to_be_bytes());
         }
         TextBacked::Money => out.extend(money::cents(text).ok_or_else(damaged)?.to_be_bytes()),
         TextBacked::Inet | TextBacked::Cidr => {

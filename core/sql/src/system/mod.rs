@@ -27,6 +27,7 @@ mod relations;
 mod routines;
 mod statistics;
 mod system_views;
+pub mod text_search;
 mod texts;
 mod tuning;
 mod types;

@@ -8,7 +8,7 @@ use orrery_types::catalog::declared::COLLATIONS;
 use orrery_types::catalog::{Catalog, Column, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::names;
-use orrery_types::text_backed::{ABOUT, About, Span, TextBacked};
+use orrery_types::text_backed::{ABOUT, About, Span, TextBacked, built_in};
 use orrery_types::{Element, Reg, SqlType, Typmod};
 use std::collections::BTreeMap;
 
@@ -300,7 +300,7 @@ pub(super) fn type_names(catalog: &Catalog) -> BTreeMap<i64, String> {
         all.insert(it.number, name.to_owned());
         all.insert(it.array, format!("{name}[]"));
     }
-    for it in ABOUT {
+    for it in built_in() {
         all.insert(it.oid, it.name.to_owned());
         all.insert(it.array_oid, it.array_name.to_owned());
     }
@@ -331,8 +331,7 @@ fn shown_name(catalog: &Catalog, stored: &str) -> String {
 
 /// The types that are there from the start, without arrays and ranges.
 pub(super) fn plain_types() -> Vec<(i64, SqlType)> {
-    let extras =
-        ABOUT.iter().filter(|it| !matches!(it.own, TextBacked::Range(_) | TextBacked::Multirange(_)));
+    let extras = built_in().filter(|it| !matches!(it.own, TextBacked::Range(_) | TextBacked::Multirange(_)));
     let extras = extras.map(|it| (it.oid, SqlType::TextBacked(it.own)));
     BUILTIN.iter().map(|it| (it.number, it.ty)).chain(extras).collect()
 }
@@ -370,8 +369,7 @@ pub(super) fn io_stems() -> impl Iterator<Item = (i64, String, SqlType)> {
         if PLAIN.contains(&name) || name.starts_with("reg") { name.to_owned() } else { format!("{name}_") }
     };
     let own = BUILTIN.iter().map(move |it| (it.number, stem(it.name), it.ty));
-    let extras =
-        ABOUT.iter().filter(|it| !matches!(it.own, TextBacked::Range(_) | TextBacked::Multirange(_)));
+    let extras = built_in().filter(|it| !matches!(it.own, TextBacked::Range(_) | TextBacked::Multirange(_)));
     let extras = extras.map(|it| {
         (
             it.oid,
@@ -499,7 +497,7 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
         rows.push(row(Row { length, category, element, array: of, collation, ..own }));
         rows.push(row(array(of, number, name, oids::PG_CATALOG, collation)));
     }
-    for it in ABOUT {
+    for it in built_in() {
         let length = type_length(SqlType::TextBacked(it.own));
         let kind = match it.own {
             TextBacked::Range(_) => "r",

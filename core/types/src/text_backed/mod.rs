@@ -4,10 +4,13 @@
 //! Invariant TXB1: equal values have equal keys, and keys are in PostgreSQL's order, the same bytes in every build: files move between them.
 
 pub mod bits;
+pub mod hstore;
 pub mod money;
 pub mod network;
 pub mod ranges;
 pub mod timetz;
+pub mod tsquery;
+pub mod tsvector;
 
 use crate::SqlType;
 use crate::text::FormatSettings;
@@ -37,6 +40,20 @@ pub enum TextBacked {
     Range(Span),
     /// `int4multirange` and the like.
     Multirange(Span),
+    /// `tsvector`
+    Tsvector,
+    /// `tsquery`
+    Tsquery,
+    /// `regconfig`: the name of a text search configuration.
+    Regconfig,
+    /// `regdictionary`: the name of a text search dictionary.
+    Regdictionary,
+    /// `refcursor`: the name of a cursor.
+    Refcursor,
+    /// `citext`: as it was given; it compares by [`lowercase`].
+    Citext,
+    /// `hstore`
+    Hstore,
 }
 
 /// What a range is of.
@@ -102,6 +119,13 @@ about! {
     TextBacked::Multirange(Span::Timestamp), "tsmultirange", "tsmultirange", 4533, 6152, "R";
     TextBacked::Multirange(Span::Timestamptz), "tstzmultirange", "tstzmultirange", 4534, 6153, "R";
     TextBacked::Multirange(Span::Date), "datemultirange", "datemultirange", 4535, 6155, "R";
+    TextBacked::Tsvector, "tsvector", "tsvector", 3614, 3643, "U";
+    TextBacked::Tsquery, "tsquery", "tsquery", 3615, 3645, "U";
+    TextBacked::Regconfig, "regconfig", "regconfig", 3734, 3735, "U";
+    TextBacked::Regdictionary, "regdictionary", "regdictionary", 3769, 3770, "U";
+    TextBacked::Refcursor, "refcursor", "refcursor", 1790, 2201, "U";
+    TextBacked::Citext, "citext", "citext", 15001, 15002, "S";
+    TextBacked::Hstore, "hstore", "hstore", 15003, 15004, "U";
 }
 
 impl Span {
@@ -129,7 +153,12 @@ impl Span {
 impl TextBacked {
     /// The type of this name, which may be the short one.
     pub fn named(name: &str) -> Option<TextBacked> {
-        ABOUT.iter().find(|it| it.short == name).map(|it| it.own)
+        built_in().find(|it| it.short == name).map(|it| it.own)
+    }
+
+    /// Whether CREATE EXTENSION gives it its name, which is then in the catalog.
+    pub const fn is_of_extension(self) -> bool {
+        matches!(self, TextBacked::Citext | TextBacked::Hstore)
     }
 
     /// Without its modifier.
@@ -172,6 +201,13 @@ impl TextBacked {
             TextBacked::Macaddr => (7, None),
             TextBacked::Range(span) => (8 + span as u32, None),
             TextBacked::Multirange(span) => (14 + span as u32, None),
+            TextBacked::Tsvector => (20, None),
+            TextBacked::Tsquery => (21, None),
+            TextBacked::Regconfig => (22, None),
+            TextBacked::Regdictionary => (23, None),
+            TextBacked::Refcursor => (24, None),
+            TextBacked::Citext => (25, None),
+            TextBacked::Hstore => (26, None),
         };
         kind << 26
             | match modifier {
@@ -197,6 +233,13 @@ impl TextBacked {
             7 => TextBacked::Macaddr,
             kind @ 8..14 => TextBacked::Range(SPANS[kind as usize - 8]),
             kind @ 14..20 => TextBacked::Multirange(SPANS[kind as usize - 14]),
+            20 => TextBacked::Tsvector,
+            21 => TextBacked::Tsquery,
+            22 => TextBacked::Regconfig,
+            23 => TextBacked::Regdictionary,
+            24 => TextBacked::Refcursor,
+            25 => TextBacked::Citext,
+            26 => TextBacked::Hstore,
             _ => return None,
         })
     }
@@ -205,7 +248,14 @@ impl TextBacked {
     pub const fn is_keyed(self) -> bool {
         !matches!(
             self,
-            TextBacked::JsonPath | TextBacked::Bit(_) | TextBacked::Varbit(_) | TextBacked::Macaddr
+            TextBacked::JsonPath
+                | TextBacked::Bit(_)
+                | TextBacked::Varbit(_)
+                | TextBacked::Macaddr
+                | TextBacked::Regconfig
+                | TextBacked::Regdictionary
+                | TextBacked::Refcursor
+                | TextBacked::Hstore
         )
     }
 
@@ -222,6 +272,11 @@ impl TextBacked {
             TextBacked::Inet => network::Address::parse(text, false).map(|it| it.text(false)),
             TextBacked::Cidr => network::Address::parse(text, true).map(|it| it.text(true)),
             TextBacked::Macaddr => network::parse_mac(text),
+            TextBacked::Tsvector => tsvector::parse(text),
+            TextBacked::Tsquery => tsquery::parse_with(text, &mut tsquery::Part::term)?.text(),
+            TextBacked::Regconfig | TextBacked::Regdictionary => Ok(object_name(text)),
+            TextBacked::Refcursor | TextBacked::Citext => Ok(text.to_owned()),
+            TextBacked::Hstore => hstore::parse(text).map(hstore::normal_text),
             TextBacked::Range(span) => ranges::parse(text, span, settings).map(|it| ranges::text(&it, None)),
             TextBacked::Multirange(span) => {
                 ranges::parse_many(text, span, settings).map(|it| ranges::text_of_many(&it, None))
@@ -251,6 +306,9 @@ impl TextBacked {
     pub fn key(self, value: &str) -> Cow<'_, [u8]> {
         let key = match self {
             TextBacked::Timetz(_) => timetz::key(value),
+            TextBacked::Tsvector => Some(tsvector::key(value)),
+            TextBacked::Tsquery => tsquery::key(value),
+            TextBacked::Citext => Some(lowercase(value).into_owned().into_bytes()),
             TextBacked::Money => money::cents(value).map(|cents| (cents ^ i64::MIN).to_be_bytes().to_vec()),
             TextBacked::Inet | TextBacked::Cidr => {
                 network::Address::parse(value, false).ok().map(|it| it.key())
@@ -265,6 +323,31 @@ impl TextBacked {
         };
         Cow::Owned(key.unwrap_or_else(|| value.as_bytes().to_vec()))
     }
+}
+
+/// The types that every database has.
+pub fn built_in() -> impl Iterator<Item = &'static About> {
+    ABOUT.iter().filter(|it| !it.own.is_of_extension())
+}
+
+/// Unicode's lower case, one character for each.
+pub fn lowercase(text: &str) -> Cow<'_, str> {
+    match text.bytes().any(|it| it.is_ascii_uppercase() || !it.is_ascii()) {
+        true if text.is_ascii() => text.to_ascii_lowercase().into(),
+        true => text.chars().filter_map(|c| c.to_lowercase().next()).collect(),
+        false => text.into(),
+    }
+}
+
+/// A name with quotes only where it needs them, and without `pg_catalog`.
+pub fn object_name(text: &str) -> String {
+    let part = |part: &str| match part.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
+        Some(inner) => crate::names::quoted(&inner.replace("\"\"", "\"")),
+        None if part.contains('"') => part.to_owned(),
+        None => part.to_ascii_lowercase(),
+    };
+    let name = text.trim().splitn(2, '.').map(part).collect::<Vec<_>>().join(".");
+    name.strip_prefix("pg_catalog.").unwrap_or(&name).to_owned()
 }
 
 #[cfg(test)]

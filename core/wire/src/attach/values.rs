@@ -14,7 +14,7 @@ use orrery_types::catalog::Catalog;
 use orrery_types::civil::{DateOrder, DateStyle, IntervalStyle, Zone};
 use orrery_types::columns::{Batch, array_of, datum_at};
 use orrery_types::datum::Datum;
-use orrery_types::text::FormatSettings;
+use orrery_types::text::{FormatSettings, Thresholds};
 use orrery_types::value_bytes::{read_datum, write_datum};
 use orrery_types::{Element, SqlType};
 use std::collections::BTreeSet;
@@ -139,7 +139,9 @@ as_tuple! {
         extra_float_digits: i8,
         escapes_bytea: bool,
         now: Option<i64>,
+        thresholds: Thresholds,
     }
+    Thresholds { whole: u32, word: u32, strict_word: u32 }
 }
 
 /// Implements [`Codec`] for an enum of another crate that has no fields.

@@ -13,9 +13,11 @@ use super::values::{self, boolean, bytes, invalid, milliseconds};
 use crate::state::custom_plans::PlanCacheMode;
 use orrery_base::Result;
 use orrery_exec::row::ExecutorChoice;
+use orrery_sql::system::text_search;
 use orrery_store::Store;
 use orrery_types::civil::Zone;
 use orrery_types::encodings::Charset;
+use orrery_types::text::Similarity;
 
 const EXECUTORS: &[&str] = &["auto", "row", "batch"];
 const PLAN_CACHE_MODES: &[&str] = &["auto", "force_generic_plan", "force_custom_plan"];
@@ -132,6 +134,26 @@ pub(super) static TABLE: &[Setting] = &[
         .about(CLIENT, "Whether CREATE FUNCTION checks the function's body.")
         .set(|s, to| to.parse(boolean).map(|on| s.trusts_bodies = !on))
         .show(|it| switch(!it.session.trusts_bodies)),
+    // Text search.
+    Setting::new("default_text_search_config", "pg_catalog.english", Text)
+        .about(LOCALE, "The configuration of text search functions that are given none.")
+        .set(|s, to| {
+            s.assumed.text_search = to.given.map(|it| text_search::setting_value(it).into());
+            Ok(())
+        })
+        .show(|it| text(it.session.assumed.text_search.as_deref().unwrap_or("pg_catalog.english"))),
+    Setting::new("pg_trgm.similarity_threshold", "0.3", Real)
+        .about(CLIENT, "The least similarity for the operator %.")
+        .set(|s, to| to.parse(values::fraction).map(|it| s.format.thresholds.set(Similarity::Whole, it)))
+        .show(|it| text(it.session.format.thresholds.get(Similarity::Whole).to_string())),
+    Setting::new("pg_trgm.word_similarity_threshold", "0.6", Real)
+        .about(CLIENT, "The least similarity for the operator <%.")
+        .set(|s, to| to.parse(values::fraction).map(|it| s.format.thresholds.set(Similarity::Word, it)))
+        .show(|it| text(it.session.format.thresholds.get(Similarity::Word).to_string())),
+    Setting::new("pg_trgm.strict_word_similarity_threshold", "0.5", Real)
+        .about(CLIENT, "The least similarity for the operator <<%.")
+        .set(|s, to| to.parse(values::fraction).map(|it| s.format.thresholds.set(Similarity::StrictWord, it)))
+        .show(|it| text(it.session.format.thresholds.get(Similarity::StrictWord).to_string())),
     // Formats of values.
     Setting::new("timezone", "UTC", Text)
         .about(LOCALE, "The session's time zone.")

@@ -251,6 +251,11 @@ pub(crate) fn time_zone(name: &str, value: &str) -> Result<Zone> {
     Ok(Zone::Fixed(sign * (hours * 3600.0) as i32))
 }
 
+/// A number from 0 to 1. Errors: 22023.
+pub(crate) fn fraction(name: &str, value: &str) -> Result<f64> {
+    value.trim().parse().ok().filter(|it| (0.0..=1.0).contains(it)).ok_or_else(|| invalid(name, value))
+}
+
 pub(crate) fn interval_style_name(style: IntervalStyle) -> &'static str {
     INTERVAL_STYLES.iter().find(|it| it.1 == style).map_or("", |it| it.0)
 }

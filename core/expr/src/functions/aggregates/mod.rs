@@ -468,7 +468,9 @@ static PAIRS: [Aggregate; 12] = pair_aggregates!(
     "regr_syy" Syy Float8
 );
 
-static KEYED: [Aggregate; 8] = [
+static KEYED: [Aggregate; 10] = [
+    keyed_extreme("min", &[SqlType::TextBacked(TextBacked::Citext)], |args| extreme(args, false)),
+    keyed_extreme("max", &[SqlType::TextBacked(TextBacked::Citext)], |args| extreme(args, true)),
     keyed_extreme("min", &[SqlType::TextBacked(TextBacked::Inet)], |args| extreme(args, false)),
     keyed_extreme("max", &[SqlType::TextBacked(TextBacked::Inet)], |args| extreme(args, true)),
     keyed_extreme("min", &[SqlType::TextBacked(TextBacked::Timetz(None))], |args| extreme(args, false)),

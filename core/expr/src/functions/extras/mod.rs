@@ -14,7 +14,9 @@ use super::compare::{Comparison, equal};
 use super::sets::SetFunction;
 use super::{Scalar, TypedCall, Value, typed_entry};
 use orrery_base::{Error, Result};
+use orrery_types::Element;
 use orrery_types::SqlType;
+use orrery_types::array::ArrayValue;
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::TextBacked;
 
@@ -27,7 +29,7 @@ macro_rules! plain {
         })
     };
 }
-use plain;
+pub(super) use plain;
 
 /// All but those of ranges.
 pub(super) fn entries() -> impl Iterator<Item = &'static Scalar> {
@@ -48,8 +50,27 @@ pub(super) fn sets() -> impl Iterator<Item = &'static SetFunction> {
     paths::SETS.iter().chain(ranges::SETS)
 }
 
+pub(super) const TEXTS: SqlType = array_type(SqlType::Text);
+
+pub(super) const fn array_type(element: SqlType) -> SqlType {
+    match Element::new(element) {
+        Some(element) => SqlType::Array(element),
+        None => SqlType::Unknown,
+    }
+}
+
+pub(super) fn text_array(items: Vec<Datum>) -> Datum {
+    Datum::Array(ArrayValue::of(SqlType::Text, items).into())
+}
+
+/// The texts of an array without its NULLs, or one text.
+pub(super) fn text_set(value: &Datum) -> std::collections::BTreeSet<&str> {
+    let items = if let Datum::Array(array) = value { &array.items } else { std::slice::from_ref(value) };
+    items.iter().filter_map(|it| if let Datum::Text(text) = it { Some(&**text) } else { None }).collect()
+}
+
 /// A text value.
-fn text(value: impl AsRef<str>) -> Datum {
+pub(super) fn text(value: impl AsRef<str>) -> Datum {
     Datum::Text(value.as_ref().into())
 }
 

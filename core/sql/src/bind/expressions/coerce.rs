@@ -42,6 +42,7 @@ pub(crate) fn category(ty: SqlType) -> Category {
             "I" => Category::Network,
             "N" => Category::Numeric,
             "R" => Category::Range,
+            "S" => Category::String,
             "V" => Category::BitString,
             _ => Category::User,
         },

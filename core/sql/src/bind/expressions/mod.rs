@@ -23,4 +23,5 @@ pub(crate) mod session;
 pub(crate) mod sizes;
 pub(crate) mod subquery;
 pub(crate) mod text_backed;
+mod text_search;
 pub(crate) mod window;

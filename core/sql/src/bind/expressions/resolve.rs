@@ -5,6 +5,8 @@ use crate::bind::expressions::coerce::{Category, category, is_implicit, is_prefe
 use crate::bind::expressions::plain_calls::cast_function;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_expr::functions::extensions::hstore::HSTORE;
+use orrery_expr::functions::text_search::{QUERY, VECTOR};
 use orrery_expr::functions::{self, Aggregate, CastContext, ResultType, Scalar};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
@@ -289,8 +291,10 @@ impl Binder<'_> {
         let types: Vec<SqlType> = args.iter().map(|(expr, _)| expr.ty().base()).collect();
         let other = match types.as_slice() {
             [SqlType::Text | SqlType::Unknown, SqlType::Text | SqlType::Unknown] => return Ok(args),
-            [SqlType::Unknown, SqlType::Bytea | SqlType::Jsonb]
-            | [SqlType::Bytea | SqlType::Jsonb, SqlType::Unknown] => return Ok(args),
+            [SqlType::Unknown, SqlType::Bytea | SqlType::Jsonb | VECTOR | QUERY | HSTORE]
+            | [SqlType::Bytea | SqlType::Jsonb | VECTOR | QUERY | HSTORE, SqlType::Unknown] => {
+                return Ok(args);
+            }
             [SqlType::Char(_), SqlType::Text | SqlType::Unknown | SqlType::Char(_)] => return Ok(args),
             [SqlType::Text | SqlType::Unknown | SqlType::Char(_), _] => 1,
             [_, SqlType::Text | SqlType::Unknown | SqlType::Char(_)] => 0,
@@ -366,6 +370,7 @@ impl Binder<'_> {
             cast.push(self.coerce_argument(arg, place(function, index), at)?);
         }
         let ty = result_type(function.result, &cast);
+        self.configure_text_search(function, &mut cast)?;
         self.fold(Expr::Call { function, args: cast, ty, position: at })
     }
 

@@ -8,6 +8,7 @@ use crate::bind::state::Level;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::Scalar;
 use orrery_expr::functions::sets::{self, SetFunction};
+use orrery_expr::functions::text_search::VECTOR;
 use orrery_expr::{Expr, WindowFunction};
 use orrery_parse::ast;
 use orrery_plan::JoinKind;
@@ -307,7 +308,8 @@ impl Binder<'_> {
             return Ok(parts);
         }
         let mut parts = Vec::new();
-        let columns = sets::columns(name);
+        let is_of_vector = name == "unnest" && args.iter().any(|it| it.0.ty() == VECTOR);
+        let columns = sets::columns(if is_of_vector { "unnest tsvector" } else { name });
         let count = columns.len();
         for (index, column) in columns.into_iter().enumerate() {
             let own = if index + 1 == count { std::mem::take(&mut args) } else { args.clone() };
@@ -363,7 +365,10 @@ impl ExprBinder<'_, '_> {
         }
         let parts = self.binder.set_function(name, bound, at)?;
         let is_part = parts.len() > 1;
-        if is_part && (name == "unnest" || parts.iter().flat_map(|it| &it.args).any(Expr::is_volatile)) {
+        if is_part
+            && (name == "unnest" && args.len() > 1
+                || parts.iter().flat_map(|it| &it.args).any(Expr::is_volatile))
+        {
             return Err(Error::unsupported(format!("function {name} in the SELECT list")).at(at));
         }
         let (mut names, mut values) = (Vec::new(), Vec::new());

@@ -111,6 +111,8 @@ pub struct Viewer {
     pub is_past: bool,
     /// `orrery.tuning_hide_indexes = off`
     pub sees_automatic_indexes: bool,
+    /// `default_text_search_config`, if it was set.
+    pub text_search: Option<Arc<str>>,
 }
 
 impl Security {

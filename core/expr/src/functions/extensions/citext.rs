@@ -1,0 +1,79 @@
+//! `citext`: the string functions that ignore case. The binder rewrites LIKE and regular expressions.
+
+use crate::eval::sizes::reserve;
+use crate::functions::arrays::{int4_of, text_of};
+use crate::functions::extras::{plain, text};
+use crate::functions::{Scalar, TypedCall, Value, kernel, typed_entry};
+use orrery_base::Result;
+use orrery_types::SqlType::{self, Int4, Text};
+use orrery_types::datum::Datum;
+use orrery_types::text_backed::{TextBacked, lowercase};
+
+pub const CITEXT: SqlType = SqlType::TextBacked(TextBacked::Citext);
+
+/// The text by which a value is compared.
+pub static FOLD: Scalar =
+    plain!("casefold", [Text] => Text, |values| Ok(text(lowercase(text_of(&values[0])?))));
+
+/// Gives the stretches of `whole` between the occurrences of `separator`, with their numbers from 1.
+fn split(whole: &str, separator: &str, each: &mut dyn FnMut(usize, &str) -> Result<()>) -> Result<()> {
+    if separator.is_empty() {
+        return each(1, whole);
+    }
+    // Folding keeps the number of characters, but not that of bytes.
+    let length =
+        |text: &str, like: &str| text.chars().zip(like.chars()).map(|it| it.0.len_utf8()).sum::<usize>();
+    let mut rest = whole;
+    for (place, folded) in lowercase(whole).split(&*lowercase(separator)).enumerate() {
+        let (piece, after) = rest.split_at(length(rest, folded));
+        each(place + 1, piece)?;
+        rest = &after[length(after, separator)..];
+    }
+    Ok(())
+}
+
+fn replace(call: &TypedCall<'_>) -> Result<Value> {
+    kernel::texts(call.args, call.row_count, |row, out| {
+        split(row.text(0)?, row.text(1)?, &mut |number, piece| {
+            let before = if number > 1 { row.text(2)? } else { "" };
+            reserve(out, before.len() + piece.len(), call.context.governor)
+                .map(|()| out.extend([before, piece]))
+        })
+    })
+}
+
+fn split_part(values: &[Datum]) -> Result<Datum> {
+    let (wanted, mut found) = (usize::try_from(int4_of(&values[2])?), Datum::Null);
+    split(text_of(&values[0])?, text_of(&values[1])?, &mut |number, piece| {
+        if wanted == Ok(number) {
+            found = text(piece);
+        }
+        Ok(())
+    })?;
+    Ok(found)
+}
+
+fn position(values: &[Datum]) -> Result<Datum> {
+    let (whole, part) = (lowercase(text_of(&values[0])?), lowercase(text_of(&values[1])?));
+    Ok(Datum::Int4(whole.find(&*part).map_or(0, |at| whole[..at].chars().count() as i32 + 1)))
+}
+
+fn translate(values: &[Datum]) -> Result<Datum> {
+    let (whole, mut to, mut map) =
+        (text_of(&values[0])?, text_of(&values[2])?.chars(), std::collections::BTreeMap::new());
+    for from in lowercase(text_of(&values[1])?).chars() {
+        map.entry(from).or_insert(to.next());
+    }
+    let translated = |(own, folded)| map.get(&folded).copied().unwrap_or(Some(own));
+    Ok(text(String::from_iter(whole.chars().zip(lowercase(whole).chars()).filter_map(translated))))
+}
+
+pub(super) static ENTRIES: &[Scalar] = &[
+    typed_entry("replace", &[CITEXT, CITEXT, CITEXT], Text, true, replace),
+    plain!("split_part", [CITEXT, CITEXT, Int4] => Text, split_part),
+    plain!("strpos", [CITEXT, CITEXT] => Int4, position),
+    plain!("translate", [CITEXT, CITEXT, Text] => Text, translate),
+    plain!("citext_cmp", [CITEXT, CITEXT] => Int4, |values| {
+        Ok(Datum::Int4(lowercase(text_of(&values[0])?).cmp(&lowercase(text_of(&values[1])?)) as i32))
+    }),
+];
