@@ -12,6 +12,7 @@ mod exprs;
 mod functions;
 mod partitions;
 mod server;
+mod text_objects;
 mod tuning;
 mod types;
 
@@ -23,6 +24,7 @@ pub use exprs::*;
 pub use functions::*;
 pub use partitions::*;
 pub use server::*;
+pub use text_objects::{TextAction, TextAlteration, TextOptions, TextStatement};
 pub use tuning::*;
 pub use types::*;
 
@@ -118,6 +120,7 @@ pub enum Statement {
         changes: orrery_types::catalog::declared::OptionChanges,
     },
     Extension(ExtensionStatement),
+    Text(TextStatement),
     CreateIndex(CreateIndex),
     DropIndex {
         names: Vec<Name>,

@@ -24,6 +24,8 @@ impl Parser<'_> {
             Commented::Type(self.table_name()?)
         } else if self.accept("domain")? {
             Commented::Domain(self.table_name()?)
+        } else if let Some(kind) = self.text_kind()? {
+            Commented::Text(kind, self.table_name()?)
         } else if self.accept("schema")? {
             Commented::Schema(self.name()?)
         } else if self.accept("column")? {

@@ -221,8 +221,9 @@ impl Parser<'_> {
                 call(Name { text: "overlaps".to_owned(), at }, args, None)
             }
             Infix::Collate => {
-                self.collation(at)?;
-                return Ok(left);
+                let name = self.collation()?;
+                let args = vec![left, Expr { kind: ExprKind::String(name.text), at: name.at }];
+                call(Name { text: "collate".to_owned(), at }, args, None)
             }
             Infix::Subscript => {
                 let at = left.at;

@@ -18,6 +18,9 @@ impl Parser<'_> {
                 let name = self.label()?.text;
                 format!("extension \"{name}\" stays as it is: what there is of it is built in")
             }
+            "create" | "alter" | "drop" => {
+                return self.text_kind()?.map(|kind| self.text_statement(word, kind)).transpose();
+            }
             _ => return Ok(None),
         };
         self.skip_statement()?;
@@ -49,7 +52,7 @@ impl Parser<'_> {
     fn drop_extension(&mut self) -> Result<Statement> {
         let if_exists = self.accept_all(&["if", "exists"])?;
         let names = self.list(|parser| parser.label())?;
-        self.skip_statement()?;
-        Ok(Statement::Extension(ExtensionStatement::Drop { names, if_exists }))
+        let cascade = self.drop_behavior()?;
+        Ok(Statement::Extension(ExtensionStatement::Drop { names, if_exists, cascade }))
     }
 }

@@ -43,6 +43,7 @@ mod statement;
 mod storage;
 pub mod stored;
 mod tags;
+mod text_objects;
 mod tuning;
 mod typed;
 mod types;

@@ -124,7 +124,7 @@ impl Parser<'_> {
         self.expect_punct(b'(')?;
         let keys = self.list(|parser| {
             let key = parser.index_key()?;
-            parser.accept_collation(&mut None)?;
+            parser.accept_byte_collation("a partition key")?;
             if !parser.is_punct(b',')? && !parser.is_punct(b')')? {
                 let name = parser.name()?;
                 if !name.text.ends_with("_ops") {

@@ -1,5 +1,5 @@
 //! What a definition says of the way PostgreSQL stores things: fill factors, tablespaces, TOAST, statistics targets. It is checked and
-//! kept for the catalog; nothing here depends on it. Beside them collations, of which there is one under several names, and what
+//! kept for the catalog; nothing here depends on it. Beside them the names of collations, and what
 //! becomes of temporary tables at a commit.
 
 use super::ast::{AlterAction, Name, OnCommit, StorageChange};
@@ -218,24 +218,29 @@ impl Parser<'_> {
         Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message))
     }
 
-    /// COLLATE, if it comes next. Errors: 0A000 for a collation that orders otherwise than bytes do.
+    /// COLLATE, if it comes next. `None`: the default.
     pub(super) fn accept_collation(&mut self, name: &mut Option<String>) -> Result<bool> {
-        let at = self.at()?;
         let is_there = self.accept("collate")?;
         if is_there {
-            *name = self.collation(at)?;
+            *name = Some(self.collation()?.text).filter(|it| it != "default");
         }
         Ok(is_there)
     }
 
-    /// What follows COLLATE: all texts have the one collation, and these are other names of it. `None`: the default.
-    pub(super) fn collation(&mut self, at: u32) -> Result<Option<String>> {
-        let first = self.label()?;
-        let name = if self.accept_punct(b'.')? { self.label()? } else { first };
-        if name.text == "default" || COLLATIONS.iter().any(|it| it.0 == name.text) {
-            return Ok(Some(name.text).filter(|it| it != "default"));
+    /// The same where no collation is kept. Errors: 0A000 for one that orders otherwise than bytes do.
+    pub(super) fn accept_byte_collation(&mut self, what: &str) -> Result<bool> {
+        let (at, mut name) = (self.at()?, None);
+        let is_there = self.accept_collation(&mut name)?;
+        match name.filter(|name| COLLATIONS.iter().all(|it| it.0 != name)) {
+            Some(name) => Err(Error::unsupported(format!("COLLATE \"{name}\" in {what}")).at(at)),
+            None => Ok(is_there),
         }
-        Err(Error::unsupported(format!("COLLATE \"{}\"", name.text)).at(at))
+    }
+
+    /// What follows COLLATE, without its schema.
+    pub(super) fn collation(&mut self) -> Result<crate::ast::Name> {
+        let first = self.label()?;
+        if self.accept_punct(b'.')? { self.label() } else { Ok(first) }
     }
 
     /// What the text of a type says beyond the type. The type began at `start` and has just been taken.

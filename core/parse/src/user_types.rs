@@ -4,7 +4,7 @@ use super::ast::{
     AlterType, AttributeChange, CreateType, DomainChange, DomainCheck, Name, NewType, Statement, TypeChange,
 };
 use super::parser::Parser;
-use orrery_base::Result;
+use orrery_base::{Error, Result, SqlState};
 
 impl Parser<'_> {
     /// CREATE TYPE name AS ENUM (…) or AS (…); the words CREATE TYPE are taken.
@@ -13,8 +13,9 @@ impl Parser<'_> {
         if !self.accept("as")? {
             return self.refuse("CREATE TYPE of a base type");
         }
-        self.refuse_word("range", "range type")?;
-        let kind = if self.accept("enum")? {
+        let kind = if self.accept("range")? {
+            self.range_type()?
+        } else if self.accept("enum")? {
             self.expect_punct(b'(')?;
             let labels = if self.is_punct(b')')? { Vec::new() } else { self.list(|parser| parser.string())? };
             self.expect_punct(b')')?;
@@ -30,6 +31,27 @@ impl Parser<'_> {
             NewType::Composite(fields)
         };
         Ok(Statement::CreateType(CreateType { name, kind }))
+    }
+
+    /// The options after AS RANGE. `subtype_diff` only guides PostgreSQL's GiST, so it is not kept.
+    fn range_type(&mut self) -> Result<NewType> {
+        let (mut subtype, mut multirange) = (None, None);
+        self.expect_punct(b'(')?;
+        self.list(|parser| {
+            let option = parser.label()?;
+            parser.accept_operator("=")?;
+            match option.text.as_str() {
+                "subtype" => subtype = Some(parser.any_type_name()?),
+                "multirange_type_name" => multirange = Some(parser.table_name()?),
+                "subtype_diff" => drop(parser.text_option_value()?),
+                "collation" if matches!(&*parser.text_option_value()?, "C" | "POSIX" | "default") => {}
+                other => return parser.refuse(&format!("a range type with this {other}")),
+            }
+            Ok(())
+        })?;
+        self.expect_punct(b')')?;
+        let missing = || Error::new(SqlState::SYNTAX_ERROR, "type attribute \"subtype\" is required");
+        Ok(NewType::Range { subtype: subtype.ok_or_else(missing)?, multirange })
     }
 
     /// CREATE DOMAIN name [AS] type …; the words CREATE DOMAIN are taken.
@@ -51,7 +73,7 @@ impl Parser<'_> {
                 let (text, expr) = self.expr_with_text()?;
                 self.expect_punct(b')')?;
                 checks.push(DomainCheck { name: given, text, expr });
-            } else if given.is_some() || !self.accept_collation(&mut None)? {
+            } else if given.is_some() || !self.accept_byte_collation("a domain")? {
                 break;
             }
         }

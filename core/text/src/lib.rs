@@ -1,6 +1,7 @@
 //! Text search and trigrams (docs/text-search.md). Vectors and queries come and go as their normal texts, which
 //! [`orrery_types::text_backed`] defines. Nothing here reads the catalog: a [`Configuration`] describes itself.
 
+pub mod collation;
 mod configuration;
 pub mod headline;
 pub mod language;

@@ -3,6 +3,7 @@
 //! reads and writes them); schemas are versioned because those are rows like any others.
 
 pub mod access;
+mod backed_types;
 pub mod codec;
 pub mod declared;
 mod definition;
@@ -13,6 +14,7 @@ mod inheritance;
 mod lookups;
 mod memo;
 mod statistics;
+pub mod text_objects;
 pub mod trees;
 mod visible;
 
@@ -56,6 +58,8 @@ pub struct Catalog {
     pub functions: SharedMap<u32, Arc<Function>>,
     /// Users' schemas by id: their names. `public` is none of them.
     pub schemas: SharedMap<u32, String>,
+    /// Users' collations, text search configurations and dictionaries, by id.
+    pub text_objects: SharedMap<u32, Arc<text_objects::TextObject>>,
     /// The extensions that were created, by name.
     pub extensions: SharedMap<String, declared::Extension>,
     /// The schema `public` was dropped, or has another name now.
@@ -207,6 +211,8 @@ pub enum UserTypeKind {
     Composite(Vec<(String, SqlType, Option<u32>)>),
     /// A domain.
     Domain(Domain),
+    /// A range, its multirange, or the type of an extension.
+    Backed(crate::text_backed::TextBacked),
 }
 
 /// A domain: a type with constraints. Columns and expressions are of its base type; the constraints are looked at where a value is

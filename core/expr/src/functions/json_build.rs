@@ -1,6 +1,7 @@
 //! JSON made of SQL's values: `to_json`, `json_build_object` and the like.
 
 use super::arrays::{array_of, text_of};
+use super::extensions::hstore::{self, HSTORE};
 use super::{TypedCall, Value};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
@@ -24,6 +25,9 @@ pub fn write_value(into: &mut String, value: &Datum, ty: SqlType, settings: Form
         (Datum::Array(array), _) => {
             let mut items = array.items.iter();
             write_level(into, array, 0, &mut items, settings);
+        }
+        (value, HSTORE) if let Ok(Datum::Text(json)) = hstore::to_json(value, SqlType::Json, false) => {
+            into.push_str(&json)
         }
         (Datum::Record(record), _) => write_record(into, record, ",", settings),
         (value, _) => {

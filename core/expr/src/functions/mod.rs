@@ -15,6 +15,7 @@ pub mod arrays;
 mod bytes;
 pub mod cast;
 mod ciphers;
+pub mod collations;
 pub mod compare;
 mod crypto;
 mod dates;

@@ -5,6 +5,7 @@ use super::cast::cast_datum;
 use super::extensions::citext::CITEXT;
 use super::extensions::hstore::{self, HSTORE};
 use super::extras::TEXTS;
+use super::text_search::{CONFIGURATION, DICTIONARY};
 use orrery_base::{Error, Result};
 use orrery_types::CastContext;
 use orrery_types::SqlType;
@@ -20,7 +21,7 @@ pub fn context(from: SqlType, to: SqlType) -> Option<CastContext> {
     Some(match (from, to) {
         (Unknown, _) => Implicit,
         (_, Unknown) => return None,
-        (CITEXT, Text) => Implicit,
+        (CITEXT, Text) | (CONFIGURATION | DICTIONARY, Int8) | (Int8, CONFIGURATION | DICTIONARY) => Implicit,
         (_, CITEXT) if from != to => Assignment,
         (CITEXT, _) if !matches!(to, CITEXT | Char(_)) => Explicit,
         (HSTORE, SqlType::Json | SqlType::Jsonb) | (TEXTS, HSTORE) => Explicit,

@@ -68,7 +68,7 @@ const SPECIALISED: &str = "
     pg_tablespace_databases pg_tablespace_size pg_terminate_backend pg_timezone_abbrevs pg_timezone_names
     pg_wal_replay_* pg_xact_* query_to_xml query_to_xml_and_xmlschema query_to_xmlschema schema_to_xml
     schema_to_xml_and_xmlschema schema_to_xmlschema table_to_xml table_to_xml_and_xmlschema table_to_xmlschema
-    ts_rewrite ts_stat txid_status xml xml_is_well_formed xml_is_well_formed_content
+    ts_rewrite txid_status xml xml_is_well_formed xml_is_well_formed_content
     xml_is_well_formed_document xmlcomment";
 
 /// Whether a call that fits no function here probably means one of PostgreSQL's. Unlike those of [`is_known`], these names take no part

@@ -111,6 +111,10 @@ impl Parser<'_> {
             let tag = if procedure == Some(true) { "ALTER PROCEDURE" } else { "ALTER FUNCTION" };
             return self.owner_of(tag, Objects::Functions(vec![function]), false);
         }
+        if let Some(kind) = self.text_kind()? {
+            let object = Objects::Text(kind, self.table_name()?);
+            return self.owner_of(kind.tags()[1], object, false);
+        }
         for (words, kind, tag) in OWNED {
             if self.accept_all(words)? {
                 let if_exists = self.accept_all(&["if", "exists"])?;

@@ -152,6 +152,7 @@ pub struct PrivilegeName {
 /// What a statement is about.
 #[derive(Clone, Debug)]
 pub enum Objects {
+    Text(orrery_types::catalog::text_objects::TextKind, Name),
     Named(ObjectKind, Vec<Name>),
     Functions(Vec<FunctionName>),
     /// ALL … IN SCHEMA; `procedure` as [`FunctionName::procedure`].

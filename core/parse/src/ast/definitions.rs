@@ -313,7 +313,7 @@ pub enum StorageChange {
 #[derive(Clone, Debug)]
 pub enum ExtensionStatement {
     Create { name: Name, if_not_exists: bool, schema: Option<Name> },
-    Drop { names: Vec<Name>, if_exists: bool },
+    Drop { names: Vec<Name>, if_exists: bool, cascade: bool },
 }
 
 /// FOREIGN KEY … REFERENCES

@@ -37,6 +37,10 @@ pub struct CreateType {
 /// What a new type is.
 #[derive(Clone, Debug)]
 pub enum NewType {
+    Range {
+        subtype: TypeName,
+        multirange: Option<Name>,
+    },
     /// Its labels, in order.
     Enum(Vec<String>),
     /// Its fields.
@@ -179,6 +183,7 @@ pub struct Comment {
 /// What a comment is on.
 #[derive(Clone, Debug)]
 pub enum Commented {
+    Text(orrery_types::catalog::text_objects::TextKind, Name),
     Table(Name),
     View(Name),
     Index(Name),

@@ -208,6 +208,7 @@ impl<'a> Binder<'a> {
     pub(super) fn column_of(&mut self, expr: &Expr) -> ColumnId {
         let column = self.column(expr.ty());
         self.record_row_order(column, expr);
+        self.inherit_collation(column, [expr]);
         column
     }
 
@@ -223,6 +224,7 @@ impl<'a> Binder<'a> {
         for (ordinal, column) in table.columns.iter().enumerate() {
             let origin = Some((occurrence, ordinal));
             self.shared.statement.columns.push(ColumnInfo { ty: column.ty, origin });
+            self.declare_collation(first + ordinal, column);
         }
         (first..self.shared.statement.columns.len()).collect()
     }

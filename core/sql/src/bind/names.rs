@@ -313,6 +313,7 @@ impl NameResolver<'_> {
         let stored = self.stored(&name.text);
         let (ty, domain) = match self.catalog.user_type(&stored) {
             Some(found) => match &found.kind {
+                UserTypeKind::Backed(own) => (SqlType::TextBacked(*own), None),
                 UserTypeKind::Enum(_) => (SqlType::Enum(found.id), None),
                 UserTypeKind::Composite(_) => (SqlType::Record(found.id), None),
                 UserTypeKind::Domain(domain) => (domain.base, Some(found.clone())),

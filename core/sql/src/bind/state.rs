@@ -16,6 +16,7 @@ pub(super) struct Shared {
     /// The columns, tables and subqueries of the logical plan.
     pub(super) statement: orrery_plan::logical::Statement,
     pub(super) parameters: Parameters,
+    pub(super) collations: super::expressions::collations::Collations,
     pub(super) with: With,
     pub(super) limits: super::limits::Limits,
     /// Set while a definition is resolved.

@@ -302,6 +302,7 @@ fn bind_definition(mut ddl: DdlBinder<'_, '_>, statement: &ast::Statement) -> Re
         ast::Statement::DropIndex { names, if_exists, cascade, .. } => {
             ddl.drop_index(names, *if_exists, *cascade)
         }
+        ast::Statement::Text(statement) => ddl.text_statement(statement),
         ast::Statement::Extension(statement) => ddl.extension(statement),
         ast::Statement::DropView { names, if_exists, cascade } => ddl.drop_view(names, *if_exists, *cascade),
         ast::Statement::Schema(statement) => ddl.schema_statement(statement),

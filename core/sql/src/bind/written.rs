@@ -31,6 +31,15 @@ impl Binder<'_> {
             None if name.text.starts_with("pg_") => ("pg_catalog", name.text.as_str()),
             None => return Ok(None),
         };
+        let is_of_extension = || {
+            self.catalog.extensions.contains_key(own)
+                && !self.catalog.is_taken(&self.names().stored(&name.text))
+        };
+        let schema = match schema {
+            _ if is_of_extension() => own,
+            "pg_stat_statements" => return Ok(None),
+            schema => schema,
+        };
         let Some(found) = system::written_relation(schema, own) else { return Ok(None) };
         if self.views.contains(&found.id) {
             return Ok(None);
@@ -108,7 +117,12 @@ impl NameResolver<'_> {
     /// The functions of this name that are written in SQL.
     pub(super) fn written_functions(&self, name: &str) -> Vec<Arc<Function>> {
         let (schema, own) = names::split_written(name).unwrap_or(("pg_catalog", name));
-        let found = system::written_functions(schema, own).iter().copied();
+        let of_extensions = self.catalog.extensions.keys().flat_map(|it| system::written_functions(it, own));
+        let found = system::written_functions(schema, own)
+            .iter()
+            .filter(|_| schema != "pg_trgm")
+            .chain(of_extensions)
+            .copied();
         // That they can be read is tested.
         found.filter_map(|it| self.written_function(it, own).ok()).map(Arc::new).collect()
     }

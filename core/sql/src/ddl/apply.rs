@@ -51,6 +51,7 @@ pub async fn execute(
         }
         change.keep_comments()?;
         change.keep_extensions()?;
+        change.check_new_types()?;
         change.keep_access()?;
         change.store_old_definitions()?;
         if let Some(changed) = change.finish(cx, &mut held).await? {
@@ -85,7 +86,9 @@ async fn apply(change: &mut Change, cx: &Cx, ctx: &ExecContext, ddl: Ddl) -> Res
         Ddl::Schema(it) => change.change_schema(at, it).await?,
         Ddl::Function(it) => change.change_function(at, it).await?,
         Ddl::Access { statement, .. } => change.change_access(at, &statement).await?,
-        Ddl::Extension(it) => change.change_extension(it)?,
+        Ddl::Extension(it) => change.change_extension(at, it).await?,
+        Ddl::Text(it) => change.change_text_object(at, it).await?,
+        Ddl::CreateRange { name, multirange, element } => change.create_range(name, multirange, element)?,
         Ddl::Comment(on, text) => change.change_comment(&on, text)?,
         Ddl::DropTable { tables, cascade } => {
             change.drop_ids(at, tables.iter().map(|it| it.id.0).collect(), cascade).await?

@@ -162,6 +162,7 @@ async fn newest(cx: &Cx, txn: &dyn Transaction, bound_under: &Catalog) -> Result
 fn is_redefined(id: u32, then: &Catalog, now: &Catalog) -> bool {
     let table = |it: &Catalog| it.table_by_id(id).map(|it| it.schema_version);
     table(then) != table(now)
+        || then.text_objects.get(&id) != now.text_objects.get(&id)
         || then.types.get(&id) != now.types.get(&id)
         || then.functions.get(&id) != now.functions.get(&id)
         || then.view_by_id(id) != now.view_by_id(id)

@@ -116,6 +116,7 @@ fn is_there(catalog: &Catalog, on: &Commented) -> bool {
                 || catalog.relation_name(*object).is_some()
                 || catalog.types.contains_key(object)
                 || catalog.schemas.contains_key(object)
+                || catalog.text_objects.contains_key(object)
                 || catalog.functions.contains_key(object)
         }
         CommentedPart::Function(_) => true,

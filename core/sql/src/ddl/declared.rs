@@ -1,14 +1,18 @@
 //! Changes of what the catalog only keeps ([`orrery_types::catalog::declared`]), and switching foreign keys off.
 
+use super::alter::At;
 use super::change::Change;
 use super::{ExtensionChange, codec};
 use crate::bind::Alter;
+use crate::system::extensions::ALWAYS_RECORDED;
 use crate::system::type_length;
 use orrery_base::Result;
 use orrery_parse::ast::{Name, StorageChange};
 use orrery_types::catalog::declared::Extension;
+use orrery_types::catalog::text_objects::{TextKind, TextObject};
 use orrery_types::catalog::trees::EXTENSIONS;
-use orrery_types::catalog::{CatalogFormat, Table};
+use orrery_types::catalog::{CatalogFormat, Table, UserType, UserTypeKind};
+use orrery_types::names;
 use std::sync::Arc;
 
 impl Change {
@@ -64,27 +68,55 @@ impl Change {
         Ok(())
     }
 
-    pub(super) fn change_extension(&mut self, change: ExtensionChange) -> Result<()> {
+    pub(super) async fn change_extension(&mut self, at: At<'_>, change: ExtensionChange) -> Result<()> {
         match change {
-            ExtensionChange::Create { .. } if self.catalog.format < CatalogFormat::V4 => Ok(()),
+            ExtensionChange::Create { name, .. } if self.catalog.format < CatalogFormat::V4 => {
+                if ALWAYS_RECORDED.contains(&&*name) {
+                    self.catalog.format.require_v4("this extension")
+                } else {
+                    Ok(())
+                }
+            }
             ExtensionChange::Create { name, schema } => {
                 let extension = Extension { id: self.next_id()?, name: name.clone(), schema };
                 self.txn.put(EXTENSIONS, name.as_bytes(), &codec::encode_extension(&extension))?;
+                let stored = schema.map_or_else(|| name.clone(), |id| names::stored_in(id, &name));
+                if let Some(own) = extension.own_type() {
+                    self.create_type(UserType { id: 0, name: stored, kind: UserTypeKind::Backed(own) })?;
+                } else if name == "unaccent" {
+                    self.create_text_object(TextObject::new(
+                        TextKind::Dictionary,
+                        &stored,
+                        &[("template", &name), ("rules", &name)],
+                    ))?;
+                }
                 self.catalog.extensions.insert(name, extension);
                 Ok(())
             }
-            ExtensionChange::Drop(names) => names.iter().try_for_each(|name| {
-                self.catalog.extensions.remove(name);
-                self.txn.delete(EXTENSIONS, name.as_bytes()).map(drop)
-            }),
+            ExtensionChange::Drop { names, cascade } => {
+                let members =
+                    names.iter().filter_map(|it| self.catalog.member_of(self.catalog.extensions.get(it)?));
+                self.drop_ids(at, members.collect(), cascade).await?;
+                self.remove_extensions(names)
+            }
         }
     }
 
-    /// An extension goes with its schema.
+    fn remove_extensions(&mut self, names: Vec<String>) -> Result<()> {
+        names.iter().try_for_each(|name| {
+            self.catalog.extensions.remove(name);
+            self.txn.delete(EXTENSIONS, name.as_bytes())
+        })
+    }
+
+    /// An extension goes with its schema, or with the object that it created.
     pub(super) fn keep_extensions(&mut self) -> Result<()> {
-        let is_homeless =
-            |it: &&Extension| it.schema.is_some_and(|id| !self.catalog.schemas.contains_key(&id));
+        let is_homeless = |it: &&Extension| {
+            self.catalog.member_of(it).is_none()
+                && (self.before.member_of(it).is_some()
+                    || it.schema.is_some_and(|id| !self.catalog.schemas.contains_key(&id)))
+        };
         let names = self.catalog.extensions.values().filter(is_homeless).map(|it| it.name.clone()).collect();
-        self.change_extension(ExtensionChange::Drop(names))
+        self.remove_extensions(names)
     }
 }

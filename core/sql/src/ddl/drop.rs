@@ -94,7 +94,8 @@ impl Change {
         let key = id.to_be_bytes();
         if self.catalog.functions.remove(&id).is_some() {
             self.txn.delete(FUNCTIONS, &key)
-        } else if self.catalog.types.remove(&id).is_some() {
+        } else if self.catalog.types.remove(&id).is_some() || self.catalog.text_objects.remove(&id).is_some()
+        {
             self.txn.delete(TYPES, &key)
         } else if self.catalog.sequences.contains_key(&id) {
             self.drop_sequence(id)

@@ -84,6 +84,8 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
     let state = State::read(cx, txn, mode).await?;
     let (version, next_tree, format) = (state.version, state.next_tree, state.format());
     let mut catalog = Catalog { version, next_tree, format, ..Catalog::default() };
+    // Tables are indexed by the types and collations that they use.
+    load_types(cx, txn, mode, &mut catalog).await?;
     for (_, value) in rows(cx, txn, SEQUENCES, mode).await? {
         let sequence = codec::decode_sequence(&value)?;
         catalog.insert_sequence(sequence);
@@ -125,13 +127,6 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
             id => drop(catalog.schemas.insert(id, name)),
         }
     }
-    for (key, value) in rows(cx, txn, TYPES, mode).await? {
-        let ty = codec::decode_type(&value)?;
-        if key != ty.id.to_be_bytes() {
-            return Err(Error::corrupt(format!("type \"{}\" is stored under another type's key", ty.name)));
-        }
-        catalog.types.insert(ty.id, Arc::new(ty));
-    }
     for (key, value) in rows(cx, txn, FUNCTIONS, mode).await? {
         let function = codec::decode_function(&value)?;
         if key != function.id.to_be_bytes() {
@@ -152,6 +147,21 @@ pub(super) async fn load(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Resu
         resolve_old_texts(&mut catalog);
     }
     Ok(catalog)
+}
+
+async fn load_types(cx: &Cx, txn: &dyn Transaction, mode: ReadMode, catalog: &mut Catalog) -> Result<()> {
+    for (key, value) in rows(cx, txn, TYPES, mode).await? {
+        if let Some(object) = codec::decode_text_object(&value)? {
+            catalog.text_objects.insert(object.id, Arc::new(object));
+            continue;
+        }
+        let ty = codec::decode_type(&value)?;
+        if key != ty.id.to_be_bytes() {
+            return Err(Error::corrupt(format!("type \"{}\" is stored under another type's key", ty.name)));
+        }
+        catalog.types.insert(ty.id, Arc::new(ty));
+    }
+    Ok(())
 }
 
 async fn load_access(cx: &Cx, txn: &dyn Transaction, mode: ReadMode) -> Result<Access> {

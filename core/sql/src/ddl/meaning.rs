@@ -18,10 +18,11 @@ impl Ddl {
             Ddl::Schema(SchemaChange::Drop { .. }) => "DROP SCHEMA",
             Ddl::Comment(..) => "COMMENT",
             Ddl::Extension(ExtensionChange::Create { .. }) => "CREATE EXTENSION",
-            Ddl::Extension(ExtensionChange::Drop(_)) => "DROP EXTENSION",
+            Ddl::Extension(ExtensionChange::Drop { .. }) => "DROP EXTENSION",
+            Ddl::Text(change) => change.tag(),
             Ddl::Access { statement, .. } => statement.tag(),
             Ddl::CreateType(new) if matches!(new.kind, UserTypeKind::Domain(_)) => "CREATE DOMAIN",
-            Ddl::CreateType(_) => "CREATE TYPE",
+            Ddl::CreateRange { .. } | Ddl::CreateType(_) => "CREATE TYPE",
             Ddl::AlterType(_) | Ddl::RewriteType(_) => "ALTER TYPE",
             Ddl::AlterDomain { .. } => "ALTER DOMAIN",
             Ddl::DropTypes { domain: true, .. } => "DROP DOMAIN",
@@ -123,6 +124,8 @@ impl Ddl {
             | Ddl::Function(_)
             | Ddl::Comment(..)
             | Ddl::Extension(_)
+            | Ddl::Text(_)
+            | Ddl::CreateRange { .. }
             | Ddl::CreateType(_)
             | Ddl::AlterType(_)
             | Ddl::DropTypes { .. }
@@ -137,6 +140,7 @@ impl Ddl {
             Ddl::AlterType(ty) | Ddl::AlterDomain { domain: ty, .. } => Some(ty.id),
             Ddl::RewriteType(change) => Some(change.ty.id),
             Ddl::AlterView(view, _) => Some(view.id),
+            Ddl::Text(super::TextChange::Alter(object)) => Some(object.id),
             Ddl::Function(FunctionChange::Alter(function, _)) => Some(function.id),
             _ => None,
         }
@@ -168,6 +172,8 @@ impl Ddl {
             | Ddl::Function(_)
             | Ddl::Comment(..)
             | Ddl::Extension(_)
+            | Ddl::Text(_)
+            | Ddl::CreateRange { .. }
             | Ddl::CreateType(_)
             | Ddl::AlterType(_)
             | Ddl::DropTypes { .. }

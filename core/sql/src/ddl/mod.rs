@@ -9,7 +9,7 @@
 //! | 13 state | u8 1, tree id u32 big-endian | nothing: the tree belongs to an index build that has not finished |
 //! | 14 sequence values | value id, u32 big-endian | i64 the last value reserved and u8 1; or i64 the next one (and u8 0) |
 //! | 15 views | view id, u32 big-endian | the view |
-//! | 16 types | type id, u32 big-endian | the user's type |
+//! | 16 types | type id, u32 big-endian | the user's type, collation, text search configuration or dictionary |
 //! | 17 schemas | schema id, u32 big-endian | the user's schema; a row for id 0 says that `public` is gone |
 //! | 18 comments | object id, u32 big-endian; u8 kind of part; a column's ordinal (u32 big-endian) or a name | the text |
 //! | 19 functions | function id, u32 big-endian | the user's function |
@@ -24,6 +24,7 @@ use orrery_types::catalog::trees::{
     COMMENTS, FUNCTIONS, SCHEMAS, SEQUENCES, STATE, STATE_KEY, STATISTICS, TABLES, TYPES, VIEWS,
 };
 pub use orrery_types::catalog::trees::{SEQUENCE_VALUES, STATE_TREES};
+pub use text_objects::TextChange;
 pub use type_values::{TypeRewrite, ValueChange};
 mod access;
 mod alter;
@@ -46,6 +47,7 @@ mod rename;
 mod rewrite;
 mod schemas;
 mod sequences;
+mod text_objects;
 mod type_values;
 mod upgrade;
 mod user_types;
@@ -113,7 +115,10 @@ pub enum ExtensionChange {
         name: String,
         schema: Option<u32>,
     },
-    Drop(Vec<String>),
+    Drop {
+        names: Vec<String>,
+        cascade: bool,
+    },
 }
 
 /// A bound schema change.
@@ -133,6 +138,10 @@ pub enum Ddl {
     Schema(SchemaChange),
     /// CREATE, DROP EXTENSION
     Extension(ExtensionChange),
+    /// Collations, and the configurations and dictionaries of text search.
+    Text(TextChange),
+    /// CREATE TYPE … AS RANGE: stored names, and the type of the bounds.
+    CreateRange { name: String, multirange: String, element: orrery_types::SqlType },
     /// CREATE, ALTER, DROP FUNCTION
     Function(FunctionChange),
     /// Roles, owners, privileges and policies.

@@ -9,6 +9,7 @@ use super::{SCHEMAS, SchemaChange, codec};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::Name;
 use orrery_types::catalog::access::{ObjectKind, PUBLIC_SCHEMA, schema_id};
+use orrery_types::catalog::text_objects::TextObject;
 use orrery_types::catalog::{Commented, CommentedPart, Function, Sequence, UserType, View};
 use orrery_types::names;
 
@@ -105,6 +106,9 @@ impl Change {
         }
         for (ty, name) in old.types.values().filter_map(|it| Some((it, moved(&it.name)?))) {
             self.put_type(UserType { name, ..(**ty).clone() })?;
+        }
+        for (object, name) in old.text_objects.values().filter_map(|it| Some((it, moved(&it.name)?))) {
+            self.put_text_object(TextObject { name, ..(**object).clone() })?;
         }
         for (function, name) in old.functions.values().filter_map(|it| Some((it, moved(&it.name)?))) {
             self.put_function(Function { name, ..(**function).clone() })?;

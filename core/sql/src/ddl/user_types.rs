@@ -5,23 +5,85 @@ use super::change::Change;
 use super::rewrite::validate;
 use super::{TYPES, codec};
 use crate::bind::Alter;
+use crate::system::collations::INDEX_KEY;
 use orrery_base::{Error, Result, SqlState};
 use orrery_plan::Rule;
+use orrery_types::SqlType;
 use orrery_types::catalog::access::ObjectKind;
-use orrery_types::catalog::{Definition, Node, Table, Use, UserType, UserTypeKind};
+use orrery_types::catalog::declared::COLLATIONS;
+use orrery_types::catalog::{Column, Definition, Node, Table, Use, UserType, UserTypeKind};
 use orrery_types::names;
+use orrery_types::text_backed::{Span, TextBacked, UserSpan};
 use std::sync::Arc;
 
 impl Change {
     /// Errors: 42710, 42P07.
     pub(super) fn create_type(&mut self, mut new: UserType) -> Result<()> {
-        self.check_schema(&new.name)?;
-        if self.catalog.is_taken(&new.name) {
-            let message = format!("type \"{}\" already exists", new.name);
-            return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
-        }
-        new.id = self.new_object(ObjectKind::Type, &new.name)?;
+        new.id = self.new_type_id(&new.name)?;
         self.put_type(new)
+    }
+
+    fn new_type_id(&mut self, name: &str) -> Result<u32> {
+        self.check_schema(name)?;
+        if self.catalog.is_taken(name) {
+            return Err(Error::new(SqlState::DUPLICATE_OBJECT, format!("type \"{name}\" already exists")));
+        }
+        self.new_object(ObjectKind::Type, name)
+    }
+
+    /// A range type and its multirange. Errors: 42710, 54000, 55000.
+    pub(super) fn create_range(&mut self, name: String, multirange: String, element: SqlType) -> Result<()> {
+        self.catalog.format.require_v4("a range type")?;
+        let id = self.new_type_id(&name)?;
+        let too_many = || {
+            Error::new(
+                SqlState::PROGRAM_LIMIT_EXCEEDED,
+                "this database has made too many objects for a new range type",
+            )
+        };
+        let span = Span::User(UserSpan::new(id, element).ok_or_else(too_many)?);
+        self.put_type(UserType { id, name, kind: UserTypeKind::Backed(TextBacked::Range(span)) })?;
+        self.create_type(UserType {
+            id: 0,
+            name: multirange,
+            kind: UserTypeKind::Backed(TextBacked::Multirange(span)),
+        })
+    }
+
+    /// An older member of the cluster could not read a row that names a newer built-in type, and would ignore a collation. Errors: 55000.
+    pub(super) fn check_new_types(&self) -> Result<()> {
+        let Err(refusal) = self.catalog.format.require_v4("this type or collation") else {
+            return Ok(());
+        };
+        let (catalog, mut used) = (&self.catalog, Vec::new());
+        for id in self.txn.redefined() {
+            let has_language = |it: &Column| {
+                it.declared.collation.as_ref().is_some_and(|name| COLLATIONS.iter().all(|it| it.0 != name))
+                    || it.generated.as_ref().is_some_and(|it| it.code().contains(INDEX_KEY))
+            };
+            if catalog.table_by_id(id).is_some_and(|it| it.columns.iter().any(has_language)) {
+                return Err(refusal);
+            }
+            used.extend(catalog.table_by_id(id).iter().flat_map(|it| &it.columns).map(|it| it.ty));
+            used.extend(catalog.view_by_id(id).iter().flat_map(|it| &it.columns).map(|it| it.ty));
+            if let Some(function) = catalog.functions.get(&id) {
+                used.extend(
+                    function
+                        .parameters
+                        .iter()
+                        .map(|it| it.ty)
+                        .chain([function.result])
+                        .filter_map(|it| it.plain()),
+                );
+            }
+            match catalog.types.get(&id).map(|it| &it.kind) {
+                Some(UserTypeKind::Composite(fields)) => used.extend(fields.iter().map(|it| it.1)),
+                Some(UserTypeKind::Domain(domain)) => used.push(domain.base),
+                _ => {}
+            }
+        }
+        let is_new = |ty: &SqlType| matches!(ty.element().unwrap_or(*ty), SqlType::TextBacked(own) if own >= TextBacked::Tsvector);
+        if used.iter().any(is_new) { Err(refusal) } else { Ok(()) }
     }
 
     /// Errors: 42704 when it is gone.

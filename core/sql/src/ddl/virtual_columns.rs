@@ -9,9 +9,12 @@ use orrery_base::{Error, Result, SqlState, limits};
 use orrery_exec::VirtualColumns;
 use orrery_expr::Expr;
 use orrery_expr::functions::Volatility;
+use orrery_expr::functions::collations::SORT_KEY;
 use orrery_expr::functions::enums::{CHECKED, RANK};
+use orrery_expr::functions::text_search::{CONFIGURATION, DICTIONARY};
 use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, CatalogFormat, Column, Table};
+use orrery_types::datum::Datum;
 
 use crate::bind::Alter;
 
@@ -62,9 +65,15 @@ fn may_change(expr: &Expr) -> bool {
                 && has_one_text(*ty)
                 && *ty != Bool
                 && !args.iter().all(|it| has_one_text(it.ty().element().unwrap_or(it.ty())));
-            prints
+            // A user's configuration can be altered.
+            let is_configurable = |it: &Expr| {
+                matches!(it.ty(), CONFIGURATION | DICTIONARY)
+                    && !matches!(it, Expr::Literal { value: Datum::Text(name), .. } if !name.contains(['=', '/']))
+            };
+            args.iter().any(is_configurable)
+                || prints
                 || function.volatility != Volatility::Immutable
-                || [&CHECKED, &RANK].iter().any(|it| std::ptr::eq(*it, *function))
+                || [&CHECKED, &RANK, &SORT_KEY].iter().any(|it| std::ptr::eq(*it, *function))
         }
         Expr::Cast { input, ty, .. } => match (input.ty().base(), ty.base()) {
             (Date | Timestamp, Date | Timestamp | Time) | (_, Float4 | Float8) => false,

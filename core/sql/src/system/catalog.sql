@@ -14,10 +14,10 @@ CREATE VIEW pg_catalog.pg_class AS SELECT oid, relname, relnamespace, reltype, r
     relpages, reltuples, relallvisible, reltoastrelid, relhasindex, relisshared, relpersistence, relkind, relnatts, relchecks, relhasrules,
     relhastriggers, relhassubclass, relrowsecurity, relforcerowsecurity, relispopulated, relreplident, relispartition, 0::oid AS relrewrite,
     0::bigint AS relfrozenxid, 0::bigint AS relminmxid, relacl, reloptions, relpartbound FROM pg_catalog.pg_class;
-CREATE VIEW pg_catalog.pg_collation AS SELECT oid, collname, collnamespace, 10::oid AS collowner,
-    CASE oid WHEN 100 THEN 'd' ELSE 'c' END AS collprovider, true AS collisdeterministic, -1 AS collencoding,
-    CASE WHEN oid <> 100 THEN collname::text END AS collcollate, CASE WHEN oid <> 100 THEN collname::text END AS collctype,
-    NULL::text AS colliculocale, NULL::text AS collversion FROM pg_catalog.pg_collation;
+CREATE VIEW pg_catalog.pg_collation AS SELECT oid, collname, collnamespace, collowner, collprovider,
+    true AS collisdeterministic, -1 AS collencoding, CASE collprovider WHEN 'c' THEN locale END AS collcollate,
+    CASE collprovider WHEN 'c' THEN locale END AS collctype, CASE collprovider WHEN 'i' THEN locale END AS colliculocale,
+    collversion FROM pg_catalog.pg_collation;
 CREATE VIEW pg_catalog.pg_constraint AS SELECT oid, conname, connamespace, contype, condeferrable, condeferred, convalidated, conrelid,
     contypid, conindid, conparentid, confrelid, confupdtype, confdeltype, confmatchtype, conislocal, coninhcount, connoinherit, conkey,
     confkey, NULL::bigint[] AS conpfeqop, NULL::bigint[] AS conppeqop, NULL::bigint[] AS conffeqop, NULL::smallint[] AS confdelsetcols,
@@ -147,12 +147,6 @@ CREATE TABLE pg_catalog.pg_transform (oid oid, trftype oid, trflang oid, trffrom
 CREATE TABLE pg_catalog.pg_trigger (oid oid, tgrelid oid, tgparentid oid, tgname name, tgfoid oid, tgtype smallint, tgenabled text,
     tgisinternal boolean, tgconstrrelid oid, tgconstrindid oid, tgconstraint oid, tgdeferrable boolean, tginitdeferred boolean,
     tgnargs smallint, tgattr smallint[], tgargs bytea, tgqual text, tgoldtable name, tgnewtable name);
-CREATE TABLE pg_catalog.pg_ts_config (oid oid, cfgname name, cfgnamespace oid, cfgowner oid, cfgparser oid);
-CREATE TABLE pg_catalog.pg_ts_config_map (mapcfg oid, maptokentype integer, mapseqno integer, mapdict oid);
-CREATE TABLE pg_catalog.pg_ts_dict (oid oid, dictname name, dictnamespace oid, dictowner oid, dicttemplate oid, dictinitoption text);
-CREATE TABLE pg_catalog.pg_ts_parser (oid oid, prsname name, prsnamespace oid, prsstart regproc, prstoken regproc, prsend regproc,
-    prsheadline regproc, prslextype regproc);
-CREATE TABLE pg_catalog.pg_ts_template (oid oid, tmplname name, tmplnamespace oid, tmplinit regproc, tmpllexize regproc);
 CREATE TABLE pg_catalog.pg_user_mapping (oid oid, umuser oid, umserver oid, umoptions text[]);
 CREATE TABLE pg_catalog.pg_user_mappings (umid oid, srvid oid, srvname name, umuser oid, usename name, umoptions text[]);
 

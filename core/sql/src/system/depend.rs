@@ -32,6 +32,7 @@ const DEFAULT: i64 = 2604;
 const CONSTRAINT: i64 = 2606;
 const SCHEMA: i64 = 2615;
 const RULE: i64 = 2618;
+const EXTENSION: i64 = 3079;
 const POLICY: i64 = 3256;
 
 /// The system relation that an object is in, its number there, and its column's or 0.
@@ -44,6 +45,10 @@ fn rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let mut all: BTreeSet<Row> = catalog.dependencies().iter().filter_map(|it| row(catalog, it)).collect();
     for table in catalog.tables.values().filter(|it| is_seen(catalog, &it.name)) {
         add_keys(catalog, table, &mut all);
+    }
+    for extension in catalog.extensions.values() {
+        let member = catalog.member_of(extension).and_then(|id| address(catalog, &Node::Object(id)));
+        all.extend(member.map(|it| (it, (EXTENSION, oids::of(extension.id), 0), "e")));
     }
     // Who depends on a column is not listed for the whole relation too.
     let on_columns = all.iter().filter(|it| it.1.2 > 0);
@@ -100,7 +105,12 @@ fn address(catalog: &Catalog, node: &Node) -> Option<Address> {
     let id = node.object();
     let place = |checks: &[Check], name: &str| checks.iter().position(|it| it.name == name);
     let (class, number) = match node {
-        Node::Object(_) | Node::Column(..) if catalog.types.contains_key(&id) => (TYPE, oids::of(id)),
+        Node::Object(_) | Node::Column(..) if let Some(ty) = catalog.types.get(&id) => {
+            (TYPE, oids::user_type(ty).0)
+        }
+        Node::Object(_) if let Some(object) = catalog.text_objects.get(&id) => {
+            (super::text_search::class(object.kind), oids::of(id))
+        }
         Node::Object(_) if catalog.functions.contains_key(&id) => (FUNCTION, oids::of(id)),
         Node::Object(_) if catalog.name_by_id(id).is_none() => (SCHEMA, oids::object(id)),
         Node::Object(_) => (CLASS, oids::of(id)),

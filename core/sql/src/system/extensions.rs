@@ -7,23 +7,30 @@ use orrery_types::datum::Datum;
 const IN_NAME_ONLY: &str = "accepted for compatibility with PostgreSQL; it brings nothing";
 
 /// Names, PostgreSQL 15's versions, and what each brings here. Most only watch a server, or have operators for placeholder indexes.
-pub const AVAILABLE: [(&str, &str, &str); 15] = [
+pub const AVAILABLE: [(&str, &str, &str); 19] = [
     ("adminpack", "2.1", IN_NAME_ONLY),
     ("amcheck", "1.3", IN_NAME_ONLY),
     ("btree_gin", "1.3", IN_NAME_ONLY),
     ("btree_gist", "1.7", IN_NAME_ONLY),
+    ("citext", "1.6", "text that compares without regard to case"),
+    ("hstore", "1.8", "sets of keys and values in one column"),
     ("pageinspect", "1.11", IN_NAME_ONLY),
     ("pg_buffercache", "1.3", IN_NAME_ONLY),
     ("pg_freespacemap", "1.2", IN_NAME_ONLY),
     ("pg_prewarm", "1.2", IN_NAME_ONLY),
-    ("pg_stat_statements", "1.10", IN_NAME_ONLY),
+    ("pg_stat_statements", "1.10", "orrery.statements under PostgreSQL's column names"),
+    ("pg_trgm", "1.6", "similarity of texts by their trigrams"),
     ("pg_visibility", "1.2", IN_NAME_ONLY),
     ("pg_walinspect", "1.0", IN_NAME_ONLY),
     ("pgcrypto", "1.3", "cryptographic functions"),
     ("pgrowlocks", "1.2", IN_NAME_ONLY),
     ("pgstattuple", "1.5", IN_NAME_ONLY),
+    ("unaccent", "1.1", "a function and a text search dictionary that remove accents"),
     ("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
 ];
+
+/// Their types and functions exist only once the catalog has recorded them.
+pub const ALWAYS_RECORDED: [&str; 4] = ["citext", "hstore", "pg_trgm", "unaccent"];
 
 pub(super) const VIEWS: &[CatalogView] = &[
     CatalogView {

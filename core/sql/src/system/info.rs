@@ -359,12 +359,12 @@ fn type_words(catalog: &Catalog, ty: SqlType) -> (&'static str, String, String) 
     match ty {
         SqlType::Array(element) if !ty.is_vector() => {
             let (schema, name) = match element.ty() {
-                SqlType::Enum(id) | SqlType::Record(id) => users(id),
+                ty if let Some(id) = catalog.type_id(ty) => users(id),
                 ty => own(ty),
             };
             ("ARRAY", schema, format!("_{name}"))
         }
-        SqlType::Enum(id) | SqlType::Record(id) => {
+        ty if let Some(id) = catalog.type_id(ty) => {
             let (schema, name) = users(id);
             ("USER-DEFINED", schema, name)
         }

@@ -7,6 +7,7 @@
 
 mod access;
 mod activity;
+pub mod collations;
 mod comments;
 mod constraints;
 mod definitions;
@@ -82,6 +83,8 @@ fn all() -> impl Iterator<Item = &'static CatalogView> {
         operators::VIEWS,
         operator_classes::VIEWS,
         extensions::VIEWS,
+        collations::VIEWS,
+        text_search::VIEWS,
         statistics::VIEWS,
     ];
     all.into_iter().flatten()

@@ -8,8 +8,9 @@
 //! | 2³¹ | parts of what users make: 4,096 for each of 2¹⁹ ids, then they come again |
 
 use orrery_types::catalog::access::{self, RoleId};
-use orrery_types::catalog::{Catalog, Table};
+use orrery_types::catalog::{Catalog, Table, UserType, UserTypeKind};
 use orrery_types::names;
+use orrery_types::text_backed::{Span, TextBacked};
 use std::collections::BTreeMap;
 
 /// The first number that is a user's object's.
@@ -32,6 +33,8 @@ pub const CASTS: i64 = 10_000;
 pub const OPERATORS: i64 = 2_030_000_000;
 /// The first of what is written in SQL.
 const WRITTEN: i64 = 2_040_000_000;
+/// The first of the built-in collations of languages.
+pub const COLLATIONS: i64 = 2_050_000_000;
 /// The first of the parts.
 const PARTS: i64 = 1 << 31;
 /// What the numbers of operator classes have above those of their types.
@@ -103,6 +106,20 @@ pub fn row_type(relation: u32) -> i64 {
 /// That of the array type of a user's type.
 pub fn array_type(id: u32) -> i64 {
     of(id) + 3
+}
+
+/// Those of a text-backed type and of its array type. A value of a user's multirange knows only the id of the range.
+pub fn text_backed(ty: TextBacked) -> (i64, i64) {
+    match ty {
+        TextBacked::Range(Span::User(span)) => (of(span.id()), array_type(span.id())),
+        TextBacked::Multirange(Span::User(span)) => (of(span.id()) + 4, of(span.id()) + 5),
+        _ => (ty.about().oid, ty.about().array_oid),
+    }
+}
+
+/// Those of a type of the catalog and of its array type.
+pub fn user_type(ty: &UserType) -> (i64, i64) {
+    if let UserTypeKind::Backed(own) = ty.kind { text_backed(own) } else { (of(ty.id), array_type(ty.id)) }
 }
 
 /// That of the rule of a view.

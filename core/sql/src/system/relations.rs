@@ -469,7 +469,14 @@ fn index_classes(catalog: &Catalog, table: &Table) -> Vec<Vec<Datum>> {
     rows
 }
 
-fn attribute(relation: i64, number: usize, name: &str, ty: SqlType, column: Option<&Column>) -> Vec<Datum> {
+fn attribute(
+    catalog: &Catalog,
+    relation: i64,
+    number: usize,
+    name: &str,
+    ty: SqlType,
+    column: Option<&Column>,
+) -> Vec<Datum> {
     let no = || Datum::Bool(false);
     let dropped = column.is_some_and(|it| it.hidden);
     let (length, declared) = (types::type_length(ty), column.map(|it| &it.declared));
@@ -510,7 +517,7 @@ fn attribute(relation: i64, number: usize, name: &str, ty: SqlType, column: Opti
         Datum::Bool(dropped),
         Datum::Bool(true),
         int4(0),
-        oid(types::collation_of(declared.and_then(|it| it.collation.as_ref()), ty)),
+        oid(types::collation_of(catalog, declared.and_then(|it| it.collation.as_ref()), ty)),
         Datum::Null,
         Datum::Null,
         Datum::Null,
@@ -528,7 +535,7 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
         let numbered = table.columns.iter().enumerate().filter(|it| !it.1.is_of_index()).zip(1..);
         for ((ordinal, column), place) in numbered {
             let (number, ty) = (oids::of(table.id.0), column.assigned());
-            let mut row = attribute(number, place, &column.name, ty, Some(column));
+            let mut row = attribute(catalog, number, place, &column.name, ty, Some(column));
             row[ACL] = access::items(catalog, catalog.access.of(table.id.0).columns.get(&ordinal));
             if !table.inheritance.parents.is_empty() {
                 let parents = table.inheritance.parents.iter().filter_map(|id| catalog.table_by_id(*id));
@@ -542,7 +549,7 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
         let of_index = |number: i64, ordinals: &[usize], rows: &mut Vec<Vec<Datum>>| {
             for (place, &ordinal) in ordinals.iter().enumerate() {
                 let column = &table.columns[ordinal];
-                rows.push(attribute(number, place + 1, &column.name, column.assigned(), None));
+                rows.push(attribute(catalog, number, place + 1, &column.name, column.assigned(), None));
             }
         };
         if table.primary_key_name.is_some() {
@@ -561,13 +568,13 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
             for (place, (ordinal, _)) in placeholder.parts.iter().enumerate() {
                 let column = ordinal.map(|ordinal| &table.columns[ordinal]);
                 let (name, ty) = column.map_or(("expr", TEXT), |it| (it.name.as_str(), it.assigned()));
-                rows.push(attribute(placeholder.number, place + 1, name, ty, None));
+                rows.push(attribute(catalog, placeholder.number, place + 1, name, ty, None));
             }
         }
     }
     for view in seen_views(catalog) {
         for (place, column) in view.columns.iter().enumerate() {
-            let mut row = attribute(oids::of(view.id), place + 1, &column.name, column.ty, None);
+            let mut row = attribute(catalog, oids::of(view.id), place + 1, &column.name, column.ty, None);
             row[ACL] = access::items(catalog, catalog.access.of(view.id).columns.get(&place));
             rows.push(row);
         }
@@ -575,7 +582,7 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
     for ty in catalog.types.values() {
         if let orrery_types::catalog::UserTypeKind::Composite(fields) = &ty.kind {
             for (place, (name, ty_of, _)) in fields.iter().enumerate() {
-                rows.push(attribute(oids::row_type(ty.id), place + 1, name, *ty_of, None));
+                rows.push(attribute(catalog, oids::row_type(ty.id), place + 1, name, *ty_of, None));
             }
         }
     }
@@ -619,6 +626,7 @@ fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 vector(keys.iter().map(|it| shown(it.ordinal)).chain(include.iter().map(|&it| shown(it)))),
                 oid_vector(parts.clone().map(|(column, key)| {
                     types::collation_of(
+                        catalog,
                         key.and_then(|it| it.collation.as_ref()).or(column.declared.collation.as_ref()),
                         column.ty,
                     )

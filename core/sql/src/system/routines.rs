@@ -4,7 +4,6 @@
 use super::definitions::Lookup;
 use super::oids;
 use crate::bind::print::{self, Style};
-use orrery_types::SqlType;
 use orrery_types::catalog::Volatility;
 use orrery_types::catalog::{Catalog, Function, FunctionParameter, ParameterMode, ValueType};
 use orrery_types::catalog::{full_name, is_visible};
@@ -39,7 +38,7 @@ pub fn type_text(catalog: &Catalog, ty: ValueType) -> String {
         },
     };
     let name = match ty {
-        SqlType::Record(id) | SqlType::Enum(id) => named(id).unwrap_or_else(|| "record".to_owned()),
+        ty if let Some(id) = catalog.type_id(ty) => named(id).unwrap_or_else(|| "record".to_owned()),
         ty => ty.name(),
     };
     name + brackets

@@ -1,9 +1,14 @@
-//! The relations and functions of the system schemas that are written in SQL: `catalog.sql` and `monitoring.sql`.
+//! The relations and functions of the system schemas that are written in SQL: the `.sql` files of this folder.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-const TEXT: &str = concat!(include_str!("catalog.sql"), include_str!("monitoring.sql"));
+const TEXT: &str = concat!(
+    include_str!("catalog.sql"),
+    include_str!("monitoring.sql"),
+    include_str!("text_search.sql"),
+    include_str!("extensions.sql")
+);
 
 /// The least of the ids that they have. Nothing else gets so far.
 pub(super) const FIRST: u32 = u32::MAX - (1 << 20);

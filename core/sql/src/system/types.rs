@@ -4,11 +4,11 @@ use super::{BOOL, CatalogView, INT2, INT4, NAME, OID, TEXT, int4, oid, oids, tex
 use crate::bind::print::{self, Style};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::access::RoleId;
-use orrery_types::catalog::declared::COLLATIONS;
+
 use orrery_types::catalog::{Catalog, Column, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::names;
-use orrery_types::text_backed::{ABOUT, About, Span, TextBacked, built_in};
+use orrery_types::text_backed::{TextBacked, built_in};
 use orrery_types::{Element, Reg, SqlType, Typmod};
 use std::collections::BTreeMap;
 
@@ -144,15 +144,6 @@ pub(super) const VIEWS: &[CatalogView] = &[
         columns: &[("oid", OID), ("enumtypid", OID), ("enumsortorder", SqlType::Float4), ("enumlabel", NAME)],
         rows: labels,
     },
-    CatalogView {
-        schema: "pg_catalog",
-        name: "pg_collation",
-        columns: &[("oid", OID), ("collname", NAME), ("collnamespace", OID)],
-        rows: |_| {
-            let row = |number, name: &str| vec![oid(number), text(name), oid(oids::PG_CATALOG)];
-            [("default", 100)].into_iter().chain(COLLATIONS).map(|(name, number)| row(number, name)).collect()
-        },
-    },
 ];
 
 /// What is known of a type. Of users' types as of their texts.
@@ -187,10 +178,10 @@ pub fn type_oid(ty: SqlType) -> i64 {
         SqlType::Array(element) if !ty.is_vector() => match element.ty() {
             SqlType::Enum(id) | SqlType::Record(id) if id > 0 => oids::array_type(id),
             SqlType::Record(_) => 2287,
-            SqlType::TextBacked(own) => own.about().array_oid,
+            SqlType::TextBacked(own) => oids::text_backed(own).1,
             ty => describe(ty).array,
         },
-        SqlType::TextBacked(own) => own.about().oid,
+        SqlType::TextBacked(own) => oids::text_backed(own).0,
         ty => describe(ty).number,
     }
 }
@@ -203,14 +194,15 @@ pub fn type_of_oid(catalog: &Catalog, oid: u32) -> Result<SqlType> {
         return Ok(SqlType::Unknown);
     }
     let builtin = BUILTIN.iter().map(|it| (it.number, it.array, it.ty));
-    let text_backed = ABOUT.iter().map(|it| (it.oid, it.array_oid, SqlType::TextBacked(it.own)));
+    let text_backed = built_in().map(|it| (it.oid, it.array_oid, SqlType::TextBacked(it.own)));
     let users = catalog.types.values().map(|it| {
         let ty = match &it.kind {
             UserTypeKind::Enum(_) => SqlType::Enum(it.id),
+            UserTypeKind::Backed(own) => SqlType::TextBacked(*own),
             UserTypeKind::Composite(_) => SqlType::Record(it.id),
             UserTypeKind::Domain(domain) => domain.base.base_of_value(),
         };
-        (oids::of(it.id), oids::array_type(it.id), ty)
+        (oids::user_type(it).0, oids::user_type(it).1, ty)
     });
     let mut all = builtin.chain(text_backed).chain([(2249, 2287, SqlType::Record(0))]).chain(users);
     let found = all.find(|it| it.0 == oid || it.1 == oid);
@@ -276,11 +268,8 @@ pub fn column_modifier(column: &Column) -> i64 {
 }
 
 /// The number of the collation that was declared, or else of the type's.
-pub(super) fn collation_of(declared: Option<&String>, ty: SqlType) -> i64 {
-    COLLATIONS
-        .iter()
-        .find(|it| declared.is_some_and(|name| name == it.0))
-        .map_or_else(|| collation(ty), |it| it.1)
+pub(super) fn collation_of(catalog: &Catalog, declared: Option<&String>, ty: SqlType) -> i64 {
+    declared.map_or_else(|| collation(ty), |name| super::collations::number(catalog, name))
 }
 
 /// The collation of a type; 0: it has none.
@@ -310,8 +299,8 @@ pub(super) fn type_names(catalog: &Catalog) -> BTreeMap<i64, String> {
     }
     for ty in catalog.types.values() {
         let name = shown_name(catalog, &ty.name);
-        all.insert(oids::array_type(ty.id), format!("{name}[]"));
-        all.insert(oids::of(ty.id), name);
+        all.insert(oids::user_type(ty).1, format!("{name}[]"));
+        all.insert(oids::user_type(ty).0, name);
     }
     let relations = catalog.tables.values().map(|it| (it.id.0, &it.name));
     for (id, name) in relations.chain(catalog.views.values().map(|it| (it.id, &it.name))) {
@@ -369,7 +358,7 @@ pub(super) fn io_stems() -> impl Iterator<Item = (i64, String, SqlType)> {
         if PLAIN.contains(&name) || name.starts_with("reg") { name.to_owned() } else { format!("{name}_") }
     };
     let own = BUILTIN.iter().map(move |it| (it.number, stem(it.name), it.ty));
-    let extras = built_in().filter(|it| !matches!(it.own, TextBacked::Range(_) | TextBacked::Multirange(_)));
+    let extras = orrery_types::text_backed::ABOUT.iter().filter(|it| it.category != "R");
     let extras = extras.map(|it| {
         (
             it.oid,
@@ -499,11 +488,7 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
     }
     for it in built_in() {
         let length = type_length(SqlType::TextBacked(it.own));
-        let kind = match it.own {
-            TextBacked::Range(_) => "r",
-            TextBacked::Multirange(_) => "m",
-            _ => "b",
-        };
+        let kind = kind_letter(it.own);
         let own = plain(it.oid, it.short.to_owned(), oids::PG_CATALOG);
         rows.push(row(Row { length, kind, category: it.category, array: it.array_oid, ..own }));
         rows.push(row(array(it.array_oid, it.oid, it.short, oids::PG_CATALOG, 0)));
@@ -517,15 +502,16 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
     rows.push(row(Row { element: 2249, ..pseudo(2287, "_record") }));
     rows.extend(PSEUDO.map(|(number, name, length)| row(Row { length, ..pseudo(number, name) })));
     for ty in catalog.types.values() {
-        let (number, schema) = (oids::of(ty.id), oids::schema(catalog, &ty.name));
+        let (number, schema) = (oids::user_type(ty).0, oids::schema(catalog, &ty.name));
         let name = names::last(&ty.name);
         let own = Row {
-            array: oids::array_type(ty.id),
+            array: oids::user_type(ty).1,
             owner: catalog.access.of(ty.id).owner,
             acl: super::access::acl(catalog, ty.id),
             ..plain(number, name.to_owned(), schema)
         };
         rows.push(row(match &ty.kind {
+            UserTypeKind::Backed(of) => Row { kind: kind_letter(*of), category: of.about().category, ..own },
             UserTypeKind::Enum(_) => Row { length: 4, kind: "e", category: "E", ..own },
             UserTypeKind::Composite(_) => {
                 Row { kind: "c", category: "C", relation: oids::row_type(ty.id), ..own }
@@ -542,7 +528,7 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 ..own
             },
         }));
-        rows.push(row(array(oids::array_type(ty.id), number, name, schema, 0)));
+        rows.push(row(array(oids::user_type(ty).1, number, name, schema, 0)));
     }
     let tables = catalog.tables.values().filter(|it| super::relations::is_seen(catalog, &it.name));
     let relations = tables.map(|it| (it.id.0, &it.name));
@@ -554,18 +540,30 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
     rows
 }
 
-fn ranges(_: &Catalog) -> Vec<Vec<Datum>> {
-    let multirange = |span: Span| {
-        let found = ABOUT.iter().find(|it| matches!(it.own, TextBacked::Multirange(own) if own == span));
-        oid(found.map_or(0, |it| it.oid))
+/// `typtype`
+fn kind_letter(ty: TextBacked) -> &'static str {
+    match ty {
+        TextBacked::Range(_) => "r",
+        TextBacked::Multirange(_) => "m",
+        _ => "b",
+    }
+}
+
+fn ranges(catalog: &Catalog) -> Vec<Vec<Datum>> {
+    let users = catalog
+        .types
+        .values()
+        .filter_map(|it| if let UserTypeKind::Backed(own) = it.kind { Some(own) } else { None });
+    let row = |own| {
+        let TextBacked::Range(span) = own else { return None };
+        let multirange = oids::text_backed(TextBacked::Multirange(span)).0;
+        Some(
+            [oids::text_backed(own).0, type_oid(span.element()), multirange, collation(span.element())]
+                .map(oid)
+                .to_vec(),
+        )
     };
-    let row = |it: &About| match it.own {
-        TextBacked::Range(span) => {
-            Some(vec![oid(it.oid), oid(type_oid(span.element())), multirange(span), oid(0)])
-        }
-        _ => None,
-    };
-    ABOUT.iter().filter_map(row).collect()
+    built_in().map(|it| it.own).chain(users).filter_map(row).collect()
 }
 
 fn labels(catalog: &Catalog) -> Vec<Vec<Datum>> {

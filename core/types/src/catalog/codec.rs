@@ -74,7 +74,9 @@ pub use declared::{decode_extension, encode_extension};
 pub use functions::{decode_function, encode_function};
 pub use sequences::{decode_sequence, encode_sequence};
 pub use statistics::{decode_statistics, encode_statistics};
-pub use types::{decode_schema, decode_type, encode_schema, encode_type};
+pub use types::{
+    decode_schema, decode_text_object, decode_type, encode_schema, encode_text_object, encode_type,
+};
 
 const VERSION: u8 = 1;
 /// Of tables and sequences.

@@ -1,4 +1,4 @@
-//! What a definition says that changes nothing here: precision 6, collations that order by bytes, operator classes, storage options.
+//! What a definition says that changes no stored row: precision 6, collations, operator classes, storage options.
 //! The catalog keeps it, so that a tool which compares a model with the database finds no difference, and a dump loses nothing.
 
 use super::{Column, Index, Table};
@@ -6,7 +6,7 @@ use crate::SqlType;
 use crate::names::quoted;
 use crate::text_backed::TextBacked;
 
-/// The collations other than the default, with their numbers. All order by bytes.
+/// The collations that order by bytes, as the default does, with their numbers.
 pub const COLLATIONS: [(&str, i64); 3] = [("C", 950), ("POSIX", 951), ("ucs_basic", 962)];
 
 /// `WITH (…)`: each as `name=value`, as `reloptions` has them.
@@ -38,7 +38,7 @@ impl StorageOptions {
 /// Of a column.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeclaredColumn {
-    /// One of [`COLLATIONS`].
+    /// Its name, without a schema.
     pub collation: Option<String>,
     /// Its type of time says `(6)`, which rounds nothing and so is no [`crate::Typmod`].
     pub has_full_precision: bool,
@@ -71,7 +71,7 @@ impl DeclaredColumn {
 /// Of one key of an index, as far as it is not the default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeclaredKey {
-    /// One of [`COLLATIONS`].
+    /// Its name, without a schema.
     pub collation: Option<String>,
     /// The operator class.
     pub class: Option<String>,

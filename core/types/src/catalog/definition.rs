@@ -308,7 +308,10 @@ impl Catalog {
     /// The stored name of the relation, type or function with this id.
     pub fn name_by_id(&self, id: u32) -> Option<&str> {
         let function = self.functions.get(&id).map(|it| it.name.as_str());
-        function.or_else(|| self.types.get(&id).map(|it| it.name.as_str())).or_else(|| self.relation_name(id))
+        function
+            .or_else(|| self.types.get(&id).map(|it| it.name.as_str()))
+            .or_else(|| self.relation_name(id))
+            .or_else(|| self.text_objects.get(&id).map(|it| it.name.as_str()))
     }
 
     /// The view or materialized view with this id.

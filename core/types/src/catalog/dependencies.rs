@@ -3,8 +3,10 @@
 //! It is computed from the catalog and never stored, so it cannot be out of date.
 
 use super::access::PUBLIC_SCHEMA;
+use super::text_objects::{DictionaryRef, TextObject};
 use super::{Catalog, Definition, Table, Use, UserTypeKind, ValueType, is_temporary, visible_name};
 use super::{Function, Sequence, UserType, View};
+use crate::text_backed::{Span, TextBacked};
 use crate::{SqlType, names};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,19 +55,15 @@ impl Node {
 }
 
 /// Collects dependencies.
-#[derive(Default)]
-struct Edges(Vec<Dependency>);
+struct Edges<'c>(Vec<Dependency>, &'c Catalog);
 
-impl Edges {
+impl Edges<'_> {
     fn add(&mut self, dependent: &Node, on: Node, is_automatic: bool) {
         self.0.push(Dependency { dependent: dependent.clone(), on, is_automatic });
     }
 
     fn on_type(&mut self, dependent: &Node, ty: SqlType, domain: Option<u32>) {
-        let own = match ty.element().unwrap_or(ty) {
-            SqlType::Enum(id) | SqlType::Record(id @ 1..) => Some(id),
-            _ => None,
-        };
+        let own = self.1.type_id(ty.element().unwrap_or(ty));
         if let Some(id) = domain.or(own).filter(|id| Node::Object(*id) != *dependent) {
             self.add(dependent, Node::Object(id), false);
         }
@@ -112,6 +110,7 @@ impl Edges {
         for (ordinal, column) in table.visible() {
             let node = Node::Column(id, ordinal);
             self.on_type(&node, column.ty, column.domain);
+            self.on_collation(&node, column.declared.collation.as_deref());
             if let Some(generated) = &column.generated {
                 self.on_uses(&node, generated, Some((table, false)));
             }
@@ -125,6 +124,7 @@ impl Edges {
         }
         for index in &table.indexes {
             let node = Node::Index(id, index.name.clone());
+            index.declared.keys.iter().for_each(|it| self.on_collation(&node, it.collation.as_deref()));
             for ordinal in index.columns.iter().map(|it| it.ordinal).chain(index.include.iter().copied()) {
                 match &table.columns[ordinal].generated {
                     Some(expression) if table.columns[ordinal].hidden => {
@@ -157,7 +157,10 @@ impl Edges {
         let whole = Node::Object(ty.id);
         self.on_schema(ty.id, &ty.name);
         match &ty.kind {
-            UserTypeKind::Enum(_) => {}
+            UserTypeKind::Backed(TextBacked::Multirange(Span::User(span))) => {
+                self.add(&whole, Node::Object(span.id()), true)
+            }
+            UserTypeKind::Enum(_) | UserTypeKind::Backed(_) => {}
             UserTypeKind::Composite(fields) => {
                 for (place, (_, of, domain)) in fields.iter().enumerate() {
                     self.on_type(&Node::Column(ty.id, place), *of, *domain);
@@ -170,6 +173,21 @@ impl Edges {
                     self.on_uses(&Node::Check(ty.id, check.name.clone()), &check.expression, None);
                 }
             }
+        }
+    }
+
+    fn of_text_object(&mut self, object: &TextObject) {
+        self.on_schema(object.id, &object.name);
+        for dictionary in object.mappings.values().flatten() {
+            if let DictionaryRef::User(id) = dictionary {
+                self.add(&Node::Object(object.id), Node::Object(*id), false);
+            }
+        }
+    }
+
+    fn on_collation(&mut self, dependent: &Node, name: Option<&str>) {
+        if let Some(collation) = name.and_then(|it| self.1.collation(it)) {
+            self.add(dependent, Node::Object(collation.id), false);
         }
     }
 
@@ -206,6 +224,7 @@ impl Edges {
     /// Of all types, functions and views.
     fn of_others(&mut self, catalog: &Catalog) {
         catalog.types.values().for_each(|it| self.of_type(it));
+        catalog.text_objects.values().for_each(|it| self.of_text_object(it));
         catalog.functions.values().for_each(|it| self.of_function(it));
         catalog.views.values().chain(catalog.materialized.values()).for_each(|it| self.of_view(it));
     }
@@ -230,7 +249,7 @@ fn included<'t>(table: &'t Table, columns: &[usize]) -> &'t [usize] {
 impl Catalog {
     /// The whole graph, sorted, each dependency once.
     pub fn dependencies(&self) -> Vec<Dependency> {
-        let mut edges = Edges::default();
+        let mut edges = Edges(Vec::new(), self);
         self.tables.values().for_each(|table| edges.of_table(self, table));
         edges.of_others(self);
         self.sequences.values().for_each(|it| edges.of_sequence(it));
@@ -239,9 +258,10 @@ impl Catalog {
 
     /// The dependencies of one object and of its parts, sorted.
     pub fn dependencies_of(&self, id: u32) -> Vec<Dependency> {
-        let mut edges = Edges::default();
+        let mut edges = Edges(Vec::new(), self);
         self.table_by_id(id).into_iter().for_each(|it| edges.of_table(self, it));
         self.types.get(&id).into_iter().for_each(|it| edges.of_type(it));
+        self.text_objects.get(&id).into_iter().for_each(|it| edges.of_text_object(it));
         self.functions.get(&id).into_iter().for_each(|it| edges.of_function(it));
         self.view_by_id(id).into_iter().for_each(|it| edges.of_view(it));
         self.sequences.get(&id).into_iter().for_each(|it| edges.of_sequence(it));
@@ -250,7 +270,7 @@ impl Catalog {
 
     /// The other objects that a table's own row refers to.
     pub(super) fn used_by_table(&self, table: &Table) -> Vec<u32> {
-        let mut edges = Edges::default();
+        let mut edges = Edges(Vec::new(), self);
         edges.of_definition(self, table);
         edges.0.iter().map(|it| it.on.object()).filter(|id| *id != table.id.0).collect()
     }
@@ -261,7 +281,7 @@ impl Catalog {
         if next.iter().any(|id| *id == PUBLIC_SCHEMA || self.schemas.contains_key(id)) {
             return self.dependencies();
         }
-        let mut edges = Edges::default();
+        let mut edges = Edges(Vec::new(), self);
         edges.of_others(self);
         let with_policies = self
             .access
@@ -358,7 +378,7 @@ impl Catalog {
             () if self.sequences.contains_key(&id) => "sequence",
             () if self.materialized.contains_key(&id) => "materialized view",
             () if self.views.contains_key(stored) => "view",
-            () => "table",
+            () => self.text_objects.get(&id).map_or("table", |it| it.kind.words()),
         };
         format!("{word} {}", visible_name(self, stored))
     }

@@ -208,8 +208,8 @@ impl Catalog {
         match ty {
             ValueType::Pseudo(pseudo) => pseudo.name().to_owned(),
             ValueType::Domain(ty, id) => named(id).unwrap_or_else(|| ty.name()),
-            ValueType::Plain(ty) => match ty.element().unwrap_or(ty) {
-                SqlType::Record(id) | SqlType::Enum(id) => {
+            ValueType::Plain(ty) => match self.type_id(ty.element().unwrap_or(ty)) {
+                Some(id) => {
                     let name = named(id).unwrap_or_else(|| "record".to_owned());
                     if ty.element().is_some() { format!("{name}[]") } else { name }
                 }

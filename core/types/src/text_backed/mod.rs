@@ -65,6 +65,27 @@ pub enum Span {
     Timestamp,
     Timestamptz,
     Date,
+    User(UserSpan),
+}
+
+/// A user's range type: its id and the [`SqlType::tag`] of its bounds, in the 26 bits that [`TextBacked::code`] has for a modifier.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct UserSpan(u32);
+
+impl UserSpan {
+    const TAG_BITS: u32 = 5;
+
+    /// `None`: the id is too large, or no range can have such bounds.
+    pub fn new(id: u32, element: SqlType) -> Option<UserSpan> {
+        let is_plain = !matches!(element, SqlType::Unknown | SqlType::Json | SqlType::Record(_))
+            && SqlType::of_tag(element.tag()) == Some(element);
+        (is_plain && id < 1 << (26 - Self::TAG_BITS))
+            .then(|| UserSpan(id << Self::TAG_BITS | u32::from(element.tag())))
+    }
+
+    pub const fn id(self) -> u32 {
+        self.0 >> Self::TAG_BITS
+    }
 }
 
 /// What is known of a type: its names, as a type and an array, and its numbers.
@@ -126,6 +147,8 @@ about! {
     TextBacked::Refcursor, "refcursor", "refcursor", 1790, 2201, "U";
     TextBacked::Citext, "citext", "citext", 15001, 15002, "S";
     TextBacked::Hstore, "hstore", "hstore", 15003, 15004, "U";
+    TextBacked::Range(Span::User(UserSpan(0))), "range", "range", 0, 0, "R";
+    TextBacked::Multirange(Span::User(UserSpan(0))), "multirange", "multirange", 0, 0, "R";
 }
 
 impl Span {
@@ -146,6 +169,22 @@ impl Span {
             Span::Timestamp => SqlType::Timestamp,
             Span::Timestamptz => SqlType::Timestamptz,
             Span::Date => SqlType::Date,
+            Span::User(span) => match SqlType::of_tag((span.0 % (1 << UserSpan::TAG_BITS)) as u8) {
+                Some(ty) => ty,
+                None => SqlType::Unknown,
+            },
+        }
+    }
+
+    /// Its place among the built-in ones.
+    const fn place(self) -> u32 {
+        match self {
+            Span::Int4 | Span::User(_) => 0,
+            Span::Int8 => 1,
+            Span::Numeric => 2,
+            Span::Timestamp => 3,
+            Span::Timestamptz => 4,
+            Span::Date => 5,
         }
     }
 }
@@ -156,9 +195,15 @@ impl TextBacked {
         built_in().find(|it| it.short == name).map(|it| it.own)
     }
 
-    /// Whether CREATE EXTENSION gives it its name, which is then in the catalog.
-    pub const fn is_of_extension(self) -> bool {
-        matches!(self, TextBacked::Citext | TextBacked::Hstore)
+    /// Whether CREATE EXTENSION or CREATE TYPE gives it its name.
+    pub const fn is_in_catalog(self) -> bool {
+        matches!(
+            self,
+            TextBacked::Citext
+                | TextBacked::Hstore
+                | TextBacked::Range(Span::User(_))
+                | TextBacked::Multirange(Span::User(_))
+        )
     }
 
     /// Without its modifier.
@@ -173,8 +218,7 @@ impl TextBacked {
 
     /// What is known of it.
     pub fn about(self) -> &'static About {
-        let base = self.base();
-        ABOUT.iter().find(|it| it.own == base).unwrap_or(&ABOUT[0])
+        &ABOUT[(self.code() >> 26) as usize]
     }
 
     /// Its name with its modifier.
@@ -199,8 +243,10 @@ impl TextBacked {
             TextBacked::Inet => (5, None),
             TextBacked::Cidr => (6, None),
             TextBacked::Macaddr => (7, None),
-            TextBacked::Range(span) => (8 + span as u32, None),
-            TextBacked::Multirange(span) => (14 + span as u32, None),
+            TextBacked::Range(Span::User(span)) => return 27 << 26 | span.0,
+            TextBacked::Multirange(Span::User(span)) => return 28 << 26 | span.0,
+            TextBacked::Range(span) => (8 + span.place(), None),
+            TextBacked::Multirange(span) => (14 + span.place(), None),
             TextBacked::Tsvector => (20, None),
             TextBacked::Tsquery => (21, None),
             TextBacked::Regconfig => (22, None),
@@ -240,6 +286,8 @@ impl TextBacked {
             24 => TextBacked::Refcursor,
             25 => TextBacked::Citext,
             26 => TextBacked::Hstore,
+            27 => TextBacked::Range(Span::User(UserSpan(modifier))),
+            28 => TextBacked::Multirange(Span::User(UserSpan(modifier))),
             _ => return None,
         })
     }
@@ -327,7 +375,7 @@ impl TextBacked {
 
 /// The types that every database has.
 pub fn built_in() -> impl Iterator<Item = &'static About> {
-    ABOUT.iter().filter(|it| !it.own.is_of_extension())
+    ABOUT.iter().filter(|it| !it.own.is_in_catalog())
 }
 
 /// Unicode's lower case, one character for each.

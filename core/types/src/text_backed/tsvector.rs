@@ -188,7 +188,7 @@ pub(super) fn key(vector: &str) -> Vec<u8> {
 
 fn read_position(text: &str) -> Option<Position> {
     let (digits, letters) = text.split_at(text.bytes().take_while(u8::is_ascii_digit).count());
-    let weight = match letters.as_bytes() {
+    let weight = match letters.trim_start_matches(['d', 'D']).as_bytes() {
         [] => 0,
         [b'*'] => 3,
         [letter] => weight_of(char::from(*letter))?,

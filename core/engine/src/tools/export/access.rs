@@ -2,6 +2,7 @@
 //! everything and is refused nothing.
 
 use super::roles::settings;
+use super::syntax::text_object;
 use super::syntax::{list, name, path};
 use orrery_sql::bind::print::{self, Style};
 use orrery_sql::system::type_text;
@@ -82,6 +83,7 @@ fn named(catalog: &Catalog, object: &Object<'_>) -> String {
         Some(function) => {
             format!("ROUTINE {shown}({})", list(function.inputs().iter().map(|it| type_text(catalog, it.ty))))
         }
+        None if let Some(it) = catalog.text_objects.get(&object.id) => text_object(catalog, it),
         None => format!("{} {shown}", object.kind.word().to_ascii_uppercase()),
     }
 }

@@ -1,5 +1,6 @@
 //! COMMENT ON for every comment.
 
+use super::syntax::text_object;
 use super::syntax::{literal, name, own, path};
 use orrery_types::catalog::{Catalog, Commented, CommentedPart, UserTypeKind, is_temporary};
 
@@ -23,6 +24,9 @@ fn target(catalog: &Catalog, on: &Commented) -> Option<String> {
         let signature = catalog.signature(function);
         let types = signature.find('(').map_or("()", |start| &signature[start..]);
         return Some(format!("{kind} {}{types}", path(catalog, &function.name)));
+    }
+    if let Some(object) = catalog.text_objects.get(&on.object) {
+        return Some(text_object(catalog, object));
     }
     let (kind, owner) = object(catalog, on.object)?;
     let shown = if kind == "SCHEMA" { name(owner) } else { path(catalog, owner) };
@@ -70,6 +74,6 @@ fn column(catalog: &Catalog, id: u32, ordinal: usize) -> Option<&str> {
     }
     match &catalog.types.get(&id)?.kind {
         UserTypeKind::Composite(fields) => fields.get(ordinal).map(|it| it.0.as_str()),
-        UserTypeKind::Enum(_) | UserTypeKind::Domain(_) => None,
+        UserTypeKind::Enum(_) | UserTypeKind::Backed(_) | UserTypeKind::Domain(_) => None,
     }
 }

@@ -135,7 +135,12 @@ impl Script<'_> {
             self.out.before.push("SET check_function_bodies = off".to_owned());
         }
         let late = order::needing_relations(catalog);
-        let early = catalog.types.keys().chain(catalog.functions.keys()).filter(|id| !late.contains(id));
+        let early = catalog
+            .types
+            .keys()
+            .chain(catalog.text_objects.keys())
+            .chain(catalog.functions.keys())
+            .filter(|id| !late.contains(id));
         self.make(&Vec::from_iter(BTreeSet::from_iter(early.copied())));
         self.make(&self.lasting_tables().iter().map(|it| it.id.0).collect::<Vec<_>>());
     }

@@ -63,12 +63,14 @@ impl Script<'_> {
 
     fn create(&mut self, id: u32) {
         let catalog = self.catalog;
-        if catalog.name_by_id(id).is_none_or(is_temporary) {
+        if catalog.name_by_id(id).is_none_or(is_temporary) || catalog.extension_of(id).is_some() {
             return;
         }
         let statements = if let Some(ty) = catalog.types.get(&id) {
             self.made.insert(ty.name.clone());
             routines::type_statements(catalog, ty)
+        } else if let Some(object) = catalog.text_objects.get(&id) {
+            orrery_sql::system::text_search::statements(catalog, object)
         } else if let Some(function) = catalog.functions.get(&id) {
             vec![routines::function_statement(catalog, function)]
         } else if let Some(view) = catalog.view_by_id(id) {

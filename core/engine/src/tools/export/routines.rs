@@ -4,14 +4,16 @@
 use super::syntax::{self, list, literal, name, path, type_name};
 use orrery_sql::bind::print::{self, Style};
 use orrery_sql::system::function_definition;
+use orrery_types::SqlType;
 use orrery_types::catalog::{Catalog, Check, Function, UserType, UserTypeKind};
+use orrery_types::text_backed::TextBacked;
 
 pub(super) fn function_statement(catalog: &Catalog, function: &Function) -> String {
     function_definition(catalog, function, Style::Script).trim_end().to_owned()
 }
 
 pub(super) fn type_statements(catalog: &Catalog, ty: &UserType) -> Vec<String> {
-    [type_statement(catalog, ty)].into_iter().chain(without_default(catalog, ty)).collect()
+    type_statement(catalog, ty).into_iter().chain(without_default(catalog, ty)).collect()
 }
 
 pub(super) fn domain_check(catalog: &Catalog, check: &Check) -> String {
@@ -27,9 +29,18 @@ fn without_default(catalog: &Catalog, ty: &UserType) -> Option<String> {
     is_gone.then(|| format!("ALTER DOMAIN {} DROP DEFAULT", path(catalog, &ty.name)))
 }
 
-fn type_statement(catalog: &Catalog, ty: &UserType) -> String {
+/// `None` for a type that another statement creates.
+fn type_statement(catalog: &Catalog, ty: &UserType) -> Option<String> {
     let shown = path(catalog, &ty.name);
-    match &ty.kind {
+    Some(match &ty.kind {
+        UserTypeKind::Backed(TextBacked::Range(span)) => {
+            let multirange = type_name(catalog, SqlType::TextBacked(TextBacked::Multirange(*span)));
+            format!(
+                "CREATE TYPE {shown} AS RANGE (subtype = {}, multirange_type_name = {multirange})",
+                span.element()
+            )
+        }
+        UserTypeKind::Backed(_) => return None,
         UserTypeKind::Enum(labels) => {
             let labels = labels.iter().map(|label| literal(label));
             format!("CREATE TYPE {shown} AS ENUM ({})", list(labels))
@@ -55,5 +66,5 @@ fn type_statement(catalog: &Catalog, ty: &UserType) -> String {
             }
             text
         }
-    }
+    })
 }

@@ -64,6 +64,18 @@ pub(super) fn view(catalog: &Catalog, view: &View) -> String {
     }
 }
 
+/// Its kind and its name. A built-in one would hide a name without a schema.
+pub(super) fn text_object(
+    catalog: &Catalog,
+    object: &orrery_types::catalog::text_objects::TextObject,
+) -> String {
+    format!(
+        "{} {}",
+        object.kind.words().to_ascii_uppercase(),
+        orrery_types::catalog::full_name(catalog, &object.name)
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,8 +1,8 @@
 //! `citext`: the string functions that ignore case. The binder rewrites LIKE and regular expressions.
 
 use crate::eval::sizes::reserve;
-use crate::functions::arrays::{int4_of, text_of};
-use crate::functions::extras::{plain, text};
+use crate::functions::arrays::{array_of, int4_of, text_of};
+use crate::functions::extras::{TEXTS, plain, text, text_array};
 use crate::functions::{Scalar, TypedCall, Value, kernel, typed_entry};
 use orrery_base::Result;
 use orrery_types::SqlType::{self, Int4, Text};
@@ -14,6 +14,12 @@ pub const CITEXT: SqlType = SqlType::TextBacked(TextBacked::Citext);
 /// The text by which a value is compared.
 pub static FOLD: Scalar =
     plain!("casefold", [Text] => Text, |values| Ok(text(lowercase(text_of(&values[0])?))));
+
+/// The same of each element.
+pub static FOLD_ALL: Scalar = plain!("casefold", [TEXTS] => TEXTS, |values| {
+    let fold = |item| text_of(item).map_or(Datum::Null, |it| text(lowercase(it)));
+    Ok(text_array(array_of(&values[0])?.items.iter().map(fold).collect()))
+});
 
 /// Gives the stretches of `whole` between the occurrences of `separator`, with their numbers from 1.
 fn split(whole: &str, separator: &str, each: &mut dyn FnMut(usize, &str) -> Result<()>) -> Result<()> {

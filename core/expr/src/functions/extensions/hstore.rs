@@ -1,4 +1,4 @@
-//! The functions and operators of `hstore`. The binder makes `populate_record` and `#=` from `->` and `?`.
+//! The functions and operators of `hstore`. The binder makes `populate_record` and `#=` from `json_populate_record`.
 
 use crate::functions::arrays::{array_of, text_of};
 use crate::functions::extras::{TEXTS, plain, text, text_array, text_set};

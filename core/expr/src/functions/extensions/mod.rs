@@ -39,6 +39,7 @@ pub fn scalars(name: &str) -> &'static [Entry] {
 /// Whether only extensions have functions of this name.
 pub(super) fn own_name(name: &str) -> bool {
     !scalars(name).is_empty() && super::scalars(name).is_empty()
+        || name == "populate_record"
         || hstore::SETS.iter().any(|it| it.signature.name == name)
 }
 

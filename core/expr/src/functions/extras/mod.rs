@@ -47,7 +47,7 @@ pub(super) fn entries() -> impl Iterator<Item = &'static Scalar> {
 
 /// Those that give rows.
 pub(super) fn sets() -> impl Iterator<Item = &'static SetFunction> {
-    paths::SETS.iter().chain(ranges::SETS)
+    paths::SETS.iter()
 }
 
 pub(super) const TEXTS: SqlType = array_type(SqlType::Text);

@@ -331,18 +331,8 @@ pub static COMMON_OF: Scalar = typed_entry("range_intersect_agg", &[Unknown], Un
     })
 });
 
-macro_rules! unnest {
-    ($($span:ident),*) => { &[$(set(
-        "unnest",
-        &[SqlType::TextBacked(TextBacked::Multirange(Span::$span))],
-        ResultType::Fixed(SqlType::TextBacked(TextBacked::Range(Span::$span))),
-        true,
-        |values, call| {
-            let all = covered(&values[0], call.types[0])?;
-            Ok(all.iter().map(|it| text(ranges::text(it, None))).collect())
-        },
-    )),*] };
-}
-
-/// `unnest` of multiranges.
-pub(super) static SETS: &[SetFunction] = unnest!(Int4, Int8, Numeric, Timestamp, Timestamptz, Date);
+/// `unnest` of any multirange.
+pub static UNNEST: SetFunction =
+    set("unnest", &[Unknown], ResultType::Fixed(Unknown), true, |values, call| {
+        Ok(covered(&values[0], call.types[0])?.iter().map(|it| text(ranges::text(it, None))).collect())
+    });

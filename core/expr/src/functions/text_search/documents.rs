@@ -13,7 +13,7 @@ use orrery_text::parser::{self, KINDS, Kind};
 use orrery_text::queries::{Syntax, to_tsquery};
 use orrery_text::vectors::to_tsvector;
 use orrery_text::{Configuration, Dictionary, Lexized, matching};
-use orrery_types::SqlType::{Bool, Int4, Json, Jsonb, Text};
+use orrery_types::SqlType::{Bool, Int4, Int8, Json, Jsonb, Text};
 use orrery_types::datum::Datum;
 use orrery_types::json::{self, Node, Value as JsonValue};
 use orrery_types::text_backed::tsquery;
@@ -199,7 +199,7 @@ configured! {
 
 /// There is one parser. Errors: 42704.
 fn check_parser(name: &Datum) -> Result<()> {
-    match text_of(name)? {
+    match &*orrery_types::text::format(name, name.natural_type(), Default::default()) {
         "default" | "pg_catalog.default" | "3722" => Ok(()),
         name => Err(Error::new(
             SqlState::UNDEFINED_OBJECT,
@@ -222,14 +222,21 @@ fn kinds(values: &[Datum], of: fn(&(Kind, &str, &str)) -> Datum) -> Result<Vec<D
     check_parser(&values[0]).map(|()| KINDS.iter().map(of).collect())
 }
 
-pub(super) static SETS: &[SetFunction] = &[
-    column("ts_parse", &[Text, Text], "tokid", Int4, |values, call| {
-        tokens(values, call, |kind, _| Datum::Int4(kind as i32))
-    }),
-    column("ts_parse", &[Text, Text], "token", Text, |values, call| {
-        tokens(values, call, |_, token| text(token))
-    }),
-    column("ts_token_type", &[Text], "tokid", Int4, |values, _| kinds(values, |it| Datum::Int4(it.0 as i32))),
-    column("ts_token_type", &[Text], "alias", Text, |values, _| kinds(values, |it| text(it.1))),
-    column("ts_token_type", &[Text], "description", Text, |values, _| kinds(values, |it| text(it.2))),
-];
+/// The parser goes by its name or by its number.
+macro_rules! of_parser {
+    ($($parser:expr),*) => {
+        &[$(
+            column("ts_parse", &[$parser, Text], "tokid", Int4, |values, call| {
+                tokens(values, call, |kind, _| Datum::Int4(kind as i32))
+            }),
+            column("ts_parse", &[$parser, Text], "token", Text, |values, call| {
+                tokens(values, call, |_, token| text(token))
+            }),
+            column("ts_token_type", &[$parser], "tokid", Int4, |values, _| kinds(values, |it| Datum::Int4(it.0 as i32))),
+            column("ts_token_type", &[$parser], "alias", Text, |values, _| kinds(values, |it| text(it.1))),
+            column("ts_token_type", &[$parser], "description", Text, |values, _| kinds(values, |it| text(it.2))),
+        )*]
+    };
+}
+
+pub(super) static SETS: &[SetFunction] = of_parser!(Text, Int8);

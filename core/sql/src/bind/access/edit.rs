@@ -171,6 +171,7 @@ impl<'c> Edit<'c> {
             Objects::Named(kind, names) => {
                 names.iter().map(|it| self.object_id(*kind, it)).collect::<Result<_>>()?
             }
+            Objects::Text(kind, name) => vec![self.context().binder().names().text_object(*kind, name)?.id],
             Objects::Functions(names) => names
                 .iter()
                 .map(|it| Ok(self.context().binder().names().function_to_change(it)?.id))

@@ -4,7 +4,7 @@ use crate::bind::access::Actor;
 use crate::bind::definitions::temporary::descendants;
 use crate::bind::names::NameResolver;
 use crate::bind::{Bound, Control, CopyFrom, CopyTo};
-use crate::ddl::{Ddl, FunctionChange, SchemaChange};
+use crate::ddl::{Ddl, FunctionChange, SchemaChange, TextChange};
 use orrery_base::kv::TableLock;
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::Parsed;
@@ -155,6 +155,8 @@ impl Authorizer<'_> {
             }
             Ddl::Comment(on, _) => own(on.object),
             Ddl::Extension(_) => may_make_schema(),
+            Ddl::Text(TextChange::Alter(object)) => own(object.id),
+            Ddl::Text(TextChange::Drop { ids, .. }) => ids.iter().copied().try_for_each(may_drop),
             Ddl::DropTable { tables, .. } => topmost(tables).try_for_each(may_drop),
             Ddl::DropView { views, .. } => views.iter().try_for_each(|it| may_drop(it.id)),
             Ddl::DropTypes { types, .. } => types.iter().try_for_each(|it| may_drop(it.id)),
@@ -181,6 +183,8 @@ impl Authorizer<'_> {
             }
             Ddl::CreateView(_)
             | Ddl::CreateType(_)
+            | Ddl::CreateRange { .. }
+            | Ddl::Text(TextChange::Create(_))
             | Ddl::Function(FunctionChange::Create { .. })
             | Ddl::Access { .. }
             | Ddl::Nothing(_) => Ok(()),

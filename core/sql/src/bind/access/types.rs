@@ -15,9 +15,8 @@ impl Authorizer<'_> {
     /// Errors: 42501 without USAGE on one of the types that a definition brings in.
     pub(super) fn authorize_types(&self, ddl: &Ddl) -> Result<()> {
         for (ty, domain) in self.types_brought_in(ddl) {
-            let id = match (domain, ty.element().unwrap_or(ty)) {
-                (Some(id), _) | (None, SqlType::Enum(id) | SqlType::Record(id)) => id,
-                _ => continue,
+            let Some(id) = domain.or_else(|| self.catalog.type_id(ty.element().unwrap_or(ty))) else {
+                continue;
             };
             // The row types of tables have no privileges.
             if self.catalog.types.values().any(|it| it.id == id) {
@@ -70,7 +69,7 @@ impl Authorizer<'_> {
 /// What a type is made of.
 fn parts(ty: &UserType) -> Vec<Used> {
     match &ty.kind {
-        UserTypeKind::Enum(_) => Vec::new(),
+        UserTypeKind::Backed(_) | UserTypeKind::Enum(_) => Vec::new(),
         UserTypeKind::Composite(fields) => fields.iter().map(|it| (it.1, it.2)).collect(),
         UserTypeKind::Domain(domain) => vec![(domain.base, domain.parent)],
     }

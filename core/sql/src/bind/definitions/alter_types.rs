@@ -28,6 +28,9 @@ impl DdlBinder<'_, '_> {
         if *domain && !matches!(found.kind, UserTypeKind::Domain(_)) {
             return wrong("a domain");
         }
+        if self.catalog.extension_of(found.id).is_some() {
+            return Err(Error::unsupported("ALTER TYPE of an extension's type"));
+        }
         let mut changed = (*found).clone();
         if let (TypeChange::Domain(change), UserTypeKind::Domain(of)) = (change, &mut changed.kind) {
             let mut of = of.clone();

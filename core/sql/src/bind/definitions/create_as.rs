@@ -58,7 +58,10 @@ impl DdlBinder<'_, '_> {
                 ty => ty,
             };
             self.refuse_row_type(ty, name.at)?;
-            table.columns.push(Column::new(column, ty));
+            let mut column = Column::new(column, ty);
+            column.declared.collation =
+                self.binder.collation_name(&self.binder.column_expr(bound.output[ordinal]))?;
+            table.columns.push(column);
         }
         if materialized.is_some() {
             let view = self.materialized(&table, fields, query)?;

@@ -1,13 +1,13 @@
-//! CREATE and DROP EXTENSION. What an extension brings is built in and works without it, so the catalog only records the name. A
-//! statement that cannot be recorded gives a notice and lets a dump go on.
+//! CREATE and DROP EXTENSION. What an extension brings is built in. Most work without being created, so a statement that cannot be
+//! recorded gives a notice and lets a dump go on.
 
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::schemas::{is_schema, no_schema};
 use crate::ddl::{Ddl, ExtensionChange};
-use crate::system::extensions::AVAILABLE;
+use crate::system::extensions::{ALWAYS_RECORDED, AVAILABLE};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{ExtensionStatement, Name};
-use orrery_types::catalog::access::{DATABASE, ObjectKind, Privileges};
+use orrery_types::catalog::access::{DATABASE, ObjectKind, PUBLIC_SCHEMA, Privileges};
 
 /// Dumps and frameworks ask for these, but they are not there to be listed.
 const NEVER_RECORDED: [&str; 2] = ["auto_explain", "plpgsql"];
@@ -23,7 +23,9 @@ impl DdlBinder<'_, '_> {
             ExtensionStatement::Create { name, if_not_exists, schema } => {
                 self.create_extension(name, *if_not_exists, schema.as_ref())
             }
-            ExtensionStatement::Drop { names, if_exists } => self.drop_extensions(names, *if_exists),
+            ExtensionStatement::Drop { names, if_exists, cascade } => {
+                self.drop_extensions(names, *if_exists, *cascade)
+            }
         }
     }
 
@@ -48,7 +50,7 @@ impl DdlBinder<'_, '_> {
         if exists {
             return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
         }
-        if NEVER_RECORDED.contains(&own) || !self.may_record_extensions() {
+        if NEVER_RECORDED.contains(&own) || !self.may_record_extensions() && !ALWAYS_RECORDED.contains(&own) {
             return Ok(Ddl::Nothing(format!(
                 "extension \"{own}\" is not recorded: what there is of it is built in"
             )));
@@ -58,10 +60,18 @@ impl DdlBinder<'_, '_> {
             Some(name) => self.catalog.schema(&name.text),
             None => self.names.path().and_then(|path| *path.first()?),
         };
+        if ALWAYS_RECORDED.contains(&own) {
+            self.catalog.require(
+                self.catalog.viewer.current,
+                schema.unwrap_or(PUBLIC_SCHEMA),
+                ObjectKind::Schema,
+                Privileges::CREATE,
+            )?;
+        }
         Ok(Ddl::Extension(ExtensionChange::Create { name: name.text.clone(), schema }))
     }
 
-    fn drop_extensions(&self, names: &[Name], if_exists: bool) -> Result<Ddl> {
+    fn drop_extensions(&self, names: &[Name], if_exists: bool, cascade: bool) -> Result<Ddl> {
         let missing = |name: &Name| format!("extension \"{}\" does not exist", name.text);
         // An older release recorded none, so a known one may have been created all the same.
         if let Some(name) = names.iter().find(|name| !is_known(&name.text) && !if_exists) {
@@ -69,9 +79,12 @@ impl DdlBinder<'_, '_> {
         }
         let recorded = names.iter().filter(|name| self.catalog.extensions.contains_key(&name.text));
         let recorded: Vec<String> = recorded.map(|name| name.text.clone()).collect();
+        let mut members =
+            recorded.iter().filter_map(|it| self.catalog.member_of(self.catalog.extensions.get(it)?));
+        members.try_for_each(|id| self.catalog.require_owner(id))?;
         match names.first() {
             Some(name) if recorded.is_empty() => Ok(Ddl::Nothing(format!("{}, skipping", missing(name)))),
-            _ => Ok(Ddl::Extension(ExtensionChange::Drop(recorded))),
+            _ => Ok(Ddl::Extension(ExtensionChange::Drop { names: recorded, cascade })),
         }
     }
 }

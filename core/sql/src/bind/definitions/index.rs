@@ -4,6 +4,7 @@
 
 use crate::bind::definitions::DdlBinder;
 use crate::bind::definitions::ddl::is_taken;
+use crate::bind::expressions::collations;
 use crate::bind::expressions::names;
 use crate::bind::stored::{Place, print};
 use crate::ddl::{Ddl, NewIndex};
@@ -148,6 +149,10 @@ impl DdlBinder<'_, '_> {
         let mut index = NewIndex { nulls_equal: *nulls_equal, hash: create.hash, ..plain };
         let (mut names, row) = (Vec::with_capacity(columns.len()), Place::Row(&table.name, &table.columns));
         for ast::IndexItem { key, descending, nulls_first, class, collation } in columns {
+            // Uniqueness is the same under all collations, and so need not depend on a version.
+            let collated = collations::index_key(self.catalog, key, collation.as_deref())?
+                .filter(|_| !unique && !create.hash);
+            let (key, collation) = collated.as_ref().map_or((key, collation), |key| (key, &None));
             let ordinal = match key {
                 IndexKey::Column(column) => {
                     names.push(column.text.clone());

@@ -18,6 +18,7 @@ pub(crate) mod partitions;
 pub(crate) mod schemas;
 pub(crate) mod sequence;
 pub(crate) mod temporary;
+mod text_objects;
 pub(crate) mod user_types;
 pub(crate) mod validate;
 pub(crate) mod views;

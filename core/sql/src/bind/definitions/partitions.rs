@@ -49,6 +49,18 @@ impl DdlBinder<'_, '_> {
             if matches!(key.ty, SqlType::Enum(_) | SqlType::Record(_)) {
                 return Err(Error::unsupported(format!("partition key of type {}", key.ty.name())).at(*at));
             }
+            for column in table.columns.iter().filter(|it| key.expression.reads(&it.name)) {
+                if let Some(name) = &column.declared.collation
+                    && crate::system::collations::language_tag(self.catalog, name)?.is_some()
+                {
+                    return Err(Error::unsupported(format!("COLLATE \"{name}\" in a partition key")).at(*at));
+                }
+            }
+            if key.expression.code().contains(" COLLATE ")
+                && !key.expression.code().contains(" COLLATE \"C\"")
+            {
+                return Err(Error::unsupported("this COLLATE in a partition key").at(*at));
+            }
             made.push(key);
         }
         let partitioning = Partitioning { strategy: *strategy, keys: made };

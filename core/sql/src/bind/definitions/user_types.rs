@@ -13,6 +13,7 @@ use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name, NewType, TypeName};
 use orrery_types::catalog::{Check, Column, Definition, Domain, UserType, UserTypeKind};
 use orrery_types::datum::Datum;
+use orrery_types::text_backed::{Span, TextBacked, UserSpan};
 use orrery_types::{Reg, SqlType, names};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -39,6 +40,9 @@ impl DdlBinder<'_, '_> {
             return Err(Error::new(SqlState::DUPLICATE_OBJECT, message));
         }
         let kind = match kind {
+            NewType::Range { subtype, multirange } => {
+                return self.create_range(name, subtype, multirange.as_ref());
+            }
             NewType::Enum(labels) => {
                 let mut seen = std::collections::BTreeSet::new();
                 for label in labels {
@@ -75,6 +79,36 @@ impl DdlBinder<'_, '_> {
             }
         };
         Ok(Ddl::CreateType(UserType { id: 0, name: name.text.clone(), kind }))
+    }
+
+    fn create_range(&self, name: &Name, subtype: &TypeName, multirange: Option<&Name>) -> Result<Ddl> {
+        let Meant { ty, domain } = self.names.meant(subtype)?;
+        let element = ty.base();
+        if domain.is_some() || UserSpan::new(0, element).is_none() {
+            return Err(Error::unsupported("a range type with this subtype").at(name.at));
+        }
+        let (prefix, own) = (names::prefix_of(&name.text), names::last(&name.text));
+        let multirange = match multirange {
+            Some(given) => self.names.new_name(given)?.text,
+            None if own.contains("range") => {
+                format!("{prefix}{}", names::cut(&own.replacen("range", "multirange", 1), 63))
+            }
+            None => format!("{prefix}{}_multirange", names::cut(own, 52)),
+        };
+        Ok(Ddl::CreateRange { name: name.text.clone(), multirange, element })
+    }
+
+    /// Errors: 2BP01 for an object that goes only with its extension or its range type.
+    pub(crate) fn refuse_part(&self, id: u32) -> Result<()> {
+        let whole = match (self.catalog.extension_of(id), self.catalog.types.get(&id).map(|it| &it.kind)) {
+            (Some(extension), _) => format!("extension {}", extension.name),
+            (_, Some(UserTypeKind::Backed(TextBacked::Multirange(Span::User(span))))) => {
+                self.catalog.described(span.id())
+            }
+            _ => return Ok(()),
+        };
+        let message = format!("cannot drop {} because {whole} requires it", self.catalog.described(id));
+        Err(Error::new(SqlState::DEPENDENT_OBJECTS_STILL_EXIST, message))
     }
 
     fn new_fields(&self, fields: &[(Name, TypeName)]) -> Result<Vec<(String, SqlType, Option<u32>)>> {
@@ -161,6 +195,7 @@ impl DdlBinder<'_, '_> {
                 None => return Err(undefined(&Name { at: 0, ..name.clone() })),
             }
         }
+        types.iter().try_for_each(|it| self.refuse_part(it.id))?;
         Ok(match notice {
             Some(notice) if types.is_empty() => Ddl::Nothing(notice),
             _ => Ddl::DropTypes { types, domain, cascade },

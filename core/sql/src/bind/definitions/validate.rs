@@ -119,6 +119,7 @@ impl Binder<'_> {
             let (table, name, id) =
                 (Some(shown.clone()), Rc::from(column.name.as_str()), self.column(column.ty));
             let own = ScopeColumn { table, name, id, ty: column.ty, merged: false, source: Source::NAMED };
+            self.declare_collation(id, column);
             scope.columns.extend((!column.hidden).then_some(own));
         }
         Rc::new(scope)

@@ -82,6 +82,7 @@ impl ExprBinder<'_, '_> {
             return self.binder.ordered_back(Expr::Column { id: *id, ty }, back, at);
         }
         let id = self.binder.column(ty);
+        self.binder.inherit_collation(id, call.args.first());
         self.binder.level.aggregates.push((id, call));
         self.binder.ordered_back(Expr::Column { id, ty }, back, at)
     }

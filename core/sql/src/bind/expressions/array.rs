@@ -11,6 +11,9 @@ use crate::bind::expressions::expr::negate_if;
 use crate::bind::expressions::expr::{ExprBinder, Located, location};
 use crate::bind::expressions::subquery::compared_type;
 use orrery_base::{Error, Result, SqlState};
+use orrery_expr::functions::collations::{LOWER, SORT_KEY};
+use orrery_expr::functions::extensions::citext::{FOLD, FOLD_ALL};
+use orrery_expr::functions::extensions::hstore::HSTORE;
 use orrery_expr::functions::{self, CastContext, Scalar, arrays, quantified};
 use orrery_expr::{AggregateCall, ArgumentOrder, Expr, Stage, SubqueryUse};
 use orrery_parse::ast::{self, ExprKind, Name, Subscript};
@@ -123,6 +126,10 @@ impl ExprBinder<'_, '_> {
     pub(crate) fn subscript(&mut self, input: &ast::Expr, subscripts: &[Subscript], at: u32) -> Result<Expr> {
         let at_input = location(input);
         let mut bound = self.expr(input)?;
+        if bound.ty() == HSTORE {
+            let key = self.hstore_key(subscripts, at)?;
+            return self.binder.operator("->", vec![(bound, at_input), (key, at)], at);
+        }
         if bound.ty() == SqlType::Jsonb {
             for Subscript { lower, slice, .. } in subscripts {
                 let Some(index) = lower.as_ref().filter(|_| !slice) else {
@@ -261,6 +268,7 @@ impl ExprBinder<'_, '_> {
         };
         // The operator is found for an element; what casts it needs, the array gets.
         let stand_in = self.binder.column(element);
+        self.binder.inherit_collation(stand_in, [&array]);
         let sides = vec![(input, at_input), (Expr::Column { id: stand_in, ty: element }, at_array)];
         let test = self.binder.operator(op, sides, at)?;
         if test.ty() != SqlType::Bool {
@@ -273,6 +281,15 @@ impl ExprBinder<'_, '_> {
         let Ok([input, side]) = <[Expr; 2]>::try_from(args) else { return Err(refused()) };
         let array = match side {
             Expr::Column { .. } => array,
+            // A sort key or a folded text, which no cast makes of an array.
+            Expr::Call { function, .. }
+                if [&SORT_KEY, &LOWER].iter().any(|it| std::ptr::eq(*it, function)) =>
+            {
+                return Err(refused());
+            }
+            Expr::Call { function, .. } if std::ptr::eq(function, &FOLD) => {
+                self.binder.call(&FOLD_ALL, vec![(array, at_array)], at)?
+            }
             other => {
                 let ty = other.ty().base().array().ok_or_else(refused)?;
                 self.binder.coerce(array, ty, CastContext::Explicit, at_array)?

@@ -32,6 +32,8 @@ struct Standing {
     element: Option<SqlType>,
     /// `anycompatible` and the like.
     compatible: Option<SqlType>,
+    /// The kind of range that an argument has.
+    span: Option<Span>,
 }
 
 impl Standing {
@@ -42,7 +44,7 @@ impl Standing {
         }
         let element = if pseudo.is_compatible() { self.compatible } else { self.element }?;
         if let Some(is_many) = pseudo.range() {
-            let span = Span::of(element)?;
+            let span = self.span.filter(|it| it.element() == element).or_else(|| Span::of(element))?;
             return Some(SqlType::TextBacked(if is_many {
                 TextBacked::Multirange(span)
             } else {
@@ -108,6 +110,7 @@ impl Binder<'_> {
             self.access().require(function.id, ObjectKind::Function, Privileges::EXECUTE)?;
             self.record_meaning(call.name.at, || Meaning::Object(function.id));
         }
+        let function = super::text_search::with_query(function, &args)?;
         self.call_of(function, &places, args, standing, call.variadic, at).map(Some)
     }
 
@@ -335,5 +338,6 @@ fn standing(catalog: &Catalog, found: &Candidate, args: &[Located], at: u32) -> 
         true => None,
         false => Some(common_type(catalog, "anycompatible", &alike)?.base_of_value()),
     };
-    Ok(Standing { element: same.first().map(|it| it.0), compatible })
+    let span = args.iter().find_map(|it| super::text_backed::span(it.0.ty()));
+    Ok(Standing { span, element: same.first().map(|it| it.0), compatible })
 }

@@ -123,6 +123,9 @@ impl Binder<'_> {
         if from == target {
             return Ok(expr);
         }
+        if let Some(converted) = self.convert_text_object(&expr, target, at)? {
+            return self.convert(converted, target, context, at);
+        }
         let is_number = |ty: SqlType| ty.is_numeric() || ty == SqlType::Bool;
         if from == SqlType::QuotedChar && is_number(target)
             || target == SqlType::QuotedChar && is_number(from)
@@ -266,7 +269,7 @@ pub(crate) fn without_relabelling(expr: Expr) -> Expr {
 /// What errors call a type: PostgreSQL's name without the modifier, a user's type by its own.
 pub(crate) fn type_name(catalog: &Catalog, ty: SqlType) -> String {
     match ty.element().unwrap_or(ty) {
-        SqlType::Enum(_) | SqlType::Record(1..) => catalog.shown_type(ValueType::Plain(ty)),
+        own if catalog.type_id(own).is_some() => catalog.shown_type(ValueType::Plain(ty)),
         _ => ty.base_name().to_owned(),
     }
 }
@@ -305,7 +308,7 @@ pub(crate) fn common_type(catalog: &Catalog, what: &str, types: &[(SqlType, u32)
             // Of texts the first one's type stays, but a `name` beside a `varchar` and whatever stands beside a "char".
             common = match (common.base_of_value(), ty.base_of_value()) {
                 (SqlType::Varchar(_) | SqlType::Char(_), SqlType::Name) => SqlType::Name,
-                (SqlType::QuotedChar, other) => other,
+                (SqlType::QuotedChar | SqlType::TextBacked(TextBacked::Citext), other) => other,
                 (own, _) if category(common) == Category::String => own,
                 _ => common.base(),
             };

@@ -68,6 +68,9 @@ impl Binder<'_> {
 
     /// What sorts and comparisons look at: of enums the labels' places, in arrays and rows, too. Anything else as it is.
     pub(crate) fn ranked(&self, expr: Expr) -> Result<Expr> {
+        if let Some(key) = self.collation_key(&expr)? {
+            return Ok(key);
+        }
         let value = self.order_of(&expr)?;
         if value.is_null() || matches!(expr.ty(), SqlType::TextBacked(_)) {
             return Ok(expr);
@@ -118,6 +121,10 @@ impl Binder<'_> {
             ("array_agg", SqlType::Reg(Reg::Oid)) if self.has_catalog_types() => {
                 return Ok(Some(SqlType::Array(Element::OID)));
             }
+            ("min" | "max", _) if let Some(key) = self.collation_key(arg)? => {
+                *arg = key;
+                return Ok(Some(SqlType::Text));
+            }
             ("min" | "max", ty) if is_enum(ty) => self.ranked(arg.clone())?,
 
             ("min" | "max" | "sum", _) if is_money => {
@@ -132,6 +139,7 @@ impl Binder<'_> {
     pub(crate) fn ordered_back(&mut self, value: Expr, back: Option<SqlType>, at: u32) -> Result<Expr> {
         match back {
             None => Ok(value),
+            Some(SqlType::Text) => Ok(Self::text_of_key(value)),
             Some(ty) if is_enum(ty) => {
                 let SqlType::Enum(id) = ty.element().unwrap_or(ty) else { return Ok(value) };
                 let args = vec![value, labels(self.catalog, id)?.0];

@@ -574,6 +574,10 @@ impl ExprBinder<'_, '_> {
         let [first, second, ..] = args.as_slice() else { return Ok(args.remove(0)) };
         // The type must have an order.
         self.binder.operator("<", vec![(first.clone(), at), (second.clone(), at)], at)?;
+        if let Some(args) = self.binder.collation_keys(&args)? {
+            let function = if greatest { &extremes::GREATEST } else { &extremes::LEAST };
+            return Ok(Binder::text_of_key(Expr::Call { function, args, ty: SqlType::Text, position: at }));
+        }
         let keys = args.iter().map(|arg| self.binder.ranked(arg.clone())).collect::<Result<Vec<_>>>()?;
         let is_rank = |key: &Expr| matches!(key, Expr::Call { function, .. } if std::ptr::eq(*function, &functions::enums::RANK));
         let function = if keys.iter().any(is_rank) {
@@ -592,6 +596,9 @@ impl ExprBinder<'_, '_> {
     }
 
     pub(crate) fn function_call(&mut self, function: &FunctionCall, at: u32) -> Result<Expr> {
+        if let Some(call) = self.collation_call(function, at)? {
+            return Ok(call);
+        }
         match self.users_call(function, at)? {
             Some(call) => Ok(call),
             None => self.built_in_call(function, at),

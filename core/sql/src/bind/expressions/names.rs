@@ -21,6 +21,11 @@ fn figure(expr: &Expr) -> Option<(String, bool)> {
         ExprKind::Column { name, .. } => {
             strong(orrery_types::names::split_written(&name.text).map_or(&name.text, |it| it.1))
         }
+        ExprKind::Function(call)
+            if matches!(&*call.name.text, "collate" | crate::system::collations::INDEX_KEY) =>
+        {
+            figure(call.args.first()?)
+        }
         ExprKind::Function(function) => {
             strong(function.label.unwrap_or(orrery_types::names::last(&function.name.text)))
         }

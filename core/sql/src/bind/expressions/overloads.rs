@@ -117,7 +117,8 @@ impl Binder<'_> {
         let name =
             all.first().filter(|_| call.name.text.starts_with('\0')).map_or(&call.name.text, |it| &it.name);
         let shown = names::shown(name);
-        let is_contested = !call.name.text.contains('\0') && is_built_in(name);
+        let is_contested = !call.name.text.contains('\0') && is_built_in(name)
+            || functions::is_of_extension(names::last(name));
         let found = match choose(&candidates.iter().collect::<Vec<_>>(), &types, false) {
             Choice::One(found) => found,
             _ if is_contested && self.built_in_takes(call, given) => return Ok(None),

@@ -146,6 +146,11 @@ impl Parameters {
         self.types.len() + slot
     }
 
+    /// The other way round.
+    pub(crate) fn column_for(&self, index: usize) -> Option<ColumnId> {
+        self.slots.get(index.checked_sub(self.types.len())?).copied()
+    }
+
     /// Whether it has a column of a row outside in it.
     pub(crate) fn sees_outside(&self, expr: &Expr) -> bool {
         expr.any(&mut |it| matches!(it, Expr::Param { index, .. } if *index >= self.types.len()))

@@ -71,7 +71,7 @@ impl Binder<'_> {
         }
         if let ("pg_typeof", [(arg, _)]) = (name.text.as_str(), bound.as_slice())
             && let ty = arg.ty()
-            && matches!(ty.element().unwrap_or(ty), SqlType::Enum(_) | SqlType::Record(1..))
+            && self.catalog.type_id(ty.element().unwrap_or(ty)).is_some()
         {
             let value = Datum::Text(type_name(self.catalog, ty).into());
             return Ok(Expr::Literal { value, ty: SqlType::Text });

@@ -228,6 +228,7 @@ impl Binder<'_> {
         }
         let is_text = |(arg, _): &(Expr, u32)| matches!(arg.ty().base(), SqlType::Text | SqlType::Unknown);
         if let Some(plain) = pattern_operator(op).filter(|_| args.iter().all(is_text)) {
+            let args = args.into_iter().map(|it| self.in_byte_order(it)).collect::<Result<_>>()?;
             return self.operator(plain, args, at);
         }
         if let Some((function, args)) = self.polymorphic(functions::scalars(op), &args)? {
@@ -237,7 +238,7 @@ impl Binder<'_> {
         let mut types: Vec<SqlType> = args.iter().map(|(expr, _)| expr.ty().base()).collect();
         widen_real(&mut types);
         as_char(&args, &mut types);
-        match choose(functions::scalars(op), &types, true) {
+        match choose(&self.overloads(op), &types, true) {
             Choice::One(function) => {
                 self.shared.parameters.record_beside(function, &args);
                 self.call(function, args, at)
@@ -308,7 +309,7 @@ impl Binder<'_> {
 
     /// A function by name. `None`: no function has this name. Errors: 42883, 42725.
     pub(crate) fn function(&mut self, name: &str, args: Vec<(Expr, u32)>, at: u32) -> Result<Option<Expr>> {
-        let all = functions::scalars(name);
+        let all = &*self.overloads(name);
         if all.is_empty() {
             return Ok(None);
         }

@@ -4,11 +4,13 @@
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::{ExprBinder, Located};
 use crate::bind::expressions::resolve::no_function;
+use crate::bind::names::NameResolver;
 use orrery_base::Result;
 use orrery_expr::Expr;
 use orrery_expr::functions::{CastContext, Scalar, extras};
 use orrery_parse::ast::{FunctionCall, Name};
 use orrery_types::SqlType;
+use orrery_types::catalog::UserTypeKind;
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::{Span, TextBacked};
 
@@ -19,7 +21,7 @@ fn own(ty: SqlType) -> Option<TextBacked> {
     }
 }
 
-fn span(ty: SqlType) -> Option<Span> {
+pub(super) fn span(ty: SqlType) -> Option<Span> {
     match own(ty)? {
         TextBacked::Range(span) | TextBacked::Multirange(span) => Some(span),
         _ => None,
@@ -29,6 +31,12 @@ fn span(ty: SqlType) -> Option<Span> {
 impl Binder<'_> {
     /// A function or an operator of these types. `None`: it is in the catalogue, or there is none.
     pub(crate) fn own_type_call(&mut self, name: &str, args: &[Located], at: u32) -> Result<Option<Expr>> {
+        if let Some(call) = self.collated_call(name, args, at)? {
+            return Ok(Some(call));
+        }
+        if let Some(call) = self.extension_call(name, args, at)? {
+            return Ok(Some(call));
+        }
         if let Some(made) = self.range_of(name, args, at)? {
             return Ok(Some(made));
         }
@@ -79,7 +87,7 @@ impl Binder<'_> {
 
     /// `int4range(…)`, `int4multirange(…)` and the like.
     fn range_of(&mut self, name: &str, args: &[Located], at: u32) -> Result<Option<Expr>> {
-        let (function, element, ty) = match TextBacked::named(name) {
+        let (function, element, ty) = match self.names().range_named(name) {
             Some(ty @ TextBacked::Range(span)) if matches!(args.len(), 2 | 3) => {
                 (&extras::ranges::RANGE, span.element(), ty)
             }
@@ -115,6 +123,19 @@ impl Binder<'_> {
     }
 }
 
+impl NameResolver<'_> {
+    /// The range or multirange type whose constructor a call names. A built-in function comes before a user's type.
+    pub(crate) fn range_named(&self, name: &str) -> Option<TextBacked> {
+        let users = || match self.catalog.user_type(&self.stored(name))?.kind {
+            UserTypeKind::Backed(own) if !super::overloads::is_built_in(name) => Some(own),
+            _ => None,
+        };
+        TextBacked::named(name)
+            .or_else(|| (!self.catalog.types.is_empty()).then(users)?)
+            .filter(|it| span(SqlType::TextBacked(*it)).is_some())
+    }
+}
+
 impl ExprBinder<'_, '_> {
     /// Calls about ranges that are no plain ones: the aggregates of them, and a multirange of an array. `None`: it is another call.
     pub(crate) fn ranges_call(&mut self, call: &FunctionCall, at: u32) -> Result<Option<Expr>> {
@@ -123,7 +144,7 @@ impl ExprBinder<'_, '_> {
         if call.over.is_some() || !is_aggregate && !call.variadic {
             return Ok(None);
         }
-        let (function, value) = match (name, TextBacked::named(name), call.args.as_slice()) {
+        let (function, value) = match (name, self.binder.names().range_named(name), call.args.as_slice()) {
             ("range_agg" | "range_intersect_agg", ..) => {
                 let text = "array_agg".to_owned();
                 let gathered = FunctionCall { name: Name { text, at: call.name.at }, ..call.clone() };

@@ -134,6 +134,7 @@ impl ExprBinder<'_, '_> {
             return self.binder.ordered_back(known, back, at);
         }
         let id = self.binder.column(ty);
+        self.binder.inherit_collation(id, call.args.first());
         match place {
             Some(place) => self.binder.level.windows[place].calls.push((id, call)),
             None => self.binder.level.windows.push(Bound { partition, order, calls: vec![(id, call)] }),

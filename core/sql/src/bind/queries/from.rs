@@ -63,6 +63,7 @@ impl Binder<'_> {
             let id = output[place];
             if output[..place].contains(&id) {
                 let copy = self.column(fields[place].ty);
+                self.inherit_collations(&[copy], &[id]);
                 exprs.push((copy, self.column_expr(id)));
                 output[place] = copy;
             }
@@ -461,6 +462,7 @@ impl FromBinder<'_, '_> {
                 let b =
                     self.binder.coerce(self.binder.column_expr(b.id), ty, CastContext::Implicit, name.at)?;
                 (column.id, column.ty) = (self.binder.column(ty), ty);
+                self.binder.inherit_collation(column.id, [&a, &b]);
                 casts.push((column.id, Expr::Coalesce { args: vec![a, b], ty }));
             } else if column.ty != ty {
                 let cast = self.binder.coerce(
@@ -470,6 +472,7 @@ impl FromBinder<'_, '_> {
                     name.at,
                 )?;
                 (column.id, column.ty) = (self.binder.column(ty), ty);
+                self.binder.inherit_collation(column.id, [&cast]);
                 casts.push((column.id, cast));
             }
             if column.id != kept.id {

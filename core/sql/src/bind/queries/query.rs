@@ -306,6 +306,7 @@ impl Binder<'_> {
             let cells: Vec<Located> = bound.iter().map(|row| row[index].clone()).collect();
             let ty = common_type_of(self.catalog, "VALUES", &cells)?;
             columns.push(self.column(ty));
+            self.inherit_collation(columns[index], cells.iter().map(|it| &it.0));
             fields.push(Field { name: format!("column{}", index + 1), ty });
         }
         let mut cast = Vec::with_capacity(bound.len());
@@ -372,6 +373,7 @@ impl Binder<'_> {
         let columns: Vec<ColumnId> = types.iter().map(|ty| self.column(*ty)).collect();
         let mut inputs = Vec::new();
         for side in sides {
+            self.inherit_collations(&columns, &side.output);
             let root = match side.root {
                 // Duplicates are removed once, at the end.
                 Logical::Distinct { input, columns }
@@ -448,6 +450,7 @@ impl Binder<'_> {
         let mut columns: Vec<ColumnId> = types.iter().map(|ty| self.column(*ty)).collect();
         let mut inputs = Vec::with_capacity(2);
         for (index, side) in sides.into_iter().enumerate() {
+            self.inherit_collations(&columns, &side.output);
             let own = self.column(SqlType::Bool);
             let exprs = vec![(own, Expr::bool(index == 0))];
             let mut output = side.output;
@@ -462,6 +465,7 @@ impl Binder<'_> {
             groups.push((self.column(*ty), self.column_expr(*id)));
         }
         let output: Vec<ColumnId> = groups.iter().map(|it| it.0).collect();
+        self.inherit_collations(&output, &columns);
         let from_left = self.column_expr(marker);
         let from_right = Expr::Not(Box::new(from_left.clone()));
         let mut aggregates = Vec::with_capacity(2);
@@ -545,6 +549,7 @@ impl Binder<'_> {
                 _ => self.coerce(self.column_expr(id), *ty, context, at)?,
             };
             let new = self.column(*ty);
+            self.inherit_collation(new, [&cast]);
             exprs.push((new, cast));
             query.output[index] = new;
             query.fields[index].ty = *ty;

@@ -113,6 +113,7 @@ impl Binder<'_> {
     fn union_of(&mut self, anchor: Query, step: Query, working: usize, distinct: bool) -> Query {
         let fields = anchor.fields;
         let columns: Vec<ColumnId> = fields.iter().map(|field| self.column(field.ty)).collect();
+        self.inherit_collations(&columns, &anchor.output);
         let anchor = Box::new((anchor.root, anchor.output));
         let step = Box::new((step.root, step.output));
         let root = Logical::Recursive { anchor, step, columns: columns.clone(), working, distinct };

@@ -15,6 +15,7 @@ use orrery_plan::JoinKind;
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
+use orrery_types::text_backed::TextBacked;
 
 /// A call in the SELECT list, and the column of its values.
 pub(crate) struct SetReturningCall {
@@ -308,6 +309,18 @@ impl Binder<'_> {
             return Ok(parts);
         }
         let mut parts = Vec::new();
+        if let ("unnest", [(arg, _)]) = (name, args.as_slice())
+            && let SqlType::TextBacked(TextBacked::Multirange(span)) = arg.ty()
+        {
+            let (function, ty) = (
+                Some(&orrery_expr::functions::extras::ranges::UNNEST),
+                SqlType::TextBacked(TextBacked::Range(span)),
+            );
+            return Ok(vec![SetPart { function, label: "unnest", args: vec![arg.clone()], ty }]);
+        }
+        if name.starts_with("regexp_") {
+            self.ignore_case_of_citext(&mut args, 2, at)?;
+        }
         let is_of_vector = name == "unnest" && args.iter().any(|it| it.0.ty() == VECTOR);
         let columns = sets::columns(if is_of_vector { "unnest tsvector" } else { name });
         let count = columns.len();
@@ -377,6 +390,7 @@ impl ExprBinder<'_, '_> {
                 return Ok(Expr::Column { id, ty });
             }
             let column = self.binder.column(ty);
+            self.binder.inherit_collation(column, &args);
             self.binder.level.series.push(SetReturningCall {
                 column,
                 function,

@@ -75,6 +75,7 @@ pub(super) fn arguments(recorder: &Recorder, call: &mut FunctionCall) {
     let word = match call.name.text.as_str() {
         "extract" if call.callee == Callee::Syntax => Some(0),
         "normalize" | "is_normalized" if call.callee == Callee::Syntax => Some(1),
+        "collate" => Some(1),
         _ => None,
     };
     for (_, arg) in call.args.iter_mut().enumerate().filter(|it| Some(it.0) != word) {

@@ -213,6 +213,14 @@ impl Rewriter<'_> {
             call.name.text = Ref::Object(*id).name();
             return;
         }
+        if let Some(id) = self
+            .names
+            .range_named(&call.name.text)
+            .and_then(|it| self.names.catalog.type_id(SqlType::TextBacked(it)))
+        {
+            call.name.text = Ref::Object(id).name();
+            return;
+        }
         if call.callee == Callee::Any {
             call.callee = Callee::BuiltIn;
         }
@@ -247,8 +255,7 @@ impl Rewriter<'_> {
         let element = NamedType { name: named.name.clone(), is_array: false };
         let id = self.names.named_type(&element).ok().and_then(|meant| match (meant.domain, meant.ty) {
             (Some(domain), _) => Some(domain.id),
-            (None, SqlType::Enum(id) | SqlType::Record(id @ 1..)) => Some(id),
-            (None, _) => None,
+            (None, ty) => self.names.catalog.type_id(ty),
         });
         if let Some(id) = id {
             named.name.text = Ref::Object(id).name();

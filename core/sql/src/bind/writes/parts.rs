@@ -10,6 +10,7 @@ use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::{table_column, target_columns};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_expr::functions::extensions::hstore::{self, HSTORE};
 use orrery_expr::functions::{CastContext, array_assign, arrays, json_assign, records};
 use orrery_parse::ast::{self, ExprKind, Name, PartStep, Subscript};
 use orrery_types::SqlType;
@@ -82,6 +83,11 @@ impl DmlBinder<'_, '_> {
                 self.with_field(scope, column, before, (field, rest), value)
             }
             [PartStep::Elements(subscripts), rest @ ..] => match before.ty().layout() {
+                HSTORE if rest.is_empty() => {
+                    let key = self.binder.in_scope(scope).hstore_key(subscripts, column.at)?;
+                    let args = vec![before, key, self.coerce_part(column, SqlType::Text, value)?];
+                    Ok(Expr::Call { function: &hstore::ASSIGN, args, ty: HSTORE, position: column.at })
+                }
                 SqlType::Jsonb if rest.is_empty() => {
                     self.with_member(scope, column, before, subscripts, value)
                 }

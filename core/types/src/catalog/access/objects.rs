@@ -106,6 +106,12 @@ impl Catalog {
             .chain(views)
             .chain(sequences)
             .chain(types)
+            .chain(
+                self.text_objects.values().map(move |it| Object {
+                    word: it.kind.words(),
+                    ..new(it.id, ObjectKind::Type, &it.name)
+                }),
+            )
             .chain(functions)
     }
 

@@ -1,7 +1,9 @@
 //! Users' types and schemas. The layout is in the head of [`super`].
 
 use super::{Reader, VERSION, Writer, damaged};
+use crate::catalog::text_objects::{DictionaryRef, TextKind, TextObject};
 use crate::catalog::{Domain, UserType, UserTypeKind};
+use crate::text_backed::TextBacked;
 use orrery_base::Result;
 
 /// Encodes a type.
@@ -22,6 +24,10 @@ pub fn encode_type(ty: &UserType) -> Vec<u8> {
                 out.ty(*ty);
                 out.opt(domain.as_ref(), |out, id| out.u32(*id));
             });
+        }
+        UserTypeKind::Backed(own) => {
+            out.0.push(3);
+            out.u32(own.code());
         }
         UserTypeKind::Domain(Domain { base, parent, not_null, default, checks }) => {
             out.0.push(2);
@@ -55,10 +61,52 @@ pub fn decode_type(bytes: &[u8]) -> Result<UserType> {
                 checks: input.list(super::decode_check)?,
             })
         }
+        3 => UserTypeKind::Backed(TextBacked::of_code(input.u32()?).ok_or_else(damaged)?),
         _ => return Err(damaged()),
     };
     input.end()?;
     Ok(UserType { id, name, kind })
+}
+
+/// Text objects are in the tree of types, with kinds from here on.
+const FIRST_TEXT_KIND: u8 = 16;
+
+pub fn encode_text_object(object: &TextObject) -> Vec<u8> {
+    let mut out = Writer(vec![VERSION]);
+    out.u32(object.id);
+    out.str(&object.name);
+    out.0.push(FIRST_TEXT_KIND + object.kind as u8);
+    out.list(&object.options, |out, (name, value)| {
+        out.str(name);
+        out.str(value);
+    });
+    out.list(&Vec::from_iter(&object.mappings), |out, (token, chain)| {
+        out.0.push(**token);
+        out.list(chain, |out, dictionary| {
+            out.bool(matches!(dictionary, DictionaryRef::User(_)));
+            match dictionary {
+                DictionaryRef::BuiltIn(name) => out.str(name),
+                DictionaryRef::User(id) => out.u32(*id),
+            }
+        });
+    });
+    out.0
+}
+
+/// `None`: the row is a type's. Errors: XX001.
+pub fn decode_text_object(bytes: &[u8]) -> Result<Option<TextObject>> {
+    let mut input = Reader::new(bytes)?;
+    let (id, name) = (input.u32()?, input.str()?);
+    let Some(&kind) = TextKind::ALL.get(usize::from(input.u8()?.wrapping_sub(FIRST_TEXT_KIND))) else {
+        return Ok(None);
+    };
+    let options = input.list(|input| Ok((input.str()?, input.str()?)))?;
+    let dictionary = |input: &mut Reader<'_>| match input.bool()? {
+        true => input.u32().map(DictionaryRef::User),
+        false => input.str().map(DictionaryRef::BuiltIn),
+    };
+    let mappings = input.list(|input| Ok((input.u8()?, input.list(dictionary)?)))?.into_iter().collect();
+    input.end().map(|()| Some(TextObject { id, name, kind, options, mappings }))
 }
 
 /// Encodes a schema.

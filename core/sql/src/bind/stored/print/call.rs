@@ -2,7 +2,9 @@
 
 use super::expr::CAST;
 use super::{Printer, Style};
+use crate::bind::expressions::collations::collate_parts;
 use crate::bind::expressions::overloads::is_built_in;
+use crate::system::collations::INDEX_KEY;
 use orrery_parse::ast::{Callee, Expr, ExprKind, FrameClause, FrameEdge, FunctionCall, Over, WindowSpec};
 use orrery_types::catalog::{Ref, full_name};
 use orrery_types::names::{self, quoted};
@@ -26,6 +28,18 @@ fn word_of(expr: &Expr) -> Option<&str> {
 
 impl<'t> Printer<'t> {
     pub(super) fn call(&mut self, call: &'t FunctionCall) {
+        if let (INDEX_KEY, [input, _], false) = (&*call.name.text, &*call.args, self.style == Style::Stored) {
+            return self.expr(input, 0);
+        }
+        if let Some((input, name)) = collate_parts(call) {
+            let name = match Ref::of(name) {
+                Some(Ref::Object(id)) if self.style != Style::Stored => self.object_name(id),
+                Some(object) => object.to_string(),
+                None => quoted(name),
+            };
+            self.in_turn(&[("(", input)], CAST, &format!(" COLLATE {name})"));
+            return;
+        }
         if call.callee == Callee::Syntax && self.special_call(&call.name.text, &call.args) {
             return;
         }

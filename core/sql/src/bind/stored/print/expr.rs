@@ -504,6 +504,14 @@ impl<'t> Printer<'t> {
 
     pub(super) fn type_name(&mut self, target: Target<'t>) {
         match target {
+            Target::Plain(ty) if let Some(id) = self.catalog.type_id(ty.element().unwrap_or(ty)) => {
+                self.push(&if self.style == Style::Stored {
+                    Ref::Object(id).to_string()
+                } else {
+                    self.object_name(id)
+                });
+                self.push_if(ty.element().is_some(), "[]");
+            }
             Target::Plain(ty) => self.push(&ty.name()),
             Target::Named(named) => {
                 self.name(&named.name);

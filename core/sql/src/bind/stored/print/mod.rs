@@ -312,6 +312,9 @@ impl<'t> Printer<'t> {
         // A type of the system, a relation of the system and a WITH query come before what users made.
         let is_hidden = || match self.catalog.types.contains_key(&id) {
             true => orrery_parse::is_built_in_type(own),
+            false if let Some(object) = self.catalog.text_objects.get(&id) => {
+                crate::system::text_search::Named::of(self.catalog, object).name != quoted(own)
+            }
             false => own.starts_with("pg_") || self.ctes.contains(&own),
         };
         match self.style {
