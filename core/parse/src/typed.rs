@@ -44,7 +44,7 @@ impl Parser<'_> {
             || array
             || is_string(next.kind) && (word == "float" || types::simple(word).is_some()))
         {
-            return Ok(None);
+            return self.named_literal(is_string(next.kind));
         }
         let at = self.at()?;
         let ty = self.type_name()?;
@@ -64,6 +64,22 @@ impl Parser<'_> {
         };
         let input = Box::new(Expr { kind: ExprKind::String(value), at: at_string });
         Ok(Some(Expr { kind: ExprKind::Cast { input, ty }, at }))
+    }
+
+    /// The same of a type of the catalog: `hstore '…'`.
+    fn named_literal(&mut self, precedes_string: bool) -> Result<Option<Expr>> {
+        let Some(name) = precedes_string.then(|| self.accept_name()).transpose()?.flatten() else {
+            return Ok(None);
+        };
+        let (at, crate::ast::TypeName { ty, named }) = (name.at, self.any_type_after(name)?);
+        let input = Box::new(Expr { at: self.at()?, kind: ExprKind::String(self.string()?) });
+        Ok(Some(Expr {
+            kind: match named {
+                Some(named) => ExprKind::NamedCast { input, named },
+                None => ExprKind::Cast { input, ty },
+            },
+            at,
+        }))
     }
 
     /// YEAR, DAY TO SECOND (2) and the like after an interval's text; `None`: there are none.

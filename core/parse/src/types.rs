@@ -149,7 +149,7 @@ impl Parser<'_> {
         self.any_type_after(name)
     }
 
-    fn any_type_after(&mut self, name: Name) -> Result<TypeName> {
+    pub(super) fn any_type_after(&mut self, name: Name) -> Result<TypeName> {
         match self.type_after(&name) {
             Ok(ty) => Ok(self.array_of(ty)?.into()),
             Err(error) if error.code() == SqlState::UNDEFINED_OBJECT => {

@@ -15,6 +15,7 @@ pub fn rewrite(query: &str, target: &str, substitute: &str, governor: &Governor)
     let rule = Rule {
         target: Flat::of(&target, true, 0)?,
         substitute: substitute.as_ref().map(|it| Flat::of(it, false, 0)).transpose()?,
+        sorted_substitute: substitute.as_ref().map(|it| Flat::of(it, true, 0)).transpose()?,
         governor,
     };
     rule.build(&Flat::of(&root, true, 0)?, true)?.text()
@@ -73,6 +74,8 @@ fn chain_of(node: &Node) -> Option<Operator> {
 struct Rule<'a> {
     target: Flat<'a>,
     substitute: Option<Flat<'a>>,
+    /// As it joins the other operands of a chain.
+    sorted_substitute: Option<Flat<'a>>,
     governor: &'a Governor,
 }
 
@@ -94,7 +97,7 @@ impl Rule<'_> {
             let mut others = operands.clone();
             others.retain(|own| wanted.next_if(|it| it.key == own.0.key).is_none());
             if wanted.peek().is_none() {
-                if let Some(substitute) = &self.substitute {
+                if let Some(substitute) = &self.sorted_substitute {
                     others
                         .insert(others.partition_point(|it| it.0.key <= substitute.key), (substitute, false));
                 }

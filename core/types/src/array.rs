@@ -5,7 +5,7 @@
 //! | bytes | what |
 //! |---|---|
 //! | 1 | number of dimensions, 0 to 6; an empty array has none |
-//! | 1 | the elements' type, [`SqlType::tag`] without a modifier; after that of [`crate::text_backed`] comes a byte that says which |
+//! | 1 | the elements' type, [`SqlType::tag`] without a modifier; after that of [`crate::text_backed`] comes one more byte; those new in format 4 have 127 and their code as u32 |
 //! | 8 for each dimension | its length as u32, its lower bound as i32 |
 //! | for each element, the last dimension varying fastest | `00` for NULL, or `01` and its value: of fixed width as in a row, otherwise a length as u32 and bytes |
 //!
@@ -17,6 +17,7 @@ use crate::SqlType;
 use crate::blanks::{TrimBlanks, is_blank};
 use crate::datum::Datum;
 use crate::encode;
+use crate::record::{push_type, take_type};
 use crate::text::{self, FormatSettings};
 use crate::value_bytes::{read_datum, write_datum};
 use orrery_base::{Error, Result, SqlState};
@@ -75,10 +76,8 @@ impl ArrayValue {
 
     /// Its bytes.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = vec![self.dimensions.len() as u8, self.element.tag()];
-        if let SqlType::TextBacked(own) = self.element {
-            bytes.push(own.code() as u8);
-        }
+        let mut bytes = vec![self.dimensions.len() as u8];
+        push_type(&mut bytes, self.element);
         for dimension in &self.dimensions {
             bytes.extend_from_slice(&dimension.length.to_le_bytes());
             bytes.extend_from_slice(&dimension.lower.to_le_bytes());
@@ -93,16 +92,8 @@ impl ArrayValue {
     }
 
     fn decoded(bytes: &[u8]) -> Option<ArrayValue> {
-        let ([count, tag], mut rest) = bytes.split_first_chunk::<2>()?;
-        let element = match tag {
-            18 => SqlType::Char(None),
-            27 => {
-                let ([code], after) = rest.split_first_chunk::<1>()?;
-                rest = after;
-                SqlType::TextBacked(crate::text_backed::TextBacked::of_code(u32::from(*code))?)
-            }
-            tag => SqlType::of_tag(*tag)?,
-        };
+        let (count, mut rest) = bytes.split_first()?;
+        let element = take_type(&mut rest, false)?;
         let mut dimensions = Vec::with_capacity(usize::from(*count).min(DIMENSION_COUNT_MAX));
         let mut total = usize::from(*count > 0);
         for _ in 0..*count {
@@ -229,8 +220,9 @@ impl ArrayValue {
 
 /// How many elements the array with these bytes has, without decoding them.
 pub fn element_count(bytes: &[u8]) -> usize {
-    let Some(([count, tag], rest)) = bytes.split_first_chunk::<2>() else { return 0 };
-    let dimensions = rest.get(usize::from(*tag == 27)..).unwrap_or_default().as_chunks::<8>().0;
+    let Some((count, mut rest)) = bytes.split_first() else { return 0 };
+    take_type(&mut rest, false);
+    let dimensions = rest.as_chunks::<8>().0;
     let length = |it: &[u8; 8]| u32::from_le_bytes([it[0], it[1], it[2], it[3]]) as usize;
     dimensions.iter().take(usize::from(*count)).map(length).reduce(usize::saturating_mul).unwrap_or(0)
 }

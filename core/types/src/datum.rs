@@ -170,3 +170,15 @@ impl Datum {
 pub fn float_order(left: f64, right: f64) -> Ordering {
     left.partial_cmp(&right).unwrap_or_else(|| left.is_nan().cmp(&right.is_nan()))
 }
+
+impl Datum {
+    /// [`Datum::order`] for values of this type. A text does not know that it is of a text-backed one.
+    pub fn order_as(&self, other: &Datum, ty: SqlType) -> std::cmp::Ordering {
+        match (self, other, ty) {
+            (Datum::Text(a), Datum::Text(b), SqlType::TextBacked(own)) if own.is_keyed() => {
+                own.key(a).cmp(&own.key(b))
+            }
+            _ => self.order(other),
+        }
+    }
+}

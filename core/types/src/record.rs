@@ -58,14 +58,7 @@ impl RecordValue {
             // Names are identifiers: at most 63 bytes.
             bytes.push(name.len() as u8);
             bytes.extend_from_slice(&name.as_bytes()[..name.len().min(255)]);
-            let ty = ty.base();
-            bytes.push(ty.tag());
-            if let SqlType::Array(element) = ty {
-                bytes.push(element.ty().tag());
-            }
-            if let SqlType::TextBacked(own) = ty.element().unwrap_or(ty) {
-                bytes.push(own.code() as u8);
-            }
+            push_type(&mut bytes, ty.base());
             write_datum(&mut bytes, value);
         }
         bytes
@@ -153,12 +146,32 @@ impl RecordValue {
     }
 }
 
-fn take_type(bytes: &mut &[u8], arrays: bool) -> Option<SqlType> {
+/// A text-backed type with its whole code. The older ones keep tag 27, whose one byte does not tell them apart: their stored keys depend on that.
+const TAG_WITH_CODE: u8 = 127;
+
+/// The type of a field or of an array's elements.
+pub(crate) fn push_type(bytes: &mut Vec<u8>, ty: SqlType) {
+    match ty {
+        SqlType::TextBacked(own) if own.needs_format_4() => {
+            bytes.extend([TAG_WITH_CODE].into_iter().chain(own.code().to_le_bytes()))
+        }
+        SqlType::TextBacked(own) => bytes.extend([ty.tag(), own.code() as u8]),
+        _ => bytes.push(ty.tag()),
+    }
+    ty.element().into_iter().for_each(|it| push_type(bytes, it));
+}
+
+pub(crate) fn take_type(bytes: &mut &[u8], arrays: bool) -> Option<SqlType> {
     let ([tag], rest) = bytes.split_first_chunk::<1>()?;
     *bytes = rest;
     match tag {
         18 => Some(SqlType::Char(None)),
         21 if arrays => take_type(bytes, false)?.array(),
+        &TAG_WITH_CODE => {
+            let (code, rest) = bytes.split_first_chunk()?;
+            *bytes = rest;
+            crate::text_backed::TextBacked::of_code(u32::from_le_bytes(*code)).map(SqlType::TextBacked)
+        }
         27 => {
             let ([code], rest) = bytes.split_first_chunk::<1>()?;
             *bytes = rest;

@@ -9,7 +9,7 @@ use orrery_types::datum::Datum;
 
 use super::change::RowsToChange;
 use super::foreign::{
-    Event, converted, must_be_free, must_be_one, must_refer, pick, referring, related, same,
+    Event, converted, has_values, must_be_free, must_be_one, must_refer, pick, referring, related,
 };
 use super::tables::{TableChange, Tables};
 use super::writer::RowWriter;
@@ -154,7 +154,7 @@ async fn lock_referrer(
     else {
         return Ok(None);
     };
-    let row = Some(target.decode(&bytes)?).filter(|row| same(&pick(row, &key.columns), values));
+    let row = Some(target.decode(&bytes)?).filter(|row| has_values(target.table, row, &key.columns, values));
     if row.is_some() && is_newer && target.context.txn.isolation() != Isolation::ReadCommitted {
         return Err(changed_concurrently("update"));
     }

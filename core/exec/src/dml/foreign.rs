@@ -264,7 +264,7 @@ pub(super) async fn must_be_free(
         target.lock(cx, child.tree, &row_key, RowLock::KeyShare).await?;
         let newest = target.newest(cx, child.tree, &row_key, ReadMode::Current).await?;
         let Newest::Row(bytes, _) = newest else { continue };
-        if same(&pick(&target.decode(&bytes)?, &key.columns), &wanted) {
+        if has_values(child, &target.decode(&bytes)?, &key.columns, &wanted) {
             return Err(still_referenced(&parent.table, child, key, old));
         }
     }
@@ -275,7 +275,14 @@ pub(super) fn pick(row: &[Datum], ordinals: &[usize]) -> Vec<Datum> {
     ordinals.iter().map(|&ordinal| row[ordinal].clone()).collect()
 }
 
-pub(super) fn same(one: &[Datum], other: &[Datum]) -> bool {
+/// Whether a row equals these values in these columns, as their types compare.
+pub(super) fn has_values(table: &Table, row: &[Datum], columns: &[usize], values: &[Datum]) -> bool {
+    columns.iter().zip(values).all(|(&at, value)| {
+        row[at].is_null() == value.is_null() && row[at].order_as(value, table.columns[at].ty).is_eq()
+    })
+}
+
+fn same(one: &[Datum], other: &[Datum]) -> bool {
     one.iter().zip(other).all(|(a, b)| a.is_null() == b.is_null() && a.order(b).is_eq())
 }
 
@@ -520,7 +527,7 @@ pub(super) async fn referring(
             match &path {
                 Some((tree, _)) if *tree != table.tree => found.push(value),
                 Some(_) => found.push(key),
-                None if same(&pick(&target.decode(&value)?, columns), values) => found.push(key),
+                None if has_values(table, &target.decode(&value)?, columns, values) => found.push(key),
                 None => {}
             }
         }

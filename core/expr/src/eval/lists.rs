@@ -41,7 +41,7 @@ impl List {
         if matches!(ty, SqlType::Char(_)) {
             items = items.iter().map(trim).collect();
         }
-        items.sort_by(Datum::order);
+        items.sort_by(|a, b| a.order_as(b, ty));
         let items = match ty {
             SqlType::Int4 => Items::Int4(items.iter().filter_map(int4).collect()),
             SqlType::Int8 => Items::Int8(items.iter().filter_map(int8).collect()),
@@ -89,14 +89,16 @@ impl List {
         }
         let mut hits = Vec::with_capacity(shape.rows);
         for row in 0..shape.rows {
-            let value = trim(&columns::datum_at(array, self.ty, row)?);
-            hits.push(!value.is_null() && items.binary_search_by(|item| item.order(&value)).is_ok());
+            let value = columns::datum_at(array, self.ty, row)?;
+            hits.push(
+                !value.is_null() && items.binary_search_by(|item| item.order_as(&value, self.ty)).is_ok(),
+            );
         }
         Ok(bools(shape, |row| hits[row]))
     }
 }
 
-/// A text without the spaces at its end, which do not count in `char`. Of other types in lists, none is a text.
+/// A text without the spaces at its end, which do not count in `char`.
 fn trim(value: &Datum) -> Datum {
     match value {
         Datum::Text(value) => Datum::Text(text::unpadded(value).into()),

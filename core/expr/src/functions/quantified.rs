@@ -25,7 +25,8 @@ macro_rules! quantifiers {
 }
 
 static QUANTIFIED: &[(Scalar, Scalar)] = quantifiers!(
-    "=", "<>", "<", "<=", ">", ">=", "~~", "!~~", "~~*", "!~~*", "~", "~*", "!~", "!~*", "@>", "<@", "&&"
+    "=", "<>", "<", "<=", ">", ">=", "~~", "!~~", "~~*", "!~~*", "~", "~*", "!~", "!~*", "@>", "<@", "&&",
+    "@@", "%", "<%", "%>"
 );
 
 /// `op ANY (array)` or `op ALL (array)` as a function of the input and the array.
@@ -40,7 +41,11 @@ fn quantify(call: &TypedCall<'_>, op: &'static str, all: bool) -> Result<Value> 
     // Labels of enums are equal as texts are; their order the binder has made one of numbers.
     let compared = |ty| if matches!(ty, SqlType::Enum(_)) { SqlType::Text } else { ty };
     let wanted = [compared(call.types[0].base()), compared(element)];
-    let function = super::scalars(op).iter().find(|it| it.args == wanted);
+    let mut overloads =
+        super::scalars(op).iter().copied().chain(super::extensions::scalars(op).iter().map(|it| it.1));
+    let of_text_backed =
+        || super::extras::comparison(op).filter(|_| matches!(element, SqlType::TextBacked(_)));
+    let function = overloads.find(|it| it.args == wanted).or_else(of_text_backed);
     let function = function.ok_or_else(|| Error::unsupported(format!("{op} ANY of {}", wanted[1])))?;
     let [input, arrays] = call.args else { return Err(Error::internal("ANY takes two arguments")) };
     let run = |left: Value, right: Value, rows: usize| match function.typed {

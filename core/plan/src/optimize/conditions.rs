@@ -115,7 +115,8 @@ pub(super) fn equals_any(predicate: &Expr) -> Option<(&Expr, &Expr)> {
 pub(super) fn membership(predicate: &Expr, id: ColumnId) -> Option<KeyMatch> {
     let is_key = |input: &Expr| {
         is_column(input, id)
-            && !matches!(input.ty(), SqlType::TextBacked(_) | SqlType::Array(_) | SqlType::Record(_))
+            && (input.ty() == orrery_expr::functions::extensions::citext::CITEXT
+                || !matches!(input.ty(), SqlType::TextBacked(_) | SqlType::Array(_) | SqlType::Record(_)))
     };
     if let Expr::InList { input, list } = predicate {
         return is_key(input)

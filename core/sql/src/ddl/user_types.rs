@@ -82,7 +82,7 @@ impl Change {
                 _ => {}
             }
         }
-        let is_new = |ty: &SqlType| matches!(ty.element().unwrap_or(*ty), SqlType::TextBacked(own) if own >= TextBacked::Tsvector);
+        let is_new = |ty: &SqlType| matches!(ty.element().unwrap_or(*ty), SqlType::TextBacked(own) if own.needs_format_4());
         if used.iter().any(is_new) { Err(refusal) } else { Ok(()) }
     }
 

@@ -206,6 +206,11 @@ impl TextBacked {
         )
     }
 
+    /// Whether releases of the file formats 0 to 3 lack it.
+    pub const fn needs_format_4(self) -> bool {
+        self.code() >= TextBacked::Tsvector.code()
+    }
+
     /// Without its modifier.
     pub const fn base(self) -> TextBacked {
         match self {

@@ -59,6 +59,10 @@ fn split_part(values: &[Datum]) -> Result<Datum> {
     Ok(found)
 }
 
+fn order(values: &[Datum]) -> std::cmp::Ordering {
+    values[0].order_as(&values[1], CITEXT)
+}
+
 fn position(values: &[Datum]) -> Result<Datum> {
     let (whole, part) = (lowercase(text_of(&values[0])?), lowercase(text_of(&values[1])?));
     Ok(Datum::Int4(whole.find(&*part).map_or(0, |at| whole[..at].chars().count() as i32 + 1)))
@@ -79,7 +83,8 @@ pub(super) static ENTRIES: &[Scalar] = &[
     plain!("split_part", [CITEXT, CITEXT, Int4] => Text, split_part),
     plain!("strpos", [CITEXT, CITEXT] => Int4, position),
     plain!("translate", [CITEXT, CITEXT, Text] => Text, translate),
-    plain!("citext_cmp", [CITEXT, CITEXT] => Int4, |values| {
-        Ok(Datum::Int4(lowercase(text_of(&values[0])?).cmp(&lowercase(text_of(&values[1])?)) as i32))
-    }),
+    plain!("citext_cmp", [CITEXT, CITEXT] => Int4, |values| Ok(Datum::Int4(order(values) as i32))),
+    plain!("citext_pattern_cmp", [CITEXT, CITEXT] => Int4, |values| Ok(Datum::Int4(order(values) as i32))),
+    plain!("citext_smaller", [CITEXT, CITEXT] => CITEXT, |values| Ok(values[usize::from(order(values).is_ge())].clone())),
+    plain!("citext_larger", [CITEXT, CITEXT] => CITEXT, |values| Ok(values[usize::from(order(values).is_le())].clone())),
 ];

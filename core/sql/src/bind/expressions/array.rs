@@ -14,6 +14,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::collations::{LOWER, SORT_KEY};
 use orrery_expr::functions::extensions::citext::{FOLD, FOLD_ALL};
 use orrery_expr::functions::extensions::hstore::HSTORE;
+use orrery_expr::functions::text_search::{QUERY, VECTOR};
 use orrery_expr::functions::{self, CastContext, Scalar, arrays, quantified};
 use orrery_expr::{AggregateCall, ArgumentOrder, Expr, Stage, SubqueryUse};
 use orrery_parse::ast::{self, ExprKind, Name, Subscript};
@@ -230,7 +231,11 @@ impl ExprBinder<'_, '_> {
         let input = without_relabelling(self.expr(input)?);
         let array = self.expr(array)?;
         let array = if array.ty() == SqlType::Unknown {
-            let element = if input.ty() == SqlType::Unknown { SqlType::Text } else { input.ty().base() };
+            let element = match input.ty() {
+                SqlType::Unknown => SqlType::Text,
+                VECTOR if op == "@@" => QUERY,
+                ty => ty.base(),
+            };
             let ty = element.array().ok_or_else(|| Error::unsupported("ANY of an array of arrays").at(at))?;
             let is_of_oids = input.ty() == SqlType::Reg(Reg::Oid);
             let parameter = self.binder.shared.parameters.untyped(&array).filter(|_| is_of_oids);

@@ -42,7 +42,9 @@ impl Binder<'_> {
             }
             _ if self.shared.parameters.is_read_as(&expr, ty) => expr,
             from if from.base() == SqlType::Text && context == CastContext::Explicit => expr,
-            SqlType::Char(_) if context == CastContext::Explicit => {
+            SqlType::Char(_) | SqlType::TextBacked(orrery_types::text_backed::TextBacked::Citext)
+                if context == CastContext::Explicit =>
+            {
                 self.coerce(expr, SqlType::Text, context, at)?
             }
             from => {

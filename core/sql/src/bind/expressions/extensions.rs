@@ -31,7 +31,8 @@ impl Binder<'_> {
     pub(super) fn extension_call(&mut self, name: &str, args: &[Located], at: u32) -> Result<Option<Expr>> {
         match (name, args) {
             ("populate_record" | "#=", [row, (pairs, _)])
-                if self.catalog.extensions.contains_key("hstore") =>
+                if matches!(row.0.ty(), SqlType::Record(_))
+                    && self.catalog.extensions.contains_key("hstore") =>
             {
                 let pairs = self.coerce(pairs.clone(), HSTORE, CastContext::Implicit, at)?;
                 let object = self.coerce(pairs, SqlType::Json, CastContext::Explicit, at)?;
@@ -50,6 +51,10 @@ impl Binder<'_> {
     /// Pattern matching on `citext` ignores case.
     fn citext_call(&mut self, name: &str, mut args: Vec<Located>, at: u32) -> Result<Option<Expr>> {
         let flags_place = match name {
+            "~<~" | "~<=~" | "~>~" | "~>=~" if args[1].0.ty().base() == SqlType::Text => {
+                args[0].0 = self.coerce_argument(args[0].0.clone(), SqlType::Text, at)?;
+                return self.operator(name, args, at).map(Some);
+            }
             "~~" | "!~~" | "~~*" | "!~~*" | "~<~" | "~<=~" | "~>~" | "~>=~" => {
                 let folded = args
                     .into_iter()

@@ -5,6 +5,7 @@ use crate::bind::expressions::coerce::{Category, category, is_implicit, is_prefe
 use crate::bind::expressions::plain_calls::cast_function;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_expr::functions::extensions::citext::CITEXT;
 use orrery_expr::functions::extensions::hstore::HSTORE;
 use orrery_expr::functions::text_search::{QUERY, VECTOR};
 use orrery_expr::functions::{self, Aggregate, CastContext, ResultType, Scalar};
@@ -289,7 +290,10 @@ impl Binder<'_> {
 
     /// The operands of `||`: beside a text, anything else becomes text (PostgreSQL's `text || anynonarray`).
     fn concatenated(&mut self, mut args: Vec<(Expr, u32)>) -> Result<Vec<(Expr, u32)>> {
-        let types: Vec<SqlType> = args.iter().map(|(expr, _)| expr.ty().base()).collect();
+        let types: Vec<SqlType> = args
+            .iter()
+            .map(|(expr, _)| if expr.ty() == CITEXT { SqlType::Text } else { expr.ty().base() })
+            .collect();
         let other = match types.as_slice() {
             [SqlType::Text | SqlType::Unknown, SqlType::Text | SqlType::Unknown] => return Ok(args),
             [SqlType::Unknown, SqlType::Bytea | SqlType::Jsonb | VECTOR | QUERY | HSTORE]
