@@ -1,8 +1,8 @@
 //! Fills a new secondary index from its table's rows.
 
-use super::entries::put_entry;
 use super::{ExecContext, scan};
 use crate::VirtualColumns;
+use crate::methods::{IndexAccess, exclusion, method_of};
 use orrery_base::kv::{Flow, Isolation, KeyRange, Lookup, ReadMode, RowRef, RowSink};
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_types::catalog::{Index, Table};
@@ -43,12 +43,14 @@ pub async fn build_index(
     index: &Index,
     computed: &VirtualColumns,
 ) -> Result<()> {
+    method_of(index).validate(table, index)?;
     let (layout, rows) = (encode::layout(table), encode::OldRows::of(table));
     if context.txn.isolation() != Isolation::ReadCommitted {
         refuse_newer_rows(cx, context, table).await?;
     }
     let mut scan = context.txn.scan(table.tree, KeyRange::all(), ReadMode::Current, false)?;
-    let mut entry = Vec::new();
+    let (at, method) = (IndexAccess { cx, txn: &*context.txn, table, index }, method_of(index));
+    let mut loader = method.loader(context.work_memory_bytes);
     let mut more = true;
     while more {
         let mut run = CopiedRows::default();
@@ -58,29 +60,46 @@ pub async fn build_index(
         computed.fill(&mut decoded, &context.governor)?;
         for ((key, value), row) in run.0.into_iter().zip(decoded) {
             cx.charge(value.len() + 128).await?;
-            if encode::index_key(table, index, &row, &key, &mut entry)? {
-                let taken =
-                    scan::get(cx, context, index.tree, &entry, ReadMode::Current, &mut |_| {}).await?;
-                if matches!(taken, Lookup::Found { .. }) {
-                    return Err(duplicated(table, index, &row, context.format));
-                }
-            } else if index.unique
-                && index.timing.0
-                && !index.columns.iter().any(|it| row[it.ordinal].is_null())
-            {
-                // The entries of a deferrable constraint end in the row's key.
-                let own = KeyRange::prefix(&entry[..entry.len() - key.len()]);
-                let mut scan = context.txn.scan(index.tree, own, ReadMode::Current, false)?;
-                let mut found = CopiedRows::default();
-                while found.0.is_empty() && scan.next_batch(cx, &mut found).await? {}
-                if !found.0.is_empty() {
-                    return Err(duplicated(table, index, &row, context.format));
-                }
+            match &mut loader {
+                Some(loader) => loader.add(at, &row, &key).await?,
+                None => add_row(at, context, &row, &key).await?,
             }
-            put_entry(&*context.txn, index.tree, &entry, &key)?;
         }
     }
-    Ok(())
+    match &mut loader {
+        Some(loader) => loader.flush(at).await,
+        None => Ok(()),
+    }
+}
+
+/// Errors: 23505, 23P01.
+async fn add_row(at: IndexAccess<'_>, context: &ExecContext, row: &[Datum], key: &[u8]) -> Result<()> {
+    let (IndexAccess { cx, table, index, .. }, entry) = (at, at.entry(row, key)?);
+    let is_taken = if entry.is_unique {
+        matches!(
+            scan::get(cx, context, index.tree, &entry.bytes, ReadMode::Current, &mut |_| {}).await?,
+            Lookup::Found { .. }
+        )
+    } else {
+        // The entries of a deferrable constraint end in the row's key.
+        index.unique
+            && index.timing.0
+            && !index.columns.iter().any(|it| row[it.ordinal].is_null())
+            && at
+                .first(KeyRange::prefix(&entry.bytes[..entry.bytes.len() - key.len()]), false)
+                .await?
+                .is_some()
+    };
+    if is_taken {
+        return Err(duplicated(table, index, row, context.format));
+    }
+    if index.kind.is_exclusion()
+        && let Some((error, _)) =
+            exclusion::conflict(at, &exclusion::values_of(index, row), exclusion::Checked::Built).await?
+    {
+        return Err(error);
+    }
+    at.replace(&[], &entry.bytes, key)
 }
 
 /// Errors: 40001 when a row changed since the snapshot of a transaction that keeps one: an index of the newest rows would

@@ -29,7 +29,7 @@ fn stored_key(key: &[u8]) -> Cow<'_, [u8]> {
 }
 
 /// The key and the value of an entry in the store.
-pub fn stored_entry<'a>(key: &'a [u8], row_key: &'a [u8]) -> (Cow<'a, [u8]>, Cow<'a, [u8]>) {
+pub(crate) fn stored_entry<'a>(key: &'a [u8], row_key: &'a [u8]) -> (Cow<'a, [u8]>, Cow<'a, [u8]>) {
     if key.len() <= KEY_BYTES_MAX {
         return (key.into(), row_key.into());
     }
@@ -37,12 +37,12 @@ pub fn stored_entry<'a>(key: &'a [u8], row_key: &'a [u8]) -> (Cow<'a, [u8]>, Cow
     (stored_key(key), [&[LONG][..], &length, row_key, &key[PREFIX_BYTES..]].concat().into())
 }
 
-pub fn put_entry(txn: &dyn Transaction, tree: TreeId, key: &[u8], row_key: &[u8]) -> Result<()> {
+pub(crate) fn put_entry(txn: &dyn Transaction, tree: TreeId, key: &[u8], row_key: &[u8]) -> Result<()> {
     let (key, value) = stored_entry(key, row_key);
     if key.is_empty() { Ok(()) } else { txn.put(tree, &key, &value) }
 }
 
-pub fn delete_entry(txn: &dyn Transaction, tree: TreeId, key: &[u8]) -> Result<()> {
+pub(crate) fn delete_entry(txn: &dyn Transaction, tree: TreeId, key: &[u8]) -> Result<()> {
     if key.is_empty() { Ok(()) } else { txn.delete(tree, &stored_key(key)) }
 }
 

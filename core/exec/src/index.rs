@@ -40,13 +40,13 @@ impl Fetcher {
 
 /// Byte strings one after the other.
 #[derive(Default)]
-struct Arena {
+pub(crate) struct Arena {
     bytes: Vec<u8>,
     ends: Vec<usize>,
 }
 
 impl Arena {
-    fn push(&mut self, bytes: &[u8]) {
+    pub(crate) fn push(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
         self.ends.push(self.bytes.len());
     }
@@ -61,7 +61,7 @@ impl Arena {
         self.ends.clear();
     }
 
-    fn get(&self, index: usize) -> &[u8] {
+    pub(crate) fn get(&self, index: usize) -> &[u8] {
         let start = if index == 0 { 0 } else { self.ends[index - 1] };
         &self.bytes[start..self.ends[index]]
     }
@@ -75,7 +75,7 @@ impl Arena {
         self.len() >= count || self.bytes.len() >= BATCH_BYTES
     }
 
-    fn all(&self) -> Vec<&[u8]> {
+    pub(crate) fn all(&self) -> Vec<&[u8]> {
         (0..self.len()).map(|index| self.get(index)).collect()
     }
 }
@@ -151,17 +151,17 @@ pub(crate) fn prefetch_keys<'k>(
 
 /// Primary keys that an index gave, and how many of their rows were fetched.
 #[derive(Default)]
-struct RowKeys {
-    keys: Arena,
+pub(crate) struct RowKeys {
+    pub(crate) keys: Arena,
     fetched_count: usize,
 }
 
 impl RowKeys {
-    fn are_fetched(&self) -> bool {
+    pub(crate) fn are_fetched(&self) -> bool {
         self.fetched_count == self.keys.len()
     }
 
-    fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.keys.clear();
         self.fetched_count = 0;
     }
@@ -169,7 +169,7 @@ impl RowKeys {
 
 /// Fetches the next rows in order, until `rows` has a batch's worth of bytes or `count_max` were added. Returns the numbers of their
 /// keys. Errors: XX002 when an entry has no row.
-async fn fetch(
+pub(crate) async fn fetch(
     cx: &Cx,
     (context, table): (&ExecContext, &Table),
     RowKeys { keys, fetched_count }: &mut RowKeys,
@@ -748,7 +748,7 @@ fn candidates(outer: &Batch, owners: &UInt32Array, inner: &Batch, condition: &Ex
 }
 
 /// The rows of a batch that a mask selects.
-fn filter_batch(batch: Batch, mask: &BooleanArray) -> Result<Batch> {
+pub(crate) fn filter_batch(batch: Batch, mask: &BooleanArray) -> Result<Batch> {
     let row_count = mask.true_count();
     if row_count == batch.row_count {
         return Ok(batch);

@@ -131,7 +131,7 @@ async fn keeps_keys(cx: &Cx, spec: &Spec, target: &Target<'_>, newest: &[u8], ke
         return Ok(true);
     }
     let keys = |bytes: &[u8]| -> Result<_> {
-        let mut entries = encode::index_entries(table, &target.decode(bytes)?, key)?;
+        let mut entries = encode::unique_entries(table, &target.decode(bytes)?, key)?;
         entries.retain(|(tree, ..)| table.indexes.iter().any(|it| it.tree == *tree && is_key(it)));
         Ok(entries)
     };
@@ -150,7 +150,7 @@ async fn lock_keys(cx: &Cx, spec: &Spec, target: &Target<'_>, bytes: &[u8], key:
         return Ok(true);
     }
     let txn = &target.context.txn;
-    for (tree, entry, _) in encode::index_entries(table, &target.decode(bytes)?, key)? {
+    for (tree, entry, _) in encode::unique_entries(table, &target.decode(bytes)?, key)? {
         let is_key = table.indexes.iter().any(|index| index.tree == tree && is_key(index));
         if is_key && !txn.try_lock(tree, &entry, *lock)? && !txn.lock(cx, tree, &entry, *lock, *wait).await? {
             return Ok(false);

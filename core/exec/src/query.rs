@@ -6,6 +6,7 @@
 use super::catalog_scan::CatalogScan;
 use super::correlated::Correlated;
 use super::memory::{Memory, Reservation};
+use super::methods::SearchScan;
 use super::metrics::Counters;
 use super::probe::Matcher;
 use super::runtime_filters::RuntimeFilters;
@@ -368,6 +369,15 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
             filter.clone(),
             *reverse,
         )),
+        Op::IndexScan { table, index, columns, bounds, filter, .. } if !bounds.searches.is_empty() => {
+            Box::new(SearchScan::new(
+                place,
+                (table.clone(), *index),
+                columns.clone(),
+                bounds.searches.clone(),
+                filter.clone(),
+            ))
+        }
         Op::IndexScan { table, index: number, columns, bounds, filter, reverse, covering } => {
             let rows = index::Fetcher::new(table.clone(), columns.clone());
             let (bounds, filter) = (bounds.clone(), filter.clone());

@@ -2,6 +2,7 @@
 
 pub mod eval;
 pub mod functions;
+pub mod gin;
 pub use orrery_text::trigram;
 pub mod key_columns;
 mod walk;

@@ -9,6 +9,7 @@ use super::lexer::Kind;
 use super::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::Action;
+use orrery_types::catalog::IndexKind;
 use orrery_types::catalog::declared::{DeclaredTable, StorageOptions};
 use orrery_types::keywords;
 
@@ -190,7 +191,7 @@ impl Parser<'_> {
             table.constraints.push(self.constraint_end(name, kind, at)?);
             return Ok(());
         }
-        self.refuse_word("exclude", "EXCLUDE")?;
+
         if name.is_none() && self.accept("like")? {
             let like = self.like(table.columns.len())?;
             table.likes.push(like);
@@ -237,6 +238,9 @@ impl Parser<'_> {
     }
 
     fn table_constraint(&mut self) -> Result<Option<ConstraintKind>> {
+        if let Some(index) = self.exclusion()? {
+            return Ok(Some(ConstraintKind::Exclude(Box::new(index))));
+        }
         if self.accept_all(&["primary", "key"])? {
             if let Some(index) = self.using_index()? {
                 return Ok(Some(ConstraintKind::UsingIndex(index, true)));
@@ -308,7 +312,10 @@ impl Parser<'_> {
         }
         let may_wait = matches!(
             kind,
-            ConstraintKind::ForeignKey(_) | ConstraintKind::Unique(_) | ConstraintKind::UsingIndex(_, false)
+            ConstraintKind::ForeignKey(_)
+                | ConstraintKind::Unique(_)
+                | ConstraintKind::UsingIndex(_, false)
+                | ConstraintKind::Exclude(_)
         );
         let (deferrable, not_valid) = self.timing(may_wait)?;
         Ok(Constraint { name, kind, deferrable, not_valid, no_inherit, options, at })
@@ -559,27 +566,15 @@ impl Parser<'_> {
         }
         self.expect("on")?;
         let (table, only) = self.table_with_only()?;
-        let mut create = CreateIndex {
-            name,
-            concurrently,
-            if_not_exists,
-            table,
-            only,
-            columns: Vec::new(),
-            unique,
-            nulls_equal: false,
-            include: Vec::new(),
-            predicate: None,
-            hash: false,
-            options: StorageOptions::default(),
-            placeholder: None,
-        };
+        let mut create =
+            CreateIndex { name, concurrently, if_not_exists, only, unique, ..CreateIndex::on(table) };
         if self.accept("using")? {
             let method = self.name()?.text;
             match method.as_str() {
                 "btree" => {}
-                "hash" => create.hash = true,
-                "gin" | "gist" | "spgist" | "brin" => {
+                "hash" => create.kind = IndexKind::Hash,
+                "gin" => create.kind = IndexKind::Gin,
+                "gist" | "spgist" | "brin" => {
                     create.placeholder = Some(self.placeholder_index(method, unique)?);
                     return Ok(create);
                 }
@@ -592,14 +587,11 @@ impl Parser<'_> {
         self.expect_punct(b'(')?;
         create.columns = self.list(|parser| parser.index_column())?;
         self.expect_punct(b')')?;
-        if create.hash && (unique || create.columns.len() > 1) {
-            let what = if unique { "unique" } else { "multicolumn" };
-            let message = format!("access method \"hash\" does not support {what} indexes");
-            return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
-        }
+
         if self.accept("include")? {
             create.include = self.name_list()?;
         }
+        super::index_methods::check_features(&create)?;
         create.nulls_equal = self.unique_nulls()?;
         self.storage(&mut create.options)?;
         if self.accept("where")? {
@@ -625,12 +617,15 @@ impl Parser<'_> {
         Ok(IndexKey::Column(self.name()?))
     }
 
-    fn index_column(&mut self) -> Result<IndexItem> {
+    pub(super) fn index_column(&mut self) -> Result<IndexItem> {
         let key = self.index_key()?;
         let mut collation = None;
         self.accept_collation(&mut collation)?;
         let is_class = self.peek()?.kind == Kind::Word
-            && !(self.is_word("asc")? || self.is_word("desc")? || self.is_word("nulls")?);
+            && !(self.is_word("asc")?
+                || self.is_word("desc")?
+                || self.is_word("nulls")?
+                || self.is_word("with")?);
         let class = if is_class { Some(self.table_name()?.own()) } else { None };
         let descending = self.accept("desc")?;
         if !descending {
@@ -643,7 +638,7 @@ impl Parser<'_> {
                 self.expect("last")?;
             }
         }
-        if !self.is_punct(b',')? && !self.is_punct(b')')? {
+        if !self.is_punct(b',')? && !self.is_punct(b')')? && !self.is_word("with")? {
             return self.refuse("operator class options");
         }
         Ok(IndexItem { key, descending, nulls_first, class, collation })

@@ -21,6 +21,7 @@ mod expr;
 mod extensions;
 mod functions;
 mod generic;
+mod index_methods;
 mod insert;
 mod lexer;
 mod literal;

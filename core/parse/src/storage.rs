@@ -9,7 +9,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::declared::{COLLATIONS, DeclaredColumn, OptionChanges, StorageOptions};
 
 /// Numbers, with the least and the greatest that they may be.
-const NUMBERS: [(&str, i64, i64); 19] = [
+const NUMBERS: [(&str, i64, i64); 20] = [
     ("autovacuum_analyze_threshold", 0, i32::MAX as i64),
     ("autovacuum_freeze_max_age", 100_000, 2_000_000_000),
     ("autovacuum_freeze_min_age", 0, 1_000_000_000),
@@ -21,6 +21,7 @@ const NUMBERS: [(&str, i64, i64); 19] = [
     ("autovacuum_vacuum_insert_threshold", -1, i32::MAX as i64),
     ("autovacuum_vacuum_threshold", 0, i32::MAX as i64),
     ("fillfactor", 10, 100),
+    ("gin_pending_list_limit", 64, i32::MAX as i64),
     ("log_autovacuum_min_duration", -1, i32::MAX as i64),
     ("parallel_workers", 0, 1024),
     ("toast_tuple_target", 128, 8160),
@@ -32,9 +33,10 @@ const NUMBERS: [(&str, i64, i64); 19] = [
 ];
 
 /// Those that are on or off (or `auto`).
-const SWITCHES: [&str; 6] = [
+const SWITCHES: [&str; 7] = [
     "autovacuum_enabled",
     "deduplicate_items",
+    "fastupdate",
     "oids",
     "user_catalog_table",
     "vacuum_index_cleanup",

@@ -83,7 +83,6 @@ fn refused_with_position() {
         ("select 12abc", "42601", 8),
         ("select * from t for delete", "42601", 21),
         ("create table t (a numeric(2000))", "22023", 27),
-        ("create table t (a int, exclude (a with =))", "0A000", 24),
         ("insert into t values (1) on conflict (a collate x) do nothing", "0A000", 41),
         ("select x'1f", "42601", 8),
         ("select 1::polygon", "0A000", 11),

@@ -16,6 +16,19 @@ pub struct KeyBounds<E = Expr> {
     pub pattern: Option<(PatternKind, E)>,
     /// The next column is not NULL, which any range implies.
     pub not_null: bool,
+    /// Of an index without an order, in place of all the above.
+    pub searches: Vec<IndexSearch>,
+}
+
+/// `key operator value`, which an index method answers.
+#[derive(Clone, Debug)]
+pub struct IndexSearch {
+    /// The key's place in the index.
+    pub place: usize,
+    pub operator: &'static str,
+    pub value: Expr,
+    /// The predicate over the table's columns by ordinal, for rows of which the index is not sure.
+    pub recheck: Expr,
 }
 
 /// The values that one key column, or several adjacent ones, may have.
@@ -50,13 +63,20 @@ pub enum PatternKind {
 
 impl<E> Default for KeyBounds<E> {
     fn default() -> Self {
-        KeyBounds { equal: Vec::new(), lower: None, upper: None, pattern: None, not_null: false }
+        KeyBounds {
+            equal: Vec::new(),
+            lower: None,
+            upper: None,
+            pattern: None,
+            not_null: false,
+            searches: Vec::new(),
+        }
     }
 }
 
 impl<E> KeyBounds<E> {
     pub fn is_unbounded(&self) -> bool {
-        self.equal.is_empty() && !self.has_range()
+        self.equal.is_empty() && self.searches.is_empty() && !self.has_range()
     }
 
     pub fn has_range(&self) -> bool {
@@ -88,7 +108,7 @@ impl<E> KeyBounds<E> {
         self.pattern.iter().for_each(|it| f(&it.1));
     }
 
-    /// The same bounds with converted expressions, unless a conversion fails.
+    /// The same bounds with converted expressions, unless a conversion fails or they are searches.
     pub fn try_map<T>(&self, f: &mut dyn FnMut(&E) -> Option<T>) -> Option<KeyBounds<T>> {
         let mut mapped = KeyBounds { not_null: self.not_null, ..KeyBounds::default() };
         for part in &self.equal {
@@ -111,7 +131,7 @@ impl<E> KeyBounds<E> {
         if let Some((kind, pattern)) = &self.pattern {
             mapped.pattern = Some((*kind, f(pattern)?));
         }
-        Some(mapped)
+        self.searches.is_empty().then_some(mapped)
     }
 }
 

@@ -98,7 +98,13 @@ pub async fn analyze(
 /// Columns that are together at the front of a key, two and more; each set ascending.
 fn key_fronts(table: &Table) -> Vec<Vec<usize>> {
     let mut keys = vec![table.primary_key.clone()];
-    keys.extend(table.indexes.iter().map(|it| it.columns.iter().map(|column| column.ordinal).collect()));
+    keys.extend(
+        table
+            .indexes
+            .iter()
+            .filter(|it| it.kind.is_ordered())
+            .map(|it| it.columns.iter().map(|column| column.ordinal).collect()),
+    );
     let fronts = keys.iter().flat_map(|key| (2..=key.len()).map(|count| key[..count].to_vec()));
     let mut fronts: Vec<Vec<usize>> = fronts.collect();
     fronts.iter_mut().for_each(|front| front.sort());

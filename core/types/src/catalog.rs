@@ -10,6 +10,7 @@ mod definition;
 mod dependencies;
 mod format;
 mod functions;
+mod index_kind;
 mod inheritance;
 mod lookups;
 mod memo;
@@ -27,6 +28,7 @@ pub use format::CatalogFormat;
 pub use functions::{
     Function, FunctionParameter, PSEUDO_TYPES, ParameterMode, Pseudo, ValueType, Volatility,
 };
+pub use index_kind::IndexKind;
 pub use inheritance::{Bound, Edge, Inheritance, PartitionKey, Partitioning, Strategy, range_key};
 use orrery_base::{Error, SqlState, TreeId};
 pub use statistics::{ColumnGroup, ColumnStatistics, LiveRows, TableStatistics};
@@ -122,7 +124,7 @@ pub fn is_temporary(name: &str) -> bool {
 }
 
 /// A table.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Table {
     /// Its id: the id of its main tree when it was made. Locks are taken on it.
     pub id: TreeId,
@@ -157,7 +159,7 @@ pub struct Table {
     pub declared: declared::DeclaredTable,
 }
 
-/// An index that is only there to be fast, of a method that is not built (`gin`, `gist`, …): no entries, only what it was said to be.
+/// An index that is only there to be fast, of a method that is not built (`gist`, `brin`, …; `gin` in older files): no entries, only what it was said to be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlaceholderIndex {
     /// Its number: no tree has it.
@@ -462,8 +464,7 @@ pub struct Index {
     pub include: Vec<usize>,
     /// How its entries were made.
     pub entries: Entries,
-    /// USING hash. Kept for what it says.
-    pub hash: bool,
+    pub kind: IndexKind,
     /// Rows that do not pass the predicate have no entry. So is every partial index that is not unique, unless it is of a file from before
     /// format version 2.
     pub is_sparse: bool,
@@ -496,6 +497,7 @@ impl Index {
     pub fn is_automatic(&self) -> bool {
         let digits = self.name.rsplit_once(Index::AUTOMATIC_MARK).map(|it| it.1);
         !self.unique
+            && self.kind.is_ordered()
             && digits.is_some_and(|it| it.len() == 4 && it.bytes().all(|byte| byte.is_ascii_hexdigit()))
     }
 

@@ -254,9 +254,9 @@ pub fn index_key(
     })
 }
 
-/// A row's entry in each index: tree, key (empty: it has none), and whether the key alone must be unique. The value of each is
+/// A row's entry in each unique index: tree, key (empty: it has none), and whether the key alone must be unique. The value of each is
 /// `primary_key`.
-pub fn index_entries(
+pub fn unique_entries(
     table: &Table,
     row: &[Datum],
     primary_key: &[u8],
@@ -266,7 +266,7 @@ pub fn index_entries(
         let is_unique = index_key(table, index, row, primary_key, &mut key)?;
         Ok((index.tree, key, is_unique))
     };
-    table.indexes.iter().map(entry).collect()
+    table.indexes.iter().filter(|it| it.unique).map(entry).collect()
 }
 
 /// The key bytes of a row with a declared primary key.

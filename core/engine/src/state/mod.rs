@@ -12,6 +12,7 @@ pub(crate) mod cursors;
 pub(crate) mod custom_plans;
 pub(crate) mod database;
 pub(crate) mod described;
+pub(crate) mod gin_upkeep;
 pub(crate) mod identity;
 pub(crate) mod limits;
 pub(crate) mod mailbox;

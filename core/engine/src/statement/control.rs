@@ -519,6 +519,18 @@ async fn vacuum(
         let message = "VACUUM cannot run inside a transaction block";
         return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, message));
     }
+    for table in tables {
+        for place in table.searchable_indexes() {
+            Box::pin(crate::state::gin_upkeep::merge(
+                &running.session.db,
+                running.cx,
+                table,
+                &table.indexes[place],
+                1,
+            ))
+            .await?;
+        }
+    }
     // The file belongs to all tables, so it takes the database's owner.
     if full && ready.catalog.access.owns(ready.catalog.viewer.current, DATABASE) {
         shrink_file(running).await?;

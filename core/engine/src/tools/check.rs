@@ -2,13 +2,15 @@
 //! index has exactly one correct entry per row.
 //!
 //! For an index, each row's entry is looked up and compared, and then the entries are counted. If every row
-//! has its entry and the counts are equal, there is no extra entry. The check reads one snapshot and changes
+//! has its entry and the counts are equal, there is no extra entry. GIN compares a checksum of all postings instead.
+//! The check reads one snapshot and changes
 //! nothing. The page walk reports unreadable pages; here they end the check of that table.
 
 use crate::session::database::Database;
 use orrery_base::kv::{self, Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
+use orrery_exec::methods::{IndexAccess, Tally, method_of};
 use orrery_exec::repeated;
 use orrery_sql::ddl::load_catalog;
 use orrery_store::{CheckFinding, CheckSummary, Store, TxnOptions};
@@ -37,6 +39,7 @@ pub(crate) async fn tables(
         Err(error) => return damage(error, "the catalog", report),
     };
     if lists_stale_indexes {
+        report.extend(catalog.tables.values().flat_map(|table| invalid_definitions(&catalog, table)));
         report.extend(
             catalog.tables.values().flat_map(|table| table.indexes.iter().filter_map(|it| stale(table, it))),
         );
@@ -62,6 +65,19 @@ fn stale(table: &Table, index: &Index) -> Option<CheckFinding> {
     Some(CheckFinding { place: place(table, index), message })
 }
 
+/// The GIN definitions of an earlier release that cannot be built.
+fn invalid_definitions(catalog: &Catalog, table: &Table) -> impl Iterator<Item = CheckFinding> {
+    table.placeholder_indexes.iter().filter_map(|index| {
+        let error = orrery_sql::system::unbuilt_gin(catalog, table, &index.text)?.err()?;
+        let message = format!(
+            "it cannot be built: {}. Run DROP INDEX {}.",
+            error.message(),
+            catalog.shown_name(&index.name)
+        );
+        Some(CheckFinding { place: format!("index {} of table {}", index.name, table.name), message })
+    })
+}
+
 async fn all(
     cx: &Cx,
     txn: &dyn Transaction,
@@ -69,18 +85,24 @@ async fn all(
     report: &mut Vec<CheckFinding>,
 ) -> Result<()> {
     for table in catalog.tables.values() {
-        let due_counts = vec![0; table.indexes.len()];
+        let due = vec![Tally::default(); table.indexes.len()];
         let computed = orrery_sql::ddl::virtual_columns(catalog, table)?;
-        let mut look = TableCheck { cx, computed, txn, table, due_counts, wrong_count: 0, report };
+        let mut look = TableCheck { cx, computed, txn, table, due, wrong_count: 0, report };
         if let Err(error) = look.rows().await {
             damage(error, &format!("table {}", table.name), look.report)?;
             continue;
         }
-        for (index, row_count) in table.indexes.iter().zip(look.due_counts) {
-            match count(cx, txn, index.tree).await {
-                Ok(entries) if entries != row_count => report.push(CheckFinding {
+        for (index, due) in table.indexes.iter().zip(look.due) {
+            match method_of(index).tally(IndexAccess { cx, txn, table, index }).await {
+                Ok(found) if found != due => report.push(CheckFinding {
                     place: place(table, index),
-                    message: format!("it has {entries} entries, and the table {row_count} rows"),
+                    message: match index.kind.is_ordered() {
+                        true => format!("it has {} entries, and the table {} rows", found.count, due.count),
+                        false => format!(
+                            "its {} entries differ from the {} that the rows need",
+                            found.count, due.count
+                        ),
+                    },
                 }),
                 Ok(_) => {}
                 Err(error) => damage(error, &place(table, index), report)?,
@@ -101,26 +123,6 @@ fn damage(error: Error, place: &str, report: &mut Vec<CheckFinding>) -> Result<(
 
 pub(crate) fn place(table: &Table, index: &Index) -> String {
     format!("index {} of table {}", index.name, table.name)
-}
-
-async fn count(cx: &Cx, txn: &dyn Transaction, tree: TreeId) -> Result<u64> {
-    let mut counter = Counter(0);
-    let mut scan = txn.scan(tree, KeyRange::all(), ReadMode::Snapshot, false)?;
-    while scan.next_batch(cx, &mut counter).await? {}
-    Ok(counter.0)
-}
-
-struct Counter(u64);
-
-impl RowSink for Counter {
-    fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
-        self.0 += rows.len() as u64;
-        Ok(Flow::More)
-    }
-
-    fn wants_keys(&self) -> bool {
-        false
-    }
 }
 
 /// Rows with their keys, copied: a lookup may not run inside a scan's call.
@@ -144,8 +146,8 @@ struct TableCheck<'a> {
     txn: &'a dyn Transaction,
     table: &'a Table,
     computed: orrery_exec::VirtualColumns,
-    /// For each index, the rows that should have an entry in it.
-    due_counts: Vec<u64>,
+    /// For each index, what it should hold.
+    due: Vec<Tally>,
     wrong_count: u64,
     report: &'a mut Vec<CheckFinding>,
 }
@@ -158,7 +160,6 @@ impl TableCheck<'_> {
             let mut batch = Batch::default();
             let is_more = scan.next_batch(self.cx, &mut batch).await?;
             for (key, value) in &batch.0 {
-                self.due_counts.iter_mut().for_each(|count| *count += 1);
                 self.row(&layout, &old, key, value).await?;
             }
             if !is_more {
@@ -177,6 +178,7 @@ impl TableCheck<'_> {
         let row = match old.decode(layout, value).and_then(|row| self.computed.complete(row)) {
             Ok(row) => row,
             Err(error) => {
+                self.due.iter_mut().for_each(|it| it.count += 1);
                 let place = here();
                 self.wrong(place, error.message().to_owned());
                 return Ok(());
@@ -190,16 +192,17 @@ impl TableCheck<'_> {
                 self.wrong(place, format!("its primary key is {}", hex(&expected)));
             }
         }
-        let entries = self.table.indexes.iter().zip(encode::index_entries(self.table, &row, key)?);
-        for (position, (index, (tree, entry, _))) in entries.enumerate() {
-            if entry.is_empty() {
-                self.due_counts[position] -= 1;
+        for (place_in_table, index) in self.table.indexes.iter().enumerate() {
+            let method = method_of(index);
+            let entry = Some(method.entry(self.table, index, &row, key)?.bytes).filter(|it| !it.is_empty());
+            let Some((entry, value)) =
+                entry.and_then(|it| method.expect(&it, key, &mut self.due[place_in_table]))
+            else {
                 continue;
-            }
-            let (entry, value) = orrery_exec::stored_entry(&entry, key);
-            let problem = match self.value_of(tree, &entry).await? {
+            };
+            let problem = match self.value_of(index.tree, &entry).await? {
                 None => format!("no entry for row {}", hex(key)),
-                Some(found) if found != *value => {
+                Some(found) if found != value => {
                     format!("the entry of row {} leads to {}", hex(key), hex(&found))
                 }
                 Some(_) => continue,

@@ -8,6 +8,8 @@
 //! An index whose expression may have meant another function is rebuilt in the same way. If the expression now
 //! fails for a row, the index stays unread, and `orrery check` reports it.
 //!
+//! GIN indexes that an earlier release only declared are built.
+//!
 //! A full disk does not prevent opening: reads avoid such indexes, writes that would change them are refused,
 //! and the next open tries again.
 
@@ -16,18 +18,34 @@ use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::state::transaction;
 use crate::statement::bind;
 use crate::statement::run::Running;
-use orrery_base::{Cx, Result, SqlState};
+use orrery_base::{Cx, Result};
 use orrery_sql::ddl::Ddl;
-use orrery_types::catalog::Entries;
+use orrery_types::catalog::{Commented, CommentedPart, Entries, PlaceholderIndex};
 use std::sync::Arc;
 
 /// Rebuilds the indexes whose entries may be wrong, unless the disk is full. Errors: the store's.
 pub(crate) async fn indexes(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
-    match rebuild(db, cx).await {
-        Err(error) if error.code() == SqlState::DISK_FULL => Ok(()),
-        // Data exceptions, violated constraints and errors of binding come from an index's expression.
+    tolerated(rebuild(db, cx).await)?;
+    let catalog = crate::state::catalog_cache::newest(db, cx).await?;
+    let mut tables: Vec<_> =
+        catalog.tables.values().filter(|it| !it.placeholder_indexes.is_empty()).collect();
+    // Partitions come first, so that their parents adopt their indexes.
+    tables.sort_by_key(|it| catalog.descendants(it).len());
+    for table in tables {
+        for index in &table.placeholder_indexes {
+            tolerated(build_gin(db, cx, &table.name, index).await)?;
+        }
+    }
+    Ok(())
+}
+
+fn tolerated(outcome: Result<()>) -> Result<()> {
+    match outcome {
+        // Data exceptions, violated constraints and errors of binding come from an index's expression. The rest are limits.
         Err(error)
-            if ["22", "23", "42", "0A"].iter().any(|class| error.code().as_str().starts_with(class)) =>
+            if ["22", "23", "42", "0A", "53", "54"]
+                .iter()
+                .any(|class| error.code().as_str().starts_with(class)) =>
         {
             Ok(())
         }
@@ -58,4 +76,35 @@ async fn rebuild(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
     running.change_schema(&rebuild, &catalog).await?;
     transaction::commit(db, cx, &scope.txn, &scope.own).await?;
     Ok(())
+}
+
+/// Replaces a placeholder by an index, if it is of GIN.
+async fn build_gin(db: &Arc<DatabaseState>, cx: &Cx, table: &str, index: &PlaceholderIndex) -> Result<()> {
+    let session = SessionHandle::new(db.clone(), INTERNAL_SESSION_ID);
+    let (mut state, mut scope, catalog) = bind::read_catalog(&session, cx).await?;
+    let bound =
+        catalog.table(table).and_then(|it| orrery_sql::system::unbuilt_gin(&catalog, it, &index.text));
+    let Some(Ok(mut indexes)) = bound else { return Ok(()) };
+    indexes[0].1.name.clone_from(&index.name);
+    let table = indexes[0].0.clone();
+    let commented = Commented { object: table.id.0, part: CommentedPart::Index(index.name.clone()) };
+    let comment = catalog.comments.get(&commented).cloned();
+    let mut running = Running {
+        session: &session,
+        cx,
+        state: &mut state,
+        scope: &mut scope,
+        deadline: None,
+        is_implicit: true,
+    };
+    for ddl in [
+        Ddl::DropIndex(vec![(table, index.name.clone())]),
+        Ddl::CreateIndex(indexes),
+        Ddl::Comment(commented, comment),
+    ] {
+        running.scope.txn.begin_statement()?;
+        let catalog = bind::catalog(db, cx, running.scope).await?;
+        running.change_schema(&ddl, &catalog).await?;
+    }
+    transaction::commit(db, cx, &scope.txn, &scope.own).await.map(drop)
 }

@@ -222,7 +222,7 @@ impl Repair<'_> {
                 self.made.undecoded_count += 1;
                 continue;
             };
-            let mut entries = encode::index_entries(self.table, &row, key)?;
+            let mut entries = encode::unique_entries(self.table, &row, key)?;
             entries.retain(|(_, entry, _)| !entry.is_empty());
             let mut is_duplicate = false;
             for (tree, entry, _) in entries.iter().filter(|it| it.2) {
@@ -235,8 +235,13 @@ impl Repair<'_> {
                 self.made.duplicate_count += 1;
                 continue;
             }
+            for index in &self.table.indexes {
+                let at =
+                    orrery_exec::methods::IndexAccess { cx: self.cx, txn: &**txn, table: self.table, index };
+                at.replace(&[], &at.entry(&row, key)?.bytes, key)?;
+                at.spill().await?;
+            }
             for (tree, entry, _) in entries {
-                orrery_exec::put_entry(&**txn, tree, &entry, key)?;
                 own.insert((tree, entry), ());
             }
             self.made.row_count += 1;

@@ -71,6 +71,7 @@ impl Tuner {
             let is_part = !table.inheritance.parents.is_empty() && !index.is_automatic();
             let used = uses.get(&index.tree.0).filter(|_| {
                 !index.unique
+                    && !index.is_constraint
                     && !serves_key
                     && !is_part
                     && !table.indexes.iter().any(|own| replaces(table, index, own))
@@ -142,6 +143,7 @@ pub(super) fn replaces(table: &Table, index: &Index, own: &Index) -> bool {
             && (a.ordinal == b.ordinal || expression(a).is_some() && expression(a) == expression(b))
     };
     own.is_automatic()
+        && index.kind.is_ordered()
         && !index.is_automatic()
         && index.predicate == own.predicate
         && index.key_column_count() >= own.key_column_count()

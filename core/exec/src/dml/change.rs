@@ -194,9 +194,10 @@ async fn replace_row(
         if let Some(conflict) = target.entry_conflict(cx, new, new_row, Some(key)).await? {
             return Err(conflict.error);
         }
-        target.delete_entries(cx, std::slice::from_ref(old)).await?;
-        target.vacate(old.tree, &old.key);
-        target.put_entries(std::slice::from_ref(new), key)?;
+        target.replace_entry(cx, old, &new.key, key).await?;
+        if old.is_unique {
+            target.vacate(old.tree, &old.key);
+        }
     }
     target.put_row(key, new_row, scratch)
 }
@@ -213,9 +214,9 @@ async fn move_row(
         return Err(Error::internal("a row with an empty key"));
     }
     let entries = target.stored_entries(row, key)?;
-    target.delete_entries(cx, &entries).await?;
+    target.delete_entries(cx, &entries, key).await?;
     target.delete_key(key)?;
     target.vacate(target.table.tree, key);
-    entries.iter().for_each(|entry| target.vacate(entry.tree, &entry.key));
+    entries.iter().filter(|it| it.is_unique).for_each(|entry| target.vacate(entry.tree, &entry.key));
     put_new_row(cx, target, new_key, new_row, false, None, scratch).await.map(drop)
 }

@@ -148,7 +148,7 @@ fn failing(row: &[Datum], table: &Table) -> String {
 }
 
 /// The columns of a key and their values: `(a, b)=(1, null)`.
-pub(super) fn shown_key<'r>(
+pub(crate) fn shown_key<'r>(
     table: &Table,
     ordinals: &[usize],
     values: impl IntoIterator<Item = &'r Datum>,

@@ -16,6 +16,7 @@ use super::deferred::Deferred;
 use super::target::{Newest, Target};
 use crate::ExecContext;
 use crate::entries::{EntryScan, may_have_long_keys};
+use crate::methods::{IndexAccess, exclusion};
 use orrery_base::kv::{Flow, KeyRange, Lookup, ReadMode, RowLock, RowRef, RowSink, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_expr::functions::cast::cast_datum;
@@ -404,6 +405,12 @@ pub(super) async fn must_be_one(
     values: &[Datum],
 ) -> Result<()> {
     let index = &table.indexes[place];
+    if index.kind.is_exclusion() {
+        let at = IndexAccess { cx, txn: &*context.txn, table, index };
+        return Box::pin(exclusion::conflict(at, values, exclusion::Checked::Deferred))
+            .await?
+            .map_or(Ok(()), |it| Err(it.0));
+    }
     let mut key = Vec::new();
     for (column, value) in index.columns.iter().zip(values) {
         encode::push_key(&mut key, value, table.columns[column.ordinal].ty, column.descending)?;
@@ -471,7 +478,7 @@ pub(crate) type KeyPath = (TreeId, Vec<(usize, bool)>);
 /// A tree of all rows whose keys begin with these columns.
 pub(crate) fn prefix_tree(table: &Table, columns: &[usize]) -> Option<KeyPath> {
     let primary: KeyPath = (table.tree, table.primary_key.iter().map(|&ordinal| (ordinal, false)).collect());
-    let indexes = table.readable_indexes().map(|it| &table.indexes[it]).filter(|it| it.predicate.is_none());
+    let indexes = table.ordered_indexes().map(|it| &table.indexes[it]).filter(|it| it.predicate.is_none());
     let indexes = indexes
         .map(|index| (index.tree, index.columns.iter().map(|it| (it.ordinal, it.descending)).collect()));
     let has_all =

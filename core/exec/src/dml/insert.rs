@@ -252,7 +252,7 @@ pub(super) async fn put_new_row(
         }
     }
     target.put_row(key, row, scratch)?;
-    target.put_entries(&entries, key)?;
+    target.put_entries(cx, &entries, key)?;
     Ok(None)
 }
 

@@ -25,6 +25,7 @@ mod unique;
 mod writer;
 
 pub(super) use change::update_lock;
+pub(super) use check::shown_key;
 pub(super) use foreign::{Event, KeyPath, key_tree, prefix_tree};
 pub(super) use target::{Newest, Target};
 

@@ -119,10 +119,10 @@ impl<'a> Target<'a> {
     /// Removes a locked row with its index entries.
     pub(super) async fn delete_row(&self, cx: &Cx, key: &[u8], row: &[Datum]) -> Result<()> {
         let entries = self.stored_entries(row, key)?;
-        self.delete_entries(cx, &entries).await?;
+        self.delete_entries(cx, &entries, key).await?;
         if self.context.parts.is_some() {
             self.vacate(self.table.tree, key);
-            entries.iter().for_each(|entry| self.vacate(entry.tree, &entry.key));
+            entries.iter().filter(|it| it.is_unique).for_each(|entry| self.vacate(entry.tree, &entry.key));
         }
         self.delete_key(key)
     }

@@ -2,19 +2,25 @@
 
 use super::check::duplicate;
 use super::target::{Newest, Target};
-use crate::entries::{delete_entry, put_entry};
+use crate::methods::exclusion::{self, Checked};
+use crate::methods::{IndexAccess, method_of};
 use orrery_base::kv::{ReadMode, RowLock};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId, injected_bug};
 use orrery_types::catalog::{Entries, Index, IndexColumn, Table};
 use orrery_types::datum::Datum;
-use orrery_types::encode;
+
 use orrery_types::names;
 
 /// An index entry of a row.
 pub(super) struct Entry {
     pub(super) tree: TreeId,
+    /// See [`crate::methods::Entry::bytes`].
     pub(super) key: Vec<u8>,
     pub(super) is_unique: bool,
+    /// The index's place in the table.
+    place: usize,
+    /// The row's key, if the method locks that in its tree.
+    locked_row: Option<Vec<u8>>,
 }
 
 /// A key that another row has.
@@ -32,8 +38,34 @@ impl Target<'_> {
 
     /// The index entries of a row whose generated columns are computed.
     pub(super) fn entries(&self, row: &[Datum], primary_key: &[u8]) -> Result<Vec<Entry>> {
-        let entries = encode::index_entries(self.table, row, primary_key)?;
-        Ok(entries.into_iter().map(|(tree, key, is_unique)| Entry { tree, key, is_unique }).collect())
+        let entry = |(place, index): (usize, &Index)| {
+            let method = method_of(index);
+            let entry = method.entry(self.table, index, row, primary_key)?;
+            let locked_row = (method.locks_rows() && !entry.bytes.is_empty()).then(|| primary_key.to_vec());
+            Ok(Entry { tree: index.tree, key: entry.bytes, is_unique: entry.is_unique, place, locked_row })
+        };
+        self.table.indexes.iter().enumerate().map(entry).collect()
+    }
+
+    fn index_of<'a>(&'a self, cx: &'a Cx, entry: &Entry) -> IndexAccess<'a> {
+        IndexAccess {
+            cx,
+            txn: &*self.context.txn,
+            table: self.table,
+            index: &self.table.indexes[entry.place],
+        }
+    }
+
+    async fn lock_entry(&self, cx: &Cx, entry: &Entry) -> Result<()> {
+        match &entry.locked_row {
+            Some(row_key) => {
+                // Such an entry may take many writes, or many locks.
+                self.context.spill_writes(cx, self.table).await?;
+                self.lock(cx, entry.tree, row_key, RowLock::Update).await
+            }
+            None if entry.is_unique => self.lock(cx, entry.tree, &entry.key, RowLock::Update).await,
+            None => Ok(()),
+        }
     }
 
     /// Locks the row's primary key and says whether another row has it (DML3, DML4).
@@ -58,7 +90,7 @@ impl Target<'_> {
         }
     }
 
-    /// Locks a unique entry's key and says whether a row other than `own` has it.
+    /// Locks a new entry, and says whether a row other than `own` conflicts with it.
     pub(super) async fn entry_conflict(
         &self,
         cx: &Cx,
@@ -66,6 +98,19 @@ impl Target<'_> {
         row: &[Datum],
         own: Option<&[u8]>,
     ) -> Result<Option<Conflict>> {
+        if let Some(row_key) = &entry.locked_row {
+            let (at, mut found) = (self.index_of(cx, entry), None);
+            if at.index.kind.is_exclusion() && !at.index.timing.0 {
+                found = Box::pin(exclusion::conflict(
+                    at,
+                    &exclusion::values_of(at.index, row),
+                    Checked::Row(row_key),
+                ))
+                .await?;
+            }
+            self.lock_entry(cx, entry).await?;
+            return Ok(found.map(|(error, is_invisible)| Conflict { error, is_invisible }));
+        }
         if !entry.is_unique {
             return self.refuse_repeated(entry, row).map(|()| None);
         }
@@ -74,8 +119,7 @@ impl Target<'_> {
         match self.newest(cx, entry.tree, &entry.key, mode(cx)).await? {
             Newest::Row(holder, is_invisible) if own != Some(holder.as_slice()) => {
                 self.context.txn.is_going_to_write(entry.tree, &entry.key)?;
-                let index = self.table.indexes.iter().find(|index| index.tree == entry.tree);
-                let index = index.ok_or_else(|| Error::internal("an entry of no index"))?;
+                let index = &self.table.indexes[entry.place];
                 let key = &index.columns[..index.key_column_count()];
                 let ordinals: Vec<_> = key.iter().map(|column| column.ordinal).collect();
                 let error = duplicate(self.table, &index.name, &ordinals, row);
@@ -117,24 +161,30 @@ impl Target<'_> {
             .with_hint(hint))
     }
 
-    /// Removes a row's index entries, locking the unique ones (DML3).
-    pub(super) async fn delete_entries(&self, cx: &Cx, entries: &[Entry]) -> Result<()> {
+    /// Locks and removes a row's index entries (DML3).
+    pub(super) async fn delete_entries(&self, cx: &Cx, entries: &[Entry], primary_key: &[u8]) -> Result<()> {
         for entry in entries {
-            if entry.is_unique {
-                self.lock(cx, entry.tree, &entry.key, RowLock::Update).await?;
-            }
-            if !injected_bug!(cx.hooks(), IgnoreIndexOnDelete) {
-                delete_entry(&*self.context.txn, entry.tree, &entry.key)?;
-            }
+            self.replace_entry(cx, entry, &[], primary_key).await?;
         }
         Ok(())
     }
 
+    /// Locks an entry, and replaces it by one whose conflicts were looked for.
+    pub(super) async fn replace_entry(
+        &self,
+        cx: &Cx,
+        old: &Entry,
+        new: &[u8],
+        primary_key: &[u8],
+    ) -> Result<()> {
+        self.lock_entry(cx, old).await?;
+        let removed = if injected_bug!(cx.hooks(), IgnoreIndexOnDelete) { &[] } else { &old.key[..] };
+        self.index_of(cx, old).replace(removed, new, primary_key)
+    }
+
     /// Adds index entries whose conflicts were looked for.
-    pub(super) fn put_entries(&self, entries: &[Entry], primary_key: &[u8]) -> Result<()> {
-        entries
-            .iter()
-            .try_for_each(|entry| put_entry(&*self.context.txn, entry.tree, &entry.key, primary_key))
+    pub(super) fn put_entries(&self, cx: &Cx, entries: &[Entry], primary_key: &[u8]) -> Result<()> {
+        entries.iter().try_for_each(|entry| self.index_of(cx, entry).replace(&[], &entry.key, primary_key))
     }
 }
 

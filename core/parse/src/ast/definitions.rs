@@ -198,7 +198,10 @@ pub struct Constraint {
 impl Constraint {
     /// Whether it makes an index.
     pub fn is_key(&self) -> bool {
-        matches!(self.kind, ConstraintKind::PrimaryKey(..) | ConstraintKind::Unique(_))
+        matches!(
+            self.kind,
+            ConstraintKind::PrimaryKey(..) | ConstraintKind::Unique(_) | ConstraintKind::Exclude(_)
+        )
     }
 }
 
@@ -338,6 +341,8 @@ pub struct References {
 /// Constraints.
 #[derive(Clone, Debug)]
 pub enum ConstraintKind {
+    /// EXCLUDE, as the index that enforces it, without its name and table.
+    Exclude(Box<CreateIndex>),
     /// PRIMARY KEY, and its INCLUDE.
     PrimaryKey(Vec<Name>, Vec<Name>),
     /// UNIQUE
@@ -397,12 +402,33 @@ pub struct CreateIndex {
     pub include: Vec<Name>,
     /// WHERE: its text, and what it means.
     pub predicate: Option<(String, Expr)>,
-    /// USING hash
-    pub hash: bool,
+    /// USING
+    pub kind: orrery_types::catalog::IndexKind,
     /// WITH
     pub options: StorageOptions,
     /// It is of a method that is not built.
     pub placeholder: Option<PlaceholderDefinition>,
+}
+
+impl CreateIndex {
+    /// One that says nothing yet.
+    pub fn on(table: Name) -> Self {
+        CreateIndex {
+            name: None,
+            concurrently: false,
+            if_not_exists: false,
+            table,
+            only: false,
+            columns: Vec::new(),
+            unique: false,
+            nulls_equal: false,
+            include: Vec::new(),
+            predicate: None,
+            kind: Default::default(),
+            options: StorageOptions::default(),
+            placeholder: None,
+        }
+    }
 }
 
 /// A placeholder index: a definition without entries.

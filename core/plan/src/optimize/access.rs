@@ -139,6 +139,10 @@ impl Planner {
                 }
             }
         }
+        for index in self.implied_indexes(table, table.searchable_indexes(), columns, predicates) {
+            let path = self.search_path((table, index), columns, predicates, &tables, &paths[0]);
+            paths.extend(path.map(|it| self.steered(it)));
+        }
         prune(paths, wanted)
     }
 

@@ -33,6 +33,7 @@ mod partitions;
 mod paths;
 mod rules;
 mod runtime_filters;
+mod search;
 mod simplify;
 mod statistics;
 mod steering;

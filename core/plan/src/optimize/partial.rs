@@ -13,10 +13,21 @@ use orrery_types::datum::Datum;
 use std::cmp::Ordering;
 
 impl Planner {
-    /// The places of the indexes that have all rows for which the predicates hold.
+    /// The places of the B-trees that have all rows for which the predicates hold.
     pub(super) fn usable_indexes(
         &self,
         table: &Table,
+        columns: &[(usize, ColumnId)],
+        predicates: &[Expr],
+    ) -> Vec<usize> {
+        self.implied_indexes(table, table.ordered_indexes(), columns, predicates)
+    }
+
+    /// Like [`Planner::usable_indexes`], for any method.
+    pub(super) fn implied_indexes(
+        &self,
+        table: &Table,
+        among: impl Iterator<Item = usize>,
         columns: &[(usize, ColumnId)],
         predicates: &[Expr],
     ) -> Vec<usize> {
@@ -28,7 +39,7 @@ impl Planner {
             Some(conditions) => conditions.iter().all(is_implied),
             None => false,
         };
-        table.readable_indexes().filter(is_usable).collect()
+        among.filter(is_usable).collect()
     }
 
     /// What holds of all rows that a way into a table leads to; `None` where that is not known.

@@ -19,6 +19,8 @@ const DEFAULT_EQUAL: f64 = 0.005;
 const DEFAULT_INEQUALITY: f64 = 1.0 / 3.0;
 const DEFAULT_RANGE: f64 = 0.005;
 const DEFAULT_MATCH: f64 = 0.005;
+pub(super) const SEARCH_OPERATORS: [&str; 13] =
+    ["@>", "<@", "&&", "?", "?|", "?&", "@?", "@@", "%", "<%", "%>", "<<%", "%>>"];
 const DEFAULT_NULL: f64 = 0.005;
 const DEFAULT_OTHER: f64 = 0.5;
 const DEFAULT_DISTINCT: f64 = 200.0;
@@ -379,6 +381,7 @@ impl Planner {
                 }
                 Some(Operator::EqualsAny) => self.membership(&args[0], &args[1], tables),
                 Some(Operator::NotLike | Operator::NotLikeFolded) => 1.0 - DEFAULT_MATCH,
+                None if SEARCH_OPERATORS.contains(&function.name) => DEFAULT_MATCH,
                 _ => DEFAULT_OTHER,
             },
             Expr::Column { .. } => match self.known(predicate, tables) {

@@ -84,7 +84,15 @@ impl Planner {
 /// The value that a column is compared with does not count: it would raise for all rows.
 fn raises_for_a_row(arm: &Expr) -> bool {
     let is_sargable = |it: &Expr| {
-        compared(it).is_some() || pattern(it).is_some() || equals_any(it).is_some_and(|it| !raises(it.0))
+        is_search(it)
+            || compared(it).is_some()
+            || pattern(it).is_some()
+            || equals_any(it).is_some_and(|it| !raises(it.0))
     };
     raises(arm) && !conjuncts_of(arm).iter().all(is_sargable)
+}
+
+fn is_search(predicate: &Expr) -> bool {
+    let is_plain = |it: &Expr| !it.has_columns() || !raises(it);
+    matches!(predicate, Expr::Call { function, args, .. } if super::statistics::SEARCH_OPERATORS.contains(&function.name) && args.iter().all(is_plain))
 }

@@ -46,7 +46,7 @@ impl TableBinder<'_, '_> {
     }
 
     /// An expression of an index over the table's columns by ordinal; `clause`: a condition. Errors: 42P17 unless it is immutable,
-    /// 0A000 for subqueries and generated columns.
+    /// 0A000 for subqueries.
     pub(crate) fn index_expr(&mut self, tree: &ast::Expr, clause: Option<&str>) -> Result<Expr> {
         let table = self.table;
         let scope = TableScope::new(self.binder, table, &table.name);
@@ -70,11 +70,7 @@ impl TableBinder<'_, '_> {
             let message = format!("functions in index {what} must be marked IMMUTABLE");
             return Err(Error::new(SqlState::INVALID_OBJECT_DEFINITION, message).at(location(tree)));
         }
-        let bound = scope.by_ordinal(bound, table);
-        if !bound.columns_all(|ordinal| table.columns[ordinal].generated.is_none()) {
-            return Err(Error::unsupported("index expression over a generated column").at(tree.at));
-        }
-        Ok(bound)
+        Ok(scope.by_ordinal(bound, table))
     }
 
     /// Tells the planner what the hidden columns of a table that is scanned are of. `ids`: of all its columns.

@@ -59,7 +59,7 @@ pub(crate) fn catalog() -> Catalog {
         predicate: None,
         include: Vec::new(),
         entries: Default::default(),
-        hash: false,
+        kind: Default::default(),
         declared: Default::default(),
         limits_keys: false,
         is_sparse: false,

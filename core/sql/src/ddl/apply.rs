@@ -165,6 +165,12 @@ impl Change {
     }
 
     pub(super) fn put_table(&mut self, mut table: Table) -> Result<()> {
+        if table.indexes.iter().any(|it| !it.kind.is_ordered()) {
+            self.catalog.format.require_v4("a GIN index or an exclusion constraint")?;
+        }
+        if table.is_partitioned() && table.indexes.iter().any(|it| it.kind.is_exclusion()) {
+            return Err(Error::unsupported("an exclusion constraint on a partitioned table"));
+        }
         if !table.declared.key_include.is_empty() {
             self.catalog.format.require_v4("INCLUDE in a primary key")?;
         }

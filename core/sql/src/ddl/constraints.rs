@@ -51,6 +51,9 @@ impl Change {
             return self.add_primary_key(at, &Arc::new(new), primary_key, primary_key_name).await;
         }
         if let Some(made) = indexes.into_iter().nth(table.indexes.len()) {
+            if !made.hidden.is_empty() {
+                return self.create_index(at.cx, at.ctx, table, made).await;
+            }
             self.check_free(&made.name)?;
             let index = self.new_index(made)?;
             self.build_index(at, &new, &index).await?;
@@ -243,6 +246,7 @@ impl Change {
             new = self.catalog.table_by_id(table.id.0).map_or(new, |table| (**table).clone());
             let index = new.indexes.remove(place);
             self.txn.drop_tree(index.tree)?;
+            super::alter::drop_hidden(&mut new, &index);
             return self.put_altered(new);
         }
         let before = new.checks.len() + new.foreign_keys.len();

@@ -10,7 +10,7 @@ use orrery_types::catalog::{Entries, Index, Table};
 use std::sync::Arc;
 
 impl Change {
-    /// Drops the indexes whose expressions read one of these columns. Gives the table without them, and what they were.
+    /// Drops the indexes whose expressions or operator classes depend on one of these columns. Gives the table without them, and what they were.
     pub(super) fn drop_indexes_over(
         &mut self,
         table: &Arc<Table>,
@@ -23,7 +23,9 @@ impl Change {
         };
         let mut gone = Vec::new();
         for index in &table.indexes {
-            if index.columns.iter().any(|column| reads(column.ordinal)) {
+            if index.columns.iter().any(|column| {
+                reads(column.ordinal) || !index.kind.is_ordered() && ordinals.contains(&column.ordinal)
+            }) {
                 self.drop_index(table, &index.name)?;
                 gone.push(index.clone());
             }

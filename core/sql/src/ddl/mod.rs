@@ -359,8 +359,7 @@ pub struct NewIndex {
     pub include: Vec<usize>,
     /// Hidden columns that its expressions need beside those of the table: their ordinals follow the table's.
     pub hidden: Vec<Column>,
-    /// USING hash
-    pub hash: bool,
+    pub kind: orrery_types::catalog::IndexKind,
     /// It is a placeholder index: see [`orrery_types::catalog::PlaceholderIndex`].
     pub placeholder: Option<String>,
     /// The tree in which an [`online`] build has put its entries.
@@ -381,7 +380,7 @@ impl NewIndex {
             predicate,
             include,
             hidden: _,
-            hash,
+            kind,
             placeholder: _,
             built: _,
             declared,
@@ -399,7 +398,7 @@ impl NewIndex {
             predicate,
             include,
             entries: orrery_types::catalog::Entries::Sound,
-            hash,
+            kind,
             declared,
         }
     }
@@ -416,7 +415,7 @@ impl NewIndex {
             predicate: None,
             include: Vec::new(),
             hidden: Vec::new(),
-            hash: false,
+            kind: Default::default(),
             placeholder: None,
             built: None,
             declared: DeclaredIndex::default(),

@@ -4,6 +4,7 @@
 
 use orrery_base::kv::{self, KeyRange, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::{Cx, Governor, Result, TreeId};
+use orrery_exec::methods::{IndexAccess, method_of};
 use orrery_exec::{CopiedRows, ExecContext, VirtualColumns, duplicated};
 use orrery_types::catalog::trees::STATE;
 use orrery_types::catalog::{Catalog, CatalogFormat, Index, Table};
@@ -31,6 +32,7 @@ pub struct IndexBuild {
 pub struct CatchUp<'a> {
     pub cx: &'a Cx,
     pub governor: &'a Governor,
+    pub memory_bytes: usize,
     /// `None`: there are no entries yet.
     pub from: Option<&'a dyn Transaction>,
     pub to: &'a dyn Transaction,
@@ -38,9 +40,6 @@ pub struct CatchUp<'a> {
     pub keys: Option<&'a [Vec<u8>]>,
     pub writer: &'a dyn Transaction,
 }
-
-/// A row's entry, which is empty if it has none, and whether that must be unique.
-type Entry = (Vec<u8>, bool);
 
 impl IndexBuild {
     /// Returns `None` for an index that must be built under a lock. Its tree is still to be set.
@@ -97,12 +96,27 @@ impl IndexBuild {
         }
         let (mut scan, mut has_more) =
             (source.scan(self.table.tree, KeyRange::all(), ReadMode::Snapshot, false)?, true);
+        let (at, mut loader) =
+            (self.access(step), method_of(&self.index).loader(step.memory_bytes).filter(|_| other.is_none()));
         while has_more {
             let mut rows = CopiedRows::default();
             has_more = scan.next_batch(step.cx, &mut rows).await?;
-            self.apply(step, &rows.0, other, adds).await?;
+            let Some(loader) = &mut loader else {
+                self.apply(step, &rows.0, other, adds).await?;
+                continue;
+            };
+            for ((key, bytes), row) in
+                rows.0.iter().zip(self.decode(rows.0.iter().map(|it| &it.1), step.governor)?)
+            {
+                step.cx.charge(bytes.len() + 128).await?;
+                loader.add(at, &row, key).await?;
+            }
+            at.spill().await?;
         }
-        Ok(())
+        match &mut loader {
+            Some(loader) => loader.flush(at).await,
+            None => Ok(()),
+        }
     }
 
     async fn apply(
@@ -113,29 +127,31 @@ impl IndexBuild {
         adds: bool,
     ) -> Result<()> {
         let (CatchUp { cx, writer, governor, .. }, tree) = (*step, self.index.tree);
+        let at = self.access(step);
         for ((key, bytes), row) in rows.iter().zip(self.decode(rows.iter().map(|it| &it.1), governor)?) {
             cx.charge(bytes.len() + 128).await?;
-            let (entry, is_unique) = self.entry(&row, key)?;
+            at.spill().await?;
+            let orrery_exec::methods::Entry { bytes: entry, is_unique } = at.entry(&row, key)?;
             if let Some(other) = other
                 && let Some(version) =
                     kv::value_of(cx, other, self.table.tree, key, ReadMode::Snapshot).await?
                 && (version == *bytes
-                    || self.entry(&self.decode([&version].into_iter(), governor)?[0], key)?.0 == entry)
+                    || at.entry(&self.decode([&version].into_iter(), governor)?[0], key)?.bytes == entry)
             {
                 continue;
             }
             match adds {
                 _ if entry.is_empty() => {}
-                false => orrery_exec::delete_entry(writer, tree, &entry)?,
+                false => at.replace(&entry, &[], key)?,
                 true if is_unique
                     && kv::value_of(cx, writer, tree, &entry, ReadMode::Current).await?.is_some() =>
                 {
                     return Err(duplicated(&self.table, &self.index, &row, Default::default()));
                 }
-                true => orrery_exec::put_entry(writer, tree, &entry, key)?,
+                true => at.replace(&[], &entry, key)?,
             }
         }
-        if writer.needs_spill_or_escalation() { writer.spill_writes(cx).await } else { Ok(()) }
+        Ok(())
     }
 
     fn decode<'r>(
@@ -148,9 +164,8 @@ impl IndexBuild {
         self.computed.fill(&mut rows, governor).map(|()| rows)
     }
 
-    fn entry(&self, row: &[Datum], key: &[u8]) -> Result<Entry> {
-        let mut entry = Vec::new();
-        encode::index_key(&self.table, &self.index, row, key, &mut entry).map(|is_unique| (entry, is_unique))
+    fn access<'a>(&'a self, step: &CatchUp<'a>) -> IndexAccess<'a> {
+        IndexAccess { cx: step.cx, txn: step.writer, table: &self.table, index: &self.index }
     }
 }
 

@@ -274,6 +274,12 @@ impl Change {
         // Generated columns and index expressions are computed from the new values, in a second pass.
         let converted = Arc::new(new.clone());
         let mut computed = Alter::new(&self.catalog, &converted).generated()?;
+        let inputs = computed.clone();
+        for (_, value) in &mut computed {
+            *value = value
+                .clone()
+                .replace_columns(&|id| inputs.iter().find(|it| it.0 == id).map(|it| it.1.clone()));
+        }
         computed.retain(|it| !it.1.columns_all(|ordinal| !is_changed(ordinal)));
         if !computed.is_empty() {
             self.txn.begin_statement()?;

@@ -42,6 +42,12 @@ pub(super) fn conditions(bounds: &KeyBounds, names: &[String], types: &[SqlType]
         };
         texts.push(format!("({} {operator} {})", names[at], value(pattern)));
     }
+    texts.extend(
+        bounds
+            .searches
+            .iter()
+            .map(|it| format!("({} {} {})", names[it.place], it.operator, value(&it.value))),
+    );
     if bounds.not_null {
         texts.push(format!("({} IS NOT NULL)", names[at]));
     }

@@ -99,7 +99,11 @@ fn constraint_rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 Datum::Bool(is_local),
                 int4(parent_count as i64),
                 Datum::Bool(kind != "c" || table.checks.iter().any(|it| it.name == name && it.no_inherit)),
-                numbers(columns.iter().map(|it| table.column_number(*it))),
+                numbers(
+                    columns
+                        .iter()
+                        .map(|it| if table.columns[*it].hidden { 0 } else { table.column_number(*it) }),
+                ),
                 key.and_then(|it| Some((it, catalog.table_by_id(it.target)?)))
                     .map_or(Datum::Null, |(key, target)| {
                         numbers(key.target_columns.iter().map(|it| target.column_number(*it)))

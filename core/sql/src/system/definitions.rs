@@ -265,7 +265,7 @@ pub fn index_texts(catalog: &Catalog, table: &Table, style: Style) -> Vec<(i64, 
         let keys = key_columns(index).iter().enumerate();
         let keys: Vec<String> =
             keys.map(|(place, it)| key_text(catalog, table, it, style) + &index.key_words(place)).collect();
-        let method = if index.hash { "hash" } else { "btree" };
+        let method = index.kind.name();
         let mut shown = text(&index.name, index.unique, &format!("USING {method} ({})", keys.join(", ")));
         if !index.include.is_empty() {
             shown.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include)));
@@ -318,7 +318,7 @@ pub struct Constraint<'a> {
     pub number: i64,
     /// Its stored name.
     pub name: String,
-    /// `p`, `u`, `c` or `f`.
+    /// `p`, `u`, `x`, `c` or `f`.
     pub kind: &'static str,
     /// The number of its index; 0: it has none.
     pub index: i64,
@@ -366,15 +366,16 @@ pub fn constraints<'a>(catalog: &Catalog, table: &'a Table) -> Vec<Constraint<'a
         });
     }
     for index in table.indexes.iter().filter(|it| it.is_constraint) {
-        let columns: Vec<usize> = index.columns.iter().map(|it| it.ordinal).collect();
+        let columns: Vec<usize> = key_columns(index).iter().map(|it| it.ordinal).collect();
         let number = oids::of(index.tree.0);
         all.push(Constraint {
             number,
             name: index.name.clone(),
-            kind: "u",
+            kind: if index.unique { "u" } else { "x" },
             index: number,
             check: None,
-            text: unique_text(table, index),
+            text: exclusion_text(catalog, table, index, Style::Catalog)
+                .unwrap_or_else(|| unique_text(table, index)),
             columns,
             timing: index.timing,
             key: None,
@@ -433,6 +434,26 @@ pub fn domain_checks(catalog: &Catalog) -> Vec<DomainCheck<'_>> {
         }
     }
     all
+}
+
+/// The definition of an exclusion constraint; `None` for another index.
+pub fn exclusion_text(catalog: &Catalog, table: &Table, index: &Index, style: Style) -> Option<String> {
+    let orrery_types::catalog::IndexKind::Exclusion { method, operators } = &index.kind else { return None };
+    let keys = index.columns.iter().zip(operators).enumerate();
+    let keys: Vec<String> = keys
+        .map(|(place, (key, operator))| {
+            format!("{}{} WITH {operator}", key_text(catalog, table, key, style), index.key_words(place))
+        })
+        .collect();
+    let mut text = format!("EXCLUDE USING {method} ({})", keys.join(", "));
+    if !index.include.is_empty() {
+        text.push_str(&format!(" INCLUDE ({})", column_list(table, &index.include)));
+    }
+    text.push_str(&index.declared.options.clause());
+    if let Some(predicate) = &index.predicate {
+        text.push_str(&format!(" WHERE ({})", print::expression(catalog, predicate, style)));
+    }
+    Some(text + timing_words(index.timing))
 }
 
 fn unique_text(table: &Table, index: &Index) -> String {

@@ -142,7 +142,12 @@ fn add_keys(catalog: &Catalog, table: &Table, all: &mut BTreeSet<Row>) {
     let column = |of, ordinal| column(catalog, of, ordinal);
     for Constraint { number, index, columns, key, .. } in constraints(catalog, table) {
         let (own, of_index) = ((CONSTRAINT, number, 0), (CLASS, index, 0));
-        all.extend(columns.iter().map(|it| (own, column(table.id.0, *it), "a")));
+        all.extend(
+            columns
+                .iter()
+                .filter(|it| !table.columns[**it].hidden)
+                .map(|it| (own, column(table.id.0, *it), "a")),
+        );
         if let Some(key) = key {
             all.extend(key.target_columns.iter().map(|it| (own, column(key.target, *it), "n")));
             all.insert((own, of_index, "n"));

@@ -411,7 +411,9 @@ fn sequences(catalog: &Catalog) -> Vec<Vec<Datum>> {
 
 /// All constraints: of which table, and what.
 fn all<'a>(catalog: &'a Catalog) -> impl Iterator<Item = (&'a Arc<Table>, Constraint<'a>)> {
-    seen(catalog).flat_map(move |table| constraints(catalog, table).into_iter().map(move |it| (table, it)))
+    seen(catalog).flat_map(move |table| {
+        constraints(catalog, table).into_iter().filter(|it| it.kind != "x").map(move |it| (table, it))
+    })
 }
 
 fn named(catalog: &Catalog, table: &Table, constraint: &str) -> Vec<Datum> {

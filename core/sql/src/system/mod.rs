@@ -34,7 +34,9 @@ mod tuning;
 mod types;
 
 pub use access::AUTHID;
-pub use definitions::{COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, lookup, primary_key_columns};
+pub use definitions::{
+    COLUMNS, Lookup, PARTS, SYSTEM_RELATIONS, exclusion_text, lookup, primary_key_columns,
+};
 pub use lookups::PRETTY_EXPRESSION;
 pub use named::{key, known_names, named};
 pub use orrery_plan::{SystemView, SystemViewKind};
@@ -46,6 +48,7 @@ pub use orrery_types::names::{ROLE_NAME, quoted};
 use orrery_types::{Element, SqlType};
 pub use partition_rules::constraint_text;
 pub use partitions::{bound_text, edges, key_definition, key_list};
+pub use placeholder_indexes::unbuilt_gin;
 pub use routines::{function_definition, path, type_text};
 use std::sync::Arc;
 pub use system_views::{SEQUENCE_POSITIONS, SYSTEM_VIEW_SCHEMA, system_view, system_views};

@@ -49,7 +49,7 @@ pub const DATABASE: i64 = 5;
 pub const BTREE: i64 = 403;
 /// That of hash indexes.
 pub const HASH: i64 = 405;
-/// Those of placeholder indexes.
+/// The others.
 pub const GIST: i64 = 783;
 pub const GIN: i64 = 2_742;
 pub const BRIN: i64 = 3_580;
@@ -59,6 +59,10 @@ pub const INDEX_METHODS: [(i64, &str); 6] =
     [(BTREE, "btree"), (HASH, "hash"), (GIST, "gist"), (GIN, "gin"), (BRIN, "brin"), (SPGIST, "spgist")];
 /// That of tables.
 pub const HEAP: i64 = 2;
+
+pub fn method(kind: &orrery_types::catalog::IndexKind) -> i64 {
+    INDEX_METHODS.iter().find(|it| it.1 == kind.name()).map_or(BTREE, |it| it.0)
+}
 
 /// The number of a table, a view, an index, a sequence, a type or a schema of this id.
 pub fn of(id: u32) -> i64 {

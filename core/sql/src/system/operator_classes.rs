@@ -54,11 +54,13 @@ const ORDERED: [(&str, i64, bool); 10] = [
     ("bpchar_pattern", BPCHAR, false),
 ];
 
-/// Likewise of the methods whose indexes are placeholders.
-const OTHERS: [(i64, &str, i64, bool); 11] = [
+/// Likewise of the other methods.
+const OTHERS: [(i64, &str, i64, bool); 13] = [
     (oids::GIN, "array", ANY_ARRAY, true),
     (oids::GIN, "jsonb", JSONB, true),
     (oids::GIN, "jsonb_path", JSONB, false),
+    (oids::GIN, "gin_trgm", TEXT, false),
+    (oids::GIST, "gist_trgm", TEXT, false),
     (oids::GIST, "range", ANY_RANGE, true),
     (oids::GIST, "multirange", ANY_MULTIRANGE, true),
     (oids::GIST, "inet", INET, false),
@@ -89,6 +91,10 @@ static ALL: LazyLock<Vec<Class>> = LazyLock::new(|| {
         let name = types::short_name(ty);
         add(oids::BTREE, name, number, true);
         add(oids::HASH, name, number, true);
+        if ty != SqlType::Jsonb {
+            add(oids::GIN, if name == "hstore" { "gin_hstore" } else { name }, number, true);
+            add(oids::GIST, &format!("gist_{name}"), number, true);
+        }
         if !matches!(ty, SqlType::Bool | SqlType::Jsonb) {
             add(oids::BRIN, &format!("{name}_minmax"), number, number != INET);
             add(oids::BRIN, &format!("{name}_minmax_multi"), number, false);
@@ -128,12 +134,14 @@ pub(super) fn number(method: i64, name: Option<&str>, ty: SqlType) -> i64 {
 /// The name of a class as the catalog keeps it: `None` for the type's default. Errors: 42704; 42804 for a class of another type.
 pub fn declared(method: i64, name: &Name, ty: SqlType) -> Result<Option<String>> {
     let Some(class) = ALL.iter().find(|it| it.method == method && it.name == name.text) else {
-        let method = if method == oids::HASH { "hash" } else { "btree" };
+        let method = oids::INDEX_METHODS.iter().find(|it| it.0 == method).map_or("", |it| it.1);
         let message =
             format!("operator class \"{}\" does not exist for access method \"{method}\"", name.text);
         return Err(Error::new(SqlState::UNDEFINED_OBJECT, message));
     };
-    if class.input == input_of(ty) {
+    if class.input == input_of(ty)
+        || class.name == "gin_trgm_ops" && ty == SqlType::TextBacked(TextBacked::Citext)
+    {
         return Ok((!class.is_default).then(|| class.name.clone()));
     }
     // `name`, `"char"` and `text` have the same bytes here, but PostgreSQL would not take the class.

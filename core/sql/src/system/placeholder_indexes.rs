@@ -1,9 +1,12 @@
 //! Placeholder indexes (`gin`, `gist`, …), as the catalogue shows them: like others, so that tools find and dump them.
 
 use super::{int2, oid, oid_vector, oids, operator_classes, opt_text, types, vector};
+use crate::bind::{BindSettings, Bound, bind};
+use crate::ddl::{Ddl, NewIndex};
+use orrery_base::{Error, Result};
 use orrery_parse::ast::{PlaceholderDefinition, PlaceholderKey};
 use orrery_types::SqlType;
-use orrery_types::catalog::{PlaceholderIndex, Table};
+use orrery_types::catalog::{Catalog, PlaceholderIndex, Table, full_name};
 use orrery_types::datum::Datum;
 use orrery_types::names::quoted;
 
@@ -40,15 +43,16 @@ impl ParsedPlaceholder<'_> {
     }
 
     /// Its row of `pg_index`.
-    pub(super) fn index_row(&self, table: &Table) -> Vec<Datum> {
+    pub(super) fn index_row(&self, catalog: &Catalog, table: &Table) -> Vec<Datum> {
         let keys = &self.parts[..self.index.keys.len()];
         let collation = |ordinal: usize| types::collation(table.columns[ordinal].ty);
         let exprs: Vec<&str> = keys.iter().filter(|it| it.0.is_none()).map(|it| it.1.as_str()).collect();
         let mut row =
             vec![oid(self.number), oid(oids::of(table.id.0)), int2(self.parts.len()), int2(keys.len())];
-        // From `indisunique` to `indisreplident`: it is immediate, valid, ready and live.
+        let is_valid = unbuilt_gin(catalog, table, &self.index.text).is_none_or(|it| it.is_ok());
+        // From `indisunique` to `indisreplident`: it is immediate, ready and live.
         row.extend(
-            [false, false, false, false, true, false, true, false, true, true, false].map(Datum::Bool),
+            [false, false, false, false, true, false, is_valid, false, true, true, false].map(Datum::Bool),
         );
         row.extend([
             vector(self.parts.iter().map(|it| it.0.map_or(0, |ordinal| table.column_number(ordinal)))),
@@ -64,3 +68,18 @@ impl ParsedPlaceholder<'_> {
         row
     }
 }
+
+/// Binds a placeholder's text, if it is a GIN index of an earlier release: the index of the table, then those of its partitions.
+pub fn unbuilt_gin(catalog: &Catalog, table: &Table, text: &str) -> Option<Result<TableIndexes>> {
+    text.starts_with("USING gin ").then(|| {
+        let parsed =
+            orrery_parse::statements(&format!("CREATE INDEX ON {} {text}", full_name(catalog, &table.name)))?;
+        let catalog = Catalog { viewer: Default::default(), path: None, ..catalog.clone() };
+        match parsed.first().map(|it| bind(it, &catalog, &[], BindSettings::default())).transpose()? {
+            Some(Bound::Ddl(Ddl::CreateIndex(indexes))) => Ok(indexes),
+            _ => Err(Error::corrupt("an index's definition cannot be read")),
+        }
+    })
+}
+
+type TableIndexes = Vec<(std::sync::Arc<Table>, NewIndex)>;

@@ -454,7 +454,7 @@ fn index_classes(catalog: &Catalog, table: &Table) -> Vec<Vec<Datum>> {
     }
     for it in &table.indexes {
         let column_count = definitions::key_columns(it).len() + it.include.len();
-        let method = if it.hash { oids::HASH } else { oids::BTREE };
+        let method = oids::method(&it.kind);
         rows.push(index(oids::of(it.tree.0), &it.name, column_count, method, it.declared.options.0.clone()));
     }
     for placeholder in placeholder_indexes::of(table) {
@@ -600,7 +600,7 @@ fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
             // A column that is an expression's has no number.
             let shown =
                 |ordinal: usize| if table.columns[ordinal].hidden { 0 } else { table.column_number(ordinal) };
-            let method = if of.is_some_and(|index| index.hash) { oids::HASH } else { oids::BTREE };
+            let method = of.map_or(oids::BTREE, |it| oids::method(&it.kind));
             let parts = keys.iter().enumerate().map(|(place, it)| {
                 (&table.columns[it.ordinal], of.and_then(|index| index.declared.keys.get(place)))
             });
@@ -615,7 +615,7 @@ fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 Datum::Bool(unique),
                 Datum::Bool(of.is_some_and(|index| index.nulls_equal)),
                 Datum::Bool(of.is_none()),
-                no(),
+                Datum::Bool(of.is_some_and(|it| it.kind.is_exclusion())),
                 Datum::Bool(of.is_none_or(|index| !index.timing.0)),
                 no(),
                 Datum::Bool(catalog.is_complete(table, of)),
@@ -651,7 +651,7 @@ fn indexes(catalog: &Catalog) -> Vec<Vec<Datum>> {
         for index in &table.indexes {
             add(oids::of(index.tree.0), Some(index), definitions::key_columns(index));
         }
-        rows.extend(placeholder_indexes::of(table).map(|placeholder| placeholder.index_row(table)));
+        rows.extend(placeholder_indexes::of(table).map(|placeholder| placeholder.index_row(catalog, table)));
     }
     rows
 }

@@ -20,9 +20,10 @@
 //! bound       u8 0 default; or u8 1, list datum; or u8 2, list edge from, list edge to; or u8 3, u32 modulus, u32 remainder
 //! edge        u8 0 MINVALUE, 2 MAXVALUE; or u8 1, datum
 //! column      str name, type, bool not null, opt str default, opt (bool always, u32 sequence)
-//! index       u32 tree, str name, list (u32 ordinal, bits descending and other NULLs), bool unique, bits is constraint, NULLS NOT
+//! index       u32 tree, str name, list (u32 ordinal, bits descending and other NULLs), kind, bits is constraint, NULLS NOT
 //!             DISTINCT, DEFERRABLE, INITIALLY DEFERRED, and of NULLS NOT DISTINCT: entries are sound (not there: see
 //!             [`crate::catalog::Entries`]), rows repeat; USING hash; sparse
+//! kind        u8: 0 B-tree, 1 unique B-tree, 2 GIN, 3 exclusion constraint + str method + list str operators
 //! check       str name, str expression
 //! column more bits hidden, of a domain and virtual, u32 domain if so, opt str generated, datum of rows from before the column
 //! index more  opt str predicate, list u32 included columns
@@ -49,6 +50,7 @@
 //!             15 interval (i32 months, i32 days, i64 µs), 16 uuid (16 bytes)
 //! ```
 
+use super::IndexKind;
 use crate::catalog::{
     Check, CheckOption, Column, Definition, Entries, Identity, Index, IndexColumn, Inheritance, LiveRows,
     PlaceholderIndex, Table, View, ViewColumn,
@@ -177,7 +179,7 @@ fn encode_index(out: &mut Writer, index: &Index) {
         predicate: _,
         include: _,
         entries,
-        hash,
+        kind,
         is_sparse,
         limits_keys: _,
         declared: _,
@@ -188,11 +190,27 @@ fn encode_index(out: &mut Writer, index: &Index) {
         out.u32(column.ordinal as u32);
         out.bits(&[column.descending, column.other_nulls]);
     });
-    out.bool(*unique);
+    match kind {
+        IndexKind::BTree | IndexKind::Hash => out.bool(*unique),
+        IndexKind::Gin => out.0.push(2),
+        IndexKind::Exclusion { method, operators } => {
+            out.0.push(3);
+            out.str(method);
+            out.list(operators, |out, it| out.str(it));
+        }
+    }
     let is_marked = *nulls_equal != (*entries == Entries::Unchecked);
     let is_repeated = *entries == Entries::Repeated;
-    let flags =
-        [*is_constraint, *nulls_equal, *deferrable, *deferred, is_marked, is_repeated, *hash, *is_sparse];
+    let flags = [
+        *is_constraint,
+        *nulls_equal,
+        *deferrable,
+        *deferred,
+        is_marked,
+        is_repeated,
+        *kind == IndexKind::Hash,
+        *is_sparse,
+    ];
     out.bits(&flags);
 }
 
@@ -276,9 +294,15 @@ fn decode_index(input: &mut Reader<'_>) -> Result<Index> {
         let [descending, other_nulls] = input.bits()?;
         Ok(IndexColumn { ordinal, descending, other_nulls })
     })?;
-    let unique = input.bool()?;
+    let (unique, kind) = match input.u8()? {
+        unique @ (0 | 1) => (unique == 1, IndexKind::BTree),
+        2 => (false, IndexKind::Gin),
+        3 => (false, IndexKind::Exclusion { method: input.str()?, operators: input.list(Reader::str)? }),
+        _ => return Err(damaged()),
+    };
     let [is_constraint, nulls_equal, deferrable, deferred, is_marked, is_repeated, hash, is_sparse] =
         input.bits()?;
+    let kind = if hash { IndexKind::Hash } else { kind };
     let entries = match (nulls_equal, is_marked, is_repeated) {
         (true, false, _) | (false, true, _) => Entries::Unchecked,
         (_, _, true) => Entries::Repeated,
@@ -295,7 +319,7 @@ fn decode_index(input: &mut Reader<'_>) -> Result<Index> {
         predicate: None,
         include: Vec::new(),
         entries,
-        hash,
+        kind,
         is_sparse,
         limits_keys: false,
         declared: Default::default(),

@@ -257,6 +257,8 @@ impl Table {
                     && (a.descending, a.other_nulls) == (b.descending, b.other_nulls)
             };
             own.unique == index.unique
+                && (own.kind.is_ordered() && index.kind.is_ordered()
+                    || own.kind == index.kind && own.declared.keys == index.declared.keys)
                 && (!own.is_automatic() || index.is_automatic())
                 && (own.is_constraint || !index.is_constraint)
                 && own.nulls_equal == index.nulls_equal

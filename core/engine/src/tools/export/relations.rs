@@ -8,6 +8,7 @@ use orrery_sql::bind::print::Style;
 use orrery_sql::system::{
     bound_text, column_modifier, format_type, key_definition, primary_key_columns, type_oid,
 };
+use orrery_sql::system::{exclusion_text, unbuilt_gin};
 use orrery_types::catalog::declared::collate_clause;
 use orrery_types::catalog::{Action, Catalog, Check, Column, ForeignKey, Index, Table, timing_words};
 
@@ -79,12 +80,16 @@ impl Script<'_> {
         let tables: Vec<Table> = self.lasting_tables().into_iter().cloned().collect();
         for table in &tables {
             for index in table.indexes.iter().filter(|it| !keeps_an_expression(table, it)) {
-                self.out.after.push(match index.is_constraint {
+                self.out.after.push(match index.is_constraint && index.unique {
                     true => unique(self.catalog, table, index),
                     false => create_index(self.catalog, table, index),
                 });
             }
-            self.out.after.extend(table.placeholder_indexes.iter().map(|note| {
+            let valid = table
+                .placeholder_indexes
+                .iter()
+                .filter(|it| unbuilt_gin(self.catalog, table, &it.text).is_none_or(|it| it.is_ok()));
+            self.out.after.extend(valid.map(|note| {
                 format!(
                     "CREATE INDEX {} ON {} {}",
                     own(&note.name),
@@ -194,6 +199,14 @@ fn unique(catalog: &Catalog, table: &Table, index: &Index) -> String {
 }
 
 pub(crate) fn create_index(catalog: &Catalog, table: &Table, index: &Index) -> String {
+    if let Some(text) = exclusion_text(catalog, table, index, orrery_sql::bind::stored::print::Style::Script)
+    {
+        return format!(
+            "ALTER TABLE {} ADD {}{text}",
+            path(catalog, &table.name),
+            constraint(Some(&index.name))
+        );
+    }
     // The predicate's own column stands last.
     let key_count = index.columns.len() - usize::from(index.predicate.is_some());
     let keys = index.columns[..key_count].iter().enumerate().map(|(place, it)| {
@@ -206,7 +219,10 @@ pub(crate) fn create_index(catalog: &Catalog, table: &Table, index: &Index) -> S
     });
     let unique = if index.unique { "UNIQUE " } else { "" };
     let (shown, on) = (own(&index.name), path(catalog, &table.name));
-    let method = if index.hash { "USING hash " } else { "" };
+    let method = match index.kind.name() {
+        "btree" => String::new(),
+        name => format!("USING {name} "),
+    };
     let mut text = format!("CREATE {unique}INDEX {shown} ON {on} {method}({})", list(keys));
     if !index.include.is_empty() {
         text.push_str(&format!(" INCLUDE ({})", columns(table, &index.include)));

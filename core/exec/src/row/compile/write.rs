@@ -163,7 +163,7 @@ impl Compiler<'_> {
         if indexes
             .iter()
             .map(|it| &table.indexes[*it])
-            .any(|it| it.timing.0 || it.unique && it.entries != Entries::Sound)
+            .any(|it| it.timing.0 || !it.kind.is_ordered() || it.unique && it.entries != Entries::Sound)
         {
             return None;
         }

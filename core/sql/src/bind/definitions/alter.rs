@@ -87,8 +87,8 @@ impl<'a> Alter<'a> {
         let plain = NewIndex::plain(index.name.clone(), Vec::new(), index.unique, index.is_constraint);
         let predicate = index.predicate.as_ref().map(|it| self.resolved_again(it, None)).transpose()?;
         let (nulls_equal, timing, include) = (index.nulls_equal, index.timing, index.include.clone());
-        let (hash, declared) = (index.hash, index.declared.clone());
-        let mut new = NewIndex { nulls_equal, timing, predicate, include, hash, declared, ..plain };
+        let (kind, declared) = (index.kind.clone(), index.declared.clone());
+        let mut new = NewIndex { nulls_equal, timing, predicate, include, kind, declared, ..plain };
         for (place, column) in index.columns.iter().enumerate() {
             let known = &before.columns[column.ordinal];
             let Some(generated) = known.generated.as_ref().filter(|_| known.hidden) else {

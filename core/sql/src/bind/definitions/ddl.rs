@@ -170,6 +170,7 @@ impl DdlBinder<'_, '_> {
                 };
                 table.checks.push(Check { no_inherit: *no_inherit, ..Check::new(name, expression) });
             }
+            ConstraintKind::Exclude(index) => self.exclusion(table, index, constraint)?,
             ConstraintKind::UsingIndex(index, _) => {
                 let message = "USING INDEX is for tables that are there already";
                 return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(index.at));

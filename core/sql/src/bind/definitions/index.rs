@@ -84,45 +84,21 @@ impl DdlBinder<'_, '_> {
         Ok(Ddl::CreateIndex(vec![(table.clone(), index)]))
     }
 
-    /// Its expressions must bind, as far as they use what is built. Errors: 42883, 42703, 42P17; 42704 for a type that GIN has no
-    /// operator class for.
+    /// Its expressions must bind, as far as they use what is built. Errors: 42883, 42703, 42P17.
     fn check_placeholder_keys(
         &mut self,
         table: &Arc<Table>,
         index: &ast::PlaceholderDefinition,
     ) -> Result<()> {
         for key in &index.keys {
-            let ty = match key {
-                ast::PlaceholderKey::Column(name) => table.column(&name.text).map(|it| table.columns[it].ty),
-                ast::PlaceholderKey::Expr(text) => {
-                    let tree = orrery_parse::expression(text);
-                    match tree.and_then(|it| self.binder.for_table(table).index_expr(&it, None)) {
-                        Ok(bound) => Some(bound.ty()),
-                        // It may use a function or a type of text search, or of an extension.
-                        Err(error)
-                            if matches!(
-                                error.code(),
-                                SqlState::FEATURE_NOT_SUPPORTED | SqlState::UNDEFINED_OBJECT
-                            ) =>
-                        {
-                            None
-                        }
-                        Err(error) => return Err(error.moved_to(None)),
-                    }
-                }
-            };
-            let is_scalar = |ty: &SqlType| !matches!(ty, SqlType::Array(_) | SqlType::Jsonb);
-            // `btree_gin` brings classes for other types, for indexes that have them beside an array or a document.
-            if let Some(ty) = ty.filter(is_scalar)
-                && index.method == "gin"
-                && index.keys.len() == 1
-                && !index.text.to_ascii_lowercase().contains("_ops")
+            let ast::PlaceholderKey::Expr(text) = key else { continue };
+            let bound = orrery_parse::expression(text)
+                .and_then(|it| self.binder.for_table(table).index_expr(&it, None));
+            // It may use a function or a type of an extension.
+            if let Err(error) = bound
+                && !matches!(error.code(), SqlState::FEATURE_NOT_SUPPORTED | SqlState::UNDEFINED_OBJECT)
             {
-                let message = format!(
-                    "data type {} has no default operator class for access method \"gin\"",
-                    ty.base_name()
-                );
-                return Err(Error::new(SqlState::UNDEFINED_OBJECT, message));
+                return Err(error.moved_to(None));
             }
         }
         Ok(())
@@ -144,9 +120,22 @@ impl DdlBinder<'_, '_> {
         name: Option<&ast::Name>,
         create: &ast::CreateIndex,
     ) -> Result<NewIndex> {
+        let (index, words) = self.unnamed_index(table, create)?;
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        let chosen =
+            || super::ddl::free_name(&table.name, &words, "idx", |name| is_taken(self.catalog, name));
+        Ok(NewIndex { name: name.map_or_else(chosen, |it| it.text.clone()), ..index })
+    }
+
+    /// An index, and the words for its default name.
+    pub(super) fn unnamed_index(
+        &mut self,
+        table: &Arc<Table>,
+        create: &ast::CreateIndex,
+    ) -> Result<(NewIndex, Vec<String>)> {
         let ast::CreateIndex { columns, unique, nulls_equal, include, predicate, .. } = create;
         let plain = NewIndex::plain(String::new(), Vec::with_capacity(columns.len()), *unique, false);
-        let mut index = NewIndex { nulls_equal: *nulls_equal, hash: create.hash, ..plain };
+        let mut index = NewIndex { nulls_equal: *nulls_equal, kind: create.kind.clone(), ..plain };
         let (mut names, row) = (Vec::with_capacity(columns.len()), Place::Row(&table.name, &table.columns));
         for ast::IndexItem { key, descending, nulls_first, class, collation } in columns {
             // Uniqueness is the same under all collations, and so need not depend on a version.
@@ -169,12 +158,12 @@ impl DdlBinder<'_, '_> {
                     hidden(self.catalog, table, &mut index, expression, ty)
                 }
             };
-            if index.columns.iter().any(|known| known.ordinal == ordinal) {
+            if index.columns.iter().any(|known| known.ordinal == ordinal) && create.kind.is_ordered() {
                 return Err(Error::unsupported("a column twice in one index").at(key_at(key)));
             }
             let own = table.columns.get(ordinal);
             let column = own.unwrap_or_else(|| &index.hidden[ordinal - table.columns.len()]);
-            let method = if create.hash { oids::HASH } else { oids::BTREE };
+            let method = oids::method(&create.kind);
             let class = class
                 .as_ref()
                 .map(|class| operator_classes::declared(method, class, column.ty))
@@ -203,16 +192,8 @@ impl DdlBinder<'_, '_> {
             index.columns.push(IndexColumn::new(ordinal));
             index.predicate = Some(predicate);
         }
-        index.name = match name {
-            Some(name) => name.text.clone(),
-            None => {
-                let names: Vec<&str> = names.iter().map(String::as_str).collect();
-                crate::bind::definitions::ddl::free_name(&table.name, &names, "idx", |name| {
-                    is_taken(self.catalog, name)
-                })
-            }
-        };
-        Ok(index)
+        self.check_method(table, &index)?;
+        Ok((index, names))
     }
 }
 

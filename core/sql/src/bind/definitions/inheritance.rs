@@ -163,7 +163,12 @@ impl DdlBinder<'_, '_> {
                 .map(|it| Ok(IndexColumn { ordinal: places[it.ordinal].ok_or_else(lost)?, ..*it }))
                 .collect::<Result<_>>()?;
             let include = placed(&index.include)?;
-            if table.indexes.iter().any(|own| own.unique == index.unique && own.columns == columns) {
+            if table.indexes.iter().any(|own| {
+                own.unique == index.unique
+                    && own.kind == index.kind
+                    && (own.kind.is_ordered() || own.declared.keys == index.declared.keys)
+                    && own.columns == columns
+            }) {
                 continue;
             }
             let shown = index_words(parent, index)?;
@@ -174,7 +179,7 @@ impl DdlBinder<'_, '_> {
                 nulls_equal: index.nulls_equal,
                 timing: index.timing,
                 predicate: index.predicate.clone(),
-                hash: index.hash,
+                kind: index.kind.clone(),
                 declared: index.declared.clone(),
                 include,
                 ..NewIndex::plain(name, columns, index.unique, index.is_constraint)

@@ -102,7 +102,8 @@ impl DdlBinder<'_, '_> {
         let mut pair = |old: &str, new: &str| {
             parts.push((CommentedPart::Index(old.into()), CommentedPart::Index(new.into())))
         };
-        for index in table.indexes.iter().filter(|it| !it.is_constraint && !it.is_automatic()) {
+        for index in table.indexes.iter().filter(|it| !(it.is_constraint && it.unique) && !it.is_automatic())
+        {
             let copy = self.index_like(new, table, index)?;
             pair(&index.name, &copy.name);
             new.indexes.push(copy);
@@ -110,7 +111,7 @@ impl DdlBinder<'_, '_> {
         for placeholder in &table.placeholder_indexes {
             let parsed = orrery_parse::placeholder_index(&placeholder.text).unwrap_or_default();
             let words: Vec<&str> = parsed.columns().map(|name| name.text.as_str()).collect();
-            let name = self.index_name(new, if words.is_empty() { &["expr"] } else { &words });
+            let name = self.index_name(new, "idx", if words.is_empty() { &["expr"] } else { &words });
             pair(&placeholder.name, &name);
             let plain = NewIndex::plain(name, Vec::new(), false, false);
             new.placeholders.push(NewIndex { placeholder: Some(placeholder.text.clone()), ..plain });
@@ -133,7 +134,11 @@ impl DdlBinder<'_, '_> {
             };
             words.push(first_free(&word, |word| words.iter().any(|it| it == word)));
         }
-        let name = self.index_name(new, &words.iter().map(String::as_str).collect::<Vec<_>>());
+        let name = self.index_name(
+            new,
+            if index.is_constraint { "excl" } else { "idx" },
+            &words.iter().map(String::as_str).collect::<Vec<_>>(),
+        );
         let mut placed = |ordinal: usize| {
             let column = &table.columns[ordinal];
             if column.hidden {
@@ -149,15 +154,16 @@ impl DdlBinder<'_, '_> {
             include: index.include.iter().map(|it| placed(*it)).collect::<Result<_>>()?,
             nulls_equal: index.nulls_equal,
             predicate: index.predicate.clone(),
-            hash: index.hash,
+            kind: index.kind.clone(),
             declared: index.declared.clone(),
-            ..NewIndex::plain(name, columns, index.unique, false)
+            timing: if index.is_constraint { index.timing } else { (false, false) },
+            ..NewIndex::plain(name, columns, index.unique, index.is_constraint)
         })
     }
 
-    fn index_name(&self, new: &NewTable, words: &[&str]) -> String {
+    fn index_name(&self, new: &NewTable, suffix: &str, words: &[&str]) -> String {
         let is_own = |name: &str| new.indexes.iter().chain(&new.placeholders).any(|it| it.name == name);
-        free_name(&new.name, words, "idx", |name| self.catalog.is_taken(name) || is_own(name))
+        free_name(&new.name, words, suffix, |name| self.catalog.is_taken(name) || is_own(name))
     }
 
     fn column_like(&self, column: &Column, like: &Like) -> Result<ColumnDef> {
@@ -236,7 +242,7 @@ fn constraints(table: &Table, like: &Like) -> Result<Vec<Constraint>> {
         let kind = ConstraintKind::PrimaryKey(named(&table.primary_key), named(&table.declared.key_include));
         all.push(plain(kind, &table.declared.key_options));
     }
-    for index in table.indexes.iter().filter(|it| it.is_constraint) {
+    for index in table.indexes.iter().filter(|it| it.is_constraint && it.unique) {
         let columns = named(&index.columns.iter().map(|column| column.ordinal).collect::<Vec<_>>());
         let key = UniqueKey { columns, nulls_equal: index.nulls_equal, include: named(&index.include) };
         all.push(Constraint {

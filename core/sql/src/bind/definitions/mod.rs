@@ -9,6 +9,7 @@ mod extensions;
 pub(crate) mod foreign_key;
 pub(crate) mod functions;
 pub(crate) mod index;
+mod index_methods;
 pub(crate) mod inheritance;
 mod key_order;
 pub(crate) mod like;

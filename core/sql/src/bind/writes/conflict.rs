@@ -48,6 +48,12 @@ impl DmlBinder<'_, '_> {
         let Some(ast::ConflictUpdate { assignments, filter }) = update else {
             return Ok((Some(arbiters), None));
         };
+        if table.indexes.iter().any(|it| it.kind.is_exclusion() && arbiters.has_index(it.tree)) {
+            return Err(Error::new(
+                SqlState::WRONG_OBJECT_TYPE,
+                "ON CONFLICT DO UPDATE not supported with exclusion constraints",
+            ));
+        }
         let excluded = scope.again(self.binder, table, "excluded");
         self.binder.guard_like(&scope.ids, &excluded.ids);
         let joined = (*scope.scope).clone().join((*excluded.scope).clone(), *at)?;

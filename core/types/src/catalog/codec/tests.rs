@@ -44,7 +44,7 @@ fn table() -> Table {
             predicate: Some(Definition::text("a > 0")),
             include: vec![3],
             entries: Entries::Repeated,
-            hash: true,
+            kind: crate::catalog::IndexKind::Hash,
             declared: Default::default(),
             limits_keys: false,
             is_sparse: false,
