@@ -57,6 +57,8 @@ pub enum Workload {
     Sql,
     /// Those of a database that tunes itself, with a workload and checks of their own. No seed draws it.
     Tuning,
+    /// GIN, exclusion constraints and two-phase commit, likewise.
+    Bookings,
     /// The consensus alone, in a run of its own. No seed draws it.
     Raft,
     /// Stores as the nodes of a cluster, likewise.
@@ -69,6 +71,7 @@ impl Workload {
         (Workload::KeyValue, "kv"),
         (Workload::Sql, "sql"),
         (Workload::Tuning, "tuning"),
+        (Workload::Bookings, "bookings"),
         (Workload::Raft, "raft"),
         (Workload::Cluster, "cluster"),
     ];

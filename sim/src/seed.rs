@@ -119,7 +119,7 @@ impl Run {
         let mut knobs = Knobs::draw(seed);
         trouble::turn_off(&mut knobs, &options.without);
         knobs.workload = options.workload.unwrap_or(knobs.workload);
-        if knobs.workload == Workload::Tuning {
+        if matches!(knobs.workload, Workload::Tuning | Workload::Bookings) {
             knobs.enlarge_for_tuning();
         }
         if let Some(max) = options.op_count_max {
@@ -146,7 +146,7 @@ impl Run {
     }
 
     fn run(&mut self) -> Result<(), Stop> {
-        if self.knobs.workload == Workload::Tuning {
+        if matches!(self.knobs.workload, Workload::Tuning | Workload::Bookings) {
             return self.run_tuning();
         }
         loop {

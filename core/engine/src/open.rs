@@ -39,8 +39,15 @@ impl Database {
             drop(tuner.load_directives(&db, &cx).await);
             match db.store.member() {
                 Some(member) => member.set_observer(Arc::new(Caches(Arc::downgrade(&db)))),
-                None if db.store.refuse_if_read_only().is_ok() => repair::indexes(&db, &cx).await?,
-                None => {}
+                None if db.store.refuse_if_read_only().is_ok() => {
+                    db.store.recover_prepared(&cx).await?;
+                    // A repair would wait for their locks.
+                    if db.store.prepared_transactions().is_empty() {
+                        repair::indexes(&db, &cx).await?;
+                    }
+                }
+                // A reader needs no locks, so damage must not keep it from the data.
+                None => drop(db.store.recover_prepared(&cx).await),
             }
             Ok(Database(db))
         })

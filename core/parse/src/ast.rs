@@ -202,6 +202,13 @@ pub enum Statement {
         with_data: bool,
     },
     Checkpoint,
+    /// PREPARE TRANSACTION
+    PrepareTransaction(String),
+    /// COMMIT PREPARED or ROLLBACK PREPARED
+    FinishPrepared {
+        name: String,
+        commits: bool,
+    },
     /// TUNE, PIN PLAN and the like
     Tuning(TuningCommand),
     Discard(Discard),

@@ -53,6 +53,9 @@ impl Parser<'_> {
             "copy" => self.copy(),
             "refresh" => self.refresh(),
             "begin" | "start" => self.begin(word == "start"),
+            "commit" | "rollback" if self.accept("prepared")? => {
+                Ok(Statement::FinishPrepared { name: self.string()?, commits: word == "commit" })
+            }
             "commit" | "end" => self.transaction_end().map(|chain| Statement::Commit { chain }),
             "abort" => self.transaction_end().map(|chain| Statement::Rollback { chain }),
             "rollback" => self.rollback(),
@@ -336,7 +339,6 @@ impl Parser<'_> {
 
     /// What follows COMMIT and ROLLBACK: whether AND CHAIN.
     fn transaction_end(&mut self) -> Result<bool> {
-        self.refuse_word("prepared", "two-phase commit")?;
         if !self.accept("work")? {
             self.accept("transaction")?;
         }
@@ -503,7 +505,12 @@ impl Parser<'_> {
     }
 
     fn prepare(&mut self) -> Result<Statement> {
-        self.refuse_word("transaction", "two-phase commit")?;
+        if self.is_word("transaction")?
+            && matches!(self.peek_at(1)?.kind, Kind::String | Kind::EscapeString | Kind::DollarString)
+        {
+            self.take()?;
+            return self.string().map(Statement::PrepareTransaction);
+        }
         let name = self.name()?;
         let mut types = Vec::new();
         if self.accept_punct(b'(')? {

@@ -110,6 +110,8 @@ pub enum SystemViewKind {
     Memory,
     /// The session's named statements.
     PreparedStatements,
+    /// Those that wait for COMMIT PREPARED.
+    PreparedTransactions,
     /// How large relations are, by their numbers.
     RelationSizes,
     /// Where sequences stand, by their ids.

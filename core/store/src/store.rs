@@ -72,6 +72,7 @@ pub struct Store {
     pub(crate) locks: LockTable,
     /// Of SERIALIZABLE transactions.
     pub(crate) conflicts: Conflicts,
+    pub(crate) prepared: Mutex<crate::txn::two_phase::ParkedByName>,
     pub(crate) sequencer: Mutex<Sequencer>,
     pub(crate) install: Mutex<()>,
     pub(crate) watches: crate::commit::watch::KeyWatches,
@@ -225,6 +226,7 @@ impl Store {
             conflicts: Conflicts::new((options.memory_bytes / 16) as usize, hooks.clone()),
             sequencer: Mutex::new(sequencer),
             install: Mutex::default(),
+            prepared: Mutex::default(),
             watches: Default::default(),
             growing: AsyncMutex::default(),
             checkpointing: AsyncMutex::default(),

@@ -49,7 +49,12 @@ pub const QUICK_SEED_COUNT: u64 = 100;
 pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
     let (_, name, what) =
         *InjectedBug::ALL.iter().find(|(it, _, _)| *it == bug).expect("every bug is listed");
-    let workloads = [("Raft", Workload::Raft), ("Replica", Workload::Cluster)];
+    let workloads = [
+        ("Raft", Workload::Raft),
+        ("Replica", Workload::Cluster),
+        ("Gin", Workload::Bookings),
+        ("Prepared", Workload::Bookings),
+    ];
     let workload = workloads.into_iter().find(|it| name.starts_with(it.0)).map(|it| it.1);
     let options = SeedOptions { bug: Some(bug), workload, ..SeedOptions::default() };
     let caught = (0..seed_count_max).find_map(|seed| {

@@ -1,8 +1,10 @@
 //! The run of `--workload tuning`: epochs of `workload/tuning.rs` beside the engine's own housekeeping, each ended by a crash. The decisions
-//! that a recovery finds go into the trace, so two runs of a seed have one hash only if they decide alike.
+//! that a recovery finds go into the trace, so two runs of a seed have one hash only if they decide alike. `--workload bookings` runs in the same way.
 
 use super::{Run, Slot, Stop};
+use crate::knobs::Workload;
 use crate::simulator::Step;
+use crate::workload::bookings;
 use crate::workload::tuning::{self, Findings, Shared};
 use orrery_base::rng::Rng;
 use orrery_base::task::{Task, lock};
@@ -54,11 +56,15 @@ impl Run {
         let (slot, findings): (Slot<_>, _) = (Arc::default(), findings.clone());
         let (into, is_new, mut store) = (slot.clone(), self.epoch == 0, self.knobs.store.clone());
         store.durability = Durability::Full;
+        let is_bookings = self.knobs.workload == Workload::Bookings;
         let open = async move |cx: &Cx| -> Result<_> {
             let options = DatabaseOptions { store, ..Default::default() };
             let shared = Shared { db: cx.run(Database::open(cx.hooks().clone(), options)).await?, findings };
-            if is_new {
-                tuning::prepare(cx, &shared.db).await?;
+            match (is_new, is_bookings) {
+                (true, true) => bookings::prepare(cx, &shared.db).await?,
+                (true, false) => tuning::prepare(cx, &shared.db).await?,
+                (false, true) => bookings::inspect(cx, &shared).await?,
+                (false, false) => {}
             }
             let decisions = tuning::inspect(cx, &shared).await?;
             Ok((shared, decisions))
@@ -79,11 +85,18 @@ impl Run {
         for place in 0..count {
             let (name, shared) = (format!("user{place}"), shared.clone());
             let rng = rng(&name);
-            let task = Task::new(self.hooks.clone(), move |cx| tuning::user(cx, shared, (place, count), rng));
+            let task = match self.knobs.workload {
+                Workload::Bookings => Task::new(self.hooks.clone(), |cx| bookings::user(cx, shared, rng)),
+                _ => Task::new(self.hooks.clone(), move |cx| tuning::user(cx, shared, (place, count), rng)),
+            };
             self.sim.spawn(name, task);
         }
         let (own, rng) = (shared.clone(), rng("operator"));
-        self.sim.spawn("operator", Task::new(self.hooks.clone(), |cx| tuning::operator(cx, own, rng)));
+        let task = match self.knobs.workload {
+            Workload::Bookings => Task::new(self.hooks.clone(), |cx| bookings::operator(cx, own, rng)),
+            _ => Task::new(self.hooks.clone(), |cx| tuning::operator(cx, own, rng)),
+        };
+        self.sim.spawn("operator", task);
         let background_tasks = shared.db.housekeeping();
         let task = Task::new(self.hooks.clone(), |cx| async move { drop(cx.run(background_tasks).await) });
         self.sim.spawn("housekeeping", task);

@@ -2,6 +2,7 @@
 //! sessions. Both record the same history, and the same checkers read it.
 
 pub mod advisory;
+pub mod bookings;
 pub mod interval;
 pub mod kv;
 pub mod rows;

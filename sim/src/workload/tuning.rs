@@ -30,6 +30,8 @@ pub struct Findings {
     pub op_count: u64,
     /// The newest decision that must be durable.
     told: u64,
+    /// Of the workload `bookings`.
+    pub(super) two_phase: std::collections::BTreeMap<u64, super::bookings::Progress>,
 }
 
 /// What the tasks of one epoch share.
@@ -109,7 +111,7 @@ fn change(rng: &mut Rng, place: u64, count: u64) -> String {
         1 => {
             format!("UPDATE orders SET state = 0 WHERE id % {count} = {place} AND state = 1 AND id % 100 > 0")
         }
-        // No key may be so long.
+        // Longer than a key of the store.
         2 if place == 0 => format!("UPDATE orders SET note = repeat('long', 1000) WHERE id = {id}"),
         3..10 => format!("DELETE FROM orders WHERE id = {id}"),
         10..20 => {
@@ -140,7 +142,7 @@ fn question(rng: &mut Rng) -> String {
 }
 
 /// Runs a query twice in one snapshot: tuned, and untuned without any index.
-async fn compare(cx: &Cx, session: &Session, text: &str) -> Result<()> {
+pub(super) async fn compare(cx: &Cx, session: &Session, text: &str) -> Result<()> {
     query(cx, session, "BEGIN ISOLATION LEVEL REPEATABLE READ").await?;
     let tuned = query(cx, session, text).await?;
     for setting in ["orrery.tuning", "enable_indexscan", "enable_indexonlyscan"] {
@@ -156,11 +158,10 @@ async fn compare(cx: &Cx, session: &Session, text: &str) -> Result<()> {
 
 /// The operator, until the epoch ends.
 pub async fn operator(cx: Cx, shared: Shared, mut rng: Rng) {
-    // It names what is gone, or has been reverted; an index cannot come back over a value that is too long; checkpoints go in parts.
+    // It names what is gone, or has been reverted; checkpoints go in parts.
     const REFUSALS: &[SqlState] = &[
         SqlState::UNDEFINED_OBJECT,
         SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
-        SqlState::PROGRAM_LIMIT_EXCEEDED,
         SqlState::DEADLOCK_DETECTED,
         SqlState::DISK_FULL,
     ];
@@ -203,7 +204,7 @@ async fn operate(cx: &Cx, shared: &Shared, session: &Session, rng: &mut Rng) -> 
     }
 }
 
-fn note(shared: &Shared, who: &str, error: &Error, refusals: &[SqlState]) {
+pub(super) fn note(shared: &Shared, who: &str, error: &Error, refusals: &[SqlState]) {
     let mut findings = lock(&shared.findings);
     let is_the_disks = findings.legal.allows(error) && !Legal::default().allows(error);
     if !is_the_disks && !refusals.contains(&error.code()) {

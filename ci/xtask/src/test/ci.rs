@@ -47,8 +47,9 @@ fn clippy() -> Result<Outcome, Failure> {
 
 /// The first seeds of each workload run twice, and the two traces must be equal.
 fn simulate() -> Result<Outcome, Failure> {
-    let workloads: [(&[&str], u32, u32); 4] = [
+    let workloads: [(&[&str], u32, u32); 5] = [
         (&["--workload", "tuning"], 5, 10),
+        (&["--workload", "bookings"], 5, 20),
         (&["--workload", "raft"], 100, 200),
         (&["--workload", "cluster"], 10, 30),
         (&[], 50, 200),

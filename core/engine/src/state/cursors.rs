@@ -81,6 +81,10 @@ impl Cursors {
         self.find(name).map(|cursor| cursor.fields.clone())
     }
 
+    pub(crate) fn has_uncommitted_hold(&self) -> bool {
+        self.open.values().any(|it| it.hold && !it.kept)
+    }
+
     /// Closes the cursors without WITH HOLD after a commit.
     pub(crate) fn committed(&mut self) {
         self.open.retain(|_, cursor| cursor.hold);

@@ -240,9 +240,14 @@ impl Prepared {
         self.ends_block() || matches!(*self.parsed.statement, ast::Statement::RollbackTo(_))
     }
 
-    /// Whether it is COMMIT or ROLLBACK.
+    /// Whether it is COMMIT, ROLLBACK or PREPARE TRANSACTION.
     pub fn ends_block(&self) -> bool {
-        matches!(*self.parsed.statement, ast::Statement::Commit { .. } | ast::Statement::Rollback { .. })
+        matches!(
+            *self.parsed.statement,
+            ast::Statement::Commit { .. }
+                | ast::Statement::PrepareTransaction(_)
+                | ast::Statement::Rollback { .. }
+        )
     }
 
     /// Whether it is refused inside a transaction block.
@@ -255,6 +260,7 @@ impl Prepared {
                 | Ast::AlterSystem { .. }
                 | Ast::Discard(_)
                 | Ast::Tuning(_)
+                | Ast::FinishPrepared { .. }
         )
     }
 
@@ -294,7 +300,9 @@ impl Prepared {
                 | Ast::Fetch(_)
                 | Ast::Close(_)
                 | Ast::Checkpoint
+                | Ast::PrepareTransaction(_)
                 | Ast::Tuning(_)
+                | Ast::FinishPrepared { .. }
                 | Ast::Discard(_)
                 | Ast::Channel(_)
                 | Ast::AlterSystem { .. }

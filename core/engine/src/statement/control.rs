@@ -76,6 +76,12 @@ async fn run_immediate(
             chain_on(state, cx, next)?;
             tag
         }
+        Control::PrepareTransaction(name) => {
+            Box::pin(super::two_phase::prepare(session, cx, state, name)).await?
+        }
+        Control::FinishPrepared { name, commits } => {
+            Box::pin(super::two_phase::finish(session, cx, state, name, *commits)).await?
+        }
         Control::Fetch(fetch) => return cursors::fetch(session, cx, state, fetch).await,
         Control::Close(name) => cursors::close(state, name.as_deref())?,
         Control::Savepoint(name) => {
@@ -214,7 +220,7 @@ async fn commit(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) -> Res
 }
 
 /// Checks the deferred constraints before a commit. Errors: 23503.
-async fn check_deferred(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) -> Result<()> {
+pub(super) async fn check_deferred(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) -> Result<()> {
     let waiting = state.explicit.as_ref().filter(|it| !it.failed && !it.deferred.is_empty());
     let Some(deferred) = waiting.map(|explicit| explicit.deferred.clone()) else { return Ok(()) };
     let mut scope = run::scope(session, cx, state)?;
@@ -262,13 +268,13 @@ fn chain_on(state: &mut StateGuard, cx: &Cx, next: Option<TransactionModes>) -> 
     next.map_or(Ok(()), |modes| begin(cx, state, &modes).map(drop))
 }
 
-fn restore(state: &mut StateGuard, settings: Option<Box<Settings>>) {
+pub(super) fn restore(state: &mut StateGuard, settings: Option<Box<Settings>>) {
     if let Some(settings) = settings {
         state.settings = Arc::new(*settings);
     }
 }
 
-fn rollback(state: &mut StateGuard) -> Tag {
+pub(super) fn rollback(state: &mut StateGuard) -> Tag {
     let mut tag = Tag::command("ROLLBACK");
     match state.explicit.take() {
         None => tag.notice = Some("there is no transaction in progress".to_owned()),

@@ -28,3 +28,4 @@ pub(crate) mod system_views;
 pub(crate) mod temporary;
 pub(crate) mod time_travel;
 pub(crate) mod tuning_commands;
+mod two_phase;

@@ -85,7 +85,8 @@ impl Database {
             txn.begin_statement()?;
             let mut trees = txn.trees();
             // A server takes a restored file for a new one, not for the one that it was copied from.
-            trees.retain(|it| *it != SERVER_MARK);
+            // No coordinator would finish the copies of prepared transactions.
+            trees.retain(|it| *it != SERVER_MARK && *it != orrery_store::PREPARED_TREE);
             trees.reverse();
             Ok(BackupSource { db, txn, trees, scan: None })
         })

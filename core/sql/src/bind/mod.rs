@@ -193,6 +193,10 @@ pub enum Control {
     TableAs(TableAs),
     /// CHECKPOINT
     Checkpoint,
+    /// PREPARE TRANSACTION
+    PrepareTransaction(String),
+    /// COMMIT PREPARED or ROLLBACK PREPARED
+    FinishPrepared { name: String, commits: bool },
     /// TUNE, PIN PLAN and the like
     Tuning(ast::TuningCommand),
     /// DISCARD

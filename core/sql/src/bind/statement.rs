@@ -270,6 +270,10 @@ fn bind_utility(binder: &mut Binder<'_>, parsed: &Parsed, statement: &ast::State
         ast::Statement::Refresh { name, concurrently, with_data } => {
             control(DdlBinder::new(binder).refresh(name, *concurrently, *with_data, parsed)?)
         }
+        ast::Statement::PrepareTransaction(name) => control(Control::PrepareTransaction(name.clone())),
+        ast::Statement::FinishPrepared { name, commits } => {
+            control(Control::FinishPrepared { name: name.clone(), commits: *commits })
+        }
         ast::Statement::Checkpoint => control(Control::Checkpoint),
         ast::Statement::Tuning(command) => control(Control::Tuning(*command)),
         ast::Statement::Discard(what) => control(Control::Discard(*what)),

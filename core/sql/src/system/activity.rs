@@ -145,6 +145,14 @@ const PREPARED: &[(&str, SqlType)] = &[
     ("from_sql", BOOL),
 ];
 
+const PREPARED_TRANSACTIONS: &[(&str, SqlType)] = &[
+    ("transaction", SqlType::Int8),
+    ("gid", TEXT),
+    ("prepared", TIMESTAMP),
+    ("owner", SqlType::Name),
+    ("database", SqlType::Name),
+];
+
 const CURSORS: &[(&str, SqlType)] = &[
     ("name", TEXT),
     ("statement", TEXT),
@@ -173,6 +181,7 @@ pub(super) static VIEWS: &[SystemView] = &[
     view(SystemViewKind::DatabaseActivity, "pg_stat_database", DATABASES),
     view(SystemViewKind::PreparedStatements, "pg_prepared_statements", PREPARED),
     view(SystemViewKind::Cursors, "pg_cursors", CURSORS),
+    view(SystemViewKind::PreparedTransactions, "pg_prepared_xacts", PREPARED_TRANSACTIONS),
     view(SystemViewKind::Channels, "pg_listening_channels", &[("name", TEXT)]),
     view(SystemViewKind::Encryption, "pg_stat_ssl", ENCRYPTION),
     view(SystemViewKind::Blockers, "pg_blockers", &[("pid", INT4), ("blocker", INT4)]),

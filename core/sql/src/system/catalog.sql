@@ -114,7 +114,6 @@ CREATE TABLE pg_catalog.pg_init_privs (objoid oid, classoid oid, objsubid intege
 CREATE TABLE pg_catalog.pg_largeobject (loid oid, pageno integer, data bytea);
 CREATE TABLE pg_catalog.pg_largeobject_metadata (oid oid, lomowner oid, lomacl text[]);
 CREATE TABLE pg_catalog.pg_parameter_acl (oid oid, parname text, paracl text[]);
-CREATE TABLE pg_catalog.pg_prepared_xacts (transaction bigint, gid text, prepared timestamptz, owner name, database name);
 CREATE TABLE pg_catalog.pg_publication (oid oid, pubname name, pubowner oid, puballtables boolean, pubinsert boolean, pubupdate boolean,
     pubdelete boolean, pubtruncate boolean, pubviaroot boolean);
 CREATE TABLE pg_catalog.pg_publication_namespace (oid oid, pnpubid oid, pnnspid oid);

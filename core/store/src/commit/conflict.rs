@@ -15,6 +15,7 @@
 //! - SSI4: a member that is marked to abort stays so, because what it has read may fit no serial order.
 //! - SSI5: after a tree is dropped (TRUNCATE, DROP INDEX), later writes to its table go to another tree. So a
 //!   member that read the tree, or drops it, counts as a reader of everything that is written later.
+//! - SSI6: a prepared member cannot abort, so it never becomes a pivot. The transaction that would make it one aborts.
 //!
 //! Only SERIALIZABLE transactions take part, so the guarantee holds only among them. A read of the newest
 //! version holds a lock that keeps writers out, so it is recorded here only when ROLLBACK TO SAVEPOINT
@@ -36,6 +37,9 @@ struct Member {
     read_only: bool,
     end: Option<End>,
     is_doomed: bool,
+    is_prepared: bool,
+    /// It is prepared, and may come before members that are forgotten.
+    has_unknown_after: bool,
     reads: AccessSet,
     writes: AccessSet,
     /// The members that come before this one (its incoming conflicts).
@@ -122,6 +126,8 @@ impl Conflicts {
             read_only,
             end: None,
             is_doomed: false,
+            is_prepared: false,
+            has_unknown_after: false,
             reads: AccessSet::default(),
             writes: AccessSet::default(),
             before: BTreeSet::new(),
@@ -199,7 +205,9 @@ impl Conflicts {
             return Ok(());
         }
         let is_dangerous = is_pivot_written(state, r, w) || is_pivot_reading(state, r, w);
-        if is_dangerous && (txn == writer || w.end.is_some()) {
+        let makes_prepared_pivot = r.is_prepared && !r.before.is_empty()
+            || w.is_prepared && (w.has_unknown_after || !w.after.is_empty());
+        if makes_prepared_pivot || is_dangerous && (txn == writer || w.end.is_some()) {
             probe!(self.hooks, "serializable: refused at work");
             state.member(txn).is_doomed = true;
             return Err(serialization_failure("another transaction changed what it read"));
@@ -211,6 +219,32 @@ impl Conflicts {
         state.member(reader).after.insert(writer);
         state.member(writer).before.insert(reader);
         Ok(())
+    }
+
+    /// Keeps a member until [`Conflicts::end_prepared`] (SSI6). Errors: 40001.
+    pub fn prepare(&self, txn: TxnId) -> Result<()> {
+        let mut state = lock(&self.state);
+        let Some(me) = state.members.get_mut(&txn) else { return Ok(()) };
+        me.is_doomed |= !me.before.is_empty() && !me.after.is_empty();
+        me.is_prepared = !me.is_doomed;
+        check(me)
+    }
+
+    /// Tracks a transaction that was prepared before the file was opened. Its reads are unknown.
+    pub fn recover_prepared(&self, txn: TxnId, snapshot: Timestamp, writes: AccessSet) {
+        self.begin(txn, false, || (snapshot, ()));
+        let mut state = lock(&self.state);
+        let me = state.member(txn);
+        (me.is_prepared, me.has_unknown_after, me.writes) = (true, true, writes);
+        me.reads.add_all();
+    }
+
+    /// [`Conflicts::end`] for a prepared transaction.
+    pub fn end_prepared(&self, txn: TxnId, published: Timestamp) {
+        if let Some(me) = lock(&self.state).members.get_mut(&txn) {
+            me.is_prepared = false;
+        }
+        self.end(txn, published);
     }
 
     /// Marks a transaction as committed, after which it cannot be aborted. `timestamp` is `None` if it wrote
@@ -252,7 +286,10 @@ impl Conflicts {
         }
         let me = &state.members[&txn];
         let commits = me.after.iter().filter_map(|it| state.members.get(it)?.end?.timestamp);
-        let first_after = commits.min().filter(|_| timestamp.is_some());
+        let first_after = commits
+            .chain(me.has_unknown_after.then_some(Timestamp::ZERO))
+            .min()
+            .filter(|_| timestamp.is_some());
         state.order += 1;
         let order = state.order;
         let forgets_reads = injected_bug!(self.hooks, ForgetCommittedReads);
@@ -306,6 +343,7 @@ impl Conflicts {
         state.waiting.remove(&txn);
         if let Some(me) = state.members.get(&txn)
             && me.end.is_none()
+            && !me.is_prepared
         {
             state.forget(txn);
         }
@@ -335,7 +373,8 @@ impl Conflicts {
             };
             for txn in concurrent {
                 probe!(self.hooks, "serializable: too old to be judged");
-                state.member(txn).is_doomed = true;
+                let member = state.member(txn);
+                (member.is_doomed, member.has_unknown_after) = (!member.is_prepared, member.is_prepared);
             }
             state.ended.pop_front();
             state.forget(oldest);

@@ -70,6 +70,9 @@ impl Store {
     pub(crate) fn complete(&self, mut item: Item) -> Option<Waker> {
         let timestamp = item.commit.as_ref().map_or(Timestamp::ZERO, |it| it.timestamp);
         if let Some(commit) = &mut item.commit {
+            if let Some(transition) = &mut commit.locks.transition {
+                transition.is_committed = true;
+            }
             commit.locks.release_all(&self.locks, item.txn);
             self.counters.commits.add(1);
         }

@@ -37,7 +37,8 @@ pub(crate) struct Prepared {
     pub frame: EncodedFrame,
     pub is_adopted: bool,
     pub needs_sync: bool,
-    pub is_serializable: bool,
+    /// The SERIALIZABLE transaction that commits with it.
+    pub member: Option<TxnId>,
     pub schema: WrittenUnder,
 }
 
@@ -391,8 +392,8 @@ impl Store {
             missing = destination.reserve(&mut sequencer.log, bytes, is_emergency);
             missing.is_none()
         };
-        let is_planned = match prepared.as_ref().filter(|it| it.is_serializable) {
-            Some(prepared) => self.conflicts.commit_if(prepared.txn, Some(timestamp), plan)?,
+        let is_planned = match prepared.as_ref().and_then(|it| it.member) {
+            Some(member) => self.conflicts.commit_if(member, Some(timestamp), plan)?,
             None => plan(),
         };
         if !is_planned {

@@ -30,6 +30,8 @@ pub struct HeldLocks {
     /// Lock escalation: the trees whose rows need no locks, and since when, because a table lock keeps all
     /// others out.
     covered: Vec<(TreeId, u32)>,
+    /// Ends when all locks are released.
+    pub(crate) transition: Option<Box<crate::txn::two_phase::Transition>>,
 }
 
 impl HeldLocks {
@@ -114,6 +116,23 @@ impl HeldLocks {
         }
     }
 
+    /// Its row and table locks, with their modes.
+    pub fn all(&self) -> Vec<(LockId, u8)> {
+        let tables = self
+            .tables
+            .iter()
+            .map(|it| (LockId::Table(it.table), (it.modes & !it.before).trailing_zeros() as u8));
+        let rows = self.private.iter().flat_map(|it| it.to_vec()).chain(self.rows.iter().copied());
+        tables
+            .filter(|it| it.1 < it.0.mode_count())
+            .chain(rows.map(|it| (LockId::Row(it.hash), it.mode)))
+            .collect()
+    }
+
+    pub fn has_advisory(&self) -> bool {
+        self.advisory.as_ref().is_some_and(|it| !it.is_empty())
+    }
+
     /// Releases all.
     pub fn release_all(&mut self, table: &LockTable, txn: TxnId) {
         for row in self.rows.drain(..) {
@@ -123,6 +142,7 @@ impl HeldLocks {
             table.release_private(&private);
         }
         self.covered.clear();
+        self.transition = None;
         for held in self.tables.drain(..) {
             table.reduce(LockId::Table(held.table), txn, 0);
         }

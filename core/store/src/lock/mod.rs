@@ -62,7 +62,7 @@ const TABLE_CONFLICTS: [Modes; 8] =
 impl LockId {
     /// The lock of a row. Sixteen keys that differ in the low bits of their last byte only get neighbouring hashes: the locks
     /// of rows written in order then share cache lines of the table, which costs a large load less than two misses a row.
-    /// The top bits, by which the table tells neighbours apart, differ too.
+    /// The top bits, by which the table tells neighbours apart, differ too. Prepared transactions store these hashes.
     #[inline]
     pub fn of_row(tree: TreeId, key: &[u8]) -> LockId {
         let (&last, rest) = key.split_last().unwrap_or((&0, &[]));

@@ -119,6 +119,10 @@ impl PrivateRows {
 }
 
 impl PrivateRows {
+    pub(super) fn to_vec(&self) -> Vec<HeldRow> {
+        lock(&self.0).rows.clone()
+    }
+
     /// How many row locks.
     pub(super) fn len(&self) -> usize {
         lock(&self.0).rows.len()

@@ -133,6 +133,10 @@ fn count(
 pub(super) struct HeldAdvisory(Vec<(Arc<SessionLocks>, AdvisoryKey, AdvisoryMode, u32)>);
 
 impl HeldAdvisory {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(super) fn push(
         &mut self,
         session: Arc<SessionLocks>,

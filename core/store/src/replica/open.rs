@@ -182,6 +182,11 @@ impl Store {
     /// not the first node; disk errors.
     pub(crate) async fn enter_group(self: &Arc<Self>, cx: &Cx) -> Result<()> {
         let Cluster::Node(options) = &self.options.cluster else { return Ok(()) };
+        if self.has_prepared_records(cx).await? {
+            return Err(invalid_state(
+                "finish the prepared transactions before the database joins a cluster".to_owned(),
+            ));
+        }
         if options.number == 0
             || options.address.len() > ADDRESS_BYTES_MAX
             || self.options.in_memory

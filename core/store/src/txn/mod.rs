@@ -13,6 +13,7 @@ pub mod read;
 pub mod scan;
 mod sources;
 pub mod time_travel;
+pub mod two_phase;
 pub mod versions;
 
 use crate::commit::prepare::Prepared;
@@ -322,11 +323,13 @@ impl Txn {
         let frame = self.store.encode(cx, self.id, &writes).await?;
         let durability = lock(&self.durability).unwrap_or_else(|| self.store.durability());
         let needs_sync = durability == Durability::Full;
-        let is_serializable = self.is_serializable();
+        let member = self
+            .is_serializable()
+            .then_some(self.id)
+            .or_else(|| lock(&self.held).transition.as_ref()?.member);
         let schema =
             WrittenUnder { version: self.schema_version, changes: std::mem::take(&mut *lock(&self.schema)) };
-        let prepared =
-            Prepared { txn: self.id, writes, frame, is_adopted, needs_sync, is_serializable, schema };
+        let prepared = Prepared { txn: self.id, writes, frame, is_adopted, needs_sync, member, schema };
         let hand_over = || std::mem::take(&mut *lock(&self.held));
         let slot = self.store.sequence(cx, prepared, hand_over).await?;
         // The point of no return: what is left to end here is the snapshot.

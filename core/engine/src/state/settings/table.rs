@@ -308,7 +308,7 @@ pub(super) static TABLE: &[Setting] = &[
     Setting::preset("max_function_args", "100"),
     Setting::preset("max_identifier_length", "63"),
     Setting::preset("max_index_keys", "32"),
-    Setting::preset("max_prepared_transactions", "0"),
+    Setting::preset("max_prepared_transactions", "1000"),
     Setting::fixed("password_encryption", "scram-sha-256"),
     Setting::fixed("transform_null_equals", "off"),
     // Dumps of PostgreSQL 17 set it.

@@ -105,6 +105,7 @@ pub(crate) async fn rows(
         SystemViewKind::Cursors => session::cursors(environment),
         SystemViewKind::Encryption => sessions::encryption(environment),
         SystemViewKind::PreparedStatements => session::prepared_statements(environment),
+        SystemViewKind::PreparedTransactions => sessions::prepared_transactions(&environment.db),
         SystemViewKind::Cluster => cluster::rows(&environment.db),
         SystemViewKind::Checkpoints => checkpoints(environment),
         SystemViewKind::CurrentSettings => settings::shown_settings(environment)?,

@@ -172,3 +172,12 @@ pub(crate) fn databases(environment: &StatementEnvironment) -> ViewRows {
     };
     environment.db.all_of_server().iter().map(row).collect()
 }
+
+/// The rows of `pg_prepared_xacts`.
+pub(crate) fn prepared_transactions(db: &DatabaseState) -> ViewRows {
+    let all = db.store.prepared_transactions().into_iter();
+    all.map(|it| {
+        vec![super::int(it.id.0), text(it.name), timestamp(it.prepared_at), text(it.owner), text(name_of(db))]
+    })
+    .collect()
+}

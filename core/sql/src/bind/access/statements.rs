@@ -94,6 +94,8 @@ impl Authorizer<'_> {
             // The session's own affairs.
             Control::Begin(_)
             | Control::Commit { .. }
+            | Control::PrepareTransaction(_)
+            | Control::FinishPrepared { .. }
             | Control::Rollback { .. }
             | Control::Fetch(_)
             | Control::Close(_)
