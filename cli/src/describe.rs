@@ -236,6 +236,7 @@ fn secondary(table: &TableDescription) -> impl Iterator<Item = &IndexDescription
 
 fn kind(index: &IndexDescription) -> &'static str {
     match (index.is_primary, index.is_constraint, index.unique) {
+        (false, true, false) => "EXCLUSION CONSTRAINT",
         (true, ..) => "PRIMARY KEY",
         (_, true, _) => "UNIQUE CONSTRAINT",
         (_, _, true) => "UNIQUE",

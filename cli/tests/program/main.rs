@@ -3,6 +3,7 @@
 mod common;
 mod export;
 mod import;
+mod index_methods;
 mod log;
 mod old_definitions;
 mod released;

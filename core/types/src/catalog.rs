@@ -169,6 +169,11 @@ pub struct PlaceholderIndex {
     pub text: String,
 }
 
+impl PlaceholderIndex {
+    /// Ends the text of a GIN index whose build failed for a row.
+    pub const FAILED_MARK: &str = " /* failed */";
+}
+
 /// Rows of a table that was never analysed, as long as nobody looked.
 const ROW_COUNT_UNKNOWN: u64 = 1000;
 

@@ -18,8 +18,9 @@ use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::state::transaction;
 use crate::statement::bind;
 use crate::statement::run::Running;
+use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Result};
-use orrery_sql::ddl::Ddl;
+use orrery_sql::ddl::{Ddl, NewIndex};
 use orrery_types::catalog::{Commented, CommentedPart, Entries, PlaceholderIndex};
 use std::sync::Arc;
 
@@ -33,7 +34,12 @@ pub(crate) async fn indexes(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
     tables.sort_by_key(|it| catalog.descendants(it).len());
     for table in tables {
         for index in &table.placeholder_indexes {
-            tolerated(build_gin(db, cx, &table.name, index).await)?;
+            let mut outcome = replace_placeholder(db, cx, &table.name, index, false).await;
+            if outcome.as_ref().is_err_and(|it| ["22", "23", "54", "P0"].contains(&&it.code().as_str()[..2]))
+            {
+                outcome = replace_placeholder(db, cx, &table.name, index, true).await;
+            }
+            tolerated(outcome)?;
         }
     }
     Ok(())
@@ -78,8 +84,14 @@ async fn rebuild(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
     Ok(())
 }
 
-/// Replaces a placeholder by an index, if it is of GIN.
-async fn build_gin(db: &Arc<DatabaseState>, cx: &Cx, table: &str, index: &PlaceholderIndex) -> Result<()> {
+/// Replaces a placeholder of GIN by an index, or marks that this has failed.
+async fn replace_placeholder(
+    db: &Arc<DatabaseState>,
+    cx: &Cx,
+    table: &str,
+    index: &PlaceholderIndex,
+    has_failed: bool,
+) -> Result<()> {
     let session = SessionHandle::new(db.clone(), INTERNAL_SESSION_ID);
     let (mut state, mut scope, catalog) = bind::read_catalog(&session, cx).await?;
     let bound =
@@ -87,6 +99,13 @@ async fn build_gin(db: &Arc<DatabaseState>, cx: &Cx, table: &str, index: &Placeh
     let Some(Ok(mut indexes)) = bound else { return Ok(()) };
     indexes[0].1.name.clone_from(&index.name);
     let table = indexes[0].0.clone();
+    if has_failed {
+        let placeholder = Some(index.text.clone() + PlaceholderIndex::FAILED_MARK);
+        indexes = vec![(
+            table.clone(),
+            NewIndex { placeholder, ..NewIndex::plain(index.name.clone(), Vec::new(), false, false) },
+        )];
+    }
     let commented = Commented { object: table.id.0, part: CommentedPart::Index(index.name.clone()) };
     let comment = catalog.comments.get(&commented).cloned();
     let mut running = Running {

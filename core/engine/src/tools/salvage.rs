@@ -116,7 +116,9 @@ impl Database {
             let catalog = {
                 let txn = begin(&db.store)?;
                 let catalog = load_catalog(&cx, &*txn).await?;
-                txn.rollback();
+                // Their records may have lost parts.
+                txn.drop_tree(orrery_store::PREPARED_TREE)?;
+                txn.commit(&cx).await?;
                 catalog
             };
             let mut damaged = Vec::new();

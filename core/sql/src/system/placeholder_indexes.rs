@@ -72,6 +72,12 @@ impl ParsedPlaceholder<'_> {
 /// Binds a placeholder's text, if it is a GIN index of an earlier release: the index of the table, then those of its partitions.
 pub fn unbuilt_gin(catalog: &Catalog, table: &Table, text: &str) -> Option<Result<TableIndexes>> {
     text.starts_with("USING gin ").then(|| {
+        if text.ends_with(PlaceholderIndex::FAILED_MARK) {
+            return Err(Error::new(
+                orrery_base::SqlState::DATA_EXCEPTION,
+                "its expression or key failed for a row",
+            ));
+        }
         let parsed =
             orrery_parse::statements(&format!("CREATE INDEX ON {} {text}", full_name(catalog, &table.name)))?;
         let catalog = Catalog { viewer: Default::default(), path: None, ..catalog.clone() };

@@ -291,6 +291,24 @@ fn an_older_snapshot_changes_the_schema_after_self_tuning() {
     }
 }
 
+#[test]
+fn a_wait_for_a_build_does_not_trip_the_lock_timeout() {
+    let db = orrery_tests::sessions::database(
+        "create table t (id int primary key, n int); insert into t select n, n from generate_series(1, 20000) n",
+    );
+    let (mut open, mut hasty) = (db.connect(), db.connect());
+    (0..300).for_each(|n| drop(open.run(&format!("select * from t where n = {n}"))));
+    open.run("begin; delete from t where id = 1").unwrap();
+    hasty.run("set lock_timeout = 1").unwrap();
+    let build = orrery_tests::sessions::start(db.connect(), "tune");
+    while !build.is_finished() {
+        if db.stats().lock_wait_count > 0 {
+            hasty.run("delete from t where id = 2").unwrap();
+        }
+        std::thread::yield_now();
+    }
+}
+
 /// Rows of all queries, the state's hash, and the decisions.
 fn run_workload(schema: Schema, mode: &str) -> (Vec<Vec<String>>, u64, Vec<String>) {
     let (workload, mut bench) = (Workload::new(schema, 3, 0.05).unwrap(), Bench::empty());

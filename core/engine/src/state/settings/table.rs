@@ -346,6 +346,8 @@ pub(super) static TABLE: &[Setting] = &[
     Setting::number("from_collapse_limit", "8", Integer, (1.0, INT_MAX)),
     Setting::ignored("geqo", "on"),
     Setting::number("geqo_threshold", "12", Integer, (2.0, INT_MAX)),
+    Setting::number("gin_fuzzy_search_limit", "0", Integer, (0.0, INT_MAX)),
+    Setting::number("gin_pending_list_limit", "4MB", Kilobytes, (64.0, INT_MAX)),
     Setting::number("hash_mem_multiplier", "2", Real, (1.0, 1000.0)),
     Setting::ignored("jit", "on"),
     Setting::number("jit_above_cost", "100000", Real, (-1.0, f64::MAX)),

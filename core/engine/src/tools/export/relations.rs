@@ -199,8 +199,7 @@ fn unique(catalog: &Catalog, table: &Table, index: &Index) -> String {
 }
 
 pub(crate) fn create_index(catalog: &Catalog, table: &Table, index: &Index) -> String {
-    if let Some(text) = exclusion_text(catalog, table, index, orrery_sql::bind::stored::print::Style::Script)
-    {
+    if let Some(text) = exclusion_text(catalog, table, index, orrery_sql::bind::print::Style::Script) {
         return format!(
             "ALTER TABLE {} ADD {}{text}",
             path(catalog, &table.name),

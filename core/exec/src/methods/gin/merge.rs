@@ -35,7 +35,7 @@ pub async fn merge_pending(at: IndexAccess<'_>, after: Option<Vec<u8>>) -> Resul
     {
         keys.push(key);
     }
-    let mut changes = Vec::new();
+    let (mut changes, mut last) = (Vec::new(), keys.get(STEP_ENTRY_COUNT - 1));
     for key in &keys {
         let (term, row) = split_key(key)?;
         at.cx.charge(128).await?;
@@ -44,6 +44,10 @@ pub async fn merge_pending(at: IndexAccess<'_>, after: Option<Vec<u8>>) -> Resul
             && let Some(value) = kv::value_of(at.cx, at.txn, at.tree(), key, ReadMode::Current).await?
         {
             changes.push(Change { key, term, row: RowKey::new(row), is_present: value == PRESENT });
+        }
+        if at.txn.has_many_locks() {
+            last = Some(key);
+            break;
         }
     }
     let mut rest = &changes[..];
@@ -55,7 +59,7 @@ pub async fn merge_pending(at: IndexAccess<'_>, after: Option<Vec<u8>>) -> Resul
         at.txn.delete(at.tree(), change.key)?;
         at.spill().await?;
     }
-    Ok(keys.into_iter().nth(STEP_ENTRY_COUNT - 1))
+    Ok(last.cloned())
 }
 
 struct Change<'a> {
