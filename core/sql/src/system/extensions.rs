@@ -6,12 +6,12 @@ use orrery_types::datum::Datum;
 
 const IN_NAME_ONLY: &str = "accepted for compatibility with PostgreSQL; it brings nothing";
 
-/// Names, PostgreSQL 15's versions, and what each brings here. Most only watch a server, or have operators for placeholder indexes.
+/// Names, PostgreSQL 15's versions, and what each brings here. Many only watch a server.
 pub const AVAILABLE: [(&str, &str, &str); 19] = [
     ("adminpack", "2.1", IN_NAME_ONLY),
     ("amcheck", "1.3", IN_NAME_ONLY),
-    ("btree_gin", "1.3", IN_NAME_ONLY),
-    ("btree_gist", "1.7", IN_NAME_ONLY),
+    ("btree_gin", "1.3", "scalar keys in GIN indexes"),
+    ("btree_gist", "1.7", "scalar keys in exclusion constraints"),
     ("citext", "1.6", "text that compares without regard to case"),
     ("hstore", "1.8", "sets of keys and values in one column"),
     ("pageinspect", "1.11", IN_NAME_ONLY),

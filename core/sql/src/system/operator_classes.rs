@@ -38,10 +38,12 @@ const TEXT: i64 = 25;
 const BPCHAR: i64 = 1042;
 const INET: i64 = 869;
 const JSONB: i64 = 3802;
+const CITEXT: i64 = 15_001;
+const HSTORE: i64 = 15_003;
 
 /// Those of `btree` and `hash` that are not the default of a type with their name: what the name begins with, the input, and whether
 /// it is the default.
-const ORDERED: [(&str, i64, bool); 10] = [
+const ORDERED: [(&str, i64, bool); 12] = [
     ("array", ANY_ARRAY, true),
     ("enum", ANY_ENUM, true),
     ("range", ANY_RANGE, true),
@@ -49,18 +51,21 @@ const ORDERED: [(&str, i64, bool); 10] = [
     ("record", RECORD, true),
     ("varchar", TEXT, false),
     ("cidr", INET, false),
+    ("citext", CITEXT, true),
+    ("citext_pattern", CITEXT, false),
     ("text_pattern", TEXT, false),
     ("varchar_pattern", TEXT, false),
     ("bpchar_pattern", BPCHAR, false),
 ];
 
 /// Likewise of the other methods.
-const OTHERS: [(i64, &str, i64, bool); 13] = [
+const OTHERS: [(i64, &str, i64, bool); 14] = [
     (oids::GIN, "array", ANY_ARRAY, true),
     (oids::GIN, "jsonb", JSONB, true),
     (oids::GIN, "jsonb_path", JSONB, false),
     (oids::GIN, "gin_trgm", TEXT, false),
     (oids::GIST, "gist_trgm", TEXT, false),
+    (oids::GIN, "gin_hstore", HSTORE, true),
     (oids::GIST, "range", ANY_RANGE, true),
     (oids::GIST, "multirange", ANY_MULTIRANGE, true),
     (oids::GIST, "inet", INET, false),
@@ -92,7 +97,7 @@ static ALL: LazyLock<Vec<Class>> = LazyLock::new(|| {
         add(oids::BTREE, name, number, true);
         add(oids::HASH, name, number, true);
         if ty != SqlType::Jsonb {
-            add(oids::GIN, if name == "hstore" { "gin_hstore" } else { name }, number, true);
+            add(oids::GIN, name, number, true);
             add(oids::GIST, &format!("gist_{name}"), number, true);
         }
         if !matches!(ty, SqlType::Bool | SqlType::Jsonb) {

@@ -140,7 +140,7 @@ impl DdlBinder<'_, '_> {
         for ast::IndexItem { key, descending, nulls_first, class, collation } in columns {
             // Uniqueness is the same under all collations, and so need not depend on a version.
             let collated = collations::index_key(self.catalog, key, collation.as_deref())?
-                .filter(|_| !unique && !create.hash);
+                .filter(|_| !unique && create.kind == orrery_types::catalog::IndexKind::BTree);
             let (key, collation) = collated.as_ref().map_or((key, collation), |key| (key, &None));
             let ordinal = match key {
                 IndexKey::Column(column) => {
