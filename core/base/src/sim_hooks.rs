@@ -225,4 +225,5 @@ injected_bugs! {
     ReplicaDamageIsShorterLog = "take a damaged batch that was synced for the end of the log",
     ReplicaRepairsWithOldRows = "replace a damaged page by rows that are older than the tree",
     ReplicaStaysFull = "never write again once the disk was full",
+    TriggerSkipsLastRow = "fire no AFTER trigger for the last of several rows",
 }

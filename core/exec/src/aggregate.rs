@@ -125,8 +125,7 @@ impl Fold {
         group_count: usize,
     ) -> Result<()> {
         let call = &self.call;
-        let given = |context: &EvalContext<'_>| arguments(&call.args, call.filter.as_ref(), batch, context);
-        let (args, selected) = place.shared.evaluate(cx, given).await?;
+        let (args, selected) = arguments(cx, &place.shared, &call.args, call.filter.as_ref(), batch).await?;
         let Some(seen) = &mut self.seen else {
             return self.accumulate(args, groups, selected.as_ref(), group_count);
         };
@@ -368,16 +367,37 @@ fn concat(parts: &[ArrayRef]) -> Result<ArrayRef> {
 }
 
 async fn evaluate_all(cx: &Cx, exprs: &[Expr], batch: &Batch, place: &Place) -> Result<Vec<ArrayRef>> {
-    let all = |context: &EvalContext<'_>| {
-        let each =
-            exprs.iter().map(|expr| eval::evaluate_array(expr, &batch.columns, batch.row_count, context));
-        each.collect()
-    };
-    place.shared.evaluate(cx, all).await
+    crate::project::computed(cx, &place.shared, exprs, batch).await
 }
 
 /// The arguments of an aggregate, and for FILTER the rows selected: those that are not must not raise.
-pub(super) fn arguments(
+pub(super) async fn arguments(
+    cx: &Cx,
+    shared: &crate::Shared,
+    args: &[Expr],
+    filter: Option<&Expr>,
+    batch: &Batch,
+) -> Result<(Vec<ArrayRef>, Option<BooleanArray>)> {
+    if !args.iter().chain(filter).any(|it| it.effect_count() > 0 || crate::stepwise::needs_steps(it)) {
+        return shared.evaluate(cx, |context| pure_arguments(args, filter, batch, context)).await;
+    }
+    let selected =
+        shared.mask(cx, filter.unwrap_or(&Expr::bool(true)), &batch.columns, batch.row_count).await?;
+    let is_selected = Expr::Column { id: batch.columns.len(), ty: SqlType::Bool };
+    let if_selected = |arg: &Expr| {
+        let null = Expr::Literal { value: orrery_types::datum::Datum::Null, ty: arg.ty() };
+        Expr::Case {
+            branches: vec![(is_selected.clone(), arg.clone())],
+            otherwise: Box::new(null),
+            ty: arg.ty(),
+        }
+    };
+    let (args, mut batch) = (Vec::from_iter(args.iter().map(if_selected)), batch.clone());
+    batch.columns.push(std::sync::Arc::new(selected.clone()));
+    Ok((Box::pin(crate::project::computed(cx, shared, &args, &batch)).await?, filter.map(|_| selected)))
+}
+
+fn pure_arguments(
     args: &[Expr],
     filter: Option<&Expr>,
     batch: &Batch,

@@ -295,6 +295,7 @@ impl Shared {
             part: None,
             correlated: self.correlated.clone(),
             splits_batches: self.splits_batches,
+            interleaves_effects: self.interleaves_effects,
         }
     }
 

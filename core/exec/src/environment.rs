@@ -120,7 +120,19 @@ pub trait WorkSpace: Send + Sync {
     fn discard_temp(&self, file: u64);
 }
 
-/// All of it.
-pub trait Environment: SequenceSource + AdvisoryLocks + Signals + SystemViews + WorkSpace {}
+/// Routines, which run statements of their own inside this one.
+pub trait Routines: Send + Sync {
+    fn calls(&self) -> Option<&crate::CallChannel> {
+        None
+    }
 
-impl<T: SequenceSource + AdvisoryLocks + Signals + SystemViews + WorkSpace> Environment for T {}
+    /// Whether the transaction is known to have deleted this key itself.
+    fn has_deleted(&self, _tree: orrery_base::TreeId, _key: &[u8]) -> bool {
+        false
+    }
+}
+
+/// All of it.
+pub trait Environment: SequenceSource + AdvisoryLocks + Routines + Signals + SystemViews + WorkSpace {}
+
+impl<T: SequenceSource + AdvisoryLocks + Routines + Signals + SystemViews + WorkSpace> Environment for T {}

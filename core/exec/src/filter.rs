@@ -57,7 +57,7 @@ impl OneByOne {
 impl Filter {
     /// Over `input`.
     pub fn new(input: BoxOperator, predicate: Expr, place: Place) -> Self {
-        let input = OneByOne::new(input, predicate.takes_advisory_locks());
+        let input = OneByOne::new(input, place.shared.needs_single_rows(&predicate));
         let has_subquery = predicate.any(&mut |it| matches!(it, Expr::Subquery { .. }));
         let is_constant = !predicate.has_columns() && !predicate.is_volatile() && !predicate.has_correlated();
         Filter { input, predicate, place, is_open: is_constant && !has_subquery, is_constant }
@@ -72,10 +72,7 @@ impl Filter {
         }
         while let Some(batch) = self.input.next(cx).await? {
             cx.charge(batch_bytes(&batch)).await?;
-            let mask = |context: &EvalContext<'_>| {
-                eval::filter_mask(&self.predicate, &batch.columns, batch.row_count, context)
-            };
-            let mask = self.place.shared.evaluate(cx, mask).await?;
+            let mask = self.place.shared.mask(cx, &self.predicate, &batch.columns, batch.row_count).await?;
             let kept = select(&batch, &mask)?;
             if kept.row_count > 0 {
                 return Ok(Some(kept));

@@ -3,13 +3,13 @@
 
 use super::Batch;
 use super::query::{Operator, Place};
+use crate::CallResult;
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
 use orrery_expr::Expr;
-use orrery_expr::eval;
 use orrery_expr::eval::sizes::check_datum;
-use orrery_expr::functions::EvalContext;
 use orrery_expr::functions::sets::{SetCall, SetFunction};
+use orrery_expr::routine::Arguments;
 use orrery_types::SqlType;
 use orrery_types::civil::{self, Zone};
 use orrery_types::columns::ColumnBuilder;
@@ -29,6 +29,8 @@ pub struct Series {
 enum State {
     Opened,
     Running(Progress),
+    /// The rows of a routine, and how many were given.
+    Spooled(Box<crate::spool::Spool>, u64),
     Ended,
 }
 
@@ -71,6 +73,23 @@ impl Series {
     }
 
     async fn step(&mut self, cx: &Cx) -> Result<Option<Batch>> {
+        if let (State::Opened, [call]) = (&self.state, &self.args[..])
+            && let Some((callee, args)) = call.as_routine_call().filter(|it| it.0.routine.function.is_set)
+        {
+            let shared = &self.place.shared;
+            self.state =
+                match shared.context.call(callee, Arguments::Values(shared.values(cx, args).await?)).await? {
+                    CallResult::Rows(rows) => State::Spooled(rows, 0),
+                    CallResult::Value(_) => State::Ended,
+                };
+        }
+        if let State::Spooled(rows, given) = &mut self.state
+            && *given < rows.row_count()
+        {
+            let batch = rows.rows(cx, *given, BATCH_ROW_COUNT as u64).await?;
+            *given += batch.row_count as u64;
+            return Ok(Some(batch));
+        }
         if matches!(self.state, State::Opened) {
             self.state = match self.begin(cx).await.map_err(|error| error.at(self.position))? {
                 Some(progress) => State::Running(progress),
@@ -93,10 +112,7 @@ impl Series {
 
     /// Evaluates the arguments; `None` when one is NULL.
     async fn begin(&self, cx: &Cx) -> Result<Option<Progress>> {
-        let constants = |context: &EvalContext<'_>| {
-            self.args.iter().map(|arg| eval::constant(arg, context)).collect::<Result<Vec<_>>>()
-        };
-        let args = self.place.shared.evaluate(cx, constants).await?;
+        let args = self.place.shared.values(cx, &self.args).await?;
         let zone = self.place.shared.context.format.zone;
         let strict = self.function.is_none_or(|function| function.signature.strict);
         if strict && args.iter().any(Datum::is_null) {

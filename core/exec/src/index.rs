@@ -13,7 +13,7 @@ use orrery_base::prefetch::Ahead;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState, TreeId};
 use orrery_expr::Expr;
 use orrery_expr::eval;
-use orrery_expr::functions::{EvalContext, Value};
+use orrery_expr::functions::Value;
 use orrery_plan::{JoinKind, KeyBounds, ROW_KEY};
 use orrery_types::SqlType;
 use orrery_types::catalog::Table;
@@ -629,10 +629,7 @@ impl IndexJoin {
         let (mut owners, mut kept) = (owners.clone(), inner);
         if let Some(residual) = &self.residual {
             let candidates = candidates(&pending.outer, &UInt32Array::from(owners.clone()), &kept, residual)?;
-            let mask = |context: &EvalContext<'_>| {
-                eval::filter_mask(residual, &candidates.columns, candidates.row_count, context)
-            };
-            let mask = self.shared.evaluate(cx, mask).await?;
+            let mask = self.shared.mask(cx, residual, &candidates.columns, candidates.row_count).await?;
             if mask.true_count() < kept.row_count {
                 owners = mask.values().set_indices().map(|row| owners[row]).collect();
                 kept = filter_batch(kept, &mask)?;

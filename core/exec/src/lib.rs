@@ -4,6 +4,7 @@ mod aggregate;
 mod append;
 mod apply;
 mod build;
+mod calls;
 mod catalog_scan;
 mod correlated;
 mod distinct;
@@ -42,6 +43,7 @@ mod sort;
 mod sort_merge;
 pub mod spill;
 pub mod spool;
+mod stepwise;
 mod subquery;
 mod system_view_scan;
 #[cfg(test)]
@@ -54,9 +56,12 @@ mod virtual_columns;
 mod window;
 
 pub use build::{CopiedRows, build_index, duplicated, refuse_newer_rows};
-pub use dml::violated_domain;
+pub use calls::{CallChannel, CallRequest, CallResult};
 pub use dml::{ConstraintModes, Deferred, Parts, change, check_foreign_key, insert_many, repeated};
-pub use environment::{AdvisoryLocks, Environment, SequenceSource, Signals, SystemViews, WorkSpace};
+pub use dml::{fire_truncate_triggers, violated_domain};
+pub use environment::{
+    AdvisoryLocks, Environment, Routines, SequenceSource, Signals, SystemViews, WorkSpace,
+};
 pub use memory::MemoryQuota;
 pub use metrics::{NodeMetrics, RunMetrics};
 use orrery_base::kv::Transaction;
@@ -67,7 +72,7 @@ use orrery_expr::functions::{EvalContext, SequencePool, SessionSequences};
 use orrery_types::catalog::Table;
 pub use orrery_types::columns::Batch;
 use orrery_types::datum::Datum;
-pub use params::{cast_param_columns, cast_params, check_exact, constant_in};
+pub use params::{cast_param_columns, cast_params, check_exact, constant_in, values_in};
 pub use query::{Operator, Query, Shared};
 pub use scan::get;
 use std::sync::Arc;

@@ -28,6 +28,13 @@ impl Limit {
         let (mut skip, mut give) = match self.left {
             Some(left) => left,
             None => {
+                for expr in [&mut self.offset, &mut self.limit]
+                    .into_iter()
+                    .flatten()
+                    .filter(|it| crate::stepwise::needs_steps(it))
+                {
+                    *expr = Expr::Literal { value: self.place.shared.value(cx, expr).await?, ty: expr.ty() };
+                }
                 let exprs = (&self.limit, &self.offset);
                 self.place.shared.evaluate(cx, |context| counts(exprs, context)).await?
             }

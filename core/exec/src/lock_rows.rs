@@ -16,8 +16,6 @@ use arrow_array::cast::AsArray;
 use orrery_base::kv::{Isolation, ReadMode, RowLock, Wait};
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_expr::Expr;
-use orrery_expr::eval;
-use orrery_expr::functions::EvalContext;
 use orrery_types::catalog::{Index, Table};
 use orrery_types::columns::array_of;
 use orrery_types::encode;
@@ -112,8 +110,7 @@ impl LockRows {
         let column = |ordinal: &usize| array_of(&values[*ordinal..=*ordinal], target.types[*ordinal]);
         let columns = self.spec.columns.iter().map(column).collect::<Result<Vec<_>>>()?;
         let Some(recheck) = &self.spec.recheck else { return Ok(Some(Batch { columns, row_count: 1 })) };
-        let mask = |context: &EvalContext<'_>| eval::filter_mask(recheck, &columns, 1, context);
-        let still_qualifies = self.place.shared.evaluate(cx, mask).await?.value(0);
+        let still_qualifies = self.place.shared.mask(cx, recheck, &columns, 1).await?.value(0);
         Ok(still_qualifies.then_some(Batch { columns, row_count: 1 }))
     }
 }

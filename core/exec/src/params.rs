@@ -117,3 +117,15 @@ fn cast_param(context: &ExecContext, value: &Datum, ty: SqlType) -> Result<Datum
     let input = Expr::Literal { value: value.clone(), ty: from };
     constant_in(context, &Expr::Cast { input: Box::new(input), ty, explicit: false, position: 0 })
 }
+
+/// Like [`constant_in`], for expressions that may have effects or call routines.
+pub async fn values_in(cx: &orrery_base::Cx, context: &ExecContext, exprs: &[Expr]) -> Result<Vec<Datum>> {
+    if !exprs.iter().any(Expr::has_correlated) {
+        return exprs.iter().map(|it| constant_in(context, it)).collect();
+    }
+    crate::Query::open(orrery_plan::Plan::empty().into(), context.clone())
+        .start(cx)
+        .await?
+        .values(cx, exprs)
+        .await
+}

@@ -8,8 +8,6 @@ use super::row_widths::RowWidths;
 use arrow_array::{BooleanArray, UInt32Array};
 use orrery_base::{Cx, Result};
 use orrery_expr::Expr;
-use orrery_expr::eval;
-use orrery_expr::functions::EvalContext;
 use orrery_plan::JoinKind;
 use orrery_types::SqlType;
 use orrery_types::columns;
@@ -83,10 +81,7 @@ impl Matcher {
             return Ok(joined);
         };
         let joined = pair(&outer.batch, left_rows, &right)?;
-        let mask = |context: &EvalContext<'_>| {
-            eval::filter_mask(condition, &joined.columns, joined.row_count, context)
-        };
-        let mask = place.shared.evaluate(cx, mask).await?;
+        let mask = place.shared.mask(cx, condition, &joined.columns, joined.row_count).await?;
         if self.kind != JoinKind::Inner {
             for (index, &row) in left_rows.iter().enumerate() {
                 if mask.value(index) {

@@ -6,8 +6,6 @@ use super::{Batch, Shared};
 use arrow_array::{Array, ArrayRef};
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_expr::Expr;
-use orrery_expr::eval;
-use orrery_expr::functions::EvalContext;
 use orrery_types::kernels;
 
 /// See the module.
@@ -20,7 +18,7 @@ pub struct Project {
 impl Project {
     /// Over `input`.
     pub fn new(input: BoxOperator, exprs: Vec<Expr>, place: Place) -> Self {
-        let input = OneByOne::new(input, exprs.iter().any(Expr::takes_advisory_locks));
+        let input = OneByOne::new(input, exprs.iter().any(|it| place.shared.needs_single_rows(it)));
         Project { input, exprs, place }
     }
 
@@ -37,7 +35,7 @@ impl Project {
 pub async fn computed(cx: &Cx, shared: &Shared, exprs: &[Expr], input: &Batch) -> Result<Vec<ArrayRef>> {
     reserve_sequences(cx, shared, exprs, input.row_count).await?;
     // Of several calls of sequence functions each row's come before the next row's.
-    let by_row = exprs.iter().map(Expr::sequence_call_count).sum::<usize>() > 1;
+    let by_row = exprs.iter().map(Expr::effect_count).sum::<usize>() > 1;
     if !by_row || input.row_count <= 1 {
         return compute(exprs, shared, cx, &input.columns, input.row_count).await;
     }
@@ -62,8 +60,7 @@ async fn compute(
 ) -> Result<Vec<ArrayRef>> {
     let mut columns = Vec::with_capacity(exprs.len());
     for expr in exprs {
-        let one = |context: &EvalContext<'_>| eval::evaluate_array(expr, input, row_count, context);
-        columns.push(shared.evaluate(cx, one).await?);
+        columns.push(shared.array(cx, expr, input, row_count).await?);
     }
     Ok(columns)
 }

@@ -59,9 +59,16 @@ pub struct Shared {
     pub part: Option<(usize, Vec<KeyRange>)>,
     /// As in the plan, or a parameter is wide.
     pub splits_batches: bool,
+    /// Several operators have effects, so each row passes all of them before the next one starts.
+    pub interleaves_effects: bool,
 }
 
 impl Shared {
+    /// Whether an operator computes this for one row at a time.
+    pub(crate) fn needs_single_rows(&self, expr: &Expr) -> bool {
+        expr.needs_single_rows() || self.interleaves_effects && expr.any(&mut |it| it.has_effect())
+    }
+
     /// For evaluating expressions.
     pub fn eval(&self) -> EvalContext<'_> {
         self.context.eval(&self.subqueries, &self.sequences)
@@ -103,6 +110,7 @@ impl Place {
 pub struct Query {
     plan: Arc<Plan>,
     state: State,
+    has_effects_above: bool,
 }
 
 #[allow(clippy::large_enum_variant, reason = "one a query, which a box would cost an allocation")]
@@ -118,7 +126,12 @@ enum State {
 impl Query {
     /// Nothing runs before the first [`Query::next`].
     pub fn open(plan: Arc<Plan>, context: ExecContext) -> Query {
-        Query { plan, state: State::Opened(context) }
+        Query { plan, state: State::Opened(context), has_effects_above: false }
+    }
+
+    /// Says whether what the caller does with each row has effects.
+    pub(crate) fn with_effects_above(self, has_effects_above: bool) -> Query {
+        Query { has_effects_above, ..self }
     }
 
     /// The output columns.
@@ -134,7 +147,7 @@ impl Query {
                 return Err(Error::internal("a query changed its state under way"));
             };
             context.governor.set_deadline(cx.deadline());
-            let (root, shared) = open(&self.plan, context, cx).await?;
+            let (root, shared) = open(&self.plan, context, self.has_effects_above, cx).await?;
             self.state = State::Running { root, shared };
         }
         match &self.state {
@@ -188,7 +201,18 @@ impl Query {
     }
 }
 
-async fn open(plan: &Arc<Plan>, context: ExecContext, cx: &Cx) -> Result<(BoxOperator, Arc<Shared>)> {
+fn operators_with_effects(node: &PlanNode) -> usize {
+    let mut has_any = false;
+    own_exprs(node, &mut |expr| has_any |= expr.effect_count() > 0);
+    usize::from(has_any) + inputs(node).into_iter().map(operators_with_effects).sum::<usize>()
+}
+
+async fn open(
+    plan: &Arc<Plan>,
+    context: ExecContext,
+    has_effects_above: bool,
+    cx: &Cx,
+) -> Result<(BoxOperator, Arc<Shared>)> {
     let is_short = buggify!(cx.hooks(), "exec: next to no memory");
     let work_memory_bytes = if is_short { 1 } else { context.work_memory_bytes };
     let memory = Memory::new(
@@ -211,6 +235,7 @@ async fn open(plan: &Arc<Plan>, context: ExecContext, cx: &Cx) -> Result<(BoxOpe
         runtime_filters,
         part: None,
         splits_batches,
+        interleaves_effects: has_effects_above || plan.has_effects && operators_with_effects(&plan.root) > 1,
     });
     for (index, (_, can_wait)) in correlated.demands.iter().enumerate() {
         if !can_wait {
@@ -456,4 +481,10 @@ fn array_bytes(array: &ArrayRef) -> usize {
         other => other.primitive_width().unwrap_or(16) * array.len(),
     };
     values + array.nulls().map_or(0, |nulls| nulls.len() / 8 + 1)
+}
+
+impl Operator for Query {
+    fn next<'a>(&'a mut self, cx: &'a Cx) -> BoxFuture<'a, Result<Option<Batch>>> {
+        Query::next(self, cx)
+    }
 }

@@ -129,6 +129,7 @@ impl SequenceSource for Counting {
     }
 }
 
+impl crate::Routines for Counting {}
 impl crate::Signals for Counting {}
 
 impl AdvisoryLocks for Counting {

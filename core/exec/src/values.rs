@@ -5,7 +5,6 @@ use super::query::{Operator, Place, reserve_sequences};
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_expr::Expr;
-use orrery_expr::eval;
 use orrery_types::SqlType;
 use orrery_types::columns::ColumnBuilder;
 
@@ -35,11 +34,14 @@ impl Values {
             if builders.iter().map(ColumnBuilder::byte_count).sum::<usize>() >= BATCH_BYTES {
                 break;
             }
+            if row_count > 0 && row.iter().any(|it| self.place.shared.needs_single_rows(it)) {
+                break;
+            }
             row_count += 1;
             cx.charge(32 * row.len()).await?;
             reserve_sequences(cx, &self.place.shared, row, 1).await?;
             for (expr, builder) in row.iter().zip(&mut builders) {
-                let value = self.place.shared.evaluate(cx, |context| eval::constant(expr, context)).await?;
+                let value = self.place.shared.value(cx, expr).await?;
                 builder.push(&value)?;
             }
         }

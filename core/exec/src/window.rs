@@ -246,8 +246,7 @@ async fn evaluated(
     call: &WindowCall,
     batch: &Batch,
 ) -> Result<(Vec<ArrayRef>, Option<BooleanArray>)> {
-    let given = |context: &EvalContext<'_>| arguments(&call.args, call.filter.as_ref(), batch, context);
-    place.shared.evaluate(cx, given).await
+    arguments(cx, &place.shared, &call.args, call.filter.as_ref(), batch).await
 }
 
 async fn frames(

@@ -5,6 +5,8 @@ pub mod functions;
 pub mod gin;
 pub use orrery_text::trigram;
 pub mod key_columns;
+pub mod routine;
+pub mod shared_value;
 mod walk;
 use crate::functions::{Aggregate, Scalar};
 use orrery_types::SqlType;
@@ -29,6 +31,8 @@ pub enum Expr {
         ty: SqlType,
         position: u32,
     },
+    /// No value: the first argument of a call of a [`routine`].
+    Callee(Arc<routine::Callee>),
     /// A cast that does something. Explicit casts to `varchar(n)` cut, implicit and assignment ones refuse (22001).
     Cast {
         input: Box<Expr>,
@@ -155,6 +159,7 @@ impl Expr {
             | Expr::Coalesce { ty, .. }
             | Expr::Subquery { ty, .. } => *ty,
             Expr::Cast { ty, .. } => ty.layout(),
+            Expr::Callee(_) => SqlType::Unknown,
             Expr::And(_)
             | Expr::Or(_)
             | Expr::Not(_)

@@ -9,9 +9,9 @@ use orrery_types::SqlType;
 macro_rules! children {
     ($(#[$doc:meta])* $name:ident, $iter:ident $(, $mut:tt)?) => {
         $(#[$doc])*
-        pub fn $name(&$($mut)? self, mut f: impl FnMut(&$($mut)? Expr)) {
+        pub fn $name<'e>(&'e $($mut)? self, mut f: impl FnMut(&'e $($mut)? Expr)) {
             match self {
-                Expr::Literal { .. } | Expr::Param { .. } | Expr::Column { .. } => {}
+                Expr::Literal { .. } | Expr::Param { .. } | Expr::Column { .. } | Expr::Callee(_) => {}
                 Expr::Call { args, .. } | Expr::Coalesce { args, .. } | Expr::And(args) | Expr::Or(args) => {
                     args.$iter().for_each(f);
                 }
@@ -71,28 +71,36 @@ impl Expr {
         self.children(|child| child.each_column(f));
     }
 
-    /// Whether a correlated subquery or a sequence function is in it: then its value may have to be waited for.
+    /// Whether a correlated subquery, an effect or a routine is in it: then its value may have to be waited for.
     pub fn has_correlated(&self) -> bool {
         self.any(&mut |expr| match expr {
             Expr::Subquery { args, .. } => !args.is_empty(),
             Expr::Call { function, .. } => asks_sequence(function),
+            Expr::Callee(callee) => callee.suspends,
             _ => false,
         })
     }
 
-    /// How many calls of sequence functions are in it.
-    pub fn sequence_call_count(&self) -> usize {
-        let mut count = 0;
-        self.any(&mut |expr| {
-            count += usize::from(matches!(expr, Expr::Call { function, .. } if asks_sequence(function)));
-            false
-        });
+    /// How many calls in it have effects that the engine carries out: sequences, advisory locks, signals and volatile routines.
+    pub fn effect_count(&self) -> usize {
+        let mut count = usize::from(
+            matches!(self, Expr::Call { function, .. } if asks_sequence(function))
+                || self.is_volatile_callee(),
+        );
+        self.children(|child| count += child.effect_count());
         count
     }
 
-    /// Whether it calls advisory lock functions: no row more than is wanted may be asked about.
-    pub fn takes_advisory_locks(&self) -> bool {
-        self.any(&mut |expr| matches!(expr, Expr::Call { function, .. } if asks_advisory(function)))
+    fn is_volatile_callee(&self) -> bool {
+        matches!(self, Expr::Callee(it) if it.routine.function.volatility == Volatility::Volatile)
+    }
+
+    /// Whether it must not be computed for a row that a LIMIT above would not come to.
+    pub fn needs_single_rows(&self) -> bool {
+        self.any(&mut |expr| {
+            matches!(expr, Expr::Call { function, .. } if asks_advisory(function))
+                || expr.is_volatile_callee()
+        })
     }
 
     /// Whether it has a column in it.
@@ -124,9 +132,10 @@ impl Expr {
         least
     }
 
-    /// Whether it is a call that changes something beside its result: a sequence, a lock, what is drawn next.
+    /// Whether it is a call that changes something beside its result: a sequence, a lock, what is drawn next, the session.
     pub fn has_effect(&self) -> bool {
         matches!(self, Expr::Call { function, .. } if function.has_effect())
+            || matches!(self, Expr::Callee(it) if it.suspends)
     }
 
     /// Whether it may give another value each time.
@@ -185,6 +194,7 @@ impl Expr {
                 Expr::Cast { input: a, ty: s, explicit: e, .. },
                 Expr::Cast { input: b, ty: t, explicit: f, .. },
             ) => s == t && (e == f || *s == s.base_of_value()) && a.same(b),
+            (Expr::Callee(a), Expr::Callee(b)) => a.routine == b.routine,
             (Expr::And(a), Expr::And(b)) | (Expr::Or(a), Expr::Or(b)) => all(a, b),
             (Expr::Not(a), Expr::Not(b)) | (Expr::IsNull(a), Expr::IsNull(b)) => a.same(b),
             (Expr::IsNotDistinct(a, b), Expr::IsNotDistinct(c, d)) => a.same(c) && b.same(d),

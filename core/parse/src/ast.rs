@@ -13,6 +13,7 @@ mod functions;
 mod partitions;
 mod server;
 mod text_objects;
+mod triggers;
 mod tuning;
 mod types;
 
@@ -25,6 +26,7 @@ pub use functions::*;
 pub use partitions::*;
 pub use server::*;
 pub use text_objects::{TextAction, TextAlteration, TextOptions, TextStatement};
+pub use triggers::{CreateTrigger, TriggerChange};
 pub use tuning::*;
 pub use types::*;
 
@@ -90,6 +92,11 @@ pub enum Statement {
     AlterFunction(AlterFunction),
     /// CALL
     Call(Box<FunctionCall>),
+    /// DO
+    Do {
+        language: Option<Name>,
+        body: FunctionBody,
+    },
     DropFunction {
         functions: Vec<FunctionName>,
         if_exists: bool,

@@ -7,6 +7,7 @@ use super::ast::{
 use super::char_count;
 use super::lexer::Kind;
 use super::parser::Parser;
+use crate::ast::{FunctionSetting, NamedType, SetValue, TYPE_OF_COLUMN};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::ParameterMode;
 use orrery_types::catalog::Volatility;
@@ -26,7 +27,7 @@ impl Parser<'_> {
                 self.expect_punct(b'(')?;
                 parameters.extend(self.list(|parser| {
                     let name = Some(parser.function_name()?);
-                    let ty = parser.any_type_name()?;
+                    let ty = parser.value_type()?;
                     Ok(Parameter { mode: ParameterMode::Table, name, ty, default: None })
                 })?);
                 self.expect_punct(b')')?;
@@ -49,11 +50,7 @@ impl Parser<'_> {
         loop {
             let at = self.at()?;
             if self.accept("language")? {
-                let language = match self.peek()?.kind {
-                    Kind::String => Name { at: self.at()?, text: self.string()?.to_ascii_lowercase() },
-                    _ => self.label()?,
-                };
-                create.language = Some(language);
+                create.language = Some(self.language()?);
             } else if let Some(body) = self.function_body()? {
                 if create.body.replace(body).is_some() {
                     let message = "conflicting or redundant options";
@@ -68,7 +65,7 @@ impl Parser<'_> {
     }
 
     /// A function's name, which may have its schema before it.
-    fn called_name(&mut self) -> Result<Name> {
+    pub(super) fn called_name(&mut self) -> Result<Name> {
         let first = self.function_name()?;
         if !self.accept_punct(b'.')? {
             return Ok(first);
@@ -136,28 +133,87 @@ impl Parser<'_> {
         })
     }
 
-    /// A type as signatures have it.
-    fn value_type(&mut self) -> Result<TypeName> {
-        let ty = self.any_type_name()?;
-        if self.is_operator("%")? {
-            return self.refuse("%TYPE");
+    /// A type, or `table.column%TYPE`.
+    pub(super) fn value_type(&mut self) -> Result<TypeName> {
+        let (first, dot, fourth) = (self.peek()?, self.peek_at(1)?, self.peek_at(3)?);
+        let last = if fourth.kind == Kind::Punct(b'.') { self.peek_at(4)?.end } else { fourth.start };
+        if dot.kind != Kind::Punct(b'.') || !self.text[last..].trim_start().starts_with('%') {
+            return self.any_type_name();
         }
-        Ok(ty)
+        let mut table = self.label()?.text;
+        self.take()?;
+        let mut column = self.label()?.text;
+        if self.accept_punct(b'.')? {
+            (table, column) = (orrery_types::names::written(&table, &column), self.label()?.text);
+        }
+        self.take()?;
+        self.expect("type")?;
+        let name = Name { text: [table, column].join(TYPE_OF_COLUMN), at: first.at };
+        Ok(TypeName {
+            ty: orrery_types::SqlType::Unknown,
+            named: Some(Box::new(NamedType { name, is_array: false })),
+        })
+    }
+
+    fn language(&mut self) -> Result<Name> {
+        match self.peek()?.kind {
+            Kind::String => Ok(Name { at: self.at()?, text: self.string()?.to_ascii_lowercase() }),
+            _ => self.label(),
+        }
+    }
+
+    pub(super) fn do_block(&mut self) -> Result<Statement> {
+        let before = self.accept("language")?.then(|| self.language()).transpose()?;
+        let body = self.string_body()?;
+        let language =
+            if before.is_none() && self.accept("language")? { Some(self.language()?) } else { before };
+        Ok(Statement::Do { language, body })
+    }
+
+    fn string_body(&mut self) -> Result<FunctionBody> {
+        let token = self.peek()?;
+        let (written, text) = (self.slice(token), self.string()?);
+        if self.is_punct(b',')? {
+            return self.refuse("function in a library");
+        }
+        // Only what stands there as it is can be pointed into.
+        let offset = written.find(text.as_str()).map(|start| token.at - 1 + char_count(&written[..start]));
+        Ok(FunctionBody { text, offset, is_standard: false })
+    }
+
+    /// SET, RESET and SECURITY.
+    fn function_setting(&mut self, options: &mut FunctionOptions) -> Result<bool> {
+        if self.is_word("set")? && self.is_word_at(2, "from")? {
+            self.take()?;
+            options.settings.push(FunctionSetting::FromCurrent(self.label()?));
+            self.take()?;
+            return self.expect("current").map(|()| true);
+        }
+        if self.is_word("reset")? && self.is_word_at(1, "all")? {
+            options.settings.push(FunctionSetting::Reset(None));
+        }
+        if self.function_security(&mut options.security)? {
+            return Ok(true);
+        }
+        if !self.is_word("set")? && !self.is_word("reset")? {
+            return Ok(false);
+        }
+        options.settings.push(match self.nested(Self::statement)? {
+            Statement::Set { name, value: SetValue::Values(values), .. } => {
+                FunctionSetting::Set(name.text.to_ascii_lowercase(), values.join(", "))
+            }
+            Statement::Set { name, .. } | Statement::Reset(Some(name)) => {
+                FunctionSetting::Reset(Some(name.text.to_ascii_lowercase()))
+            }
+            _ => return self.refuse("this SET in a function"),
+        });
+        Ok(true)
     }
 
     /// `AS 'text'`, `RETURN value`, or `BEGIN ATOMIC … END`.
     fn function_body(&mut self) -> Result<Option<FunctionBody>> {
         if self.accept("as")? {
-            let token = self.peek()?;
-            let written = self.slice(token);
-            let text = self.string()?;
-            if self.is_punct(b',')? {
-                return self.refuse("function in a library");
-            }
-            // Only what stands there as it is can be pointed into.
-            let offset =
-                written.find(text.as_str()).map(|start| token.at - 1 + char_count(&written[..start]));
-            return Ok(Some(FunctionBody { text, offset, is_standard: false }));
+            return self.string_body().map(Some);
         }
         if self.accept("return")? {
             let at = self.at()?;
@@ -221,12 +277,10 @@ impl Parser<'_> {
         if self.accept("leakproof")? || self.accept_all(&["not", "leakproof"])? {
             return Ok(true);
         }
-        if self.function_security(&mut options.security)? {
+        if self.function_setting(options)? {
             return Ok(true);
         }
-        for (word, what) in
-            [("window", "window function"), ("set", "SET in a function"), ("support", "SUPPORT")]
-        {
+        for (word, what) in [("window", "window function"), ("support", "SUPPORT")] {
             self.refuse_word(word, what)?;
         }
         Ok(false)

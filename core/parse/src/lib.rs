@@ -12,6 +12,7 @@ mod alter;
 mod array;
 mod as_of;
 pub mod ast;
+mod called;
 mod comments;
 mod copy;
 mod create_as;
@@ -32,6 +33,7 @@ mod parser;
 mod partitions;
 mod placeholder_index;
 mod placeholders;
+pub mod plpgsql;
 mod query;
 mod reg_arrays;
 mod schemas;
@@ -45,6 +47,7 @@ mod storage;
 pub mod stored;
 mod tags;
 mod text_objects;
+mod triggers;
 mod tuning;
 mod typed;
 mod types;
@@ -59,6 +62,7 @@ mod tests;
 
 pub use access::without_password;
 pub use as_of::AsOf;
+pub use called::{Called, Evaluation, Target};
 pub use expr::plain_call as call;
 pub use generic::generic_text;
 pub use normal::normal_text;
@@ -96,15 +100,6 @@ pub struct Parsed {
     pub is_cursor: bool,
     /// The first parts of names that have three: they must be the database's own name.
     pub databases: Vec<ast::Name>,
-}
-
-/// A function whose parameters a statement may name.
-#[derive(Clone, Debug)]
-pub struct Called {
-    /// Its name, without a schema.
-    pub function: String,
-    /// Its parameters, `$1` first.
-    pub parameters: Vec<Option<String>>,
 }
 
 /// Parses all statements of a text; empty ones are left out. A syntax error's position counts from the start of the

@@ -84,6 +84,7 @@ impl Parser<'_> {
             "analyze" | "analyse" => self.analyze(),
             "checkpoint" => Ok(Statement::Checkpoint),
             "discard" => self.discard(),
+            "do" => self.do_block(),
             "call" => match self.expr()?.kind {
                 ExprKind::Function(call) => Ok(Statement::Call(call)),
                 _ => Err(self.unexpected(token)),

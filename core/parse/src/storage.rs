@@ -127,10 +127,8 @@ impl Parser<'_> {
     /// The actions of ALTER TABLE that are about storage alone. `None`: it is another.
     pub(super) fn storage_action(&mut self) -> Result<Option<AlterAction>> {
         let of_table = |change| Ok(Some(AlterAction::Storage(None, change)));
-        for (word, is_on) in [("enable", true), ("disable", false)] {
-            if self.accept_all(&[word, "trigger"])? {
-                return self.triggers(is_on).map(Some);
-            }
+        if let Some(action) = self.trigger_firing()? {
+            return Ok(Some(action));
         }
         // Rows are stored in the order of the primary key, and the log has them whole.
         if self.accept_all(&["cluster", "on"])?
@@ -168,19 +166,6 @@ impl Parser<'_> {
             }
         }
         Ok(None)
-    }
-
-    /// What follows ENABLE or DISABLE TRIGGER. Errors: 42704 for a name, since users have no triggers.
-    fn triggers(&mut self, is_on: bool) -> Result<AlterAction> {
-        if self.accept("all")? {
-            return Ok(AlterAction::EnableTriggers(is_on));
-        }
-        if self.accept("user")? {
-            return Ok(AlterAction::Storage(None, StorageChange::Nothing));
-        }
-        let name = self.name()?;
-        Err(Error::new(SqlState::UNDEFINED_OBJECT, format!("trigger \"{}\" does not exist", name.text))
-            .at(name.at))
     }
 
     /// What ALTER COLUMN says of storage and statistics. `None`: it is something else.

@@ -13,6 +13,7 @@ mod partitioned;
 pub mod physical;
 mod reasons;
 mod relations;
+pub mod triggers;
 pub mod virtual_table;
 mod walk;
 mod with;

@@ -13,6 +13,14 @@ use std::sync::Arc;
 pub struct Relations {
     /// By id: all tables of which rows are looked up or changed.
     pub tables: BTreeMap<u32, Related>,
+    /// By id: the tables whose triggers may fire.
+    pub triggers: BTreeMap<u32, crate::triggers::TableTriggers>,
+}
+
+impl Relations {
+    pub fn all_triggers(&self) -> impl Iterator<Item = &crate::triggers::BoundTrigger> {
+        self.triggers.values().flat_map(|it| &it.all).map(|it| &**it)
+    }
 }
 
 /// One of them.

@@ -45,6 +45,7 @@ pub use replica::{
 pub use salvage::{LogSalvage, SalvagedChange, salvage_log};
 pub use store::Store;
 pub use txn::Txn;
+pub use txn::nested::SuspendedStatement;
 pub use txn::two_phase::{PREPARED_TREE, PreparedTxn};
 
 /// The message of the error 54000 that a write gets whose key is beyond the limit.

@@ -17,6 +17,7 @@ mod memo;
 mod statistics;
 pub mod text_objects;
 pub mod trees;
+pub mod triggers;
 mod visible;
 
 use crate::datum::Datum;
@@ -26,7 +27,7 @@ pub use definition::{ConstantType, Definition, Ref, Use, quoted_end};
 pub use dependencies::{Cascade, Dependency, Node};
 pub use format::CatalogFormat;
 pub use functions::{
-    Function, FunctionParameter, PSEUDO_TYPES, ParameterMode, Pseudo, ValueType, Volatility,
+    Function, FunctionParameter, Language, PSEUDO_TYPES, ParameterMode, Pseudo, ValueType, Volatility,
 };
 pub use index_kind::IndexKind;
 pub use inheritance::{Bound, Edge, Inheritance, PartitionKey, Partitioning, Strategy, range_key};

@@ -16,6 +16,7 @@ pub mod kernels;
 pub mod key;
 pub mod keywords;
 pub mod names;
+pub mod notice;
 pub mod numeric;
 pub mod record;
 pub mod regex;

@@ -20,8 +20,7 @@ const REPORT_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Severity {
-    Notice,
-    Warning,
+    Notice(orrery_types::notice::Severity),
     /// The statement ends.
     Error,
     /// The connection ends.
@@ -223,8 +222,7 @@ impl Output {
     /// ErrorResponse or NoticeResponse.
     pub(crate) fn report(&mut self, severity: Severity, error: &Error) {
         let (tag, word) = match severity {
-            Severity::Notice => (b'N', "NOTICE"),
-            Severity::Warning => (b'N', "WARNING"),
+            Severity::Notice(severity) => (b'N', severity.name()),
             Severity::Error => (b'E', "ERROR"),
             Severity::Fatal => (b'E', "FATAL"),
         };

@@ -36,6 +36,11 @@ pub struct Session {
 }
 
 impl Session {
+    /// The notices that routines have raised since the last call, oldest first.
+    pub fn take_notices(&self) -> Vec<orrery_types::notice::Notice> {
+        self.handle.mailbox.notices.take()
+    }
+
     pub(crate) fn new(db: Arc<DatabaseState>, id: u64) -> Self {
         Session { handle: SessionHandle::new(db, id) }
     }

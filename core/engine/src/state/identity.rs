@@ -85,7 +85,7 @@ impl Identity {
 
 impl SessionState {
     pub(crate) fn identity(&self) -> Identity {
-        Identity { login: self.login.clone(), assumed: self.settings.assumed.clone(), definer: None }
+        Identity { login: self.login.clone(), assumed: self.settings.assumed.clone(), definer: self.definer }
     }
 
     /// Checks that the session may give a setting this value. Errors: 42501, those of [`Identity::viewer`].
@@ -95,6 +95,11 @@ impl SessionState {
         }
         if !matches!(name, "role" | "session_authorization") {
             return catalog.require_setting(name);
+        }
+        if self.definer.is_some() {
+            return Err(Error::denied(format!(
+                "cannot set parameter \"{name}\" within security-definer function"
+            )));
         }
         let mut identity = self.identity();
         match name {

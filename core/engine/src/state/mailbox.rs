@@ -23,6 +23,7 @@ pub struct Notification {
 #[derive(Default)]
 pub struct Mailbox {
     pub(crate) cancel: Cancel,
+    pub(crate) notices: super::notices::Notices,
     contents: Mutex<Contents>,
 }
 

@@ -4,6 +4,7 @@
 pub(crate) mod activity;
 pub(crate) mod advisory_locks;
 pub(crate) mod auto_parameters;
+pub(crate) mod calls;
 pub(crate) mod catalog_cache;
 pub(crate) mod catalog_view;
 pub(crate) mod changed_rows;
@@ -16,6 +17,7 @@ pub(crate) mod gin_upkeep;
 pub(crate) mod identity;
 pub(crate) mod limits;
 pub(crate) mod mailbox;
+pub(crate) mod notices;
 pub(crate) mod notifications;
 pub(crate) mod params;
 pub(crate) mod plan_cache;

@@ -73,7 +73,7 @@ pub(crate) struct Planned {
     /// Set if this is a generic plan, and the values of parameters may lead to a better one.
     pub(crate) custom: Option<Arc<CustomPlans>>,
     /// The parameter types that it was bound with.
-    given_types: Arc<[SqlType]>,
+    pub(crate) given_types: Arc<[SqlType]>,
     /// Its tables, each with the row count that the plan assumes.
     sizes: Arc<[(Arc<Table>, u64)]>,
     /// How the type of each parameter was inferred.
@@ -161,7 +161,10 @@ impl Prepared {
 
     /// Wraps the inner statement of EXPLAIN or DECLARE, which shares this statement's parameters.
     pub(crate) fn inner(&self, statement: &Arc<Parsed>) -> Prepared {
-        Prepared::new(statement.clone(), self.declared.clone())
+        Prepared::new(
+            Arc::new(Parsed { of: self.parsed.of.clone(), ..(**statement).clone() }),
+            self.declared.clone(),
+        )
     }
 
     /// Returns the variant with these declared parameter types. All clients that declare them share it.
@@ -412,6 +415,15 @@ impl Prepared {
             ast::Statement::CreateIndex(it) => it.concurrently,
             ast::Statement::DropIndex { concurrently, .. } => *concurrently,
             _ => false,
+        }
+    }
+
+    /// The command tag of CALL and DO, which are planned as queries.
+    pub(crate) fn procedure_tag(&self) -> Option<&'static str> {
+        match *self.parsed.statement {
+            ast::Statement::Call(_) => Some("CALL"),
+            ast::Statement::Do { .. } => Some("DO"),
+            _ => None,
         }
     }
 

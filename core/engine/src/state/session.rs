@@ -26,6 +26,7 @@ use std::sync::{Arc, Mutex};
 
 /// The id of the engine's internal sessions. Users' sessions begin at 1.
 pub(crate) const INTERNAL_SESSION_ID: u64 = 0;
+const RECENT_VIEW_COUNT_MAX: usize = 4;
 
 /// A reference to a session and its database. The public `Session` wraps one.
 #[derive(Clone)]
@@ -106,7 +107,11 @@ pub(crate) struct SessionState {
     pub(crate) random: orrery_expr::functions::Randomness,
     /// See [`orrery_expr::functions::Running`].
     pub(crate) numbered_txn: Arc<AtomicU64>,
-    pub(crate) pending_settings: Arc<crate::state::settings::pending::PendingSettings>,
+    pub(crate) routines: super::calls::IdleRoutines,
+    /// The owner of the running SECURITY DEFINER function.
+    pub(crate) definer: Option<orrery_types::catalog::access::RoleId>,
+    /// Views that it had before. Calls of functions with their own role or path go back and forth between them.
+    recent_views: Vec<Arc<CatalogView>>,
     /// The snapshot of the latest statement outside a transaction block.
     pub(crate) last_snapshot: Option<Timestamp>,
     /// The timestamp of the latest commit.
@@ -114,6 +119,25 @@ pub(crate) struct SessionState {
 }
 
 impl SessionState {
+    /// Rolls back the open block, and returns whether there was one.
+    pub(crate) fn roll_back_block(&mut self) -> bool {
+        let Some(mut block) = self.explicit.take() else { return false };
+        if let Some(settings) = block.settings_after(false) {
+            self.settings = Arc::new(*settings);
+        }
+        self.cursors.rolled_back();
+        self.channels.roll_back_to(0);
+        if let Some(txn) = block.txn {
+            txn.rollback();
+        }
+        true
+    }
+
+    /// See [`TransactionBlock::is_of_statement`].
+    pub(crate) fn has_statement_block(&self) -> bool {
+        self.explicit.as_ref().is_some_and(|it| it.is_of_statement)
+    }
+
     /// `work_mem`, capped by the user's quota.
     pub(crate) fn work_memory_bytes(&self) -> usize {
         let wanted = self.settings.work_memory_bytes;
@@ -134,15 +158,24 @@ impl SessionState {
             && from.temporary.as_ref() == temporary
             && from.database == db.name
             && from.sees_automatic_indexes == sees_automatic_indexes;
-        if !has_names || from.identity.login != self.login || from.identity.assumed != self.settings.assumed {
+        if !has_names
+            || from.identity.definer != self.definer
+            || from.identity.login != self.login
+            || from.identity.assumed != self.settings.assumed
+        {
             let (database, path, temporary) = (db.name.clone(), path.cloned(), temporary.cloned());
-            self.view = db.views.at(Viewpoint {
-                database,
-                identity: self.identity(),
-                path,
-                temporary,
-                sees_automatic_indexes,
-            });
+            let from =
+                Viewpoint { database, identity: self.identity(), path, temporary, sees_automatic_indexes };
+            let known = self
+                .recent_views
+                .iter()
+                .position(|it| it.from == from)
+                .map(|it| self.recent_views.remove(it));
+            let before = std::mem::replace(&mut self.view, known.unwrap_or_else(|| db.views.at(from)));
+            if before.from.temporary.is_some() {
+                self.recent_views.truncate(RECENT_VIEW_COUNT_MAX - 1);
+                self.recent_views.insert(0, before);
+            }
         }
         &self.view
     }
@@ -226,6 +259,15 @@ impl Drop for BorrowedState<'_> {
 }
 
 impl StateGuard {
+    /// Moves the state to a nested call. This guard must not be used until [`StateGuard::take_back`].
+    pub(crate) fn hand_over(&mut self) -> StateGuard {
+        StateGuard { state: self.state.take(), slot: self.slot.clone(), has_succeeded: false }
+    }
+
+    pub(crate) fn take_back(&mut self, mut other: StateGuard) {
+        self.state = other.state.take();
+    }
+
     /// Keeps the transaction block usable when the guard is dropped.
     pub(crate) fn mark_succeeded(&mut self) {
         self.has_succeeded = true;
@@ -252,6 +294,13 @@ impl std::ops::DerefMut for StateGuard {
 
 impl Drop for StateGuard {
     fn drop(&mut self) {
+        if self.state.is_none() {
+            return;
+        }
+        self.definer = None;
+        if self.has_statement_block() {
+            self.roll_back_block();
+        }
         if !self.has_succeeded
             && let Some(explicit) = &mut self.explicit
         {

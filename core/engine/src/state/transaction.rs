@@ -24,6 +24,8 @@ pub(crate) struct TransactionBlock {
     pub(crate) deferrable: bool,
     /// No BEGIN opened it: see [`crate::Session::begin_implicit_block`].
     pub(crate) is_implicit: bool,
+    /// It holds the state of the routines that an autocommit statement calls, and ends with that statement.
+    pub(crate) is_of_statement: bool,
     /// DEFERRABLE: it has waited for a safe snapshot.
     pub(crate) is_safe: bool,
     /// The start time, which `now()` returns.
@@ -88,6 +90,7 @@ impl TransactionBlock {
             read_only,
             deferrable: false,
             is_implicit: false,
+            is_of_statement: false,
             is_safe: false,
             start,
             txn: None,
@@ -274,6 +277,7 @@ impl Modes {
 }
 
 /// The transaction that a statement runs in, and that transaction's catalog.
+#[derive(Clone)]
 pub(crate) struct Scope {
     pub(crate) txn: Arc<Txn>,
     pub(crate) isolation: Isolation,
@@ -293,6 +297,7 @@ pub(crate) struct Scope {
     /// Set if self-tuning steers the statement's plan.
     pub(crate) guided: Option<Guided>,
     pub(crate) governor: Arc<orrery_base::Governor>,
+    pub(crate) calls: super::calls::CallScope,
 }
 
 /// See [`Scope::own`].

@@ -38,8 +38,14 @@ pub(crate) async fn prepare_to_run(
         settings.format.now = Some(scope.start as i64);
     }
     for _ in 0..ROUND_COUNT_MAX {
-        scope.txn.begin_statement()?;
-        let base = catalog(db, cx, scope).await?;
+        let kept = scope.calls.kept_catalog();
+        let base = match &kept {
+            Some(kept) => kept.clone(),
+            None => {
+                scope.txn.begin_statement()?;
+                catalog(db, cx, scope).await?
+            }
+        };
         let catalog = privileges::current(db, cx, scope, &base).await?;
         let steering = scope.guided.as_ref().map(|guided| Steering { tuning: &*db.tuning, guided });
         let planning = Planning { steering, governor: &scope.governor };
@@ -55,8 +61,26 @@ pub(crate) async fn prepare_to_run(
         }
         let bound = planned.bound.clone();
         privileges::check_bound(scope, &catalog, &bound)?;
-        if scope.read_only {
-            refuse_writes(&bound).map_err(|error| with_leader(db, error))?;
+        (scope.calls.bound, scope.calls.catalog) = (Some(bound.clone()), Some(base.clone()));
+        if (scope.read_only || kept.is_some())
+            && let Some(what) = writing_command(&bound)
+        {
+            return Err(match scope.read_only {
+                true => with_leader(
+                    db,
+                    Error::new(
+                        SqlState::READ_ONLY_SQL_TRANSACTION,
+                        format!("cannot execute {what} in a read-only transaction"),
+                    ),
+                ),
+                false if scope.calls.frame.as_ref().is_some_and(|it| it.is_frozen) => {
+                    Error::unsupported(format!("{what} in a function that a schema change calls"))
+                }
+                false => Error::new(
+                    SqlState::FEATURE_NOT_SUPPORTED,
+                    format!("{what} is not allowed in a non-volatile function"),
+                ),
+            });
         }
         // A time-travel query reads immutable versions, so it needs no table locks, even if a table is
         // dropped meanwhile.
@@ -68,6 +92,9 @@ pub(crate) async fn prepare_to_run(
                 scope.own = OwnCatalog::default();
             }
             continue;
+        }
+        if kept.is_some() {
+            return Ok(planned);
         }
         if scope.isolation != Isolation::ReadCommitted {
             let Some(newest) = changed_definitions(db, cx, scope, &bound).await? else { return Ok(planned) };
@@ -229,7 +256,7 @@ pub(crate) fn table_locks(bound: &Bound) -> Vec<(TreeId, TableLock)> {
 }
 
 /// The tables whose definition a statement relies on, written ones first.
-fn tables_of(bound: &Bound) -> (Vec<&Arc<Table>>, Vec<&Arc<Table>>) {
+pub(super) fn tables_of(bound: &Bound) -> (Vec<&Arc<Table>>, Vec<&Arc<Table>>) {
     let (mut written, read) = own_tables_of(bound);
     let relations = relations_of(bound).into_iter().flat_map(|relations| relations.tables.values());
     written.extend(relations.map(|related| &related.table));
@@ -262,7 +289,7 @@ fn own_tables_of(bound: &Bound) -> (Vec<&Arc<Table>>, Vec<&Arc<Table>>) {
 }
 
 /// The foreign keys around what a statement changes.
-fn relations_of(bound: &Bound) -> Vec<&Arc<Relations>> {
+pub(super) fn relations_of(bound: &Bound) -> Vec<&Arc<Relations>> {
     match bound {
         Bound::Dml(statement) => statement.parts().into_iter().filter_map(Statement::relations).collect(),
         Bound::Control(Control::Copy(copy)) => copy.relations.iter().collect(),
@@ -345,15 +372,15 @@ fn only_reads(with: &With) -> bool {
     reads(&with.main) && parts.all(|part| reads(&part.statement))
 }
 
-fn refuse_writes(bound: &Bound) -> Result<()> {
-    let what = match bound {
+fn writing_command(bound: &Bound) -> Option<&'static str> {
+    Some(match bound {
         Bound::Dml(Statement::Query(plan)) if plan.locks_rows() => "SELECT FOR UPDATE",
-        Bound::Dml(Statement::Query(_)) => return Ok(()),
+        Bound::Dml(Statement::Query(_)) => return None,
         Bound::Dml(Statement::Insert(_)) => "INSERT",
         Bound::Dml(Statement::Update(_)) => "UPDATE",
         Bound::Dml(Statement::Delete(_)) => "DELETE",
         Bound::Dml(Statement::Merge(_)) => "MERGE",
-        Bound::Dml(Statement::With(with)) if only_reads(with) => return Ok(()),
+        Bound::Dml(Statement::With(with)) if only_reads(with) => return None,
         Bound::Dml(Statement::With(_)) => "a change in WITH",
         Bound::Ddl(ddl) => ddl.tag(),
         Bound::Control(Control::Copy(_)) => "COPY FROM",
@@ -363,8 +390,6 @@ fn refuse_writes(bound: &Bound) -> Result<()> {
             "CREATE TABLE" => "CREATE TABLE AS",
             other => other,
         },
-        Bound::Control(_) => return Ok(()),
-    };
-    let message = format!("cannot execute {what} in a read-only transaction");
-    Err(Error::new(SqlState::READ_ONLY_SQL_TRANSACTION, message))
+        Bound::Control(_) => return None,
+    })
 }

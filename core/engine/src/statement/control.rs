@@ -176,7 +176,7 @@ fn check_access_mode(state: &StateGuard, modes: &TransactionModes) -> Result<()>
     }
 }
 
-async fn commit(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) -> Result<Tag> {
+pub(super) async fn commit(session: &SessionHandle, cx: &Cx, state: &mut StateGuard) -> Result<Tag> {
     let mut checked = check_deferred(session, cx, state).await;
     if checked.is_ok() {
         checked = on_commit::apply_in_block(session, cx, state).await;
@@ -225,9 +225,16 @@ pub(super) async fn check_deferred(session: &SessionHandle, cx: &Cx, state: &mut
     let Some(deferred) = waiting.map(|explicit| explicit.deferred.clone()) else { return Ok(()) };
     let mut scope = run::scope(session, cx, state)?;
     scope.txn.begin_statement()?;
-    let running = Running { session, cx, state, scope: &mut scope, deadline: None, is_implicit: false };
+    let mut running = Running { session, cx, state, scope: &mut scope, deadline: None, is_implicit: false };
     let context = running.context(&Arc::default(), &[], &[])?;
-    deferred.check(cx, &context, true, false).await.map_err(|error| privileges::redacted(&scope.own, error))
+    let checked = running
+        .serve_calls(&context, deferred.check(cx, &context, true, false))
+        .await
+        .map_err(|error| privileges::redacted(&scope.own, error));
+    if let Some(block) = &mut state.explicit {
+        block.own = scope.own;
+    }
+    checked
 }
 
 /// Runs SET CONSTRAINTS. Errors: 23503 if a deferred check that becomes immediate fails.
@@ -246,7 +253,7 @@ async fn set_constraints(
     waiting.set(constraints, deferred);
     if !deferred {
         let context = running.context(&ready.catalog, &[], &[])?;
-        waiting.check(running.cx, &context, false, may_return).await?;
+        running.serve_calls(&context, waiting.check(running.cx, &context, false, may_return)).await?;
     }
     Ok(Execution::Done(tag))
 }
@@ -276,16 +283,8 @@ pub(super) fn restore(state: &mut StateGuard, settings: Option<Box<Settings>>) {
 
 pub(super) fn rollback(state: &mut StateGuard) -> Tag {
     let mut tag = Tag::command("ROLLBACK");
-    match state.explicit.take() {
-        None => tag.notice = Some("there is no transaction in progress".to_owned()),
-        Some(mut explicit) => {
-            restore(state, explicit.settings_after(false));
-            state.cursors.rolled_back();
-            state.channels.roll_back_to(0);
-            if let Some(txn) = explicit.txn {
-                txn.rollback();
-            }
-        }
+    if !state.roll_back_block() {
+        tag.notice = Some("there is no transaction in progress".to_owned());
     }
     tag
 }
@@ -370,19 +369,6 @@ pub(crate) fn set_text(state: &mut StateGuard, name: &str, text: Option<&str>, l
     Ok(tag)
 }
 
-/// Applies what `set_config` changed inside the expressions of the statement before.
-pub(crate) fn apply_pending_settings(state: &mut StateGuard) {
-    for ((name, is_local), (value, txn)) in state.pending_settings.take() {
-        let is_open = state.explicit.as_ref().and_then(|it| it.txn.as_ref()).is_some_and(|it| it.id() == txn);
-        // The name was checked at the call, and a custom setting takes any value.
-        let _ = match is_open {
-            true => change_settings(state, is_local, |settings| settings.set(&name, value.as_deref())),
-            false if is_local => Ok(()),
-            false => Arc::make_mut(&mut state.settings).set(&name, value.as_deref()),
-        };
-    }
-}
-
 /// Changes settings so that the end of an open transaction can undo it.
 fn change_settings(
     state: &mut StateGuard,
@@ -450,6 +436,7 @@ pub(crate) async fn in_transaction(
     running: &mut Running<'_>,
     control: &Control,
     ready: &Ready,
+    params: &[Datum],
 ) -> Result<Execution> {
     match control {
         Control::Prepare { name, types, statement } => {
@@ -471,7 +458,7 @@ pub(crate) async fn in_transaction(
         Control::Execute { name, args } => execute(running, name, args, ready).await,
         Control::Analyze(tables) => analyze_tables(running, tables, ready).await,
         Control::Vacuum { analyze, full, tables } => vacuum(running, *analyze, *full, tables, ready).await,
-        Control::TableAs(create) => table_as(running, create, ready).await,
+        Control::TableAs(create) => table_as(running, create, ready, params).await,
         Control::SetConstraints { constraints, deferred } => {
             set_constraints(running, constraints.as_deref(), *deferred, ready).await
         }
@@ -489,14 +476,14 @@ async fn execute(
     args: &[ast::Expr],
     ready: &Ready,
 ) -> Result<Execution> {
-    let (prepared, params) = prepared_with_arguments(running, name, args, ready)?;
+    let (prepared, params) = prepared_with_arguments(running, name, args, ready).await?;
     // The recursion is one level deep, because a prepared statement is never an EXECUTE.
     Box::pin(running.prepared(&prepared, Params::Cast(params))).await
 }
 
 /// Looks up the statement that EXECUTE names and evaluates its arguments.
-pub(crate) fn prepared_with_arguments(
-    running: &Running<'_>,
+pub(crate) async fn prepared_with_arguments(
+    running: &mut Running<'_>,
     name: &str,
     args: &[ast::Expr],
     ready: &Ready,
@@ -510,7 +497,8 @@ pub(crate) fn prepared_with_arguments(
     };
     let exprs = orrery_sql::bind::execute_arguments(args, types, &ready.catalog, running.scope.settings)?;
     let context = running.context(&ready.catalog, &[], &[])?;
-    let params = exprs.iter().map(|expr| exec::constant_in(&context, expr)).collect::<Result<_>>()?;
+    let params =
+        running.serve_calls(&context, Box::pin(exec::values_in(running.cx, &context, &exprs))).await?;
     Ok((prepared, params))
 }
 
@@ -548,7 +536,12 @@ async fn vacuum(
 }
 
 /// Runs CREATE TABLE AS: creates the table and fills it in the same transaction.
-async fn table_as(running: &mut Running<'_>, create: &TableAs, ready: &Ready) -> Result<Execution> {
+async fn table_as(
+    running: &mut Running<'_>,
+    create: &TableAs,
+    ready: &Ready,
+    params: &[Datum],
+) -> Result<Execution> {
     let made = running.ddl(&create.table, ready).await?;
     let Some(insert) = &create.insert else {
         return Ok(match made {
@@ -558,9 +551,9 @@ async fn table_as(running: &mut Running<'_>, create: &TableAs, ready: &Ready) ->
             other => other,
         });
     };
-    let insert = Arc::new(Prepared::new(insert.clone(), Vec::new()));
+    let insert = Arc::new(Prepared::new(insert.clone(), ready.given_types.to_vec()));
     // The recursion is one level deep, because the inner statement is an INSERT.
-    let filled = Box::pin(running.prepared(&insert, Params::NONE)).await?;
+    let filled = Box::pin(running.prepared(&insert, Params::Cast(params.to_vec()))).await?;
     match filled {
         Execution::Done(_) if matches!(create.table, ddl::Ddl::Truncate { .. }) => Ok(made),
         Execution::Done(tag) => Ok(Execution::Done(Tag { command: "SELECT", ..tag })),

@@ -14,6 +14,7 @@ use orrery_base::disk::{DiskOp, DiskReply, FileId};
 use orrery_base::kv::{Savepoint, Transaction};
 use orrery_base::task::Task;
 use orrery_base::{AlignedBuf, Cx, Error, Result, SqlState};
+use orrery_exec::ExecContext;
 use orrery_sql::bind::{Bound, Control, CopyFrom, CopyTo};
 use orrery_sql::copy::{self, CopyData};
 use std::sync::Arc;
@@ -36,9 +37,13 @@ pub(crate) async fn from_file(
     let cx = running.cx;
     let file = open(cx, name, false).await?;
     let context = running.context(&ready.catalog, &[], &[])?;
-    let mut into =
-        copy::CopyIn::new(copy.clone(), context, ready.catalog.clone(), running.state.settings.charset);
-    let outcome = async {
+    let mut into = copy::CopyIn::new(
+        copy.clone(),
+        context.clone(),
+        ready.catalog.clone(),
+        running.state.settings.charset,
+    );
+    let load = async {
         let mut offset = 0;
         loop {
             let chunk = cx.read(file, offset, READ_BYTES).await?;
@@ -48,8 +53,8 @@ pub(crate) async fn from_file(
             offset += chunk.len() as u64;
             into.write(cx, &chunk).await?;
         }
-    }
-    .await;
+    };
+    let outcome = running.serve_calls(&context, Box::pin(load)).await;
     // `Remove` closes the stream. Its result does not matter.
     drop(cx.submit(DiskOp::Remove { file }));
     Ok(Execution::Done(Tag::rows("COPY", outcome?)))
@@ -197,6 +202,12 @@ impl CopyOut {
     }
 }
 
+enum Step<'a> {
+    Write(&'a [u8]),
+    Flush,
+    Finish,
+}
+
 /// `COPY table FROM STDIN` under way. Dropping it unfinished undoes it.
 pub struct CopyIn {
     session: SessionHandle,
@@ -204,6 +215,8 @@ pub struct CopyIn {
     scope: Scope,
     start: Savepoint,
     into: Option<copy::CopyIn>,
+    context: ExecContext,
+    is_implicit: bool,
     layout: CopyLayout,
 
     /// While it lives, the session shows as active.
@@ -233,13 +246,18 @@ impl CopyIn {
         let Bound::Control(Control::Copy(copy @ CopyFrom { file: None, .. })) = &*ready.bound else {
             return Err(not_a("COPY … FROM STDIN"));
         };
-        let running =
+        let mut running =
             Running { session, cx, state: &mut state, scope: &mut scope, deadline: None, is_implicit };
+        running.prepare_for_triggers(&ready.bound);
         let context = running.context(&ready.catalog, &[], &[])?;
-        let into =
-            Some(copy::CopyIn::new(copy.clone(), context, ready.catalog.clone(), state.settings.charset));
+        let into = Some(copy::CopyIn::new(
+            copy.clone(),
+            context.clone(),
+            ready.catalog.clone(),
+            state.settings.charset,
+        ));
         let layout = CopyLayout { is_binary: copy.format.binary, column_count: copy.columns.len() };
-        Ok(CopyIn { session: session.clone(), state, scope, start, into, layout, run })
+        Ok(CopyIn { session: session.clone(), state, scope, start, into, context, is_implicit, layout, run })
     }
 
     pub fn layout(&self) -> CopyLayout {
@@ -250,7 +268,7 @@ impl CopyIn {
     pub fn write(mut self, bytes: Vec<u8>) -> Task<Result<CopyIn>> {
         let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel().clone());
         Task::with_cancel(hooks, cancel, move |cx| async move {
-            self.input()?.write(&cx, &bytes).await.map_err(|error| self.shown(error))?;
+            self.step(&cx, Step::Write(&bytes)).await?;
             Ok(self)
         })
     }
@@ -259,7 +277,7 @@ impl CopyIn {
     pub fn flush(mut self) -> Task<Result<CopyIn>> {
         let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel().clone());
         Task::with_cancel(hooks, cancel, move |cx| async move {
-            self.input()?.flush(&cx).await.map_err(|error| self.shown(error))?;
+            self.step(&cx, Step::Flush).await?;
             Ok(self)
         })
     }
@@ -268,9 +286,9 @@ impl CopyIn {
     pub fn finish(mut self) -> Task<Result<Tag>> {
         let (hooks, cancel) = (self.session.db.hooks.clone(), self.session.cancel().clone());
         Task::with_cancel(hooks, cancel, move |cx| async move {
-            let count = self.input()?.finish(&cx).await.map_err(|error| self.shown(error))?;
+            let count = self.step(&cx, Step::Finish).await?;
             self.into = None;
-            match &mut self.state.explicit {
+            match self.state.explicit.as_mut().filter(|_| !self.is_implicit) {
                 Some(explicit) => explicit.own = self.scope.own.clone(),
                 None => {
                     let (session, state, scope) = (&self.session, &mut self.state, &mut self.scope);
@@ -285,8 +303,20 @@ impl CopyIn {
         })
     }
 
-    fn input(&mut self) -> Result<&mut copy::CopyIn> {
-        self.into.as_mut().ok_or_else(|| Error::internal("a COPY was used after its end"))
+    /// Returns the number of rows after the last step.
+    async fn step(&mut self, cx: &Cx, step: Step<'_>) -> Result<u64> {
+        let into = self.into.as_mut().ok_or_else(|| Error::internal("a COPY was used after its end"))?;
+        let work = Box::pin(async {
+            match step {
+                Step::Write(bytes) => into.write(cx, bytes).await.map(|()| 0),
+                Step::Flush => into.flush(cx).await.map(|()| 0),
+                Step::Finish => into.finish(cx).await,
+            }
+        });
+        let (session, state, scope) = (&self.session, &mut self.state, &mut self.scope);
+        let mut running =
+            Running { session, cx, state, scope, deadline: None, is_implicit: self.is_implicit };
+        running.serve_calls(&self.context, work).await.map_err(|error| self.shown(error))
     }
 
     fn shown(&self, error: Error) -> Error {
@@ -294,7 +324,9 @@ impl CopyIn {
     }
 
     fn undo(&mut self) {
-        if self.state.explicit.is_some() {
+        if self.state.has_statement_block() {
+            self.state.roll_back_block();
+        } else if self.state.explicit.is_some() {
             self.scope.txn.rollback_to(self.start);
         } else {
             self.scope.txn.rollback();

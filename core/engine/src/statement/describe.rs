@@ -55,7 +55,10 @@ pub(crate) fn description(
     };
     let planned = bind(prepared)?;
     let (mut parameters, fields) = match &*planned.bound {
-        Bound::Dml(statement) => (statement.param_types().to_vec(), fields_of(statement).cloned()),
+        Bound::Dml(statement) => (
+            statement.param_types().to_vec(),
+            fields_of(statement).cloned().filter(|it| !it.is_empty() || prepared.procedure_tag().is_none()),
+        ),
         Bound::Control(Control::SetConfig(config)) => {
             (config.param_types.clone(), Some(config.fields.clone()))
         }
@@ -68,19 +71,7 @@ pub(crate) fn description(
             (parameters_of(statement)?, Some(vec![Field { name: "QUERY PLAN".to_owned(), ty }]))
         }
         Bound::Control(Control::Declare(declare)) => (parameters_of(&declare.statement)?, None),
-        Bound::Control(Control::Run(run)) => {
-            // The columns are those of the last statement. They are unknown if it names an object that an
-            // earlier statement creates.
-            let last = run.statements.last().filter(|_| run.gives_rows).and_then(|last| {
-                let types = run.args.iter().map(|arg| arg.ty()).collect();
-                let inside = privileges::catalog_inside(&planned.catalog, run);
-                description(&Prepared::new(last.clone(), types), &|it| {
-                    it.bind(&inside, planned.settings, &crate::state::limits::governor_for_trial())
-                })
-                .ok()
-            });
-            (run.param_types.clone(), last.and_then(|last| last.fields))
-        }
+
         Bound::Control(_) | Bound::Ddl(_) => (Vec::new(), None),
     };
     for (index, ty) in parameters.iter_mut().enumerate() {
@@ -105,7 +96,9 @@ pub(crate) async fn declared(
     let prepared = prepared.map(|it| it.with_declared(&types));
     let StatementDescription { parameters: inferred, fields } = match &prepared {
         // As in PostgreSQL, DDL is bound only when it runs.
-        Some(it) if has_parameters || !it.wants_tables_alone() => described(session, cx, it).await?,
+        Some(it) if has_parameters || !it.wants_tables_alone() || it.procedure_tag() == Some("CALL") => {
+            described(session, cx, it).await?
+        }
         _ => StatementDescription { parameters: Vec::new(), fields: None },
     };
     let is_composite = |field: &Field| matches!(field.ty.element().unwrap_or(field.ty), SqlType::Record(1..));

@@ -8,7 +8,7 @@ use crate::state::described::Described;
 use crate::state::mailbox::Mailbox;
 use crate::state::notifications::Channels;
 use crate::state::settings::Settings;
-use crate::state::settings::pending::PendingSettings;
+
 use crate::state::statement_log::StatementRun;
 use crate::state::temp_files::TempFiles;
 use crate::state::transaction::Modes;
@@ -36,7 +36,7 @@ pub(crate) struct StatementEnvironment {
     pub(crate) session: Arc<SessionSequences>,
     pub(crate) advisory: Advisory,
     pub(crate) channels: Arc<Channels>,
-    pub(crate) pending_settings: Arc<PendingSettings>,
+    pub(crate) calls: orrery_exec::CallChannel,
     pub(crate) prepared: Arc<BTreeMap<String, Arc<Described>>>,
     pub(crate) cursors: Vec<Arc<Declaration>>,
     pub(crate) quota: Option<Arc<orrery_exec::MemoryQuota>>,
@@ -132,6 +132,16 @@ impl SequenceSource for StatementEnvironment {
     }
 }
 
+impl orrery_exec::Routines for StatementEnvironment {
+    fn calls(&self) -> Option<&orrery_exec::CallChannel> {
+        Some(&self.calls)
+    }
+
+    fn has_deleted(&self, tree: orrery_base::TreeId, key: &[u8]) -> bool {
+        self.txn.has_deleted(tree, key)
+    }
+}
+
 impl AdvisoryLocks for StatementEnvironment {
     fn advisory<'a>(&'a self, cx: &'a Cx, call: &'a AdvisoryCall) -> BoxFuture<'a, Result<Vec<i64>>> {
         let user_limit = self.quota.as_ref().and_then(|it| it.user_limit_bytes());
@@ -210,13 +220,7 @@ impl Signals for StatementEnvironment {
             Signal::Notify { channel, payload } => {
                 return self.channels.push(ChannelCommand::Notify { channel, payload }).map(|()| 1);
             }
-            Signal::Set { name, value, is_local } => {
-                if !Settings::default().set_custom(&name.to_ascii_lowercase(), None)? {
-                    return Err(Error::unsupported(format!("set_config of \"{name}\" inside an expression")));
-                }
-                self.pending_settings.push(name, value, is_local, self.txn.id());
-                return Ok(1);
-            }
+
             Signal::Cancel(id) => (id, Mailbox::cancel),
             Signal::Terminate(_) if !self.settings.is_served => {
                 return Err(Error::unsupported("pg_terminate_backend without a server"));

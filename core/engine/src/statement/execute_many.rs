@@ -35,7 +35,9 @@ pub(crate) async fn dml(
     let params = exec::cast_param_columns(&context, types, given, batch)?;
     let tag = |row_count| Ok(Execution::Done(Tag::rows(run::command_of(statement), row_count)));
     if let Statement::Insert(insert) = statement
-        && let Some(row_count) = exec::insert_many(running.cx, &context, insert, &params).await?
+        && insert.relations.as_ref().is_none_or(|it| it.triggers.is_empty())
+        && let Some(row_count) =
+            running.serve_calls(&context, exec::insert_many(running.cx, &context, insert, &params)).await?
     {
         return tag(row_count);
     }

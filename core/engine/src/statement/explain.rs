@@ -37,7 +37,7 @@ pub(crate) async fn explain(
         .map_err(|error| shift(error, statement.offset_chars))?;
     let mut params = given.values().to_vec();
     if let Bound::Control(Control::Execute { name, args }) = &*ready.bound {
-        (prepared, params) = control::prepared_with_arguments(running, name, args, &ready)?;
+        (prepared, params) = control::prepared_with_arguments(running, name, args, &ready).await?;
         ready =
             bind::prepare_to_run(&running.session.db, running.cx, running.scope, &prepared, &Params::NONE)
                 .await?;
@@ -90,7 +90,7 @@ async fn run_for_metrics(
     let context = running.context(&ready.catalog, run::param_types(statement), params)?.with_metrics();
     if let Statement::Query(plan) = statement {
         let mut query = Query::open(plan.clone(), context.clone());
-        while query.next(running.cx).await?.is_some() {}
+        while running.serve_calls(&context, query.next(running.cx)).await?.is_some() {}
     } else {
         running.change_rows(statement, &context).await?;
     }

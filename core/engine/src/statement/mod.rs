@@ -14,12 +14,13 @@ pub(crate) mod errors;
 pub(crate) mod execute_many;
 pub(crate) mod explain;
 pub(crate) mod fast_path;
-pub(crate) mod functions;
+
 pub(crate) mod on_commit;
 pub(crate) mod online_index;
 pub(crate) mod privileges;
 mod rebind;
 pub(crate) mod result;
+pub(crate) mod routines;
 mod row_path;
 pub(crate) mod run;
 pub(crate) mod show;

@@ -3,7 +3,6 @@
 //! reveal unreadable values.
 
 use crate::state::catalog_cache;
-use crate::state::catalog_view::CatalogView;
 use crate::state::database::DatabaseState;
 use crate::state::identity::{DERIVED, Identity};
 use crate::state::session::{SessionHandle, SessionState};
@@ -14,8 +13,9 @@ use orrery_base::kv::Isolation;
 use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Error, Result};
 use orrery_parse::ast::{AccessStatement, SetValue, StoredSetting};
-use orrery_sql::bind::{Bound, Control, Run, refuse_old_rights};
+use orrery_sql::bind::{Bound, Control, refuse_old_rights};
 use orrery_sql::ddl::Ddl;
+use orrery_sql::ddl::FunctionChange;
 use orrery_types::catalog::access::{Privileges, SUPERUSER_SETTINGS};
 use orrery_types::catalog::{Catalog, Table};
 use std::sync::Arc;
@@ -103,6 +103,12 @@ pub(crate) fn check_bound(scope: &mut Scope, catalog: &Catalog, bound: &Bound) -
             Identity { definer: None, ..scope.view.from.identity.clone() }.viewer(&catalog.access)?;
         refuse_old_rights(catalog, caller.current, &statement.source().tables)?;
     }
+    if let Bound::Ddl(Ddl::Function(
+        FunctionChange::Create { function, .. } | FunctionChange::Alter(function, _),
+    )) = bound
+    {
+        Settings::check_for_clients(&function.settings)?;
+    }
     scope.own.hides_values |= scope.view.from.identity.definer.is_some() || hides_values(catalog, bound);
     Ok(())
 }
@@ -118,21 +124,6 @@ pub(crate) fn hides_values(catalog: &Catalog, bound: &Bound) -> bool {
 pub(crate) fn redacted(own: &OwnCatalog, error: Error) -> Error {
     let shows_values = ["23", "44"].iter().any(|class| error.code().as_str().starts_with(class));
     if own.hides_values && shows_values { error.without_detail() } else { error }
-}
-
-/// How the statements of a function see the catalog.
-pub(crate) fn view_inside(db: &DatabaseState, outside: &Arc<CatalogView>, run: &Run) -> Arc<CatalogView> {
-    let mut from = outside.from.clone();
-    from.identity.definer = run.definer.or(from.identity.definer);
-    from.path.clone_from(&run.path);
-    if from == outside.from { outside.clone() } else { db.views.at(from) }
-}
-
-/// The catalog as a function's statements see it, for describing them.
-pub(crate) fn catalog_inside(outside: &Catalog, run: &Run) -> Arc<Catalog> {
-    let mut catalog = Catalog { path: run.path.clone(), ..outside.clone() };
-    catalog.viewer.current = run.definer.unwrap_or(outside.viewer.current);
-    Arc::new(catalog)
 }
 
 /// Checks the privileges of statements that are bound without a catalog. Errors: 42501, 22023.
@@ -153,6 +144,11 @@ pub(crate) async fn authorize(
             if SUPERUSER_SETTINGS.contains(&name.as_str()) =>
         {
             return newest_catalog(session, cx, state).await?.require_setting(name);
+        }
+        Control::Set { name, .. } | Control::Reset(Some(name))
+            if state.definer.is_some() && DERIVED.contains(&name.as_str()) =>
+        {
+            return state.check_setting(super::control::no_catalog(), name, None);
         }
         Control::Checkpoint => "do CHECKPOINT",
         Control::AlterSystem { .. } => "execute ALTER SYSTEM",

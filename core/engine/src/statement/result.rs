@@ -5,6 +5,7 @@ use crate::state::session::{SessionHandle, StateSlot};
 use crate::state::statement_log::StatementRun;
 use crate::statement::spool::SpoolReader;
 use arrow_array::{ArrayRef, StringArray};
+use orrery_base::SqlState;
 use orrery_base::sim_hooks::SimHooks;
 use orrery_base::task::{Cancel, Task};
 use orrery_base::{Cx, Result};
@@ -14,6 +15,7 @@ use orrery_plan::Field;
 use orrery_sql::copy::CopyOut;
 use orrery_store::Txn;
 use orrery_types::SqlType;
+use orrery_types::notice::{Notice, Severity};
 use orrery_types::text::FormatSettings;
 use std::collections::VecDeque;
 use std::fmt;
@@ -39,6 +41,22 @@ pub struct Tag {
 }
 
 impl Tag {
+    /// The lines of [`Tag::notice`], each with its severity and code.
+    pub fn notices(&self) -> impl Iterator<Item = Notice> {
+        self.notice.iter().flat_map(|it| it.lines()).map(|line| {
+            let warning = line.strip_prefix(orrery_base::WARNING_PREFIX);
+            let (severity, code) = match self.command {
+                _ if warning.is_some() => (Severity::Warning, SqlState::WARNING),
+                "BEGIN" => (Severity::Warning, SqlState::ACTIVE_SQL_TRANSACTION),
+                "COMMIT" | "ROLLBACK" | "SET" | "SET CONSTRAINTS" => {
+                    (Severity::Warning, SqlState::NO_ACTIVE_SQL_TRANSACTION)
+                }
+                _ => (Severity::Notice, SqlState::SUCCESSFUL_COMPLETION),
+            };
+            Notice { severity, report: orrery_base::Error::new(code, warning.unwrap_or(line)) }
+        })
+    }
+
     pub(crate) fn command(command: &'static str) -> Self {
         Tag { command, row_count: None, notice: None }
     }
@@ -178,6 +196,15 @@ impl Rows {
             tag.row_count = Some(self.row_count);
         }
         tag
+    }
+
+    /// How many rows are left of a statement that has run to its end.
+    pub(crate) fn buffered_count(&self) -> u64 {
+        match &self.source {
+            Some(Source::Batches(batches)) => batches.iter().map(|it| it.row_count as u64).sum(),
+            Some(Source::Spooled(reader)) => reader.count,
+            _ => 0,
+        }
     }
 
     /// Whether this is a finished SELECT with at most one row.

@@ -26,6 +26,7 @@ impl Running<'_> {
         let cast;
         let params = match fitting(statement.param_types(), given, &mut resized) {
             Some(params) => params,
+            None if self.scope.calls.frame.is_some() => given,
             None => {
                 cast = self.context(&ready.catalog, statement.param_types(), given)?.params;
                 &cast

@@ -15,13 +15,14 @@ use crate::statement::environment::StatementEnvironment;
 use crate::statement::errors::{shown_error, with_schema};
 use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::{
-    bind, control, copy, cursors, execute_many, explain, functions, on_commit, online_index, privileges,
-    show, temporary, tuning_commands,
+    bind, control, copy, cursors, execute_many, explain, on_commit, online_index, privileges, show,
+    temporary, tuning_commands,
 };
 
 use orrery_base::kv::{Isolation, Transaction};
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_exec as exec;
+use orrery_types::catalog::triggers::Timing;
 
 use orrery_exec::{DmlOutcome, ExecContext, Parts, Query};
 
@@ -33,6 +34,7 @@ use orrery_store::{Txn, TxnOptions};
 use orrery_types::SqlType;
 use orrery_types::catalog::Catalog;
 use orrery_types::datum::Datum;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -58,7 +60,7 @@ pub(crate) async fn statement(
         state.mark_succeeded();
         return Err(error);
     }
-    control::apply_pending_settings(&mut state);
+
     let deadline = state.deadline(|| cx.now());
     cx.set_deadline(deadline);
     if prepared.text().len() > SHORT_TEXT_BYTES && session.db.is_served() {
@@ -80,9 +82,7 @@ pub(crate) async fn statement(
         Some(outcome) => outcome,
         None => within_transaction(session, cx, &mut state, prepared, params, deadline).await,
     };
-    if outcome.is_err() {
-        state.pending_settings.take();
-    } else if state.explicit.is_none() {
+    if outcome.is_ok() && state.explicit.is_none() {
         state.channels.commit();
     }
     if let (Err(_), Some(temporary)) = (&outcome, &state.temporary) {
@@ -162,7 +162,7 @@ async fn within_transaction(
         scope.txn.wait_until_safe(cx).await?;
         explicit.is_safe = true;
     }
-    let start = scope.txn.savepoint();
+    let (start, txn) = (scope.txn.savepoint(), scope.txn.id());
     let mut running = Running { session, cx, state, scope: &mut scope, deadline, is_implicit };
     let online = match is_online && !running.scope.read_only {
         true => Box::pin(online_index::run(&mut running, prepared)).await.transpose(),
@@ -176,7 +176,13 @@ async fn within_transaction(
     if is_implicit && scope.txn.is_open() {
         state.last_snapshot = Some(scope.txn.snapshot_timestamp());
     }
-    match (&outcome, &mut state.explicit) {
+    let has_statement_block = state.has_statement_block();
+    match (&outcome, state.explicit.as_mut().filter(|_| !is_implicit)) {
+        (Err(_), None) if has_statement_block => {
+            state.roll_back_block();
+        }
+        // A procedure has begun another transaction, which fails with its block.
+        (Err(_), Some(_)) if scope.txn.id() != txn => {}
         (Ok(_), Some(explicit)) => {
             explicit.own = scope.own;
             explicit.only_locked = !keeps_snapshot;
@@ -184,8 +190,8 @@ async fn within_transaction(
         // A statement that fails while it applies its changes must leave none of them (L6).
         (Err(_), Some(_)) => scope.txn.rollback_to(start),
         (Err(_), None) => scope.txn.rollback(),
-        (Ok(Execution::Rows(_)), None) => {}
-        (Ok(Execution::Done(_)), None) => {
+        (Ok(Execution::Rows(_)), None) if !has_statement_block => {}
+        (Ok(_), None) => {
             let mut running = Running { session, cx, state, scope: &mut scope, deadline, is_implicit };
             running.autocommit().await?;
         }
@@ -245,6 +251,7 @@ fn scope_at(
             view,
             is_time_travel: false,
             is_locking: false,
+            calls: Default::default(),
             guided,
             governor,
         });
@@ -264,6 +271,7 @@ fn scope_at(
         view,
         is_time_travel: false,
         is_locking: false,
+        calls: Default::default(),
         guided,
         governor,
     })
@@ -288,6 +296,10 @@ impl Running<'_> {
     /// Commits an autocommit statement. An error rolls everything back.
     pub(crate) async fn autocommit(&mut self) -> Result<()> {
         self.state.last_snapshot = Some(self.scope.txn.snapshot_timestamp());
+        if let Some(block) = self.state.explicit.as_mut().filter(|it| it.is_of_statement) {
+            block.own = self.scope.own.clone();
+            return Box::pin(control::commit(self.session, self.cx, self.state)).await.map(drop);
+        }
         if let Err(error) = on_commit::apply(self).await {
             self.scope.txn.rollback();
             return Err(error);
@@ -390,19 +402,25 @@ impl Running<'_> {
             let context = self.context(&ready.catalog, &[], &[])?;
             params.check_exact(&context, param_types(statement))?;
         }
+        self.prepare_for_triggers(&ready.bound);
         if let Bound::Control(Control::CopyTo(copy)) = &*ready.bound {
             return copy::to(self, copy, ready, matches!(params, Params::TakesCopy)).await;
         }
         match (params, &*ready.bound) {
             (Params::TakesCopy, _) => return Err(copy::not_a("COPY … TO STDOUT")),
             (Params::Many(types, batch), _) => return execute_many::dml(self, ready, types, batch).await,
-            (Params::Described(_, described), Bound::Dml(statement)) => {
+            (Params::Described(_, described), Bound::Dml(statement))
+                if prepared.procedure_tag().is_none() =>
+            {
                 fields_of(statement).map_or(Ok(()), |fields| described.check_fields(fields))?;
             }
             _ => {}
         }
         let values = params.values();
         match &*ready.bound {
+            Bound::Dml(Statement::Query(plan)) if let Some(command) = prepared.procedure_tag() => {
+                Box::pin(self.run_procedure(plan, ready, values, command)).await
+            }
             Bound::Dml(statement) => {
                 self.dml(statement, ready, values).await.map_err(|error| with_schema(error, &ready.catalog))
             }
@@ -419,11 +437,11 @@ impl Running<'_> {
             Bound::Control(Control::Declare(declare)) => {
                 cursors::declare(self, declare, prepared, params).await
             }
-            Bound::Control(Control::Run(run)) => functions::run(self, run, ready, values, 0).await,
+
             Bound::Control(Control::SetConfig(config)) => {
                 Box::pin(show::set_config(self, config, prepared, ready, values)).await
             }
-            Bound::Control(control) => control::in_transaction(self, control, ready).await,
+            Bound::Control(control) => control::in_transaction(self, control, ready, values).await,
         }
     }
 
@@ -441,7 +459,7 @@ impl Running<'_> {
             session_id: self.session.id,
             advisory: self.state.advisory.clone(),
             channels: self.state.channels.clone(),
-            pending_settings: self.state.pending_settings.clone(),
+            calls: Default::default(),
             prepared: self.state.prepared.clone(),
             cursors: self.state.cursors.declarations(),
             quota: self.state.quota.clone(),
@@ -459,10 +477,7 @@ impl Running<'_> {
             settings: self.state.settings.clone(),
             run: self.state.run.clone(),
         };
-        let (txn, store) = (self.scope.txn.id().0, &self.session.db.store);
-        if self.scope.txn.has_written() {
-            self.state.numbered_txn.store(txn, Ordering::Relaxed);
-        }
+
         let mut context = ExecContext {
             txn: self.scope.txn.clone(),
             environment: Arc::new(environment),
@@ -470,24 +485,50 @@ impl Running<'_> {
             work_memory_bytes: self.state.work_memory_bytes(),
             governor: self.scope.governor.clone(),
             transaction_start: self.scope.start,
-            statement_start: self.cx.now(),
+            statement_start: self
+                .scope
+                .calls
+                .frame
+                .as_ref()
+                .map_or_else(|| self.cx.now(), |it| it.statement_start),
             format: self.state.settings.format,
             random: self.state.random.clone(),
-            running: Some(orrery_expr::functions::Running {
-                clock: Arc::new(self.cx.now().into()),
-                session: self.session.id,
-                txn,
-                numbered_txn: self.state.numbered_txn.clone(),
-                sample_seed: Arc::default(),
-                followed_until: store.is_following().then(|| store.published().micros()),
-            }),
-            working: Vec::new(),
+            running: Some(self.identifiers()),
+            working: self
+                .scope
+                .calls
+                .frame
+                .as_ref()
+                .map(|it| it.transition_tables.clone())
+                .unwrap_or_default(),
             parts: None,
             deferred: self.state.explicit.as_ref().map(|explicit| explicit.deferred.clone()),
             metrics: None,
         };
-        context.params = exec::cast_params(&context, types, params)?.into();
+        // A routine's values have their types already.
+        context.params = if self.scope.calls.frame.is_some() {
+            params.into()
+        } else {
+            exec::cast_params(&context, types, params)?.into()
+        };
         Ok(context)
+    }
+
+    /// What functions can tell of the running statement.
+    pub(super) fn identifiers(&self) -> orrery_expr::functions::Running {
+        let (txn, store) = (self.scope.txn.id().0, &self.session.db.store);
+        if self.scope.txn.has_written() {
+            self.state.numbered_txn.store(txn, Ordering::Relaxed);
+        }
+        orrery_expr::functions::Running {
+            trigger_depth: self.scope.calls.frame.as_ref().map_or(0, |it| it.trigger_depth),
+            clock: Arc::new(self.cx.now().into()),
+            session: self.session.id,
+            txn,
+            numbered_txn: self.state.numbered_txn.clone(),
+            sample_seed: Arc::default(),
+            followed_until: store.is_following().then(|| store.published().micros()),
+        }
     }
 
     async fn dml(&mut self, statement: &Statement, ready: &Ready, params: &[Datum]) -> Result<Execution> {
@@ -501,7 +542,7 @@ impl Running<'_> {
         let context = ExecContext { metrics, ..self.context(&ready.catalog, types, params)? };
         if let Statement::Query(plan) = statement {
             let fields = plan.root.fields.clone();
-            if plan.locks_rows() || plan.has_effects {
+            if plan.locks_rows() || plan.has_effects || self.scope.calls.frame.is_some() {
                 return self.locking_query(plan, context, fields).await;
             }
             let query = Query::open(plan.clone(), context);
@@ -548,7 +589,7 @@ impl Running<'_> {
         fields: Vec<Field>,
     ) -> Result<Execution> {
         let spool = self.spooled(plan, &context).await?;
-        if self.is_implicit {
+        if self.is_implicit && !self.state.has_statement_block() {
             self.state.last_snapshot = Some(self.scope.txn.snapshot_timestamp());
             self.scope.txn.finish()?;
         }
@@ -559,7 +600,9 @@ impl Running<'_> {
     /// Whether the statement restarts on a new snapshot: under READ COMMITTED, after it met a concurrent
     /// change.
     pub(crate) fn should_restart(&self, error: &Error) -> bool {
-        self.scope.isolation == Isolation::ReadCommitted && error.code() == SqlState::SERIALIZATION_FAILURE
+        self.scope.isolation == Isolation::ReadCommitted
+            && error.code() == SqlState::SERIALIZATION_FAILURE
+            && !self.scope.calls.has_failed
     }
 
     /// Runs INSERT, UPDATE or DELETE without RETURNING; how many rows it changed.
@@ -584,9 +627,9 @@ impl Running<'_> {
         statement: &Statement,
         context: &ExecContext,
     ) -> Result<(u64, Vec<exec::Batch>)> {
-        let start = self.scope.txn.savepoint();
+        let start = self.restart_point();
         for _ in 0..RESTART_COUNT_MAX {
-            let outcome = match self.run_once(statement, context).await {
+            let outcome = match self.serve_calls(context, pin!(run_once(self.cx, statement, context))).await {
                 Err(error) if self.should_restart(&error) => DmlOutcome::Restart,
                 outcome => outcome?,
             };
@@ -599,8 +642,7 @@ impl Running<'_> {
                 }
                 DmlOutcome::Restart if self.scope.isolation == Isolation::ReadCommitted => {
                     context.governor.release_all();
-                    self.scope.txn.undo_writes_to(start);
-                    self.scope.txn.begin_statement()?;
+                    self.restart(&start)?;
                 }
                 DmlOutcome::Restart => break,
             }
@@ -609,33 +651,6 @@ impl Running<'_> {
             SqlState::SERIALIZATION_FAILURE,
             "could not serialize access due to concurrent update",
         ))
-    }
-
-    /// Runs a statement and the changes in WITH before it, once.
-    async fn run_once(&self, statement: &Statement, context: &ExecContext) -> Result<DmlOutcome> {
-        let Statement::With(with) = statement else { return run_part(self.cx, statement, context).await };
-        let parts = Arc::new(Parts::new(with.shares_tables));
-        let mut context = ExecContext { parts: Some(parts.clone()), ..context.clone() };
-        if !self.run_changes(&with.before, &mut context).await? {
-            return Ok(DmlOutcome::Restart);
-        }
-        let outcome = run_part(self.cx, &with.main, &context).await?;
-        if matches!(outcome, DmlOutcome::Restart) || !self.run_changes(&with.after, &mut context).await? {
-            return Ok(DmlOutcome::Restart);
-        }
-        parts.end(self.cx, &context).await?;
-        Ok(outcome)
-    }
-
-    /// Runs changes in WITH; `false`: the statement must start again.
-    async fn run_changes(&self, changes: &[Change], context: &mut ExecContext) -> Result<bool> {
-        for Change { working, statement, .. } in changes {
-            match run_part(self.cx, statement, context).await? {
-                DmlOutcome::Done { returning, .. } => context.working.push((*working, Arc::new(returning))),
-                DmlOutcome::Restart => return Ok(false),
-            }
-        }
-        Ok(true)
     }
 
     /// Builds the result's link to the session. `keeps_transaction` is set if the rows are still read from
@@ -669,7 +684,15 @@ impl Running<'_> {
         for table in bind::written_tables(&ready.bound) {
             self.scope.txn.redefine(table.tree);
         }
+        let triggers = match ddl {
+            Ddl::Truncate { tables, refreshes: None, .. } => {
+                orrery_sql::bind::truncate_triggers(&ready.catalog, tables)?
+            }
+            _ => Vec::new(),
+        };
+        self.fire_truncate_triggers(&triggers, Timing::Before, ready).await?;
         self.change_schema(ddl, &ready.catalog).await?;
+        self.fire_truncate_triggers(&triggers, Timing::After, ready).await?;
         Ok(Execution::Done(Tag { notice: ddl.notice(), ..Tag::command(ddl.tag()) }))
     }
 
@@ -685,7 +708,10 @@ impl Running<'_> {
         for table in ddl.changed_tables() {
             self.scope.txn.redefine(table.tree);
         }
-        let catalog = ddl::execute(self.cx, &context, catalog, ddl, &self.session.db.ddl_host()).await?;
+        self.refuse_tables_in_use(ddl)?;
+        let host = self.session.db.ddl_host();
+        let catalog =
+            self.serve_calls(&context, pin!(ddl::execute(self.cx, &context, catalog, ddl, &host))).await?;
         if let (Ddl::Access { .. }, Some(keeper), Some(served)) =
             (ddl, self.session.db.server.roles.get(), &catalog.access.served)
         {
@@ -696,6 +722,33 @@ impl Running<'_> {
         self.scope.own.changed = true;
         Ok(())
     }
+}
+
+/// Runs a statement and the changes in WITH before it, once.
+async fn run_once(cx: &Cx, statement: &Statement, context: &ExecContext) -> Result<DmlOutcome> {
+    let Statement::With(with) = statement else { return run_part(cx, statement, context).await };
+    let parts = Arc::new(Parts::new(with.shares_tables));
+    let mut context = ExecContext { parts: Some(parts.clone()), ..context.clone() };
+    if !run_changes(cx, &with.before, &mut context).await? {
+        return Ok(DmlOutcome::Restart);
+    }
+    let outcome = run_part(cx, &with.main, &context).await?;
+    if matches!(outcome, DmlOutcome::Restart) || !run_changes(cx, &with.after, &mut context).await? {
+        return Ok(DmlOutcome::Restart);
+    }
+    parts.end(cx, &context).await?;
+    Ok(outcome)
+}
+
+/// Runs changes in WITH; `false`: the statement must start again.
+async fn run_changes(cx: &Cx, changes: &[Change], context: &mut ExecContext) -> Result<bool> {
+    for Change { working, statement, .. } in changes {
+        match run_part(cx, statement, context).await? {
+            DmlOutcome::Done { returning, .. } => context.working.push((*working, Arc::new(returning))),
+            DmlOutcome::Restart => return Ok(false),
+        }
+    }
+    Ok(true)
 }
 
 /// Runs one statement to its end.

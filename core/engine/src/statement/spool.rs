@@ -6,7 +6,6 @@ use crate::state::statement_log::StatementRun;
 use crate::state::temp_files::TempFiles;
 use crate::statement::run::{RESTART_COUNT_MAX, Running};
 use orrery_base::gauge::Gauge;
-use orrery_base::kv::Transaction;
 use orrery_base::{Cx, Error, Result};
 use orrery_exec::spool::{Spool, SpoolWriter};
 use orrery_exec::{Batch, ExecContext, MemoryQuota, Query, WorkSpace};
@@ -68,13 +67,16 @@ pub(crate) fn writer(state: &SessionState, db: &Arc<DatabaseState>) -> SpoolWrit
 impl Running<'_> {
     /// Runs a query to its end. Errors: its own, 53100.
     pub(crate) async fn spooled(&mut self, plan: &Arc<Plan>, context: &ExecContext) -> Result<Spool> {
-        let may_restart = plan.locks_rows() || plan.has_effects;
+        let start = (plan.locks_rows() || plan.has_effects).then(|| self.restart_point());
         for _ in 0..RESTART_COUNT_MAX {
             match self.spool_once(plan, context).await {
                 // A concurrent change cannot be rechecked row by row: restart on a new snapshot and keep the
                 // locks.
-                Err(error) if may_restart && self.should_restart(&error) => {
-                    self.scope.txn.begin_statement()?
+                Err(error)
+                    if let Some(start) = &start
+                        && self.should_restart(&error) =>
+                {
+                    self.restart(start)?
                 }
                 outcome => return outcome,
             };
@@ -82,10 +84,10 @@ impl Running<'_> {
         self.spool_once(plan, context).await
     }
 
-    async fn spool_once(&self, plan: &Arc<Plan>, context: &ExecContext) -> Result<Spool> {
+    pub(super) async fn spool_once(&mut self, plan: &Arc<Plan>, context: &ExecContext) -> Result<Spool> {
         let (mut query, mut spool) =
             (Query::open(plan.clone(), context.clone()), writer(self.state, &self.session.db));
-        while let Some(batch) = query.next(self.cx).await? {
+        while let Some(batch) = self.serve_calls(context, query.next(self.cx)).await? {
             spool.push(self.cx, batch).await?;
         }
         spool.finish(self.cx).await

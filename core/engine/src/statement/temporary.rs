@@ -23,6 +23,9 @@ pub(crate) fn creates_temporary_object(statement: &Statement) -> bool {
         Statement::CreateTableAs(create) => create.temporary,
         Statement::CreateView(create) => create.temporary,
         Statement::CreateSequence(create) => create.temporary,
+        Statement::CreateFunction(create) => {
+            matches!(orrery_types::names::split_written(&create.name.text), Some(("pg_temp", _)))
+        }
         _ => false,
     }
 }
@@ -61,6 +64,7 @@ pub(crate) async fn drop_orphans(
         view: state.view(db).clone(),
         is_time_travel: false,
         is_locking: false,
+        calls: Default::default(),
         guided: None,
         governor: Arc::default(),
     };
@@ -79,7 +83,7 @@ pub(crate) async fn drop_orphans(
     let running = Running { session, cx, state, scope: &mut scope, deadline: None, is_implicit: true };
     let context = running.context(&catalog, &[], &[])?;
     let mut dropped = Ok((*catalog).clone());
-    for drop in [orphaned_views, orphaned_tables, orphaned_sequences] {
+    for drop in [orphaned_functions, orphaned_views, orphaned_tables, orphaned_sequences] {
         if let Ok(catalog) = &dropped
             && let Some(ddl) = drop(catalog, &|name| is_orphan(db, name))
         {
@@ -104,7 +108,13 @@ fn temporary_names(catalog: &Catalog) -> BTreeSet<u64> {
     let tables = catalog.tables.values().map(|table| &table.name);
     let views = catalog.views.values().map(|view| &view.name);
     let sequences = catalog.sequences.values().filter_map(|sequence| sequence.name.as_ref());
-    BTreeSet::from_iter(tables.chain(views).chain(sequences).filter_map(|name| number_of(name)))
+    BTreeSet::from_iter(
+        tables
+            .chain(views)
+            .chain(sequences)
+            .chain(catalog.functions.values().map(|it| &it.name))
+            .filter_map(|name| number_of(name)),
+    )
 }
 
 /// Whether the object belongs to a session that has ended.
@@ -129,4 +139,9 @@ fn orphaned_sequences(catalog: &Catalog, is_orphan: IsOrphan<'_>) -> Option<Ddl>
     let left = catalog.sequences.values().filter(|sequence| is_left(&sequence.name));
     let ids: Vec<u32> = left.map(|sequence| sequence.id).collect();
     (!ids.is_empty()).then_some(Ddl::DropSequence { ids, cascade: true })
+}
+
+fn orphaned_functions(catalog: &Catalog, is_orphan: IsOrphan<'_>) -> Option<Ddl> {
+    let functions: Vec<_> = catalog.functions.values().filter(|it| is_orphan(&it.name)).cloned().collect();
+    (!functions.is_empty()).then_some(Ddl::Function(ddl::FunctionChange::Drop { functions, cascade: true }))
 }

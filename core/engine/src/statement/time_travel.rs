@@ -103,6 +103,7 @@ impl Running<'_> {
             view: self.session.db.views.at(Viewpoint { temporary: None, ..self.scope.view.from.clone() }),
             is_time_travel: true,
             is_locking: false,
+            calls: Default::default(),
             guided: None,
         })
     }

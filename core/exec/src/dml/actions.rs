@@ -2,8 +2,8 @@
 
 use orrery_base::kv::{Isolation, ReadMode, RowLock};
 use orrery_base::{Cx, Error, Result, SqlState};
-use orrery_expr::eval;
 use orrery_plan::{Referrer, Related, Relations};
+use orrery_types::catalog::triggers::Operation;
 use orrery_types::catalog::{Action, ForeignKey, Table};
 use orrery_types::datum::Datum;
 
@@ -12,6 +12,7 @@ use super::foreign::{
     Event, converted, has_values, must_be_free, must_be_one, must_refer, pick, referring, related,
 };
 use super::tables::{TableChange, Tables};
+use super::triggers::Occasion;
 use super::writer::RowWriter;
 use super::{Newest, Target, changed_concurrently};
 use crate::query::reserve_sequences;
@@ -45,6 +46,11 @@ impl RowWriter<'_> {
             }
             let relations = referential.relations;
             match event {
+                Event::Trigger(queued) => self.fire_queued(*queued).await?,
+                // A trigger or a function may have changed the row again.
+                event @ Event::Refers { .. } if context.has_nested_writes() => {
+                    Box::pin(event.check_late(cx, context, relations)).await?
+                }
                 Event::Refers { table, key, values } => {
                     let child = &related(relations, table)?.table;
                     let parent = related(relations, child.foreign_keys[key].target)?;
@@ -91,11 +97,20 @@ impl RowWriter<'_> {
         let Some(wanted) = for_child(old) else { return Ok(()) };
         let columns =
             if new.is_none() && !key.delete_columns.is_empty() { &key.delete_columns } else { &key.columns };
+        let deletes = action == Action::Cascade && new.is_none();
+        let occasion =
+            Occasion::of_statement(if deletes { Operation::Delete } else { Operation::Update }, columns);
+        self.begin_operation(cx, child.table.id.0, occasion).await?;
+        self.set_assigned(columns.iter().copied());
         for row_key in referring(cx, context, &child.table, &key.columns, &wanted).await? {
             let Some(row) = lock_referrer(cx, &target, &row_key, key, &wanted).await? else { continue };
+            let mut found = RowsToChange::one(row_key, row);
             let values = match (action, new) {
                 (Action::Cascade, None) => {
-                    self.delete(cx, &target, (&row_key, &row), None).await?;
+                    self.before_change(cx, &target, &mut found, None).await?;
+                    if let Some(row) = found.rows.first() {
+                        self.delete(cx, &target, (&found.keys[0], row), None).await?;
+                    }
                     continue;
                 }
                 (Action::Cascade, Some(new)) => {
@@ -104,9 +119,12 @@ impl RowWriter<'_> {
                 (Action::SetDefault, _) => self.defaults(cx, child, columns).await?,
                 _ => vec![Datum::Null; columns.len()],
             };
-            let mut new_rows = [row.clone()];
+            let mut new_rows = found.rows.clone();
             columns.iter().zip(values).for_each(|(column, value)| new_rows[0][*column] = value);
-            let found = RowsToChange::one(row_key, row);
+            self.before_change(cx, &target, &mut found, Some(&mut new_rows)).await?;
+            if new_rows.is_empty() {
+                continue;
+            }
             if let Some(root) = &child.root {
                 let tables = Tables::new(context, TableChange::of_table(&child.table), Some(root));
                 if Box::pin(tables.move_row(cx, self, &child.table, &found, &new_rows[0])).await? {
@@ -125,7 +143,7 @@ impl RowWriter<'_> {
                 }]);
             }
         }
-        Ok(())
+        self.end_operation(cx, occasion).await
     }
 
     async fn defaults(&self, cx: &Cx, child: &Related, columns: &[usize]) -> Result<Vec<Datum>> {
@@ -133,7 +151,7 @@ impl RowWriter<'_> {
         for &column in columns {
             let default = &child.defaults[column];
             reserve_sequences(cx, self.runtime, std::slice::from_ref(default), 1).await?;
-            values.push(self.runtime.evaluate(cx, |context| eval::constant(default, context)).await?);
+            values.push(self.runtime.value(cx, default).await?);
         }
         Ok(values)
     }

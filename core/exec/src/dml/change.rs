@@ -29,16 +29,6 @@ impl RowsToChange {
     }
 }
 
-/// The new values' expressions. Errors: 0A000 for several sequence calls: they are computed column by column, PostgreSQL's row by
-/// row.
-pub(super) fn assigned_exprs(assignments: &[(usize, Expr)]) -> Result<Vec<Expr>> {
-    let exprs: Vec<Expr> = assignments.iter().map(|it| it.1.clone()).collect();
-    if exprs.iter().map(Expr::sequence_call_count).sum::<usize>() > 1 {
-        return Err(Error::unsupported("several sequence functions in one SET"));
-    }
-    Ok(exprs)
-}
-
 /// An update that leaves all keys alone lets foreign-key checks go on.
 pub(crate) fn update_lock(table: &Table, assignments: &[(usize, Expr)]) -> RowLock {
     let is_key = |ordinal: &usize| {
@@ -109,6 +99,9 @@ pub(super) async fn lock_keys(
                 continue;
             }
             Newest::Row(bytes, true) => Some(bytes),
+            Newest::Gone if target.was_deleted_by_call(tree, key) => {
+                return Err(super::target::changed_by_call());
+            }
             Newest::Gone => None,
         };
         if target.context.txn.isolation() != Isolation::ReadCommitted {
@@ -119,6 +112,7 @@ pub(super) async fn lock_keys(
         let row = target.decode(&bytes)?;
         let still_qualifies = match predicate {
             None => true,
+            Some(predicate) if predicate.has_correlated() => return Ok(None),
             Some(predicate) => {
                 let columns = columns_of(std::slice::from_ref(&row), &target.types)?;
                 eval::filter_mask(predicate, &columns, 1, context)?.value(0)
@@ -133,12 +127,13 @@ pub(super) async fn lock_keys(
 }
 
 /// The rows with their assignments made.
-pub(super) fn assign(
+pub(super) async fn assign(
+    cx: &Cx,
     target: &Target<'_>,
     assignments: &[(usize, Expr)],
     rows: &[Vec<Datum>],
     beside: &[ArrayRef],
-    context: &EvalContext<'_>,
+    runtime: &crate::Shared,
 ) -> Result<Vec<Vec<Datum>>> {
     let mut new_rows = rows.to_vec();
     if rows.is_empty() {
@@ -146,8 +141,10 @@ pub(super) fn assign(
     }
     let mut columns = columns_of(rows, &target.types)?;
     columns.extend(beside.iter().cloned());
-    for (ordinal, expr) in assignments {
-        let values = eval::evaluate_array(expr, &columns, rows.len(), context)?;
+    let exprs: Vec<Expr> = assignments.iter().map(|it| it.1.clone()).collect();
+    let computed =
+        crate::project::computed(cx, runtime, &exprs, &Batch { columns, row_count: rows.len() }).await?;
+    for ((ordinal, _), values) in assignments.iter().zip(computed) {
         for (at, row) in new_rows.iter_mut().enumerate() {
             row[*ordinal] = orrery_types::columns::datum_at(&*values, target.types[*ordinal], at)?;
         }

@@ -39,8 +39,13 @@ impl<'a> Checks<'a> {
         columns: &[ArrayRef],
         row_count: usize,
     ) -> Result<Self> {
-        let own = || checks.iter().filter(|it| it.0.is_for(written));
-        runtime.evaluate(cx, |context| Checks::evaluate(own(), columns, row_count, context)).await
+        let mut outcomes = Vec::new();
+        for (rule, predicate) in checks {
+            if rule.is_for(written) {
+                outcomes.push((rule, runtime.array(cx, predicate, columns, row_count).await?));
+            }
+        }
+        Ok(Checks { outcomes })
     }
 
     /// No CHECK constraints: what is left are the columns that may not be NULL.

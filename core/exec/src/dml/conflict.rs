@@ -7,19 +7,16 @@
 //!   above that level a version the snapshot does not see is 40001.
 //! - UPS3: no row is changed twice by one statement, nor changed after the statement inserted it (21000).
 
-use super::change::{RowsToChange, assigned_exprs, update_lock};
+use super::change::{RowsToChange, update_lock};
 use super::tables::TableChange;
 use super::target::{Newest, Target};
 use super::unique::{Entry, mode};
 use super::writer::{RowWriter, Rules};
 use super::{changed_concurrently, columns_of};
 use crate::Shared;
-use crate::query::reserve_sequences;
 use orrery_base::kv::{Isolation, ReadMode, RowLock};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
-use orrery_expr::eval;
 use orrery_plan::{Arbiters, ConflictUpdate};
-use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
 use std::collections::BTreeSet;
 
@@ -82,14 +79,11 @@ impl<'a> Upsert<'a> {
         let Some(new_row) = self.changed(cx, target, &met.row, &row, writer.runtime).await? else {
             return Ok(Outcome::Left);
         };
-        let mut new_rows = [new_row];
-        let new_keys = writer
-            .update(cx, target, self.rules, &RowsToChange::one(met.key, met.row), &mut new_rows)
-            .await?;
-        self.touched.extend(new_keys);
-
-        let [new_row] = new_rows;
-        Ok(Outcome::Changed(new_row))
+        let (mut found, mut new_rows) = (RowsToChange::one(met.key, met.row), vec![new_row]);
+        writer.set_assigned(self.update.assignments.iter().map(|it| it.0));
+        writer.before_change(cx, target, &mut found, Some(&mut new_rows)).await?;
+        self.touched.extend(writer.update(cx, target, self.rules, &found, &mut new_rows).await?);
+        Ok(new_rows.pop().map_or(Outcome::Left, Outcome::Changed))
     }
 
     /// The met row with the assignments made; `None` when it does not pass the filter.
@@ -104,20 +98,21 @@ impl<'a> Upsert<'a> {
         let mut columns = columns_of(std::slice::from_ref(&met.to_vec()), &target.types)?;
         columns.extend(columns_of(std::slice::from_ref(&row.to_vec()), &target.types)?);
         if let Some(filter) = &self.update.filter {
-            let passes =
-                runtime.evaluate(cx, |context| eval::filter_mask(filter, &columns, 1, context)).await?;
+            let passes = runtime.mask(cx, filter, &columns, 1).await?;
             if !passes.value(0) {
                 return Ok(None);
             }
         }
-        reserve_sequences(cx, runtime, &assigned_exprs(&self.update.assignments)?, 1).await?;
-        let mut new_row = met.to_vec();
-        for (ordinal, expr) in &self.update.assignments {
-            let value =
-                runtime.evaluate(cx, |context| eval::evaluate_array(expr, &columns, 1, context)).await?;
-            new_row[*ordinal] = datum_at(&*value, target.types[*ordinal], 0)?;
-        }
-        Ok(Some(new_row))
+        Ok(super::change::assign(
+            cx,
+            target,
+            &self.update.assignments,
+            &[met.to_vec()],
+            &columns[met.len()..],
+            runtime,
+        )
+        .await?
+        .pop())
     }
 
     /// The row that has one of the arbiters' keys, locked; `None`: there is none, and the keys are locked.

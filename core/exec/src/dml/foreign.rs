@@ -12,6 +12,7 @@
 use super::check::of_constraint;
 use super::check::shown_key;
 use super::deferred::Deferred;
+use super::triggers::QueuedTrigger;
 
 use super::target::{Newest, Target};
 use crate::ExecContext;
@@ -33,6 +34,8 @@ use std::sync::Arc;
 /// What is to be done after the statement's own changes.
 #[derive(Clone)]
 pub(crate) enum Event {
+    /// An AFTER trigger fires.
+    Trigger(Box<QueuedTrigger>),
     /// A row has these values in a foreign key's columns: number `key` of the table's.
     Refers { table: u32, key: usize, values: Vec<Datum> },
     /// A referenced row had these values in the columns of referrer number `referrer`, and has others now, or is gone.
@@ -61,10 +64,25 @@ impl<'a> Constraint<'a> {
     }
 }
 
+impl QueuedTrigger {
+    /// It does not wait among the checks, which may be made twice, but in a list of its own.
+    pub(crate) fn constraint(&self) -> Constraint<'_> {
+        let it = &self.trigger;
+        Constraint {
+            table: it.owner,
+            target: it.table,
+            name: &it.description.name,
+            timing: it.kind.constraint.unwrap_or_default(),
+            may_wait: false,
+        }
+    }
+}
+
 impl Event {
     /// The constraint that it is about.
-    pub(crate) fn constraint<'a>(&self, relations: &'a Relations) -> Result<Constraint<'a>> {
+    pub(crate) fn constraint<'a>(&'a self, relations: &'a Relations) -> Result<Constraint<'a>> {
         Ok(match self {
+            Event::Trigger(queued) => queued.constraint(),
             Event::Refers { table, key, .. } => {
                 Constraint::of_key(*table, &related(relations, *table)?.table.foreign_keys[*key], true)
             }
@@ -113,6 +131,7 @@ impl Event {
                 }
                 outcome
             }
+            Event::Trigger(_) => Err(Error::internal("a trigger among the deferred checks")),
             Event::Left { table, referrer, old, .. } => {
                 let parent = related(relations, *table)?;
                 must_be_free(cx, context, relations, (parent, *referrer), Action::NoAction, old).await
@@ -150,7 +169,7 @@ impl<'a> Referential<'a> {
             Event::Left { table, referrer, .. } => {
                 self.related(*table)?.referrers[*referrer].key.skips_actions
             }
-            Event::Repeats { .. } => return Ok(false),
+            Event::Trigger(_) | Event::Repeats { .. } => return Ok(false),
         };
         Ok(is_disabled || context.environment.is_replica()?)
     }

@@ -3,6 +3,7 @@
 use super::check::Checks;
 use super::conflict::{Outcome, Upsert};
 use super::tables::{TableChange, Tables};
+use super::triggers::Occasion;
 use super::writer::RowWriter;
 
 use super::target::Target;
@@ -17,12 +18,12 @@ use orrery_base::kv::{Isolation, Lookup, RowLock};
 use orrery_base::limits::BATCH_ROW_COUNT;
 use orrery_base::{Cx, Error, Result};
 use orrery_expr::Expr;
-use orrery_expr::eval;
 use orrery_expr::functions::{SequenceRange, Value};
 use orrery_expr::key_columns::KeyColumns;
 use orrery_plan::{Arbiters, Insert, Op, Plan, Written};
 use orrery_types::SqlType;
 use orrery_types::catalog::Column;
+use orrery_types::catalog::triggers::Operation;
 use orrery_types::columns::{self, datum_at};
 use orrery_types::datum::Datum;
 use orrery_types::encode;
@@ -46,18 +47,24 @@ pub(super) async fn run_many(
     let mut row_count = 0;
     let mut writer = RowWriter::new(&runtime, statement.relations.as_ref());
     let mut tables = Tables::new(context, TableChange::of_insert(statement), statement.members.as_deref());
-    for start in (0..params.row_count).step_by(BATCH_ROW_COUNT) {
-        let part_count = BATCH_ROW_COUNT.min(params.row_count - start);
+    let by_row = TableChange::of_insert(statement).has_ordered_effects(statement.relations.as_ref())
+        || exprs.iter().any(Expr::needs_single_rows);
+    let occasion = Occasion::of_statement(Operation::Insert, &[]);
+    writer.begin_operation(cx, statement.table.id.0, occasion).await?;
+    let step = if by_row { 1 } else { BATCH_ROW_COUNT };
+    for start in (0..params.row_count).step_by(step) {
+        let part_count = step.min(params.row_count - start);
         let part: Vec<_> = params.columns.iter().map(|column| column.slice(start, part_count)).collect();
         let part = Batch { columns: part, row_count: part_count };
         let columns = computed(cx, &runtime, &exprs, &part).await?;
         let mut batch = Batch { columns, row_count: part_count };
         if let Some(predicate) = filter {
-            let mask = eval::filter_mask(predicate, &batch.columns, part_count, &runtime.eval())?;
+            let mask = runtime.mask(cx, predicate, &batch.columns, part_count).await?;
             batch = select(&batch, &mask)?;
         }
         row_count += tables.insert(cx, &mut writer, &batch).await?.row_count;
     }
+    writer.end_operation(cx, occasion).await?;
     writer.settle(cx).await?;
     Ok(Some(row_count))
 }
@@ -113,6 +120,10 @@ pub(super) async fn insert_batch(
     mut upsert: Option<&mut Upsert<'_>>,
 ) -> Result<Inserted> {
     target.context.spill_writes(cx, target.table).await?;
+
+    if batch.row_count == 0 {
+        return Ok(Inserted::default());
+    }
     let mut ids = RowIds::reserve(cx, target, batch.row_count).await?;
     if !writer.has_hooks(statement.rules) && is_plain(target, statement, batch) {
         return insert_plain(cx, target, batch, &mut ids).await;

@@ -6,15 +6,12 @@
 use super::tables::{Changed, Tables};
 use super::writer::RowWriter;
 use crate::partition::take;
-use crate::query::reserve_sequences;
 use crate::{Batch, Shared};
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int32Type;
 use arrow_array::{BinaryArray, UInt32Array};
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_expr::Expr;
-use orrery_expr::eval;
-use orrery_expr::functions::EvalContext;
 use orrery_plan::MergeAction;
 use std::collections::BTreeSet;
 
@@ -79,14 +76,10 @@ async fn inserted_rows(
     let row_count = chosen.row_count;
     let mut columns = chosen.columns[..width].to_vec();
     columns.extend_from_slice(&chosen.columns[width + 2..]);
-    if row.iter().map(Expr::sequence_call_count).sum::<usize>() > 1 {
-        return Err(Error::unsupported("several sequence functions in one INSERT of MERGE"));
-    }
-    reserve_sequences(cx, runtime, row, row_count).await?;
-    let compute = |context: &EvalContext<'_>| {
-        row.iter().map(|expr| eval::evaluate_array(expr, &columns, row_count, context)).collect::<Result<_>>()
-    };
-    Ok(Batch { columns: runtime.evaluate(cx, compute).await?, row_count })
+    Ok(Batch {
+        columns: crate::project::computed(cx, runtime, row, &Batch { columns, row_count }).await?,
+        row_count,
+    })
 }
 
 /// 21000

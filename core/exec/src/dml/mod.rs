@@ -21,6 +21,7 @@ mod partitioned;
 mod parts;
 mod tables;
 mod target;
+mod triggers;
 mod unique;
 mod writer;
 
@@ -33,17 +34,18 @@ pub use check::violated_domain;
 pub use deferred::{ConstraintModes, Deferred};
 pub use foreign::check_foreign_key;
 pub use parts::Parts;
+pub use triggers::fire_truncate_triggers;
 pub use unique::repeated;
 
+use self::triggers::Occasion;
 use super::{Batch, DmlOutcome, ExecContext};
 use crate::Query;
 use arrow_array::ArrayRef;
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
-use orrery_expr::eval;
-use orrery_expr::functions::EvalContext;
 use orrery_plan::Statement;
 use orrery_plan::{Insert, Returning};
 use orrery_types::SqlType;
+use orrery_types::catalog::triggers::Timing;
 use orrery_types::columns::{array_of, datum_at};
 use orrery_types::datum::Datum;
 use tables::{Changed, TableChange, Tables};
@@ -62,18 +64,33 @@ pub fn change<'a>(
 async fn run(cx: &Cx, context: &ExecContext, statement: &Statement) -> Result<DmlOutcome> {
     let (named, source) =
         TableChange::of(statement).ok_or_else(|| Error::internal("a statement that changes no table"))?;
-    let mut source = Query::open(source.clone(), context.clone());
+    let by_row = named.has_ordered_effects(statement.relations());
+    let mut source = Query::open(source.clone(), context.clone()).with_effects_above(by_row);
     let runtime = source.start(cx).await?;
     source.pace_for(named.computed());
+    let mut source = crate::filter::OneByOne::new(Box::new(source), by_row);
     let mut writer = RowWriter::new(&runtime, statement.relations());
     let mut tables = Tables::new(context, named, statement.members().map(|it| &**it));
     let (mut changed, mut touched) = (Changed::default(), merge::Touched::new());
+    let operations = if writer.has_triggers() { named.operations(statement) } else { Vec::new() };
+    for (operation, assigned) in &operations {
+        writer.begin_operation(cx, named.table.id.0, Occasion::of_statement(*operation, assigned)).await?;
+    }
+    let instead = operations
+        .first()
+        .and_then(|it| Some((writer.row_triggers(named.table, Timing::InsteadOf, it.0)?, it.0)));
     while let Some(batch) = source.next(cx).await? {
         match statement {
+            _ if let Some((triggers, operation)) = instead => changed.add(
+                Box::pin(triggers::run_instead(cx, &mut writer, triggers, (named, operation), &batch))
+                    .await?,
+            ),
             Statement::Insert(_) => {
                 changed.add(tables.insert(cx, &mut writer, &batch).await?);
                 // The queue of a large load stays short.
                 if statement.members().is_none()
+                    && !context.has_nested_writes()
+                    && !writer.has_triggers()
                     && writer.referential.as_ref().is_some_and(|it| it.is_apart(named.table))
                 {
                     writer.settle(cx).await?;
@@ -96,7 +113,9 @@ async fn run(cx: &Cx, context: &ExecContext, statement: &Statement) -> Result<Dm
                 }
             }
         }
-        refuse_late_sequences(asks_sequences(named.returning), changed.row_count)?;
+    }
+    for (operation, assigned) in operations.iter().rev() {
+        writer.end_operation(cx, Occasion::of_statement(*operation, assigned)).await?;
     }
     writer.settle(cx).await?;
     Ok(DmlOutcome::Done { row_count: changed.row_count, returning: changed.returning })
@@ -127,36 +146,28 @@ fn columns_of(rows: &[Vec<Datum>], types: &[SqlType]) -> Result<Vec<ArrayRef>> {
 }
 
 /// RETURNING over rows of the table, and over what stands beside each of them.
-fn returned(
+async fn returned(
+    cx: &Cx,
     returning: Option<&Returning>,
     rows: &[Vec<Datum>],
     types: &[SqlType],
     beside: &[ArrayRef],
-    context: &EvalContext<'_>,
+    runtime: &crate::Shared,
 ) -> Result<Option<Batch>> {
     let Some(returning) = returning.filter(|_| !rows.is_empty()) else { return Ok(None) };
     let mut columns = columns_of(rows, types)?;
     columns.extend(beside.iter().cloned());
-    let given = returning.exprs.iter().map(|expr| eval::evaluate_array(expr, &columns, rows.len(), context));
-    let batch = Batch { columns: given.collect::<Result<_>>()?, row_count: rows.len() };
-    context.governor.hold(crate::query::batch_bytes(&batch))?;
+    let row_count = rows.len();
+    let batch = Batch {
+        columns: crate::project::computed(cx, runtime, &returning.exprs, &Batch { columns, row_count })
+            .await?,
+        row_count,
+    };
+    runtime.context.governor.hold(crate::query::batch_bytes(&batch))?;
     Ok(Some(batch))
 }
 
 pub(super) fn changed_concurrently(what: &str) -> Error {
     let message = format!("could not serialize access due to concurrent {what}");
     Error::new(SqlState::SERIALIZATION_FAILURE, message)
-}
-
-/// Whether RETURNING calls sequence functions.
-fn asks_sequences(returning: Option<&Returning>) -> bool {
-    returning.is_some_and(|it| it.exprs.iter().any(|expr| expr.sequence_call_count() > 0))
-}
-
-/// RETURNING is evaluated when all rows of a batch are in; PostgreSQL does it after each. Errors: 0A000 where that could be told.
-fn refuse_late_sequences(asks: bool, row_count: u64) -> Result<()> {
-    if asks && row_count > 1 {
-        return Err(Error::unsupported("sequence functions in RETURNING of more than one row"));
-    }
-    Ok(())
 }

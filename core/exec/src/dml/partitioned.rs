@@ -76,7 +76,7 @@ pub(super) fn places(
 pub(super) fn new_places(
     members: &PartitionedChange,
     place: usize,
-    assignments: &[(usize, Expr)],
+    assignments: Option<&[(usize, Expr)]>,
     rows: &[Vec<Datum>],
     context: &EvalContext<'_>,
 ) -> Result<Vec<usize>> {
@@ -84,7 +84,7 @@ pub(super) fn new_places(
     let Some(router) = &members.router else { return stay() };
     let member = &members.tables[place];
     let decides = |ordinal: usize| member.places[ordinal].is_some_and(|it| router.columns.contains(&it));
-    if rows.is_empty() || !assignments.iter().any(|(ordinal, _)| decides(*ordinal)) {
+    if rows.is_empty() || assignments.is_some_and(|all| !all.iter().any(|(ordinal, _)| decides(*ordinal))) {
         return stay();
     }
     places(members, &named_columns(members, place, rows)?, rows.len(), context)
@@ -160,4 +160,18 @@ fn no_partition(node: &RouterNode, columns: &[ArrayRef], row: usize, context: &E
         node.shown_key,
         values.join(", ")
     ))
+}
+
+/// Errors: 0A000 if a BEFORE INSERT trigger has made a row one of another partition.
+pub(super) fn refuse_moved(
+    members: &PartitionedChange,
+    place: usize,
+    rows: &[Vec<Datum>],
+    context: &EvalContext<'_>,
+) -> Result<()> {
+    match new_places(members, place, None, rows, context) {
+        Ok(places) if places.iter().all(|it| *it == place) => Ok(()),
+        Err(error) if error.code() != SqlState::CHECK_VIOLATION => Err(error),
+        _ => Err(Error::unsupported("moving row to another partition during a BEFORE FOR EACH ROW trigger")),
+    }
 }

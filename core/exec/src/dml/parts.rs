@@ -25,6 +25,7 @@ pub struct Parts {
     touched: Option<Keys>,
     /// Keys, by tree, that rows moved away from: see [`super::Target::vacate`].
     pub(super) vacated: Keys,
+    pub(super) statements: super::triggers::StatementTriggers,
     /// What is left for the end (CTE2).
     waiting: Mutex<Vec<(Arc<Relations>, VecDeque<Event>)>>,
 }

@@ -11,20 +11,22 @@ use arrow_array::{Array, ArrayRef, UInt32Array};
 use orrery_base::kv::RowLock;
 use orrery_base::{Cx, Error, Result};
 use orrery_expr::Expr;
+use orrery_plan::Relations;
+use orrery_plan::triggers::BoundTrigger;
 use orrery_plan::{
     Arbiters, ConflictUpdate, Insert, MergeAction, PartitionedChange, Recheck, Returning, Statement,
 };
 use orrery_types::catalog::Table;
+use orrery_types::catalog::triggers::{Operation, Timing};
 use orrery_types::datum::Datum;
 
-use super::change::{RowsToChange, assign, assigned_exprs, lock_keys, lock_rows, update_lock};
+use super::change::{RowsToChange, assign, lock_keys, lock_rows, update_lock};
 use super::conflict::Upsert;
 use super::insert::insert_batch;
 use super::partitioned::{self, named_columns, own_columns};
 use super::writer::{RowWriter, Rules};
 use super::{Target, returned};
 use crate::partition::take;
-use crate::query::reserve_sequences;
 use crate::{Batch, ExecContext};
 
 /// What a statement does to one table, over that table's columns.
@@ -89,6 +91,47 @@ impl<'a> TableChange<'a> {
             ),
             Statement::Query(_) | Statement::With(_) => return None,
         })
+    }
+
+    /// Whether each row must be written before the effects for the next one happen.
+    pub(super) fn has_ordered_effects(self, relations: Option<&Arc<Relations>>) -> bool {
+        let sees_order = |it: &BoundTrigger| {
+            it.kind.is_for_row
+                && match it.kind.timing {
+                    Timing::Before => it.callee.suspends,
+                    Timing::After => !self.actions.is_empty(),
+                    Timing::InsteadOf => true,
+                }
+        };
+        relations.is_some_and(|it| it.all_triggers().any(sees_order))
+            || self.returning.iter().flat_map(|it| &it.exprs).any(|it| it.effect_count() > 0)
+            || self.computed().chain(self.rules.1.iter().map(|it| &it.1)).any(Expr::needs_single_rows)
+    }
+
+    /// What the statement may do to its table, in the order of BEFORE STATEMENT triggers, with the columns that it assigns.
+    pub(super) fn operations(self, statement: &Statement) -> Vec<(Operation, Vec<usize>)> {
+        let of_merge =
+            self.actions.iter().flat_map(|it| if let MergeAction::Update(set) = it { &set[..] } else { &[] });
+        let assigned: Vec<usize> = self
+            .assignments
+            .iter()
+            .chain(self.conflict_update.iter().flat_map(|it| &it.assignments))
+            .chain(of_merge)
+            .map(|it| it.0)
+            .collect();
+        let inserts = matches!(statement, Statement::Insert(_))
+            || self.actions.iter().any(|it| matches!(it, MergeAction::Insert(_)));
+        let deletes = matches!(statement, Statement::Delete(_))
+            || self.actions.iter().any(|it| matches!(it, MergeAction::Delete));
+        [
+            (inserts, Operation::Insert),
+            (!assigned.is_empty(), Operation::Update),
+            (deletes, Operation::Delete),
+        ]
+        .into_iter()
+        .filter(|it| it.0)
+        .map(|it| (it.1, assigned.clone()))
+        .collect()
     }
 
     /// The expressions whose values are kept for each row.
@@ -203,8 +246,9 @@ impl<'a> Tables<'a> {
         for (row, place) in
             partitioned::places(members, columns, row_count, &writer.runtime.eval())?.into_iter().enumerate()
         {
-            // In order where RETURNING shows it; otherwise each table's rows together.
-            let candidates = if self.named.returning.is_some() { 1 } else { groups.len() };
+            // In order where RETURNING or a trigger shows it; otherwise each table's rows together.
+            let candidates =
+                if self.named.returning.is_some() || writer.has_triggers() { 1 } else { groups.len() };
             match groups.iter_mut().rev().take(candidates).find(|it| it.0 == place) {
                 Some(group) => group.1.push(row as u32),
                 None => groups.push((place, vec![row as u32])),
@@ -227,9 +271,18 @@ impl<'a> Tables<'a> {
         upsert: Option<&mut Upsert<'_>>,
         beside: &[ArrayRef],
     ) -> Result<Changed> {
-        let inserted =
-            insert_batch(cx, self.target(rows.place), self.change(rows.place), &rows.batch, writer, upsert)
-                .await?;
+        let target = self.target(rows.place);
+        let after_triggers = match writer.before_insert(cx, target, &rows.batch).await? {
+            Some(kept) => {
+                self.members.map_or(Ok(()), |it| {
+                    partitioned::refuse_moved(it, rows.place, &kept, &writer.runtime.eval())
+                })?;
+                Some(Batch { columns: super::columns_of(&kept, &target.types)?, row_count: kept.len() })
+            }
+            None => None,
+        };
+        let batch = after_triggers.as_ref().unwrap_or(&rows.batch);
+        let inserted = insert_batch(cx, target, self.change(rows.place), batch, writer, upsert).await?;
         let beside = [beside, inserted.changed_by(self.context).as_slice()].concat();
         Ok(Changed {
             row_count: inserted.row_count,
@@ -247,18 +300,23 @@ impl<'a> Tables<'a> {
     ) -> Result<Option<Changed>> {
         let (target, runtime) = (self.target(rows.place), writer.runtime);
         let lock = assignments.map_or(RowLock::Update, |it| update_lock(target.table, it));
-        let Some(found) = self.lock(cx, writer, rows, lock).await? else { return Ok(None) };
+        let Some(mut found) = self.lock(cx, writer, rows, lock).await? else { return Ok(None) };
         // What the source computed beside the rows. A statement that has such columns drops no row when it locks.
         let beside = &rows.batch.columns[self.key_column() + 1..];
         let Some(assignments) = assignments else {
+            let beside =
+                &remaining(beside, writer.before_change(cx, target, &mut found, None).await?.as_ref())?;
             for (key, row) in found.keys.iter().zip(&found.rows) {
                 writer.delete(cx, target, (key, row), None).await?;
             }
             return self.returned(cx, writer, rows.place, &found.rows, beside).await.map(Some);
         };
-        reserve_sequences(cx, runtime, &assigned_exprs(assignments)?, found.rows.len()).await?;
-        let new_rows =
-            runtime.evaluate(cx, |context| assign(target, assignments, &found.rows, beside, context)).await?;
+        let mut new_rows = assign(cx, target, assignments, &found.rows, beside, runtime).await?;
+        writer.set_assigned(assignments.iter().map(|it| it.0));
+        let stay = writer.before_change(cx, target, &mut found, Some(&mut new_rows)).await?;
+        // A trigger may have assigned any column.
+        let (beside, assignments) =
+            (&remaining(beside, stay.as_ref())?, stay.is_none().then_some(assignments));
         let places = self.members.map_or(Ok(Vec::new()), |it| {
             partitioned::new_places(it, rows.place, assignments, &new_rows, &runtime.eval())
         })?;
@@ -321,15 +379,23 @@ impl<'a> Tables<'a> {
         (new_rows, places): (Vec<Vec<Datum>>, Vec<usize>),
         beside: &[ArrayRef],
     ) -> Result<Changed> {
-        for at in 0..places.len() {
-            if places[at] != from {
-                writer
-                    .delete(cx, self.target(from), (&found.keys[at], &found.rows[at]), Some(&new_rows[at]))
-                    .await?;
+        let mut skipped = Vec::new();
+        writer.is_moving = true;
+        for at in (0..places.len()).filter(|at| places[*at] != from) {
+            let mut one = RowsToChange::one(found.keys[at].clone(), found.rows[at].clone());
+            writer.before_change(cx, self.target(from), &mut one, None).await?;
+            match one.rows.first() {
+                Some(old) => {
+                    writer.delete(cx, self.target(from), (&found.keys[at], old), Some(&new_rows[at])).await?
+                }
+                None => skipped.push(at),
             }
         }
         let mut changed = Changed::default();
         for (at, ((key, row), new_row)) in found.keys.into_iter().zip(found.rows).zip(new_rows).enumerate() {
+            if skipped.contains(&at) {
+                continue;
+            }
             let beside: Vec<ArrayRef> = beside.iter().map(|column| column.slice(at, 1)).collect();
             changed.add(match self.members.filter(|_| places[at] != from) {
                 None => {
@@ -353,6 +419,7 @@ impl<'a> Tables<'a> {
                 }
             });
         }
+        writer.is_moving = false;
         Ok(changed)
     }
 
@@ -390,8 +457,17 @@ impl<'a> Tables<'a> {
         beside: &[ArrayRef],
     ) -> Result<Changed> {
         let (returning, types) = (self.change(place).returning, &self.target(place).types);
-        let batch =
-            writer.runtime.evaluate(cx, |context| returned(returning, rows, types, beside, context)).await?;
+        let batch = returned(cx, returning, rows, types, beside, writer.runtime).await?;
         Ok(Changed { row_count: rows.len() as u64, returning: batch.into_iter().collect() })
     }
+}
+
+/// What stands beside the rows that no trigger has skipped.
+fn remaining(beside: &[ArrayRef], stay: Option<&arrow_array::BooleanArray>) -> Result<Vec<ArrayRef>> {
+    beside
+        .iter()
+        .map(|column| {
+            stay.map_or_else(|| Ok(column.clone()), |stay| orrery_types::kernels::filter(column, stay))
+        })
+        .collect()
 }

@@ -102,6 +102,7 @@ impl<'a> Target<'a> {
     /// index entries would stay in sight beside the new row. Errors: 40001.
     pub(super) async fn check_vacant(&self, cx: &Cx, tree: TreeId, key: &[u8]) -> Result<()> {
         if self.context.txn.isolation() == Isolation::ReadCommitted
+            || self.was_deleted_by_call(tree, key)
             || lock(self.vacated()).contains(&(tree, key.to_vec()))
         {
             return Ok(());
@@ -109,6 +110,27 @@ impl<'a> Target<'a> {
         match self.newest(cx, tree, key, ReadMode::Snapshot).await? {
             Newest::Gone => Ok(()),
             Newest::Row(..) => Err(changed_concurrently("delete")),
+        }
+    }
+
+    pub(super) fn was_deleted_by_call(&self, tree: TreeId, key: &[u8]) -> bool {
+        self.context.has_nested_writes() && self.context.environment.has_deleted(tree, key)
+    }
+
+    /// Errors: 27000 if a routine that the statement called has changed a locked row since it was read. Writing over it would lose
+    /// that change and leave its index entries.
+    pub(super) async fn check_unchanged(&self, cx: &Cx, key: &[u8], row: &[Datum]) -> Result<()> {
+        if !self.context.has_nested_writes() {
+            return Ok(());
+        }
+        let Newest::Row(bytes, _) = self.newest(cx, self.table.tree, key, ReadMode::Current).await? else {
+            return Err(changed_by_call());
+        };
+        let newest = self.decode(&bytes)?;
+        if self.table.visible().all(|it| newest[it.0].identical(&row[it.0])) {
+            Ok(())
+        } else {
+            Err(changed_by_call())
         }
     }
 
@@ -139,4 +161,15 @@ impl<'a> Target<'a> {
         self.touch(key);
         self.context.txn.put(self.table.tree, key, scratch)
     }
+}
+
+pub(super) fn changed_by_call() -> orrery_base::Error {
+    const TRIGGERED_DATA_CHANGE_VIOLATION: orrery_base::SqlState = orrery_base::SqlState(*b"27000");
+    orrery_base::Error::new(
+        TRIGGERED_DATA_CHANGE_VIOLATION,
+        "tuple to be updated was already modified by an operation triggered by the current command",
+    )
+    .with_hint(
+        "Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows.",
+    )
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow_array::ArrayRef;
 use orrery_base::{Cx, Result};
-use orrery_expr::{Expr, eval};
+use orrery_expr::Expr;
 use orrery_plan::{Arbiters, Relations, Rule, Written};
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
@@ -25,6 +25,12 @@ pub(super) type Rules<'a> = (&'a [(usize, Expr)], &'a [(Rule, Expr)]);
 pub(super) struct RowWriter<'a> {
     pub(super) runtime: &'a Shared,
     pub(super) referential: Option<Referential<'a>>,
+    /// For triggers: the table that the running operation names, the columns that it assigns, and whether it is moving rows between partitions.
+    pub(super) named: u32,
+    pub(super) assigned: Vec<usize>,
+    pub(super) is_moving: bool,
+    /// Unless the statement has [`super::Parts`].
+    pub(super) own_statements: super::triggers::StatementTriggers,
 }
 
 /// What has happened to a row.
@@ -44,7 +50,24 @@ enum RowEvent<'r> {
 
 impl<'a> RowWriter<'a> {
     pub(super) fn new(runtime: &'a Shared, relations: Option<&'a Arc<Relations>>) -> Self {
-        RowWriter { runtime, referential: relations.map(Referential::new) }
+        RowWriter {
+            runtime,
+            referential: relations.map(Referential::new),
+            named: 0,
+            assigned: Vec::new(),
+            is_moving: false,
+            own_statements: Default::default(),
+        }
+    }
+
+    pub(super) fn has_triggers(&self) -> bool {
+        self.referential.as_ref().is_some_and(|it| !it.relations.triggers.is_empty())
+    }
+
+    pub(super) fn set_assigned(&mut self, columns: impl Iterator<Item = usize>) {
+        if self.has_triggers() {
+            self.assigned = columns.collect();
+        }
     }
 
     /// Whether anything is done before or after a change. If not, a bulk load need not decode its rows.
@@ -62,20 +85,35 @@ impl<'a> RowWriter<'a> {
         row_count: usize,
     ) -> Result<Checks<'r>> {
         for (ordinal, expr) in generated {
-            columns[*ordinal] = eval::evaluate_array(expr, columns, row_count, &self.runtime.eval())?;
+            columns[*ordinal] = self.runtime.array(cx, expr, columns, row_count).await?;
         }
         Checks::of_written(cx, self.runtime, (checks, written), columns, row_count).await
     }
 
-    /// After a row is written: queues the work of foreign keys and deferrable constraints.
-    fn after(&mut self, target: &Target<'_>, event: RowEvent<'_>) -> Result<()> {
+    /// After a row is written: queues the work of foreign keys, deferrable constraints and triggers.
+    async fn after(&mut self, cx: &Cx, target: &Target<'_>, event: RowEvent<'_>) -> Result<()> {
         let Some(referential) = &mut self.referential else { return Ok(()) };
+        let first = referential.queue.len();
         match event {
+            _ if !referential.relations.tables.contains_key(&target.table.id.0)
+                && !referential.relations.triggers.is_empty() =>
+            {
+                Ok(())
+            }
             RowEvent::Inserted(row) => referential.inserted(target.table, row),
             RowEvent::Updated { old, new } => referential.updated(target.table, old, new),
             RowEvent::Deleted(row) => referential.deleted(target.table, row),
             RowEvent::Moved { old, new } => referential.moved(target.table, old, new),
+        }?;
+        if !self.has_triggers() {
+            return Ok(());
         }
+        let rows = match event {
+            RowEvent::Inserted(new) => [None, Some(new)],
+            RowEvent::Updated { old, new } => [Some(old), Some(new)],
+            RowEvent::Deleted(old) | RowEvent::Moved { old, .. } => [Some(old), None],
+        };
+        self.queue_row_triggers(cx, target.table, rows, first).await
     }
 
     /// Inserts a row that has passed [`RowWriter::before`], or returns the conflict on one of the arbiters. Errors: 23505 for other keys.
@@ -90,7 +128,7 @@ impl<'a> RowWriter<'a> {
         let conflict =
             put_new_row(cx, target, key, row, target.table.primary_key.is_empty(), arbiters, scratch).await?;
         if conflict.is_none() {
-            self.after(target, RowEvent::Inserted(row))?;
+            self.after(cx, target, RowEvent::Inserted(row)).await?;
         }
         Ok(conflict)
     }
@@ -116,10 +154,11 @@ impl<'a> RowWriter<'a> {
                 new[ordinal] = datum_at(&*columns[ordinal], target.types[ordinal], at)?;
             }
             checks.row(target, at, new)?;
+            target.check_unchanged(cx, &found.keys[at], &found.rows[at]).await?;
             new_keys.push(
                 put_changed_row(cx, target, (&found.keys[at], &found.rows[at]), new, &mut scratch).await?,
             );
-            self.after(target, RowEvent::Updated { old: &found.rows[at], new })?;
+            self.after(cx, target, RowEvent::Updated { old: &found.rows[at], new }).await?;
         }
         Ok(new_keys)
     }
@@ -133,7 +172,8 @@ impl<'a> RowWriter<'a> {
         moved: Option<&[Datum]>,
     ) -> Result<()> {
         cx.charge(256).await?;
+        target.check_unchanged(cx, key, old).await?;
         target.delete_row(cx, key, old).await?;
-        self.after(target, moved.map_or(RowEvent::Deleted(old), |new| RowEvent::Moved { old, new }))
+        self.after(cx, target, moved.map_or(RowEvent::Deleted(old), |new| RowEvent::Moved { old, new })).await
     }
 }

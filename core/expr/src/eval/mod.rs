@@ -63,6 +63,11 @@ pub fn evaluate(
             let column = columns.get(*id).ok_or_else(|| Error::internal("a column out of range"))?;
             Ok(Value::Array(column.clone()))
         }
+        Expr::Callee(_) => Err(Error::internal("a callee outside of its call")),
+        _ if let Some((callee, args)) = expr.as_routine_call() => {
+            callee.evaluate(args, columns, row_count, context)
+        }
+        _ if expr.as_shared_value().is_some() => with_shared_value(expr, columns, row_count, context),
         Expr::Call { function, args, ty, position } => {
             let values = args
                 .iter()
@@ -153,6 +158,24 @@ pub fn filter_mask(
         None => bools.clone(),
         Some(nulls) => BooleanArray::new(bools.values() & nulls.inner(), None),
     })
+}
+
+fn with_shared_value(
+    expr: &Expr,
+    columns: &[ArrayRef],
+    row_count: usize,
+    context: &EvalContext<'_>,
+) -> Result<Value> {
+    let Some((value, body)) = expr.as_shared_value() else {
+        return evaluate(expr, columns, row_count, context);
+    };
+    let body = body(&Expr::Column { id: columns.len(), ty: value.ty() });
+    evaluate(
+        &body,
+        &[columns, &[evaluate_array(value, columns, row_count, context)?]].concat(),
+        row_count,
+        context,
+    )
 }
 
 fn call_within_limits(
@@ -246,7 +269,7 @@ pub fn may_raise(expr: &Expr) -> bool {
             let harmless = matches!(function.operator, Some(Operator::Compare(_) | Operator::Retype));
             !harmless || args.iter().any(may_raise)
         }
-        Expr::Cast { .. } | Expr::Subquery { .. } => true,
+        Expr::Callee(_) | Expr::Cast { .. } | Expr::Subquery { .. } => true,
         Expr::And(operands) | Expr::Or(operands) | Expr::Coalesce { args: operands, .. } => {
             operands.iter().any(may_raise)
         }

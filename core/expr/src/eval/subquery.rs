@@ -399,6 +399,8 @@ impl SubqueryResults {
     pub fn set(&self, index: usize, result: Result<SubqueryResult>) -> Result<()> {
         if let Err(error) = &result
             && !error.code().is_of_data()
+// A routine has raised it.
+&& (error.subject(orrery_base::Subject::Context).is_none() || error.code() == SqlState::QUERY_CANCELED)
         {
             return Err(error.clone());
         }

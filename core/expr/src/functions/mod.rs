@@ -82,7 +82,7 @@ pub use sequence::{
     Effect, SequencePool, SequenceRange, SessionSequences, asks_sequence, nextval, not_yet_defined,
     sequence_function,
 };
-pub use signals::{SET_CUSTOM, Signal};
+pub use signals::Signal;
 pub use spread::{not_an_array, spread_name};
 use std::collections::BTreeMap;
 use std::sync::LazyLock;

@@ -13,6 +13,8 @@ use std::sync::{Arc, OnceLock};
 /// See the file's head.
 #[derive(Clone)]
 pub struct Running {
+    /// How many triggers it runs inside of.
+    pub trigger_depth: u32,
     /// What the clock showed last.
     pub clock: Arc<AtomicU64>,
     /// The session's number.
@@ -86,6 +88,9 @@ pub(super) static ENTRIES: &[Scalar] = &[
     }),
     function("pg_client_encoding", SqlType::Name, Stable, |_, _, _| {
         one(&Datum::Text("UTF8".into()), SqlType::Name)
+    }),
+    function("pg_trigger_depth", SqlType::Int4, Stable, |context, _, _| {
+        one(&Datum::Int4(running(context)?.trigger_depth as i32), SqlType::Int4)
     }),
     function("pg_backend_pid", SqlType::Int4, Stable, |context, _, _| {
         one(&Datum::Int4(running(context)?.session as i32), SqlType::Int4)

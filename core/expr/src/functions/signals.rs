@@ -21,14 +21,7 @@ pub enum Signal {
     Reload,
     /// Other sessions may import the statement's snapshot. The answer is its number.
     ExportSnapshot,
-    /// A custom setting of the session itself changes when the statement has ended. `None`: to its default.
-    Set { name: String, value: Option<String>, is_local: bool },
 }
-
-/// `set_config` inside an expression. The binder calls it, since it must look at the rest of the statement.
-pub static SET_CUSTOM: Scalar =
-    volatile("set_config", &[SqlType::Text, SqlType::Text, SqlType::Bool], SqlType::Text, set_custom)
-        .with_nulls();
 
 pub(super) static ENTRIES: [Scalar; 5] = [
     Scalar { strict: false, ..volatile("pg_notify", &[SqlType::Text, SqlType::Text], SqlType::Text, notify) },
@@ -53,7 +46,7 @@ pub(super) static ENTRIES: [Scalar; 5] = [
 
 /// Whether it is one of them.
 pub(super) fn sends_signal(function: &Scalar) -> bool {
-    ENTRIES.as_ptr_range().contains(&std::ptr::from_ref(function)) || std::ptr::eq(function, &SET_CUSTOM)
+    ENTRIES.as_ptr_range().contains(&std::ptr::from_ref(function))
 }
 
 fn notify(context: &EvalContext<'_>, args: &[Value], row_count: usize) -> Result<Value> {
@@ -63,21 +56,6 @@ fn notify(context: &EvalContext<'_>, args: &[Value], row_count: usize) -> Result
     let signals = channels.zip(payloads).map(|(channel, payload)| Signal::Notify { channel, payload });
     send(context, signals.collect())?;
     array_of(&vec![Datum::Text("".into()); row_count], SqlType::Text).map(Value::Array)
-}
-
-fn set_custom(context: &EvalContext<'_>, args: &[Value], row_count: usize) -> Result<Value> {
-    let text = |value: &Datum| if let Datum::Text(text) = value { Some(text.to_string()) } else { None };
-    let names = values(&args[0], SqlType::Text, row_count)?;
-    let given = values(&args[1], SqlType::Text, row_count)?;
-    let are_local = values(&args[2], SqlType::Bool, row_count)?;
-    let signal = |row: usize| Signal::Set {
-        name: text(&names[row]).unwrap_or_default(),
-        value: text(&given[row]),
-        is_local: are_local[row] == Datum::Bool(true),
-    };
-    send(context, (0..row_count).map(signal).collect())?;
-    let shown: Vec<Datum> = given.iter().map(|it| Datum::Text(text(it).unwrap_or_default().into())).collect();
-    array_of(&shown, SqlType::Text).map(Value::Array)
 }
 
 fn signal_sessions(

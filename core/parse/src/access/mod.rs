@@ -31,6 +31,11 @@ impl Parser<'_> {
             "grant" | "revoke" => self.grant(word == "revoke")?,
             "create" | "alter" | "drop" if self.is_about_role()? => self.role_statement(word)?,
             "create" | "alter" | "drop" if self.accept("policy")? => self.policy(word)?,
+            "create" | "alter" | "drop" | "comment"
+                if let Some(statement) = self.trigger_statement(word)? =>
+            {
+                statement
+            }
             "reassign" if self.accept_all(&["owned", "by"])? => {
                 let roles = self.list(Self::role_name)?;
                 self.expect("to")?;

@@ -44,6 +44,12 @@ pub enum AccessStatement {
         table: Name,
         change: Box<PolicyChange>,
     },
+    /// A trigger is stored and changed as a policy is.
+    Trigger {
+        name: Name,
+        table: Name,
+        change: super::TriggerChange,
+    },
     /// Owners or privileges of a kind of object that there is none of here.
     Unsupported(String),
 }
@@ -66,6 +72,7 @@ impl AccessStatement {
             Self::Owner { tag, .. } => tag,
             Self::ReassignOwned(..) => "REASSIGN OWNED",
             Self::DropOwned { .. } => "DROP OWNED",
+            Self::Trigger { change, .. } => change.tag(),
             Self::Policy { change, .. } => match **change {
                 PolicyChange::Create { .. } => "CREATE POLICY",
                 PolicyChange::Alter(_) | PolicyChange::Rename(_) => "ALTER POLICY",

@@ -283,8 +283,10 @@ pub enum AlterAction {
     },
     /// How PostgreSQL stores the table, or a column of it.
     Storage(Option<Name>, StorageChange),
-    /// ENABLE or DISABLE TRIGGER ALL. Foreign keys are the only triggers here.
+    /// ENABLE or DISABLE TRIGGER ALL. It includes foreign keys.
     EnableTriggers(bool),
+    /// ENABLE or DISABLE TRIGGER with a name, or USER.
+    TriggerFiring(Option<Name>, orrery_types::catalog::triggers::Firing),
     /// OWNER TO, ROW LEVEL SECURITY
     Access(super::TableAccess),
     /// INHERIT, NO INHERIT

@@ -44,6 +44,8 @@ pub struct FunctionOptions {
     /// STRICT; `Some(false)`: CALLED ON NULL INPUT.
     pub strict: Option<bool>,
     pub security: super::FunctionSecurity,
+    /// SET and RESET, in their order. `search_path` is here only with FROM CURRENT.
+    pub settings: Vec<FunctionSetting>,
 }
 
 /// What a function does: statements.
@@ -84,3 +86,14 @@ pub enum FunctionChange {
     /// Volatility, strictness.
     Options(FunctionOptions),
 }
+
+#[derive(Clone, Debug)]
+pub enum FunctionSetting {
+    Set(String, String),
+    FromCurrent(Name),
+    /// `None`: ALL.
+    Reset(Option<String>),
+}
+
+/// In the name of a type, this separates the table from the column of `table.column%TYPE`.
+pub const TYPE_OF_COLUMN: &str = "\0%";

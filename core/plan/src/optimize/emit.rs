@@ -509,5 +509,5 @@ fn conjunction(predicates: &[Expr], layout: &[ColumnId]) -> Option<Expr> {
 
 /// Whether it does something, so that it is computed although nobody looks at it.
 fn has_effect(expr: &Expr) -> bool {
-    expr.sequence_call_count() > 0
+    expr.effect_count() > 0
 }

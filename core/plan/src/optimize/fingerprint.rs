@@ -49,6 +49,7 @@ impl Planner {
             Expr::Case { .. } => 8,
             Expr::Coalesce { .. } => 9,
             Expr::Subquery { .. } => 10,
+            Expr::Callee(_) => 11,
         };
         let mut hash = own;
         expr.children(|child| hash = mix(hash, self.fingerprint(child, detail)));

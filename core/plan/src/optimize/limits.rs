@@ -156,7 +156,7 @@ pub(super) fn limit(node: &mut Logical, keys: Vec<LogicalKey>, row_count: i64) {
 
 /// Whether it matters for how many rows it is computed.
 fn has_effect(expr: &Expr) -> bool {
-    expr.is_volatile() || expr.sequence_call_count() > 0
+    expr.is_volatile() || expr.effect_count() > 0
 }
 
 /// Whether rows are locked below: all that are asked for must be.

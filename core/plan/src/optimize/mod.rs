@@ -44,12 +44,12 @@ mod unread;
 
 use crate::logical::{ColumnId, ColumnInfo, Logical, LogicalKey, Query, Statement};
 use crate::nodes::node_count;
-use crate::nodes::own_exprs;
+
 use crate::nodes::splits_batches;
-use crate::{Demand, Op, Outline, Plan, PlanNode, Reasons};
+use crate::{Demand, Outline, Plan, Reasons};
 use cost::CostModel;
 pub use guide::{Guide, is_large};
-use orrery_base::{Error, Result, TreeId};
+use orrery_base::{Result, TreeId};
 use orrery_expr::Expr;
 use orrery_types::SqlType;
 pub use parameters::ParameterGuard;
@@ -162,7 +162,7 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
     let mut root = planner.query(query);
     governor.check()?;
     planned.iter_mut().chain([&mut root]).for_each(unread::mark);
-    planned.iter().chain([&root]).try_for_each(|node| check_sequences(node, false))?;
+
     let mut tables = tables;
     tables.sort_by(|a, b| a.name.cmp(&b.name));
     tables.dedup_by(|a, b| a.id == b.id);
@@ -209,19 +209,6 @@ fn add_scanned(node: &Logical, all_columns: &[ColumnInfo], scanned: &mut Vec<(Tr
         scanned.extend(columns.iter().find_map(|it| all_columns[it.1].origin).map(|it| (table.id, it.0)));
     }
     node.inputs().into_iter().for_each(|input| add_scanned(input, all_columns, scanned));
-}
-
-/// Errors: 0A000 where sequence functions would not be called row by row as they are written.
-fn check_sequences(node: &PlanNode, mut is_below: bool) -> Result<()> {
-    let mut count = 0;
-    own_exprs(node, &mut |expr| count += expr.sequence_call_count());
-    if count > 0 {
-        if is_below || !matches!(node.op, Op::Project { .. } | Op::Values { .. } | Op::Filter { .. }) {
-            return Err(Error::unsupported("a sequence function here"));
-        }
-        is_below = true;
-    }
-    crate::nodes::inputs(node).into_iter().try_for_each(|input| check_sequences(input, is_below))
 }
 
 /// What planning looks at beside the tree.

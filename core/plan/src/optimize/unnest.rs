@@ -431,6 +431,10 @@ impl Unnest<'_> {
 /// LATERAL whose conditions alone see the left side is a join.
 fn apply(node: &mut Logical) {
     let Logical::Apply { left, right, kind, on, args } = node else { return };
+    // The right side is volatile, and runs for each row.
+    if args.iter().any(|it| it.1.is_volatile()) {
+        return;
+    }
     let mut pulled = Vec::new();
     let right = pull((**right).clone(), &|expr| sees(expr, args), &mut pulled);
     if right.any_expr(&mut |expr| sees(expr, args)) {

@@ -20,7 +20,9 @@ pub fn may_write(parsed: &Parsed) -> bool {
 
 /// Whether it calls a built-in function that acts on the session, such as `pg_sleep` or an advisory lock.
 pub fn calls_effect(parsed: &Parsed) -> bool {
-    let has_effect = |name: &String| functions::scalars(name).iter().any(|it| functions::asks_sequence(it));
+    let has_effect = |name: &String| {
+        name == "set_config" || functions::scalars(name).iter().any(|it| functions::asks_sequence(it))
+    };
     orrery_parse::called_functions(&parsed.text).is_ok_and(|all| all.iter().any(has_effect))
 }
 

@@ -23,8 +23,9 @@ mod expressions;
 mod limits;
 mod logical;
 mod names;
-mod procedures;
+
 mod queries;
+mod routines;
 mod set_config;
 mod signature;
 mod state;
@@ -63,8 +64,8 @@ use orrery_types::SqlType;
 use orrery_types::catalog::Table;
 use orrery_types::encodings::Charset;
 use orrery_types::text::FormatSettings;
-pub use procedures::Run;
 pub use queries::row_marks::KEY_OF;
+pub use routines::RoutineResolver;
 pub use set_config::{SetConfig, SetConfigItem};
 pub use signature::{ColumnSource, Signature, TextOf, is_passed_as_text};
 pub use statement::{bind, bind_with_uses, defines, execute_arguments};
@@ -74,6 +75,7 @@ pub use stored::print;
 pub(crate) use stored::{as_format_3, resolve_old_texts};
 pub(crate) use system_columns::refuse_name as refuse_system_name;
 pub(crate) use writes::dml::without_positions;
+pub use writes::triggers::truncate_triggers;
 pub(crate) use writes::updatable::is_updatable;
 
 /// What of a session's settings a plan depends on.
@@ -210,8 +212,7 @@ pub enum Control {
         /// NOWAIT
         nowait: bool,
     },
-    /// A function that is run, or CALL
-    Run(Run),
+
     /// COPY FROM
     Copy(CopyFrom),
     /// COPY TO

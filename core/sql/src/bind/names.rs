@@ -64,6 +64,9 @@ impl NameResolver<'_> {
         };
         let stored: Vec<String> = match names::split_written(name) {
             Some(("public", own)) => vec![own.to_owned()],
+            Some(("pg_temp", own)) => {
+                self.catalog.temporary.iter().map(|prefix| format!("{prefix}{own}")).collect()
+            }
             Some((schema, own)) => {
                 self.catalog.schema(schema).map(|id| names::stored_in(id, own)).into_iter().collect()
             }
@@ -107,6 +110,26 @@ impl NameResolver<'_> {
         })
     }
 
+    /// `table.column%TYPE`. Errors: 42704, 42703.
+    fn type_of_column(&self, name: Name, column: &str) -> Result<Meant> {
+        use orrery_pl::Resolver;
+        let missing = Error::new(
+            SqlState::UNDEFINED_COLUMN,
+            format!("column \"{column}\" of relation \"{}\" does not exist", name.own().text),
+        )
+        .at(name.at);
+        let SqlType::Record(id) = self.named_type(&NamedType { name, is_array: false })?.ty else {
+            return Err(missing);
+        };
+        let (_, found) = super::RoutineResolver
+            .fields(self.catalog, id)
+            .into_iter()
+            .flatten()
+            .find(|it| it.0 == column)
+            .ok_or(missing)?;
+        Ok(Meant { ty: found.ty, domain: found.domain.and_then(|id| self.catalog.types.get(&id).cloned()) })
+    }
+
     /// The function that ALTER or DROP names. Errors: 42883, 42725.
     pub(crate) fn function_to_change(&mut self, function: &ast::FunctionName) -> Result<Arc<Function>> {
         let ast::FunctionName { name, args, procedure } = function;
@@ -137,7 +160,9 @@ impl NameResolver<'_> {
         for arg in args.iter().filter(|it| it.mode.is_input()) {
             types.push(self.value_type(&arg.ty)?);
         }
-        all.into_iter().find(|it| it.takes_the_same(&types)).ok_or_else(|| {
+        let lists_all =
+            |it: &Function| it.is_procedure && it.parameters.iter().map(|it| it.ty).eq(types.iter().copied());
+        all.into_iter().find(|it| it.takes_the_same(&types) || lists_all(it)).ok_or_else(|| {
             let types: Vec<String> = types.iter().map(|ty| self.catalog.shown_type(*ty)).collect();
             undefined(format!("{kind} {shown}({}) does not exist", types.join(", ")))
         })
@@ -305,6 +330,9 @@ impl NameResolver<'_> {
     /// Errors: 42704; 0A000 for arrays of domains.
     pub(crate) fn named_type(&self, named: &NamedType) -> Result<Meant> {
         let NamedType { name, is_array } = named;
+        if let Some((table, column)) = name.text.split_once(ast::TYPE_OF_COLUMN) {
+            return self.type_of_column(Name { text: table.to_owned(), at: name.at }, column);
+        }
         if let Some(("information_schema", own)) = orrery_types::names::split_written(&name.text)
             && let Some(ty) = domain_of_system(own).filter(|_| !is_array)
         {

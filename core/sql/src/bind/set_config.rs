@@ -1,17 +1,17 @@
 //! `SELECT set_config(name, value, is_local), …`: SET as a query, which clients and dumps use since its arguments may be parameters.
 //! The call is an item of the statement's own SELECT: the only one, or any of a SELECT without clauses, whose items are evaluated from
-//! left to right. In any other place it is a function with an effect, which changes only custom settings, when the statement ends.
+//! left to right. In any other place it is a routine whose body is such a SELECT.
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::Located;
 use crate::bind::expressions::names::output_name;
 use crate::bind::expressions::resolve::no_function;
 use crate::bind::state::Level;
-use orrery_base::{Error, Result};
+use orrery_base::Result;
 use orrery_expr::Expr;
-use orrery_expr::functions::SET_CUSTOM;
 use orrery_parse::ast::{self, ExprKind, Select, SelectItem, SetExpr};
 use orrery_plan::Field;
+use orrery_types::catalog::{Function, Language, ValueType};
 use orrery_types::{CastContext, SqlType};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,13 +19,6 @@ use std::sync::Arc;
 const NAME: &str = "set_config";
 /// The setting's name, its value (NULL: the default), and whether it is for this transaction alone.
 const ARGUMENT_TYPES: [SqlType; 3] = [SqlType::Text, SqlType::Text, SqlType::Bool];
-
-/// What a statement's expressions do with settings.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum SettingUse {
-    Reads,
-    Changes,
-}
 
 /// A query that changes settings.
 #[derive(Clone, Debug)]
@@ -51,7 +44,11 @@ pub enum SetConfigItem {
 impl Binder<'_> {
     /// See the module. `None`: the query is another.
     pub(super) fn set_config(&mut self, query: &ast::Query) -> Result<Option<SetConfig>> {
-        let Some(select) = select_of_calls(query) else { return Ok(None) };
+        let Some(select) = select_of_calls(query)
+            .filter(|_| self.shared.called.as_ref().is_none_or(|it| it.target.is_none()))
+        else {
+            return Ok(None);
+        };
         let with_items = |items| {
             let body = SetExpr::Select(Select { items, ..select.clone() }.into());
             ast::Query { body, ..query.clone() }
@@ -82,33 +79,31 @@ impl Binder<'_> {
             self.query(&calls)?;
             items.push(SetConfigItem::Calls(statement(calls)));
         }
+        // A routine needs the transaction block that only a plain query gives it.
+        if self.shared.with.uses.calls_routine.get() {
+            *self.level = Level::default();
+            self.shared.statement.subqueries.clear();
+            return Ok(None);
+        }
         self.shared.parameters.check_params()?;
         Ok(Some(SetConfig { items, fields, param_types: self.shared.parameters.types.clone() }))
     }
 
-    /// A call inside an expression. Errors: 42883; 0A000 for a volatile argument, which an effect would evaluate again.
+    /// A call inside an expression. Errors: 42883.
     pub(super) fn nested_set_config(&mut self, args: Vec<Located>, at: u32) -> Result<Expr> {
         if args.len() != ARGUMENT_TYPES.len() {
             return Err(no_function(NAME, &args.iter().map(|it| it.0.ty()).collect::<Vec<_>>(), at));
         }
-        if args.iter().any(|it| it.0.is_volatile()) {
-            return Err(Error::unsupported("set_config of a volatile value inside an expression").at(at));
-        }
-        self.use_settings(SettingUse::Changes, at)?;
-        let args = args.into_iter().zip(ARGUMENT_TYPES);
-        let args = args.map(|((arg, at), ty)| self.coerce(arg, ty, CastContext::Implicit, at));
-        let args = args.collect::<Result<_>>()?;
-        Ok(Expr::Call { function: &SET_CUSTOM, args, ty: SqlType::Text, position: at })
+        self.built_in_routine(as_routine(NAME, &ARGUMENT_TYPES, "$1, $2, $3"), args, at)
     }
 
-    /// Errors: 0A000 if the statement would read a setting that it changes, since it would get the old value.
-    pub(super) fn use_settings(&mut self, how: SettingUse, at: u32) -> Result<()> {
-        match self.shared.with.uses.settings.replace(Some(how)) {
-            Some(before) if before != how => {
-                Err(Error::unsupported("set_config inside an expression beside current_setting").at(at))
-            }
-            _ => Ok(()),
-        }
+    /// `current_setting` after a call that may have changed the setting. Otherwise a statement reads its settings once.
+    pub(super) fn changing_setting(&mut self, name: Located, is_lax: bool, at: u32) -> Result<Expr> {
+        self.built_in_routine(
+            as_routine("current_setting", &[SqlType::Text], &format!("$1, {is_lax}")),
+            vec![name],
+            at,
+        )
     }
 
     /// `None`: it takes a query to compute them.
@@ -116,10 +111,21 @@ impl Binder<'_> {
         let args = self.in_scope(&Rc::default()).located(args)?.into_iter().zip(ARGUMENT_TYPES);
         let args = args.map(|((arg, at), ty)| self.coerce(arg, ty, CastContext::Implicit, at));
         let args = args.collect::<Result<Vec<_>>>()?;
-        let needs_query =
-            |arg: &Expr| arg.is_volatile() || arg.any(&mut |it| matches!(it, Expr::Subquery { .. }));
+        let needs_query = |arg: &Expr| {
+            arg.is_volatile() || arg.calls_engine() || arg.any(&mut |it| matches!(it, Expr::Subquery { .. }))
+        };
         Ok((!args.iter().any(needs_query)).then_some(args))
     }
+}
+
+fn as_routine(name: &str, types: &[SqlType], args: &str) -> Function {
+    Function::anonymous(
+        name,
+        types,
+        ValueType::Plain(SqlType::Text),
+        Language::Sql,
+        &format!("SELECT pg_catalog.{name}({args})"),
+    )
 }
 
 fn arguments_of(item: &SelectItem) -> Option<&[ast::Expr]> {

@@ -138,6 +138,9 @@ impl Binder<'_> {
             declared = column.assigned();
         }
         let text_of = match (expr, expr.ty()) {
+            _ if expr.as_routine_call().is_some_and(|it| it.0.routine.function.returns_void()) => {
+                Some(TextOf::Void)
+            }
             (Expr::Call { function, .. }, _) if function.is_void() => Some(TextOf::Void),
             (_, SqlType::Reg(kind)) if kind != Reg::Oid => Some(TextOf::Reg(kind)),
             _ => None,

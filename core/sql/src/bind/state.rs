@@ -32,6 +32,8 @@ pub(super) struct Shared {
     /// The parsed texts of expanded views and functions. They stay alive because queries are identified by their address.
     pub(super) texts: Vec<orrery_parse::Parsed>,
     pub(super) relation_count: usize,
+    /// The expression will belong to no plan, so it can have no subquery: functions are run instead of being inlined.
+    pub(super) inlines_nothing: bool,
     /// All columns of each subquery in FROM, including those that it does not output.
     pub(super) subqueries: Vec<Vec<ColumnId>>,
 }
@@ -147,8 +149,9 @@ pub(super) struct CteUses {
     counts: RefCell<Vec<(Arc<ast::Query>, usize)>>,
     /// Those of the statement's own WITH that are volatile and used twice: they run once, apart, and the statement is bound anew.
     repeated: RefCell<Vec<Arc<ast::Query>>>,
-    /// It is here because all parts of a statement share this, its changes in WITH too.
-    pub(super) settings: std::cell::Cell<Option<super::set_config::SettingUse>>,
+    /// A call that was bound so far may change settings. It is here because all parts of a statement share this.
+    pub(super) may_change_settings: std::cell::Cell<bool>,
+    pub(super) calls_routine: std::cell::Cell<bool>,
 }
 
 impl CteUses {

@@ -11,9 +11,7 @@ use crate::bind::queries::scope;
 use crate::bind::state::CteUses;
 use crate::bind::stored::record::Recorder;
 use crate::bind::writes::DmlBinder;
-use crate::bind::{
-    BindSettings, Bound, Control, Signature, access, is_passed_as_text, procedures, system_columns,
-};
+use crate::bind::{BindSettings, Bound, Control, Signature, access, is_passed_as_text, system_columns};
 use crate::ddl::Ddl;
 use orrery_base::{Error, Governor, Result, SqlState};
 use orrery_expr::Expr;
@@ -84,11 +82,10 @@ fn bind_in_attempts(
     let mut first_error = None;
     loop {
         let known = attempt.cte_uses.repeated_count();
-        let error =
-            match bind_once(parsed, catalog, || attempt.context(parsed, catalog, param_types, settings)) {
-                Ok(unoptimized) => return Ok(unoptimized),
-                Err(error) => error,
-            };
+        let error = match bind_once(parsed, attempt.context(parsed, catalog, param_types, settings)) {
+            Ok(unoptimized) => return Ok(unoptimized),
+            Err(error) => error,
+        };
         let param_uses = if attempt.cte_uses.repeated_count() > known {
             attempt.param_uses.anew()
         } else if let Some(other) = attempt.param_uses.with_filter_first() {
@@ -141,14 +138,21 @@ impl Attempt {
         context.reading.is_validation = settings.is_validation || self.recorder.is_some();
         let shared = &mut context.shared;
         if settings.keeps_types && parsed.of.is_none() {
-            use ast::Statement::{Delete, Insert, Merge, Query, Update};
-            let is_of_rows =
-                matches!(*parsed.statement, Query(_) | Insert(_) | Update(_) | Delete(_) | Merge(_));
+            use ast::Statement::{Call, Delete, Insert, Merge, Query, Update};
+            let is_of_rows = matches!(
+                *parsed.statement,
+                Call(_) | Query(_) | Insert(_) | Update(_) | Delete(_) | Merge(_)
+            );
             shared.signature = is_of_rows.then(|| self.signature.clone());
             shared.parameters.take_as_texts(is_passed_as_text);
         }
         shared.limits = self.limits.clone();
         shared.called = parsed.of.clone();
+        if parsed.of.is_some() {
+            // A routine passes enums as they are, not as texts to be read.
+            shared.parameters.read.clear();
+            shared.parameters.types[..param_types.len()].copy_from_slice(param_types);
+        }
         shared.recorder = self.recorder.clone();
         shared.keys.marks.is_cursor = parsed.is_cursor;
         shared.with.uses = self.cte_uses.clone();
@@ -158,23 +162,21 @@ impl Attempt {
     }
 }
 
-fn bind_once<'c>(
-    parsed: &Parsed,
-    catalog: &Catalog,
-    new: impl Fn() -> BindContext<'c>,
-) -> Result<Unoptimized> {
-    if let Some(run) = procedures::run_of(catalog, &parsed.statement, &new)? {
-        return Ok(Unoptimized::Other(Bound::Control(Control::Run(run))));
-    }
-    let mut context = new();
+fn bind_once(parsed: &Parsed, mut context: BindContext<'_>) -> Result<Unoptimized> {
     context.shared.with.allows_changes = true;
     context.reading.defines = defines(&parsed.statement) || context.shared.recorder.is_some();
     let binder = &mut context.binder();
     let plan = match &*parsed.statement {
         ast::Statement::Query(query) => match binder.set_config(query)? {
             Some(settings) => return Ok(Unoptimized::Other(Bound::Control(Control::SetConfig(settings)))),
-            None => bind_query(binder, query),
+            None => binder.query(query).and_then(|query| with_result(binder, query, parsed.is_cursor)),
         },
+        ast::Statement::Call(call) => {
+            binder.call_statement(call).and_then(|query| with_result(binder, query, parsed.is_cursor))
+        }
+        ast::Statement::Do { language, body } => binder
+            .do_statement(language.as_ref(), body)
+            .and_then(|query| with_result(binder, query, parsed.is_cursor)),
         ast::Statement::Insert(insert) => DmlBinder::new(binder).insert(insert),
         ast::Statement::Update(update) => DmlBinder::new(binder).update(update),
         ast::Statement::Delete(delete) => DmlBinder::new(binder).delete(delete),
@@ -357,9 +359,12 @@ pub fn defines(statement: &ast::Statement) -> bool {
     ) || matches!(statement, ast::Statement::CreateTableAs(create) if create.materialized.is_some())
 }
 
-fn bind_query(binder: &mut Binder<'_>, query: &ast::Query) -> Result<LogicalPlan> {
-    let is_cursor = binder.shared.keys.marks.is_cursor;
-    let mut query = binder.query(query)?;
+fn with_result(
+    binder: &mut Binder<'_>,
+    mut query: orrery_plan::logical::Query,
+    is_cursor: bool,
+) -> Result<LogicalPlan> {
+    binder.convert_for_target(&mut query)?;
     binder.record_result(&query);
     binder.show_rows(&mut query)?;
     if is_cursor {

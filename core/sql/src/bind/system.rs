@@ -392,6 +392,8 @@ impl Binder<'_> {
             ("pg_get_constraintdef", 0 | 1) => Lookup::Constraint,
             ("pg_get_viewdef", 1) if !is_constant(&rest[0].0, false) => Lookup::PrettyView,
             ("pg_get_viewdef", 0 | 1) => Lookup::View,
+            ("pg_get_triggerdef", 1) if is_constant(&rest[0].0, true) => Lookup::PrettyTrigger,
+            ("pg_get_triggerdef", 0 | 1) => Lookup::Trigger,
             ("pg_get_partkeydef", 0) => Lookup::PartitionKey,
             ("pg_get_partition_constraintdef", 0) => Lookup::PartitionConstraint,
             (PARTITION_ANCESTORS, 0) => Lookup::Ancestors,
@@ -406,7 +408,7 @@ impl Binder<'_> {
             ("pg_type_is_visible", 0) => Lookup::VisibleType,
             ("current_setting", 0 | 1) => return self.current_setting((first, at_first), rest, at),
             ("pg_get_expr", 1 | 2) => return self.expression_text((first, at_first), &rest, at),
-            ("pg_get_statisticsobjdef_columns" | "pg_get_triggerdef", 0 | 1) | ("shobj_description", 1) => {
+            ("pg_get_statisticsobjdef_columns", 0 | 1) | ("shobj_description", 1) => {
                 return Ok(null(SqlType::Text));
             }
             ("obj_description", 0) => Lookup::Comment(0),
@@ -484,7 +486,6 @@ impl Binder<'_> {
 
     /// `current_setting(name, missing_ok)`: what SHOW gives when the statement runs. Errors: 0A000 for names out of columns.
     fn current_setting(&mut self, name: Located, rest: Vec<Located>, at: u32) -> Result<Expr> {
-        self.use_settings(super::set_config::SettingUse::Reads, at)?;
         let is_lax = match rest.first() {
             None => false,
             Some((Expr::Literal { value: Datum::Bool(value), .. }, _)) => *value,
@@ -492,6 +493,13 @@ impl Binder<'_> {
                 return Err(Error::unsupported("current_setting with a flag that is no literal").at(at));
             }
         };
+        if self.shared.inlines_nothing
+            || self.shared.with.uses.may_change_settings.get()
+                && self.views.is_empty()
+                && !self.reading.is_stored
+        {
+            return self.changing_setting(name, is_lax, at);
+        }
         let name = self.coerce(name.0, SqlType::Text, CastContext::Implicit, name.1)?;
         if name.has_columns() {
             return self.written_call("pg_session_setting", vec![(name, at)], at);

@@ -148,6 +148,8 @@ impl NameResolver<'_> {
             is_procedure: false,
             volatility: create.options.volatility.unwrap_or(Volatility::Volatile),
             strict: create.options.strict == Some(true),
+            language: orrery_types::catalog::Language::Sql,
+            settings: Vec::new(),
         })
     }
 }

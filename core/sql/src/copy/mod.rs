@@ -51,8 +51,10 @@ impl CopyIn {
         client_encoding: Charset,
     ) -> Self {
         let charset = *copy.format.encoding.get_or_insert(client_encoding);
-        if copy.table.foreign_keys.iter().any(|key| key.target == copy.table.id.0) {
-            // A row may refer to one of a later batch.
+        if copy.table.foreign_keys.iter().any(|key| key.target == copy.table.id.0)
+            || copy.relations.iter().any(|it| it.all_triggers().next().is_some())
+        {
+            // A row may refer to one of a later batch, and AFTER triggers fire when all rows are in.
             context.parts = Some(Arc::default());
         }
         let (records, skip_header) = (Records::new(copy.format.clone()), copy.format.header);
@@ -92,7 +94,13 @@ impl CopyIn {
         self.records.end().map_err(|error| self.in_line(error, self.records.line()))?;
         self.take_records(cx).await?;
         self.flush(cx).await?;
-        if let Some(parts) = self.context.parts.take() {
+        if self.row_count == 0 && self.context.parts.is_some() {
+            // Statement triggers fire for no rows too.
+            let columns =
+                builders_of(&self.copy).into_iter().map(ColumnBuilder::finish).collect::<Result<_>>()?;
+            self.insert_batch(cx, Batch { columns, row_count: 0 }).await?;
+        }
+        if let Some(parts) = &self.context.parts {
             parts.end(cx, &self.context).await?;
         }
         Ok(self.row_count)

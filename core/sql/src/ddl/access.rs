@@ -17,19 +17,28 @@ use orrery_types::catalog::access::PUBLIC_SCHEMA;
 use orrery_types::catalog::access::server::Copies;
 use orrery_types::catalog::access::{Access, Acl, DATABASE, ObjectKind, RoleId, schema_id};
 use orrery_types::catalog::trees::{ROLES, SECURITY};
+use orrery_types::catalog::triggers::Firing;
 use orrery_types::shared_map::SharedMap;
 use orrery_types::text::FormatSettings;
 use std::sync::Arc;
 
 impl Change {
     pub(super) async fn change_access(&mut self, at: At<'_>, statement: &AccessStatement) -> Result<()> {
-        let (access, takes_id, dropped, merged) = {
+        let (access, takes_id, dropped, merged, redefined) = {
             let mut edit = Edit::new(&self.catalog, at.ctx.format);
             edit.random = Some(&at.ctx.random);
             edit.apply(statement)?;
-            (edit.access, edit.takes_id, edit.dropped, edit.merged)
+            (edit.access, edit.takes_id, edit.dropped, edit.merged, edit.redefined)
         };
         self.catalog.access = access;
+        for id in redefined {
+            self.catalog.format.require_v4("a trigger")?;
+            // A new version tells older snapshots that they must not write without the trigger.
+            self.catalog
+                .table_by_id(id)
+                .cloned()
+                .map_or(Ok(()), |table| self.put_altered((*table).clone()))?;
+        }
         if let Some(role) = merged {
             // It changes the server's list itself, so there is no difference left to record.
             self.catalog.merge_role(role);
@@ -43,6 +52,44 @@ impl Change {
             AccessStatement::DropOwned { cascade, .. } => self.drop_ids(at, dropped, *cascade).await,
             _ => Ok(()),
         }
+    }
+
+    /// ENABLE or DISABLE TRIGGER, of one or of all that users have made. Errors: 42704.
+    pub(super) fn set_trigger_firing(
+        &mut self,
+        table: &Table,
+        name: Option<&str>,
+        firing: Firing,
+    ) -> Result<()> {
+        let named = self
+            .catalog
+            .triggers_of(table.id.0)
+            .into_iter()
+            .filter(|it| name.is_none_or(|name| it.trigger.name == name));
+        let named: Vec<(u32, u32)> = named.map(|it| (it.owner, it.trigger.id)).collect();
+        if named.is_empty() {
+            return name.map_or(Ok(()), |name| {
+                Err(Error::new(
+                    SqlState::UNDEFINED_OBJECT,
+                    format!("trigger \"{name}\" for table \"{}\" does not exist", table.name),
+                ))
+            });
+        }
+        let below: Vec<u32> =
+            self.catalog.descendants(table).iter().map(|it| it.id.0).chain([table.id.0]).collect();
+        for (owner, id) in named {
+            self.catalog.access.update(owner, |security| {
+                for trigger in security.triggers.iter_mut().filter(|it| it.id == id) {
+                    trigger.partition_firings.retain(|it| !below.contains(&it.0));
+                    if owner == table.id.0 {
+                        trigger.firing = firing
+                    } else {
+                        trigger.partition_firings.push((table.id.0, firing))
+                    }
+                }
+            });
+        }
+        self.put_altered(table.clone())
     }
 
     /// The actions of ALTER TABLE that are about access. Tables that inherit do not follow.

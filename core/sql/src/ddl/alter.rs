@@ -54,6 +54,7 @@ fn pass(action: &AlterAction) -> u8 {
         | AlterAction::Detach(_)
         | AlterAction::Access(_)
         | AlterAction::EnableTriggers(_)
+        | AlterAction::TriggerFiring(..)
         | AlterAction::Storage(..) => 6,
     }
 }
@@ -202,6 +203,9 @@ impl Change {
             AlterAction::Detach(name) => self.detach(at, table, name).await,
             AlterAction::Access(_) => Ok(()),
             AlterAction::Storage(column, change) => self.change_storage(table, column.as_ref(), change),
+            AlterAction::TriggerFiring(name, firing) => {
+                self.set_trigger_firing(table, name.as_ref().map(|it| &*it.text), *firing)
+            }
             AlterAction::EnableTriggers(is_on) => self.enable_triggers(table, *is_on),
         }
     }
@@ -462,6 +466,7 @@ impl Change {
             let how = match &user {
                 Node::Object(id) if self.catalog.functions.contains_key(id) => "by a function or procedure",
                 Node::Object(id) if self.catalog.view_by_id(*id).is_some() => "by a view or rule",
+                Node::Trigger(..) => "in a trigger definition",
                 Node::Policy(..) => "in a policy definition",
                 Node::Column(..) => "by a generated column",
                 _ => continue,

@@ -11,6 +11,7 @@ use orrery_parse::ast::{Name, StorageChange};
 use orrery_types::catalog::declared::Extension;
 use orrery_types::catalog::text_objects::{TextKind, TextObject};
 use orrery_types::catalog::trees::EXTENSIONS;
+use orrery_types::catalog::triggers::Firing;
 use orrery_types::catalog::{CatalogFormat, Table, UserType, UserTypeKind};
 use orrery_types::names;
 use std::sync::Arc;
@@ -48,6 +49,7 @@ impl Change {
     /// Switches the table's side of the foreign keys that it has now, and of those that refer to it. Errors: 42501 but for superusers,
     /// if there are any.
     pub(super) fn enable_triggers(&mut self, table: &Table, is_on: bool) -> Result<()> {
+        self.set_trigger_firing(table, None, if is_on { Firing::Origin } else { Firing::Disabled })?;
         let id = table.id.0;
         let is_tied = |it: &&Arc<Table>| it.foreign_keys.iter().any(|key| it.id.0 == id || key.target == id);
         let tied: Vec<Arc<Table>> = self.catalog.tables.values().filter(is_tied).cloned().collect();

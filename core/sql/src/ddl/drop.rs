@@ -59,6 +59,12 @@ impl Change {
         if let Some(ty) = self.catalog.types.get(&id).cloned() {
             return self.remove_part_of_type((*ty).clone(), node);
         }
+        if let Node::Trigger(_, name) = node {
+            self.catalog.access.update(id, |it| it.triggers.retain(|it| it.name != *name));
+            if self.catalog.table_by_id(id).is_none() {
+                return Ok(());
+            }
+        }
         let table = self.newest(id)?;
         let mut new = (*table).clone();
         match node {
@@ -70,7 +76,7 @@ impl Change {
             Node::Default(_, ordinal) => new.columns[*ordinal].default = None,
             Node::Check(_, name) => new.checks.retain(|it| it.name != *name),
             Node::ForeignKey(_, name) => new.foreign_keys.retain(|it| it.name != *name),
-            Node::Object(_) => {}
+            Node::Object(_) | Node::Trigger(..) => {}
         }
         self.put_altered(new)
     }

@@ -30,6 +30,9 @@ impl Change {
     }
 
     pub(super) fn put_function(&mut self, function: Function) -> Result<()> {
+        if function.language != orrery_types::catalog::Language::Sql || !function.settings.is_empty() {
+            self.catalog.format.require_v4("a function in PL/pgSQL or with SET")?;
+        }
         self.txn.put(FUNCTIONS, &function.id.to_be_bytes(), &codec::encode_function(&function))?;
         self.catalog.functions.insert(function.id, Arc::new(function));
         Ok(())
@@ -93,7 +96,9 @@ impl Change {
         }
         let outputs =
             |it: &Function| it.outputs().iter().map(|it| (it.name.clone(), it.ty)).collect::<Vec<_>>();
-        if outputs(old) != outputs(new) {
+        if outputs(old) != outputs(new)
+            && (new.is_procedure || old.outputs().len().max(new.outputs().len()) > 1)
+        {
             return refuse("cannot change return type of existing function".to_owned());
         }
         for (before, now) in old.inputs().iter().zip(new.inputs()) {

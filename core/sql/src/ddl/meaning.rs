@@ -68,6 +68,9 @@ impl Ddl {
     pub fn locks(&self) -> Vec<(TreeId, TableLock)> {
         let mut locks = Vec::new();
         match self {
+            Ddl::Access { statement, tables, .. } if statement.tag() == "CREATE TRIGGER" => {
+                locks.extend(tables.iter().map(|table| (table.id, TableLock::ShareRowExclusive)))
+            }
             Ddl::DropTable { tables, .. }
             | Ddl::Access { tables, .. }
             | Ddl::Truncate { tables, .. }

@@ -163,10 +163,7 @@ async fn fill_column(
         }
         Fill::Expr(expr) => {
             reserve_sequences(cx, runtime, std::slice::from_ref(expr), rows.len()).await?;
-            let compute = |context: &orrery_expr::functions::EvalContext<'_>| {
-                eval::evaluate_array(expr, input, rows.len(), context)
-            };
-            let values = runtime.evaluate(cx, compute).await?;
+            let values = runtime.array(cx, expr, input, rows.len()).await?;
             for (at, made) in made.iter_mut().enumerate() {
                 made.push(datum_at(&*values, ty, at)?);
             }
@@ -212,7 +209,7 @@ pub(super) async fn validate(
         }
         let columns = columns_of(&rows, &types)?;
         for (rule, predicate) in checks {
-            let outcome = eval::evaluate_array(predicate, &columns, rows.len(), &runtime.eval())?;
+            let outcome = runtime.array(cx, predicate, &columns, rows.len()).await?;
             let outcome = outcome.as_any().downcast_ref::<BooleanArray>();
             let fails = |it: &BooleanArray| (0..it.len()).any(|row| it.is_valid(row) && !it.value(row));
             if outcome.is_some_and(fails) {
@@ -289,7 +286,7 @@ fn duplicated(
 /// The value of an expression without columns. Suspends for what it asks.
 pub(super) async fn constant(cx: &Cx, context: &ExecContext, expr: &Expr) -> Result<Datum> {
     let runtime = runtime(cx, context).await?;
-    runtime.evaluate(cx, |context| eval::constant(expr, context)).await
+    runtime.value(cx, expr).await
 }
 
 /// Each of the old columns, as it is.

@@ -234,6 +234,10 @@ impl Change {
             if change.follow_all(catalog, id, table.definitions_mut())? {
                 self.put_altered(table)?;
             }
+            let mut triggers = catalog.access.of(id).triggers.clone();
+            if change.follow_all(catalog, id, triggers.iter_mut().flat_map(|it| &mut it.condition))? {
+                self.catalog.access.update(id, |it| it.triggers = triggers);
+            }
             let mut policies = catalog.access.of(id).policies.clone();
             let conditions = policies.iter_mut().flat_map(|it| it.using.iter_mut().chain(&mut it.check));
             if change.follow_all(catalog, id, conditions)? {

@@ -26,6 +26,7 @@ pub fn print(expr: &Expr, names: &[String]) -> String {
         Some((operator, word @ ("any" | "all"))) => {
             format!("({} {operator} {} ({}))", texts[0], word.to_uppercase(), texts[1])
         }
+        _ if expr.as_routine_call().is_some() => call(&texts[0], &texts[1..]),
         _ => call(function.name, &texts),
     }
 }
@@ -38,6 +39,7 @@ fn print_other(expr: &Expr, names: &[String]) -> String {
         Expr::Param { index, .. } => format!("${}", index + 1),
         Expr::Column { id, .. } => names.get(*id).cloned().unwrap_or_else(|| format!("column{}", id + 1)),
         Expr::Call { .. } => print(expr, names),
+        Expr::Callee(callee) => callee.name().to_owned(),
         Expr::Cast { input, ty, .. } => format!("({})::{}", unwrapped(&one(input)), ty.name()),
         Expr::And(operands) => joined(operands, " AND ", names),
         Expr::Or(operands) => joined(operands, " OR ", names),

@@ -130,12 +130,18 @@ pub(super) fn items(catalog: &Catalog, acl: Option<&Acl>) -> Datum {
 pub(super) fn options(security: &Security, check: Option<CheckOption>) -> Datum {
     let switches =
         [(security.is_barrier, "security_barrier=true"), (security.is_invoker, "security_invoker=true")];
-    let path = search_path(security).map(|it| format!("search_path={it}"));
+
     let check = check.map(|it| match it {
         CheckOption::Local => "check_option=local",
         CheckOption::Cascaded => "check_option=cascaded",
     });
-    texts(switches.iter().filter(|it| it.0).map(|it| it.1).chain(check).map(str::to_owned).chain(path))
+    texts(switches.iter().filter(|it| it.0).map(|it| it.1).chain(check).map(str::to_owned))
+}
+
+/// `proconfig`
+pub(super) fn function_settings(security: &Security, others: &[(String, String)]) -> Datum {
+    let path = search_path(security).map(|it| format!("search_path={it}"));
+    texts(path.into_iter().chain(others.iter().map(|(name, value)| format!("{name}={value}"))))
 }
 
 fn search_path(security: &Security) -> Option<String> {

@@ -27,7 +27,7 @@ CREATE VIEW pg_catalog.pg_database AS SELECT oid, datname, datdba, encoding, dat
     daticulocale, NULL::text AS datcollversion, datacl FROM pg_catalog.pg_database;
 CREATE VIEW pg_catalog.pg_partitioned_table AS SELECT partrelid, partstrat, partnatts, partdefid, partattrs, NULL::bigint[] AS partclass,
     NULL::bigint[] AS partcollation, partexprs FROM pg_catalog.pg_partitioned_table;
-CREATE VIEW pg_catalog.pg_proc AS SELECT oid, proname, pronamespace, proowner, CASE WHEN oid::bigint < 2000000000 THEN 14 ELSE 12 END::oid
+CREATE VIEW pg_catalog.pg_proc AS SELECT oid, proname, pronamespace, proowner, coalesce(prolang, 12)::oid
     AS prolang, CASE WHEN oid::bigint < 2000000000 THEN 100 ELSE 1 END::real AS procost, CASE WHEN proretset THEN 1000 ELSE 0 END::real
     AS prorows, 0::oid AS provariadic, 0::regproc AS prosupport, prokind, prosecdef, proleakproof, proisstrict, proretset, provolatile,
     proparallel, pronargs, pronargdefaults, prorettype, proargtypes, proallargtypes, proargmodes, proargnames, proargdefaults,
@@ -70,9 +70,9 @@ CREATE VIEW pg_catalog.pg_extension AS SELECT oid, extname, 10::oid AS extowner,
 
 CREATE VIEW pg_catalog.pg_group AS SELECT rolname AS groname, oid AS grosysid, ARRAY(SELECT member::bigint
     FROM pg_catalog.pg_auth_members WHERE roleid = r.oid) AS grolist FROM pg_catalog.pg_roles r WHERE NOT rolcanlogin;
-CREATE VIEW pg_catalog.pg_language AS SELECT oid::oid, lanname::name, 10::oid AS lanowner, false AS lanispl, oid = 14 AS lanpltrusted,
+CREATE VIEW pg_catalog.pg_language AS SELECT oid::oid, lanname::name, 10::oid AS lanowner, oid = 13563 AS lanispl, oid > 12 AS lanpltrusted,
     0::oid AS lanplcallfoid, 0::oid AS laninline, 0::oid AS lanvalidator, NULL::text[] AS lanacl
-    FROM (VALUES (12, 'internal'), (14, 'sql')) AS t (oid, lanname);
+    FROM (VALUES (12, 'internal'), (14, 'sql'), (13563, 'plpgsql')) AS t (oid, lanname);
 CREATE VIEW pg_catalog.pg_opclass AS SELECT oid, opcmethod, opcname, 11::oid AS opcnamespace, 10::oid AS opcowner, oid AS opcfamily,
     opcintype, opcdefault, 0::oid AS opckeytype FROM pg_catalog.pg_opclass;
 CREATE VIEW pg_catalog.pg_opfamily AS SELECT opcfamily AS oid, opcmethod AS opfmethod, opcname AS opfname, opcnamespace AS opfnamespace,
@@ -143,9 +143,6 @@ CREATE TABLE pg_catalog.pg_subscription (oid oid, subdbid oid, subskiplsn text, 
     subsynccommit text, subpublications text[]);
 CREATE TABLE pg_catalog.pg_subscription_rel (srsubid oid, srrelid oid, srsubstate text, srsublsn text);
 CREATE TABLE pg_catalog.pg_transform (oid oid, trftype oid, trflang oid, trffromsql regproc, trftosql regproc);
-CREATE TABLE pg_catalog.pg_trigger (oid oid, tgrelid oid, tgparentid oid, tgname name, tgfoid oid, tgtype smallint, tgenabled text,
-    tgisinternal boolean, tgconstrrelid oid, tgconstrindid oid, tgconstraint oid, tgdeferrable boolean, tginitdeferred boolean,
-    tgnargs smallint, tgattr smallint[], tgargs bytea, tgqual text, tgoldtable name, tgnewtable name);
 CREATE TABLE pg_catalog.pg_user_mapping (oid oid, umuser oid, umserver oid, umoptions text[]);
 CREATE TABLE pg_catalog.pg_user_mappings (umid oid, srvid oid, srvname name, umuser oid, usename name, umoptions text[]);
 
@@ -227,7 +224,7 @@ CREATE VIEW information_schema.parameters AS SELECT current_database() AS specif
     'NO' AS is_result, 'NO' AS as_locator, nullif(p.proargnames[a.place], '')::name AS parameter_name,
     information_schema._pg_data_type(t.typtype, t.typcategory, t.oid) AS data_type, current_database() AS udt_catalog,
     tn.nspname AS udt_schema, t.typname AS udt_name, a.place::text::name AS dtd_identifier
-    FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace AND p.prolang = 14
+    FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace AND p.prolang <> 12
         CROSS JOIN LATERAL unnest(coalesce(p.proallargtypes, p.proargtypes)) WITH ORDINALITY AS a (type, place)
         JOIN pg_catalog.pg_type t ON t.oid = a.type JOIN pg_catalog.pg_namespace tn ON tn.oid = t.typnamespace;
 CREATE VIEW information_schema.role_column_grants AS SELECT * FROM information_schema.column_privileges;
@@ -244,12 +241,12 @@ CREATE VIEW information_schema.routines AS SELECT current_database() AS specific
     NULL::integer AS character_maximum_length, NULL::integer AS character_octet_length, NULL::integer AS numeric_precision,
     NULL::integer AS numeric_precision_radix, NULL::integer AS numeric_scale, NULL::integer AS datetime_precision,
     current_database() AS type_udt_catalog, tn.nspname AS type_udt_schema, t.typname AS type_udt_name, '0'::name AS dtd_identifier,
-    'SQL' AS routine_body, p.prosrc AS routine_definition, NULL::text AS external_name, 'SQL' AS external_language,
+    CASE p.prolang WHEN 14 THEN 'SQL' ELSE 'EXTERNAL' END AS routine_body, p.prosrc AS routine_definition, NULL::text AS external_name, CASE p.prolang WHEN 14 THEN 'SQL' ELSE 'PLPGSQL' END AS external_language,
     'GENERAL' AS parameter_style, CASE p.provolatile WHEN 'i' THEN 'YES' ELSE 'NO' END AS is_deterministic, 'MODIFIES' AS sql_data_access,
     CASE WHEN p.prokind <> 'p' THEN CASE WHEN p.proisstrict THEN 'YES' ELSE 'NO' END END AS is_null_call, NULL::text AS sql_path,
-    'YES' AS schema_level_routine, 0 AS max_dynamic_result_sets, 'INVOKER' AS security_type, NULL::timestamptz AS created,
+    'YES' AS schema_level_routine, 0 AS max_dynamic_result_sets, CASE WHEN p.prosecdef THEN 'DEFINER' ELSE 'INVOKER' END AS security_type, NULL::timestamptz AS created,
     NULL::timestamptz AS last_altered
-    FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace AND p.prolang = 14
+    FROM pg_catalog.pg_proc p JOIN pg_catalog.pg_namespace n ON n.oid = p.pronamespace AND p.prolang <> 12
         LEFT JOIN pg_catalog.pg_type t ON t.oid = p.prorettype LEFT JOIN pg_catalog.pg_namespace tn ON tn.oid = t.typnamespace;
 CREATE VIEW information_schema.schemata AS SELECT catalog_name, schema_name, schema_owner, NULL::name AS default_character_set_catalog,
     NULL::name AS default_character_set_schema, NULL::name AS default_character_set_name, NULL::text AS sql_path
@@ -285,10 +282,6 @@ CREATE TABLE information_schema.foreign_tables (foreign_table_catalog name, fore
     foreign_server_catalog name, foreign_server_name name);
 CREATE TABLE information_schema.triggered_update_columns (trigger_catalog name, trigger_schema name, trigger_name name,
     event_object_catalog name, event_object_schema name, event_object_table name, event_object_column name);
-CREATE TABLE information_schema.triggers (trigger_catalog name, trigger_schema name, trigger_name name, event_manipulation text,
-    event_object_catalog name, event_object_schema name, event_object_table name, action_order integer, action_condition text,
-    action_statement text, action_orientation text, action_timing text, action_reference_old_table name, action_reference_new_table name,
-    action_reference_old_row name, action_reference_new_row name, created timestamptz);
 CREATE TABLE information_schema.user_mappings (authorization_identifier name, foreign_server_catalog name, foreign_server_name name);
 
 CREATE FUNCTION information_schema._pg_char_max_length(type bigint, modifier integer) RETURNS integer LANGUAGE sql IMMUTABLE

@@ -32,6 +32,14 @@ pub fn all(catalog: &Catalog) -> Vec<Description<'_>> {
     };
     let mut all: Vec<_> =
         catalog.comments.iter().map(|(on, text)| (on, text.as_str())).filter_map(with_place).collect();
+    all.extend(catalog.triggers().filter_map(|(_, it)| {
+        Some(Description {
+            object: oids::of(it.id),
+            class: super::triggers::CLASS,
+            column: 0,
+            text: it.comment.as_ref()?,
+        })
+    }));
     // pg_dump takes any other comment on it, or none, for the user's.
     if all.iter().all(|it| it.object != oids::PUBLIC) {
         all.push(Description {

@@ -46,6 +46,9 @@ pub enum Lookup {
     VisibleRoutine,
     /// `regprocedure` as text.
     Procedure,
+    /// `pg_get_triggerdef`
+    Trigger,
+    PrettyTrigger,
     /// `pg_get_functiondef`
     RoutineDefinition,
     /// `pg_get_function_arguments`
@@ -124,6 +127,10 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
         | Lookup::RoutineDefinition
         | Lookup::RoutineIdentity
         | Lookup::RoutineResult => gathered(&mut routines::said(catalog, what).into_iter()),
+        Lookup::Trigger => gathered(&mut super::triggers::definitions(catalog, Style::Catalog).into_iter()),
+        Lookup::PrettyTrigger => {
+            gathered(&mut super::triggers::definitions(catalog, Style::Pretty).into_iter())
+        }
         Lookup::Comment(class) => {
             let all = comments::all(catalog).into_iter();
             let all = all.filter(|it| it.column == 0 && (class == 0 || it.class == class));

@@ -124,6 +124,10 @@ fn address(catalog: &Catalog, node: &Node) -> Option<Address> {
             let mut indexes = catalog.table_by_id(id)?.indexes.iter();
             (CLASS, oids::of(indexes.find(|it| it.name == *name && !it.is_constraint)?.tree.0))
         }
+        Node::Trigger(_, name) => (
+            super::triggers::CLASS,
+            oids::of(catalog.access.of(id).triggers.iter().find(|it| it.name == *name)?.id),
+        ),
         Node::Policy(_, name) => {
             (POLICY, oids::of(catalog.access.of(id).policies.iter().find(|it| it.name == *name)?.id))
         }

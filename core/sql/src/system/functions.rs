@@ -39,6 +39,7 @@ pub(super) const VIEWS: &[CatalogView] = &[CatalogView {
         ("prosrc", TEXT),
         ("proconfig", TEXTS),
         ("proacl", TEXTS),
+        ("prolang", OID),
     ],
     rows: functions,
 }];
@@ -61,6 +62,7 @@ fn number_of(ty: ValueType) -> i64 {
             Pseudo::AnyCompatibleNonArray => 5079,
             Pseudo::Record => 2249,
             Pseudo::Void => 2278,
+            Pseudo::Trigger => 2279,
             Pseudo::AnyRange => 3831,
             Pseudo::AnyMultirange => 4537,
             Pseudo::AnyCompatibleRange => 5080,
@@ -109,11 +111,15 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             all_of(has_names, SqlType::Text, &|it| text(it.name.as_deref().unwrap_or_default())),
             super::opt_text((!defaults.is_empty()).then(|| defaults.join(", "))),
             text(if function.is_standard { "" } else { function.body.code() }),
-            access::options(catalog.access.of(function.id), None),
+            access::function_settings(catalog.access.of(function.id), &function.settings),
             access::acl(catalog, function.id),
+            oid(if function.language == orrery_types::catalog::Language::Sql { 14 } else { 13563 }),
         ]
     };
-    seen(catalog).map(row).chain(system_rows()).collect()
+    seen(catalog)
+        .map(row)
+        .chain(system_rows().into_iter().map(|row| [row, vec![Datum::Null]].concat()))
+        .collect()
 }
 
 /// A function that is there from the start. The numbers are not PostgreSQL's.

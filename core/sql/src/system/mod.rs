@@ -30,6 +30,7 @@ mod statistics;
 mod system_views;
 pub mod text_search;
 mod texts;
+pub mod triggers;
 mod tuning;
 mod types;
 
@@ -80,6 +81,7 @@ fn all() -> impl Iterator<Item = &'static CatalogView> {
         types::VIEWS,
         constraints::VIEWS,
         depend::VIEWS,
+        triggers::VIEWS,
         functions::VIEWS,
         info::VIEWS,
         KEYWORDS,

@@ -51,7 +51,6 @@ CREATE FUNCTION pg_catalog.pg_blocking_pids(integer) RETURNS integer[] LANGUAGE 
 
 CREATE FUNCTION pg_catalog.pg_postmaster_start_time() RETURNS timestamptz LANGUAGE sql STABLE AS 'SELECT opened FROM pg_catalog.pg_process';
 
-CREATE FUNCTION pg_catalog.pg_trigger_depth() RETURNS integer LANGUAGE sql STABLE AS 'SELECT 0';
 
 CREATE FUNCTION pg_catalog.pg_is_wal_replay_paused() RETURNS boolean LANGUAGE sql STABLE AS 'SELECT false';
 

@@ -322,7 +322,7 @@ fn class(catalog: &Catalog, security: &Security, class: &Class<'_>) -> Vec<Datum
         int2(column_count),
         int2(check_count),
         Datum::Bool(kind == "v"),
-        Datum::Bool(has_triggers),
+        Datum::Bool(has_triggers || !security.triggers.is_empty()),
         Datum::Bool(has_children),
         Datum::Bool(security.row_security),
         Datum::Bool(security.forces_row_security),

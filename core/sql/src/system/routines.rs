@@ -96,7 +96,7 @@ pub fn function_definition(catalog: &Catalog, function: &Function, style: Style)
     if let Some(result) = function_result(catalog, function) {
         text.push_str(&format!(" RETURNS {result}\n"));
     }
-    text.push_str(" LANGUAGE sql\n");
+    text.push_str(&format!(" LANGUAGE {}\n", function.language.name()));
     let volatility = match function.volatility {
         Volatility::Immutable => " IMMUTABLE",
         Volatility::Stable => " STABLE",
@@ -111,6 +111,9 @@ pub fn function_definition(catalog: &Catalog, function: &Function, style: Style)
     if let Some(path) = &security.path {
         let schemas: Vec<String> = path.iter().map(|it| format!("'{}'", it.replace('\'', "''"))).collect();
         text.push_str(&format!(" SET search_path TO {}\n", schemas.join(", ")));
+    }
+    for (name, value) in &function.settings {
+        text.push_str(&format!(" SET {} TO '{}'\n", quoted(name), value.replace('\'', "''")));
     }
     text.push_str(&match function.is_standard {
         true => print::standard_body(catalog, function, style) + "\n",

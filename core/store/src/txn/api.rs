@@ -273,7 +273,7 @@ impl Txn {
     }
 
     /// Whether this transaction itself deleted the key.
-    pub(crate) fn has_deleted(&self, tree: TreeId, key: &[u8]) -> bool {
+    pub fn has_deleted(&self, tree: TreeId, key: &[u8]) -> bool {
         matches!(lock(&self.writes).get(tree, key, u32::MAX), OwnWrite::Deleted)
     }
 

@@ -8,6 +8,7 @@
 pub mod api;
 mod deferrable;
 mod gap;
+pub(crate) mod nested;
 mod pressure;
 pub mod read;
 pub mod scan;

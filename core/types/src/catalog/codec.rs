@@ -68,6 +68,7 @@ mod functions;
 mod inheritance;
 mod sequences;
 mod statistics;
+mod triggers;
 mod types;
 
 pub use access::{decode_role, decode_security, encode_role, encode_security};

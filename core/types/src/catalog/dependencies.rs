@@ -4,6 +4,7 @@
 
 use super::access::PUBLIC_SCHEMA;
 use super::text_objects::{DictionaryRef, TextObject};
+use super::triggers::{Trigger, TriggerFunction};
 use super::{Catalog, Definition, Table, Use, UserTypeKind, ValueType, is_temporary, visible_name};
 use super::{Function, Sequence, UserType, View};
 use crate::text_backed::{Span, TextBacked};
@@ -24,6 +25,7 @@ pub enum Node {
     ForeignKey(u32, String),
     Index(u32, String),
     Policy(u32, String),
+    Trigger(u32, String),
 }
 
 /// `dependent` cannot exist without `on`.
@@ -49,7 +51,11 @@ impl Node {
     pub fn object(&self) -> u32 {
         match self {
             Node::Object(id) | Node::Column(id, _) | Node::Default(id, _) => *id,
-            Node::Check(id, _) | Node::ForeignKey(id, _) | Node::Index(id, _) | Node::Policy(id, _) => *id,
+            Node::Check(id, _)
+            | Node::ForeignKey(id, _)
+            | Node::Index(id, _)
+            | Node::Policy(id, _)
+            | Node::Trigger(id, _) => *id,
         }
     }
 }
@@ -153,6 +159,16 @@ impl Edges<'_> {
         }
     }
 
+    fn of_trigger(&mut self, id: u32, trigger: &Trigger) {
+        let node = Node::Trigger(id, trigger.name.clone());
+        self.add(&node, Node::Object(id), true);
+        if let TriggerFunction::User(function) = trigger.function {
+            self.add(&node, Node::Object(function), false);
+        }
+        trigger.columns.iter().for_each(|it| self.add(&node, Node::Column(id, *it), false));
+        trigger.condition.iter().for_each(|it| self.on_uses(&node, it, None));
+    }
+
     fn of_type(&mut self, ty: &UserType) {
         let whole = Node::Object(ty.id);
         self.on_schema(ty.id, &ty.name);
@@ -223,6 +239,7 @@ impl Edges<'_> {
 
     /// Of all types, functions and views.
     fn of_others(&mut self, catalog: &Catalog) {
+        catalog.triggers().for_each(|(id, it)| self.of_trigger(id, it));
         catalog.types.values().for_each(|it| self.of_type(it));
         catalog.text_objects.values().for_each(|it| self.of_text_object(it));
         catalog.functions.values().for_each(|it| self.of_function(it));
@@ -262,6 +279,12 @@ impl Catalog {
         self.table_by_id(id).into_iter().for_each(|it| edges.of_table(self, it));
         self.types.get(&id).into_iter().for_each(|it| edges.of_type(it));
         self.text_objects.get(&id).into_iter().for_each(|it| edges.of_text_object(it));
+        self.access
+            .of(id)
+            .triggers
+            .iter()
+            .filter(|_| self.relation_name(id).is_some())
+            .for_each(|it| edges.of_trigger(id, it));
         self.functions.get(&id).into_iter().for_each(|it| edges.of_function(it));
         self.view_by_id(id).into_iter().for_each(|it| edges.of_view(it));
         self.sequences.get(&id).into_iter().for_each(|it| edges.of_sequence(it));
@@ -362,6 +385,7 @@ impl Catalog {
                 format!("constraint {} on {}", names::last(name), whole())
             }
             Node::Index(_, name) => format!("index {}", visible_name(self, name)),
+            Node::Trigger(_, name) => format!("trigger {name} on {}", whole()),
             Node::Policy(_, name) => format!("policy {name} on {}", whole()),
         }
     }

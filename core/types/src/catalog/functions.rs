@@ -1,4 +1,4 @@
-//! Functions that users define in SQL.
+//! Functions that users define.
 
 use super::Catalog;
 use crate::SqlType;
@@ -27,6 +27,24 @@ pub struct Function {
     pub volatility: Volatility,
     /// NULL if an argument is.
     pub strict: bool,
+    pub language: Language,
+    /// The settings that it runs under, other than `search_path`: names and values.
+    pub settings: Vec<(String, String)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Language {
+    Sql,
+    Plpgsql,
+}
+
+impl Language {
+    pub fn name(self) -> &'static str {
+        match self {
+            Language::Sql => "sql",
+            Language::Plpgsql => "plpgsql",
+        }
+    }
 }
 
 /// A parameter of a function.
@@ -90,10 +108,11 @@ pub enum Pseudo {
     AnyMultirange,
     AnyCompatibleRange,
     AnyCompatibleMultirange,
+    Trigger,
 }
 
 /// All of them with their names; the places are their numbers in stored bytes.
-pub const PSEUDO_TYPES: [(Pseudo, &str); 13] = [
+pub const PSEUDO_TYPES: [(Pseudo, &str); 14] = [
     (Pseudo::AnyElement, "anyelement"),
     (Pseudo::AnyArray, "anyarray"),
     (Pseudo::AnyNonArray, "anynonarray"),
@@ -107,12 +126,13 @@ pub const PSEUDO_TYPES: [(Pseudo, &str); 13] = [
     (Pseudo::AnyMultirange, "anymultirange"),
     (Pseudo::AnyCompatibleRange, "anycompatiblerange"),
     (Pseudo::AnyCompatibleMultirange, "anycompatiblemultirange"),
+    (Pseudo::Trigger, "trigger"),
 ];
 
 impl Pseudo {
     /// Whether the arguments of a call say which type it is.
     pub fn is_polymorphic(self) -> bool {
-        !matches!(self, Pseudo::Record | Pseudo::Void)
+        !matches!(self, Pseudo::Record | Pseudo::Void | Pseudo::Trigger)
     }
 
     /// Whether it stands for an array of the type that the others of its family stand for.
@@ -155,6 +175,44 @@ impl ValueType {
 }
 
 impl Function {
+    /// A volatile function that is not in the catalog.
+    pub fn anonymous(
+        name: &str,
+        args: &[SqlType],
+        result: ValueType,
+        language: Language,
+        body: &str,
+    ) -> Function {
+        let parameter = |ty: &SqlType| FunctionParameter {
+            name: None,
+            mode: ParameterMode::In,
+            ty: ValueType::Plain(*ty),
+            default: None,
+        };
+        Function {
+            id: 0,
+            name: name.to_owned(),
+            parameters: args.iter().map(parameter).collect(),
+            result,
+            is_set: false,
+            body: super::Definition::text(body),
+            is_standard: false,
+            is_procedure: false,
+            volatility: Volatility::Volatile,
+            strict: false,
+            language,
+            settings: Vec::new(),
+        }
+    }
+
+    pub fn returns_void(&self) -> bool {
+        self.result == ValueType::Pseudo(Pseudo::Void)
+    }
+
+    pub fn returns_trigger(&self) -> bool {
+        self.result == ValueType::Pseudo(Pseudo::Trigger)
+    }
+
     /// The parameters that a call gives values for.
     pub fn inputs(&self) -> Vec<&FunctionParameter> {
         self.parameters.iter().filter(|it| it.mode.is_input()).collect()

@@ -259,6 +259,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
     fn fail(&mut self, error: &Error) -> Result<()> {
         self.session.mailbox().end().map_or(Ok(()), Err)?;
         self.session.fail_transaction();
+        self.send_notices();
         self.channel.output.report(Severity::Error, error);
         self.phase = Phase::Skipping;
         Ok(())
@@ -313,6 +314,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
     }
 
     async fn report_settings(&mut self) {
+        // Deferred triggers run when an implicit block commits.
+        self.send_notices();
         if self.reported.as_ref().is_some_and(|known| Arc::ptr_eq(known, &self.settings)) {
             return;
         }

@@ -6,7 +6,7 @@ use super::{Backend, Ends, Host, Step};
 use crate::channel::Transport;
 use crate::frontend::Formats;
 use crate::output::{RowLayout, Severity, Signal};
-use orrery_base::{Error, Result, SqlState, WARNING_PREFIX};
+use orrery_base::Result;
 use orrery_engine::{Answer, Described, DirectOutput, Execution, ForText, Prepared, Request, RowSet, Tag};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
@@ -94,6 +94,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             self.channel.output.command_complete(tag);
             return Ok(None);
         }
+        self.send_notices();
         self.refresh_settings();
         match answer?.into_execution() {
             Execution::Done(tag) => {
@@ -163,26 +164,18 @@ impl<T: Transport, H: Host> Backend<T, H> {
         answer
     }
 
+    /// Sends what routines have raised.
+    pub(super) fn send_notices(&mut self) {
+        for notice in self.session.take_notices() {
+            self.channel.output.report(Severity::Notice(notice.severity), &notice.report);
+        }
+    }
+
     /// Sends a statement's notices, and CommandComplete.
     fn complete(&mut self, prepared: &Prepared, tag: &Tag) {
-        for notice in tag.notice.iter().flat_map(|notices| notices.lines()) {
-            let warning = notice.strip_prefix(WARNING_PREFIX);
-            let (severity, code) = match tag.command {
-                _ if warning.is_some() => (Severity::Warning, SqlState::WARNING),
-                "BEGIN" => (Severity::Warning, SqlState::ACTIVE_SQL_TRANSACTION),
-                "COMMIT" | "ROLLBACK" | "SET" | "SET CONSTRAINTS" => {
-                    (Severity::Warning, SqlState::NO_ACTIVE_SQL_TRANSACTION)
-                }
-                _ => (Severity::Notice, SqlState::SUCCESSFUL_COMPLETION),
-            };
-            let least = match self.settings.show("client_min_messages").as_deref() {
-                Ok("error") => Severity::Error,
-                Ok("warning") => Severity::Warning,
-                _ => Severity::Notice,
-            };
-            if severity >= least {
-                self.channel.output.report(severity, &Error::new(code, warning.unwrap_or(notice)));
-            }
+        self.send_notices();
+        for notice in tag.notices().filter(|it| self.settings.sends(it.severity)) {
+            self.channel.output.report(Severity::Notice(notice.severity), &notice.report);
         }
         match tag.command {
             // The engine has one kind of change for tables and materialized views.

@@ -1,7 +1,6 @@
 //! A session's settings. [`Settings`] holds the values, and [`table`] has one row per setting, from which
 //! SET, RESET, SHOW, ALTER SYSTEM and `pg_settings` work.
 
-pub(crate) mod pending;
 pub(crate) mod setting;
 pub(crate) mod table;
 #[cfg(test)]
@@ -21,6 +20,7 @@ use orrery_sql::bind::BindSettings;
 use orrery_types::catalog::SearchPath;
 use orrery_types::encodings::Charset;
 use orrery_types::names::is_alphanumeric;
+use orrery_types::notice::Severity;
 use orrery_types::text::FormatSettings;
 use setting::{Assignment, Setting, Value};
 use std::collections::BTreeMap;
@@ -135,6 +135,18 @@ impl Default for Settings {
 }
 
 impl Settings {
+    /// Whether `client_min_messages` lets a notice through.
+    pub fn sends(&self, severity: Severity) -> bool {
+        severity
+            >= match self.show("client_min_messages").unwrap_or_default().as_str() {
+                "error" => Severity::Info,
+                "warning" => Severity::Warning,
+                "log" => Severity::Log,
+                level if level.starts_with("debug") => Severity::Debug,
+                _ => Severity::Notice,
+            }
+    }
+
     /// Runs SET; `None` means DEFAULT. Errors: 42704 for an unknown name, 22023 for an invalid value, 55P02
     /// for a setting that a session cannot change.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<()> {

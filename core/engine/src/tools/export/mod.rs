@@ -93,6 +93,7 @@ async fn script(session: &SessionHandle, cx: &Cx) -> Result<SchemaScript> {
     script.out.after.extend(alterations);
     script.remaining_objects();
     script.out.after.extend(broken);
+    script.out.after.extend(routines::trigger_statements(&catalog));
     script.out.after.extend(comments::statements(&catalog));
     script.positions(&positions);
     script.out.after.extend(access::statements(&catalog));

@@ -12,7 +12,7 @@ pub(super) fn prerequisites(catalog: &Catalog) -> BTreeMap<u32, BTreeSet<u32>> {
     for dependency in catalog.dependencies() {
         let (id, on) = (dependency.dependent.object(), dependency.on.object());
         let is_separate = match dependency.dependent {
-            Node::ForeignKey(..) | Node::Policy(..) => true,
+            Node::ForeignKey(..) | Node::Policy(..) | Node::Trigger(..) => true,
             Node::Object(_) => dependency.is_automatic && !is_identity(catalog, id),
             _ => false,
         };

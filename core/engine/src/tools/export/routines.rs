@@ -68,3 +68,39 @@ fn type_statement(catalog: &Catalog, ty: &UserType) -> Option<String> {
         }
     })
 }
+
+/// They come after the rows, which must not fire them.
+pub(super) fn trigger_statements(catalog: &Catalog) -> Vec<String> {
+    let (mut all, relation) = (Vec::new(), |id| {
+        catalog
+            .relation_name(id)
+            .filter(|it| !orrery_types::catalog::is_temporary(it))
+            .map(|it| path(catalog, it))
+    });
+    for (id, trigger) in catalog.triggers() {
+        let Some(on) = relation(id) else { continue };
+        all.push(orrery_sql::system::triggers::trigger_definition(catalog, id, trigger, Style::Script));
+        let own = (trigger.firing != orrery_types::catalog::triggers::Firing::Origin)
+            .then_some((id, trigger.firing));
+        all.extend(
+            own.iter()
+                .chain(&trigger.partition_firings)
+                .filter(|(id, _)| catalog.triggers_of(*id).iter().any(|it| it.trigger.id == trigger.id))
+                .filter_map(|(id, firing)| {
+                    Some(format!(
+                        "ALTER TABLE {} {} TRIGGER {}",
+                        relation(*id)?,
+                        firing.clause(),
+                        name(&trigger.name)
+                    ))
+                }),
+        );
+        all.extend(
+            trigger
+                .comment
+                .iter()
+                .map(|it| format!("COMMENT ON TRIGGER {} ON {on} IS {}", name(&trigger.name), literal(it))),
+        );
+    }
+    all
+}

@@ -74,7 +74,7 @@ impl Compiler<'_> {
             Expr::IsNull(input) if !matches!(**input, Expr::Param { ty: SqlType::Unknown, .. }) => {
                 Node::IsNull(self.boxed(input, row)?)
             }
-            Expr::IsNull(_) => return None,
+            Expr::Callee(_) | Expr::IsNull(_) => return None,
             Expr::Coalesce { args, .. } => Node::Coalesce(self.all_as(args, ty, row)?),
             Expr::Case { branches, otherwise, .. } => {
                 let branches = branches

@@ -45,6 +45,7 @@ pub(super) fn statement(statement: &Statement, choice: ExecutorChoice) -> Option
     let checks_estimates = choice == ExecutorChoice::Auto && !is_point;
     if choice == ExecutorChoice::Batch
         || statement.members().is_some()
+        || statement.relations().is_some_and(|it| !it.triggers.is_empty())
         || checks_estimates && plan.root.cost_estimate > COST_MAX
     {
         return None;
@@ -69,7 +70,7 @@ pub(super) fn statement(statement: &Statement, choice: ExecutorChoice) -> Option
         Statement::Merge(_) | Statement::With(_) => None,
     }?;
     let (rows, fields) = match statement.returning() {
-        // The batch executor refuses this, and success must not depend on the number of rows.
+        // A fallback would repeat the effect.
         Some(returning) if returning.exprs.iter().any(|it| it.any(&mut |it| it.has_effect())) => return None,
         Some(returning) => (compiler.project(rows, &returning.exprs)?, Some(&returning.fields[..])),
         None => (rows, (!is_write).then_some(&plan.root.fields[..])),

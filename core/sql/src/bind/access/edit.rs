@@ -27,6 +27,8 @@ pub(crate) struct Edit<'c> {
     pub(crate) takes_id: bool,
     /// The objects that DROP OWNED drops.
     pub(crate) dropped: Vec<u32>,
+    /// The relations whose triggers change.
+    pub(crate) redefined: Vec<u32>,
     /// The role of ALTER ROLE … MERGE.
     pub(crate) merged: Option<RoleId>,
     pub(super) notices: Vec<String>,
@@ -51,7 +53,13 @@ impl DdlBinder<'_, '_> {
             outcome => outcome?,
         }
         edit.warn_of_local_roles(statement);
-        let tables = edit.dropped.iter().filter_map(|id| self.catalog.table_by_id(*id)).cloned().collect();
+        let tables = edit
+            .dropped
+            .iter()
+            .chain(&edit.redefined)
+            .filter_map(|id| self.catalog.table_by_id(*id))
+            .cloned()
+            .collect();
         Ok(Ddl::Access { statement: statement.clone(), tables, notices: edit.notices })
     }
 }
@@ -71,6 +79,7 @@ impl<'c> Edit<'c> {
             access: catalog.access.clone(),
             takes_id: false,
             dropped: Vec::new(),
+            redefined: Vec::new(),
             merged: None,
             notices: Vec::new(),
         }
@@ -100,6 +109,7 @@ impl<'c> Edit<'c> {
             },
             AccessStatement::ReassignOwned(roles, to) => self.reassign_owned(roles, to),
             AccessStatement::DropOwned { roles, cascade: _ } => self.drop_owned(roles),
+            AccessStatement::Trigger { name, table, change } => self.trigger(name, table, change),
             AccessStatement::Policy { name, table, change } => self.policy(name, table, change),
             AccessStatement::Unsupported(what) => Err(Error::unsupported(what)),
         }

@@ -13,6 +13,7 @@ mod roles;
 mod row_security;
 mod statements;
 mod time_travel;
+mod triggers;
 mod types;
 
 pub(crate) use edit::Edit;

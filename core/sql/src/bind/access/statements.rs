@@ -89,8 +89,7 @@ impl Authorizer<'_> {
             Control::Declare(_)
             | Control::Prepare { .. }
             | Control::Execute { .. }
-            | Control::Explain { .. }
-            | Control::Run(_) => Ok(()),
+            | Control::Explain { .. } => Ok(()),
             // The session's own affairs.
             Control::Begin(_)
             | Control::Commit { .. }

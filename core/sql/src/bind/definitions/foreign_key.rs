@@ -184,6 +184,10 @@ impl DdlBinder<'_, '_> {
             let own = name.own().text;
             let tables = self.tables_with_constraint(name, &own);
             let (before, mut exists) = (found.len(), false);
+            for (table, trigger) in self.catalog.triggers().filter(|it| it.1.name == own) {
+                exists |= trigger.kind.constraint.is_some();
+                found.extend(trigger.kind.constraint.filter(|it| it.0).map(|_| (table, own.clone())));
+            }
             for table in tables {
                 exists = true;
                 let is_key = |key: &&ForeignKey| names::last(&key.name) == own && key.deferrable;

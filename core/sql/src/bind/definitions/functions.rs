@@ -5,6 +5,7 @@ use crate::bind::stored::Place;
 use crate::ddl::{Ddl, FunctionChange};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{self, Name};
+use orrery_types::catalog::Language;
 use orrery_types::catalog::{
     Catalog, Column, Definition, Function, FunctionParameter, ParameterMode, Pseudo, ValueType, Volatility,
 };
@@ -77,25 +78,16 @@ impl DdlBinder<'_, '_> {
             options,
             body,
         } = create;
-        match language.as_ref().map(|it| it.text.as_str()) {
-            Some("sql") => {}
-            Some(other) => {
-                let language = language.as_ref().map_or(0, |it| it.at);
-                if matches!(other, "c" | "internal" | "plpgsql" | "plperl" | "plpython3u" | "pltcl") {
-                    return Err(Error::unsupported(format!("functions in language {other}")).at(language));
-                }
-                let message = format!("language \"{other}\" does not exist");
-                return Err(Error::new(SqlState::UNDEFINED_OBJECT, message));
-            }
-            None if body.as_ref().is_some_and(|it| it.is_standard) => {}
+        let language = match language {
+            Some(name) => crate::bind::routines::language(name)?,
+            None if body.as_ref().is_some_and(|it| it.is_standard) => Language::Sql,
             None => return Err(invalid("no language specified")),
-        }
+        };
         let Some(body) = body else { return Err(invalid("no function body specified")) };
         let parameters = self.function_parameters(parameters)?;
-        let stored = self.names.new_name(name)?;
-        if *is_procedure && parameters.iter().any(|it| it.mode == ParameterMode::Out) {
-            return Err(Error::unsupported("an OUT parameter of a procedure").at(name.at));
-        }
+        let stored = self
+            .names
+            .temporary_name_if(matches!(names::split_written(&name.text), Some(("pg_temp", _))), name)?;
         let outputs = parameters.iter().filter(|it| it.mode.is_output()).count();
         let result = match returns {
             Some(ty) => {
@@ -136,15 +128,48 @@ impl DdlBinder<'_, '_> {
             is_procedure: *is_procedure,
             volatility: options.volatility.unwrap_or(Volatility::Volatile),
             strict: options.strict == Some(true),
+            language,
+            settings: Vec::new(),
         };
+        let security = self.apply_settings(&mut function, options)?;
+        check_language(&function)?;
         if body.is_standard || !self.binder.reading.trusts_bodies {
             function.body = self.checked_body(&function, body, options)?;
         }
-        Ok(Ddl::Function(FunctionChange::Create {
-            function,
-            replace: *or_replace,
-            security: options.security.clone(),
-        }))
+        Ok(Ddl::Function(FunctionChange::Create { function, replace: *or_replace, security }))
+    }
+
+    /// Applies SET and RESET. Returns what the catalog keeps beside the function. Errors: 42501, 55000.
+    fn apply_settings(
+        &self,
+        function: &mut Function,
+        options: &ast::FunctionOptions,
+    ) -> Result<ast::FunctionSecurity> {
+        let mut security = options.security.clone();
+        for setting in &options.settings {
+            match setting {
+                ast::FunctionSetting::Set(name, value) => {
+                    self.catalog.require_setting(name)?;
+                    function.settings.retain(|it| it.0 != *name);
+                    function.settings.push((name.clone(), value.clone()));
+                }
+                ast::FunctionSetting::Reset(name) => {
+                    function.settings.retain(|it| name.as_ref().is_some_and(|name| it.0 != *name))
+                }
+                ast::FunctionSetting::FromCurrent(name) if name.text == "search_path" => {
+                    security.path = Some(
+                        self.catalog
+                            .path
+                            .clone()
+                            .or_else(|| Some(["$user", "public"].map(str::to_owned).into())),
+                    )
+                }
+                ast::FunctionSetting::FromCurrent(name) => {
+                    return Err(Error::unsupported(format!("SET {} FROM CURRENT", name.text)).at(name.at));
+                }
+            }
+        }
+        Ok(security)
     }
 
     /// The body as it is stored. Errors: those of binding it, with their places in it.
@@ -157,15 +182,17 @@ impl DdlBinder<'_, '_> {
         let mut actor = self.names.access.onlooker();
         actor.path = options.security.path.clone().flatten().or(actor.path);
         let binder = &mut self.binder.acting_as(&actor);
-        binder.validate_body(function, body).map_err(|error| refuse_recursion(function, error))?;
+        binder
+            .validate_body(function, body)
+            .or_else(|error| if is_recursion(function, &error) { Ok(()) } else { Err(error) })?;
         match body.is_standard {
             // What calls a function that is run is bound only in part, and so cannot be resolved.
-            true => binder.resolve_body(function).or_else(|error| {
-                match crate::bind::procedures::is_run(function) {
+            true => {
+                binder.resolve_body(function).or_else(|error| match crate::bind::routines::is_run(function) {
                     true => Ok(function.body.clone()),
                     false => Err(error),
-                }
-            }),
+                })
+            }
             false => Ok(function.body.clone()),
         }
     }
@@ -188,8 +215,8 @@ impl DdlBinder<'_, '_> {
                 let written = Name { text: names::written(&schema.text, &own), at: schema.at };
                 function.name = self.names.new_name(&written)?.text;
             }
-            ast::FunctionChange::Options(ast::FunctionOptions { volatility, strict, security: said }) => {
-                security = said.clone();
+            ast::FunctionChange::Options(options @ ast::FunctionOptions { volatility, strict, .. }) => {
+                security = self.apply_settings(&mut function, options)?;
                 function.volatility = volatility.unwrap_or(function.volatility);
                 function.strict = strict.unwrap_or(function.strict);
             }
@@ -238,16 +265,25 @@ pub(crate) fn check_function_schema(catalog: &Catalog, name: &Name) -> Result<()
     }
 }
 
-/// A new function is not in the catalog while its body is validated, so a call of itself fails as an unknown function. That is 0A000
-/// here. PostgreSQL also reports 42883 for a `RETURN` or `BEGIN ATOMIC` body.
-fn refuse_recursion(function: &Function, error: Error) -> Error {
-    let name = names::last(&function.name);
-    let arguments =
-        error.message().strip_prefix(&format!("function {name}(")).and_then(|it| it.split(')').next());
-    let calls_itself =
-        arguments.is_some_and(|it| it.split_terminator(',').count() == function.inputs().len());
-    if error.code() == SqlState::UNDEFINED_FUNCTION && calls_itself && !function.is_standard {
-        return Error::unsupported(format!("recursive function {name}")).moved_to(error.position());
-    }
-    error
+/// Whether the body fails only because the function, or the temporary schema that comes with it, does not exist yet.
+fn is_recursion(function: &Function, error: &Error) -> bool {
+    let called = error.message().split('(').next().and_then(|it| it.rsplit([' ', '.']).next());
+    !function.is_standard
+        && match error.code() {
+            SqlState::UNDEFINED_FUNCTION => called == Some(names::last(&function.name)),
+            SqlState::INVALID_SCHEMA_NAME => error.message().contains("\"pg_temp\""),
+            _ => false,
+        }
+}
+
+/// Errors: 42P13 for what the function's language cannot have.
+fn check_language(function: &Function) -> Result<()> {
+    Err(invalid(match function.language {
+        Language::Sql if function.returns_trigger() => "SQL functions cannot return type trigger",
+        Language::Plpgsql if function.is_standard => "inline SQL function body only valid for language SQL",
+        Language::Plpgsql if function.returns_trigger() && !function.parameters.is_empty() => {
+            "trigger functions cannot have declared arguments"
+        }
+        _ => return Ok(()),
+    }))
 }

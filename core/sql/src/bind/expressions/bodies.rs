@@ -3,7 +3,7 @@
 //! in FROM; any other body is a correlated subquery.
 //!
 //! 1. A body sees nothing of the statement around the call: neither its names nor its WITH.
-//! 2. An argument that is volatile is evaluated once, as PostgreSQL does it, or the call is refused.
+//! 2. An argument that is volatile is evaluated once, as PostgreSQL does it, or the call is run instead.
 
 use crate::bind::binder::Binder;
 use crate::bind::expressions::composite::shape_by_id;
@@ -27,7 +27,7 @@ use std::sync::Arc;
 /// A function whose body is being bound.
 #[derive(Clone)]
 pub(crate) struct Frame {
-    function: u32,
+    pub(crate) function: u32,
     parameters: Vec<(ColumnId, SqlType)>,
 }
 
@@ -69,19 +69,7 @@ impl Binder<'_> {
     /// The query of a function's body in which `args` stand for the parameters.
     pub(crate) fn body(&mut self, call: &Call) -> Result<Body> {
         let function = &call.function;
-        if self.calls.iter().any(|frame| frame.function == function.id) {
-            let what = format!("recursive function {}", orrery_types::names::last(&function.name));
-            return Err(Error::unsupported(what).at(call.at));
-        }
-        if crate::bind::procedures::is_run(function) {
-            let what =
-                format!("{} in an expression or beside others", orrery_types::names::last(&function.name));
-            return Err(Error::unsupported(what).at(call.at).with_hint(
-                "A function that changes something, gives nothing or has several statements is called by itself: \
-                 SELECT f(…), SELECT … FROM f(…).",
-            ));
-        }
-        let parsed = crate::bind::procedures::parsed_body(function);
+        let parsed = crate::bind::routines::parsed_body(function);
         // Positions inside the body are not the statement's.
         let moved = |error: Error| match error.detail() {
             Some(detail) => Error::new(error.code(), error.message()).with_detail(detail.to_owned()),
@@ -258,6 +246,9 @@ impl Binder<'_> {
 
     /// A call that gives one value, that of the first row.
     pub(crate) fn scalar_body(&mut self, call: &Call) -> Result<Expr> {
+        if self.must_run(call) {
+            return self.routine_call(call, call.args.clone());
+        }
         let Body { root, columns, slots } = self.body(call)?;
         let value = self.value_of(call, &columns)?;
         let ty = value.ty();
@@ -297,13 +288,20 @@ impl Binder<'_> {
 
     /// The rows of a call whose arguments have no columns in them, or are replaced by `given`.
     pub(crate) fn set_body(&mut self, call: &Call, given: Option<&[Expr]>) -> Result<Body> {
-        let Body { mut root, columns, slots } = self.body(call)?;
         let args = given.unwrap_or(&call.args);
-        let is_asked_again = args.iter().any(|arg| arg.any(&mut |it| matches!(it, Expr::Param { .. })));
-        if args.iter().any(Expr::is_volatile) || is_asked_again && is_volatile(&root) {
-            let what = "a set-returning function that is volatile, or of a volatile value, in this place";
-            return Err(Error::unsupported(what).at(call.at));
-        }
+        let is_asked_again = args.iter().any(|arg| self.shared.parameters.sees_outside(arg));
+        let subquery_count = self.shared.statement.subqueries.len();
+        let inlined = if self.must_run(call) { None } else { Some(self.body(call)?) };
+        let Some(Body { mut root, columns, slots }) =
+            inlined.filter(|it| !(is_asked_again && call.function.is_set && is_volatile(&it.root)))
+        else {
+            self.shared.statement.subqueries.truncate(subquery_count);
+            return self.routine_rows(call, args.to_vec()).map(|(root, columns)| Body {
+                root,
+                columns,
+                slots: Vec::new(),
+            });
+        };
         if call.function.strict {
             let not_null = |arg: &Expr| Expr::Not(Box::new(Expr::IsNull(Box::new(arg.clone()))));
             let predicates: Vec<Expr> = args.iter().map(not_null).collect();
@@ -328,7 +326,10 @@ impl Binder<'_> {
             (Some(_), Some(offset)) => orrery_parse::shift(error, offset),
             _ => error,
         };
-        if crate::bind::procedures::is_run(function) {
+        if function.language == orrery_types::catalog::Language::Plpgsql {
+            return self.validate_plpgsql(function).map_err(moved);
+        }
+        if crate::bind::routines::is_run(function) {
             return self.validate_run(function, &body.text, &moved);
         }
         let parsed = orrery_parse::statements(&body.text).map_err(moved)?;
@@ -347,7 +348,7 @@ impl Binder<'_> {
     ) -> Result<()> {
         self.shared.keys.are_wanted = crate::bind::system_columns::may_ask_for_keys(&parsed.text);
         match &*parsed.statement {
-            ast::Statement::Query(query) if !crate::bind::procedures::is_run(function) => {
+            ast::Statement::Query(query) if !crate::bind::routines::is_run(function) => {
                 self.validate_query(function, query, &|error| error)
             }
             _ => self.bind_run_statement(function, parsed),

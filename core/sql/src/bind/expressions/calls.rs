@@ -83,7 +83,7 @@ impl ExprBinder<'_, '_> {
         let Some(call) = self.binder.chosen(call, &all, bound, at)? else {
             return Ok(None);
         };
-        crate::bind::procedures::check_kind(self.binder.catalog, &call.function, false, at)?;
+        crate::bind::routines::check_kind(self.binder.catalog, &call.function, false, at)?;
         if call.function.is_set {
             return self.binder.users_series(call).map(Some);
         }
@@ -212,11 +212,20 @@ impl Binder<'_> {
             return Ok(None);
         }
         let bound = self.located_arguments(args)?;
-        let Some(call) = self.chosen(call, &all, bound, name.at)? else {
+        let Some(mut call) = self.chosen(call, &all, bound, name.at)? else {
             return Ok(None);
         };
-        let (mut root, mut columns) = self.rows_of(&call)?;
+        crate::bind::routines::check_kind(self.catalog, &call.function, false, name.at)?;
         let is_open = matches!(call.result, SqlType::Record(_)) && call.fields.is_none();
+        if is_open && self.must_run(&call) {
+            call.fields = Some(
+                definitions
+                    .iter()
+                    .map(|(name, ty)| Ok((name.text.clone(), self.names().meant(ty)?.ty)))
+                    .collect::<Result<_>>()?,
+            );
+        }
+        let (mut root, mut columns) = self.rows_of(&call)?;
         if is_open {
             (root, columns) = self.defined_columns(root, columns, definitions, name.at)?;
         } else if let Some((first, _)) = definitions.first() {

@@ -11,6 +11,7 @@ use crate::bind::stored::record::{ColumnUse, Expansion, FieldUse, Meaning};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext, records};
+use orrery_expr::shared_value::SharedValue;
 use orrery_parse::ast::{self, ExprKind, Name};
 use orrery_plan::logical::{ColumnId, Logical};
 use orrery_types::array::ArrayValue;
@@ -174,9 +175,7 @@ impl ExprBinder<'_, '_> {
             let message = "record type has not been registered";
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
         };
-        if row.is_volatile() {
-            return Err(Error::unsupported("fields of a volatile row").at(at));
-        }
+        // As in PostgreSQL, the row is computed once for each field.
         let all = || shape.iter().map(|it| field_use(self.binder.catalog, row.ty(), &it.0)).collect();
         self.binder.record_star(input.at, || Expansion::Fields(all()));
         let mut fields = Vec::with_capacity(shape.len());
@@ -330,6 +329,10 @@ impl Binder<'_> {
                     return Some(known.1.clone());
                 }
             }
+            _ if let Some((callee, _)) = expr.as_routine_call() => return callee.routine.fields.clone(),
+            Expr::Param { index, .. } if let Some(fields) = self.variable_fields(*index) => {
+                return Some(fields);
+            }
             Expr::Param { index, .. } => {
                 let mut captures = self.outer.iter().flat_map(|it| &it.captures);
                 if let Some((_, value @ Expr::Column { .. }, _)) = captures.find(|it| it.0 == *index) {
@@ -358,10 +361,17 @@ impl Binder<'_> {
     }
 
     /// A value as a row of the type `id`: field by field. Errors: 42846, 22P02.
-    pub(crate) fn coerce_row(&mut self, expr: Expr, id: u32, context: CastContext, at: u32) -> Result<Expr> {
-        let target = SqlType::Record(id);
+    pub(crate) fn coerce_row(
+        &mut self,
+        mut expr: Expr,
+        id: u32,
+        context: CastContext,
+        at: u32,
+    ) -> Result<Expr> {
+        let (from, target, mut shared) = (expr.ty(), SqlType::Record(id), SharedValue::default());
+        let is_made = matches!(&expr, Expr::Call { function, .. } if std::ptr::eq(*function, &records::ROW));
         let cannot = |detail: &str| {
-            let message = format!("cannot cast type {} to a composite type", expr.ty().base_name());
+            let message = format!("cannot cast type {} to a composite type", from.base_name());
             Error::new(SqlState::CANNOT_COERCE, message).with_detail(detail.to_owned()).at(at)
         };
         let Some(shape) = shape_by_id(self.catalog, id) else {
@@ -385,8 +395,8 @@ impl Binder<'_> {
                 };
                 fields.into_iter().map(literal).collect()
             }
-            row if matches!(row.ty(), SqlType::Record(_)) => {
-                let Some(own) = self.shape_of(row) else {
+            _ if matches!(from, SqlType::Record(_)) => {
+                let Some(own) = self.shape_of(&expr) else {
                     return Err(Error::unsupported("cast of a row of unknown fields").at(at));
                 };
                 if own.len() != shape.len() {
@@ -397,12 +407,15 @@ impl Binder<'_> {
                         "Input has too many columns."
                     }));
                 }
-                if row.is_volatile() {
-                    return Err(Error::unsupported("cast of a volatile row").at(at));
+                if !is_made {
+                    shared = self.share(&mut expr);
                 }
                 let mut fields = Vec::with_capacity(own.len());
                 for place in 0..own.len() {
-                    fields.push(self.field_at(row.clone(), &own, place, at)?);
+                    fields.push(match &expr {
+                        Expr::Call { args, .. } if is_made => args[place + 1].clone(),
+                        row => self.field_at(row.clone(), &own, place, at)?,
+                    });
                 }
                 fields
             }
@@ -416,7 +429,7 @@ impl Binder<'_> {
             }
             _ => return Err(cannot("")),
         };
-        let is_made = matches!(&expr, Expr::Call { function, .. } if std::ptr::eq(*function, &records::ROW));
+
         let is_literal = matches!(&expr, Expr::Literal { .. });
         let (mut names, mut values) = (Vec::new(), Vec::new());
         let domains = field_domains(self.catalog, id);
@@ -435,7 +448,7 @@ impl Binder<'_> {
         // A row that is NULL stays so.
         let null = Expr::Literal { value: Datum::Null, ty: target };
         let branches = vec![(Expr::IsNull(Box::new(expr)), null)];
-        Ok(Expr::Case { branches, otherwise: Box::new(row), ty: target })
+        Ok(shared.within(Expr::Case { branches, otherwise: Box::new(row), ty: target }))
     }
 
     /// A text that is known when the statement runs as a row of the type `id`, its fields checked against their domains.
@@ -513,6 +526,10 @@ impl Binder<'_> {
 
     /// As what users get values of types that only the binder knows.
     fn shown_as(&self, ty: SqlType) -> Option<SqlType> {
+        // A routine takes values as they are.
+        if self.shared.called.is_some() {
+            return None;
+        }
         let keeps_types = self.reading.keeps_types;
         match ty.element().unwrap_or(ty) {
             // The row of a table or a view goes as its text.

@@ -39,14 +39,12 @@ impl ExprBinder<'_, '_> {
 
 impl Binder<'_> {
     /// A value with a domain's constraints looked at. Errors: 0A000 for volatile values.
-    pub(crate) fn checked(&mut self, value: Expr, ty: &UserType, at: u32) -> Result<Expr> {
+    pub(crate) fn checked(&mut self, mut value: Expr, ty: &UserType, at: u32) -> Result<Expr> {
         let domains = self.catalog.domains(ty.id);
         if domains.iter().all(|domain| domain.checks.is_empty() && !domain.not_null) {
             return Ok(value);
         }
-        if value.is_volatile() {
-            return Err(Error::unsupported("cast of a volatile expression to a domain").at(at));
-        }
+        let shared = self.share(&mut value);
         let text = |text: &str| Expr::Literal { value: Datum::Text(text.into()), ty: SqlType::Text };
         let mut result = value.clone();
         let mut tests = Vec::new();
@@ -69,7 +67,7 @@ impl Binder<'_> {
             let args = vec![result, test, text(names::last(&ty.name)), name];
             result = Expr::Call { function: &enums::CHECKED, args, ty: out, position: at };
         }
-        Ok(result)
+        Ok(shared.within(result))
     }
 
     /// A domain's CHECK over a value.

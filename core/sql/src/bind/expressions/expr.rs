@@ -13,6 +13,7 @@ use crate::bind::stored::record::FIRST_NODE;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext, extremes};
+use orrery_expr::shared_value::SharedValue;
 use orrery_parse::ast::{self, ExprKind, FunctionCall, Name};
 use orrery_types::datum::Datum;
 use orrery_types::{Element, Reg, SqlType};
@@ -107,7 +108,7 @@ impl ExprBinder<'_, '_> {
             ExprKind::Default => {
                 Err(Error::new(SqlState::SYNTAX_ERROR, "DEFAULT is not allowed in this context").at(at))
             }
-            ExprKind::Column { table, name } => self.column_ref(table.as_ref(), name),
+            ExprKind::Column { table, name } => self.name_ref(table.as_ref(), name),
             ExprKind::Unary { op, input } => {
                 let arg = (self.expr(input)?, location(input));
                 self.binder.operator(op, vec![arg], at)
@@ -255,7 +256,7 @@ impl ExprBinder<'_, '_> {
             inner => self.binder.known(inner, location(input))?,
         };
         Ok(match inner {
-            Expr::Literal { value, .. } => Expr::bool(value.is_null()),
+            Expr::Literal { value, .. } if !matches!(value, Datum::Record(_)) => Expr::bool(value.is_null()),
             inner if matches!(inner.ty(), SqlType::Record(_)) => all_null(inner, true)?,
             inner => Expr::IsNull(Box::new(inner)),
         })
@@ -314,8 +315,23 @@ impl ExprBinder<'_, '_> {
 
     /// A condition of a clause.
     pub(crate) fn condition(&mut self, expr: &ast::Expr, clause: &str) -> Result<Expr> {
-        let bound = self.expr(expr)?;
+        let mut bound = self.expr(expr)?;
+        let filters_rows = clause == "POLICY"
+            || matches!(clause, "WHERE" | "JOIN/ON")
+                && (!self.binder.reading.is_stored || !self.binder.views.is_empty());
+        if filters_rows && !self.binder.reading.defines && self.binder.shared.with.uses.calls_routine.get() {
+            self.binder.hoist_stable_calls(&mut bound);
+        }
         self.binder.coerce_bool(bound, clause, location(expr))
+    }
+
+    fn name_ref(&mut self, table: Option<&Name>, name: &Name) -> Result<Expr> {
+        match self.binder.variable(table, &name.text) {
+            Some(variable) => self.binder.variable_or_column(variable, name, |binder| {
+                binder.in_scope(self.scope).column_ref(table, name)
+            }),
+            None => self.column_ref(table, name),
+        }
     }
 
     fn column_ref(&mut self, table: Option<&Name>, name: &Name) -> Result<Expr> {
@@ -484,12 +500,11 @@ impl ExprBinder<'_, '_> {
         branches: &[(ast::Expr, ast::Expr)],
         otherwise: Option<&ast::Expr>,
     ) -> Result<Expr> {
+        let mut shared = SharedValue::default();
         let operand = match operand {
             Some(operand) => {
-                let bound = self.expr(operand)?;
-                if bound.is_volatile() {
-                    return Err(Error::unsupported("CASE of a volatile expression").at(operand.at));
-                }
+                let mut bound = self.expr(operand)?;
+                shared = self.binder.share(&mut bound);
                 self.binder.shared.limits.check_copies(&bound, branches.len(), operand.at)?;
                 Some((self.binder.known(bound, location(operand))?, location(operand)))
             }
@@ -520,7 +535,7 @@ impl ExprBinder<'_, '_> {
             cast.push(self.binder.coerce(value, ty, CastContext::Implicit, at)?);
         }
         let otherwise = Box::new(cast.pop().expect("ELSE was pushed last"));
-        Ok(Expr::Case { branches: conditions.into_iter().zip(cast).collect(), otherwise, ty })
+        Ok(shared.within(Expr::Case { branches: conditions.into_iter().zip(cast).collect(), otherwise, ty }))
     }
 
     /// Expressions as one type.
@@ -550,21 +565,19 @@ impl ExprBinder<'_, '_> {
         let second = self.expr(b)?;
         let shown = self.binder.shared.parameters.untyped(&first);
         // Beside a known type it is taken for the same.
-        let first = match (first.ty(), second.ty().base()) {
+        let mut first = match (first.ty(), second.ty().base()) {
             (SqlType::Unknown, known) if known != SqlType::Unknown => {
                 self.binder.coerce(first, known, CastContext::Implicit, at_a)?
             }
             _ => self.binder.known(first, at_a)?,
         };
-        if first.is_volatile() {
-            return Err(Error::unsupported("NULLIF of a volatile expression").at(at));
-        }
+        let shared = self.binder.share(&mut first);
         let equal = self.binder.operator("=", vec![(first.clone(), at_a), (second.clone(), at_b)], at)?;
         self.binder.shared.parameters.record_shown(shown);
         let first = self.binder.compared_as(first, second.ty(), at_a)?;
         let ty = first.ty();
         let null = Expr::Literal { value: Datum::Null, ty };
-        Ok(Expr::Case { branches: vec![(equal, null)], otherwise: Box::new(first), ty })
+        Ok(shared.within(Expr::Case { branches: vec![(equal, null)], otherwise: Box::new(first), ty }))
     }
 
     /// GREATEST and LEAST ignore NULLs.

@@ -4,7 +4,7 @@ use crate::bind::binder::Binder;
 use crate::bind::expressions::coerce::common_type;
 use crate::bind::expressions::expr::{ExprBinder, Located, location, negate_if};
 use crate::bind::expressions::subquery::compared_type;
-use orrery_base::{Error, Result};
+use orrery_base::Result;
 use orrery_expr::Expr;
 use orrery_parse::ast;
 use orrery_types::datum::Datum;
@@ -21,7 +21,7 @@ impl ExprBinder<'_, '_> {
         at: u32,
     ) -> Result<Expr> {
         let at_input = location(input);
-        let bound = self.expr(input)?;
+        let mut bound = self.expr(input)?;
         let mut items = Vec::with_capacity(list.len());
         for item in list {
             items.push((self.expr(item)?, location(item)));
@@ -30,9 +30,7 @@ impl ExprBinder<'_, '_> {
         if literals && let Some(test) = self.binder.literal_list(&bound, at_input, &items)? {
             return Ok(negate_if(test, negated));
         }
-        if bound.is_volatile() && items.len() > 1 {
-            return Err(Error::unsupported("IN of a volatile expression").at(at));
-        }
+        let shared = self.binder.share(&mut bound);
         self.binder.share_type((bound.ty(), at_input), &mut items)?;
         self.binder.shared.limits.check_copies(&bound, items.len(), at)?;
         let mut tests = Vec::with_capacity(items.len());
@@ -40,7 +38,7 @@ impl ExprBinder<'_, '_> {
             tests.push(self.binder.operator("=", vec![(bound.clone(), at_input), item], at)?);
         }
         let test = if tests.len() == 1 { tests.pop().expect("there is one") } else { Expr::Or(tests) };
-        Ok(negate_if(test, negated))
+        Ok(negate_if(shared.within(test), negated))
     }
 }
 

@@ -114,6 +114,9 @@ impl Binder<'_> {
             let inexact = declared.iter().zip(given).filter(|it| !is_exact(it)).count();
             (declared.iter().any(|it| matches!(it, ValueType::Pseudo(_))), inexact, it.is_variadic())
         });
+        let fixed =
+            Vec::from_iter(candidates.iter().filter(|it| !it.is_variadic()).map(|it| it.types.clone()));
+        candidates.retain(|it| !it.is_variadic() || !fixed.contains(&it.types));
         let name =
             all.first().filter(|_| call.name.text.starts_with('\0')).map_or(&call.name.text, |it| &it.name);
         let shown = names::shown(name);
@@ -253,7 +256,7 @@ fn taken_as(parameter: ValueType, given: SqlType) -> Option<SqlType> {
     match parameter {
         ValueType::Plain(ty) | ValueType::Domain(ty, _) => same_row(ty).then(|| ty.base()),
         ValueType::Pseudo(pseudo) => match (pseudo, given) {
-            (Pseudo::Void, _) => None,
+            (Pseudo::Void | Pseudo::Trigger, _) => None,
             (Pseudo::Record, SqlType::Record(_) | SqlType::Unknown) => Some(SqlType::Record(0)),
             (Pseudo::Record, _) => None,
             (_, SqlType::Unknown) => Some(SqlType::Unknown),

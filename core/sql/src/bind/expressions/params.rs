@@ -230,6 +230,7 @@ impl Binder<'_> {
     pub(crate) fn param(&mut self, number: u32, at: u32) -> Result<Expr> {
         let index = number as usize - 1;
         let found = match self.calls.is_empty() {
+            true if self.variables().is_some() => self.variable(None, &format!("${number}")).transpose()?,
             true => {
                 self.shared.parameters.uses.named(index);
                 self.shared.parameters.types.get(index).map(|ty| Expr::Param { index, ty: *ty })

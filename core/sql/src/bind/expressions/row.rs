@@ -35,7 +35,7 @@ impl ExprBinder<'_, '_> {
         for (a, b) in left.iter().zip(right) {
             let (at_a, at_b) = (location(a), location(b));
             let (a, b) = (self.expr(a)?, self.expr(b)?);
-            if a.is_volatile() || b.is_volatile() {
+            if !matches!(op, "=" | "<>") && (a.is_volatile() || b.is_volatile()) {
                 return Err(Error::unsupported("row comparison of a volatile expression").at(at));
             }
             all.push(self.binder.operator(op, vec![(a, at_a), (b, at_b)], at)?);

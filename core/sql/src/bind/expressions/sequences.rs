@@ -14,6 +14,7 @@ use orrery_plan::logical::{ColumnId, Logical};
 use orrery_plan::virtual_table::VirtualTable;
 use orrery_types::catalog::Ref;
 use orrery_types::catalog::access::{ObjectKind, Privileges};
+use orrery_types::catalog::{Function, Language, ValueType};
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
 
@@ -30,7 +31,10 @@ impl ExprBinder<'_, '_> {
                     _ => Privileges::USAGE | Privileges::SELECT,
                 };
                 match self.sequence_argument(arg, wanted)? {
-                    Some(sequence) => sequence,
+                    Some(id @ Expr::Literal { .. }) => id,
+                    Some(computed) => {
+                        return self.computed_sequence_call(function, computed, &args[1..], at).map(Some);
+                    }
                     None => return Ok(Some(Expr::Literal { value: Datum::Null, ty: SqlType::Int8 })),
                 }
             } else {
@@ -39,6 +43,29 @@ impl ExprBinder<'_, '_> {
             });
         }
         Ok(Some(call(function, bound, at)))
+    }
+
+    /// A sequence whose name is computed gets its lock and its check of privileges from a statement of its own.
+    fn computed_sequence_call(
+        &mut self,
+        function: &orrery_expr::functions::Scalar,
+        mut sequence: Expr,
+        rest: &[ast::Expr],
+        at: u32,
+    ) -> Result<Expr> {
+        if sequence.ty().base().is_numeric() {
+            sequence = self.binder.coerce(sequence, SqlType::Reg(Reg::Class), CastContext::Explicit, at)?;
+        }
+        let mut args = vec![(self.binder.coerce(sequence, SqlType::Text, CastContext::Explicit, at)?, at)];
+        args.extend(self.located(rest)?);
+        let (name, more) = (function.name, ["", ", $2", ", $2, $3"][rest.len()]);
+        let body = format!(
+            "DECLARE v bigint; BEGIN EXECUTE pg_catalog.format('SELECT pg_catalog.{name}(%L{more})', $1) INTO v USING $1{more}; RETURN v; END"
+        );
+        let types = [&[SqlType::Text], &function.args[1..]].concat();
+        let routine =
+            Function::anonymous(name, &types, ValueType::Plain(SqlType::Int8), Language::Plpgsql, &body);
+        self.binder.built_in_routine(Function { strict: true, ..routine }, args, at)
     }
 
     /// The sequence that an argument names: its id. `None`: it is NULL. Errors: 0A000 where that is not known before the statement runs.
@@ -64,7 +91,10 @@ impl ExprBinder<'_, '_> {
                     bound = id.map_or_else(|| number.to_string(), |id| format!("#{id}")).into();
                     &*bound
                 }
-                _ => return Err(Error::unsupported("a sequence that is not named by a literal").at(arg.at)),
+                Expr::Literal { .. } => {
+                    return Err(Error::unsupported("a sequence that is named by a number").at(arg.at));
+                }
+                computed => return Ok(Some(computed)),
             },
         };
         let stored = match Ref::of(text) {

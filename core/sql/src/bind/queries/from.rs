@@ -149,13 +149,15 @@ impl FromBinder<'_, '_> {
         let level = Level::forbidding("FROM clause of their own query level");
         let (_, result) = self.binder.inside(Rc::new(seen), level, bind);
         let ((root, scope), captures) = result?;
-        if !captures.is_empty() && is_volatile(&root) {
-            let at = captures[0].2.at;
-            return Err(Error::unsupported("volatile function in a LATERAL item").at(at));
-        }
+        let anew =
+            (!captures.is_empty() && is_volatile(&root)).then(|| self.binder.each_row_anew()).transpose()?;
         // A column of a query further outside is its parameter here as there.
         let free = captures.into_iter().map(|it| (it.0, it.1));
-        Ok(Item { root, scope, free: free.filter(|it| matches!(it.1, Expr::Column { .. })).collect() })
+        Ok(Item {
+            root,
+            scope,
+            free: free.filter(|it| matches!(it.1, Expr::Column { .. })).chain(anew).collect(),
+        })
     }
 
     fn bind_from_item(&mut self, item: &TableExpr) -> Result<Item> {
@@ -229,6 +231,11 @@ impl FromBinder<'_, '_> {
         self.binder.count_relation(name.at)?;
         let shown = &alias.map_or_else(|| name.own(), |alias| alias.name.clone());
         let renamed: &[Name] = alias.map_or(&[], |alias| &alias.columns);
+        if self.binder.ctes.iter().all(|it| it.definition.name.text != name.text)
+            && let Some(rows) = self.binder.transition_table(name)
+        {
+            return self.binder.derived(rows, shown, renamed).map(Into::into);
+        }
         if let Some(position) = self.binder.ctes.iter().rposition(|cte| cte.definition.name.text == name.text)
         {
             self.binder.record_meaning(name.at, || Meaning::NotInCatalog);

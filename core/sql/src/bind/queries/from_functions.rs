@@ -241,7 +241,7 @@ impl Binder<'_> {
     }
 
     /// In place of a column of row values, their fields.
-    fn fields_as_columns(
+    pub(crate) fn fields_as_columns(
         &mut self,
         root: Logical,
         (label, id, ty): (&str, ColumnId, SqlType),

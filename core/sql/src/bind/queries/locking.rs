@@ -90,10 +90,9 @@ impl Binder<'_> {
         let mut conditions = Vec::new();
         predicate.into_iter().for_each(|it: Expr| it.into_conjuncts(&mut conditions));
         // What asks for an advisory lock whatever the row is, has been asked.
-        conditions.retain(|it| it.sequence_call_count() == 0 || it.has_columns());
-        let is_of_row = |it: &Expr| {
-            it.sequence_call_count() == 0 && !it.any(&mut |it| matches!(it, Expr::Subquery { .. }))
-        };
+        conditions.retain(|it| it.effect_count() == 0 || it.has_columns());
+        let is_of_row =
+            |it: &Expr| it.effect_count() == 0 && !it.any(&mut |it| matches!(it, Expr::Subquery { .. }));
         let can_recheck = conditions.iter().all(is_of_row);
         root = Logical::LockRows {
             input: Box::new(root),

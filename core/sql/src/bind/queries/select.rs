@@ -409,6 +409,14 @@ impl Binder<'_> {
         if let Some(table) = table
             && !scope.has_table(&table.text)
         {
+            if self.scope_with_table(&table.text).is_none()
+                && self.shared.called.is_some()
+                && self.calls.is_empty()
+            {
+                let variable =
+                    ast::Expr { kind: ast::ExprKind::Column { table: None, name: table.clone() }, at };
+                return self.in_scope(&Rc::default()).expand_fields(&variable, outputs);
+            }
             return self.outer_star(table, at, outputs);
         }
         if table.is_none() && scope.tables.is_empty() {

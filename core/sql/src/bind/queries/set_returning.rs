@@ -278,6 +278,9 @@ impl Binder<'_> {
                 None => Logical::Series { function, args: inner, column, position: at },
             });
         }
+        if parts.iter().any(super::from::is_volatile) {
+            params.push(self.each_row_anew()?);
+        }
         if !exprs.is_empty() {
             root = Logical::Extend { input: Box::new(root), exprs };
         }

@@ -12,6 +12,7 @@ use orrery_parse::ast::{
 };
 use orrery_types::catalog::Table;
 use orrery_types::catalog::access::Privileges;
+use orrery_types::catalog::triggers::Operation;
 use orrery_types::datum::Datum;
 use orrery_types::encodings::Charset;
 use orrery_types::{CastContext, SqlType};
@@ -65,7 +66,7 @@ impl DmlBinder<'_, '_> {
             true => Some(self.members(&table, &crate::bind::writes::partitioned::Change::default())?),
             false => None,
         };
-        let relations = self.relations_of_change(&table, members.as_deref(), false)?;
+        let relations = self.relations_of_change(&table, members.as_deref(), &[Operation::Insert])?;
         Ok(CopyFrom {
             table,
             columns: targets,

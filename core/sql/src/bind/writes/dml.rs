@@ -17,6 +17,7 @@ use orrery_parse::ast::{self, ExprKind, InsertSource, Name, SelectItem, SetExpr}
 use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::{Arbiters, ConflictUpdate, Field, PartitionedChange, ROW_KEY, Returning, Rule, Written};
 use orrery_types::catalog::access::Privileges;
+use orrery_types::catalog::triggers::Operation;
 use orrery_types::catalog::{Column, Table};
 use orrery_types::{Reg, SqlType};
 use std::rc::Rc;
@@ -62,7 +63,11 @@ impl DmlBinder<'_, '_> {
         let relations = self.relations_of_change(
             &bound.table,
             bound.members.as_deref(),
-            bound.conflict_update.is_some(),
+            if bound.conflict_update.is_some() {
+                &[Operation::Insert, Operation::Update]
+            } else {
+                &[Operation::Insert]
+            },
         )?;
         LogicalPlan::new(self.binder, Action::Insert(bound), relations)
     }
@@ -307,7 +312,8 @@ impl DmlBinder<'_, '_> {
 
     pub(crate) fn update(&mut self, update: &ast::Update) -> Result<LogicalPlan> {
         let bound = self.binder.with(&update.with, |binder| DmlBinder::new(binder).update_body(update))?;
-        let relations = self.relations_of_change(&bound.table, bound.members.as_deref(), true)?;
+        let relations =
+            self.relations_of_change(&bound.table, bound.members.as_deref(), &[Operation::Update])?;
         LogicalPlan::new(self.binder, Action::Update(bound), relations)
     }
 
@@ -323,7 +329,8 @@ impl DmlBinder<'_, '_> {
 
     pub(crate) fn delete(&mut self, delete: &ast::Delete) -> Result<LogicalPlan> {
         let bound = self.binder.with(&delete.with, |binder| DmlBinder::new(binder).delete_body(delete))?;
-        let relations = self.relations_of_change(&bound.table, bound.members.as_deref(), true)?;
+        let relations =
+            self.relations_of_change(&bound.table, bound.members.as_deref(), &[Operation::Delete])?;
         LogicalPlan::new(self.binder, Action::Delete(bound), relations)
     }
 
@@ -386,6 +393,9 @@ impl DmlBinder<'_, '_> {
         scope: &TableScope,
         key: ColumnId,
     ) -> Result<Logical> {
+        if let Some(view) = self.catalog.view(&table.name) {
+            return self.rows_of_view(view, scope, key);
+        }
         if scope.is_of_several(table) {
             let (ids, row_table) = scope.ids.split_at(table.columns.len());
             return self.binder.whole_table(table, ids, row_table[0], Some(key));
@@ -461,7 +471,12 @@ impl DmlBinder<'_, '_> {
             }
             Some(from_clause) => {
                 // What RETURNING reads of the other tables follows the row, too.
-                root = self.once_each(root, from_clause.root, predicates, scope.row_sign(&table, key))?;
+                root = self.once_each(
+                    root,
+                    from_clause.root,
+                    predicates,
+                    self.catalog.view(&table.name).is_none().then(|| scope.row_sign(&table, key)),
+                )?;
                 let mut extras = ExtraColumns { output: &mut output, fields: &mut fields };
                 let (below, placed) = self.append_new_values(root, &table, assignments, &mut extras);
                 root = below;

@@ -18,6 +18,7 @@ use orrery_plan::logical::{ColumnId, Logical, Query};
 use orrery_plan::{Field, JoinKind, Rule, Written};
 use orrery_types::catalog::Table;
 use orrery_types::catalog::access::Privileges;
+use orrery_types::catalog::triggers::Operation;
 use orrery_types::datum::Datum;
 use orrery_types::{Reg, SqlType};
 use std::cell::RefCell;
@@ -82,7 +83,11 @@ impl DmlBinder<'_, '_> {
         if !policies.is_empty() && actions.iter().any(moves) {
             return Err(Error::unsupported("MERGE that updates a partition key under row-level security"));
         }
-        let relations = self.relations_of_change(&table, members.as_deref(), true)?;
+        let relations = self.relations_of_change(
+            &table,
+            members.as_deref(),
+            &[Operation::Insert, Operation::Delete, Operation::Update],
+        )?;
         let bound = BoundMerge { table, source, actions, generated, checks, members };
         LogicalPlan::new(self.binder, logical::Action::Merge(bound), relations)
     }

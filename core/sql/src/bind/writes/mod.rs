@@ -10,6 +10,7 @@ pub(crate) mod merge;
 pub(crate) mod partitioned;
 pub(crate) mod parts;
 pub(crate) mod table_scope;
+pub(crate) mod triggers;
 pub(crate) mod updatable;
 pub(crate) mod update_from;
 

@@ -218,7 +218,7 @@ impl DmlBinder<'_, '_> {
         let generated = self.binder.for_table(member).generated(&scope)?;
         let mut checks = self.binder.for_table(member).own_checks(&scope)?;
         checks.extend(change.view_checks.iter().map(|(name, check)| (name.clone(), placed(check, false))));
-        if may_move {
+        if may_move || change.conflict_update.is_some() && !self.catalog.triggers_of(member.id.0).is_empty() {
             let asked = self.binder.for_table(member).partition_checks(&scope)?;
             checks.extend(asked.into_iter().map(|it| (Rule::PartitionOnConflict, it.1)));
         }
@@ -276,20 +276,11 @@ impl DmlBinder<'_, '_> {
         Ok((Router { checks, nodes, columns }, targets))
     }
 
-    /// The foreign keys around all members. `leaves`: as in `relations`.
-    pub(crate) fn relations_of_change(
+    pub(crate) fn relations_of(
         &mut self,
-        table: &Arc<Table>,
-        members: Option<&PartitionedChange>,
+        members: &PartitionedChange,
         leaves: bool,
     ) -> Result<Option<Arc<Relations>>> {
-        match members {
-            Some(members) => self.relations_of(members, leaves),
-            None => self.relations(table, leaves),
-        }
-    }
-
-    fn relations_of(&mut self, members: &PartitionedChange, leaves: bool) -> Result<Option<Arc<Relations>>> {
         let mut all: Option<Relations> = None;
         for member in &members.tables {
             let Some(own) = self.relations(member.table(), leaves)? else { continue };

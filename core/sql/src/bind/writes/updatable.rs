@@ -17,6 +17,7 @@ use orrery_expr::Expr;
 use orrery_parse::ast::{self, Name, SetExpr, TableExpr};
 use orrery_plan::logical::Logical;
 use orrery_plan::{Field, Rule};
+use orrery_types::catalog::triggers::Operation;
 use orrery_types::catalog::{Catalog, CheckOption, Ref, Table, View};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -58,6 +59,14 @@ struct Condition {
 }
 
 impl Verb {
+    fn operation(self) -> Operation {
+        match self {
+            Verb::Insert => Operation::Insert,
+            Verb::Update => Operation::Update,
+            Verb::Delete => Operation::Delete,
+        }
+    }
+
     /// How it is said before the relation, and before a column.
     fn words(self) -> (&'static str, &'static str) {
         match self {
@@ -112,6 +121,10 @@ impl DmlBinder<'_, '_> {
             return Ok(Changed { table, scope: scope.at(at), through: None, target });
         };
         self.binder.access().require_usage(&view.name)?;
+        if let Some(table) = self.view_with_triggers(&view, verb.operation()) {
+            let scope = TableScope::new(self.binder, &table, &shown).at(at);
+            return Ok(Changed { target: self.target(view.id, &scope.ids), table, scope, through: None });
+        }
         let parsed = orrery_parse::stored::statements(&view.query)?.pop();
         let Some(parsed) = parsed else { return Err(Error::corrupt("a view has no query")) };
         let ast::Statement::Query(query) = &*parsed.statement else {

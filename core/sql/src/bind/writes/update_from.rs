@@ -50,10 +50,12 @@ impl DmlBinder<'_, '_> {
         target: Logical,
         other: Logical,
         on: Vec<Expr>,
-        key: Vec<ColumnId>,
+        key: Option<Vec<ColumnId>>,
     ) -> Result<Logical> {
         let (left, right) = (Box::new(target), Box::new(other));
         let root = Logical::Join { left, right, kind: JoinKind::Inner, on };
+        // A view's triggers fire for each match.
+        let Some(key) = key else { return Ok(root) };
         let number = self.binder.column(SqlType::Int8);
         let calls = vec![(number, crate::bind::queries::select::ranking(WindowFunction::RowNumber))];
         let (input, order) = (Box::new(root), Vec::new());

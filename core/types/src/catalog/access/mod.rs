@@ -66,6 +66,8 @@ pub struct Security {
     pub forces_row_security: bool,
     /// In the order of their names.
     pub policies: Vec<Policy>,
+    /// Of a table or a view, by name.
+    pub triggers: Vec<super::triggers::Trigger>,
     /// A view with `security_invoker`.
     pub is_invoker: bool,
     /// A view with `security_barrier`.

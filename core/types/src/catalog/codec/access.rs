@@ -80,9 +80,12 @@ pub fn encode_security(it: &Security) -> Vec<u8> {
     out.list(&it.policies, Writer::policy);
     out.opt(it.path.as_ref(), |out, path| out.list(path, |out, name| out.str(name)));
     out.settings(&it.settings);
-    if it.database != DatabaseFlags::default() {
+    if it.database != DatabaseFlags::default() || !it.triggers.is_empty() {
         out.opt(it.database.connection_limit.as_ref(), |out, limit| out.u32(*limit));
         out.bits(&[it.database.refuses_connections, it.database.is_template]);
+    }
+    if !it.triggers.is_empty() {
+        out.list(&it.triggers, Writer::trigger);
     }
     out.0
 }
@@ -101,8 +104,10 @@ pub fn decode_security(bytes: &[u8]) -> Result<Security> {
         database.connection_limit = input.opt(Reader::u32)?;
         [database.refuses_connections, database.is_template] = input.bits()?;
     }
+    let triggers = if input.0.is_empty() { Vec::new() } else { input.list(Reader::trigger)? };
     input.end()?;
     Ok(Security {
+        triggers,
         database,
         owner,
         acl,

@@ -1,6 +1,7 @@
 //! Functions. The layout is in the head of [`super`].
 
 use super::{Reader, VERSION, Writer, damaged};
+use crate::catalog::Language;
 use crate::catalog::Volatility;
 use crate::catalog::{Definition, Function, FunctionParameter, PSEUDO_TYPES, ParameterMode, ValueType};
 use orrery_base::Result;
@@ -13,6 +14,7 @@ const MODES: [ParameterMode; 5] = [
     ParameterMode::Table,
 ];
 
+const LANGUAGES: [Language; 2] = [Language::Sql, Language::Plpgsql];
 const VOLATILITIES: [Volatility; 3] = [Volatility::Immutable, Volatility::Stable, Volatility::Volatile];
 
 /// Encodes a function.
@@ -28,6 +30,8 @@ pub fn encode_function(function: &Function) -> Vec<u8> {
         is_procedure,
         volatility,
         strict,
+        language,
+        settings,
     } = function;
     let mut out = Writer(vec![VERSION]);
     out.u32(*id);
@@ -44,6 +48,14 @@ pub fn encode_function(function: &Function) -> Vec<u8> {
     out.bits(&[*is_standard, *is_procedure]);
     out.place(&VOLATILITIES, volatility);
     out.bool(*strict);
+    // Format 3 ends here.
+    if *language != Language::Sql || !settings.is_empty() {
+        out.place(&LANGUAGES, language);
+        out.list(settings, |out, (name, value)| {
+            out.str(name);
+            out.str(value);
+        });
+    }
     out.0
 }
 
@@ -68,6 +80,8 @@ pub fn decode_function(bytes: &[u8]) -> Result<Function> {
         is_procedure: false,
         volatility: Volatility::Volatile,
         strict: false,
+        language: Language::Sql,
+        settings: Vec::new(),
     };
     [function.is_standard, function.is_procedure] = input.bits()?;
     if !function.is_standard {
@@ -76,13 +90,17 @@ pub fn decode_function(bytes: &[u8]) -> Result<Function> {
     }
     function.volatility = input.item(&VOLATILITIES)?;
     function.strict = input.bool()?;
+    if !input.0.is_empty() {
+        function.language = input.item(&LANGUAGES)?;
+        function.settings = input.list(|input| Ok((input.str()?, input.str()?)))?;
+    }
     input.end()?;
     Ok(function)
 }
 
 impl Writer {
     /// The place of a value in a list that never changes but at its end.
-    fn place<T: PartialEq>(&mut self, all: &[T], value: &T) {
+    pub(super) fn place<T: PartialEq>(&mut self, all: &[T], value: &T) {
         self.0.push(all.iter().position(|it| it == value).unwrap_or(0) as u8);
     }
 
@@ -106,7 +124,7 @@ impl Writer {
 }
 
 impl Reader<'_> {
-    fn item<T: Copy>(&mut self, all: &[T]) -> Result<T> {
+    pub(super) fn item<T: Copy>(&mut self, all: &[T]) -> Result<T> {
         all.get(usize::from(self.u8()?)).copied().ok_or_else(damaged)
     }
 
@@ -147,6 +165,8 @@ mod tests {
             is_procedure: true,
             volatility: Volatility::Stable,
             strict: true,
+            language: Language::Sql,
+            settings: Vec::new(),
         };
         let bytes = encode_function(&function);
         assert_eq!(decode_function(&bytes).unwrap(), function);
@@ -168,6 +188,8 @@ mod tests {
             is_procedure: false,
             volatility: Volatility::Volatile,
             strict: false,
+            language: Language::Sql,
+            settings: Vec::new(),
         };
         let hex: String = encode_function(&function).iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, "01e8030000010000006600000000000300010000007300".to_owned() + "0200");

@@ -383,6 +383,9 @@ impl<'t> Printer<'t> {
 
     /// What stands before a subscript or a field.
     fn indirection(&mut self, input: &'t Expr, is_bare: bool) {
+        if self.has_row_variables && matches!(input.kind, ExprKind::Column { .. }) {
+            return self.expr(input, 0);
+        }
         self.push_if(!is_bare, "(");
         self.expr(input, 0);
         self.push_if(!is_bare, ")");

@@ -56,6 +56,8 @@ struct Printer<'t> {
     function: Option<&'t Function>,
     is_of_domain: bool,
     names_of_rows: RowNames,
+    /// Columns are OLD and NEW, whose fields need no parentheses.
+    has_row_variables: bool,
 }
 
 /// A default, a check, a generated column, an index's predicate.
@@ -193,6 +195,14 @@ pub(super) fn stored_statements(catalog: &Catalog, statements: &[Statement]) -> 
     Definition::resolved(&printer.out)
 }
 
+/// The WHEN condition of a trigger.
+pub fn trigger_condition(catalog: &Catalog, definition: &Definition, style: Style) -> String {
+    with_expression(catalog, definition, style, |printer, tree| {
+        printer.has_row_variables = true;
+        printer.expr(tree, 0);
+    })
+}
+
 fn with_expression(
     catalog: &Catalog,
     definition: &Definition,
@@ -225,6 +235,7 @@ impl<'t> Printer<'t> {
             function: None,
             is_of_domain: false,
             names_of_rows: RowNames::default(),
+            has_row_variables: false,
         }
     }
 

@@ -1,0 +1,35 @@
+//! Functions that are run instead of being inlined, procedures and DO: their calls, and the statements inside them.
+
+mod calls;
+mod procedures;
+mod resolver;
+mod validation;
+mod variables;
+
+pub(crate) use procedures::check_kind;
+pub use resolver::RoutineResolver;
+pub(crate) use validation::language;
+
+use orrery_base::Result;
+use orrery_parse::Parsed;
+use orrery_parse::ast::{self, Statement};
+use orrery_types::catalog::{Function, Language};
+
+/// Whether no call of a function can be inlined.
+pub(crate) fn is_run(function: &Function) -> bool {
+    let reads = |query: &ast::Query| query.with.iter().all(|it| it.change.is_none());
+    let is_query = |all: Vec<Parsed>| matches!(&all[..], [one] if matches!(&*one.statement, Statement::Query(query) if reads(query)));
+    function.language != Language::Sql
+        || function.is_procedure
+        || function.returns_void()
+        || !function.settings.is_empty()
+        || !parsed_body(function).map_or(true, is_query)
+}
+
+/// The statements of a function's body.
+pub(crate) fn parsed_body(function: &Function) -> Result<Vec<Parsed>> {
+    match crate::system::is_written(function.id) {
+        true => orrery_parse::stored::system_statements(function.body.code()),
+        false => orrery_parse::stored::statements(&function.body),
+    }
+}

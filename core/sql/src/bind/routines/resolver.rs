@@ -1,0 +1,94 @@
+//! The binder, as the interpreter of routines uses it.
+
+use crate::bind::binder::BindContext;
+use crate::bind::expressions::composite::{field_domains, shape_by_id};
+use crate::bind::state::Level;
+use orrery_base::Result;
+use orrery_expr::Expr;
+use orrery_parse::Evaluation;
+use orrery_parse::ast::{self, Query, Select, SelectItem, SetExpr, TypeName};
+use orrery_pl::{Resolver, Statement, Type};
+use orrery_types::catalog::{Catalog, FunctionParameter};
+use orrery_types::text::FormatSettings;
+use std::rc::Rc;
+
+/// The interpreter copies and walks an expression by recursion. A larger one runs as a query.
+const NODE_COUNT_MAX: usize = 500;
+
+pub struct RoutineResolver;
+
+impl Resolver for RoutineResolver {
+    fn named_type(&self, catalog: &Catalog, name: &TypeName) -> Result<Type> {
+        let meant = BindContext::new(catalog, &[], 0).binder().names().meant(name)?;
+        Ok(Type { ty: meant.ty, domain: meant.domain.map(|it| it.id) })
+    }
+
+    fn fields(&self, catalog: &Catalog, id: u32) -> Option<Vec<(String, Type)>> {
+        if let Some(table) = catalog.table_by_id(id) {
+            return Some(
+                table
+                    .visible()
+                    .map(|(_, it)| (it.name.clone(), Type { ty: it.assigned(), domain: it.domain }))
+                    .collect(),
+            );
+        }
+        let mut domains = field_domains(catalog, id).into_iter();
+        Some(
+            shape_by_id(catalog, id)?
+                .into_iter()
+                .map(|(name, ty)| (name, Type { ty, domain: domains.next().flatten().map(|it| it.id) }))
+                .collect(),
+        )
+    }
+
+    fn expression(&self, catalog: &Catalog, statement: &Statement, format: FormatSettings) -> Option<Expr> {
+        let (called, tree) = (statement.parsed.of.as_ref()?, only_item(&statement.parsed.statement)?);
+        let mut context = context(catalog, statement);
+        context.reading.format = format;
+        let binder = &mut context.binder();
+        *binder.level = Level::forbidding("a simple expression");
+        let value = binder.expr(&Rc::default(), tree).ok()?;
+        let value = binder.assigned(value, called.target.as_ref()?).ok()?;
+        let is_direct = matches!(called.evaluation, Evaluation::Direct(_));
+        let needs_query = value.any(&mut |it| matches!(it, Expr::Subquery { .. }))
+            || !is_direct && (value.has_correlated() || value.size().0 > NODE_COUNT_MAX);
+        (!needs_query).then_some(value)
+    }
+
+    fn call_outputs(&self, catalog: &Catalog, statement: &Statement) -> Result<Vec<(String, Option<usize>)>> {
+        let ast::Statement::Call(call) = &*statement.parsed.statement else { return Ok(Vec::new()) };
+        let function = context(catalog, statement).binder().procedure(call)?.function;
+        let output = |(place, parameter): (usize, &FunctionParameter)| {
+            let is_its = |index: &usize| match call.names.get(*index) {
+                Some(Some(name)) => parameter.name.as_ref() == Some(&name.text),
+                _ => *index == place,
+            };
+            (
+                parameter.name.clone().unwrap_or_else(|| (place + 1).to_string()),
+                (0..call.args.len()).find(is_its),
+            )
+        };
+        Ok(function.parameters.iter().enumerate().filter(|it| it.1.mode.is_output()).map(output).collect())
+    }
+}
+
+fn context<'c>(catalog: &'c Catalog, statement: &Statement) -> BindContext<'c> {
+    let mut context = BindContext::new(catalog, &[], 0);
+    context.shared.parameters.types.clone_from(&statement.param_types);
+    context.shared.called.clone_from(&statement.parsed.of);
+    context
+}
+
+/// The expression of a SELECT that has nothing else.
+fn only_item(statement: &ast::Statement) -> Option<&ast::Expr> {
+    let ast::Statement::Query(Query { body: SetExpr::Select(select), limit: None, offset: None, .. }) =
+        statement
+    else {
+        return None;
+    };
+    let Select { items, from, filter: None, having: None, group_by, .. } = &**select else { return None };
+    match &items[..] {
+        [SelectItem::Expr { expr, .. }] if from.is_empty() && group_by.is_empty() => Some(expr),
+        _ => None,
+    }
+}

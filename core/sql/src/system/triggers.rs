@@ -1,0 +1,213 @@
+//! `pg_trigger`, `information_schema.triggers` and `pg_get_triggerdef`.
+
+use super::{
+    BOOL, CatalogView, INT2, INT2_VECTOR, INT4, NAME, OID, TEXT, int2, int4, oid, oids, opt_text, relations,
+    text,
+};
+use crate::bind::print::{self, Style};
+use orrery_types::SqlType;
+use orrery_types::array::ArrayValue;
+use orrery_types::catalog::triggers::{Operation, Trigger, TriggerFunction, TriggerKind};
+use orrery_types::catalog::{Catalog, full_name, visible_name};
+use orrery_types::datum::Datum;
+use orrery_types::names::{self, quoted};
+
+/// The number of `pg_trigger`.
+pub(super) const CLASS: i64 = 2620;
+
+pub(super) const VIEWS: &[CatalogView] = &[
+    CatalogView {
+        schema: "pg_catalog",
+        name: "pg_trigger",
+        columns: &[
+            ("oid", OID),
+            ("tgrelid", OID),
+            ("tgparentid", OID),
+            ("tgname", NAME),
+            ("tgfoid", OID),
+            ("tgtype", INT2),
+            ("tgenabled", TEXT),
+            ("tgisinternal", BOOL),
+            ("tgconstrrelid", OID),
+            ("tgconstrindid", OID),
+            ("tgconstraint", OID),
+            ("tgdeferrable", BOOL),
+            ("tginitdeferred", BOOL),
+            ("tgnargs", INT2),
+            ("tgattr", INT2_VECTOR),
+            ("tgargs", SqlType::Bytea),
+            ("tgqual", TEXT),
+            ("tgoldtable", NAME),
+            ("tgnewtable", NAME),
+        ],
+        rows: |catalog| seen(catalog).map(|it| catalog_row(catalog, it)).collect(),
+    },
+    CatalogView {
+        schema: "information_schema",
+        name: "triggers",
+        columns: &[
+            ("trigger_catalog", NAME),
+            ("trigger_schema", NAME),
+            ("trigger_name", NAME),
+            ("event_manipulation", TEXT),
+            ("event_object_catalog", NAME),
+            ("event_object_schema", NAME),
+            ("event_object_table", NAME),
+            ("action_order", INT4),
+            ("action_condition", TEXT),
+            ("action_statement", TEXT),
+            ("action_orientation", TEXT),
+            ("action_timing", TEXT),
+            ("action_reference_old_table", NAME),
+            ("action_reference_new_table", NAME),
+            ("action_reference_old_row", NAME),
+            ("action_reference_new_row", NAME),
+            ("created", SqlType::Timestamptz),
+        ],
+        rows: |catalog| seen(catalog).flat_map(|it| standard_rows(catalog, it)).collect(),
+    },
+];
+
+fn seen(catalog: &Catalog) -> impl Iterator<Item = (u32, &Trigger)> {
+    catalog
+        .triggers()
+        .filter(|it| catalog.relation_name(it.0).is_some_and(|name| relations::is_seen(catalog, name)))
+}
+
+fn catalog_row(catalog: &Catalog, (relation, trigger): (u32, &Trigger)) -> Vec<Datum> {
+    let TriggerKind { timing, operations, is_for_row, constraint, transition_names: [old, new], arguments } =
+        &trigger.kind;
+    let bits = usize::from(*is_for_row)
+        + [2, 0, 64][*timing as usize]
+        + operations.iter().map(|it| 4 << *it as usize).sum::<usize>();
+    let numbers = trigger
+        .columns
+        .iter()
+        .map(|it| int2(catalog.table_by_id(relation).map_or(it + 1, |table| table.column_number(*it))));
+    let (is_deferrable, is_deferred) = constraint.unwrap_or_default();
+    vec![
+        oid(oids::of(trigger.id)),
+        oid(oids::of(relation)),
+        oid(0),
+        text(&trigger.name),
+        oid(if let TriggerFunction::User(id) = trigger.function { oids::of(id) } else { 0 }),
+        int2(bits),
+        text(["O", "R", "A", "D"][trigger.firing as usize]),
+        false.into(),
+        oid(0),
+        oid(0),
+        oid(0),
+        is_deferrable.into(),
+        is_deferred.into(),
+        int2(arguments.len()),
+        Datum::Array(ArrayValue::vector(SqlType::Int2, numbers.collect()).into()),
+        Vec::from_iter(arguments.iter().flat_map(|it| it.bytes().chain([0]))).into(),
+        opt_text(condition(catalog, trigger, Style::Catalog)),
+        opt_text(old.clone()),
+        opt_text(new.clone()),
+    ]
+}
+
+fn standard_rows(catalog: &Catalog, (relation, trigger): (u32, &Trigger)) -> Vec<Vec<Datum>> {
+    let (kind, stored) = (&trigger.kind, catalog.relation_name(relation).unwrap_or_default());
+    let row = |operation: &Operation| {
+        let is_earlier = |it: &&Trigger| {
+            it.name <= trigger.name
+                && (it.kind.timing, it.kind.is_for_row) == (kind.timing, kind.is_for_row)
+                && it.kind.operations.contains(operation)
+        };
+        let (database, schema) = (text(catalog.database_name()), text(catalog.schema_name(stored)));
+        vec![
+            database.clone(),
+            schema.clone(),
+            text(&trigger.name),
+            text(operation.name()),
+            database,
+            schema,
+            text(names::last(stored)),
+            int4(catalog.access.of(relation).triggers.iter().filter(is_earlier).count() as i64),
+            opt_text(condition(catalog, trigger, Style::Catalog)),
+            text(action(catalog, trigger, Style::Catalog)),
+            text(level(kind)),
+            text(kind.timing.name()),
+            opt_text(kind.transition_names[0].clone()),
+            opt_text(kind.transition_names[1].clone()),
+            Datum::Null,
+            Datum::Null,
+            Datum::Null,
+        ]
+    };
+    kind.operations.iter().filter(|it| **it != Operation::Truncate).map(row).collect()
+}
+
+fn level(kind: &TriggerKind) -> &'static str {
+    if kind.is_for_row { "ROW" } else { "STATEMENT" }
+}
+
+fn condition(catalog: &Catalog, trigger: &Trigger, style: Style) -> Option<String> {
+    trigger.condition.as_ref().map(|it| print::trigger_condition(catalog, it, style))
+}
+
+fn action(catalog: &Catalog, trigger: &Trigger, style: Style) -> String {
+    let shown = if style == Style::Script { full_name } else { visible_name };
+    let function = match &trigger.function {
+        TriggerFunction::User(id) => {
+            catalog.functions.get(id).map(|it| shown(catalog, &it.name)).unwrap_or_default()
+        }
+        TriggerFunction::BuiltIn(name) => name.clone(),
+    };
+    format!(
+        "EXECUTE FUNCTION {function}({})",
+        Vec::from_iter(trigger.kind.arguments.iter().map(|it| format!("'{}'", it.replace('\'', "''"))))
+            .join(", ")
+    )
+}
+
+/// The statement that creates a trigger.
+pub fn trigger_definition(catalog: &Catalog, relation: u32, trigger: &Trigger, style: Style) -> String {
+    let (kind, stored) = (&trigger.kind, catalog.relation_name(relation).unwrap_or_default());
+    let columns = Vec::from_iter(
+        trigger.columns.iter().filter_map(|it| catalog.attribute_name(relation, *it as u32)).map(quoted),
+    );
+    let operation = |it: &Operation| match it {
+        Operation::Update if !columns.is_empty() => format!("UPDATE OF {}", columns.join(", ")),
+        _ => it.name().to_owned(),
+    };
+    let mut parts = vec![
+        format!(
+            "CREATE {}TRIGGER {} {}",
+            if kind.constraint.is_some() { "CONSTRAINT " } else { "" },
+            quoted(&trigger.name),
+            kind.timing.name()
+        ),
+        Vec::from_iter(kind.operations.iter().map(operation)).join(" OR "),
+        format!(
+            "ON {}",
+            if style == Style::Pretty { visible_name(catalog, stored) } else { full_name(catalog, stored) }
+        ),
+    ];
+    parts.extend(kind.constraint.map(|it| {
+        format!(
+            "{}DEFERRABLE INITIALLY {}",
+            if it.0 { "" } else { "NOT " },
+            if it.1 { "DEFERRED" } else { "IMMEDIATE" }
+        )
+    }));
+    parts.extend((kind.transition_names != [None, None]).then(|| "REFERENCING".to_owned()));
+    parts.extend(
+        kind.transition_names
+            .iter()
+            .zip(["OLD", "NEW"])
+            .filter_map(|(name, side)| Some(format!("{side} TABLE AS {}", quoted(name.as_ref()?)))),
+    );
+    parts.push(format!("FOR EACH {}", level(kind)));
+    parts.extend(condition(catalog, trigger, style).map(|it| format!("WHEN ({it})")));
+    parts.push(action(catalog, trigger, style));
+    parts.join(" ")
+}
+
+pub(super) fn definitions(catalog: &Catalog, style: Style) -> Vec<(i64, String)> {
+    seen(catalog)
+        .map(|(relation, it)| (oids::of(it.id), trigger_definition(catalog, relation, it, style)))
+        .collect()
+}
