@@ -271,7 +271,7 @@ fn is_recursion(function: &Function, error: &Error) -> bool {
     !function.is_standard
         && match error.code() {
             SqlState::UNDEFINED_FUNCTION => called == Some(names::last(&function.name)),
-            SqlState::INVALID_SCHEMA_NAME => error.message().contains("\"pg_temp\""),
+            SqlState::UNDEFINED_SCHEMA => error.message().contains("\"pg_temp\""),
             _ => false,
         }
 }
