@@ -47,6 +47,7 @@ mod lists;
 mod long_value;
 mod machine;
 mod many;
+mod routines;
 mod row_ref;
 mod rows;
 mod runner;
@@ -73,6 +74,7 @@ pub use key_value::{KeyValue, Reader, ValueVersion};
 pub use lease::Lease;
 pub use lists::{json_value, list_value};
 pub use long_value::{ValueReader, ValueWriter};
+pub use routines::Notice;
 pub use row_ref::RowRef;
 pub use rows::{FromValue, Row, Rows, format_value, value_at};
 #[cfg(unix)]

@@ -163,7 +163,7 @@ pub extern "C" fn orrery_interrupt(connection: *mut orrery_connection) -> orrery
 }
 
 /// A context of the caller's, for a callback.
-struct Context(*mut c_void);
+pub(crate) struct Context(pub(crate) *mut c_void);
 
 // SAFETY: `orrery_on_progress` asks for a context that any thread may use.
 unsafe impl Send for Context {}

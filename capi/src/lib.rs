@@ -12,6 +12,7 @@ mod api_arrow;
 mod api_column;
 mod api_connection;
 mod api_key_value;
+mod api_routines;
 mod api_statement;
 mod error;
 mod handle;

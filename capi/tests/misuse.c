@@ -201,6 +201,36 @@ static void places(void)
     CHECK(orrery_disconnect(connection) == ORRERY_OK && orrery_close(database) == ORRERY_OK);
 }
 
+static void add_length(void *context, size_t count, const orrery_argument *args)
+{
+    CHECK(count == 2 && context == NULL);
+    if (args[1].text == NULL)
+        MISUSE(orrery_result_text(NULL));
+    else
+        orrery_result_int64(args[0].integer + (int64_t)args[1].len);
+}
+
+static void count_notice(void *context, const orrery_notice *notice)
+{
+    CHECK(strcmp(notice->message, "43") == 0 && notice->hint == NULL);
+    ++*(int *)context;
+}
+
+static void functions(void)
+{
+    orrery_database *database = NULL;
+    orrery_connection *connection = NULL;
+    int count = 0;
+    CHECK(orrery_open(":memory:", NULL, &database) == ORRERY_OK && orrery_connect(database, &connection) == ORRERY_OK);
+    MISUSE(orrery_result_int64(1));
+    MISUSE(orrery_create_function(connection, "f() returns int", NULL, NULL));
+    CHECK(orrery_create_function(connection, "f(int, text) returns int", add_length, NULL) == ORRERY_OK);
+    CHECK(orrery_run(connection, "do $$ begin raise notice '%', f(40, 'abc'); end $$") == ORRERY_OK);
+    CHECK(orrery_take_notices(connection, count_notice, &count) == ORRERY_OK && count == 1);
+    CHECK(orrery_run(connection, "select f(1, null)") == ORRERY_ERROR && strcmp(orrery_error_sqlstate(), "38000") == 0);
+    CHECK(orrery_disconnect(connection) == ORRERY_OK && orrery_close(database) == ORRERY_OK);
+}
+
 int main(void)
 {
     CHECK(orrery_error_sqlstate() == NULL && orrery_error_position() == 0);
@@ -209,6 +239,7 @@ int main(void)
     interrupts();
     arrow_through();
     places();
+    functions();
     puts("misuse: fine");
     return 0;
 }

@@ -120,17 +120,11 @@ impl Session for Open {
     fn execute(&mut self, statement: &str, sink: &mut dyn RowSink) -> Result<()> {
         let connection = self.connection();
         for statement in connection.parse(statement).map_err(from_database)? {
-            if statement.is_copy_out() {
-                let mut copy = connection.copy_statement_out(&statement).map_err(from_database)?;
-                while let Some(bytes) = copy.read().map_err(from_database)? {
-                    sink.data(&bytes).map_err(ShellError::io("output"))?;
-                }
-                continue;
+            let outcome = run_statement(connection, &statement, sink);
+            for notice in connection.take_notices().unwrap_or_default() {
+                sink.raised(&notice);
             }
-            match connection.execute_statement(&statement, &[]).map_err(from_database)? {
-                Outcome::Done(tag) => done(&tag, sink)?,
-                Outcome::Rows(rows) => show(rows, sink)?,
-            }
+            outcome?.map_or(Ok(()), |tag| done(&tag, sink))?;
         }
         Ok(())
     }
@@ -219,6 +213,25 @@ fn push_csv(into: &mut String, row: &[Option<String>]) {
         }
     }
     into.push('\n');
+}
+
+/// Returns the tag of a statement that has no rows to show.
+fn run_statement(
+    connection: &mut orrerydb::Connection,
+    statement: &orrerydb::Statement,
+    sink: &mut dyn RowSink,
+) -> Result<Option<Tag>> {
+    if statement.is_copy_out() {
+        let mut copy = connection.copy_statement_out(statement).map_err(from_database)?;
+        while let Some(bytes) = copy.read().map_err(from_database)? {
+            sink.data(&bytes).map_err(ShellError::io("output"))?;
+        }
+        return Ok(None);
+    }
+    match connection.execute_statement(statement, &[]).map_err(from_database)? {
+        Outcome::Done(tag) => Ok(Some(tag)),
+        Outcome::Rows(rows) => show(rows, sink).map(|()| None),
+    }
 }
 
 fn done(tag: &Tag, sink: &mut dyn RowSink) -> Result<()> {

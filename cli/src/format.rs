@@ -103,6 +103,13 @@ pub trait RowSink {
     fn notice(&mut self, notice: &str) {
         eprintln!("NOTICE:  {notice}");
     }
+
+    /// What a routine has raised.
+    fn raised(&mut self, notice: &orrerydb::Notice) {
+        eprintln!("{}:  {}", notice.severity, notice.report.message());
+        notice.report.detail().into_iter().for_each(|it| eprintln!("DETAIL:  {it}"));
+        notice.report.hint().into_iter().for_each(|it| eprintln!("HINT:  {it}"));
+    }
     /// What a statement without rows did (`INSERT 0 3`).
     fn tag(&mut self, _tag: &str) -> io::Result<()> {
         Ok(())

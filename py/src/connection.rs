@@ -4,6 +4,7 @@ use crate::cursor::Cursor;
 use crate::error;
 use crate::key_value::KeyValue;
 use crate::params::{Placeholders, Prepared};
+use crate::routines;
 use crate::{arrow, copy};
 use orrerydb::{Birth, Lease, Options, SqlState, Value};
 use pyo3::prelude::*;
@@ -151,7 +152,7 @@ impl Connection {
         }
         let thread = this_thread();
         if self.user.load(Ordering::Relaxed) == thread {
-            let message = "the connection is in use: what gives parameters cannot run statements on it";
+            let message = "the connection is in use: a function that it calls, or what gives parameters, cannot run statements on it";
             return Err(error::misuse(py, SqlState::OBJECT_IN_USE, message));
         }
         let inner = self.inner.lock_py_attached(py).unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -393,6 +394,22 @@ impl Connection {
     fn __clear__(&self) {
         let factory = self.inner.try_lock().ok().and_then(|mut inner| inner.row_factory.take());
         drop(factory);
+    }
+
+    /// Lets this connection's statements call `function`: `con.create_function("slug(text) returns text strict", slug)`.
+    fn create_function(&self, py: Python<'_>, signature: &str, function: Py<PyAny>) -> PyResult<()> {
+        if !function.bind(py).is_callable() {
+            return Err(pyo3::exceptions::PyTypeError::new_err("the function is not callable"));
+        }
+        let raised = self.raised.clone();
+        self.run(py, |connection| {
+            connection.create_function(signature, move |args| routines::call(&function, args, &raised))
+        })
+    }
+
+    /// The notices that routines have raised since the last call, oldest first.
+    fn take_notices(&self, py: Python<'_>) -> PyResult<Vec<routines::Notice>> {
+        Ok(self.run(py, orrerydb::Connection::take_notices)?.into_iter().map(Into::into).collect())
     }
 
     /// A setting's value.

@@ -12,6 +12,7 @@ mod error;
 mod key_value;
 mod many;
 mod params;
+mod routines;
 mod rows;
 mod value;
 
@@ -27,6 +28,8 @@ mod _orrerydb {
     use super::cursor::Cursor;
     #[pymodule_export]
     use super::key_value::KeyValue;
+    #[pymodule_export]
+    use super::routines::Notice;
 
     #[pymodule_init]
     fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {

@@ -225,3 +225,10 @@ export function readRows(frame, names, asArrays, into) {
     }
   }
 }
+
+/** The arguments of a function's call. */
+export function readArguments(memory, address, count) {
+  look(memory);
+  place = address >>> 0;
+  return Array.from({ length: count }, () => readValue());
+}

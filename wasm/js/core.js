@@ -1,9 +1,9 @@
 // The database in this thread: every call is synchronous, and takes and gives plain data, so that a worker may stand between.
 
-import { FRAME_DONE, FRAME_ROWS, readFrame, readRows, writeManyParams, writeParams } from "./codec.js";
+import { FRAME_DONE, FRAME_ROWS, readArguments, readFrame, readRows, writeManyParams, writeParams } from "./codec.js";
 import { OrreryError } from "./error.js";
 import * as host from "./host.js";
-import init, { Database as WasmDatabase, initSync } from "./orrerydb_wasm.js";
+import init, { Database as WasmDatabase, initSync, resultRoom } from "./orrerydb_wasm.js";
 
 const isNode = typeof process !== "undefined" && process.versions?.node !== undefined;
 const STATEMENTS_MAX = 256;
@@ -82,6 +82,9 @@ export class Core {
   #nextCursor = 1;
   #timer = null;
   #isReleased = false;
+  /** The signatures of the program's functions, by number. */
+  #functions = new Map();
+  #isInFunction = false;
 
   static async open(target, options = {}) {
     const core = new Core();
@@ -119,10 +122,45 @@ export class Core {
     this.#database.open();
     // One for single statements, one for the transaction that is open.
     this.#sessions = [0, 1].map(() => new Session(this.#database.session()));
+    for (const [number, signature] of this.#functions) this.#declare(number, signature);
+  }
+
+  #declare(number, signature) {
+    for (const session of this.#sessions) session.wasm.createFunction(signature, number);
+  }
+
+  createFunction(signature, body) {
+    if (typeof signature !== "string" || typeof body !== "function") {
+      throw new OrreryError("22023", "createFunction takes a signature and a function");
+    }
+    const number = host.register((address, count) => {
+      this.#isInFunction = true;
+      try {
+        writeParams(this.#memory, { room: resultRoom }, [body(...readArguments(this.#memory, address, count)) ?? null]);
+      } finally {
+        this.#isInFunction = false;
+      }
+    });
+    try {
+      this.#declare(number, signature);
+    } catch (error) {
+      host.functions.delete(number);
+      throw error;
+    }
+    this.#functions.set(number, signature);
+  }
+
+  takeNotices() {
+    const parts = this.#sessions.flatMap((session) => session.wasm.takeNotices());
+    return Array.from({ length: parts.length / 2 }, (_, at) => {
+      const { code, message, detail, hint } = parts[2 * at + 1];
+      return { severity: parts[2 * at], code, message, detail, hint };
+    });
   }
 
   /** Runs `method`; what it throws is an OrreryError. */
   call(method, args) {
+    if (this.#isInFunction) throw new OrreryError("55006", "a function cannot use the database that calls it");
     if (host.panic !== null && method !== "close") throw this.#problem(null);
     const lost = this.#disk?.lost ?? null;
     if (lost !== null && method !== "close") throw lost;
@@ -371,6 +409,7 @@ export class Core {
   /** The disk is free for others when this answers. */
   async #release() {
     this.#isReleased = true;
+    for (const number of this.#functions.keys()) host.functions.delete(number);
     this.#sessions = [];
     if (host.panic === null) this.#database?.free();
     if (this.#diskNumber !== 0) host.detach(this.#diskNumber);

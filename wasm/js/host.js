@@ -83,6 +83,24 @@ export function sleepMicros(micros) {
   }
 }
 
+/** The program's functions, by number. */
+export const functions = new Map();
+let nextFunction = 1;
+
+export function register(body) {
+  functions.set(nextFunction, body);
+  return nextFunction++;
+}
+
+export function callFunction(number, address, count) {
+  try {
+    functions.get(number)(address, count);
+    return undefined;
+  } catch (error) {
+    return error instanceof Error || typeof error === "string" ? String(error) : "the function threw";
+  }
+}
+
 export const entropy = () => crypto.getRandomValues(new Uint32Array(1))[0];
 
 export function panicked(words) {

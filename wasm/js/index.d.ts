@@ -54,6 +54,15 @@ export interface OpenOptions {
   worker?: boolean;
 }
 
+/** A message of `RAISE` below the level of an exception. */
+export interface Notice {
+  severity: "DEBUG" | "LOG" | "INFO" | "NOTICE" | "WARNING";
+  code: string;
+  message: string;
+  detail?: string;
+  hint?: string;
+}
+
 /** What the database says. */
 export class OrreryError extends Error {
   readonly name: "OrreryError";
@@ -92,6 +101,9 @@ export interface Database extends Session {
   transaction<T>(body: (transaction: Transaction) => Promise<T>): Promise<T>;
   begin(): Promise<Transaction>;
   readonly keyValue: KeyValue;
+  /** The database must run in this thread, and `body` must not be async. */
+  createFunction(signature: string, body: (...args: never[]) => unknown): Promise<void>;
+  takeNotices(): Promise<Notice[]>;
   stateHash(): Promise<string>;
   checkpoint(): Promise<void>;
   check(): Promise<string[]>;

@@ -199,6 +199,16 @@ class Database extends Session {
     };
   }
 
+  /** Lets statements call `body`: `createFunction("slug(text) returns text", slug)`. The database must run in this thread. */
+  async createFunction(signature, body) {
+    return this.#call("createFunction", signature, body);
+  }
+
+  /** The notices that routines have raised since the last call: those of single statements, then those of transactions. */
+  async takeNotices() {
+    return this.#call("takeNotices");
+  }
+
   /** A hash of all that the database holds: 16 hex digits. */
   async stateHash() {
     return this.#call("stateHash");

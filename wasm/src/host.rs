@@ -34,6 +34,10 @@ extern "C" {
     pub(crate) fn sleep_micros(micros: f64);
     /// 32 bits that nobody can guess.
     pub(crate) fn entropy() -> u32;
+    /// Returns the message of what the function threw.
+    #[wasm_bindgen(js_name = callFunction)]
+    pub(crate) fn call_function(number: u32, args: usize, count: usize) -> Option<String>;
+
     /// The next bytes of the COPY under way; 0 at the end.
     #[wasm_bindgen(js_name = copyRead)]
     pub(crate) fn copy_read(into: &mut [u8]) -> u32;

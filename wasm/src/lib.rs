@@ -9,6 +9,7 @@
 mod codec;
 mod database;
 mod driver;
+mod functions;
 mod host;
 mod session;
 

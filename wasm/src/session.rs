@@ -243,6 +243,26 @@ impl Session {
     pub fn in_transaction(&self) -> bool {
         self.connection.transaction_status().is_some()
     }
+
+    /// Registers the function that `js/host.js` knows by this number.
+    #[wasm_bindgen(js_name = createFunction)]
+    pub fn create_function(&mut self, signature: &str, number: u32) -> Result<(), JsValue> {
+        self.connection
+            .create_function(signature, move |args| crate::functions::call(number, args))
+            .map_err(thrown)
+    }
+
+    /// For each notice its severity, then its report as an error.
+    #[wasm_bindgen(js_name = takeNotices)]
+    pub fn take_notices(&mut self) -> Result<Vec<JsValue>, JsValue> {
+        Ok(self
+            .connection
+            .take_notices()
+            .map_err(thrown)?
+            .into_iter()
+            .flat_map(|it| [it.severity.into(), thrown(it.report)])
+            .collect())
+    }
 }
 
 /// A result: its rows as they are asked for.

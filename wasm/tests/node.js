@@ -19,6 +19,18 @@ const code = (expected) => (error) => {
 };
 
 const tests = {
+  async "SQL calls the program's functions"() {
+    const db = await open("memory");
+    await db.createFunction("repeated(text, integer) returns text", (text, count) => text?.repeat(count));
+    await db.createFunction("broken() returns integer", () => JSON.parse("{"));
+    await db.export();
+    const rows = await db.transaction((tx) => tx.query("select repeated('é', 2) a, repeated(null, 1) b"));
+    assert.deepStrictEqual(rows, [{ a: "éé", b: null }]);
+    await assert.rejects(db.query("select broken()"), code("38000"));
+    await assert.rejects(db.createFunction("f(nope) returns text", () => ""), code("42704"));
+    await db.close();
+  },
+
   async "values go in and come out"() {
     const db = await open("memory");
     const params = [null, true, false, 7, -1, 2 ** 52, 0.5, -0, 2n ** 62n, -(2n ** 63n), "", "häß ✓", "x".repeat(5000), new Uint8Array([0, 255]), new Date(1e12)];

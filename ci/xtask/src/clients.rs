@@ -19,9 +19,10 @@ const MODULE_SOURCES: [&str; 5] = [
     "py/python/orrerydb/_row.py",
     "py/python/orrerydb/sqlalchemy",
 ];
-const MODULE_TESTS: [&str; 5] = [
+const MODULE_TESTS: [&str; 6] = [
     "tests/definitions_on_postgres.py",
     "py/tests/test_connections.py",
+    "py/tests/test_functions.py",
     "py/tests/test_frames.py",
     "py/tests/test_sqlalchemy.py",
     "py/tests/sqlalchemy_suite",

@@ -170,10 +170,20 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    pub(super) fn end(&mut self, tag: &Tag) {
+    pub(super) fn end(&mut self, tag: &Tag, notices: &[orrery_engine::Notice]) {
         let before = if self.framing == Framing::Lines { "{" } else { "]," };
         let (command, row_count) = (json!(tag.command), json!(tag.row_count));
-        let notice = tag.notice.as_ref().map_or_else(String::new, |it| format!(r#","notice":{}"#, json!(it)));
+        let mut notice =
+            tag.notice.as_ref().map_or_else(String::new, |it| format!(r#","notice":{}"#, json!(it)));
+        if !notices.is_empty() {
+            let all = notices.iter().map(|orrery_engine::Notice { severity, report }| {
+                json!({
+                    "severity": severity.name(), "code": report.code().as_str(), "message": report.message(),
+                    "detail": report.detail(), "hint": report.hint(),
+                })
+            });
+            notice += &format!(r#","notices":{}"#, json!(Vec::from_iter(all)));
+        }
         self.text.push_str(&format!(r#"{before}"command":{command},"row_count":{row_count}{notice}}}"#));
     }
 

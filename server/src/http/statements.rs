@@ -131,7 +131,9 @@ impl RequestSession {
         let params = self.parameters(prepared, statement).await?;
         let answer = self.session.run(&mut self.client, Request::new(prepared, params)).await?;
         let mut rows = match answer.into_execution() {
-            Execution::Done(tag) => return writer.begin(&[]).map(|()| writer.end(&tag)),
+            Execution::Done(tag) => {
+                return writer.begin(&[]).map(|()| writer.end(&tag, &self.session.take_notices()));
+            }
             Execution::Rows(rows) => rows,
         };
         writer.begin(rows.fields())?;
@@ -141,7 +143,7 @@ impl RequestSession {
             let Some(batch) = batch else { break };
             writer.rows(&mut rows, &batch).await?;
         }
-        writer.end(&rows.tag());
+        writer.end(&rows.tag(), &self.session.take_notices());
         Ok(())
     }
 

@@ -23,6 +23,7 @@ mod mixed;
 mod online_index;
 mod queries_as_views;
 mod roles;
+mod routines;
 mod rows_read;
 mod salvage;
 mod schema_changes;

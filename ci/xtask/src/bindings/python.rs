@@ -6,8 +6,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-const PYTEST_FILES: [&str; 3] =
-    ["py/tests/test_connections.py", "py/tests/test_frames.py", "py/tests/test_sqlalchemy.py"];
+const PYTEST_FILES: [&str; 4] = [
+    "py/tests/test_connections.py",
+    "py/tests/test_functions.py",
+    "py/tests/test_frames.py",
+    "py/tests/test_sqlalchemy.py",
+];
 
 /// Builds and walks it.
 pub fn run() -> Result<Outcome, Failure> {

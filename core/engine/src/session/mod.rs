@@ -41,6 +41,19 @@ impl Session {
         self.handle.mailbox.notices.take()
     }
 
+    /// Lets this session's statements call `callback`. Errors: those of [`orrery_sql::bind::host_function`]; 55006 while a statement runs.
+    pub fn create_function(
+        &self,
+        signature: &str,
+        callback: crate::state::host_functions::HostCallback,
+    ) -> Result<()> {
+        let function = orrery_sql::bind::host_function(signature)?;
+        let mut state = self.handle.slot.take()?;
+        state.host_functions.insert(function, callback);
+        state.mark_succeeded();
+        Ok(())
+    }
+
     pub(crate) fn new(db: Arc<DatabaseState>, id: u64) -> Self {
         Session { handle: SessionHandle::new(db, id) }
     }

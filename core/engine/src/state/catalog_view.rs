@@ -21,6 +21,7 @@ pub(crate) struct Viewpoint {
     /// What the names of the session's temporary tables begin with.
     pub(crate) temporary: Option<Arc<str>>,
     pub(crate) sees_automatic_indexes: bool,
+    pub(crate) host_functions: orrery_types::catalog::access::HostFunctions,
 }
 
 /// One viewpoint with its cached catalog and plans.
@@ -41,6 +42,7 @@ impl Viewpoint {
         let viewer = Viewer {
             database: self.database.clone(),
             sees_automatic_indexes: self.sees_automatic_indexes,
+            host_functions: self.host_functions.clone(),
             ..self.identity.viewer(&catalog.access).unwrap_or(nobody)
         };
         Catalog { viewer, path: self.path.clone(), temporary: self.temporary.clone(), ..catalog }
@@ -54,7 +56,8 @@ impl CatalogView {
         let has_names = self.from.path == catalog.path && self.from.temporary == catalog.temporary;
         let is_opener = self.from.database.is_none()
             && self.from.identity == Identity::default()
-            && !self.from.sees_automatic_indexes;
+            && !self.from.sees_automatic_indexes
+            && self.from.host_functions.0.is_empty();
         if has_names && is_opener && catalog.viewer == Viewer::default() {
             return catalog.clone();
         }
@@ -85,7 +88,7 @@ impl CatalogViews {
     /// Returns the view for a viewpoint. The view of a session with temporary tables is not shared.
     pub(crate) fn at(&self, from: Viewpoint) -> Arc<CatalogView> {
         let new = |from| Arc::new(CatalogView { from, ..CatalogView::default() });
-        if from.temporary.is_some() {
+        if from.temporary.is_some() || !from.host_functions.0.is_empty() {
             return new(from);
         }
         let mut all = lock(&self.0);

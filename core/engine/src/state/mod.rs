@@ -14,6 +14,7 @@ pub(crate) mod custom_plans;
 pub(crate) mod database;
 pub(crate) mod described;
 pub(crate) mod gin_upkeep;
+pub(crate) mod host_functions;
 pub(crate) mod identity;
 pub(crate) mod limits;
 pub(crate) mod mailbox;

@@ -76,6 +76,8 @@ impl SessionHandle {
 /// What a session remembers between statements.
 #[derive(Default)]
 pub(crate) struct SessionState {
+    pub(crate) host_functions: super::host_functions::Registered,
+
     pub(crate) settings: Arc<Settings>,
     /// `None` for an embedded session, which acts as the built-in superuser.
     pub(crate) login: Option<Login>,
@@ -157,6 +159,7 @@ impl SessionState {
         let has_names = from.path.as_ref() == path
             && from.temporary.as_ref() == temporary
             && from.database == db.name
+            && from.host_functions == self.host_functions.signatures
             && from.sees_automatic_indexes == sees_automatic_indexes;
         if !has_names
             || from.identity.definer != self.definer
@@ -164,8 +167,14 @@ impl SessionState {
             || from.identity.assumed != self.settings.assumed
         {
             let (database, path, temporary) = (db.name.clone(), path.cloned(), temporary.cloned());
-            let from =
-                Viewpoint { database, identity: self.identity(), path, temporary, sees_automatic_indexes };
+            let from = Viewpoint {
+                database,
+                identity: self.identity(),
+                path,
+                temporary,
+                sees_automatic_indexes,
+                host_functions: self.host_functions.signatures.clone(),
+            };
             let known = self
                 .recent_views
                 .iter()

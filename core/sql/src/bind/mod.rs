@@ -65,7 +65,7 @@ use orrery_types::catalog::Table;
 use orrery_types::encodings::Charset;
 use orrery_types::text::FormatSettings;
 pub use queries::row_marks::KEY_OF;
-pub use routines::RoutineResolver;
+pub use routines::{RoutineResolver, host_function};
 pub use set_config::{SetConfig, SetConfigItem};
 pub use signature::{ColumnSource, Signature, TextOf, is_passed_as_text};
 pub use statement::{bind, bind_with_uses, defines, execute_arguments};

@@ -43,7 +43,16 @@ impl NameResolver<'_> {
     /// The functions that a call may mean, but for those that the system has in Rust.
     pub(crate) fn functions_of_call(&self, call: &ast::FunctionCall) -> Vec<Arc<Function>> {
         match call.callee {
-            Callee::Any => self.users_functions(&call.name.text),
+            Callee::Any => {
+                let of_host = self
+                    .catalog
+                    .viewer
+                    .host_functions
+                    .0
+                    .iter()
+                    .filter(|it| it.name == call.name.text && !self.reading.is_stored);
+                self.users_functions(&call.name.text).into_iter().chain(of_host.cloned()).collect()
+            }
             Callee::BuiltIn | Callee::Syntax => self.written_functions(&call.name.text),
         }
     }

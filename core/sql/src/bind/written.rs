@@ -132,13 +132,22 @@ impl NameResolver<'_> {
         let Some(ast::Statement::CreateFunction(create)) = parsed.last().map(|it| &*it.statement) else {
             return Err(Error::internal("a function that is none"));
         };
+        self.unstored_function(written.id, name, create)
+    }
+
+    pub(crate) fn unstored_function(
+        &self,
+        id: u32,
+        name: &str,
+        create: &ast::CreateFunction,
+    ) -> Result<Function> {
         let parameter = |it: &ast::Parameter| {
             let name = it.name.as_ref().map(|name| name.text.clone());
             Ok(FunctionParameter { name, mode: it.mode, ty: self.value_type(&it.ty)?, default: None })
         };
         let returns = create.returns.as_ref().map(|ty| self.value_type(ty)).transpose()?;
         Ok(Function {
-            id: written.id,
+            id,
             name: name.to_owned(),
             parameters: create.parameters.iter().map(parameter).collect::<Result<_>>()?,
             result: returns.unwrap_or(ValueType::Pseudo(Pseudo::Record)),

@@ -36,6 +36,8 @@ pub struct Function {
 pub enum Language {
     Sql,
     Plpgsql,
+    /// A function of the program that has the database open. It is never stored.
+    Host,
 }
 
 impl Language {
@@ -43,6 +45,7 @@ impl Language {
         match self {
             Language::Sql => "sql",
             Language::Plpgsql => "plpgsql",
+            Language::Host => "host",
         }
     }
 }

@@ -33,7 +33,7 @@ use orrery_types::text::FormatSettings;
 pub const OPTION: &str = "_pq_.orrery_join";
 
 /// The package's version, and after the slash a number that grows with each change of the encoding (ATTACH1).
-pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "/2");
+pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "/3");
 
 pub(crate) const CALL: u8 = b'F';
 const ANSWER: u8 = b'V';
@@ -85,6 +85,8 @@ pub enum Call {
     },
     /// Fails the open transaction block, because the client could not parse a statement.
     FailTransaction,
+    /// Takes the notices that routines have raised.
+    TakeNotices,
 }
 
 impl Call {
@@ -97,6 +99,7 @@ impl Call {
                 | Call::Write { .. }
                 | Call::Close { .. }
                 | Call::FailTransaction
+                | Call::TakeNotices
         )
     }
 }

@@ -14,6 +14,7 @@ use orrery_types::catalog::Catalog;
 use orrery_types::civil::{DateOrder, DateStyle, IntervalStyle, Zone};
 use orrery_types::columns::{Batch, array_of, datum_at};
 use orrery_types::datum::Datum;
+use orrery_types::notice::{Notice, Severity};
 use orrery_types::text::{FormatSettings, Thresholds};
 use orrery_types::value_bytes::{read_datum, write_datum};
 use orrery_types::{Element, SqlType};
@@ -318,6 +319,21 @@ pub struct ErrorForm {
     hint: Option<String>,
     /// In the order of [`SUBJECTS`].
     subjects: [Option<String>; 6],
+}
+
+impl Codec for Notice {
+    type Form = (u8, ErrorForm);
+
+    fn pack(self) -> Self::Form {
+        (self.severity as u8, self.report.pack())
+    }
+
+    fn unpack((severity, report): Self::Form) -> Result<Self> {
+        Ok(Notice {
+            severity: Severity::ALL.get(usize::from(severity)).copied().unwrap_or(Severity::Notice),
+            report: Error::unpack(report)?,
+        })
+    }
 }
 
 impl Codec for Error {

@@ -141,6 +141,7 @@ impl<H: Host> Callee<'_, H> {
                 self.close(handles).await;
                 Ok(Vec::new())
             }
+            Call::TakeNotices => Ok(encoded(session.take_notices())),
             Call::FailTransaction => {
                 session.fail_transaction();
                 Ok(Vec::new())

@@ -24,8 +24,8 @@ use orrery_plan::Plan;
 use orrery_plan::triggers::TableTriggers;
 use orrery_sql::bind::Bound;
 use orrery_sql::ddl::Ddl;
-use orrery_types::catalog::Volatility;
 use orrery_types::catalog::triggers::Timing;
+use orrery_types::catalog::{Language, Volatility};
 use orrery_types::datum::Datum;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -65,6 +65,9 @@ impl Running<'_> {
                 }
             });
             let (result, may_have_written) = match step.await {
+                Err(request) if request.callee.routine.function.language == Language::Host => {
+                    (self.call_host(context, request), false)
+                }
                 Err(request) => self.call(request, context.statement_start).await,
                 Ok(result) => {
                     channel.set_served(false);
@@ -78,6 +81,16 @@ impl Running<'_> {
             }
             channel.answer(result, may_have_written);
         }
+    }
+
+    fn call_host(&self, context: &ExecContext, request: CallRequest) -> Result<CallResult> {
+        let (routine, Arguments::Values(args)) = (&request.callee.routine, request.arguments) else {
+            return Err(Error::internal("a function of the host as a trigger"));
+        };
+        // The callback may be slow, and no budget counts its time.
+        context.governor.check()?;
+        let value = self.state.host_functions.call(&routine.function, args)?;
+        Ok(CallResult::Value(orrery_exec::cast_params(context, &[routine.result], &[value])?.remove(0)))
     }
 
     fn call(&mut self, mut request: CallRequest, statement_start: u64) -> BoxFuture<'_, Outcome> {

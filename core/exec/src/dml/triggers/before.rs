@@ -4,7 +4,7 @@ use super::Occasion;
 use crate::Batch;
 use crate::dml::change::RowsToChange;
 use crate::dml::writer::RowWriter;
-use crate::dml::{Target, columns_of, rows_of};
+use crate::dml::{Target, rows_of};
 use arrow_array::BooleanArray;
 use orrery_base::kv::RowLock;
 use orrery_base::{Cx, Result};

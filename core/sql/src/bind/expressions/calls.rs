@@ -105,7 +105,9 @@ impl Binder<'_> {
         let Some(found) = &self.overload(call, all, &given, at)? else { return Ok(None) };
         let standing = standing(self.catalog, found, &args, at)?;
         let (function, places) = (found.function.clone(), found.places.clone());
-        if !crate::system::is_written(function.id) {
+        if function.language == orrery_types::catalog::Language::Host {
+            self.refuse_storing(&function, call.name.at)?;
+        } else if !crate::system::is_written(function.id) {
             self.access().require_usage(&function.name)?;
             self.access().require(function.id, ObjectKind::Function, Privileges::EXECUTE)?;
             self.record_meaning(call.name.at, || Meaning::Object(function.id));

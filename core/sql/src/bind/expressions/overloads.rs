@@ -140,8 +140,8 @@ impl Binder<'_> {
         if candidates.iter().filter(is_twin).count() > 1 {
             return Err(ambiguous(&shown, &types, at));
         }
-        let id = found.function.id;
-        Ok(candidates.into_iter().find(|it| it.function.id == id))
+        let chosen = found.function.clone();
+        Ok(candidates.into_iter().find(|it| Arc::ptr_eq(&it.function, &chosen)))
     }
 
     fn built_in_wins(&self, call: &FunctionCall, own: &Candidate, given: &[SqlType]) -> bool {

@@ -1,11 +1,13 @@
 //! Functions that are run instead of being inlined, procedures and DO: their calls, and the statements inside them.
 
 mod calls;
+mod host;
 mod procedures;
 mod resolver;
 mod validation;
 mod variables;
 
+pub use host::host_function;
 pub(crate) use procedures::check_kind;
 pub use resolver::RoutineResolver;
 pub(crate) use validation::language;

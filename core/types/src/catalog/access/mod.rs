@@ -115,7 +115,20 @@ pub struct Viewer {
     pub sees_automatic_indexes: bool,
     /// `default_text_search_config`, if it was set.
     pub text_search: Option<Arc<str>>,
+    pub host_functions: HostFunctions,
 }
+
+/// The signatures of the functions that a session's program has registered.
+#[derive(Clone, Debug, Default)]
+pub struct HostFunctions(pub Vec<Arc<super::Function>>);
+
+impl PartialEq for HostFunctions {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.iter().map(Arc::as_ptr).eq(other.0.iter().map(Arc::as_ptr))
+    }
+}
+
+impl Eq for HostFunctions {}
 
 impl Security {
     /// That of an object without an entry.
