@@ -224,6 +224,29 @@ fn a_script_makes_the_same_database_anew() {
 }
 
 #[test]
+fn a_script_has_extensions_collations_ranges_and_search_configurations() {
+    const SCHEMA: &str = "
+        CREATE SCHEMA ext; CREATE EXTENSION citext SCHEMA ext; CREATE EXTENSION unaccent;
+        CREATE TEXT SEARCH DICTIONARY stems (template = snowball, language = english);
+        CREATE TEXT SEARCH CONFIGURATION plain (copy = simple);
+        ALTER TEXT SEARCH CONFIGURATION plain ALTER MAPPING FOR word WITH unaccent, stems;
+        CREATE COLLATION numbers (provider = icu, locale = 'en-u-kn-true');
+        CREATE TYPE band AS RANGE (subtype = float8);
+        CREATE TABLE t (tags ext.citext[], body text COLLATE numbers, r band,
+            words tsvector GENERATED ALWAYS AS (to_tsvector('plain', body)) STORED);
+        CREATE INDEX ON t (body COLLATE numbers);
+        INSERT INTO t VALUES ('{A}', '10 cafés', '[1,2)');";
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    run(home, &["a.db"], SCHEMA).ok();
+    let script = run(home, &["export", "a.db"], "").ok();
+    run(home, &["b.db"], &script).ok();
+    assert_eq!(script, run(home, &["export", "b.db"], "").ok());
+    let found = "t WHERE tags = '{a}' AND body > '9' AND r @> 1.5::float8 AND words @@ 'cafe'";
+    assert!(rows(home, "b.db", found).contains("10 cafés"));
+}
+
+#[test]
 fn a_folder_makes_the_same_database_anew() {
     let home = tempfile::tempdir().unwrap();
     let home = home.path();

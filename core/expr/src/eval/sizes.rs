@@ -100,6 +100,11 @@ pub(super) fn check_argument(
         (_, SqlType::Array(_) | SqlType::TextBacked(TextBacked::Hstore)) => {
             2 * bytes.iter().filter(|it| **it == b',').count()
         }
+
+        // Each lexeme ends at a blank or an operator.
+        (_, SqlType::TextBacked(TextBacked::Tsvector | TextBacked::Tsquery)) => {
+            bytes.iter().filter(|it| it.is_ascii_whitespace() || b"&|<!".contains(it)).count()
+        }
         _ => return Ok(()),
     };
     governor.check_value(item_count.saturating_mul(ITEM_BYTES))

@@ -43,7 +43,7 @@ const NAMES: &[&str] = &[
     "xpath_exists",
 ];
 
-/// Functions for administration, large objects, XML and text search. A final `*` stands for a family.
+/// Functions for administration, large objects and XML. A final `*` stands for a family.
 const SPECIALISED: &str = "
     brin_desummarize_range brin_summarize_new_values brin_summarize_range cursor_to_xml
     cursor_to_xmlschema database_to_xml database_to_xml_and_xmlschema database_to_xmlschema
@@ -67,8 +67,7 @@ const SPECIALISED: &str = "
     pg_show_replication_origin_status pg_stat_* pg_stop_making_pinned_objects pg_switch_wal
     pg_tablespace_databases pg_tablespace_size pg_terminate_backend pg_timezone_abbrevs pg_timezone_names
     pg_wal_replay_* pg_xact_* query_to_xml query_to_xml_and_xmlschema query_to_xmlschema schema_to_xml
-    schema_to_xml_and_xmlschema schema_to_xmlschema table_to_xml table_to_xml_and_xmlschema table_to_xmlschema
-    ts_rewrite txid_status xml xml_is_well_formed xml_is_well_formed_content
+    schema_to_xml_and_xmlschema schema_to_xmlschema table_to_xml table_to_xml_and_xmlschema table_to_xmlschema txid_status xml xml_is_well_formed xml_is_well_formed_content
     xml_is_well_formed_document xmlcomment";
 
 /// Whether a call that fits no function here probably means one of PostgreSQL's. Unlike those of [`is_known`], these names take no part

@@ -421,7 +421,7 @@ impl Change {
             keeps_all &= using.is_none() && keeps_bytes(new.columns[ordinal].ty, ty);
             new.columns[ordinal].set_type(ty, domain);
             let statistics_target = table.columns[ordinal].declared.statistics_target;
-            crate::system::collations::check_declared(&self.catalog, declared.collation.as_deref())?;
+            crate::system::collations::check_declared(&self.catalog, declared.collation.as_deref(), ty)?;
             // Checks and index expressions may compare the column.
             keeps_all &= declared.collation == table.columns[ordinal].declared.collation;
             new.columns[ordinal].declared = DeclaredColumn { statistics_target, ..declared.of_type(ty) };

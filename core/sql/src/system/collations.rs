@@ -23,9 +23,14 @@ pub fn language_tag(catalog: &Catalog, name: &str) -> Result<Option<String>> {
     tag_of(&definition(catalog, name)?)
 }
 
-/// A collation that a column is to have. Errors: 42704.
-pub fn check_declared(catalog: &Catalog, name: Option<&str>) -> Result<()> {
-    name.map(|it| language_tag(catalog, it)).transpose().map(drop)
+/// A collation that a column of this type is to have. Errors: 42704, 0A000.
+pub fn check_declared(catalog: &Catalog, name: Option<&str>, ty: SqlType) -> Result<()> {
+    let has_language = name.map(|it| language_tag(catalog, it)).transpose()?.flatten().is_some();
+    match ty.element().unwrap_or(ty) {
+        SqlType::Text | SqlType::Varchar(_) | SqlType::Char(_) => Ok(()),
+        _ if has_language => Err(Error::unsupported(format!("a collation of type {ty}"))),
+        _ => Ok(()),
+    }
 }
 
 /// CREATE COLLATION with its options in normal form. Errors: 42601, 42P17, 42704, 22023, 0A000.

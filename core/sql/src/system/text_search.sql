@@ -17,10 +17,15 @@ CREATE FUNCTION pg_catalog.ts_debug(text, OUT alias text, OUT description text, 
     OUT dictionaries regdictionary[], OUT dictionary regdictionary, OUT lexemes text[]) RETURNS SETOF record LANGUAGE sql STABLE STRICT
     AS 'SELECT * FROM pg_catalog.ts_debug(pg_catalog.get_current_ts_config(), $1)';
 
--- The binder puts the query of the first argument in place of the subquery.
+-- The binder puts the query that these are given in place of the subquery of NULLs.
 CREATE FUNCTION pg_catalog.ts_stat(text, OUT word text, OUT ndoc integer, OUT nentry integer)
     RETURNS SETOF record LANGUAGE sql STRICT AS $$SELECT u.lexeme, count(*)::integer, sum(coalesce(cardinality(u.positions), 1))::integer
     FROM (SELECT NULL::tsvector) d (v), pg_catalog.unnest(d.v) u GROUP BY 1 ORDER BY 1 DESC$$;
 CREATE FUNCTION pg_catalog.ts_stat(text, text, OUT word text, OUT ndoc integer, OUT nentry integer)
     RETURNS SETOF record LANGUAGE sql STRICT AS $$SELECT u.lexeme, count(*)::integer, sum(cardinality(u.positions))::integer
     FROM (SELECT NULL::tsvector) d (v), pg_catalog.unnest(pg_catalog.ts_filter(d.v, string_to_array($2, NULL))) u GROUP BY 1 ORDER BY 1 DESC$$;
+CREATE FUNCTION pg_catalog.ts_rewrite(tsquery, text) RETURNS tsquery LANGUAGE sql STRICT AS $$SELECT (
+    WITH RECURSIVE steps (n, query) AS (SELECT 1, $1 UNION ALL
+        SELECT n + 1, coalesce(pg_catalog.ts_rewrite(query, targets[n], substitutes[n]), query) FROM steps WHERE n <= cardinality(targets))
+    SELECT query FROM steps ORDER BY n DESC LIMIT 1)
+    FROM (SELECT array_agg(t) AS targets, array_agg(s) AS substitutes FROM (SELECT NULL::tsquery, NULL::tsquery) d (t, s)) rules$$;

@@ -113,6 +113,13 @@ fn from_record(call: &TypedCall<'_>) -> Result<Value> {
     })
 }
 
+fn fetch_many(call: &TypedCall<'_>) -> Result<Value> {
+    call.rows(true, |values| {
+        let found = fetch(values)?;
+        call.context.governor.check_value(crate::eval::sizes::datum_bytes(&found)).map(|()| found)
+    })
+}
+
 fn fetch(values: &[Datum]) -> Result<Datum> {
     let all = pairs(&values[0])?;
     // The results share their texts, however often a key is asked for.
@@ -184,6 +191,7 @@ macro_rules! entries {
             typed_entry("hstore", &[Text, Text], HSTORE, false, construct),
             typed_entry("hstore", &[TEXTS, TEXTS], HSTORE, false, construct),
             typed_entry("hstore", &[SqlType::Record(0)], HSTORE, true, from_record),
+            typed_entry("->", &[HSTORE, TEXTS], TEXTS, true, fetch_many),
             $($(plain!($name, $args => $result, $body),)+)*
         ];
     };
@@ -192,7 +200,6 @@ macro_rules! entries {
 entries! {
     "hstore", [TEXTS] => HSTORE, |values| from_array(&values[0]);
     "->" | "fetchval", [HSTORE, Text] => Text, fetch_one;
-    "->" | "slice_array", [HSTORE, TEXTS] => TEXTS, fetch;
     "?" | "exist" | "isexists", [HSTORE, Text] => Bool, has_any;
     "?|" | "exists_any", [HSTORE, TEXTS] => Bool, has_any;
     "?&" | "exists_all", [HSTORE, TEXTS] => Bool, has_all;

@@ -117,7 +117,7 @@ impl DdlBinder<'_, '_> {
         }
         let mut column =
             Column { not_null: *not_null, declared: declared.of_type(*ty), ..Column::new(&name.text, *ty) };
-        crate::system::collations::check_declared(self.catalog, declared.collation.as_deref())?;
+        crate::system::collations::check_declared(self.catalog, declared.collation.as_deref(), *ty)?;
         column.default = default.as_ref().map(|(_, tree)| self.default(&column, tree)).transpose()?;
         column.domain = domain.map(|it| it.id);
         // It is resolved once all columns are known.

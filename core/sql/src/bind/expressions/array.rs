@@ -95,7 +95,7 @@ impl ExprBinder<'_, '_> {
                     descending: key.descending,
                     nulls_first: key.nulls_first,
                 });
-                call_args.push(self.binder.column_expr(key.column));
+                call_args.push(self.binder.ranked(self.binder.column_expr(key.column))?);
             }
         }
         let call = AggregateCall {

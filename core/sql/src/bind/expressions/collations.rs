@@ -9,6 +9,7 @@ use crate::system::collations::{INDEX_KEY, language_tag};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::collations::{COLLATE, LOWER, ORIGINAL, SORT_KEY, UPPER};
+use orrery_expr::functions::extensions::citext::CITEXT;
 use orrery_expr::functions::{CastContext, Scalar};
 use orrery_parse::ast::{self, ExprKind, FunctionCall, IndexKey, Name};
 use orrery_plan::logical::ColumnId;
@@ -116,6 +117,9 @@ impl ExprBinder<'_, '_> {
         }
         let has_language = language_tag(catalog, name).map_err(|it| it.at(at))?.is_some();
         let is_collatable = is_text(bound.ty().element().unwrap_or(bound.ty()));
+        if has_language && bound.ty() == CITEXT {
+            return Err(Error::unsupported("a collation of citext").at(at));
+        }
         if has_language && !is_collatable {
             return Err(Error::new(
                 SqlState::DATATYPE_MISMATCH,

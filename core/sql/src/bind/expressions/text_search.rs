@@ -4,7 +4,7 @@ use super::expr::Located;
 use crate::bind::binder::Binder;
 use crate::bind::stored::record::Meaning;
 use crate::system::text_search::{self, Named};
-use crate::system::{dictionary, full_name, is_written};
+use crate::system::{dictionary, full_name, is_visible, is_written};
 use orrery_base::{Error, Result};
 use orrery_expr::Expr;
 use orrery_expr::functions::arrays::text_of;
@@ -43,6 +43,14 @@ pub(crate) static LOOK_UP: Scalar =
 impl Answer {
     fn of(self, catalog: &Catalog, named: &Named) -> Result<String> {
         match self {
+            // pg_dump writes these names into its script.
+            Answer::Name
+                if named.object.kind == TextKind::Dictionary
+                    && !named.is_built_in()
+                    && !is_visible(catalog, &named.object.name) =>
+            {
+                Ok(full_name(catalog, &named.object.name))
+            }
             Answer::Name => Ok(named.name.clone()),
             Answer::Number => Ok(named.number.to_string()),
             Answer::Descriptor => named.descriptor(catalog),
@@ -155,18 +163,20 @@ impl Binder<'_> {
     }
 }
 
-/// `ts_stat` with the query of its first argument in its body; any other function as it is. Errors: 42601, 0A000.
+/// `ts_stat` or `ts_rewrite` with the query that it is given in its body; any other function as it is. Errors: 42601, 0A000.
 pub(super) fn with_query(function: Arc<Function>, args: &[Located]) -> Result<Arc<Function>> {
-    if function.name != "ts_stat" || !is_written(function.id) {
-        return Ok(function);
-    }
-    let Some((Expr::Literal { value: Datum::Text(query), .. }, _)) = args.first() else {
-        return Err(Error::unsupported("ts_stat of a query that is no constant"));
+    let place = match function.name.as_str() {
+        "ts_stat" if is_written(function.id) => 0,
+        "ts_rewrite" if is_written(function.id) => 1,
+        _ => return Ok(function),
+    };
+    let Some((Expr::Literal { value: Datum::Text(query), .. }, _)) = args.get(place) else {
+        return Err(Error::unsupported(format!("{} of a query that is no constant", function.name)));
     };
     orrery_parse::statements(query).map_err(|it| it.moved_to(None))?;
-    let body = function
-        .body
-        .code()
-        .replace("SELECT NULL::tsvector", &format!("{}\n", query.trim_end().trim_end_matches(';')));
+    let body = function.body.code().replace(
+        ["SELECT NULL::tsvector", "SELECT NULL::tsquery, NULL::tsquery"][place],
+        &format!("{}\n", query.trim_end().trim_end_matches(';')),
+    );
     Ok(Arc::new(Function { body: Definition::text(&body), ..Arc::unwrap_or_clone(function) }))
 }

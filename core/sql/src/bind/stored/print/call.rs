@@ -5,6 +5,7 @@ use super::{Printer, Style};
 use crate::bind::expressions::collations::collate_parts;
 use crate::bind::expressions::overloads::is_built_in;
 use crate::system::collations::INDEX_KEY;
+use orrery_expr::functions;
 use orrery_parse::ast::{Callee, Expr, ExprKind, FrameClause, FrameEdge, FunctionCall, Over, WindowSpec};
 use orrery_types::catalog::{Ref, full_name};
 use orrery_types::names::{self, quoted};
@@ -84,6 +85,21 @@ impl<'t> Printer<'t> {
         }
     }
 
+    /// PostgreSQL, which may read a dump, finds an extension's function only in the extension's schema.
+    fn extension_schema(&mut self, function: &str) {
+        let catalog = self.catalog;
+        let owner =
+            functions::extensions::scalars(function).first().filter(|_| functions::is_of_extension(function));
+        if let Some(extension) = owner.and_then(|it| catalog.extensions.get(it.0))
+            && catalog
+                .searched(catalog.viewer.current, catalog.path.as_ref())
+                .is_some_and(|it| !it.contains(&extension.schema))
+        {
+            let schema = extension.schema.and_then(|id| catalog.schemas.get(&id));
+            self.push(&format!("{}.", quoted(schema.map_or("public", String::as_str))));
+        }
+    }
+
     fn function_name(&mut self, call: &'t FunctionCall) {
         let text = &call.name.text;
         let function = match Ref::of(text) {
@@ -93,9 +109,10 @@ impl<'t> Printer<'t> {
             _ => None,
         };
         let Some(function) = function else {
-            let is_contested = !orrery_expr::functions::is_of_extension(text)
+            let is_contested = !functions::is_of_extension(text)
                 && self.catalog.functions.values().any(|it| names::last(&it.name) == text);
             self.push_if(is_contested, "pg_catalog.");
+            self.extension_schema(text);
             return self.name(&call.name);
         };
         let (own, schema) = (names::last(&function.name), names::schema_of(&function.name));
