@@ -252,16 +252,11 @@ impl Parser<'_> {
         Ok(Expr { kind, at })
     }
 
-    /// `OPERATOR(op)` or `OPERATOR(pg_catalog.op)`, of which the word is taken.
+    /// `OPERATOR(op)` or `OPERATOR(schema.op)`, of which the word is taken. Dumps name an extension's schema, which chooses nothing here.
     fn operator_call(&mut self, left: Expr) -> Result<ExprKind> {
         self.expect_punct(b'(')?;
         if self.peek()?.kind != Kind::Operator {
-            let schema = self.label()?;
-            if schema.text != "pg_catalog" {
-                return Err(
-                    Error::unsupported(format!("operator of schema \"{}\"", schema.text)).at(schema.at)
-                );
-            }
+            self.label()?;
             self.expect_punct(b'.')?;
         }
         let token = self.peek()?;
