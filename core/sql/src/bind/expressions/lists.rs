@@ -55,7 +55,13 @@ impl Binder<'_> {
         }
         let Ok(common) = common_type(self.catalog, "IN", &types) else { return Ok(()) };
         for (item, at) in items.iter_mut().filter(|it| is_fixed(&it.0)) {
-            *item = self.coerce(item.clone(), common.base(), CastContext::Implicit, *at)?;
+            // Strings beside a `regclass` are names.
+            let ty = if matches!(input.0, SqlType::Reg(_)) && item.ty() == SqlType::Unknown {
+                input.0
+            } else {
+                common.base()
+            };
+            *item = self.coerce(item.clone(), ty, CastContext::Implicit, *at)?;
         }
         Ok(())
     }
@@ -70,7 +76,9 @@ impl Binder<'_> {
         let mut types = vec![(input.ty(), at_input)];
         types.extend(items.iter().map(|(item, at)| (item.ty(), *at)));
         let Ok(common) = common_type(self.catalog, "IN", &types) else { return Ok(None) };
-        if compared_type(input.ty(), common).is_some_and(|ty| ty != common.base()) {
+        if matches!(input.ty(), SqlType::Reg(_))
+            || compared_type(input.ty(), common).is_some_and(|ty| ty != common.base())
+        {
             return Ok(None);
         }
         let target = if input.ty().base() == common.base() { input.ty() } else { common.base() };

@@ -4,6 +4,7 @@ use crate::bind::expressions::expr::{ExprBinder, location, negate, negate_if};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind};
+use std::borrow::Cow;
 
 /// The parts of a row constructor.
 pub(crate) fn parts(expr: &ast::Expr) -> Option<&[ast::Expr]> {
@@ -13,7 +14,40 @@ pub(crate) fn parts(expr: &ast::Expr) -> Option<&[ast::Expr]> {
     }
 }
 
+pub(crate) fn is_star(expr: &ast::Expr) -> bool {
+    matches!(expr.kind, ExprKind::AllFields(_))
+}
+
 impl ExprBinder<'_, '_> {
+    /// A list with each `row.*` replaced by the row's fields.
+    pub(crate) fn expand_stars<'p>(&mut self, parts: &'p [ast::Expr]) -> Result<Cow<'p, [ast::Expr]>> {
+        if !parts.iter().any(is_star) {
+            return Ok(parts.into());
+        }
+        let mut expanded = Vec::new();
+        for part in parts {
+            let ExprKind::AllFields(input) = &part.kind else {
+                expanded.push(part.clone());
+                continue;
+            };
+            // A table comes before a column of the same name.
+            let table = match &input.kind {
+                ExprKind::Column { table: None, name } if self.scope.has_table(&name.text) => Some(name),
+                _ => None,
+            };
+            let field = |(text, _)| {
+                let name = ast::Name { text, at: 0 };
+                let kind = match table {
+                    Some(_) => ExprKind::Column { table: table.cloned(), name },
+                    None => ExprKind::Field { input: input.clone(), name },
+                };
+                ast::Expr { kind, at: 0 }
+            };
+            expanded.extend(self.all_fields(input)?.into_iter().map(field));
+        }
+        Ok(expanded.into())
+    }
+
     /// `(a, b) op (c, d)`.
     pub(crate) fn row_comparison(
         &mut self,
@@ -23,6 +57,7 @@ impl ExprBinder<'_, '_> {
         right: &[ast::Expr],
         at: u32,
     ) -> Result<Expr> {
+        let (left, right) = (&*self.expand_stars(left)?, &*self.expand_stars(right)?);
         same_width(left, right, at)?;
         if !matches!(op, "=" | "<>") {
             self.binder.shared.limits.check_height(2 * left.len(), at)?;
@@ -51,6 +86,7 @@ impl ExprBinder<'_, '_> {
         negated: bool,
         at: u32,
     ) -> Result<Expr> {
+        let (left, right) = (&*self.expand_stars(left)?, &*self.expand_stars(right)?);
         same_width(left, right, at)?;
         let mut same = Vec::with_capacity(left.len());
         for (a, b) in left.iter().zip(right) {

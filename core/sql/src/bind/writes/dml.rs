@@ -92,6 +92,8 @@ impl DmlBinder<'_, '_> {
             }
             _ => self.changed((name, false), alias.as_ref(), Verb::Insert)?,
         };
+        let expanded = self.expanded_values(source)?;
+        let source = expanded.as_ref().unwrap_or(source);
         let below = match &through {
             Some(through) => Some(through.targets(&table, columns, source_width(source))?),
             None => None,
@@ -225,6 +227,23 @@ impl DmlBinder<'_, '_> {
             table.columns.iter().map(|column| self.binder.column(column.ty)).collect();
         let root = Logical::Values { columns: columns.clone(), rows: bound };
         Ok(Query { root, output: columns, fields: table_fields(table) })
+    }
+
+    /// `VALUES (NEW.*)` with the row's fields. `None`: the source has no such item.
+    fn expanded_values(&mut self, source: &InsertSource) -> Result<Option<InsertSource>> {
+        let InsertSource::Query(query) = source else { return Ok(None) };
+        if !plain_values(query)
+            .is_some_and(|rows| rows.iter().flatten().any(crate::bind::expressions::row::is_star))
+        {
+            return Ok(None);
+        }
+        let mut query = query.clone();
+        if let SetExpr::Values { rows, .. } = &mut query.body {
+            for row in rows {
+                *row = self.binder.in_scope(&Rc::default()).expand_stars(row)?.into_owned();
+            }
+        }
+        Ok(Some(InsertSource::Query(query)))
     }
 
     fn insert_query(
