@@ -38,6 +38,7 @@ const COMPARISONS: &[&str] = &[
     "bench/engines.py",
     "bench/statements.py",
     "bench/online_index.py",
+    "bench/routines.py",
     "bench/tpcc.py",
     "bench/tpcc_schema.py",
     "bench/tpcds.py",
