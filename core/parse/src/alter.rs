@@ -42,8 +42,8 @@ impl Parser<'_> {
         if self.accept("schema")? {
             return self.alter_schema();
         }
-        if let Some(procedure) = self.routine_word()? {
-            return self.alter_function(procedure);
+        if let Some(kind) = self.routine_word()? {
+            return self.alter_function(kind);
         }
         if self.accept("table")? {
             return self.alter_table().map(Statement::AlterTable);

@@ -89,6 +89,8 @@ pub enum Statement {
         cascade: bool,
     },
     CreateFunction(Box<CreateFunction>),
+    CreateAggregate(Box<CreateAggregate>),
+    CreateOperator(Box<CreateOperator>),
     AlterFunction(AlterFunction),
     /// CALL
     Call(Box<FunctionCall>),

@@ -1,6 +1,6 @@
 //! COMMENT ON.
 
-use super::ast::{Comment, Commented, FunctionName, Statement};
+use super::ast::{Comment, Commented, Statement};
 use super::lexer::Kind;
 use super::parser::Parser;
 use crate::ast::Name;
@@ -37,8 +37,8 @@ impl Parser<'_> {
             Commented::Constraint { name, table: self.table_name()?, of_domain }
         } else if self.accept_all(&["materialized", "view"])? {
             Commented::MaterializedView(self.table_name()?)
-        } else if let Some(procedure) = self.routine_word()? {
-            Commented::Function(FunctionName { procedure, ..self.named_function()? })
+        } else if let Some(kind) = self.routine_word()? {
+            Commented::Function(self.named_function(kind)?)
         } else {
             return self.other_comment();
         };

@@ -53,6 +53,12 @@ impl Parser<'_> {
                 return self.create_function(or_replace, is_procedure);
             }
         }
+        if !temporary && self.accept("aggregate")? {
+            return self.create_aggregate(or_replace);
+        }
+        if !or_replace && self.operator_word()? {
+            return self.create_operator();
+        }
         if !or_replace && self.accept("schema")? {
             return self.create_schema();
         }
@@ -83,8 +89,8 @@ impl Parser<'_> {
         if self.accept("schema")? {
             return self.drop_schema();
         }
-        if let Some(procedure) = self.routine_word()? {
-            return self.drop_function(procedure);
+        if let Some(kind) = self.routine_word()? {
+            return self.drop_function(kind);
         }
         for (word, domain) in [("type", false), ("domain", true)] {
             if self.accept(word)? {

@@ -4,6 +4,7 @@ use super::array::positional;
 use super::ast::{Callee, Expr, ExprKind, FunctionCall, Name, Over, Query};
 use super::lexer::{Kind, Token};
 use super::parser::{Dialect, Parser};
+use crate::ast::OperatorLookup;
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::SqlType;
 use orrery_types::text_backed::TextBacked;
@@ -203,7 +204,7 @@ impl Parser<'_> {
                 let pattern = call(Name { text: "similar_to_escape".to_owned(), at }, args, None);
                 let right = Box::new(Expr { kind: pattern, at });
                 let op = if negated { "!~" } else { "~" }.to_owned();
-                ExprKind::Binary { op, left: Box::new(left), right }
+                ExprKind::Binary { op, lookup: OperatorLookup::BuiltIn, left: Box::new(left), right }
             }
             Infix::Overlaps => {
                 let right = self.expr_above(power)?;
@@ -230,7 +231,6 @@ impl Parser<'_> {
                 let element = Expr { kind: self.subscript_expr(left)?, at };
                 return self.fields(element);
             }
-            Infix::Operator if token.kind == Kind::Word => self.operator_call(left)?,
             Infix::Operator => self.operator_expr(left, token, power)?,
             Infix::AtTimeZone => {
                 self.expect("time")?;
@@ -252,26 +252,11 @@ impl Parser<'_> {
         Ok(Expr { kind, at })
     }
 
-    /// `OPERATOR(op)` or `OPERATOR(schema.op)`, of which the word is taken. Dumps name an extension's schema, which chooses nothing here.
-    fn operator_call(&mut self, left: Expr) -> Result<ExprKind> {
-        self.expect_punct(b'(')?;
-        if self.peek()?.kind != Kind::Operator {
-            self.label()?;
-            self.expect_punct(b'.')?;
-        }
-        let token = self.peek()?;
-        if token.kind != Kind::Operator {
-            return Err(self.unexpected(token));
-        }
-        self.take()?;
-        self.expect_punct(b')')?;
-        self.operator_expr(left, token, power::OTHER)
-    }
-
     fn operator_expr(&mut self, left: Expr, token: Token, power: u8) -> Result<ExprKind> {
-        let op = match self.slice(token) {
-            "!=" => "<>".to_owned(),
-            other => other.to_owned(),
+        let (op, lookup) = match self.slice(token) {
+            _ if token.kind == Kind::Word => self.qualified_operator()?,
+            "!=" => ("<>".to_owned(), self.operator_lookup()),
+            other => (other.to_owned(), self.operator_lookup()),
         };
         if self.is_quantifier()? {
             return self.quantified(left, op);
@@ -283,7 +268,7 @@ impl Parser<'_> {
             let part = |part| Expr { kind: ExprKind::SubqueryPart { query: query.clone(), part, width }, at };
             right = Box::new(Expr { kind: ExprKind::Row((0..width).map(part).collect()), at });
         }
-        Ok(ExprKind::Binary { op, left: Box::new(left), right })
+        Ok(ExprKind::Binary { op, lookup, left: Box::new(left), right })
     }
 
     fn between_expr(&mut self, left: Expr, negated: bool) -> Result<ExprKind> {
@@ -360,11 +345,20 @@ impl Parser<'_> {
             }
             Kind::Punct(b'(') => return self.parenthesised(),
             Kind::Operator => return self.prefix_operator(token),
+            Kind::Word if self.is_word("operator")? && self.peek_at(1)?.kind == Kind::Punct(b'(') => {
+                return self.qualified_prefix_operator();
+            }
             Kind::Word => return self.word_operand(token),
             Kind::Quoted => return self.named(token),
             _ => return Err(self.unexpected(token)),
         };
         Ok(Expr { kind, at })
+    }
+
+    fn qualified_prefix_operator(&mut self) -> Result<Expr> {
+        let at = self.take()?.at;
+        let (op, lookup) = self.qualified_operator()?;
+        Ok(Expr { kind: ExprKind::Unary { op, lookup, input: Box::new(self.expr_above(power::OTHER)?) }, at })
     }
 
     /// `$n`, or `?` for the next number; not both in one statement.
@@ -432,15 +426,21 @@ impl Parser<'_> {
                     ExprKind::Number(digits) if op == "-" => ExprKind::Number(
                         digits.strip_prefix('-').map_or_else(|| format!("-{digits}"), str::to_owned),
                     ),
-                    kind => {
-                        ExprKind::Unary { op: op.to_owned(), input: Box::new(Expr { kind, at: input.at }) }
-                    }
+                    kind => ExprKind::Unary {
+                        op: op.to_owned(),
+                        lookup: self.operator_lookup(),
+                        input: Box::new(Expr { kind, at: input.at }),
+                    },
                 }
             }
             "*" | "/" | "%" | "^" | "<" | ">" | "=" | "<=" | ">=" | "<>" | "!=" => {
                 return Err(self.unexpected(token));
             }
-            _ => ExprKind::Unary { op: op.to_owned(), input: Box::new(self.expr_above(power::OTHER)?) },
+            _ => ExprKind::Unary {
+                op: op.to_owned(),
+                lookup: self.operator_lookup(),
+                input: Box::new(self.expr_above(power::OTHER)?),
+            },
         };
         Ok(Expr { kind, at })
     }

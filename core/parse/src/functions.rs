@@ -7,7 +7,7 @@ use super::ast::{
 use super::char_count;
 use super::lexer::Kind;
 use super::parser::Parser;
-use crate::ast::{FunctionSetting, NamedType, SetValue, TYPE_OF_COLUMN};
+use crate::ast::{FunctionSetting, NamedType, RoutineKind, SetValue, TYPE_OF_COLUMN};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::ParameterMode;
 use orrery_types::catalog::Volatility;
@@ -83,7 +83,7 @@ impl Parser<'_> {
     }
 
     /// `[mode] [name] type [DEFAULT value]`; the mode may follow the name.
-    fn parameter(&mut self) -> Result<Parameter> {
+    pub(super) fn parameter(&mut self) -> Result<Parameter> {
         let before = self.parameter_mode()?;
         let name = if self.names_parameter()? { Some(self.function_name()?) } else { None };
         let after = if before.is_none() && name.is_some() { self.parameter_mode()? } else { None };
@@ -123,7 +123,7 @@ impl Parser<'_> {
         };
         let begins = self.slice(first).to_ascii_lowercase();
         Ok(!match goes_on.as_str() {
-            "default" | "array" => true,
+            "default" | "array" | "order" => true,
             "precision" => begins == "double",
             "varying" | "character" | "char" => {
                 matches!(begins.as_str(), "character" | "char" | "national" | "nchar" | "bit")
@@ -300,29 +300,35 @@ impl Parser<'_> {
         }
     }
 
-    pub(super) fn named_function(&mut self) -> Result<FunctionName> {
-        let name = self.called_name()?;
-        let args = if self.is_punct(b'(')? { Some(self.parameters()?) } else { None };
-        Ok(FunctionName { name, args, procedure: None })
+    pub(super) fn named_function(&mut self, kind: RoutineKind) -> Result<FunctionName> {
+        let (name, args) = match kind {
+            RoutineKind::Operator => (self.operator_name()?, Some(self.operand_types()?)),
+            RoutineKind::Aggregate => (self.called_name()?, Some(self.aggregate_parameters()?)),
+            _ => (self.called_name()?, self.is_punct(b'(')?.then(|| self.parameters()).transpose()?),
+        };
+        Ok(FunctionName { name, args, kind })
     }
 
-    /// FUNCTION, PROCEDURE or ROUTINE, if one comes next, as [`FunctionName::procedure`] has it.
-    pub(super) fn routine_word(&mut self) -> Result<Option<Option<bool>>> {
-        for (word, procedure) in [("function", Some(false)), ("procedure", Some(true)), ("routine", None)] {
-            if self.accept(word)? {
-                return Ok(Some(procedure));
+    pub(super) fn routine_word(&mut self) -> Result<Option<RoutineKind>> {
+        for kind in
+            [RoutineKind::Function, RoutineKind::Procedure, RoutineKind::Routine, RoutineKind::Aggregate]
+        {
+            if self.accept(kind.word())? {
+                return Ok(Some(kind));
             }
         }
-        Ok(None)
+        Ok(self.operator_word()?.then_some(RoutineKind::Operator))
     }
 
     /// What follows ALTER FUNCTION.
-    pub(super) fn alter_function(&mut self, procedure: Option<bool>) -> Result<Statement> {
-        let function = FunctionName { procedure, ..self.named_function()? };
-        let change = if self.accept_all(&["rename", "to"])? {
+    pub(super) fn alter_function(&mut self, kind: RoutineKind) -> Result<Statement> {
+        let function = self.named_function(kind)?;
+        let change = if kind != RoutineKind::Operator && self.accept_all(&["rename", "to"])? {
             FunctionChange::Rename(self.function_name()?)
         } else if self.accept_all(&["set", "schema"])? {
             FunctionChange::SetSchema(self.name()?)
+        } else if kind == RoutineKind::Operator {
+            return self.refuse("this ALTER OPERATOR");
         } else {
             self.refuse_word("depends", "DEPENDS ON EXTENSION")?;
             let mut options = FunctionOptions::default();
@@ -338,9 +344,9 @@ impl Parser<'_> {
     }
 
     /// What follows DROP FUNCTION.
-    pub(super) fn drop_function(&mut self, procedure: Option<bool>) -> Result<Statement> {
+    pub(super) fn drop_function(&mut self, kind: RoutineKind) -> Result<Statement> {
         let if_exists = self.accept_all(&["if", "exists"])?;
-        let functions = self.list(|parser| Ok(FunctionName { procedure, ..parser.named_function()? }))?;
+        let functions = self.list(|parser| parser.named_function(kind))?;
         let cascade = self.accept("cascade")?;
         if !cascade {
             self.accept("restrict")?;

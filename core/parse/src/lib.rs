@@ -8,6 +8,7 @@
 //! Errors: 42601 for what PostgreSQL would refuse too, 0A000 for what it would take; both with a position.
 
 mod access;
+mod aggregates;
 mod alter;
 mod array;
 mod as_of;
@@ -29,6 +30,7 @@ mod literal;
 mod lock;
 mod merge;
 mod normal;
+mod operators;
 mod parser;
 mod partitions;
 mod placeholder_index;

@@ -161,7 +161,12 @@ impl Clauses {
         if let Some(cycle) = &self.cycle {
             let (left, right) = (self.column(&alias, &cycle.mark), cycle.values.0.clone());
             let op = "<>".to_owned();
-            let goes_on = self.expr(ExprKind::Binary { op, left: Box::new(left), right: Box::new(right) });
+            let goes_on = self.expr(ExprKind::Binary {
+                lookup: crate::ast::OperatorLookup::BuiltIn,
+                op,
+                left: Box::new(left),
+                right: Box::new(right),
+            });
             inner.filter = Some(match inner.filter.take() {
                 None => goes_on,
                 Some(filter) => self.expr(ExprKind::And(vec![filter, goes_on])),
@@ -210,7 +215,12 @@ impl Clauses {
         let name = |text: &str| Name { text: text.to_owned(), at: self.at };
         let row = self.expr(plain_call(name("row_to_json"), vec![self.column(&self.term(), row)]));
         let binary = |op: &str, left, right| {
-            self.expr(ExprKind::Binary { op: op.to_owned(), left: Box::new(left), right: Box::new(right) })
+            self.expr(ExprKind::Binary {
+                lookup: crate::ast::OperatorLookup::BuiltIn,
+                op: op.to_owned(),
+                left: Box::new(left),
+                right: Box::new(right),
+            })
         };
         let first = binary("->>", row, self.expr(ExprKind::String("f1".to_owned())));
         binary("+", self.big(first), self.expr(ExprKind::Number("1".to_owned())))

@@ -2,18 +2,22 @@
 
 use super::parser::Parser;
 
-const TAGS: [&str; 12] = [
+const TAGS: [&str; 16] = [
+    "ALTER AGGREGATE",
     "ALTER DOMAIN",
     "ALTER FUNCTION",
     "ALTER INDEX",
     "ALTER MATERIALIZED VIEW",
+    "ALTER OPERATOR",
     "ALTER PROCEDURE",
     "ALTER ROUTINE",
     "ALTER SEQUENCE",
     "ALTER TABLE",
     "ALTER TYPE",
     "ALTER VIEW",
+    "DROP AGGREGATE",
     "DROP MATERIALIZED VIEW",
+    "DROP OPERATOR",
     "DROP ROUTINE",
 ];
 

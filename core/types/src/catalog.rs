@@ -9,6 +9,7 @@ pub mod declared;
 mod definition;
 mod dependencies;
 mod format;
+mod function_kind;
 mod functions;
 mod index_kind;
 mod inheritance;
@@ -26,6 +27,7 @@ use crate::{SqlType, Typmod};
 pub use definition::{ConstantType, Definition, Ref, Use, quoted_end};
 pub use dependencies::{Cascade, Dependency, Node};
 pub use format::CatalogFormat;
+pub use function_kind::{FunctionKind, SupportFunction, UserAggregate};
 pub use functions::{
     Function, FunctionParameter, Language, PSEUDO_TYPES, ParameterMode, Pseudo, ValueType, Volatility,
 };

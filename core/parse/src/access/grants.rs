@@ -1,8 +1,6 @@
 //! GRANT, REVOKE and ALTER DEFAULT PRIVILEGES.
 
-use crate::ast::{
-    AccessStatement, DefaultPrivileges, FunctionName, Granting, Objects, PrivilegeName, RoleName,
-};
+use crate::ast::{AccessStatement, DefaultPrivileges, Granting, Objects, PrivilegeName, RoleName};
 use crate::lexer::Kind;
 use crate::parser::Parser;
 use orrery_base::{Error, Result, SqlState};
@@ -106,8 +104,12 @@ impl Parser<'_> {
         if !names_kind {
             return Ok(Some(Objects::Named(ObjectKind::Table, self.list(Self::table_name)?)));
         }
-        if let Some(procedure) = self.routine_word()? {
-            let functions = self.list(|parser| Ok(FunctionName { procedure, ..parser.named_function()? }))?;
+        // Operators have no privileges, and those of aggregates are granted ON FUNCTION.
+        if !self.is_word("operator")?
+            && !self.is_word("aggregate")?
+            && let Some(kind) = self.routine_word()?
+        {
+            let functions = self.list(|parser| parser.named_function(kind))?;
             return Ok(Some(Objects::Functions(functions)));
         }
         for kind in ObjectKind::ALL {

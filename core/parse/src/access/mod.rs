@@ -4,8 +4,8 @@ mod grants;
 mod roles;
 
 use crate::ast::{
-    AccessStatement, Expr, FunctionName, FunctionSecurity, Objects, PolicyChange, PolicyClauses, SetValue,
-    Statement, TableAccess,
+    AccessStatement, Expr, FunctionSecurity, Objects, PolicyChange, PolicyClauses, SetValue, Statement,
+    TableAccess,
 };
 use crate::lexer::{Kind, Lexer};
 use crate::parser::Parser;
@@ -111,9 +111,10 @@ impl Parser<'_> {
     }
 
     fn owner(&mut self) -> Result<AccessStatement> {
-        if let Some(procedure) = self.routine_word()? {
-            let function = FunctionName { procedure, ..self.named_function()? };
-            let tag = if procedure == Some(true) { "ALTER PROCEDURE" } else { "ALTER FUNCTION" };
+        if let Some(kind) = self.routine_word()? {
+            let function = self.named_function(kind)?;
+            let tag =
+                if kind == crate::ast::RoutineKind::Procedure { "ALTER PROCEDURE" } else { "ALTER FUNCTION" };
             return self.owner_of(tag, Objects::Functions(vec![function]), false);
         }
         if let Some(kind) = self.text_kind()? {

@@ -32,10 +32,12 @@ pub enum ExprKind {
     },
     Unary {
         op: String,
+        lookup: super::OperatorLookup,
         input: Box<Expr>,
     },
     Binary {
         op: String,
+        lookup: super::OperatorLookup,
         left: Box<Expr>,
         right: Box<Expr>,
     },

@@ -65,8 +65,7 @@ pub struct FunctionName {
     pub name: Name,
     /// The types of its arguments, if they are given.
     pub args: Option<Vec<Parameter>>,
-    /// FUNCTION or PROCEDURE (`true`); `None`: ROUTINE.
-    pub procedure: Option<bool>,
+    pub kind: RoutineKind,
 }
 
 /// ALTER FUNCTION
@@ -97,3 +96,62 @@ pub enum FunctionSetting {
 
 /// In the name of a type, this separates the table from the column of `table.column%TYPE`.
 pub const TYPE_OF_COLUMN: &str = "\0%";
+
+/// The word before a [`FunctionName`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RoutineKind {
+    Function,
+    Procedure,
+    Routine,
+    Aggregate,
+    Operator,
+}
+
+impl RoutineKind {
+    pub fn word(self) -> &'static str {
+        match self {
+            RoutineKind::Function => "function",
+            RoutineKind::Procedure => "procedure",
+            RoutineKind::Routine => "routine",
+            RoutineKind::Aggregate => "aggregate",
+            RoutineKind::Operator => "operator",
+        }
+    }
+}
+
+/// CREATE AGGREGATE
+#[derive(Clone, Debug)]
+pub struct CreateAggregate {
+    pub name: Name,
+    pub or_replace: bool,
+    pub parameters: Vec<Parameter>,
+    /// SFUNC
+    pub transition: Name,
+    /// STYPE
+    pub state: TypeName,
+    /// INITCOND
+    pub initial: Option<String>,
+    /// FINALFUNC
+    pub finish: Option<Name>,
+    /// FINALFUNC_EXTRA
+    pub finish_takes_arguments: bool,
+}
+
+/// CREATE OPERATOR
+#[derive(Clone, Debug)]
+pub struct CreateOperator {
+    pub name: Name,
+    pub function: Name,
+    /// A prefix operator has one.
+    pub operands: Vec<Parameter>,
+}
+
+/// Which operators a symbol may mean.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum OperatorLookup {
+    BuiltIn,
+    /// The built-in ones, and those in `search_path`.
+    Path,
+    /// Those of this schema, or else a built-in one: dumps name an extension's operators with its schema.
+    Schema(Box<str>),
+}

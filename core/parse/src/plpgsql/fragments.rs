@@ -81,7 +81,9 @@ impl<'a> Compiler<'a> {
     /// Parses `text`, which stands for `tokens`, after `prefix`.
     pub(super) fn fragment(&mut self, prefix: &str, text: &str, tokens: Range<usize>) -> Result<SqlId> {
         let (text, at) = (format!("{prefix}{text}"), self.token(tokens.start).at);
-        let parsed = match parser::statement(&text, Dialect::User, Some(self.governor)) {
+        // The routine that folds an aggregate names its functions by id.
+        let dialect = if self.function.body.is_resolved() { Dialect::Stored } else { Dialect::User };
+        let parsed = match parser::statement(&text, dialect, Some(self.governor)) {
             Ok(first) => Ok(crate::Parsed { param_count: 0, ..first.parsed(&text, 0, 0) }),
             Err(error) if error.code() == SqlState::FEATURE_NOT_SUPPORTED => Err(error),
             Err(error) => {

@@ -55,7 +55,7 @@ struct Compiler<'a> {
 /// Errors: 42601 and the like, with positions in the body; 54001.
 pub fn compile(function: &Function, governor: &Governor) -> Result<Program> {
     let text = function.body.code();
-    let tokens = tokens::tokenize(text, governor)?;
+    let tokens = tokens::tokenize(text, function.body.is_resolved(), governor)?;
     let (position, program, scopes, depth, nesting, statement) = Default::default();
     let mut compiler =
         Compiler { function, text, governor, tokens, position, program, scopes, depth, nesting, statement };

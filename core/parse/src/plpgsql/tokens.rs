@@ -6,8 +6,8 @@ use crate::literal;
 use orrery_base::{Error, Governor, Result, SqlState, limits};
 use orrery_types::names;
 
-pub(super) fn tokenize(text: &str, governor: &Governor) -> Result<Vec<(Token, u32)>> {
-    let (mut lexer, mut tokens, mut line, mut counted) = (Lexer::new(text), Vec::new(), 1, 0);
+pub(super) fn tokenize(text: &str, is_resolved: bool, governor: &Governor) -> Result<Vec<(Token, u32)>> {
+    let (mut lexer, mut tokens, mut line, mut counted) = (Lexer::of(text, is_resolved), Vec::new(), 1, 0);
     loop {
         let mut token = lexer.next()?;
         if text[token.start..].starts_with("..") {

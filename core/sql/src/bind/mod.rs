@@ -72,6 +72,7 @@ pub use statement::{bind, bind_with_uses, defines, execute_arguments};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 pub use stored::print;
+pub(crate) use stored::reshape::Reshape;
 pub(crate) use stored::{as_format_3, resolve_old_texts};
 pub(crate) use system_columns::refuse_name as refuse_system_name;
 pub(crate) use writes::dml::without_positions;

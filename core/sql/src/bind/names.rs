@@ -11,6 +11,7 @@ use crate::bind::definitions::user_types::{Meant, undefined};
 use crate::bind::queries::scope::no_table;
 use crate::bind::state::Reading;
 use orrery_base::{Error, Result, SqlState};
+use orrery_parse::ast::RoutineKind;
 use orrery_parse::ast::{self, Callee, Name, NamedType, TypeName};
 use orrery_types::catalog::access::{DATABASE, ObjectKind, Privileges};
 use orrery_types::catalog::{
@@ -63,7 +64,20 @@ impl NameResolver<'_> {
         if let Some(Ref::Object(id)) = Ref::of(name) {
             return self.catalog.functions.get(&id).cloned().into_iter().collect();
         }
-        let mut found = self.written_functions(name);
+        self.with_users(self.written_functions(name), name, false)
+    }
+
+    /// The operators of users that a symbol, with or without a schema, may mean.
+    pub(crate) fn users_operators(&self, name: &str) -> Vec<Arc<Function>> {
+        self.with_users(Vec::new(), name, true)
+    }
+
+    fn with_users(
+        &self,
+        mut found: Vec<Arc<Function>>,
+        name: &str,
+        are_operators: bool,
+    ) -> Vec<Arc<Function>> {
         if self.catalog.functions.is_empty() {
             return found;
         }
@@ -88,7 +102,10 @@ impl NameResolver<'_> {
         // The text of a view from an old file means the overloads that the view lists.
         let listed =
             self.views.last().filter(|_| !name.contains('\0')).map(|view| self.catalog.depends_of(*view));
-        let named = stored.iter().flat_map(|stored| self.catalog.functions_named(stored));
+        let named = stored
+            .iter()
+            .flat_map(|stored| self.catalog.functions_named(stored))
+            .filter(|it| it.is_operator() == are_operators);
         for function in named.filter(|it| listed.is_none_or(|ids| ids.contains(&it.id))) {
             let args: Vec<ValueType> = function.inputs().iter().map(|it| it.ty).collect();
             if !found.iter().any(|known| known.takes_the_same(&args)) {
@@ -141,17 +158,18 @@ impl NameResolver<'_> {
 
     /// The function that ALTER or DROP names. Errors: 42883, 42725.
     pub(crate) fn function_to_change(&mut self, function: &ast::FunctionName) -> Result<Arc<Function>> {
-        let ast::FunctionName { name, args, procedure } = function;
-        let mut all = self.users_functions(&name.text);
+        let ast::FunctionName { name, args, kind } = function;
+        let mut all = match kind {
+            RoutineKind::Operator => self.users_operators(&name.text),
+            _ => self.users_functions(&name.text),
+        };
         if all.iter().any(|it| !crate::system::is_written(it.id)) {
             all.retain(|it| !crate::system::is_written(it.id));
         }
-        all.retain(|it| procedure.is_none_or(|procedure| it.is_procedure == procedure));
-        let kind = match procedure {
-            Some(true) => "procedure",
-            Some(false) => "function",
-            None => "routine",
-        };
+        all.retain(|it| {
+            *kind == RoutineKind::Routine || it.is_procedure == (*kind == RoutineKind::Procedure)
+        });
+        let kind = kind.word();
         let shown = names::shown(&name.text).into_owned();
         let undefined = |message: String| Error::new(SqlState::UNDEFINED_FUNCTION, message);
         let Some(args) = args else {
@@ -171,10 +189,16 @@ impl NameResolver<'_> {
         }
         let lists_all =
             |it: &Function| it.is_procedure && it.parameters.iter().map(|it| it.ty).eq(types.iter().copied());
-        all.into_iter().find(|it| it.takes_the_same(&types) || lists_all(it)).ok_or_else(|| {
-            let types: Vec<String> = types.iter().map(|ty| self.catalog.shown_type(*ty)).collect();
-            undefined(format!("{kind} {shown}({}) does not exist", types.join(", ")))
-        })
+        let found =
+            all.into_iter().find(|it| it.takes_the_same(&types) || lists_all(it)).ok_or_else(|| {
+                let types: Vec<String> = types.iter().map(|ty| self.catalog.shown_type(*ty)).collect();
+                undefined(format!("{kind} {shown}({}) does not exist", types.join(", ")))
+            })?;
+        if function.kind == RoutineKind::Aggregate && found.aggregate().is_none() {
+            let message = format!("function {} is not an aggregate", self.catalog.signature(&found));
+            return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message));
+        }
+        Ok(found)
     }
 
     /// The tables that are named, and those that inherit from them unless ONLY says otherwise; each once. Errors: 42P01, 42809.

@@ -324,6 +324,8 @@ fn bind_definition(mut ddl: DdlBinder<'_, '_>, statement: &ast::Statement) -> Re
             ddl.drop_types(names, *if_exists, *domain, *cascade)
         }
         ast::Statement::CreateFunction(create) => ddl.create_function(create),
+        ast::Statement::CreateAggregate(create) => ddl.create_aggregate(create),
+        ast::Statement::CreateOperator(create) => ddl.create_operator(create),
         ast::Statement::AlterFunction(alter) => ddl.alter_function(alter),
         ast::Statement::DropFunction { functions, if_exists, cascade } => {
             ddl.drop_functions(functions, *if_exists, *cascade)

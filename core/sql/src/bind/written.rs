@@ -159,6 +159,7 @@ impl NameResolver<'_> {
             strict: create.options.strict == Some(true),
             language: orrery_types::catalog::Language::Sql,
             settings: Vec::new(),
+            kind: Default::default(),
         })
     }
 }

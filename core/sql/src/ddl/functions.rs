@@ -6,7 +6,7 @@ use super::{FUNCTIONS, FunctionChange, codec};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::FunctionSecurity;
 use orrery_types::catalog::access::ObjectKind;
-use orrery_types::catalog::{Function, ValueType};
+use orrery_types::catalog::{Function, FunctionKind, ValueType};
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -33,6 +33,9 @@ impl Change {
         if function.language != orrery_types::catalog::Language::Sql || !function.settings.is_empty() {
             self.catalog.format.require_v4("a function in PL/pgSQL or with SET")?;
         }
+        if function.kind != FunctionKind::Plain {
+            self.catalog.format.require_v4("an aggregate or an operator")?;
+        }
         self.txn.put(FUNCTIONS, &function.id.to_be_bytes(), &codec::encode_function(&function))?;
         self.catalog.functions.insert(function.id, Arc::new(function));
         Ok(())
@@ -41,7 +44,10 @@ impl Change {
     /// The function of the same name and arguments.
     fn twin(&self, function: &Function) -> Option<Arc<Function>> {
         let args: Vec<ValueType> = function.inputs().iter().map(|it| it.ty).collect();
-        let found = self.catalog.functions_named(&function.name).find(|it| it.takes_the_same(&args));
+        let found = self
+            .catalog
+            .functions_named(&function.name)
+            .find(|it| it.takes_the_same(&args) && it.is_operator() == function.is_operator());
         found.filter(|it| it.id != function.id).cloned()
     }
 
@@ -49,7 +55,10 @@ impl Change {
         self.check_schema(&function.name)?;
         if self.twin(function).is_some() {
             let shown = names::last(&function.name);
-            let message = format!("function \"{shown}\" already exists with same argument types");
+            let message = match function.is_operator() {
+                true => format!("operator {shown} already exists"),
+                false => format!("function \"{shown}\" already exists with same argument types"),
+            };
             return Err(Error::new(SqlState::DUPLICATE_FUNCTION, message));
         }
         Ok(())
@@ -76,6 +85,8 @@ impl Change {
         self.catalog.access.update(function.id, |it| {
             it.is_definer = security.definer == Some(true);
             it.path = security.path.flatten();
+            // Default privileges on functions do not apply to operators.
+            it.acl.take_if(|_| function.is_operator());
         });
         self.put_function(function)
     }
@@ -85,11 +96,15 @@ impl Change {
             let hint = format!("Use DROP FUNCTION {} first.", self.catalog.signature(old));
             Err(Error::new(SqlState::INVALID_FUNCTION_DEFINITION, message).with_hint(hint))
         };
-        if old.is_procedure != new.is_procedure {
+        if old.word() != new.word() {
             let shown = orrery_types::names::last(&old.name);
-            let kind = if old.is_procedure { "procedure" } else { "function" };
+            let kind = if old.aggregate().is_some() {
+                "an aggregate function".to_owned()
+            } else {
+                format!("a {}", old.word())
+            };
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "cannot change routine kind")
-                .with_detail(format!("\"{shown}\" is a {kind}.")));
+                .with_detail(format!("\"{shown}\" is {kind}.")));
         }
         if (old.result, old.is_set) != (new.result, new.is_set) {
             return refuse("cannot change return type of existing function".to_owned());

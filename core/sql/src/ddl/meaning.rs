@@ -30,6 +30,12 @@ impl Ddl {
             Ddl::Function(FunctionChange::Create { function, .. }) if function.is_procedure => {
                 "CREATE PROCEDURE"
             }
+            Ddl::Function(FunctionChange::Create { function, .. }) if function.is_operator() => {
+                "CREATE OPERATOR"
+            }
+            Ddl::Function(FunctionChange::Create { function, .. }) if function.aggregate().is_some() => {
+                "CREATE AGGREGATE"
+            }
             Ddl::Function(FunctionChange::Create { .. }) => "CREATE FUNCTION",
             Ddl::Function(FunctionChange::Drop { functions, .. })
                 if functions.iter().all(|it| it.is_procedure) =>

@@ -6,10 +6,10 @@
 use super::alter::At;
 use super::change::Change;
 use super::rewrite::{Fill, keep_all};
-use crate::bind::Alter;
+use crate::bind::{Alter, Reshape};
 use orrery_base::{Error, Result, SqlState};
 use orrery_types::array::ArrayValue;
-use orrery_types::catalog::{Catalog, ConstantType, Definition, Node, Table, Use, UserType, UserTypeKind};
+use orrery_types::catalog::{Catalog, ConstantType, Definition, Node, Table, UserType, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::record::{Field, RecordValue};
 use orrery_types::text::{self, FormatSettings};
@@ -116,17 +116,21 @@ impl TypeRewrite {
     }
 
     /// Lets a definition follow the change, and returns whether it can. `is_beside`: it belongs to something that holds the type.
-    fn follow(&self, catalog: &Catalog, definition: &mut Definition, is_beside: bool) -> bool {
+    fn follow(&self, catalog: &Catalog, definition: &mut Definition, ty: SqlType, is_beside: bool) -> bool {
         let from = match &self.change {
             ValueChange::Label { from, .. } => from,
             ValueChange::Fields(places) => {
-                return definition.uses().all(|used| match used {
-                    Use::Object(id) => !(self.changes_shape() && self.holders.contains_key(&id)),
-                    Use::Attribute { of, place } if of == self.ty.id => {
-                        places.get(place as usize) == Some(&Some(place as usize))
-                    }
-                    _ => true,
-                });
+                let takes_type = |id: &u32| {
+                    self.holders.contains_key(id)
+                        || catalog.functions.contains_key(id) && self.is_in_object(catalog, *id)
+                };
+                if self.changes_shape() && (self.is_in(ty) || definition.objects().iter().any(takes_type)) {
+                    let types = fields_of(&self.ty).iter().map(|it| it.1).collect();
+                    let reshape = Reshape { catalog, id: self.ty.id, places, types, holders: &self.holders };
+                    let Some(new) = reshape.definition(definition, ty) else { return false };
+                    *definition = new;
+                }
+                return definition.move_fields(self.ty.id, places);
             }
         };
         let may_have_values =
@@ -180,17 +184,20 @@ impl TypeRewrite {
         )
     }
 
-    /// [`TypeRewrite::follow`] for the definitions of one object. Returns whether any has changed. Errors: 0A000.
+    /// [`TypeRewrite::follow`] for the definitions of one object. Returns whether any has changed.
+    /// `types`: what the first of them are assigned to. Errors: 0A000.
     fn follow_all<'d>(
         &self,
         catalog: &Catalog,
         id: u32,
+        types: &[SqlType],
         definitions: impl IntoIterator<Item = &'d mut Definition>,
     ) -> Result<bool> {
         let mut has_changed = false;
-        for definition in definitions {
+        for (place, definition) in definitions.into_iter().enumerate() {
+            let ty = types.get(place).copied().unwrap_or(SqlType::Unknown);
             let before = definition.clone();
-            if !self.follow(catalog, definition, self.is_in_object(catalog, id)) {
+            if !self.follow(catalog, definition, ty, self.is_in_object(catalog, id)) {
                 return Err(self.refusal(catalog, &Node::Object(id)));
             }
             has_changed |= *definition != before;
@@ -224,39 +231,41 @@ impl Change {
         let catalog = &self.catalog.clone();
         for mut table in catalog.tables.values().map(|it| (**it).clone()) {
             let id = table.id.0;
-            // Such an expression may make a row without naming its type.
-            let made = table.visible().find(|(_, it)| {
-                change.is_in(it.ty) && (it.generated.is_some() || catalog.default_of(it).is_some())
-            });
-            if let Some((ordinal, _)) = made.filter(|_| change.changes_shape()) {
-                return Err(change.refusal(catalog, &Node::Default(id, ordinal)));
-            }
-            if change.follow_all(catalog, id, table.definitions_mut())? {
+            let types = Vec::from_iter(
+                table.columns.iter().flat_map(|it| it.default.iter().chain(&it.generated).map(|_| it.ty)),
+            );
+            if change.follow_all(catalog, id, &types, table.definitions_mut())? {
                 self.put_altered(table)?;
             }
             let mut triggers = catalog.access.of(id).triggers.clone();
-            if change.follow_all(catalog, id, triggers.iter_mut().flat_map(|it| &mut it.condition))? {
+            if change.follow_all(catalog, id, &[], triggers.iter_mut().flat_map(|it| &mut it.condition))? {
                 self.catalog.access.update(id, |it| it.triggers = triggers);
             }
             let mut policies = catalog.access.of(id).policies.clone();
             let conditions = policies.iter_mut().flat_map(|it| it.using.iter_mut().chain(&mut it.check));
-            if change.follow_all(catalog, id, conditions)? {
+            if change.follow_all(catalog, id, &[], conditions)? {
                 self.catalog.access.update(id, |it| it.policies = policies);
             }
         }
         for mut view in catalog.views.values().chain(catalog.materialized.values()).map(|it| (**it).clone()) {
-            if change.follow_all(catalog, view.id, [&mut view.query])? {
+            if change.follow_all(catalog, view.id, &[], [&mut view.query])? {
                 self.put_view(view)?;
             }
         }
         for mut ty in catalog.types.values().map(|it| (**it).clone()) {
-            if change.follow_all(catalog, ty.id, ty.definitions_mut())? {
+            let base = match &ty.kind {
+                UserTypeKind::Domain(domain) if domain.default.is_some() => Some(domain.base),
+                _ => None,
+            };
+            if change.follow_all(catalog, ty.id, base.as_slice(), ty.definitions_mut())? {
                 self.put_type(ty)?;
             }
         }
         for mut function in catalog.functions.values().map(|it| (**it).clone()) {
+            let with_default = function.parameters.iter().filter(|it| it.default.is_some());
+            let types = Vec::from_iter(with_default.map(|it| it.ty.plain().unwrap_or(SqlType::Unknown)));
             let defaults = function.parameters.iter_mut().flat_map(|it| &mut it.default);
-            if change.follow_all(catalog, function.id, defaults.chain([&mut function.body]))? {
+            if change.follow_all(catalog, function.id, &types, defaults.chain([&mut function.body]))? {
                 self.put_function(function)?;
             }
         }

@@ -48,11 +48,13 @@ CREATE VIEW pg_catalog.pg_type AS SELECT oid, typname, typnamespace, typowner, t
             ELSE CASE WHEN typcategory = 'A' OR typelem <> 0 THEN 2287 ELSE oid::bigint END END AS own FROM pg_catalog.pg_type) AS t) AS t;
 
 CREATE VIEW pg_catalog.pg_aggregate AS SELECT oid::regproc AS aggfnoid, 'n' AS aggkind, 0::smallint AS aggnumdirectargs,
-    0::regproc AS aggtransfn, 0::regproc AS aggfinalfn, 0::regproc AS aggcombinefn, 0::regproc AS aggserialfn, 0::regproc AS aggdeserialfn,
-    0::regproc AS aggmtransfn, 0::regproc AS aggminvtransfn, 0::regproc AS aggmfinalfn, false AS aggfinalextra, false AS aggmfinalextra,
-    'r' AS aggfinalmodify, 'r' AS aggmfinalmodify, 0::oid AS aggsortop, prorettype AS aggtranstype, 0 AS aggtransspace,
-    0::oid AS aggmtranstype, 0 AS aggmtransspace, NULL::text AS agginitval, NULL::text AS aggminitval
-    FROM pg_catalog.pg_proc WHERE prokind = 'a';
+    coalesce(aggtransfn, 0::oid)::regproc AS aggtransfn, coalesce(aggfinalfn, 0::oid)::regproc AS aggfinalfn,
+    0::regproc AS aggcombinefn, 0::regproc AS aggserialfn, 0::regproc AS aggdeserialfn,
+    0::regproc AS aggmtransfn, 0::regproc AS aggminvtransfn, 0::regproc AS aggmfinalfn,
+    coalesce(aggfinalextra, false) AS aggfinalextra, false AS aggmfinalextra,
+    'r' AS aggfinalmodify, 'r' AS aggmfinalmodify, 0::oid AS aggsortop, coalesce(aggtranstype, prorettype) AS aggtranstype, 0 AS aggtransspace,
+    0::oid AS aggmtranstype, 0 AS aggmtransspace, agginitval, NULL::text AS aggminitval
+    FROM pg_catalog.pg_proc LEFT JOIN pg_catalog.pg_aggregate ON aggfnoid = oid WHERE prokind = 'a';
 CREATE VIEW pg_catalog.pg_amop AS SELECT (c.opcintype::bigint * 8 + s.number)::oid AS oid, c.opcfamily AS amopfamily,
     c.opcintype AS amoplefttype, c.opcintype AS amoprighttype, s.number::smallint AS amopstrategy, 's' AS amoppurpose, o.oid AS amopopr,
     c.opcmethod AS amopmethod, 0::oid AS amopsortfamily
@@ -235,7 +237,7 @@ CREATE VIEW information_schema.routine_privileges AS SELECT grantor, grantee, sp
     FROM information_schema.routines JOIN pg_catalog.grants ON specific_name::text = object_name::text || '_' || oid::text;
 CREATE VIEW information_schema.routines AS SELECT current_database() AS specific_catalog, n.nspname AS specific_schema,
     (p.proname::text || '_' || p.oid)::name AS specific_name, current_database() AS routine_catalog, n.nspname AS routine_schema,
-    p.proname AS routine_name, CASE p.prokind WHEN 'p' THEN 'PROCEDURE' ELSE 'FUNCTION' END AS routine_type, NULL::name AS module_catalog,
+    p.proname AS routine_name, CASE p.prokind WHEN 'p' THEN 'PROCEDURE' WHEN 'f' THEN 'FUNCTION' END AS routine_type, NULL::name AS module_catalog,
     NULL::name AS module_schema, NULL::name AS module_name, NULL::name AS udt_catalog, NULL::name AS udt_schema, NULL::name AS udt_name,
     CASE WHEN p.prokind <> 'p' THEN information_schema._pg_data_type(t.typtype, t.typcategory, p.prorettype) END AS data_type,
     NULL::integer AS character_maximum_length, NULL::integer AS character_octet_length, NULL::integer AS numeric_precision,

@@ -45,10 +45,10 @@ pub(super) const VIEWS: &[CatalogView] = &[CatalogView {
 }];
 
 fn seen(catalog: &Catalog) -> impl Iterator<Item = &Arc<Function>> {
-    catalog.functions.values().filter(|it| relations::is_seen(catalog, &it.name))
+    catalog.functions.values().filter(|it| !it.is_operator() && relations::is_seen(catalog, &it.name))
 }
 
-fn number_of(ty: ValueType) -> i64 {
+pub(super) fn number_of(ty: ValueType) -> i64 {
     match ty {
         ValueType::Plain(ty) => type_oid(ty),
         ValueType::Domain(_, id) => oids::of(id),
@@ -95,7 +95,7 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             text(names::last(&function.name)),
             oid(oids::schema(catalog, &function.name)),
             access::owner(catalog, function.id),
-            text(if function.is_procedure { "p" } else { "f" }),
+            text(&function.word()[..1]),
             Datum::Bool(catalog.access.of(function.id).is_definer),
             Datum::Bool(false),
             Datum::Bool(function.strict),

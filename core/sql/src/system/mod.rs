@@ -27,6 +27,7 @@ mod placeholder_indexes;
 mod relations;
 mod routines;
 mod statistics;
+mod support_functions;
 mod system_views;
 pub mod text_search;
 mod texts;
@@ -52,6 +53,7 @@ pub use partitions::{bound_text, edges, key_definition, key_list};
 pub use placeholder_indexes::unbuilt_gin;
 pub use routines::{function_definition, path, type_text};
 use std::sync::Arc;
+pub use support_functions::{operator_identity, operator_name};
 pub use system_views::{SEQUENCE_POSITIONS, SYSTEM_VIEW_SCHEMA, system_view, system_views};
 pub use texts::{Written, is_written, written_functions, written_relation};
 pub use types::{
@@ -91,6 +93,7 @@ fn all() -> impl Iterator<Item = &'static CatalogView> {
         collations::VIEWS,
         text_search::VIEWS,
         statistics::VIEWS,
+        support_functions::VIEWS,
     ];
     all.into_iter().flatten()
 }

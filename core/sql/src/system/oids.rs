@@ -27,6 +27,8 @@ pub const SYSTEM_VIEWS_SCHEMA: i64 = 13_003;
 pub const BUILT_IN: i64 = 2_000_000_000;
 /// The first of the functions that read and write values of types.
 pub const OF_TYPES: i64 = 2_010_000_000;
+/// The first of the built-in functions that only aggregates and operators name.
+pub const SUPPORT_FUNCTIONS: i64 = 2_029_000_000;
 /// The first of the casts: pg_dump takes those from [`FIRST_USER`] on for a user's.
 pub const CASTS: i64 = 10_000;
 /// The first of the operators.

@@ -1,10 +1,14 @@
 //! Operators and casts: `pg_operator` and `pg_cast`.
 
+use super::functions::number_of;
 use super::{BOOL, CatalogView, NAME, OID, TEXT, oid, oids, text, types};
 use orrery_expr::functions::{self, CastContext, ResultType};
 use orrery_types::SqlType;
-use orrery_types::catalog::Catalog;
+use orrery_types::catalog::{Catalog, FunctionKind};
 use orrery_types::datum::Datum;
+
+/// The number of `pg_operator` itself.
+pub(super) const CLASS: i64 = 2617;
 
 const ALL: &[CatalogView] = &[
     CatalogView {
@@ -67,7 +71,7 @@ fn casts(_: &Catalog) -> Vec<Vec<Datum>> {
     rows
 }
 
-fn operators(_: &Catalog) -> Vec<Vec<Datum>> {
+fn operators(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let is_symbol = |name: &&str| name.bytes().all(|it| b"+-*/<>=~!@#%^&|`?".contains(&it));
     let number = |ty: SqlType| match ty {
         SqlType::Unknown => 2283,
@@ -92,6 +96,39 @@ fn operators(_: &Catalog) -> Vec<Vec<Datum>> {
             row.extend([left, right, result, 0, 0, 0, 0, 0].map(oid));
             rows.push(row);
         }
+    }
+    for operator in catalog.functions.values() {
+        let FunctionKind::Operator(function) = &operator.kind else { continue };
+        let (kind, left, right) = match &operator.parameters[..] {
+            [right] => ("l", 0, number_of(right.ty)),
+            [left, right] => ("b", number_of(left.ty), number_of(right.ty)),
+            _ => continue,
+        };
+        let mut row = vec![
+            oid(oids::of(operator.id)),
+            text(orrery_types::names::last(&operator.name)),
+            oid(oids::schema(catalog, &operator.name)),
+        ];
+        row.extend([
+            super::access::owner(catalog, operator.id),
+            text(kind),
+            Datum::Bool(false),
+            Datum::Bool(false),
+        ]);
+        row.extend(
+            [
+                left,
+                right,
+                number_of(operator.result),
+                0,
+                0,
+                super::support_functions::number(catalog, function),
+                0,
+                0,
+            ]
+            .map(oid),
+        );
+        rows.push(row);
     }
     rows
 }

@@ -2,10 +2,10 @@
 //! `pg_get_functiondef` and the like.
 
 use super::definitions::Lookup;
-use super::oids;
+use super::{oids, support_functions};
 use crate::bind::print::{self, Style};
 use orrery_types::catalog::Volatility;
-use orrery_types::catalog::{Catalog, Function, FunctionParameter, ParameterMode, ValueType};
+use orrery_types::catalog::{Catalog, Function, FunctionKind, FunctionParameter, ParameterMode, ValueType};
 use orrery_types::catalog::{full_name, is_visible};
 use orrery_types::names;
 use orrery_types::names::quoted;
@@ -89,9 +89,16 @@ fn function_result(catalog: &Catalog, function: &Function) -> Option<String> {
 
 /// The statement that makes the function.
 pub fn function_definition(catalog: &Catalog, function: &Function, style: Style) -> String {
-    let word = if function.is_procedure { "procedure" } else { "function" };
+    let word = function.word();
     let (name, arguments) =
         (full_name(catalog, &function.name), function_arguments(catalog, function, Some(style)));
+    match &function.kind {
+        FunctionKind::Aggregate(it) => {
+            return support_functions::aggregate_definition(catalog, function, it, &arguments);
+        }
+        FunctionKind::Operator(it) => return support_functions::operator_definition(catalog, function, it),
+        FunctionKind::Plain => {}
+    }
     let mut text = format!("CREATE OR REPLACE {} {name}({arguments})\n", word.to_ascii_uppercase());
     if let Some(result) = function_result(catalog, function) {
         text.push_str(&format!(" RETURNS {result}\n"));
@@ -151,7 +158,10 @@ impl Routine {
 
 /// All functions: the users', then those that are there from the start.
 pub(super) fn all(catalog: &Catalog) -> Vec<Routine> {
-    let of_users = catalog.functions.values().filter(|it| super::relations::is_seen(catalog, &it.name));
+    let of_users = catalog
+        .functions
+        .values()
+        .filter(|it| !it.is_operator() && super::relations::is_seen(catalog, &it.name));
     let of_users = of_users.map(|function| {
         let inputs = function.inputs();
         Routine {
@@ -179,7 +189,16 @@ pub(super) fn all(catalog: &Catalog) -> Vec<Routine> {
             result: Some(type_text(catalog, it.result)),
         }
     });
-    of_users.chain(of_system).collect()
+    let unlisted = support_functions::unlisted(catalog).map(|(number, name)| Routine {
+        number,
+        schema: "pg_catalog".to_owned(),
+        name: name.clone(),
+        is_visible: true,
+        types: String::new(),
+        arguments: String::new(),
+        result: None,
+    });
+    of_users.chain(of_system).chain(unlisted).collect()
 }
 
 /// What functions answer about functions: by number.

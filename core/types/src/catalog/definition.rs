@@ -209,6 +209,27 @@ impl Definition {
         self.code = (code + &self.code[copied..]).into();
     }
 
+    /// Follows the fields of a composite type to their new places. `places` has the old place of each. Returns false if it reads
+    /// one that is gone.
+    pub fn move_fields(&mut self, ty: u32, places: &[Option<usize>]) -> bool {
+        let (mut code, mut copied) = (String::new(), 0);
+        for token in self.tokens() {
+            if let Some(Ref::Attribute { of, place }) = Ref::decode(token.code, "")
+                && of == ty
+            {
+                let Some(place) = places.iter().position(|it| *it == Some(place as usize)) else {
+                    return false;
+                };
+                let end = token.end - token.label.len();
+                code.push_str(&self.code[copied..end - token.code.len() - 1]);
+                code.push_str(&Ref::Attribute { of, place: place as u32 }.to_string());
+                copied = end;
+            }
+        }
+        self.code = (code + &self.code[copied..]).into();
+        true
+    }
+
     /// Replaces string constants: `replace` gives the new text of those that change.
     pub fn replace_constants(&mut self, replace: &mut dyn FnMut(&str, ConstantType) -> Option<String>) {
         let text = if self.is_resolved { &*self.code } else { "" };

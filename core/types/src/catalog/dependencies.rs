@@ -210,7 +210,13 @@ impl Edges<'_> {
     fn of_function(&mut self, function: &Function) {
         let whole = Node::Object(function.id);
         self.on_schema(function.id, &function.name);
-        for ty in function.parameters.iter().map(|it| it.ty).chain([function.result]) {
+        for support in function.support_functions() {
+            if let super::SupportFunction::User(id) = support {
+                self.add(&whole, Node::Object(*id), false);
+            }
+        }
+        let state = function.aggregate().map(|it| it.state);
+        for ty in function.parameters.iter().map(|it| it.ty).chain([function.result]).chain(state) {
             match ty {
                 ValueType::Plain(ty) => self.on_type(&whole, ty, None),
                 ValueType::Domain(ty, id) => self.on_type(&whole, ty, Some(id)),
@@ -392,7 +398,8 @@ impl Catalog {
 
     fn describe_object(&self, id: u32) -> String {
         if let Some(function) = self.functions.get(&id) {
-            return format!("function {}", self.signature(function));
+            let word = if function.is_operator() { "operator" } else { "function" };
+            return format!("{word} {}", self.signature(function));
         }
         let Some(stored) = self.name_by_id(id) else {
             return format!("schema {}", self.schemas.get(&id).map_or("public", String::as_str));

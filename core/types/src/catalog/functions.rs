@@ -30,6 +30,7 @@ pub struct Function {
     pub language: Language,
     /// The settings that it runs under, other than `search_path`: names and values.
     pub settings: Vec<(String, String)>,
+    pub kind: super::FunctionKind,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -205,6 +206,7 @@ impl Function {
             strict: false,
             language,
             settings: Vec::new(),
+            kind: Default::default(),
         }
     }
 

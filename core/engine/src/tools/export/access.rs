@@ -80,6 +80,7 @@ fn of_object(catalog: &Catalog, object: &Object<'_>) -> Vec<String> {
 fn named(catalog: &Catalog, object: &Object<'_>) -> String {
     let shown = path(catalog, object.name);
     match catalog.functions.get(&object.id) {
+        Some(operator) if operator.is_operator() => orrery_sql::system::operator_identity(catalog, operator),
         Some(function) => {
             format!("ROUTINE {shown}({})", list(function.inputs().iter().map(|it| type_text(catalog, it.ty))))
         }

@@ -20,6 +20,9 @@ fn target(catalog: &Catalog, on: &Commented) -> Option<String> {
         return Some(format!("FUNCTION {function}"));
     }
     if let Some(function) = catalog.functions.get(&on.object) {
+        if function.is_operator() {
+            return Some(orrery_sql::system::operator_identity(catalog, function));
+        }
         let kind = if function.is_procedure { "PROCEDURE" } else { "FUNCTION" };
         let signature = catalog.signature(function);
         let types = signature.find('(').map_or("()", |start| &signature[start..]);

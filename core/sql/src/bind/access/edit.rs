@@ -190,7 +190,9 @@ impl<'c> Edit<'c> {
                 let schemas =
                     schemas.iter().map(|it| self.schema(it).map(Some)).collect::<Result<Vec<_>>>()?;
                 let fits = |id: &u32| {
-                    procedure.is_none() || catalog.functions.get(id).map(|it| it.is_procedure) == *procedure
+                    catalog.functions.get(id).is_none_or(|it| {
+                        !it.is_operator() && procedure.is_none_or(|wanted| it.is_procedure == wanted)
+                    })
                 };
                 let all = catalog.objects().filter(|it| it.kind == *kind && schemas.contains(&it.schema()));
                 all.map(|it| it.id).filter(fits).collect()

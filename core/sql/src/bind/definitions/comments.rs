@@ -146,7 +146,7 @@ impl DdlBinder<'_, '_> {
         let is_known = !functions::scalars(name).is_empty()
             || !functions::aggregates(name).is_empty()
             || functions::sets::is_set_function(name);
-        if !is_known || function.procedure == Some(true) {
+        if !is_known || matches!(function.kind, ast::RoutineKind::Procedure | ast::RoutineKind::Operator) {
             return Err(unknown);
         }
         let mut types = Vec::new();

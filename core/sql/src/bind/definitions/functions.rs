@@ -16,8 +16,18 @@ fn invalid(message: impl Into<String>) -> Error {
     Error::new(SqlState::INVALID_FUNCTION_DEFINITION, message)
 }
 
+fn is_aggregate(function: &Function) -> Error {
+    Error::new(
+        SqlState::WRONG_OBJECT_TYPE,
+        format!("\"{}\" is an aggregate function", names::last(&function.name)),
+    )
+}
+
 impl DdlBinder<'_, '_> {
-    fn function_parameters(&mut self, parameters: &[ast::Parameter]) -> Result<Vec<FunctionParameter>> {
+    pub(super) fn function_parameters(
+        &mut self,
+        parameters: &[ast::Parameter],
+    ) -> Result<Vec<FunctionParameter>> {
         let mut all: Vec<FunctionParameter> = Vec::with_capacity(parameters.len());
         for ast::Parameter { mode, name, ty, default } in parameters {
             if let Some(name) = name
@@ -130,6 +140,7 @@ impl DdlBinder<'_, '_> {
             strict: options.strict == Some(true),
             language,
             settings: Vec::new(),
+            kind: Default::default(),
         };
         let security = self.apply_settings(&mut function, options)?;
         check_language(&function)?;
@@ -215,6 +226,9 @@ impl DdlBinder<'_, '_> {
                 let written = Name { text: names::written(&schema.text, &own), at: schema.at };
                 function.name = self.names.new_name(&written)?.text;
             }
+            ast::FunctionChange::Options(_) if found.aggregate().is_some() => {
+                return Err(is_aggregate(&found));
+            }
             ast::FunctionChange::Options(options @ ast::FunctionOptions { volatility, strict, .. }) => {
                 security = self.apply_settings(&mut function, options)?;
                 function.volatility = volatility.unwrap_or(function.volatility);
@@ -234,11 +248,20 @@ impl DdlBinder<'_, '_> {
         let (mut functions, mut notice): (Vec<Arc<Function>>, _) = (Vec::new(), None);
         for name in names {
             match self.names.function_to_change(name) {
+                Ok(found) if found.aggregate().is_some() && name.kind == ast::RoutineKind::Function => {
+                    return Err(
+                        is_aggregate(&found).with_hint("Use DROP AGGREGATE to drop aggregate functions.")
+                    );
+                }
                 Ok(found) if functions.iter().any(|it| it.id == found.id) => {}
                 Ok(found) => functions.push(found),
-                Err(error) if if_exists && error.code() != SqlState::AMBIGUOUS_FUNCTION => {
+                Err(error)
+                    if if_exists
+                        && ![SqlState::AMBIGUOUS_FUNCTION, SqlState::WRONG_OBJECT_TYPE]
+                            .contains(&error.code()) =>
+                {
                     let shown = names::shown(&name.name.text).into_owned();
-                    let kind = if name.procedure == Some(true) { "procedure" } else { "function" };
+                    let kind = name.kind.word();
                     notice = Some(format!("{kind} {shown} does not exist, skipping"));
                 }
                 Err(error) => return Err(error),

@@ -18,6 +18,7 @@ pub(crate) mod materialized;
 pub(crate) mod partitions;
 pub(crate) mod schemas;
 pub(crate) mod sequence;
+mod support_functions;
 pub(crate) mod temporary;
 mod text_objects;
 pub(crate) mod user_types;

@@ -3,19 +3,29 @@
 use crate::bind::binder::Binder;
 use crate::bind::expressions::expr::{ExprBinder, Located, location};
 use crate::bind::expressions::resolve::no_function;
+use crate::bind::routines::aggregates::GATHER;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::{ArgumentOrder, Expr, functions};
 use orrery_parse::ast::{self, FunctionCall, Name};
 use orrery_types::SqlType;
+use orrery_types::catalog::Function;
+use std::sync::Arc;
 
 impl ExprBinder<'_, '_> {
-    pub(crate) fn aggregate_call(&mut self, function: &FunctionCall, at: u32) -> Result<Expr> {
+    /// With `users`, the result is the gathered arguments of that aggregate.
+    pub(crate) fn aggregate_call(
+        &mut self,
+        function: &FunctionCall,
+        users: Option<&Arc<Function>>,
+        at: u32,
+    ) -> Result<Expr> {
         let FunctionCall { name, args, star, distinct, order_by, filter, within, .. } = function;
         if self.binder.level.in_aggregate {
             let message = "aggregate function calls cannot be nested";
             return Err(Error::new(SqlState::GROUPING_ERROR, message).at(at));
         }
-        let is_ordered_set = functions::is_ordered_set(&name.text);
+        let computed = if users.is_some() { GATHER } else { &name.text };
+        let is_ordered_set = functions::is_ordered_set(computed);
         if is_ordered_set && within.is_empty() {
             let message = format!("WITHIN GROUP is required for ordered-set aggregate {}", name.text);
             return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, message).at(at));
@@ -50,12 +60,19 @@ impl ExprBinder<'_, '_> {
             let message = format!("aggregate functions are not allowed in {clause}");
             return Err(Error::new(SqlState::GROUPING_ERROR, message).at(at));
         }
-        let back = if is_ordered_set { None } else { self.binder.as_ordered(&name.text, &mut bound)? };
+        let back = if is_ordered_set || users.is_some() {
+            None
+        } else {
+            self.binder.as_ordered(&name.text, &mut bound)?
+        };
         let written: Vec<Expr> = bound.iter().filter(|_| *distinct).map(|it| it.0.clone()).collect();
-        let (aggregate, mut args, ty) = self.binder.aggregate(&name.text, bound, at)?;
+        if let Some(users) = users {
+            bound = self.binder.gathered_row(function, users, bound)?;
+        }
+        let (aggregate, mut args, ty) = self.binder.aggregate(computed, bound, at)?;
         let mut order_by = match within_order {
             Some(order) => vec![order],
-            None => argument_order(&name.text, &mut args, keys, &written)?,
+            None => argument_order(computed, &mut args, keys, &written)?,
         };
         for key in &mut order_by {
             let ranked = self.binder.ranked(args[key.arg].clone())?;

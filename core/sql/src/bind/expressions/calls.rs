@@ -63,6 +63,17 @@ impl ExprBinder<'_, '_> {
             return Ok(None);
         }
         let FunctionCall { name, args, star, distinct, order_by, filter, within, over, .. } = call;
+        // A stored definition has a user's operator as a call.
+        if all[0].is_operator() {
+            let args = self.located(args)?;
+            return self.binder.operator_call(&all[0], args, at).map(Some);
+        }
+        if within.is_empty()
+            && all.iter().any(|it| it.aggregate().is_some())
+            && let Some(value) = self.users_aggregate(call, &all, at)?
+        {
+            return Ok(Some(value));
+        }
         let is_plain = !star && !distinct && order_by.is_empty() && filter.is_none() && within.is_empty();
         if !is_plain || over.is_some() {
             if is_built_in(&name.text) {
@@ -114,6 +125,19 @@ impl Binder<'_> {
         }
         let function = super::text_search::with_query(function, &args)?;
         self.call_of(function, &places, args, standing, call.variadic, at).map(Some)
+    }
+
+    /// A call of this very function, with one argument for each parameter.
+    pub(crate) fn call_by_id(
+        &mut self,
+        function: &Arc<Function>,
+        args: Vec<Located>,
+        at: u32,
+    ) -> Result<Call> {
+        let name = Name { text: orrery_types::catalog::Ref::Object(function.id).name(), at: 0 };
+        let call = FunctionCall { variadic: true, ..FunctionCall::plain(name, Vec::new()) };
+        self.chosen(&call, std::slice::from_ref(function), args, at)?
+            .ok_or_else(|| Error::internal("an id of a built-in function"))
     }
 
     /// The arguments cast, in the places of the parameters; defaults where none was given.
@@ -190,7 +214,7 @@ impl Binder<'_> {
     }
 
     /// A value that a function gives as one of a domain.
-    fn domain_result(&mut self, call: &Call, value: Expr) -> Result<Expr> {
+    pub(crate) fn domain_result(&mut self, call: &Call, value: Expr) -> Result<Expr> {
         match call.function.value_type() {
             ValueType::Domain(_, id) => match self.catalog.types.get(&id).cloned() {
                 Some(domain) => self.checked(value, &domain, call.at),

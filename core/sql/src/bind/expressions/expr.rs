@@ -109,9 +109,9 @@ impl ExprBinder<'_, '_> {
                 Err(Error::new(SqlState::SYNTAX_ERROR, "DEFAULT is not allowed in this context").at(at))
             }
             ExprKind::Column { table, name } => self.name_ref(table.as_ref(), name),
-            ExprKind::Unary { op, input } => {
+            ExprKind::Unary { op, lookup, input } => {
                 let arg = (self.expr(input)?, location(input));
-                self.binder.operator(op, vec![arg], at)
+                self.binder.written_operator(op, lookup, vec![arg], at)
             }
             ExprKind::Binary { .. } => self.operator_chain(expr),
             ExprKind::And(parts) => self.logic(parts, "AND", true),
@@ -214,15 +214,15 @@ impl ExprBinder<'_, '_> {
     fn operator_chain(&mut self, mut first: &ast::Expr) -> Result<Expr> {
         let mut links = Vec::new();
         let mut value = loop {
-            let ExprKind::Binary { op, left, right } = &first.kind else { break self.expr(first)? };
+            let ExprKind::Binary { op, lookup, left, right } = &first.kind else { break self.expr(first)? };
             if let (Some(left), Some(right)) = (parts(left), parts(right)) {
                 break self.row_comparison(op, left, right, first.at)?;
             }
-            links.push((op, right, first.at));
+            links.push((op, lookup, right, first.at));
             first = left;
         };
         let mut begin = location(first);
-        for (place, (op, right, at)) in links.into_iter().rev().enumerate() {
+        for (place, (op, lookup, right, at)) in links.into_iter().rev().enumerate() {
             let mut other = self.expr(right)?;
             if place == 0 && matches!(other.ty(), SqlType::Reg(Reg::Type | Reg::Oid)) {
                 value = self.binder.type_as_number(first, value)?;
@@ -240,7 +240,7 @@ impl ExprBinder<'_, '_> {
                 {
                     self.binder.written_call("pg_wal_lsn_diff", sides, at)?
                 }
-                _ => self.binder.operator(op, sides, at)?,
+                _ => self.binder.written_operator(op, lookup, sides, at)?,
             };
             // In a numbered tree an operator stands before its operands.
             begin = begin.min(at);
@@ -655,13 +655,13 @@ impl ExprBinder<'_, '_> {
             return self.spread_call(&spread, args, at);
         }
         if let Some(over) = over {
-            return self.window_call(function, over, at);
+            return self.window_call(function, None, over, at);
         }
         if !functions::aggregates(&name.text).is_empty() {
             if let Some(other) = rewritten_aggregate(self.scope, function, at) {
                 return self.expr(&other);
             }
-            return self.aggregate_call(function, at);
+            return self.aggregate_call(function, None, at);
         }
         if !within.is_empty() && crate::bind::expressions::window::is_window_function(&name.text) {
             return self.hypothetical(function, at);

@@ -144,6 +144,56 @@ impl Binder<'_> {
         Ok(candidates.into_iter().find(|it| Arc::ptr_eq(&it.function, &chosen)))
     }
 
+    /// The operator among `all` that these operands mean (10.2). `None`: a built-in one, or none. Errors: 42725.
+    pub(crate) fn operator_overload(
+        &self,
+        op: &str,
+        all: &[Arc<Function>],
+        args: &[super::expr::Located],
+        is_contested: bool,
+        at: u32,
+    ) -> Result<Option<Arc<Function>>> {
+        if all.is_empty() {
+            return Ok(None);
+        }
+        let given = Vec::from_iter(args.iter().map(|it| it.0.ty()));
+        let types = Vec::from_iter(given.iter().map(SqlType::base));
+        let candidates = Vec::from_iter(all.iter().filter_map(|it| candidate(it, &given, &[], false)));
+        // For an exact match, a literal has the type of the other operand.
+        let assumed = match types[..] {
+            [SqlType::Unknown, ty] | [ty, SqlType::Unknown] => vec![ty, ty],
+            _ => types.clone(),
+        };
+        let is_exact = |it: &Rival| it.types == assumed && !assumed.contains(&SqlType::Unknown);
+        let has_built_in = || is_contested && self.has_built_in_operator(op, &given);
+        let exact = candidates.iter().find(|it| is_exact(&it.rival()));
+        let found =
+            match exact.map_or_else(|| choose(&Vec::from_iter(&candidates), &types, false), Choice::One) {
+                Choice::One(found) => found,
+                Choice::Ambiguous if !has_built_in() => {
+                    return Err(orrery_base::Error::new(
+                        SqlState::AMBIGUOUS_FUNCTION,
+                        format!("operator is not unique: {op}"),
+                    )
+                    .at(at));
+                }
+                _ => return Ok(None),
+            };
+        let (rivals, own) = (built_in_rivals(op, types.len()), found.rival());
+        let wins = match () {
+            () if !has_built_in() => true,
+            () if rivals.iter().any(is_exact) => exact.is_some() && self.precedes_pg_catalog(&found.function),
+            () => {
+                exact.is_some()
+                    || matches!(
+                        best_fit(&Vec::from_iter(rivals.iter().chain([&own])), &types),
+                        Choice::One(Rival { is_built_in: false, .. })
+                    )
+            }
+        };
+        Ok(wins.then(|| found.function.clone()))
+    }
+
     fn built_in_wins(&self, call: &FunctionCall, own: &Candidate, given: &[SqlType]) -> bool {
         let (name, types) = (call.name.text.as_str(), given.iter().map(SqlType::base).collect::<Vec<_>>());
         let mut rivals = built_in_rivals(name, types.len());

@@ -252,6 +252,12 @@ impl Binder<'_> {
                 self.call(function, args, at)
             }
             choice => {
+                if self.operator_overload(op, &self.names().users_operators(op), &args, false, at)?.is_some()
+                {
+                    return Err(
+                        Error::unsupported(format!("a user's operator {op} in this construct")).at(at)
+                    );
+                }
                 let takes_as_many = |it: &&Scalar| it.args.len() == types.len();
                 if functions::unbuilt::is_known(op) && !functions::scalars(op).iter().any(takes_as_many) {
                     return Err(Error::unsupported(format!("operator {op}")).at(at));

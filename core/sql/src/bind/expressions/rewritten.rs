@@ -125,7 +125,12 @@ impl Build {
     }
 
     fn op(&self, op: &str, left: Expr, right: Expr) -> Expr {
-        self.expr(ExprKind::Binary { op: op.to_owned(), left: Box::new(left), right: Box::new(right) })
+        self.expr(ExprKind::Binary {
+            lookup: orrery_parse::ast::OperatorLookup::BuiltIn,
+            op: op.to_owned(),
+            left: Box::new(left),
+            right: Box::new(right),
+        })
     }
 
     fn all(&self, parts: Vec<Expr>) -> Expr {

@@ -45,6 +45,7 @@ impl ExprBinder<'_, '_> {
             only: false,
         };
         let is_it = ExprKind::Binary {
+            lookup: orrery_parse::ast::OperatorLookup::BuiltIn,
             op: "=".to_owned(),
             left: Box::new(shown(view.columns[0].0)),
             right: Box::new(number),

@@ -5,6 +5,7 @@ use crate::bind::expressions::coerce::{Category, category, common_type_of};
 use crate::bind::expressions::expr::{ExprBinder, location};
 use crate::bind::expressions::resolve::no_function;
 use crate::bind::queries::group::Grouping;
+use crate::bind::routines::aggregates::GATHER;
 use crate::bind::state::Level;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::{self, CastContext};
@@ -12,7 +13,9 @@ use orrery_expr::{Expr, Frame, FrameBound, FrameExclude, FrameMode, WindowCall, 
 use orrery_parse::ast::{self, FrameClause, FrameEdge, FunctionCall, Name, OrderItem, Over, WindowSpec};
 use orrery_plan::logical::{ColumnId, Logical, LogicalKey};
 use orrery_types::SqlType;
+use orrery_types::catalog::Function;
 use orrery_types::datum::Datum;
+use std::sync::Arc;
 
 /// A window and what is computed over it.
 pub(crate) struct Bound {
@@ -96,10 +99,16 @@ fn refuse(message: impl Into<String>, at: u32) -> Error {
 }
 
 impl ExprBinder<'_, '_> {
-    /// A call with OVER.
-    pub(crate) fn window_call(&mut self, function: &FunctionCall, over: &Over, at: u32) -> Result<Expr> {
-        let is_aggregate = !functions::aggregates(&function.name.text).is_empty();
-        let own = window_function(&function.name.text);
+    /// A call with OVER. With `users`, the result is the gathered arguments of that aggregate.
+    pub(crate) fn window_call(
+        &mut self,
+        function: &FunctionCall,
+        users: Option<&Arc<Function>>,
+        over: &Over,
+        at: u32,
+    ) -> Result<Expr> {
+        let is_aggregate = users.is_some() || !functions::aggregates(&function.name.text).is_empty();
+        let own = window_function(&function.name.text).filter(|_| users.is_none());
         if !is_aggregate && own.is_none() {
             let name = &function.name.text;
             if functions::scalars(name).is_empty() {
@@ -115,7 +124,7 @@ impl ExprBinder<'_, '_> {
         self.binder.level.window_allowed(at)?;
         let spec = self.binder.level.resolve_window(over)?;
         self.binder.level.in_window = true;
-        let bound = self.window_parts(function, own, spec, at);
+        let bound = self.window_parts(function, users, own, spec, at);
         self.binder.level.in_window = false;
         let (partition, order, (call, back)) = bound?;
         let ty = call.ty;
@@ -148,6 +157,7 @@ impl ExprBinder<'_, '_> {
         &mut self,
 
         function: &FunctionCall,
+        users: Option<&Arc<Function>>,
         own: Option<WindowFunction>,
         spec: Resolved,
         at: u32,
@@ -157,7 +167,7 @@ impl ExprBinder<'_, '_> {
         let frame = self.frame(None, &[], at)?;
         let (mut call, back) = match own {
             Some(own) => (self.own_call(function, own, frame, at)?, None),
-            None => self.aggregate_over(function, frame, at)?,
+            None => self.aggregate_over(function, users, frame, at)?,
         };
         let mut partition: Vec<Expr> = Vec::with_capacity(spec.partition_by.len());
         for expr in &spec.partition_by {
@@ -191,11 +201,13 @@ impl ExprBinder<'_, '_> {
         &mut self,
 
         function: &FunctionCall,
+        users: Option<&Arc<Function>>,
         frame: Frame,
         at: u32,
     ) -> Result<(WindowCall, Option<SqlType>)> {
         let FunctionCall { name, args, star, distinct, order_by, filter, within, .. } = function;
-        if !within.is_empty() || functions::is_ordered_set(&name.text) {
+        let computed = if users.is_some() { GATHER } else { &name.text };
+        if !within.is_empty() || functions::is_ordered_set(computed) {
             let message = format!("OVER is not supported for ordered-set aggregate {}", name.text);
             return Err(Error::unsupported(message).at(at));
         }
@@ -219,8 +231,11 @@ impl ExprBinder<'_, '_> {
             .as_ref()
             .map(|it| self.binder.in_clause("FILTER", |binder| binder.condition(self.scope, it, "FILTER")));
         let filter = filter.transpose()?;
-        let back = self.binder.as_ordered(&name.text, &mut bound)?;
-        let (aggregate, args, ty) = self.binder.aggregate(&name.text, bound, at)?;
+        if let Some(users) = users {
+            bound = self.binder.gathered_row(function, users, bound)?;
+        }
+        let back = self.binder.as_ordered(computed, &mut bound)?;
+        let (aggregate, args, ty) = self.binder.aggregate(computed, bound, at)?;
         let function = WindowFunction::Aggregate(aggregate);
         Ok((WindowCall { function, args, filter, frame, ty, position: at }, back))
     }

@@ -1,7 +1,9 @@
 //! Functions that are run instead of being inlined, procedures and DO: their calls, and the statements inside them.
 
+pub(crate) mod aggregates;
 mod calls;
 mod host;
+mod operators;
 mod procedures;
 mod resolver;
 mod validation;

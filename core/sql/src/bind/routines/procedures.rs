@@ -101,6 +101,13 @@ fn undefined(call: &FunctionCall, types: &[SqlType]) -> Error {
 
 /// Errors: 42809 for a function that is called, or a procedure that is not.
 pub(crate) fn check_kind(catalog: &Catalog, function: &Function, is_call: bool, at: u32) -> Result<()> {
+    if function.aggregate().is_some() && !is_call {
+        return Err(Error::new(
+            SqlState::GROUPING_ERROR,
+            "aggregate functions are not allowed in functions in FROM",
+        )
+        .at(at));
+    }
     let (what, hint) = match (function.is_procedure, is_call) {
         (true, false) => ("a procedure", "To call a procedure, use CALL."),
         (false, true) => ("not a procedure", "To call a function, use SELECT."),

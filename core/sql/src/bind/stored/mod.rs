@@ -12,6 +12,7 @@ mod migrate;
 mod number;
 pub mod print;
 pub(crate) mod record;
+pub(crate) mod reshape;
 mod rewrite;
 mod targets;
 

@@ -52,6 +52,8 @@ pub(crate) enum Meaning {
     Output(usize),
     /// A user's function, or the object that a constant names.
     Object(u32),
+    /// A user's operator.
+    Operator(u32),
     /// A WITH query or a relation of the system: its name stays.
     NotInCatalog,
 }

@@ -18,6 +18,8 @@ use orrery_types::catalog::Ref;
 use orrery_types::{Reg, SqlType, names};
 use std::collections::{BTreeMap, BTreeSet};
 
+const USERS_OPERATORS_MAX: usize = 200;
+
 /// How columns are named that belong to no FROM item.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum OwnRow {
@@ -49,6 +51,14 @@ pub(super) fn rewrite(
     names: NameResolver<'_>,
     own: OwnRow,
 ) -> Result<()> {
+    // They are stored as nested calls, which are printed by recursion.
+    if recorder.meanings.values().filter(|it| matches!(it, Meaning::Operator(_))).count()
+        > USERS_OPERATORS_MAX
+    {
+        return Err(Error::unsupported(format!(
+            "more than {USERS_OPERATORS_MAX} uses of users' operators in a definition"
+        )));
+    }
     let (distinct, fixed) = (distinct_names(recorder), BTreeSet::new());
     let mut rewriter = Rewriter { recorder, names, ranges, distinct, own, fixed, error: None };
     walk(root, &mut |node| match node {
@@ -152,6 +162,14 @@ impl Rewriter<'_> {
         }
         if let Some(Meaning::Output(index)) = self.recorder.meanings.get(&expr.at) {
             expr.kind = ExprKind::Number((index + 1).to_string());
+        }
+        if let Some(Meaning::Operator(id)) = self.recorder.meanings.get(&expr.at) {
+            let operands = orrery_parse::walk::operands(expr)
+                .into_iter()
+                .map(|it| std::mem::replace(it, node(ExprKind::Null)))
+                .collect();
+            expr.kind =
+                ExprKind::Function(Box::new(FunctionCall::plain(name(Ref::Object(*id).name()), operands)));
         }
         if let Some(kind) = self.named(&expr.kind) {
             expr.kind = kind;

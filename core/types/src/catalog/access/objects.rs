@@ -92,10 +92,10 @@ impl Catalog {
             .values()
             .filter_map(move |it| Some(new(it.id, ObjectKind::Sequence, it.name.as_ref()?)));
         let types = self.types.values().map(move |it| new(it.id, ObjectKind::Type, &it.name));
-        let functions = self.functions.values().map(move |it| {
-            let word = if it.is_procedure { "procedure" } else { "function" };
-            Object { word, ..new(it.id, ObjectKind::Function, &it.name) }
-        });
+        let functions = self
+            .functions
+            .values()
+            .map(move |it| Object { word: it.word(), ..new(it.id, ObjectKind::Function, &it.name) });
         let others = self.access.other_databases.iter();
         fixed
             .into_iter()

@@ -4,6 +4,7 @@ use super::{Reader, VERSION, Writer, damaged};
 use crate::catalog::Language;
 use crate::catalog::Volatility;
 use crate::catalog::{Definition, Function, FunctionParameter, PSEUDO_TYPES, ParameterMode, ValueType};
+use crate::catalog::{FunctionKind, SupportFunction, UserAggregate};
 use orrery_base::Result;
 
 const MODES: [ParameterMode; 5] = [
@@ -32,6 +33,7 @@ pub fn encode_function(function: &Function) -> Vec<u8> {
         strict,
         language,
         settings,
+        kind,
     } = function;
     let mut out = Writer(vec![VERSION]);
     out.u32(*id);
@@ -49,12 +51,13 @@ pub fn encode_function(function: &Function) -> Vec<u8> {
     out.place(&VOLATILITIES, volatility);
     out.bool(*strict);
     // Format 3 ends here.
-    if *language != Language::Sql || !settings.is_empty() {
+    if *language != Language::Sql || !settings.is_empty() || *kind != FunctionKind::Plain {
         out.place(&LANGUAGES, language);
         out.list(settings, |out, (name, value)| {
             out.str(name);
             out.str(value);
         });
+        out.function_kind(kind);
     }
     out.0
 }
@@ -82,6 +85,7 @@ pub fn decode_function(bytes: &[u8]) -> Result<Function> {
         strict: false,
         language: Language::Sql,
         settings: Vec::new(),
+        kind: Default::default(),
     };
     [function.is_standard, function.is_procedure] = input.bits()?;
     if !function.is_standard {
@@ -94,6 +98,9 @@ pub fn decode_function(bytes: &[u8]) -> Result<Function> {
         function.language = input.item(&LANGUAGES)?;
         function.settings = input.list(|input| Ok((input.str()?, input.str()?)))?;
     }
+    if !input.0.is_empty() {
+        function.kind = input.function_kind()?;
+    }
     input.end()?;
     Ok(function)
 }
@@ -102,6 +109,32 @@ impl Writer {
     /// The place of a value in a list that never changes but at its end.
     pub(super) fn place<T: PartialEq>(&mut self, all: &[T], value: &T) {
         self.0.push(all.iter().position(|it| it == value).unwrap_or(0) as u8);
+    }
+
+    fn function_kind(&mut self, kind: &FunctionKind) {
+        match kind {
+            FunctionKind::Plain => {}
+            FunctionKind::Aggregate(it) => {
+                self.0.push(1);
+                self.support_function(&it.transition);
+                self.value_type(it.state);
+                self.opt(it.initial.as_ref(), |out, text| out.str(text));
+                self.opt(it.finish.as_ref(), Writer::support_function);
+                self.bool(it.finish_takes_arguments);
+            }
+            FunctionKind::Operator(function) => {
+                self.0.push(2);
+                self.support_function(function);
+            }
+        }
+    }
+
+    fn support_function(&mut self, function: &SupportFunction) {
+        self.bool(matches!(function, SupportFunction::User(_)));
+        match function {
+            SupportFunction::User(id) => self.u32(*id),
+            SupportFunction::BuiltIn(name) => self.str(name),
+        }
     }
 
     fn value_type(&mut self, ty: ValueType) {
@@ -126,6 +159,28 @@ impl Writer {
 impl Reader<'_> {
     pub(super) fn item<T: Copy>(&mut self, all: &[T]) -> Result<T> {
         all.get(usize::from(self.u8()?)).copied().ok_or_else(damaged)
+    }
+
+    fn function_kind(&mut self) -> Result<FunctionKind> {
+        Ok(match self.u8()? {
+            1 => FunctionKind::Aggregate(Box::new(UserAggregate {
+                transition: self.support_function()?,
+                state: self.value_type()?,
+                initial: self.opt(Reader::str)?,
+                finish: self.opt(Reader::support_function)?,
+                finish_takes_arguments: self.bool()?,
+            })),
+            2 => FunctionKind::Operator(self.support_function()?),
+            _ => return Err(damaged()),
+        })
+    }
+
+    fn support_function(&mut self) -> Result<SupportFunction> {
+        Ok(if self.bool()? {
+            SupportFunction::User(self.u32()?)
+        } else {
+            SupportFunction::BuiltIn(self.str()?)
+        })
     }
 
     fn value_type(&mut self) -> Result<ValueType> {
@@ -167,6 +222,7 @@ mod tests {
             strict: true,
             language: Language::Sql,
             settings: Vec::new(),
+            kind: Default::default(),
         };
         let bytes = encode_function(&function);
         assert_eq!(decode_function(&bytes).unwrap(), function);
@@ -190,6 +246,7 @@ mod tests {
             strict: false,
             language: Language::Sql,
             settings: Vec::new(),
+            kind: Default::default(),
         };
         let hex: String = encode_function(&function).iter().map(|byte| format!("{byte:02x}")).collect();
         assert_eq!(hex, "01e8030000010000006600000000000300010000007300".to_owned() + "0200");

@@ -7,7 +7,7 @@ use crate::bind::expressions::overloads::is_built_in;
 use crate::system::collations::INDEX_KEY;
 use orrery_expr::functions;
 use orrery_parse::ast::{Callee, Expr, ExprKind, FrameClause, FrameEdge, FunctionCall, Over, WindowSpec};
-use orrery_types::catalog::{Ref, full_name};
+use orrery_types::catalog::{Function, Ref, full_name};
 use orrery_types::names::{self, quoted};
 use orrery_types::text_backed::TextBacked;
 use orrery_types::{FrameExclude, FrameMode, SqlType};
@@ -40,6 +40,12 @@ impl<'t> Printer<'t> {
             };
             self.in_turn(&[("(", input)], CAST, &format!(" COLLATE {name})"));
             return;
+        }
+        if let Some(Ref::Object(id)) = Ref::of(&call.name.text)
+            && let Some(operator) =
+                self.catalog.functions.get(&id).filter(|it| it.is_operator() && self.style != Style::Stored)
+        {
+            return self.users_operator(operator, &call.args);
         }
         if call.callee == Callee::Syntax && self.special_call(&call.name.text, &call.args) {
             return;
@@ -100,6 +106,24 @@ impl<'t> Printer<'t> {
         }
     }
 
+    fn users_operator(&mut self, operator: &Function, operands: &'t [Expr]) {
+        let own = names::last(&operator.name);
+        let symbol = match self.is_found(operator) && !is_built_in(own) {
+            true => format!("{own} "),
+            false => format!("OPERATOR({}) ", crate::system::operator_name(self.catalog, operator)),
+        };
+        self.push("(");
+        for (place, operand) in operands.iter().enumerate() {
+            self.push_if(place > 0, " ");
+            self.push_if(place + 1 == operands.len(), &symbol);
+            match &operand.kind {
+                ExprKind::Coerced { input, ty } => self.cast(input, ty.into(), true),
+                _ => self.expr(operand, CAST),
+            }
+        }
+        self.push(")");
+    }
+
     fn function_name(&mut self, call: &'t FunctionCall) {
         let text = &call.name.text;
         let function = match Ref::of(text) {
@@ -115,21 +139,26 @@ impl<'t> Printer<'t> {
             self.extension_schema(text);
             return self.name(&call.name);
         };
+        let own = names::last(&function.name);
+        self.push(&if self.is_found(function) && !is_built_in(own) {
+            quoted(own)
+        } else {
+            full_name(self.catalog, &function.name)
+        });
+    }
+
+    /// Whether its name without a schema finds it among those of users.
+    fn is_found(&self, function: &Function) -> bool {
         let (own, schema) = (names::last(&function.name), names::schema_of(&function.name));
         let path = self.catalog.searched(self.catalog.viewer.current, self.catalog.path.as_ref());
         let has_twin = || {
             self.catalog.functions.values().any(|it| it.name != function.name && names::last(&it.name) == own)
         };
-        let is_found = match (self.style, path) {
+        match (self.style, path) {
             (Style::Catalog | Style::Pretty, Some(path)) => path.contains(&schema) && !has_twin(),
             (Style::Format3, _) => false,
             _ => schema.is_none(),
-        };
-        self.push(&if is_found && !is_built_in(own) {
-            quoted(own)
-        } else {
-            full_name(self.catalog, &function.name)
-        });
+        }
     }
 
     /// Prints words and operands in turn. Returns true, as [`Printer::special_call`] does then.

@@ -120,7 +120,7 @@ impl<'t> Printer<'t> {
     /// `a + b + c`, in a loop: the tree may be higher than the stack allows calls.
     fn chain(&mut self, mut first: &'t Expr) {
         let mut links = Vec::new();
-        while let ExprKind::Binary { op, left, right } = &first.kind {
+        while let ExprKind::Binary { op, left, right, .. } = &first.kind {
             links.push((op.as_str(), &**right));
             first = self.shown(left);
         }
@@ -168,7 +168,7 @@ impl<'t> Printer<'t> {
                 self.push("NOT ");
                 self.expr(input, NOT);
             }
-            ExprKind::Unary { op, input } => {
+            ExprKind::Unary { op, input, .. } => {
                 self.push(&format!("{op} "));
                 self.expr(input, CAST);
             }
