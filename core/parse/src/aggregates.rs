@@ -35,13 +35,13 @@ impl Parser<'_> {
             (None, None, None, None, false);
         self.definition_options(|parser, option| {
             match option.text.as_str() {
-                "sfunc" | "sfunc1" => transition = Some(parser.called_name()?),
+                "sfunc" | "sfunc1" => transition = Some(parser.support_function()?),
                 "stype" | "stype1" => {
                     parser.refuse_word("internal", "an aggregate with a state of type internal")?;
                     state = Some(parser.value_type()?);
                 }
                 "initcond" | "initcond1" => initial = Some(parser.option_text()?),
-                "finalfunc" => finish = Some(parser.called_name()?),
+                "finalfunc" => finish = Some(parser.support_function()?),
                 "finalfunc_extra" => {
                     finish_takes_arguments =
                         !["false", "off", "0"].contains(&&*parser.option_text()?.to_ascii_lowercase());
@@ -76,6 +76,14 @@ impl Parser<'_> {
         self.refuse_word("order", "a user's ordered-set aggregate")?;
         self.expect_punct(b')')?;
         Ok(parameters)
+    }
+
+    /// A function's name, which an option may also give as a string.
+    pub(super) fn support_function(&mut self) -> Result<Name> {
+        match self.peek()?.kind {
+            Kind::String => Ok(Name { at: self.at()?, text: self.string()? }),
+            _ => self.called_name(),
+        }
     }
 
     fn base_type(&mut self) -> Result<Vec<Parameter>> {

@@ -20,7 +20,7 @@ impl Parser<'_> {
         let (mut function, mut left, mut right) = (None, None, None);
         self.definition_options(|parser, option| {
             match option.text.as_str() {
-                "function" | "procedure" => function = Some(parser.called_name()?),
+                "function" | "procedure" => function = Some(parser.support_function()?),
                 "leftarg" => left = Some(parser.unnamed_parameter()?),
                 "rightarg" => right = Some(parser.unnamed_parameter()?),
                 // These are hints for PostgreSQL's planner.
