@@ -25,6 +25,8 @@ use std::sync::Arc;
 pub struct Spec {
     /// Of which table.
     pub table: Arc<Table>,
+    /// If set, `table` becomes the one of these that has the current row.
+    pub members: Option<orrery_plan::TablesByNumber>,
     /// Ordinals of the columns it gives.
     pub columns: Vec<usize>,
     /// See [`orrery_plan::Op::LockRows`].
@@ -74,6 +76,14 @@ impl LockRows {
 
     /// One row, locked; `None`: it is left out.
     async fn row(&mut self, cx: &Cx, mut row: Batch) -> Result<Option<Batch>> {
+        if let Some(members) = &self.spec.members {
+            let member = row
+                .columns
+                .pop()
+                .and_then(|it| members.get(&it.as_primitive::<arrow_array::types::Int64Type>().value(0)));
+            self.spec.table =
+                member.ok_or_else(|| orrery_base::Error::internal("a row of no partition"))?.clone();
+        }
         let context = &self.place.shared.context;
         let target = Target::new(context, &self.spec.table);
         let tree = self.spec.table.tree;
@@ -99,7 +109,8 @@ impl LockRows {
             }
             Newest::Gone => None,
         };
-        if context.txn.isolation() != Isolation::ReadCommitted {
+        // A row that left its partition is found again when the statement restarts.
+        if context.txn.isolation() != Isolation::ReadCommitted || self.spec.members.is_some() {
             return Err(changed_concurrently(if newest.is_some() { "update" } else { "delete" }));
         }
         let Some(bytes) = newest else { return Ok(None) };

@@ -327,8 +327,9 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
         },
         Op::Filter { predicate, .. } => Box::new(filter::Filter::new(input()?, predicate.clone(), place)),
         Op::Project { exprs, .. } => Box::new(project::Project::new(input()?, exprs.clone(), place)),
-        Op::LockRows { table, columns, recheck, can_recheck, lock, wait, .. } => {
+        Op::LockRows { table, members, columns, recheck, can_recheck, lock, wait, .. } => {
             let spec = lock_rows::Spec {
+                members: members.clone(),
                 table: table.clone(),
                 columns: columns.clone(),
                 recheck: recheck.clone(),
@@ -386,6 +387,18 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
             let types = (types(left), types(right));
             Box::new(nested_loop::NestedLoop::new(input()?, input()?, types, *kind, on.clone(), place))
         }
+        Op::TableScan { .. } | Op::IndexScan { .. } => scan_of(&node.op, place)?,
+        Op::IndexJoin { table, index: number, keys, columns, kind, residual, .. } => {
+            let rows = index::Fetcher::new(table.clone(), columns.clone());
+            let (keys, residual) = (keys.clone(), residual.clone());
+            let (shared, counters) = (&place.shared, place.counters.clone());
+            Box::new(index::IndexJoin::new(shared, input()?, rows, *number, keys, *kind, residual, counters))
+        }
+    })
+}
+
+fn scan_of(op: &Op, place: Place) -> Result<BoxOperator> {
+    Ok(match op {
         Op::TableScan { table, columns, bounds, filter, reverse } => Box::new(scan::TableScan::new(
             place,
             table.clone(),
@@ -408,12 +421,7 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
             let (bounds, filter) = (bounds.clone(), filter.clone());
             Box::new(index::IndexScan::new(place, rows, *number, bounds, filter, *reverse, *covering))
         }
-        Op::IndexJoin { table, index: number, keys, columns, kind, residual, .. } => {
-            let rows = index::Fetcher::new(table.clone(), columns.clone());
-            let (keys, residual) = (keys.clone(), residual.clone());
-            let (shared, counters) = (&place.shared, place.counters.clone());
-            Box::new(index::IndexJoin::new(shared, input()?, rows, *number, keys, *kind, residual, counters))
-        }
+        _ => return Err(Error::internal("a scan of another kind")),
     })
 }
 

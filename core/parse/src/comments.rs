@@ -85,7 +85,13 @@ impl Parser<'_> {
         if !self.accept_punct(b'.')? {
             return Ok(Commented::Column { of: first, column: second });
         }
-        let of = Name { text: names::written(&first.text, &second.text), at: first.at };
-        Ok(Commented::Column { of, column: self.label()? })
+        let (at, mut parts) = (first.at, [first, second, self.label()?]);
+        if self.accept_punct(b'.')? {
+            let [database, schema, table] = parts;
+            self.databases.push(database);
+            parts = [schema, table, self.label()?];
+        }
+        let [schema, table, column] = parts;
+        Ok(Commented::Column { of: Name { text: names::written(&schema.text, &table.text), at }, column })
     }
 }

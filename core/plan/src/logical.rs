@@ -197,6 +197,8 @@ pub struct LogicalKey {
 /// Rows to be locked.
 #[derive(Clone, Debug)]
 pub struct LockRows {
+    /// Of a table that others inherit from: the column with the number of the table that has the row, and those tables.
+    pub members: Option<(ColumnId, crate::TablesByNumber)>,
     /// Of which table.
     pub table: Arc<Table>,
     /// The columns before, by ordinal.

@@ -116,7 +116,11 @@ impl Plan {
 
     /// The tables of the rows it locks.
     pub fn locked_tables(&self) -> Vec<TreeId> {
-        self.gather(&|node| if let Op::LockRows { table, .. } = &node.op { Some(table.id) } else { None })
+        let of_node = |node: &PlanNode| {
+            let Op::LockRows { table, members, .. } = &node.op else { return None };
+            Some(members.iter().flat_map(|it| it.values()).chain([table]).map(|it| it.id).collect::<Vec<_>>())
+        };
+        self.gather(&of_node).concat()
     }
 
     /// The working tables that it reads.
@@ -135,6 +139,9 @@ impl Plan {
         told
     }
 }
+
+/// By `tableoid`.
+pub type TablesByNumber = Arc<std::collections::BTreeMap<i64, Arc<Table>>>;
 
 /// An operator with what is known of it.
 #[derive(Clone, Debug)]
@@ -319,6 +326,8 @@ pub enum Op {
     LockRows {
         /// Columns `columns` of the rows, then their keys.
         input: Box<PlanNode>,
+        /// The tables that have the rows, if there are several. A last input column says which.
+        members: Option<TablesByNumber>,
         /// Of which table.
         table: Arc<Table>,
         /// Ordinals of the columns it gives.

@@ -53,6 +53,7 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
         ("Raft", Workload::Raft),
         ("Replica", Workload::Cluster),
         ("Gin", Workload::Bookings),
+        ("Trigger", Workload::Bookings),
         ("Prepared", Workload::Bookings),
     ];
     let workload = workloads.into_iter().find(|it| name.starts_with(it.0)).map(|it| it.1);

@@ -1,7 +1,7 @@
-//! The workload `bookings`: a GIN index, an exclusion constraint and two-phase commit, under concurrent writers, faults and crashes.
+//! The workload `bookings`: a GIN index, an exclusion constraint, triggers and two-phase commit, under concurrent writers, faults and crashes.
 //!
 //! Each transaction changes bookings, adds one to a shared counter, and writes its number into a ledger. What must hold: a search gives the
-//! rows of a table scan; no bookings of a room overlap; the counters add up to the ledger; and a transaction that was acknowledged as prepared
+//! rows of a table scan; no bookings of a room overlap; the counters add up to the ledger, and what triggers logged to the bookings; and a transaction that was acknowledged as prepared
 //! stays so until its verdict, which the ledger then agrees with.
 
 use super::kv;
@@ -39,6 +39,12 @@ pub async fn prepare(cx: &Cx, db: &Database) -> Result<()> {
         "CREATE TABLE bookings (id int PRIMARY KEY, room int, during int4range, tags int[])",
         "ALTER TABLE bookings ADD EXCLUDE USING gist (room WITH =, during WITH &&)",
         "INSERT INTO bookings SELECT n, 0, NULL, ARRAY[0, n % 5] FROM generate_series(-490, 20) n",
+"CREATE TABLE deltas (writer text, delta int)",
+"CREATE FUNCTION log_delta() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+            INSERT INTO deltas VALUES (TG_NAME, coalesce(NEW.tags[1], 0) - coalesce(OLD.tags[1], 0)); RETURN NULL; END $$",
+"CREATE TRIGGER at_once AFTER INSERT OR UPDATE OR DELETE ON bookings FOR EACH ROW EXECUTE FUNCTION log_delta()",
+"CREATE CONSTRAINT TRIGGER at_the_end AFTER INSERT OR UPDATE OR DELETE ON bookings INITIALLY DEFERRED
+            FOR EACH ROW EXECUTE FUNCTION log_delta()",
         CREATE_INDEX,
         &format!(
             "CREATE TABLE counters AS SELECT n - 1 AS id, 0 AS total FROM generate_series(1, {COUNTER_COUNT}) n"
@@ -85,6 +91,7 @@ pub async fn inspect(cx: &Cx, shared: &Shared) -> Result<()> {
 async fn check_rows(cx: &Cx, session: &Session) -> Result<()> {
     for zero in [
         "SELECT sum(total) - (SELECT count(*) FROM ledger) FROM counters",
+        "SELECT 2 * sum(tags[1]) - (SELECT coalesce(sum(delta), 0) FROM deltas) FROM bookings",
         "SELECT count(*) FROM bookings a JOIN bookings b USING (room) WHERE a.id >= 0 AND b.id >= 0 AND a.id < b.id AND a.during && b.during",
     ] {
         if numbers(cx, session, zero).await? != [0] {

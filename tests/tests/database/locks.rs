@@ -3,7 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use orrery_tests::sessions::{code, database, start, until_waiting, value};
+use orrery_tests::sessions::{code, database, number, start, until_waiting, value};
 use orrerydb::SqlState;
 
 const TABLE: &str = "create table t (id integer primary key, n integer);
@@ -319,4 +319,22 @@ fn a_temporary_child_is_its_sessions_own() {
     assert_eq!(value(&mut one, "select string_agg(id::text, ',' order by id) from note"), "1,2");
     one.run("update note set id = id + 10").unwrap();
     assert_eq!(value(&mut two, "select string_agg(id::text, ',' order by id) from note"), "3,11");
+}
+
+#[test]
+fn rows_are_locked_in_their_own_partitions() {
+    let db = database("create table task (kind int, n int) partition by list (kind); create table one partition of task for values in (1);
+create table rest partition of task default; insert into task values (1, 10), (2, 20), (1, 30)");
+    let (mut a, mut b) = (db.connect(), db.connect());
+    for (session, expected) in [(&mut a, 10), (&mut b, 20)] {
+        session.run("begin").unwrap();
+        assert_eq!(number(session, "select n from task order by n limit 1 for update skip locked"), expected);
+    }
+    assert_eq!(code(b.run("select from one for share nowait")), SqlState::LOCK_NOT_AVAILABLE);
+    a.run("update task set kind = 3 where n = 10").unwrap();
+    let waiter = start(db.connect(), "insert into task select kind, 0 from task where n = 10 for update");
+    until_waiting(&db, 1);
+    a.run("commit").unwrap();
+    waiter.join().unwrap().1.unwrap();
+    assert_eq!(number(&mut a, "select kind from task where n = 0"), 3);
 }

@@ -31,6 +31,7 @@ mod schema_locks;
 mod serializable;
 mod system_views;
 mod tpch;
+mod trigger_copies;
 mod tuning;
 mod two_phase;
 mod vacuum;

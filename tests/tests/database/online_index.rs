@@ -67,14 +67,14 @@ fn an_index_on_an_expression_keeps_the_history() {
 }
 
 #[test]
-fn a_long_value_costs_one_automatic_index_and_holds_up_no_query() {
+fn neither_a_long_value_nor_dropping_an_automatic_index_holds_up_a_query() {
     let db = database(&format!(
         "{SETUP}; create index whole_orrery_0001 on t (mail); create index start_orrery_0002 on t (left(mail, 5))"
     ));
     let (mut writer, mut reader) = (db.connect(), db.connect());
     let query = "select id from t where mail = 'U7'";
     reader.run(&format!("set lock_timeout = '5s'; begin isolation level repeatable read; {query}")).unwrap();
-    writer.run("set lock_timeout = '5s'; begin; insert into t values (0, repeat('x', 3000))").unwrap();
+    writer.run("set lock_timeout = '5s'; begin; insert into t values (0, repeat('x', 3000)); drop index whole_orrery_0001").unwrap();
     assert_eq!(number(&mut reader, query), 7);
     writer.run("commit; checkpoint").unwrap();
     assert_eq!(number(&mut reader, query), 7);

@@ -56,3 +56,17 @@ fn what_cannot_be_prepared_is_rolled_back() {
         assert_eq!(number(&mut session, "select count(*) from (select from t for update nowait) s"), 2);
     }
 }
+
+#[test]
+fn a_routine_runs_neither_phase() {
+    let db = database(SETUP);
+    for (command, state) in [
+        ("prepare transaction", SqlState::FEATURE_NOT_SUPPORTED),
+        ("commit prepared", SqlState::ACTIVE_SQL_TRANSACTION),
+    ] {
+        assert_eq!(
+            code(db.connect().run(&format!("do $$ begin execute $q${command} 'a'$q$; end $$"))),
+            state
+        );
+    }
+}

@@ -222,7 +222,9 @@ impl Planner {
         let layout: Vec<ColumnId> = ordinals.iter().map(|at| rows.columns[*at]).collect();
         let mut below: Vec<ColumnId> = ordinals.iter().map(|at| rows.old[*at]).collect();
         below.push(rows.key);
+        below.extend(rows.members.iter().map(|it| it.0));
         let op = Op::LockRows {
+            members: rows.members.as_ref().map(|it| it.1.clone()),
             input: Box::new(self.exactly(input, &below)),
             table: rows.table.clone(),
             columns: ordinals,

@@ -510,6 +510,7 @@ impl Planner {
     ) -> Rc<Path> {
         let mut used = used.clone();
         used.insert(rows.key);
+        rows.members.iter().for_each(|it| used.insert(it.0));
         // A row that is judged again may be asked for any of its columns.
         let is_read = |it: &(&ColumnId, &ColumnId)| rows.can_recheck || used.contains(*it.1);
         let read: Vec<ColumnId> =

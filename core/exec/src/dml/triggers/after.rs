@@ -85,6 +85,11 @@ impl RowWriter<'_> {
     }
 
     pub(in crate::dml) async fn end_operation(&mut self, cx: &Cx, occasion: Occasion<'_>) -> Result<()> {
+        if let Some(queue) = self.referential.as_mut().map(|it| &mut it.queue).filter(|it| it.len() > 1)
+            && orrery_base::injected_bug!(cx.hooks(), TriggerSkipsLastRow)
+        {
+            queue.pop_back();
+        }
         let Some(triggers) = self.triggers_of(self.named) else { return Ok(()) };
         let (round, assigned) = {
             let mut all = lock(self.statements());

@@ -96,7 +96,9 @@ impl Compiler<'_> {
     }
 
     pub(super) fn lock_rows(&mut self, (input, below): Compiled, op: &Op) -> Option<Compiled> {
-        let Op::LockRows { table, columns, recheck, can_recheck, lock, wait, .. } = op else { return None };
+        let Op::LockRows { table, members: None, columns, recheck, can_recheck, lock, wait, .. } = op else {
+            return None;
+        };
         // The newest version of a row would show the statement's own change.
         if self.is_write {
             return None;

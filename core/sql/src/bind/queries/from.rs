@@ -297,13 +297,13 @@ impl FromBinder<'_, '_> {
             .then(|| self.binder.column(SqlType::Bytea));
         scope.stored.push(StoredTable { name, id, row_table, nullable, key, changed_by: None, is_joined });
         if !only && self.binder.catalog.has_children(&table) {
-            self.binder.shared.keys.refuse_marks(shown)?;
             let row_table = self.binder.column(SqlType::Reg(Reg::Oid));
             scope.stored[0].row_table = Some(row_table);
-            let root = self.binder.whole_table(&table, &ids, row_table, key)?;
+            let marked = self.binder.marked_members(&table, shown, row_table, key)?;
+            let root = self.binder.whole_table(&table, &ids, row_table, key.or(marked))?;
             let number = Expr::Column { id: row_table, ty: SqlType::Reg(Reg::Oid) };
             return Ok((
-                self.binder.readable(&table, &ids, sample(root, sampled, key, number), false)?,
+                self.binder.readable(&table, &ids, sample(root, sampled, key, number), marked.is_some())?,
                 scope,
             ));
         }

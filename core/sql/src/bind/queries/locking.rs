@@ -97,6 +97,7 @@ impl Binder<'_> {
         root = Logical::LockRows {
             input: Box::new(root),
             rows: LockRows {
+                members: None,
                 table: table.clone(),
                 old: scope.ids.clone(),
                 key,

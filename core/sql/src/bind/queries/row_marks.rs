@@ -11,6 +11,8 @@ use crate::bind::queries::scope::Scope;
 use crate::bind::state::KeyRequests;
 use crate::bind::writes::DmlBinder;
 use crate::bind::writes::dml::TableScope;
+use crate::bind::writes::partitioned::tables_with_rows;
+use crate::system::oids;
 use orrery_base::kv::{RowLock, Wait};
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
@@ -40,6 +42,7 @@ pub(crate) struct Marked {
     table: Arc<Table>,
     key: ColumnId,
     lock: Option<(RowLock, Wait)>,
+    members: Option<(ColumnId, orrery_plan::TablesByNumber)>,
 }
 
 /// The binder's part.
@@ -90,8 +93,28 @@ impl Binder<'_> {
         }
         let key = self.column(SqlType::Bytea);
         let lock = lock.map(|it| (it.lock, it.wait));
-        self.shared.keys.marks.found.push(Marked { table: table.clone(), key, lock });
+        self.shared.keys.marks.found.push(Marked { table: table.clone(), key, lock, members: None });
         Ok(Some(key))
+    }
+
+    /// [`Binder::marked`] for a table that others inherit from, if its rows are to be locked. `key` is a column of keys that exists already.
+    pub(crate) fn marked_members(
+        &mut self,
+        table: &Arc<Table>,
+        shown: &Name,
+        row_table: ColumnId,
+        key: Option<ColumnId>,
+    ) -> Result<Option<ColumnId>> {
+        if self.shared.keys.lock_of(shown).is_none() {
+            return Ok(None);
+        }
+        self.marked(table, shown)?;
+        let members =
+            tables_with_rows(self.catalog, table).into_iter().map(|it| (oids::of(it.id.0), it)).collect();
+        Ok(self.shared.keys.marks.found.last_mut().map(|mark| {
+            (mark.key, mark.members) = (key.unwrap_or(mark.key), Some((row_table, Arc::new(members))));
+            mark.key
+        }))
     }
 
     /// A SELECT whose rows are locked, over any FROM. Errors: 0A000, 42P01 when OF names what is not in FROM.
@@ -122,11 +145,12 @@ impl Binder<'_> {
             exprs = own;
             root = *input;
         }
-        for Marked { table, key, lock } in &self.shared.keys.marks.found[count..] {
+        for Marked { table, key, lock, members } in &self.shared.keys.marks.found[count..] {
             let Some((lock, wait)) = *lock else { continue };
             let columns = root.columns();
             let (table, key, old, can_recheck) = (table.clone(), *key, columns.clone(), false);
-            let rows = LockRows { table, old, key, columns, lock, wait, can_recheck };
+            let rows =
+                LockRows { members: members.clone(), table, old, key, columns, lock, wait, can_recheck };
             root = Logical::LockRows { input: Box::new(root), rows, recheck: None };
         }
         if !exprs.is_empty() {
@@ -138,14 +162,6 @@ impl Binder<'_> {
 }
 
 impl KeyRequests {
-    /// Errors: 0A000 where the rows of a table of several parts are to be locked.
-    pub(crate) fn refuse_marks(&self, shown: &Name) -> Result<()> {
-        match self.lock_of(shown) {
-            Some(lock) => refuse(&lock, "a table that others inherit from"),
-            None => Ok(()),
-        }
-    }
-
     pub(crate) fn lock_of(&self, shown: &Name) -> Option<Locking> {
         let concerns = |it: &&Locking| it.of.is_empty() || it.of.iter().any(|name| name.text == shown.text);
         combined(self.marks.from.locks.iter().filter(concerns))
@@ -180,8 +196,8 @@ impl KeyRequests {
     /// Puts the keys after the columns of a cursor's query, as far as its rows are still those of tables.
     pub(crate) fn add_keys(&mut self, query: &mut Query) {
         let columns = query.root.columns();
-        for Marked { table, key, .. } in std::mem::take(&mut self.marks.found) {
-            if columns.contains(&key) {
+        for Marked { table, key, members, .. } in std::mem::take(&mut self.marks.found) {
+            if columns.contains(&key) && members.is_none() {
                 query.output.push(key);
                 query.fields.push(Field { name: format!("{KEY_OF}{}", table.id.0), ty: SqlType::Bytea });
             }
