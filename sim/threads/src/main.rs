@@ -12,7 +12,7 @@ mod sync;
 
 use models::{MODELS, Model};
 use orrery_base::{AlignedBuf, Result, SimHooks, buggify, disk, governor, limits, time};
-use parts::{mem, store};
+use parts::{mem, store, txn};
 use shuttle::scheduler::{PctScheduler, RandomScheduler};
 use shuttle::{Config, FailurePersistence, Runner};
 use std::panic::{AssertUnwindSafe, catch_unwind};

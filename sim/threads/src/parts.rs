@@ -30,3 +30,10 @@ pub mod mem {
         hash64(u64::from(tree.0), key)
     }
 }
+
+/// What held locks name of two-phase commit, which no model uses.
+pub(crate) mod txn {
+    pub(crate) mod two_phase {
+        pub(crate) type Transition = ();
+    }
+}

@@ -1,5 +1,7 @@
 //! What `.slt` files cannot show of routines: functions of the program, notices, COPY and concurrent writers.
 
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 use orrerydb::{Connection, Database, Value};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

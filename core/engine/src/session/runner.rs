@@ -99,6 +99,7 @@ pub struct DirectOutput<'a> {
 }
 
 /// The result of a [`Request`].
+#[allow(clippy::large_enum_variant, reason = "a box would cost each query an allocation")]
 pub enum Answer {
     /// The fast path ran the statement, and its rows went to the [`DirectOutput`].
     Written(Tag),

@@ -315,3 +315,17 @@ pub(crate) struct OwnCatalog {
     /// The transaction writes tables that its role cannot fully read, so errors must not quote row values.
     pub(crate) hides_values: bool,
 }
+
+impl Scope {
+    /// Goes on in the transaction, and with the schema changes, that a call has left.
+    pub(crate) fn follow_transaction(&mut self, other: Scope) {
+        Scope {
+            txn: self.txn,
+            isolation: self.isolation,
+            read_only: self.read_only,
+            start: self.start,
+            own: self.own,
+            ..
+        } = other;
+    }
+}

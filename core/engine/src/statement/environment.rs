@@ -15,7 +15,7 @@ use crate::state::transaction::Modes;
 use crate::state::{sequences, snapshots};
 use crate::statement::system_views;
 use orrery_base::gauge::Gauge;
-use orrery_base::kv::Transaction as _;
+
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
 use orrery_exec::{AdvisoryLocks, SequenceSource, Signals, SystemViews, WorkSpace};
 use orrery_expr::functions::{AdvisoryCall, SequenceRange, SessionSequences, Signal};

@@ -22,6 +22,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// The outcome of a statement.
+#[allow(clippy::large_enum_variant, reason = "a box would cost each query an allocation")]
 pub enum Execution {
     /// The statement returns rows, which are computed on demand.
     Rows(Rows),

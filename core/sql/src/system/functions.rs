@@ -116,10 +116,7 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             oid(if function.language == orrery_types::catalog::Language::Sql { 14 } else { 13563 }),
         ]
     };
-    seen(catalog)
-        .map(row)
-        .chain(system_rows().into_iter().map(|row| [row, vec![Datum::Null]].concat()))
-        .collect()
+    seen(catalog).map(row).chain(system_rows().map(|row| [row, vec![Datum::Null]].concat())).collect()
 }
 
 /// A function that is there from the start. The numbers are not PostgreSQL's.

@@ -259,17 +259,3 @@ impl Running<'_> {
         Ok(())
     }
 }
-
-impl Scope {
-    /// Goes on in the transaction, and with the schema changes, that a call has left.
-    fn follow_transaction(&mut self, other: Scope) {
-        Scope {
-            txn: self.txn,
-            isolation: self.isolation,
-            read_only: self.read_only,
-            start: self.start,
-            own: self.own,
-            ..
-        } = other;
-    }
-}

@@ -102,8 +102,7 @@ impl DdlBinder<'_, '_> {
         let mut pair = |old: &str, new: &str| {
             parts.push((CommentedPart::Index(old.into()), CommentedPart::Index(new.into())))
         };
-        for index in table.indexes.iter().filter(|it| !(it.is_constraint && it.unique) && !it.is_automatic())
-        {
+        for index in table.indexes.iter().filter(|it| !(it.is_automatic() || it.is_constraint && it.unique)) {
             let copy = self.index_like(new, table, index)?;
             pair(&index.name, &copy.name);
             new.indexes.push(copy);

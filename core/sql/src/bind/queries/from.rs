@@ -234,7 +234,7 @@ impl FromBinder<'_, '_> {
         if self.binder.ctes.iter().all(|it| it.definition.name.text != name.text)
             && let Some(rows) = self.binder.transition_table(name)
         {
-            return self.binder.derived(rows, shown, renamed).map(Into::into);
+            return self.binder.derived(rows, shown, renamed);
         }
         if let Some(position) = self.binder.ctes.iter().rposition(|cte| cte.definition.name.text == name.text)
         {
