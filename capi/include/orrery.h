@@ -179,6 +179,64 @@ typedef int (*orrery_kv_each)(void *context,
                               const uint8_t *value,
                               uintptr_t value_len);
 
+/**
+ * An argument of a function. It is valid until the function returns.
+ */
+typedef struct {
+    /**
+     * The bytes of a `bytea`, or the text of any other value, followed by a NUL byte. NULL for SQL's NULL.
+     */
+    const char *text;
+    /**
+     * How many bytes, without the NUL byte.
+     */
+    uintptr_t len;
+    /**
+     * The value of an integer or a boolean, otherwise 0.
+     */
+    int64_t integer;
+    /**
+     * The value of a floating-point number or an integer, otherwise 0.
+     */
+    double real;
+} orrery_argument;
+
+/**
+ * A scalar function. It gives its result to one of `orrery_result_*`; without that, the result is NULL.
+ */
+typedef void (*orrery_function)(void *context, uintptr_t count, const orrery_argument *args);
+
+/**
+ * A message of `RAISE` below the level of an exception.
+ */
+typedef struct {
+    /**
+     * "DEBUG", "LOG", "INFO", "NOTICE" or "WARNING".
+     */
+    const char *severity;
+    /**
+     * Five characters.
+     */
+    const char *sqlstate;
+    /**
+     * Never NULL.
+     */
+    const char *message;
+    /**
+     * NULL when there is none.
+     */
+    const char *detail;
+    /**
+     * NULL when there is none.
+     */
+    const char *hint;
+} orrery_notice;
+
+/**
+ * Receives a notice, which is valid until it returns.
+ */
+typedef void (*orrery_notice_receiver)(void *context, const orrery_notice *notice);
+
 #ifdef __cplusplus
 extern "C" {
 #endif // __cplusplus
@@ -531,6 +589,60 @@ orrery_status orrery_insert_arrow(orrery_connection *connection,
                                   const char *table,
                                   struct ArrowArrayStream *stream,
                                   uint64_t *row_count);
+
+/**
+ * Lets the connection's statements call `function`. `signature` is written as in CREATE FUNCTION: "slug(text) RETURNS text STRICT".
+ *
+ * # Safety
+ * `signature` is NULL or a text that ends with a NUL byte. `function` may be called with `context`, by whichever thread runs a
+ * statement, until the connection is closed. It must not use that connection or its statements.
+ */
+orrery_status orrery_create_function(orrery_connection *connection,
+                                     const char *signature,
+                                     orrery_function function,
+                                     void *context);
+
+/**
+ * Gives the running function's result: an integer, or 0 or 1 for a boolean.
+ */
+orrery_status orrery_result_int64(int64_t value);
+
+/**
+ * Gives the running function's result: a floating-point number.
+ */
+orrery_status orrery_result_double(double value);
+
+/**
+ * Gives the running function's result: the text of a value of its result type. It is copied.
+ *
+ * # Safety
+ * `text` is NULL or a text that ends with a NUL byte.
+ */
+orrery_status orrery_result_text(const char *text);
+
+/**
+ * Gives the running function's result: a `bytea`. It is copied.
+ *
+ * # Safety
+ * `bytes` is NULL or points at `len` bytes.
+ */
+orrery_status orrery_result_bytes(const uint8_t *bytes, uintptr_t len);
+
+/**
+ * Makes the running function fail with SQLSTATE 38000.
+ *
+ * # Safety
+ * `message` is NULL or a text that ends with a NUL byte.
+ */
+orrery_status orrery_result_error(const char *message);
+
+/**
+ * Calls `receiver` for each notice that routines have raised since the last call, oldest first. NULL discards them.
+ *
+ * # Safety
+ * `receiver` is NULL or a function that may be called with `context`.
+ */
+orrery_status orrery_take_notices(orrery_connection *connection, orrery_notice_receiver receiver, void *context);
 
 #ifdef __cplusplus
 }  // extern "C"
