@@ -222,7 +222,7 @@ fn the_rights_of_a_definer_end_with_its_function() {
     let described = run(&shop.driver, ann.describe_statement(&ann.prepare("select bump()").unwrap()));
     assert_eq!(described.unwrap().fields.unwrap()[0].name, "bump");
     assert_eq!(shop.ask(&ann, "select bump from bump()"), "0");
-    assert_eq!(shop.ask(&ann, "select (select n from hidden) from bump()"), "0A000");
+    assert_eq!(shop.ask(&ann, "select (select n from hidden) from bump()"), "42501");
     assert_eq!(shop.ask(&ann, "select n from hidden"), "42501");
 }
 
