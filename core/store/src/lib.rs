@@ -40,7 +40,7 @@ pub use options::{Durability, StoreOptions, StoreStats, TxnOptions};
 pub use pages::{CheckFinding, CheckSummary, CheckpointReport, FileSalvage, TreeShape};
 pub use replica::{
     ADDRESS_BYTES_MAX, ArchiveMark, Base, Block, Cluster, ClusterStatus, Envelope, ForArchive,
-    MEMBER_COUNT_MAX, Member, MemberStatus, NodeNumber, NodeOptions, Observer, Restorer,
+    MEMBER_COUNT_MAX, Member, MemberStatus, NodeNumber, NodeOptions, Observer, Placement, Restorer,
 };
 pub use salvage::{LogSalvage, SalvagedChange, salvage_log};
 pub use store::Store;

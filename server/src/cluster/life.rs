@@ -63,6 +63,8 @@ impl ClusterNode {
                 address,
                 peers,
                 is_first,
+                group: None,
+                election_ticks: None,
                 is_archived: server.config.archive.is_some(),
             };
             let opened = server.databases.open_node(name, Cluster::Node(options)).await;
@@ -175,7 +177,7 @@ impl ClusterNode {
             let ticks = async {
                 let mut logged_count = 0;
                 loop {
-                    own.tick();
+                    own.tick(node.platform.now());
                     let status = own.status();
                     node.follow_members(&open, &status);
                     let count = status.repaired_page_count;

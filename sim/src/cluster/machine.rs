@@ -122,6 +122,8 @@ impl Cluster {
             address: format!("node{number}"),
             peers: (1..=count).collect(),
             is_first: machine.is_first,
+            group: None,
+            election_ticks: None,
             is_archived: machine.archive.is_some(),
         };
         let options =

@@ -209,7 +209,7 @@ impl Cluster {
             Some(Event::Tick(place, life)) if self.machines[place].life == life => {
                 self.agenda.add(self.now + self.machines[place].tick_micros, Event::Tick(place, life));
                 if let Some(member) = self.awake(place) {
-                    member.tick();
+                    member.tick(self.machines[place].sim.now());
                     member.verify();
                     self.look_at(place, &member.status())?;
                 }

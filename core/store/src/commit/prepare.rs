@@ -385,7 +385,11 @@ impl Store {
             sequencer.definitions.check(&prepared.schema, prepared.writes.trees().keys().copied())?;
         }
         let bytes = prepared.as_ref().map_or(0, |it| it.frame.log_bytes());
-        let timestamp = sequencer.last_timestamp.tick(cx.now());
+        let now = match &destination {
+            Destination::Local => cx.now(),
+            Destination::Group(proposer) => proposer.checked_time(cx.now()),
+        };
+        let timestamp = sequencer.last_timestamp.tick(now);
         // Reserved log space cannot be returned (I6), so every check that can refuse the commit comes first.
         let mut missing = None;
         let mut plan = || {
@@ -411,7 +415,7 @@ impl Store {
         let hand_over = hand_over.take().expect("a commit is sequenced once");
         let commit = Some(Commit { timestamp, writes, locks: hand_over(), is_adopted });
         if sequencer.log.is_some() {
-            frame.stamp(timestamp, cx.now());
+            frame.stamp(timestamp, now);
             destination.push(sequencer, Item { txn, frame, commit, slot: slot.clone(), needs_sync });
         } else {
             let items = vec![Item { txn, frame, commit, slot: slot.clone(), needs_sync }];

@@ -104,6 +104,7 @@ impl State {
             Content::Nothing => {}
         }
         applied.snapshot.last = entry.id;
+        applied.hash.add(entry);
         if let Some(change) = &entry.change {
             applied.change(entry.id, change, addresses);
             let _ = self.node.apply_change(entry.id, change);

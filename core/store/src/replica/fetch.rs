@@ -11,7 +11,6 @@ use crate::pages::LostPage;
 use crate::store::Store;
 use orrery_base::codec::Bytes;
 use orrery_base::kv::KeyRange;
-use orrery_base::limits::CHUNK_BYTES_MAX;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, SqlState, Timestamp, TreeId, buggify, probe, stored};
 use orrery_raft::NodeId;
@@ -24,6 +23,8 @@ pub(super) const RANGE_COUNT_MAX: usize = 512;
 const BYTES_MAX: usize = 128 << 20;
 /// Ticks without a response after which a request is sent again.
 const RESEND_TICKS: u64 = 4;
+/// A slow link carries a response of this size before the request is sent again.
+const RESPONSE_BYTES_MAX: usize = 32 << 10;
 /// Ticks without a message after which either side gives up.
 const TIMEOUT_TICKS: u64 = 30;
 
@@ -219,7 +220,7 @@ impl Store {
         };
         if request.number == fetch.chunk_count {
             let chunk_bytes =
-                if buggify!(self.hooks, "replica: small pieces") { 700 } else { CHUNK_BYTES_MAX };
+                if buggify!(self.hooks, "replica: small pieces") { 700 } else { RESPONSE_BYTES_MAX };
             let end = RepairResponse::End { timestamp: fetch.rows.timestamp().0 };
             fetch.last = fetch
                 .rows

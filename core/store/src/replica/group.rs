@@ -1,6 +1,7 @@
 //! The state of the Raft group that a node keeps outside the log: in its superblock, and in the snapshots
 //! that it sends.
 
+use super::log_hash::LogHash;
 use orrery_base::codec::Stored;
 use orrery_base::{Error, Result, stored};
 use orrery_raft::{Change, EntryId, HardState, NodeId, Snapshot};
@@ -37,8 +38,10 @@ pub(super) type Addresses = BTreeMap<NodeId, String>;
 pub(super) struct Applied {
     pub snapshot: Snapshot,
     pub addresses: Addresses,
+    /// Stored separately, because earlier releases do not have it.
+    pub hash: LogHash,
 }
-stored!(Applied { snapshot, addresses });
+stored!(Applied { snapshot, addresses; hash });
 
 impl Applied {
     pub fn index(&self) -> u64 {
@@ -71,15 +74,29 @@ stored!(GroupState { cluster, id, hard_state, applied, history_from });
 
 impl GroupState {
     pub fn read(bytes: &[u8]) -> Result<GroupState> {
-        GroupState::from_bytes(bytes)
-            .ok_or_else(|| Error::corrupt("the superblock's state of the cluster is malformed"))
+        let read = |mut rest| {
+            let mut state = GroupState::take(&mut rest)?;
+            if !rest.is_empty() {
+                state.applied.hash = LogHash::from_bytes(rest)?;
+            }
+            Some(state)
+        };
+        read(bytes).ok_or_else(|| Error::corrupt("the superblock's state of the cluster is malformed"))
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        let mut bytes = self.to_bytes();
+        if self.applied.hash.origin != 0 {
+            self.applied.hash.put(&mut bytes);
+        }
+        bytes
     }
 }
 
 /// Returns the group state for an intermediate superblock of a checkpoint in parts. Replay starts at the old
 /// position, and runs to the new commit index. Errors: XX001.
 pub(crate) fn group_state_for_part(old: &[u8], new: &[u8]) -> Result<Vec<u8>> {
-    Ok(GroupState { applied: GroupState::read(old)?.applied, ..GroupState::read(new)? }.to_bytes())
+    Ok(GroupState { applied: GroupState::read(old)?.applied, ..GroupState::read(new)? }.encode())
 }
 
 #[cfg(test)]

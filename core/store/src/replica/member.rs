@@ -9,7 +9,7 @@ use super::{Replica, State, Topic};
 use crate::store::Store;
 use orrery_base::task::{Task, lock};
 use orrery_base::{Cx, Error, Result, SqlState, Timestamp, TreeId, probe};
-use orrery_raft::{Body, Flow, Message, NodeId, Refusal, Role};
+use orrery_raft::{Body, Message, NodeId, Refusal, Role};
 use std::sync::Arc;
 
 /// Hooks for a layer that caches something derived from the rows, such as the catalog.
@@ -25,47 +25,6 @@ pub trait Observer: Send + Sync {
 /// A handle on a store that is a cluster node. Cheap to clone.
 #[derive(Clone)]
 pub struct Member(pub(super) Arc<Store>);
-
-/// What a node knows of its cluster.
-#[derive(Clone, Debug, PartialEq)]
-pub struct ClusterStatus {
-    pub number: NodeNumber,
-    /// The cluster's id; 0 while the node waits to be admitted.
-    pub cluster: u64,
-    /// `leader`, `follower`, `candidate`, `learner`, `joining`, `removed` or `halted`.
-    pub role: &'static str,
-    pub term: u64,
-    pub leader: Option<NodeNumber>,
-    /// The number of new leaders that the node has seen since it was opened.
-    pub leader_change_count: u64,
-    /// The last index of the node's own log.
-    pub last_index: u64,
-    pub durable_index: u64,
-    pub commit_index: u64,
-    pub applied_index: u64,
-    /// The timestamp of the last commit that the node has applied.
-    pub published: Timestamp,
-    /// The node cannot write to its disk at present.
-    pub is_stuck: bool,
-    /// The node has found damage and is locating or repairing it.
-    pub is_repairing: bool,
-    /// The number of damaged pages that the node has replaced since it was opened.
-    pub repaired_page_count: u64,
-    /// A membership change is in progress.
-    pub is_changing: bool,
-    pub members: Vec<MemberStatus>,
-}
-
-/// A member, as a node knows it.
-#[derive(Clone, Debug, PartialEq)]
-pub struct MemberStatus {
-    pub number: NodeNumber,
-    pub address: String,
-    pub is_voter: bool,
-    /// Known only on the leader: the member's match index, and its replication mode (`probe`, `replicate` or
-    /// `snapshot`).
-    pub progress: Option<(u64, &'static str)>,
-}
 
 /// The timeout of a leadership transfer or a removal, in ticks.
 const COMMAND_TICKS: u64 = 100;
@@ -109,8 +68,8 @@ impl Member {
         assert!(self.replica().observer.set(observer).is_ok(), "a node has one observer");
     }
 
-    /// Advances the node's clock by one tick.
-    pub fn tick(&self) {
+    /// Advances the node's timers by one tick. `now` is its wall clock.
+    pub fn tick(&self, now: orrery_base::time::Micros) {
         let replica = self.replica();
         if let Some(error) =
             lock(&self.0.sequencer).poisoned.clone().filter(|_| lock(&replica.state).halted.is_none())
@@ -120,6 +79,7 @@ impl Member {
         self.change(|state| {
             state.ticks += 1;
             state.node.tick();
+            state.tick_health(now);
             let members = state.node.membership();
             if state.node.role() == Role::Follower
                 && members.voters.iter().eq([&state.node.id()])
@@ -140,37 +100,73 @@ impl Member {
     pub fn deliver(&self, envelope: Envelope) {
         let Envelope { cluster, from, to, term, message } = envelope;
         let mut close_time = None;
-        let stepped = self.change(|state| {
+        let handled = self.change(|state| {
             if state.cluster == 0 && to == state.node.id() {
                 state.cluster = cluster;
             }
             match message {
                 PeerMessage::Join { address } if cluster == 0 || cluster == state.cluster => {
-                    state.admit(from, address)
+                    // A request that names the whole id was forwarded already.
+                    if to != state.node.id() {
+                        state.forward_join(from, address.clone());
+                    }
+                    state.admit(from, address);
                 }
                 _ if (cluster, to) != (state.cluster, state.node.id()) => {}
-                PeerMessage::Raft { body } => return state.step(Message { from, to, term, body }),
-                PeerMessage::CloseTime { at } => close_time = Some(Timestamp(at)),
-                PeerMessage::SnapshotChunk { transfer, number, chunk } => {
-                    state.record_chunk(from, term, transfer, number, chunk)
-                }
-                PeerMessage::SnapshotAck { transfer, count } => state.record_snapshot_ack(transfer, count),
-                PeerMessage::RepairRequest { request } => state.record_request(from, request),
-                PeerMessage::RepairResponse { fetch, number, response } => {
-                    state.record_response(fetch, number, response)
-                }
-                PeerMessage::Join { .. } => {}
+                PeerMessage::CloseTime { at } => close_time = Some((at, state.health.clock)),
+                message => return self.handle(state, from, term, message),
             }
             Ok(())
         });
-        close_time.inspect(|at| self.0.commit_nothing_at(self.replica(), *at));
-        if stepped == Some(Err(Refusal::LostEntries)) {
-            probe!(self.0.hooks, "replica: a node learns that it has lost entries");
-            self.0.halt(
-                self.replica(),
-                Error::corrupt("the log has lost entries that this node had acknowledged"),
-            );
+        if let Some((at, now)) = close_time
+            && !self.0.commit_nothing_at(self.replica(), Timestamp(at), now)
+        {
+            self.change(|state| state.send(from, 0, PeerMessage::TimeRefused { at }));
         }
+        if let Some(Err(error)) = handled {
+            self.0.halt(self.replica(), error);
+        }
+    }
+
+    /// Errors: why the node must halt.
+    fn handle(&self, state: &mut State, from: NodeId, term: u64, message: PeerMessage) -> Result<()> {
+        state.record_heard(from);
+        if matches!(message, PeerMessage::Raft { body: Body::PreVote { .. } } | PeerMessage::Report { .. }) {
+            state.tell_if_removed(from);
+        }
+        match message {
+            PeerMessage::Raft { body } => {
+                if state.step(Message { from, to: state.node.id(), term, body }) == Err(Refusal::LostEntries)
+                {
+                    probe!(self.0.hooks, "replica: a node learns that it has lost entries");
+                    return Err(Error::corrupt("the log has lost entries that this node had acknowledged"));
+                }
+            }
+            PeerMessage::SnapshotChunk { transfer, number, chunk } => {
+                state.record_chunk(from, term, transfer, number, chunk)
+            }
+            PeerMessage::SnapshotAck { transfer, count } => state.record_snapshot_ack(transfer, count),
+            PeerMessage::RepairRequest { request } => state.record_request(from, request),
+            PeerMessage::RepairResponse { fetch, number, response } => {
+                state.record_response(fetch, number, response)
+            }
+            PeerMessage::Report { report } => state.answer_report(from, term, report),
+            PeerMessage::Roster { roster } => state.record_roster(from, term, roster)?,
+            PeerMessage::Removed { index } => {
+                state.health.is_removed |= state.has_voted && index > state.machine.applied.index()
+            }
+            PeerMessage::TimeRefused { at } => state.record_refused_time(at),
+            PeerMessage::Join { .. } | PeerMessage::CloseTime { .. } => {}
+        }
+        Ok(())
+    }
+
+    /// Tells the leader not to hand the leadership to this node any more.
+    pub fn announce_stop(&self) {
+        self.change(|state| {
+            state.health.is_stopping = true;
+            state.send_report();
+        });
     }
 
     /// Waits for messages to send. Errors: the reason why the node has halted.
@@ -225,73 +221,34 @@ impl Member {
         replica.retry_each_tick("the leadership could not be handed over", attempt).await
     }
 
-    /// Removes a node from the cluster. Errors: 55000 if this node does not lead, or if the node is the last
-    /// voter or not a member; 57P03.
+    /// Removes a node from the cluster. Errors: 55000 if this node does not lead, if the node is the last voter or
+    /// not a member, or if too few of the other voters answer; 57P03.
     pub async fn remove(&self, number: NodeNumber) -> Result<()> {
-        let mut is_first_look = true;
+        let (mut begun, mut is_checked) = (None, false);
         let attempt = |state: &mut State| {
-            let (removal, is_first) = (state.removal_of(number), std::mem::take(&mut is_first_look));
+            let (removal, is_first) = (state.removal_of(number), begun.is_none());
+            let begun = *begun.get_or_insert(state.ticks);
             let is_last = state.node.membership().voters.iter().all(|id| number_of(*id) == number);
-            match () {
-                () if is_first && removal.is_empty() => {
-                    Err(invalid_state(format!("node {number} is no member of the cluster")))
-                }
-                () if is_first && state.leader_term.is_none() => {
-                    Err(invalid_state("only the leader removes nodes".to_owned()))
-                }
-                () if is_last => {
-                    Err(invalid_state(format!("node {number} is the last voter of the cluster")))
-                }
-                () if removal.is_empty() => Ok(true),
-                () => {
+            // Only answers after the command count, because a node may have died just before it.
+            is_checked |= state.has_quorum_without(number, |id| state.is_heard_since(id, begun + 1));
+            let refusal = match () {
+                () if is_first && removal.is_empty() => format!("node {number} is no member of the cluster"),
+                () if is_first && state.leader_term.is_none() => "only the leader removes nodes".to_owned(),
+                () if is_last => format!("node {number} is the last voter of the cluster"),
+                () if removal.is_empty() => return Ok(true),
+                () if is_checked => {
                     state.propose_change(removal, &Default::default());
-                    Ok(false)
+                    return Ok(false);
                 }
-            }
-        };
-        self.replica()
-            .retry_each_tick(
-                "the node could not be removed: the others are no quorum, or the leader has changed",
-                attempt,
-            )
-            .await
-    }
-
-    pub fn status(&self) -> ClusterStatus {
-        let state = lock(&self.replica().state);
-        let (node, members) = (&state.node, state.node.membership());
-        let member = |id: NodeId| MemberStatus {
-            number: number_of(id),
-            address: state.machine.applied.addresses.get(&id).cloned().unwrap_or_default(),
-            is_voter: members.is_voter(id),
-            progress: node.peers().progress().get(&id).filter(|_| node.role() == Role::Leader).map(|it| {
-                match it.flow {
-                    Flow::Probe => (it.matched, "probe"),
-                    Flow::Replicate => (it.matched, "replicate"),
-                    Flow::Snapshot(_) => (it.matched, "snapshot"),
+                () if state.ticks < begun + 3 * state.health.election_ticks => return Ok(false),
+                () => {
+                    format!("node {number} was not removed: the other voters that answer would be no quorum")
                 }
-            }),
+            };
+            Err(invalid_state(refusal))
         };
-        let mut listed: Vec<MemberStatus> = members.all().into_iter().map(member).collect();
-        listed.sort_by_key(|it| (it.number, !it.is_voter));
-        ClusterStatus {
-            number: number_of(node.id()),
-            cluster: state.cluster,
-            role: state.role(),
-            term: state.term(),
-            leader: node.leader().map(number_of),
-            leader_change_count: state.leader_change_count,
-            last_index: node.last_entry().index,
-            durable_index: node.durable_index(),
-            commit_index: node.hard_state().commit,
-            applied_index: state.machine.applied.index(),
-            published: self.0.views.published(),
-            is_stuck: state.log.is_stuck,
-            is_repairing: self.0.is_repairing(&state),
-            repaired_page_count: state.repairing.page_count,
-            is_changing: node.is_changing() || state.log.unwritten_change.is_some(),
-            members: listed,
-        }
+        let unknown = "the removal has not finished, and may still take effect: see the cluster's status";
+        self.replica().retry_each_tick(unknown, attempt).await
     }
 
     /// Returns the terms of the last `count` entries, except those that were compacted.
@@ -364,18 +321,5 @@ impl State {
             record.unwrap_or_default()
         });
         if is_sound { self.node.step(message) } else { Err(Refusal::Malformed) }
-    }
-
-    fn role(&self) -> &'static str {
-        let (members, id) = (self.node.membership(), self.node.id());
-        match self.node.role() {
-            _ if self.halted.is_some() => "halted",
-            Role::Leader => "leader",
-            Role::PreCandidate | Role::Candidate => "candidate",
-            Role::Follower if members.is_voter(id) => "follower",
-            Role::Follower if members.contains(id) => "learner",
-            Role::Follower if self.has_voted => "removed",
-            Role::Follower => "joining",
-        }
     }
 }

@@ -4,12 +4,16 @@
 //! caught up (§4.2.1), in place of any voter with the same node number. Every change uses joint consensus
 //! (§4.3).
 
+use super::Topic;
 use super::group::{ADDRESS_BYTES_MAX, Addresses, MEMBER_COUNT_MAX, NodeNumber, number_of};
+use super::message::Envelope;
 use super::message::PeerMessage;
+use super::placement::Placement;
 use super::record::Record;
 use super::{NodeOptions, State};
 use crate::log::format::FrameKind;
 use orrery_base::codec::Stored;
+use orrery_raft::Role;
 use orrery_raft::{Action, Change, Index, NodeId, Transition};
 
 /// Ticks between two requests to join.
@@ -32,10 +36,21 @@ impl State {
         let commit = std::mem::replace(&mut self.controller.commit, self.node.hard_state().commit);
         let (members, progress) = (self.node.membership(), self.node.peers().progress());
         let has_caught_up = |id: &&NodeId| progress.get(id).is_some_and(|it| it.matched >= commit.max(1));
-        if let Some(&id) = members.learners.iter().find(has_caught_up) {
+        let change = |&id: &NodeId| {
             let mut actions = self.removal_of(number_of(id));
             actions.retain(|it| it.1 != id);
-            actions.push((Action::AddVoter, id));
+            let can_spare_vote = || self.has_quorum_without(number_of(id), |it| self.is_heard(it));
+            match (self.placement_of(id).is_non_voting, members.is_voter(id)) {
+                (false, false) => actions.push((Action::AddVoter, id)),
+                (true, false) if can_spare_vote() => {}
+                (true, true) if can_spare_vote() => actions = vec![(Action::AddLearner, id)],
+                _ => return None,
+            }
+            Some(actions).filter(|it| !it.is_empty())
+        };
+        if let Some(actions) =
+            members.learners.iter().chain(&members.voters).filter(has_caught_up).find_map(change)
+        {
             self.propose_change(actions, &Addresses::new());
         }
         self.remove_stale_learner();
@@ -60,6 +75,31 @@ impl State {
         self.controller.silent_ticks += u64::from(answers(voter));
         if self.controller.silent_ticks > SILENT_TICKS_MAX {
             self.propose_change(vec![(Action::Remove, learner)], &Addresses::new());
+        }
+    }
+
+    pub(super) fn placement_of(&self, id: NodeId) -> Placement {
+        self.machine.applied.addresses.get(&id).map(|it| Placement::split(it).1).unwrap_or_default()
+    }
+
+    /// Passes a request to join on to the leader, which its sender may not know.
+    pub(super) fn forward_join(&mut self, from: NodeId, address: String) {
+        if let Some(to) = self.node.leader().filter(|_| self.node.role() == Role::Follower) {
+            self.outgoing.push(Envelope {
+                cluster: self.cluster,
+                from,
+                to,
+                term: 0,
+                message: PeerMessage::Join { address },
+            });
+            self.wake(Topic::Send);
+        }
+    }
+
+    /// Tells a node that campaigns or reports that it was removed while it was away.
+    pub(super) fn tell_if_removed(&mut self, id: NodeId) {
+        if self.leader_term.is_some() && !self.node.membership().contains(id) {
+            self.send(id, 0, PeerMessage::Removed { index: self.machine.applied.index() });
         }
     }
 
@@ -110,12 +150,21 @@ impl State {
         }
     }
 
-    /// Returns the best target for a leadership transfer: the other voter with the longest log, preferably an
-    /// active one.
+    /// Returns the best target for a leadership transfer: the other voter with the longest log, among those
+    /// that are fit to lead and, of these, preferred.
     pub(super) fn best_transferee(&self) -> Option<NodeId> {
         let voters = self.node.membership().voters.iter().filter(|id| **id != self.node.id());
         let progress = voters.filter_map(|id| Some((self.node.peers().progress().get(id)?, *id)));
-        progress.max_by_key(|(it, _)| (it.matched, it.is_active)).map(|it| it.1)
+        progress
+            .max_by_key(|&(it, id)| {
+                (
+                    self.is_heard(id),
+                    self.is_fit(id),
+                    self.placement_of(id).is_preferred && it.flow == orrery_raft::Flow::Replicate,
+                    it.matched,
+                )
+            })
+            .map(|it| it.1)
     }
 
     /// Asks the peers for admission, or announces a new address. A voter that was removed does not ask again.
@@ -123,7 +172,8 @@ impl State {
         let (id, known) = (self.node.id(), &self.machine.applied.addresses);
         let has_moved = known.get(&id).is_some_and(|it| *it != options.address);
         let is_waiting = !self.node.hears_leader() && !self.node.membership().is_voter(id) && !self.has_voted;
-        self.has_voted |= self.node.membership().is_voter(id);
+        // A non-voting replica is a full member as soon as it is a learner.
+        self.has_voted |= self.node.membership().is_voter(id) || self.placement_of(id).is_non_voting;
         if has_moved && self.leader_term.is_some() {
             self.admit(id, options.address.clone());
         } else if has_moved || is_waiting {

@@ -3,6 +3,8 @@
 
 use super::fetch::Range;
 use super::group::{Applied, NodeNumber, number_of};
+use super::health::{Report, Roster};
+use super::log_hash::LogHash;
 use orrery_base::codec::{Bytes, Stored};
 use orrery_base::stored;
 use orrery_raft::{Body, NodeId, Term};
@@ -44,6 +46,30 @@ impl Envelope {
         self.put(onto);
     }
 
+    /// Whether the message may be large, or must stay in order with large ones. The driver must not let the
+    /// other messages wait for these.
+    pub fn is_bulk(&self) -> bool {
+        matches!(
+            self.message,
+            PeerMessage::Raft { body: Body::Append { .. } }
+                | PeerMessage::SnapshotChunk { .. }
+                | PeerMessage::RepairResponse { .. }
+        )
+    }
+
+    /// Returns the message as a node without the running hash understands it, if it has such a form.
+    pub fn for_earlier_release(mut self) -> Option<Envelope> {
+        use PeerMessage::{Removed, Report, Roster, TimeRefused};
+        if let PeerMessage::SnapshotChunk { chunk, .. } = &mut self.message
+            && let SnapshotChunk::EndWithHash { timestamp, applied, .. } = chunk
+        {
+            *chunk = SnapshotChunk::End { timestamp: *timestamp, applied: applied.clone() };
+        }
+        Some(self).filter(|it| {
+            !matches!(it.message, Report { .. } | Roster { .. } | Removed { .. } | TimeRefused { .. })
+        })
+    }
+
     /// Returns one word that classifies the message, for displays and metrics.
     pub fn kind(&self) -> &'static str {
         match &self.message {
@@ -54,8 +80,12 @@ impl Envelope {
             }
             PeerMessage::Raft { body: Body::PreVoteReply { .. } | Body::VoteReply { .. } } => "vote",
             PeerMessage::Raft { body: Body::ReadIndex { .. } | Body::ReadIndexReply { .. } }
-            | PeerMessage::CloseTime { .. } => "read",
-            PeerMessage::Raft { .. } => "heartbeat",
+            | PeerMessage::CloseTime { .. }
+            | PeerMessage::TimeRefused { .. } => "read",
+            PeerMessage::Raft { .. }
+            | PeerMessage::Report { .. }
+            | PeerMessage::Roster { .. }
+            | PeerMessage::Removed { .. } => "heartbeat",
             PeerMessage::Join { .. } => "join",
             PeerMessage::SnapshotChunk { .. }
             | PeerMessage::SnapshotAck { .. }
@@ -98,6 +128,20 @@ pub(super) enum PeerMessage {
         number: u64,
         response: RepairResponse,
     },
+    Report {
+        report: Report,
+    },
+    Roster {
+        roster: Roster,
+    },
+    /// The leader has applied the log up to `index`, and the recipient is not a member there.
+    Removed {
+        index: u64,
+    },
+    /// Refuses a [`PeerMessage::CloseTime`] that is in the leader's future.
+    TimeRefused {
+        at: u64,
+    },
 }
 stored!(enum PeerMessage {
     1 = Raft { body },
@@ -107,6 +151,10 @@ stored!(enum PeerMessage {
     5 = SnapshotAck { transfer, count },
     6 = RepairRequest { request },
     7 = RepairResponse { fetch, number, response },
+    8 = Report { report },
+    9 = Roster { roster },
+    10 = Removed { index },
+    11 = TimeRefused { at },
 });
 
 /// Requests chunk `number` of the rows in some key ranges.
@@ -145,8 +193,15 @@ pub(super) enum SnapshotChunk {
     Rows { bytes: Bytes },
     /// Ends the rows, and says at which timestamp they were read.
     End { timestamp: u64, applied: Applied },
+    /// The same, with the running hash of the log.
+    EndWithHash { timestamp: u64, applied: Applied, hash: LogHash },
 }
-stored!(enum SnapshotChunk { 1 = Begin { trees }, 2 = Rows { bytes }, 3 = End { timestamp, applied } });
+stored!(enum SnapshotChunk {
+    1 = Begin { trees },
+    2 = Rows { bytes },
+    3 = End { timestamp, applied },
+    4 = EndWithHash { timestamp, applied, hash },
+});
 
 #[cfg(test)]
 mod tests {

@@ -23,10 +23,13 @@ mod apply;
 mod archive;
 mod fetch;
 mod group;
+mod health;
+mod log_hash;
 mod member;
 mod membership;
 mod message;
 mod open;
+mod placement;
 mod propose;
 mod reads;
 mod receive;
@@ -34,17 +37,20 @@ mod record;
 mod repair;
 mod rows;
 mod send;
+mod status;
 mod verify;
 mod write;
 
 pub use archive::{ArchiveMark, Base, Block, ForArchive, Restorer};
 pub(crate) use group::group_state_for_part;
 pub use group::{ADDRESS_BYTES_MAX, MEMBER_COUNT_MAX, NodeNumber};
-pub use member::{ClusterStatus, Member, MemberStatus, Observer};
+pub use member::{Member, Observer};
 pub use message::Envelope;
 pub(crate) use open::RecoveredLog;
 pub use open::{Cluster, NodeOptions};
+pub use placement::Placement;
 pub(crate) use propose::{Proposer, not_leader};
+pub use status::{ClusterStatus, MemberStatus};
 
 use crate::commit::queue::Item;
 use message::PeerMessage;
@@ -104,6 +110,7 @@ struct State {
     repairing: repair::RepairState,
     fetches: fetch::Fetches,
     controller: membership::MembershipController,
+    health: health::Health,
     /// The last known leader, with its term.
     last_leader: Option<(NodeId, Term)>,
     leader_change_count: u64,
@@ -214,6 +221,8 @@ impl State {
         if leader.is_some() && leader != self.last_leader {
             self.last_leader = leader;
             self.leader_change_count += 1;
+            // Before the read request, so that a node that has diverged learns it before it serves a read.
+            self.send_report();
             self.ask_again();
         }
         if self.leader_term.is_some_and(|term| term != self.term() || self.node.role() != Role::Leader) {
@@ -221,8 +230,9 @@ impl State {
         }
     }
 
-    fn dispatch(&mut self, message: Message<Record>) {
+    fn dispatch(&mut self, mut message: Message<Record>) {
         assert_eq!(message.from, self.node.id(), "a node sends only its own messages");
+        self.shorten_probe(&mut message);
         match &message.body {
             Body::Snapshot { .. } => self.queue_snapshot(message.to),
             Body::Append { entries, .. } if self.must_wait_for_log(message.to, entries) => {

@@ -2,6 +2,8 @@
 //! back into a plain file.
 
 use super::group::{ADDRESS_BYTES_MAX, Applied, GroupState, NodeNumber, new_id, number_of};
+use super::health::Health;
+use super::log_hash::LogHash;
 use super::record::{LogOffset, Record};
 use super::{Replica, State, apply, reads, write};
 use crate::full_disk::Growth;
@@ -36,12 +38,17 @@ pub enum Cluster {
 #[derive(Clone, Debug, Default)]
 pub struct NodeOptions {
     pub number: NodeNumber,
-    /// The node's network address. Only the driver interprets it.
+    /// The node's network address, which only the driver interprets, with its [`super::Placement`].
     pub address: String,
     /// The nodes that it asks for admission.
     pub peers: Vec<NodeNumber>,
     /// A file that is not a node yet founds a new cluster, with the data that it has.
     pub is_first: bool,
+    /// The id of the group that such a file founds or joins. By default a founder draws one, and any other node
+    /// takes that of the group that admits it.
+    pub group: Option<u64>,
+    /// The minimum election timeout, if it is not 10 ticks.
+    pub election_ticks: Option<u32>,
     /// The node retains its log for an archive from the start: see [`super::Member::applied_after`].
     pub is_archived: bool,
 }
@@ -207,14 +214,16 @@ impl Store {
         probe!(self.hooks, "replica: a file becomes a node");
         let mut rng = Rng::fork(self.options.seed, "node");
         let mut kept = GroupState { id: new_id(options.number, rng.next_u64()), ..GroupState::default() };
+        kept.cluster = options.group.unwrap_or(0);
         if options.is_first {
             // Start as if entry 1 had been compacted, so that every other node begins with a snapshot of the
             // existing rows.
             let snapshot =
                 Snapshot { last: EntryId { term: 1, index: 1 }, membership: Membership::of([kept.id]) };
-            kept.applied = Applied { snapshot, addresses: [(kept.id, options.address.clone())].into() };
-            (kept.cluster, kept.hard_state) =
-                (rng.next_u64() | 1, HardState { term: 1, vote: None, commit: 1 });
+            let addresses = [(kept.id, options.address.clone())].into();
+            kept.applied = Applied { snapshot, addresses, hash: LogHash { origin: 1, sum: 0 } };
+            kept.cluster = options.group.unwrap_or_else(|| rng.next_u64() | 1);
+            kept.hard_state = HardState { term: 1, vote: None, commit: 1 };
         }
         // A node's superblock must never claim that there is no log.
         self.grow_log(cx, Growth::of(0)).await?;
@@ -234,7 +243,11 @@ impl Store {
         (log.places.end, log.hard_state) = (lock(&self.sequencer).installed, hard_state);
         let mut rng = Rng::fork(self.options.seed, "replica");
         let recovered = Recovered { hard_state, snapshot: applied.snapshot.clone(), entries };
-        let node = Node::new(id, Config::default(), recovered, self.hooks.clone(), Rng::new(rng.next_u64()));
+        let mut config = Config::default();
+        config.election_ticks = options.election_ticks.unwrap_or(config.election_ticks);
+        let mut health = Health::default();
+        health.election_ticks = config.election_ticks.into();
+        let node = Node::new(id, config, recovered, self.hooks.clone(), Rng::new(rng.next_u64()));
         let mut state = State {
             // A node that has applied entries and is not a learner either votes or was removed.
             has_voted: applied.index() > 0 && !node.membership().learners.contains(&id),
@@ -262,6 +275,7 @@ impl Store {
             repairing: Default::default(),
             fetches: Default::default(),
             controller: Default::default(),
+            health,
             last_leader: None,
             leader_change_count: 0,
             wakers: Default::default(),

@@ -52,6 +52,11 @@ impl Replica {
 }
 
 impl Proposer<'_> {
+    /// See [`State::checked_time`].
+    pub fn checked_time(&self, now: u64) -> u64 {
+        self.0.checked_time(now)
+    }
+
     /// Returns the space that the local log needs for these bytes and all queued ones, if it does not have
     /// that much. So a full disk fails the statement and not the node (I6).
     pub fn missing_space(&self, log: &LogState, bytes: u64, is_emergency: bool) -> Option<u64> {

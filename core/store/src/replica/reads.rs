@@ -13,6 +13,9 @@ use orrery_raft::{Index, Read};
 const ASK_AGAIN_TICKS: u64 = 3;
 /// How many ticks a reader waits for a leader's answer. That is long enough for several elections.
 const TIMEOUT_TICKS: u64 = 100;
+/// How far beyond its own clock a leader closes a timestamp. Later commits get later timestamps, so this bounds
+/// the harm that a reader's wrong clock can do.
+const AHEAD_MICROS_MAX: u64 = 250_000;
 
 /// Batches read-index requests. One is in flight at a time, and its answer serves every reader that arrived
 /// before it was sent.
@@ -109,7 +112,7 @@ impl Replica {
     }
 
     async fn wait_with_timeout(&self, cx: &Cx, mut is_done: impl FnMut(&mut State) -> bool) -> Result<()> {
-        let end = lock(&self.state).ticks + TIMEOUT_TICKS;
+        let end = self.with(|it| it.ticks + TIMEOUT_TICKS.max(4 * it.health.election_ticks));
         let look = |state: &mut State| match (is_done(state), cx.check_cancel()) {
             (true, _) => Some(Ok(())),
             (_, Err(error)) => Some(Err(error)),
@@ -124,7 +127,13 @@ impl Store {
     /// the log under every leader. Errors: as [`Replica::catch_up`].
     pub(crate) async fn close_time_in_group(&self, cx: &Cx, replica: &Replica, at: Timestamp) -> Result<()> {
         while self.views.published() < at {
-            self.commit_nothing_at(replica, at);
+            if !self.commit_nothing_at(replica, at, cx.now())
+                || lock(&replica.state).health.refused_time == at.0
+            {
+                lock(&replica.state).health.refused_time = 0;
+                let error = Error::new(SqlState::CANNOT_CONNECT_NOW, "that time is in the cluster's future");
+                return Err(error.with_hint("This node's clock is ahead of the others'."));
+            }
             let mut asked_at = None;
             let is_done = |state: &mut State| {
                 let leader = state.node.leader().filter(|it| *it != state.node.id());
@@ -136,6 +145,7 @@ impl Store {
                 }
                 // If this node has become the leader in the meantime, it must propose the commit itself.
                 self.views.published() >= at
+                    || state.health.refused_time == at.0
                     || state.leader_term.is_some() && state.node.takes_proposals() && state.closed < at
             };
             replica.wait_with_timeout(cx, is_done).await?;
@@ -143,8 +153,9 @@ impl Store {
         Ok(())
     }
 
-    /// On a leader, proposes an empty commit at or after `at`, unless one is already proposed.
-    pub(super) fn commit_nothing_at(&self, replica: &Replica, at: Timestamp) {
+    /// On a leader, proposes an empty commit at or after `at`, unless one is already proposed. Returns `false` if
+    /// `at` is in the future.
+    pub(super) fn commit_nothing_at(&self, replica: &Replica, at: Timestamp, now: u64) -> bool {
         let mut sequencer = lock(&self.sequencer);
         replica.with(|state| {
             if state.leader_term.is_none()
@@ -152,14 +163,20 @@ impl Store {
                 || state.closed >= at
                 || at >= Timestamp::LATEST
             {
-                return;
+                return true;
+            }
+            if at > sequencer.last_timestamp
+                && at.micros() > state.checked_time(now).saturating_add(AHEAD_MICROS_MAX)
+            {
+                return false;
             }
             let timestamp = sequencer.last_timestamp.next().max(at);
             let header =
                 CommitHeader { timestamp, wall_micros: timestamp.micros(), ..CommitHeader::of(TxnId(0)) };
             state.propose_frames(&EncodedFrame::commit(&header, 0, |_| {}));
             (sequencer.last_timestamp, state.closed) = (timestamp, timestamp);
-        });
+            true
+        })
     }
 }
 

@@ -207,6 +207,12 @@ impl Store {
         chunk: SnapshotChunk,
         difference: Option<Difference>,
     ) -> Result<Option<Difference>> {
+        let chunk = match chunk {
+            SnapshotChunk::EndWithHash { timestamp, applied, hash } => {
+                SnapshotChunk::End { timestamp, applied: Applied { hash, ..applied } }
+            }
+            other => other,
+        };
         match (chunk, difference) {
             (SnapshotChunk::Begin { trees }, _) => {
                 self.until_fully_applied(replica, |_| ()).await?;
@@ -300,6 +306,7 @@ impl Store {
         probe!(self.hooks, "replica: a snapshot was installed");
         replica.with(|state| {
             state.receiving.is_unlogged = false;
+            state.record_event(format!("installed a snapshot of entry {}", state.machine.applied.index()));
             state.wake(Topic::Receive);
             state.wake(Topic::Clients);
         });

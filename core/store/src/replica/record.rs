@@ -23,6 +23,7 @@ pub(crate) struct Record(Option<Arc<Shared>>);
 struct Shared {
     kind: FrameKind,
     len: usize,
+    digest: u64,
     body: Mutex<Body>,
 }
 
@@ -63,6 +64,11 @@ impl Record {
         self.0.as_ref().map_or(FrameKind::Empty, |it| it.kind)
     }
 
+    /// The hash of the payload; 0 for an empty one, whose kind is not kept over a restart.
+    pub fn digest(&self) -> u64 {
+        self.0.as_ref().map_or(0, |it| it.digest)
+    }
+
     /// Returns the wire form, if the record is in memory.
     pub fn bytes(&self) -> Option<Bytes> {
         match self.0.as_ref().map(|it| lock(&it.body).clone()) {
@@ -75,7 +81,13 @@ impl Record {
     fn of(kind: FrameKind, bytes: Bytes) -> Record {
         assert!(kind.is_entry(), "a {kind:?} frame is not a Raft entry");
         debug_assert_eq!(bytes.0.first(), Some(&(kind as u8)), "the wire form starts with the frame kind");
-        Record(Some(Arc::new(Shared { kind, len: bytes.0.len() - 1, body: Mutex::new(Body::Here(bytes)) })))
+        let digest = if bytes.0.len() > 1 { orrery_base::hash::hash64(0, &bytes.0) } else { 0 };
+        Record(Some(Arc::new(Shared {
+            kind,
+            digest,
+            len: bytes.0.len() - 1,
+            body: Mutex::new(Body::Here(bytes)),
+        })))
     }
 
     fn len(&self) -> usize {

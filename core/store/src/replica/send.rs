@@ -5,6 +5,7 @@
 //! same pages. The rows come from an MVCC snapshot, so the transfer blocks nothing. One follower is served at
 //! a time.
 
+use super::group::number_of;
 use super::message::{PeerMessage, SnapshotChunk};
 use super::record::{Record, load};
 use super::rows::AllRows;
@@ -13,6 +14,7 @@ use crate::store::Store;
 use orrery_base::limits::CHUNK_BYTES_MAX;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Result, SqlState, buggify, probe};
+use orrery_raft::Payload;
 use orrery_raft::{Body, Entry, Flow, Index, Message, NodeId, Role, Term};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,6 +23,10 @@ use std::sync::Arc;
 const RESEND_TICKS: u64 = 10;
 /// Ticks without an acknowledgement after which the transfer is given up.
 const TIMEOUT_TICKS: u64 = 50;
+/// The size of a transfer's first chunk. Later ones grow while they are acknowledged within [`RESEND_TICKS`].
+const CHUNK_BYTES_MIN: usize = 32 << 10;
+/// A larger probe is sent without its entries.
+const PROBE_BYTES_MAX: u64 = 8 << 10;
 
 #[derive(Default)]
 pub(super) struct Sending {
@@ -45,12 +51,24 @@ struct SnapshotTransfer<'a> {
     to: NodeId,
     term: Term,
     sent_count: u64,
+    /// How long the last chunk took. The timeouts grow with it.
+    last_ticks: u64,
 }
 
 impl State {
     pub(super) fn must_wait_for_log(&self, to: NodeId, entries: &[Entry<Record>]) -> bool {
         self.sending.loads.iter().any(|it| it.to == to)
             || entries.iter().any(|it| it.payload.bytes().is_none())
+    }
+
+    /// Raft repeats a probe at every heartbeat, so large ones would fill a slow link.
+    pub(super) fn shorten_probe(&self, message: &mut Message<Record>) {
+        if let Body::Append { entries, .. } = &mut message.body
+            && self.node.peers().progress().get(&message.to).is_some_and(|it| it.flow == Flow::Probe)
+            && entries.iter().map(|it| it.payload.byte_count()).sum::<u64>() > PROBE_BYTES_MAX
+        {
+            entries.clear();
+        }
     }
 
     pub(super) fn queue_load(&mut self, message: Message<Record>) {
@@ -89,21 +107,21 @@ impl SnapshotTransfer<'_> {
             self.sent_count == 0,
             "a transfer starts with its list of trees"
         );
-        let (number, mut sent_at) = (self.sent_count, None);
+        let (number, begun) = (self.sent_count, lock(&self.replica.state).ticks);
+        let (mut due, mut pause) = (begun, RESEND_TICKS + 3 * self.last_ticks);
         self.sent_count += 1;
         let look = |state: &mut State| {
-            if sent_at.is_none() {
-                state.sending.heard = state.ticks;
-            }
             if state.sending.acked_count > number {
+                self.last_ticks = (state.ticks - begun).min(TIMEOUT_TICKS);
                 return Some(true);
             }
-            if !state.wants_snapshot(self.to, self.term) || state.ticks > state.sending.heard + TIMEOUT_TICKS
-            {
+            let end = state.sending.heard.max(begun) + TIMEOUT_TICKS + 4 * self.last_ticks;
+            if !state.wants_snapshot(self.to, self.term) || state.ticks > end {
+                state.record_event(format!("gave up the snapshot for node {}", number_of(self.to)));
                 return Some(false);
             }
-            if sent_at.is_none_or(|at| state.ticks >= at + RESEND_TICKS) {
-                sent_at = Some(state.ticks);
+            if state.ticks >= due {
+                (due, pause) = (state.ticks + pause, pause.max(2 * RESEND_TICKS));
                 state.send(
                     self.to,
                     self.term,
@@ -155,7 +173,9 @@ impl Store {
             let (to, term) = replica
                 .until(Topic::SendSnapshot, |state| Some((state.sending.wanted.pop_front()?, state.term())))
                 .await?;
-            let sent = self.send_snapshot(cx, SnapshotTransfer { replica, to, term, sent_count: 0 }).await;
+            let sent = self
+                .send_snapshot(cx, SnapshotTransfer { replica, to, term, sent_count: 0, last_ticks: 0 })
+                .await;
             if sent.as_ref().is_err_and(|it| self.is_fatal(replica, it)) {
                 return sent.map(drop);
             }
@@ -189,15 +209,26 @@ impl Store {
         {
             return Ok(());
         }
-        let chunk_bytes = if buggify!(self.hooks, "replica: small pieces") { 700 } else { CHUNK_BYTES_MAX };
-        while let Some(bytes) = rows.next_bytes(cx, chunk_bytes).await? {
+        let event = format!(
+            "sending node {} a snapshot: the log no longer has what it lacks",
+            number_of(transfer.to)
+        );
+        lock(&transfer.replica.state).record_event(event);
+        let bytes_max = if buggify!(self.hooks, "replica: small pieces") { 700 } else { CHUNK_BYTES_MAX };
+        let mut chunk_bytes = CHUNK_BYTES_MIN;
+        while let Some(bytes) = rows.next_bytes(cx, chunk_bytes.min(bytes_max)).await? {
             if !transfer.send(SnapshotChunk::Rows { bytes }).await? {
                 return Ok(());
             }
+            chunk_bytes = match transfer.last_ticks / RESEND_TICKS {
+                0 => CHUNK_BYTES_MAX.min(chunk_bytes * 2),
+                1..4 => chunk_bytes,
+                _ => CHUNK_BYTES_MIN.max(chunk_bytes / 2),
+            };
         }
         let timestamp = rows.timestamp().0;
         drop(rows);
-        if transfer.send(SnapshotChunk::End { timestamp, applied }).await? {
+        if transfer.send(SnapshotChunk::EndWithHash { timestamp, hash: applied.hash, applied }).await? {
             probe!(self.hooks, "replica: a snapshot was sent");
         }
         Ok(())

@@ -31,6 +31,8 @@ const RETAINED_BYTES_MAX: u64 = 1 << 30;
 pub(super) struct Log {
     queue: VecDeque<Write<Record>>,
     is_writing: bool,
+    /// For how many ticks the write in progress has lasted while a quorum of other nodes had its entries.
+    overdue_ticks: u64,
     /// The size of the entries for which no log space is reserved yet.
     pub unplanned_bytes: u64,
     /// The last write to the disk failed and is being retried.
@@ -198,10 +200,23 @@ impl State {
         log.is_writing.then_some((batch, log.hard_state))
     }
 
-    /// Transfers leadership while the disk is stuck, because a leader that cannot write cannot apply either.
+    /// Whether a write neither ends nor fails, while the other nodes' disks work.
+    pub(super) fn is_stalled(&self) -> bool {
+        self.log.overdue_ticks > 2 * self.health.election_ticks
+    }
+
+    /// Transfers leadership while the disk is stuck or stalled, because a leader that cannot write cannot apply
+    /// either. Runs on each tick.
     pub(super) fn transfer_if_stuck(&mut self) {
-        if self.log.is_stuck && self.node.role() == Role::Leader {
-            let _ = self.best_transferee().map(|id| self.node.transfer_leadership(id));
+        // The durable index is 0 while a snapshot is installed, which may take long.
+        let is_overdue =
+            self.log.is_writing && (1..self.node.hard_state().commit).contains(&self.node.durable_index());
+        self.log.overdue_ticks += u64::from(is_overdue);
+        if self.log.is_stuck || self.is_stalled() {
+            self.health.disk_trouble_at = Some(self.ticks);
+            if self.node.role() == Role::Leader {
+                let _ = self.best_transferee().map(|id| self.node.transfer_leadership(id));
+            }
         }
     }
 }
@@ -226,7 +241,7 @@ impl Replica {
             applied,
         };
         assert!(kept.applied.index() <= kept.hard_state.commit, "replay starts at an applied entry (REPL1)");
-        (state.log.places.after(kept.applied.index()), kept.to_bytes())
+        (state.log.places.after(kept.applied.index()), kept.encode())
     }
 
     pub fn checkpointed_batch(&self) -> u64 {
@@ -281,7 +296,7 @@ impl Store {
                 }
             }
             replica.with(|state| {
-                (state.log.is_stuck, state.log.is_writing) = (false, false);
+                (state.log.is_stuck, state.log.is_writing, state.log.overdue_ticks) = (false, false, 0);
                 state.log.unwritten_change.take_if(|it| *it <= hard_state.commit);
                 batch.done.into_iter().for_each(|it| state.node.record_written(it.answers, it.receipt));
             });
