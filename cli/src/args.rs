@@ -105,11 +105,17 @@ pub enum Verb {
     },
     /// Check a backup and copy it into a data directory, served or not; replaces nothing
     Restore {
-        /// A file that `backup` made, or a directory of them; or a node's archive (preview)
+        /// A file that `backup` made, or a directory of them; or an archive (a directory or s3://BUCKET/PREFIX)
         backup: String,
         /// The data directory (made if it is not there)
-        #[arg(long, value_name = "DIR")]
-        data: String,
+        #[arg(long, value_name = "DIR", required_unless_present = "list")]
+        data: Option<String>,
+        /// Of an archive: only this database [default: all, with the roles]
+        #[arg(long, value_name = "NAME")]
+        database: Option<String>,
+        /// Of an archive: list the databases and times that it has, and restore nothing
+        #[arg(long, conflicts_with_all = ["data", "database", "name", "to"])]
+        list: bool,
         /// The name of the database, if not that of the file
         #[arg(long = "as", value_name = "NAME")]
         name: Option<String>,

@@ -88,20 +88,25 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         Verb::Check { database, salvage: Some(target) } => run_salvage(&database, &target),
         Verb::Backup { database, target } => Ok(list_copies(&db::backup(&database, &target)?)),
         #[cfg(unix)]
-        Verb::Restore { backup, data, name, to }
-            if orrery_server::system::archive::is_archive(backup.as_ref()) =>
+        Verb::Restore { backup, data, database, name, to, .. }
+            if orrery_server::archive::is_archive(backup.as_ref()) =>
         {
-            let (made, last) = restore::of_archive(&backup, &data, name.as_deref(), to.as_deref())
-                .map_err(db::from_database)?;
-            println!("the last commit in it is of {last}");
-            Ok(list_copies(&made))
+            let lines = match data {
+                Some(data) => {
+                    restore::of_archive(&backup, &data, database.as_deref(), name.as_deref(), to.as_deref())
+                }
+                None => orrery_server::archive::describe(backup.as_ref()),
+            };
+            let text = lines.map_err(db::from_database)?.join("\n");
+            writeln!(io::stdout(), "{text}").map_err(ShellError::io("could not write the output"))?;
+            Ok(ExitCode::SUCCESS)
         }
-        Verb::Restore { backup, to: Some(_), .. } => {
-            Err(ShellError::Usage(format!("--to is for a node's archive, and {backup} is none")))
-        }
-        Verb::Restore { backup, data, name, to: None } => {
+        Verb::Restore { backup, data: Some(data), name, to: None, database: None, .. } => {
             Ok(list_copies(&db::restore(&backup, &data, name.as_deref())?))
         }
+        Verb::Restore { backup, .. } => Err(ShellError::Usage(format!(
+            "--to, --database and --list are for an archive, and {backup} is none"
+        ))),
         Verb::Export { database, to } => {
             // What a writer replaces while it is read could not be written out any more: a busy database is copied first.
             let copy = db::copy_if_busy(&database)?;

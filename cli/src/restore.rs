@@ -1,15 +1,19 @@
-//! `orrery restore` of a node's archive: the database is made of it beside the data directory, and then restored as a backup is.
+//! `orrery restore` of an archive. The databases are made beside the data directory and checked. A whole server then
+//! becomes a new data directory as it is; anything else is added as a backup is.
 
-use orrerydb::{Database, Error, Result, SqlState, Value};
+use orrery_server::archive::{self, Selection};
+use orrerydb::{Database, Error, Options, Result, SqlState, Value};
 use std::path::Path;
 
-/// Gives the file that was made, and the time of its last commit in words.
+/// Returns the lines to print: the time of the last commit, and the files that were made.
 pub fn of_archive(
-    archive: &str,
+    location: &str,
     data: &str,
+    database: Option<&str>,
     name: Option<&str>,
     to: Option<&str>,
-) -> Result<(crate::db::Copies, String)> {
+) -> Result<Vec<String>> {
+    let data = Path::new(data);
     let mut clock = Database::open(":memory:")?.connect();
     let mut value = |sql: &str, of: String| -> Result<String> {
         let row = clock
@@ -22,12 +26,44 @@ pub fn of_archive(
         to.map(|to| value("SELECT (extract(epoch FROM $1::timestamptz) * 1000000)::bigint", to.to_owned()));
     let until = micros.transpose().map_err(|error| error.moved_to(None))?.map(|it| it.parse().unwrap_or(0));
     // On the disk that is to hold it anyway.
-    let beside = Path::new(data).ancestors().find(|it| it.is_dir()).unwrap_or(Path::new("."));
+    let beside = data.ancestors().find(|it| it.is_dir()).unwrap_or(Path::new("."));
     let scratch = tempfile::tempdir_in(beside).map_err(|error| {
         Error::new(SqlState::IO_ERROR, format!("could not write to {}: {error}", beside.display()))
     })?;
-    let file = scratch.path().join("postgres.db");
-    let last = orrery_server::system::archive::restore(Path::new(archive), until, &file)?;
-    let made = Database::restore(&file, data, name)?;
-    Ok((made, value("SELECT timestamptz 'epoch' + ($1 || ' microseconds')::interval", last.to_string())?))
+    let selection = database.map_or(name.map_or(Selection::All, |_| Selection::Default), Selection::Named);
+    let restored = archive::restore(Path::new(location), until, selection, scratch.path())?;
+    let last = value(
+        "SELECT timestamptz 'epoch' + ($1 || ' microseconds')::interval",
+        restored.last_commit.to_string(),
+    )?;
+    let mut lines = vec![format!("the last commit in it is of {last}")];
+    let mut list = |file: &Path, rows: u64, bytes: u64| {
+        lines.push(format!("{}: {rows} rows, {bytes} bytes", file.display()))
+    };
+    if restored.can_become(data) {
+        for file in &restored.files {
+            let bytes = file.metadata().map_or(0, |it| it.len());
+            list(&data.join(file.file_name().unwrap_or_default()), checked_row_count(file)?, bytes);
+        }
+        restored.move_into(data)?;
+    } else {
+        let source = if let [only] = &restored.files[..] { only } else { scratch.path() };
+        for (file, summary) in Database::restore(source, data, name)? {
+            list(&file, summary.row_count, summary.file_bytes);
+        }
+    }
+    for name in &restored.left_out {
+        eprintln!("WARNING: database \"{name}\" is left out, because its first base was not finished");
+    }
+    Ok(lines)
+}
+
+/// Errors: XX001.
+fn checked_row_count(file: &Path) -> Result<u64> {
+    let (summary, findings) =
+        Database::open_with(file, &Options { read_only: true, ..Options::default() })?.check()?;
+    match findings.first() {
+        Some(finding) => Err(Error::corrupt(format!("a restored database is damaged: {finding}"))),
+        None => Ok(summary.entry_count),
+    }
 }

@@ -44,9 +44,18 @@ pub struct ServeArguments {
     /// The one database that a node serves [default: postgres]
     #[arg(long, value_name = "NAME")]
     database: Option<String>,
-    /// A directory in which a node keeps its whole log, for `restore --to`
-    #[arg(long, value_name = "DIR")]
+    /// Back up all databases and roles continuously, to a directory or to s3://BUCKET/PREFIX
+    #[arg(long, value_name = "LOCATION")]
     archive: Option<PathBuf>,
+    /// How far back the archive can be restored, as `7d` [default: off, which keeps everything]
+    #[arg(long, value_name = "DURATION")]
+    archive_retention: Option<String>,
+    /// The time between two base snapshots [default: with retention 1d, else off]
+    #[arg(long, value_name = "DURATION")]
+    archive_base_interval: Option<String>,
+    /// The time between two trial restores [default: 1d]
+    #[arg(long, value_name = "DURATION")]
+    archive_verify_interval: Option<String>,
 }
 
 /// Serves until it is told to stop.
@@ -70,6 +79,9 @@ fn configured(arguments: ServeArguments) -> Result<Config> {
     config.cluster_listen = arguments.cluster_listen.or(config.cluster_listen);
     config.database = arguments.database.unwrap_or(config.database);
     config.archive = arguments.archive.or(config.archive);
+    config.archive_retention = arguments.archive_retention.or(config.archive_retention);
+    config.archive_base_interval = arguments.archive_base_interval.or(config.archive_base_interval);
+    config.archive_verify_interval = arguments.archive_verify_interval.or(config.archive_verify_interval);
     config.trusts_loopback = trust;
     config.options = format!("{} {}", config.options, options.join(" "));
     Ok(config)

@@ -48,7 +48,7 @@ pub struct Config {
     pub log_format: LogFormat,
     /// `error`, `warn`, `info` or `debug`.
     pub log_level: String,
-    /// Its number in a cluster (*preview*); the next five are for a node only.
+    /// Its number in a cluster (*preview*); the next four are for a node only.
     pub node: Option<u16>,
     /// `NUMBER=HOST:PORT` of the nodes, this one too.
     pub peers: Vec<String>,
@@ -58,8 +58,14 @@ pub struct Config {
     pub cluster_listen: Option<String>,
     /// The one database that it serves.
     pub database: String,
-    /// The directory of its archive.
+    /// Continuous backup, for any server: a directory, or `s3://BUCKET/PREFIX`.
     pub archive: Option<PathBuf>,
+    /// How far back the archive can be restored, as `7d`.
+    pub archive_retention: Option<String>,
+    /// The time between two base snapshots.
+    pub archive_base_interval: Option<String>,
+    /// The time between two trial restores.
+    pub archive_verify_interval: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -94,6 +100,9 @@ impl Default for Config {
             log_level: "info".to_owned(),
             node: None,
             archive: None,
+            archive_retention: None,
+            archive_base_interval: None,
+            archive_verify_interval: None,
             peers: Vec::new(),
             cluster_key: None,
             cluster_listen: None,
@@ -157,6 +166,9 @@ impl Config {
             tcp_user_timeout_seconds,
             options,
             log_format,
+            archive_retention,
+            archive_base_interval,
+            archive_verify_interval,
             node,
             peers,
             cluster_key,

@@ -6,7 +6,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::Driver;
 use orrery_engine::DatabaseOptions;
 use orrery_store::StoreOptions;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 /// See the module.
@@ -19,6 +19,7 @@ pub(crate) struct Database {
     disk: Arc<dyn Driver>,
     /// Nobody comes in. Set before its clients are counted, and read by a client after it is one of them.
     pub(crate) is_closing: AtomicBool,
+    pub(crate) archive: crate::archive::Attachment,
     /// Held while its housekeeping runs.
     housekeeping: Arc<tokio::sync::Mutex<()>>,
 }
@@ -47,7 +48,16 @@ impl Database {
             drop((runner, running));
         }));
         let name = name.to_owned();
-        Ok(Arc::new(Database { name, engine, mark, platform, disk, is_closing: false.into(), housekeeping }))
+        Ok(Arc::new(Database {
+            name,
+            engine,
+            mark,
+            platform,
+            disk,
+            is_closing: false.into(),
+            archive: Default::default(),
+            housekeeping,
+        }))
     }
 
     pub(crate) fn runner(&self) -> Runner {
@@ -60,6 +70,11 @@ impl Database {
     }
 
     pub(crate) async fn close(&self) -> Result<()> {
+        self.archive.detach().await;
+        if self.is_closing.load(Ordering::SeqCst) {
+            // It is dropped or renamed, so no archive will continue its log.
+            self.engine.store().release_log();
+        }
         let closed = self.runner().run(self.engine.close()).await;
         drop(self.housekeeping.lock().await);
         closed

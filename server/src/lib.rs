@@ -2,10 +2,11 @@
 //! protocol is `orrery_wire`'s.
 //!
 //! [`Server`] knows its environment through the traits of [`platform`] alone, so that it runs in a simulation as it does on a machine
-//! ([`system`]). Outside `system`: every `select!` is biased, no map is ordered by a hash, and time, threads and randomness come from
+//! ([`system`]). Outside `system` and `archive`: every `select!` is biased, no map is ordered by a hash, and time, threads and randomness come from
 //! the platform.
 
 mod admission;
+pub mod archive;
 mod attach;
 mod clients;
 pub mod cluster;

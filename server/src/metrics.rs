@@ -153,6 +153,7 @@ pub(crate) fn exposition(server: &Server, format: Exposition, is_shown: impl Fn(
     if let Some(limit) = server.platform.descriptor_limit() {
         registry.register("descriptors_limit", "The limit on open files", ConstGauge::new(limit as i64));
     }
+    server.archive.get().inspect(|it| it.register(&mut registry, &is_shown));
     register_databases(&mut registry, server, is_shown);
     if let Some(member) = server.cluster.as_ref().and_then(|node| node.member()) {
         register_cluster(registry.sub_registry_with_prefix("cluster"), &member.status());

@@ -156,6 +156,11 @@ pub trait Storage: Send + Sync {
         Err(Error::unsupported("renaming a database"))
     }
 
+    /// Whether databases must retain their logs for an archive.
+    fn is_archived(&self) -> bool {
+        false
+    }
+
     /// Bytes that a database and its log take.
     fn size(&self, _name: &str) -> Option<u64> {
         None

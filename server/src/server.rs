@@ -59,6 +59,7 @@ pub struct Server {
     pub(crate) admission: Admission,
     pub(crate) descriptors: Arc<Descriptors>,
     pub(crate) metrics: Metrics,
+    pub(crate) archive: std::sync::OnceLock<Arc<crate::archive::Archive>>,
     pub(crate) started: orrery_base::time::Micros,
     pub(crate) is_stopping: AtomicBool,
     /// Not a `watch` channel: that wakes its receivers in a random order, which a simulation cannot replay.
@@ -95,6 +96,7 @@ impl Server {
             admission: Admission::new(config.max_active),
             descriptors: Descriptors::new(config.max_connections + LOBBY_COUNT, platform.descriptor_limit()),
             metrics: Metrics::default(),
+            archive: Default::default(),
             started: platform.now(),
             loaded: Mutex::new(loaded),
             reload_count: AtomicU64::new(0),

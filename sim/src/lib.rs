@@ -3,6 +3,7 @@
 //!
 //! [`run_seed`] is the entry point: `orrery-sim`, `orrery sim` and the injected bugs' runner all go through it.
 
+mod archive;
 mod canary;
 pub mod check;
 pub mod cluster;

@@ -3,6 +3,7 @@
 //! The run of an epoch: open (recovering what the last one left; that may crash too), compare what is there with the
 //! history, check the history, walk the structure; then sessions, a checkpointer and faults until the crash.
 
+mod archive;
 mod end;
 mod trouble;
 mod tuning;
@@ -97,6 +98,7 @@ struct Run {
     next_txn: u64,
     epoch: u64,
     log: Log,
+    archive: Arc<Mutex<crate::archive::Archive>>,
     counts: BTreeMap<&'static str, u64>,
     injured: bool,
     /// XX001 is a legal answer.
@@ -121,6 +123,8 @@ impl Run {
         knobs.workload = options.workload.unwrap_or(knobs.workload);
         if matches!(knobs.workload, Workload::Tuning | Workload::Bookings) {
             knobs.enlarge_for_tuning();
+        } else {
+            knobs.store.is_archived = seed % 5 == 3;
         }
         if let Some(max) = options.op_count_max {
             knobs.op_count = knobs.op_count.min(max);
@@ -138,6 +142,7 @@ impl Run {
             next_txn: 1,
             epoch: 0,
             log: Log::default(),
+            archive: Arc::default(),
             counts: BTreeMap::new(),
             injured: false,
             damaged: false,
@@ -152,6 +157,7 @@ impl Run {
         loop {
             let mut recovered = self.recover()?;
             self.judge(&mut recovered)?;
+            self.judge_archive(&recovered.store)?;
             let relaxed = self.knobs.store.durability != Durability::Full;
             // Relaxed, the newest acknowledged commits may be gone.
             let before = if relaxed { Timestamp::ZERO } else { self.log.history.newest_acked };
@@ -260,6 +266,7 @@ impl Run {
         }
         self.start_checkpointer(&shared);
         self.start_housekeeping(&shared);
+        self.start_archiver(&shared);
         self.start_schema_changes(&shared);
         self.start_interval_watch(&shared);
         let outcome = self.work_until_the_end(&mut crew, &shared);

@@ -184,7 +184,7 @@ def test_an_archive_is_restored_to_any_moment(unfounded: Cluster) -> None:
     cluster, moments = unfounded, []
     cluster.start(2, "--archive", "archive")
     cluster.found()
-    until(lambda: "new base" in cluster.log(2))
+    until(lambda: "postgres: from" in cluster.orrery("restore", "archive", "--list").stdout)
     for step, change in enumerate(["CREATE TABLE t (id int, v text)", LARGE.format(1, 3000), "DELETE FROM t WHERE id > 7", "TRUNCATE t"]):
         cluster.value(change)
         moments.append(cluster.value("SELECT now()::text", 2))
@@ -203,16 +203,14 @@ def test_an_archive_is_restored_to_any_moment(unfounded: Cluster) -> None:
 
     assert "begins after that time" in refusal("--to", "2001-01-01")
     assert "invalid input syntax" in refusal("--to", "teatime")
-    # Wherever the kill has cut the large commit, the largest file begins with a megabyte of it, and goes on behind that block.
-    parts = sorted((cluster.home / "archive").iterdir())
-    largest = max(parts, key=lambda it: it.stat().st_size)
-    for part, offset in ((largest, 100_000), (parts[-1], 2)):  # In a row; in the length of a block.
+    largest = max(cluster.home.glob("archive/objects/*/base-*"), key=lambda it: it.stat().st_size)
+    for part in (largest, cluster.home / "archive/manifest"):
         whole = part.read_bytes()
-        part.write_bytes(whole[:offset] + bytes([whole[offset] ^ 0x20]) + whole[offset + 1 :])
+        part.write_bytes(whole[:9] + bytes([whole[9] ^ 0x20]) + whole[10:])
         assert "is damaged" in refusal()
         part.write_bytes(whole)
     largest.unlink()
-    assert "lacks what comes before" in refusal()
+    assert "is missing" in refusal()
     assert not (cluster.home / "restored/postgres.db").exists()
 
 

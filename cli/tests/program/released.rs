@@ -65,6 +65,8 @@ fn a_servers_directory_its_backup_and_an_archive() {
     run(home, &["restore", "backup", "--data", "from-backup"], "").ok();
     run(home, &["restore", "archive", "--data", "whole"], "").ok();
     run(home, &["restore", "archive", "--data", "early", "--to", between.trim()], "").ok();
+    let late = run(home, &["restore", "archive", "--data", "late", "--to", "2100-01-01"], "");
+    assert!(late.err.contains("ends before that time"), "{}", late.err);
     for (file, rows, count) in [
         ("from-backup/shop.db", "events", 20_001),
         ("directory/shop.db", "events where rare and kind >= 0", 21),

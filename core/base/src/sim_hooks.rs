@@ -201,6 +201,8 @@ injected_bugs! {
     RecoveryOnlySyncs = "sync what recovery read, and do not write it again",
     AbortBatchUnchecked = "refuse a batch that found the disk full without looking whether it is there",
     HistoryHidesExpiry = "let a run of the history go and say nothing of it",
+    TailReadsUnsynced = "archive batches of the log before they are durable",
+    TailIsRecycled = "recycle log segments that the archive has not read",
     RaftLeaderCountsUnwritten = "a leader counts its own entry before that is durable",
     RaftStaleWriteVouches = "let the completion of an older write vouch for entries that were overwritten since",
     RaftCompletionsGoBack = "let a completion that comes late take back what a later one made durable",

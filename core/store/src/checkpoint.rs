@@ -149,19 +149,19 @@ impl Store {
         let published = self.views.published();
         let sequencer = lock(&self.sequencer);
         let installed = sequencer.installed;
-        // Chunks of commits to come are replayed from where they begin.
-        let first_chunk = sequencer.unsealed.values().copied().min_by_key(|it| it.batch_no);
-        let log_position = first_chunk.filter(|it| it.batch_no < installed.batch_no).unwrap_or(installed);
         let (log_position, group) = match self.replica.get().map(|it| it.checkpoint_state(self)) {
             Some((position, group)) => (position, Some(group)),
-            None => (log_position, None),
+            None => (sequencer.replay_position(), None),
         };
         assert!(
             log_position.batch_no <= installed.batch_no,
             "recovery replays every batch that the trees lack"
         );
         assert!(published <= sequencer.last_timestamp, "nothing is published that was not sequenced");
-        assert!(first_chunk.is_none() || group.is_none(), "a node's chunks are tracked by its replica");
+        assert!(
+            sequencer.unsealed.is_empty() || group.is_none(),
+            "a node's chunks are tracked by its replica"
+        );
         let state = StoreState {
             log_position,
             commit_timestamp: published,
@@ -258,8 +258,8 @@ impl Store {
         let mut sequencer = lock(&self.sequencer);
         let Some(log) = &mut sequencer.log else { return Vec::new() };
         assert!(free_before <= log.end.batch_no, "no superblock points past the end of the log");
-        let of_group = |it: &Replica| it.free_before(free_before, log.space.used_bytes(), is_disk_full);
-        log.space.free_before(self.replica.get().map_or(free_before, of_group), log.synced_through)
+        let free_before = self.commit_log().recyclable_before(self, log, free_before, is_disk_full);
+        log.space.free_before(free_before, log.synced_through)
     }
 
     pub(crate) fn poison_if_pages_are(&self, error: &Error) {
@@ -310,7 +310,7 @@ impl Store {
     }
 
     /// Closes: nothing is accepted any more; what is in flight completes; the memtable is folded into the trees and the log goes, so that a
-    /// plain database is one file, about as long as what is in it; on a full disk the log stays. (Folding costs what the next opening would
+    /// plain database is one file, about as long as what is in it; on a full disk, or for an archive that lags, the log stays. (Folding costs what the next opening would
     /// take to replay the log.) Of a database in memory what is not small is forgotten: who wants its file asks for a checkpoint
     /// before. Errors: as [`Store::checkpoint`]; the database is then as after a crash, with nothing lost.
     pub fn close<'a>(self: &'a Arc<Self>, cx: &'a Cx) -> BoxFuture<'a, Result<()>> {
@@ -328,6 +328,11 @@ impl Store {
             self.drain(cx).await?;
             if self.options.in_memory && self.views.current().0.byte_count() > FOLD_BYTES_MAX {
                 return Ok(());
+            }
+            let is_unarchived =
+                |log: &LogState| !log.is_superblock_clean && self.local_log.needed_from() < log.end.batch_no;
+            if lock(&self.sequencer).log.as_ref().is_some_and(is_unarchived) {
+                return self.close_with_log(cx).await;
             }
             let is_needed = |log: &LogState| !log.is_superblock_clean || log.is_superblock_in_doubt;
             // Without a log nobody knows whether the file has everything.
@@ -360,6 +365,11 @@ impl Store {
     async fn close_node(self: &Arc<Self>, cx: &Cx, replica: &Replica) -> Result<()> {
         self.halt(replica, Error::new(SqlState::CANNOT_CONNECT_NOW, "the database is closed"));
         self.drain(cx).await?;
+        self.close_with_log(cx).await
+    }
+
+    /// The last checkpoint of a store whose log is still needed.
+    async fn close_with_log(self: &Arc<Self>, cx: &Cx) -> Result<()> {
         let _guard = self.checkpointing.enter().await;
         match self.checkpoint_alone(cx, CheckpointReason::Requested).await {
             Err(error) if error.code() != SqlState::DISK_FULL || self.pages.is_poisoned() => Err(error),

@@ -270,7 +270,10 @@ impl Store {
         };
         let is_declared = lock(&self.sequencer).log.as_ref().is_some_and(|log| !log.is_superblock_clean);
         let is_over = self.is_closed.load(Ordering::Acquire) || self.is_poisoned();
-        if is_over || !is_declared || !(has_writes || is_lagging) {
+        let older = lock(&self.generations).older;
+        let is_retained = |log: &_| self.local_log.retained_bytes(log, older) > 0;
+        let is_retained = lock(&self.sequencer).log.as_ref().is_some_and(is_retained);
+        if is_over || !is_declared || !(has_writes || is_lagging || is_retained) {
             return Ok(false);
         }
         if has_writes {

@@ -9,10 +9,11 @@
 //!   [`orrery_base::kv::Transaction`].
 //! - [`kv`] is a small typed key-value interface on top of them.
 //! - [`Member`] is a store as a node of a Raft cluster (*preview*), and [`Restorer`] does point-in-time
-//!   recovery from a node's archive.
+//!   recovery from an archive.
 //!
 //! The store knows no SQL types, names or collations: trees are numbers, and keys and values are bytes.
 
+mod archive;
 mod checkpoint;
 mod checkpoint_metadata;
 mod commit;
@@ -31,16 +32,18 @@ mod store;
 mod sync;
 mod txn;
 
+pub use archive::{Base, Block, Restorer};
 pub use checkpoint_metadata::CheckpointMetadata;
 pub use commit::async_mutex::AsyncMutex;
+pub use commit::commit_log::{Tail, TailPosition};
 pub use lock::list::{LockInfo, LockMode};
 pub use lock::session::SessionLocks;
 pub use observe::{CheckpointReason, CheckpointRecord, CheckpointTotals, MemoryBudget};
 pub use options::{Durability, StoreOptions, StoreStats, TxnOptions};
 pub use pages::{CheckFinding, CheckSummary, CheckpointReport, FileSalvage, TreeShape};
 pub use replica::{
-    ADDRESS_BYTES_MAX, ArchiveMark, Base, Block, Cluster, ClusterStatus, Envelope, ForArchive,
-    MEMBER_COUNT_MAX, Member, MemberStatus, NodeNumber, NodeOptions, Observer, Placement, Restorer,
+    ADDRESS_BYTES_MAX, Cluster, ClusterStatus, Envelope, MEMBER_COUNT_MAX, Member, MemberStatus, NodeNumber,
+    NodeOptions, Observer, Placement,
 };
 pub use salvage::{LogSalvage, SalvagedChange, salvage_log};
 pub use store::Store;

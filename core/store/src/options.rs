@@ -73,6 +73,8 @@ pub struct StoreOptions {
     pub history_bytes_max: u64,
     /// Whether a database is made where there is none.
     pub create: bool,
+    /// A plain store retains its log for an archive from the start: see [`crate::Store::tail`].
+    pub is_archived: bool,
     /// A node's `seed` must be another at each opening.
     pub cluster: crate::Cluster,
 }
@@ -110,6 +112,7 @@ impl Default for StoreOptions {
             history_micros: HISTORY_MICROS,
             history_bytes_max: 0,
             create: true,
+            is_archived: false,
             cluster: crate::Cluster::None,
         }
     }

@@ -15,7 +15,6 @@
 use crate::log::format::{ChunkHeader, CommitHeader, FrameKind, frames, round_up_to_sector};
 use crate::log::read::{LogEnd, ReadBatch, Replay, read_log};
 use crate::log::rebuild::{Chunks, Rebuilt};
-use crate::mem::sealed::SealedWrites;
 use crate::options::StoreOptions;
 use crate::pages::{PageStore, StoreState};
 use crate::replica::RecoveredLog;
@@ -70,7 +69,7 @@ impl Store {
             };
         }
         let database = lock(&store.sequencer).log.as_ref().expect("it has a log").database;
-        let keep_from = lock(&store.generations).older;
+        let keep_from = lock(&store.generations).older.min(store.local_log.needed_from());
         let doubtful = Doubtful::default();
         let mut replay =
             LogReplay { store: &store, cx, chunks: BTreeMap::new(), txn_id_max: TxnId(0), doubtful, group };
@@ -252,25 +251,14 @@ impl LogReplay<'_> {
         if header.timestamp <= self.store.views.published() {
             return Ok(());
         }
-        let (writes, is_adopted) = Rebuilt::of_commit(&header, inline, chunks)?.seal();
-        self.install(writes, is_adopted, header.timestamp);
-        Ok(())
-    }
-
-    fn install(&self, writes: Arc<SealedWrites>, is_adopted: bool, timestamp: Timestamp) {
+        let commit = Rebuilt::of_commit(&header, inline, chunks)?.into_commit(header.timestamp);
         assert!(
             self.group.is_none(),
             "a node installs entries only once they are known to be committed (REPL1)"
         );
         let _installing = lock(&self.store.install);
-        if is_adopted {
-            self.store.adopt(writes, timestamp);
-        } else {
-            let (view, published) = self.store.views.current();
-            let oldest = if self.store.keeps_history() { Timestamp::ZERO } else { published };
-            view.active().install(&writes, timestamp, oldest, &self.store.hooks);
-        }
-        self.store.views.publish(timestamp);
+        self.store.install_and_publish([&commit]);
+        Ok(())
     }
 }
 

@@ -5,6 +5,7 @@
 
 use crate::commit::async_mutex::AsyncMutex;
 use crate::commit::conflict::Conflicts;
+use crate::commit::local_log::LocalLog;
 use crate::commit::queue::{LogState, Sequencer};
 use crate::commit::schema::Definitions;
 use crate::lock::LockTable;
@@ -74,6 +75,7 @@ pub struct Store {
     pub(crate) conflicts: Conflicts,
     pub(crate) prepared: Mutex<crate::txn::two_phase::ParkedByName>,
     pub(crate) sequencer: Mutex<Sequencer>,
+    pub(crate) local_log: LocalLog,
     pub(crate) install: Mutex<()>,
     pub(crate) watches: crate::commit::watch::KeyWatches,
     pub(crate) growing: AsyncMutex,
@@ -225,6 +227,7 @@ impl Store {
             locks: LockTable::new(row_count_max, hooks.clone()),
             conflicts: Conflicts::new((options.memory_bytes / 16) as usize, hooks.clone()),
             sequencer: Mutex::new(sequencer),
+            local_log: LocalLog::new(options.is_archived && matches!(options.cluster, crate::Cluster::None)),
             install: Mutex::default(),
             prepared: Mutex::default(),
             watches: Default::default(),
@@ -311,8 +314,8 @@ impl Store {
     /// What a checkpoint is due for, if one is.
     pub(crate) fn due_checkpoint(&self) -> Option<CheckpointReason> {
         let (view, published) = self.views.current();
-        // What a node keeps for its followers or its archive, no checkpoint frees.
-        let kept_before = self.replica.get().map_or(0, Replica::checkpointed_batch);
+        // What is retained for followers or an archive, no checkpoint frees.
+        let kept_before = self.commit_log().retained_before(self);
         let unkept = |log: &LogState| log.space.used_bytes() - log.space.bytes_before(kept_before);
         let log_bytes = lock(&self.sequencer).log.as_ref().map_or(0, unkept);
         let is_ahead = || self.replica.get().is_some() && published > view.tree.state().commit_timestamp;

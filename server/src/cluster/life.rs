@@ -198,16 +198,6 @@ impl ClusterNode {
             }
             drop((own, open, alive));
         }));
-        #[cfg(unix)]
-        if let Some(folder) = server.config.archive.clone() {
-            let (node, database, member, alive) =
-                (self.clone(), database.clone(), member.clone(), running.clone());
-            self.platform.spawn(Box::pin(async move {
-                crate::system::archive::keep(&node, &folder, &database, &member).await;
-                drop((database, member));
-                drop(alive);
-            }));
-        }
         let (server, database, member) = (server.clone(), database.clone(), member.clone());
         self.platform.spawn(Box::pin(async move {
             while member.leadership_changed(false).await.is_ok() {

@@ -48,13 +48,12 @@ impl Config {
     /// The nodes' addresses by their numbers; `None` for a server that is no node. Errors: F0000.
     pub(crate) fn cluster_peers(&self) -> Result<Option<(NodeNumber, BTreeMap<NodeNumber, String>)>> {
         let Some(number) = self.node else {
-            let is_plain = self.peers.is_empty()
-                && self.cluster_listen.is_none()
-                && self.cluster_key.as_ref().or(self.archive.as_ref()).is_none();
+            let is_plain =
+                self.peers.is_empty() && self.cluster_listen.is_none() && self.cluster_key.is_none();
             return if is_plain {
                 Ok(None)
             } else {
-                Err(invalid("peers, a cluster's key and an archive are for a node: give --node NUMBER"))
+                Err(invalid("peers and a cluster's key are for a node: give --node NUMBER"))
             };
         };
         let mut peers = BTreeMap::new();

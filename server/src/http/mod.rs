@@ -133,6 +133,7 @@ async fn status(State(visit): State<Visit>, headers: HeaderMap) -> Result<Respon
         "version": env!("CARGO_PKG_VERSION"),
         "uptime_seconds": server.platform.now().saturating_sub(server.started) / 1_000_000,
         "user": token.user,
+        "archive": server.archive.get().map(|it| it.status(&|name| token.is_for(name))),
         "connections": server.clients.count(|_| true),
         "active_sessions": server.admission.active_count(),
         "databases": databases.collect::<Vec<_>>(),

@@ -1,8 +1,10 @@
 //! The data directory as the server's storage. Its layout is [`orrery_drivers::served`]'s.
 
 use super::failed;
+use crate::archive::Archive;
 use crate::http::Token;
 use crate::platform::{Platform, Storage};
+use crate::{Config, Server};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::{Driver, FileDriver, FileOptions, served};
 use std::fs::{DirBuilder, File, Permissions, TryLockError};
@@ -19,6 +21,7 @@ pub(super) struct Directory {
     path: PathBuf,
     /// The directory itself, locked for as long as the process lives.
     _lock: Arc<File>,
+    archive: Option<Arc<Archive>>,
 }
 
 impl Directory {
@@ -33,13 +36,22 @@ impl Directory {
         }
         let handle = File::open(&path).map_err(&unusable)?;
         match handle.try_lock() {
-            Ok(()) => Ok(Directory { path, _lock: Arc::new(handle) }),
+            Ok(()) => Ok(Directory { path, _lock: Arc::new(handle), archive: None }),
             Err(TryLockError::WouldBlock) => Err(Error::new(
                 SqlState::OBJECT_IN_USE,
                 format!("another server has the directory {}", path.display()),
             )),
             Err(TryLockError::Error(error)) => Err(unusable(error)),
         }
+    }
+
+    /// Errors: F0000.
+    pub(super) fn with_archive(self, config: &Config) -> Result<Directory> {
+        Ok(Directory { archive: Archive::new(config, &self.path)?, ..self })
+    }
+
+    pub(super) fn start_archive(&self, server: &Arc<Server>) -> Result<()> {
+        self.archive.as_ref().map_or(Ok(()), |it| self.read_roles().map(|roles| it.start(server, roles)))
     }
 
     /// Says where the server is found, to processes that open one of its databases.
@@ -132,7 +144,13 @@ impl Storage for Directory {
             file.write_all(bytes).and_then(|()| file.sync_all())?;
             std::fs::rename(&part, &path).and_then(|()| orrery_drivers::files::sync_dir(&self.path))
         };
-        write().map_err(failed(format!("write {}", path.display())))
+        write().map_err(failed(format!("write {}", path.display())))?;
+        self.archive.iter().for_each(|it| it.record_roles(bytes));
+        Ok(())
+    }
+
+    fn is_archived(&self) -> bool {
+        self.archive.is_some()
     }
 
     fn identity(&self, name: &str) -> Option<String> {

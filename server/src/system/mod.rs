@@ -1,6 +1,5 @@
 //! The server as a process of a Unix system: tokio, sockets, a directory, signals, a log on standard error.
 
-pub mod archive;
 mod directory;
 mod log;
 mod sockets;
@@ -66,7 +65,7 @@ async fn serve(config: Config, read: &dyn Fn() -> Result<Config>, log: &Log) -> 
     };
     let data =
         config.data.as_ref().ok_or_else(|| invalid("no directory for the databases: give --data DIR"))?;
-    let directory = Directory::lock(data)?;
+    let directory = Directory::lock(data)?.with_archive(&config)?;
     let name = sockets::user_name(rustix::process::geteuid().as_raw());
     let owner = name.as_deref().unwrap_or(orrery_types::names::ROLE_NAME);
     let listeners = Listeners::bind(&config, &directory)?;
@@ -77,6 +76,7 @@ async fn serve(config: Config, read: &dyn Fn() -> Result<Config>, log: &Log) -> 
         Box::new(directory.clone()),
     )
     .await?;
+    directory.start_archive(&server)?;
     let greeting = listeners.serve(&server, &directory);
     // A server whose output nobody reads serves all the same.
     drop(writeln!(io::stdout(), "{greeting}"));
@@ -98,7 +98,14 @@ async fn serve(config: Config, read: &dyn Fn() -> Result<Config>, log: &Log) -> 
     }
     tracing::info!("stopping");
     sockets::notify_supervisor("STOPPING=1");
-    server.stop(next_signal()).await.inspect(|()| tracing::info!("stopped"))
+    if let Some(archive) = server.archive.get() {
+        archive.prepare_to_stop(&server).await;
+    }
+    let stopped = server.stop(next_signal()).await;
+    if let Some(archive) = server.archive.get() {
+        archive.stop().await;
+    }
+    stopped.inspect(|()| tracing::info!("stopped"))
 }
 
 /// The configuration with the owner's token, and with no more connections than there are descriptors for.
@@ -193,7 +200,7 @@ pub fn leave_cluster(file: &std::path::Path) -> Result<()> {
     orrery_drivers::run(&disk, orrery_drivers::run(&disk, opening)?.close())
 }
 
-struct Tokio;
+pub(crate) struct Tokio;
 
 impl Platform for Tokio {
     fn now(&self) -> Micros {
@@ -268,7 +275,7 @@ fn shell_word(text: &str) -> String {
 }
 
 /// The system's refusal, with what it was asked.
-fn failed(to_do: impl std::fmt::Display) -> impl Fn(io::Error) -> Error {
+pub(crate) fn failed(to_do: impl std::fmt::Display) -> impl Fn(io::Error) -> Error {
     move |error| {
         Error::from(orrery_drivers::files::disk_error(&error))
             .reworded(|why| format!("could not {to_do}: {why}"))

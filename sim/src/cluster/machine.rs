@@ -210,8 +210,8 @@ impl Cluster {
             });
         }
         if let Some(archive) = self.machines[place].archive.clone() {
-            let member = member.clone();
-            self.spawn(place, "archive", |cx| archive::keep(cx, member, archive));
+            let store = opened.store.clone();
+            self.spawn(place, "archive", |cx| archive::keep(cx, store, archive));
         }
         let (Opened { store, engine }, sender) = (opened, member.clone());
         self.spawn(place, "housekeeping", |cx| async move {

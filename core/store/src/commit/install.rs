@@ -37,15 +37,7 @@ impl Store {
 
     /// Installs one batch, and returns the next one.
     fn install_one(&self, written: WrittenBatch, wakers: &mut Vec<Waker>) -> Option<WrittenBatch> {
-        let mut newest = None;
-        for commit in written.items.iter().filter_map(|item| item.commit.as_ref()) {
-            assert!(newest < Some(commit.timestamp), "commits are installed in timestamp order (I2)");
-            self.install_commit(commit);
-            newest = Some(commit.timestamp);
-        }
-        if let Some(timestamp) = newest {
-            self.views.publish(timestamp);
-        }
+        let newest = self.install_and_publish(written.items.iter().filter_map(|item| item.commit.as_ref()));
         let next = {
             let mut sequencer = lock(&self.sequencer);
             assert!(
@@ -82,7 +74,22 @@ impl Store {
         item.slot.settle(Ok(timestamp))
     }
 
-    pub(crate) fn install_commit(&self, commit: &Commit) {
+    /// Makes durable commits visible, and returns the newest timestamp. Every commit comes this way: from group
+    /// commit, from Raft, from a snapshot and from recovery. The caller holds the install lock.
+    pub(crate) fn install_and_publish<'a>(
+        &self,
+        commits: impl IntoIterator<Item = &'a Commit>,
+    ) -> Option<Timestamp> {
+        let mut newest = None;
+        for commit in commits {
+            assert!(newest < Some(commit.timestamp), "commits are installed in timestamp order (I2)");
+            self.install_commit(commit);
+            newest = Some(commit.timestamp);
+        }
+        newest.inspect(|timestamp| self.views.publish(*timestamp))
+    }
+
+    fn install_commit(&self, commit: &Commit) {
         let (view, _) = self.views.current();
         debug_assert!(
             commit.timestamp > self.views.published(),
@@ -100,7 +107,7 @@ impl Store {
 
     /// Makes a large commit a layer of its own, between the current active memtable and a new one. The caller
     /// holds the install lock.
-    pub(crate) fn adopt(&self, writes: Arc<SealedWrites>, timestamp: Timestamp) {
+    fn adopt(&self, writes: Arc<SealedWrites>, timestamp: Timestamp) {
         probe!(self.hooks, "memtable: large commit adopted as a run");
         let budget = self.memtable_budget();
         self.views.replace(|view| {

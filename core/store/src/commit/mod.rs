@@ -10,12 +10,15 @@
 //! 4. [`install`] puts the write sets into the memtable in log order, publishes their timestamp, releases
 //!    their locks and wakes their clients.
 //!
+//! Step 3 is that of the [`local_log`]. A cluster node has another [`commit_log`], and the same other steps.
 //! [`verify`] checks the invariants of the sequencer.
 
 mod access;
 pub mod async_mutex;
+pub mod commit_log;
 pub mod conflict;
 pub mod install;
+pub mod local_log;
 pub mod prepare;
 pub mod queue;
 pub mod schema;

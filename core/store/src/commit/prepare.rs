@@ -1,7 +1,8 @@
 //! A commit up to its point of no return: encoding the write set as WAL frames, writing the chunks of a large
 //! one, validating it, and assigning its timestamp.
 
-use super::queue::{Commit, Item, LogState, NO_TXN, Sequencer, WrittenBatch};
+use super::commit_log::{Appender, CommitLog};
+use super::queue::{Commit, Item, NO_TXN, Sequencer, WrittenBatch};
 use super::schema::WrittenUnder;
 use super::slot::CommitSlot;
 use crate::full_disk::Growth;
@@ -13,7 +14,6 @@ use crate::mem::sealed::SealedWrites;
 use crate::mem::view::Layer;
 use crate::observe::CheckpointReason;
 use crate::pages::{RunCursor, RunEntry};
-use crate::replica::{Proposer, Replica};
 use crate::store::Store;
 use orrery_base::hash::checksum_chain;
 use orrery_base::limits::CHUNK_BYTES_MAX;
@@ -48,43 +48,6 @@ enum Sequenced {
     Done,
     /// The log must first get this much free space.
     NeedsSpace(u64),
-}
-
-/// Where a sequenced item goes.
-enum Destination<'a> {
-    /// Into the next batch of the local log.
-    Local,
-    /// To the Raft group. The entries then reach the local log in the same way as on a follower.
-    Group(Proposer<'a>),
-}
-
-impl Destination<'_> {
-    /// Reserves log space (I6). If there is not enough, returns the number of bytes that the log must grow
-    /// for.
-    #[inline]
-    fn reserve(&mut self, log: &mut Option<LogState>, bytes: u64, is_emergency: bool) -> Option<u64> {
-        let log = log.as_mut()?;
-        match self {
-            Destination::Local => {
-                (log.is_superblock_clean || !log.space.plan(bytes, is_emergency)).then_some(bytes)
-            }
-            Destination::Group(proposer) => proposer.missing_space(log, bytes, is_emergency),
-        }
-    }
-
-    #[inline]
-    fn push(self, sequencer: &mut Sequencer, item: Item) {
-        assert!(!item.slot.is_settled(), "an item is queued before it has an outcome");
-        assert_eq!(
-            item.commit.is_some(),
-            item.frame.is_commit,
-            "a commit frame is queued with its write set"
-        );
-        match self {
-            Destination::Local => sequencer.pending.push_back(item),
-            Destination::Group(proposer) => proposer.push(item),
-        }
-    }
 }
 
 /// Returns the operations of a sealed write set in log order: dropped trees, then rows by tree and key.
@@ -270,7 +233,7 @@ impl Store {
         // More large writes follow at once, so filling a new segment with zeros would write everything twice.
         let growth = Growth { bytes: frame.log_bytes(), is_bulk: true, unfolded, frees_space: false };
         let item = Item { txn, frame, commit: None, slot: slot.clone(), needs_sync: false };
-        self.queue_item(cx, item, growth, self.replica.get()).await?;
+        self.queue_item(cx, item, growth, self.commit_log()).await?;
         self.wait_for_commit(cx, slot).await.map(drop)
     }
 
@@ -286,7 +249,7 @@ impl Store {
         let (slot, bytes) = (CommitSlot::new(), frame.log_bytes());
         let growth = Growth { frees_space, is_bulk: bytes >= CHUNK_ITEM_BYTES as u64, ..Growth::of(bytes) };
         let item = Item { txn: NO_TXN, frame, commit: None, slot: slot.clone(), needs_sync };
-        self.queue_item(cx, item, growth, None).await.map(|()| slot)
+        self.queue_item(cx, item, growth, &self.local_log).await.map(|()| slot)
     }
 
     /// Queues an item that is not a commit, for the group or for the local log, growing the log first if
@@ -296,7 +259,7 @@ impl Store {
         cx: &Cx,
         item: Item,
         growth: Growth,
-        group: Option<&Replica>,
+        log: &dyn CommitLog,
     ) -> Result<()> {
         assert!(
             item.commit.is_none(),
@@ -304,10 +267,11 @@ impl Store {
         );
         let (txn, mut item, mut is_emergency) = (item.txn, Some(item), false);
         loop {
-            let missing = self.with_destination(txn, group, |sequencer, mut destination| {
-                let missing = destination.reserve(&mut sequencer.log, growth.bytes, is_emergency);
+            let missing = self.with_appender(txn, log, |sequencer, appender| {
+                let missing =
+                    sequencer.log.as_mut().and_then(|log| appender.reserve(log, growth.bytes, is_emergency));
                 if let Some(item) = item.take_if(|_| missing.is_none()) {
-                    destination.push(sequencer, item);
+                    appender.push(sequencer, item);
                 }
                 Ok(missing)
             })?;
@@ -319,21 +283,18 @@ impl Store {
     /// Calls `then` under the sequencer's lock. Errors: 58030 if the store is poisoned, 57P03 if it is
     /// closed, 40001 if the node no longer leads, and those of `then`.
     #[inline]
-    fn with_destination<T>(
+    fn with_appender<T>(
         &self,
         txn: TxnId,
-        group: Option<&Replica>,
-        then: impl FnOnce(&mut Sequencer, Destination<'_>) -> Result<T>,
+        log: &dyn CommitLog,
+        then: impl FnOnce(&mut Sequencer, &mut dyn Appender) -> Result<T>,
     ) -> Result<T> {
         let mut sequencer = lock(&self.sequencer);
         sequencer.check_poison()?;
         self.refuse_if_closed()?;
-        match group {
-            Some(replica) => {
-                replica.propose(txn, |proposer| then(&mut sequencer, Destination::Group(proposer)))
-            }
-            None => then(&mut sequencer, Destination::Local),
-        }
+        let (mut then, mut answer) = (Some(then), None);
+        log.append(txn, &mut |appender| answer = then.take().map(|then| then(&mut sequencer, appender)))?;
+        answer.expect("the log calls back once")
     }
 
     /// Sequences a prepared commit. `hand_over` is called under the lock at the point of no return, and
@@ -348,10 +309,10 @@ impl Store {
         let (mut prepared, mut hand_over) = (Some(prepared), Some(hand_over));
         let mut is_emergency = false;
         loop {
-            let sequenced = self.with_destination(txn, self.replica.get(), |sequencer, destination| {
+            let sequenced = self.with_appender(txn, self.commit_log(), |sequencer, appender| {
                 self.try_sequence(
                     cx,
-                    (sequencer, destination),
+                    (sequencer, appender),
                     &mut prepared,
                     &mut hand_over,
                     &slot,
@@ -375,7 +336,7 @@ impl Store {
     fn try_sequence(
         &self,
         cx: &Cx,
-        (sequencer, mut destination): (&mut Sequencer, Destination<'_>),
+        (sequencer, appender): (&mut Sequencer, &mut dyn Appender),
         prepared: &mut Option<Prepared>,
         hand_over: &mut Option<impl FnOnce() -> HeldLocks>,
         slot: &Arc<CommitSlot>,
@@ -385,15 +346,12 @@ impl Store {
             sequencer.definitions.check(&prepared.schema, prepared.writes.trees().keys().copied())?;
         }
         let bytes = prepared.as_ref().map_or(0, |it| it.frame.log_bytes());
-        let now = match &destination {
-            Destination::Local => cx.now(),
-            Destination::Group(proposer) => proposer.checked_time(cx.now()),
-        };
+        let now = appender.checked_time(cx.now());
         let timestamp = sequencer.last_timestamp.tick(now);
         // Reserved log space cannot be returned (I6), so every check that can refuse the commit comes first.
         let mut missing = None;
         let mut plan = || {
-            missing = destination.reserve(&mut sequencer.log, bytes, is_emergency);
+            missing = sequencer.log.as_mut().and_then(|log| appender.reserve(log, bytes, is_emergency));
             missing.is_none()
         };
         let is_planned = match prepared.as_ref().and_then(|it| it.member) {
@@ -416,7 +374,7 @@ impl Store {
         let commit = Some(Commit { timestamp, writes, locks: hand_over(), is_adopted });
         if sequencer.log.is_some() {
             frame.stamp(timestamp, now);
-            destination.push(sequencer, Item { txn, frame, commit, slot: slot.clone(), needs_sync });
+            appender.push(sequencer, Item { txn, frame, commit, slot: slot.clone(), needs_sync });
         } else {
             let items = vec![Item { txn, frame, commit, slot: slot.clone(), needs_sync }];
             let end = sequencer.installed;

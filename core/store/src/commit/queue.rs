@@ -11,6 +11,7 @@
 //! there, it and everything sequenced after it fail with 53100 as if they had never been sequenced, and the
 //! next batch uses the same location.
 
+use super::commit_log::CommitLog;
 use super::schema::Definitions;
 use super::slot::CommitSlot;
 use crate::lock::held::HeldLocks;
@@ -59,6 +60,18 @@ pub struct Item {
     pub slot: Arc<CommitSlot>,
     /// Whether the commit is acknowledged only after an fsync.
     pub needs_sync: bool,
+}
+
+impl Item {
+    /// Panics unless the item can be appended to a log.
+    pub fn verify_new(&self) {
+        assert!(!self.slot.is_settled(), "an item is queued before it has an outcome");
+        assert_eq!(
+            self.commit.is_some(),
+            self.frame.is_commit,
+            "a commit frame is queued with its write set"
+        );
+    }
 }
 
 /// A batch that is written and waits to be installed.
@@ -161,6 +174,12 @@ impl Sequencer {
     pub fn items(&self) -> impl Iterator<Item = &Item> {
         let written = self.written.iter().flat_map(|batch| &batch.items);
         written.chain(self.in_flight.iter().flat_map(|batch| &batch.items)).chain(&self.pending)
+    }
+
+    /// Returns the position from which the log has every commit that is not installed yet, with all its chunks.
+    pub fn replay_position(&self) -> LogPosition {
+        let first_chunk = self.unsealed.values().copied().min_by_key(|it| it.batch_no);
+        first_chunk.filter(|it| it.batch_no < self.installed.batch_no).unwrap_or(self.installed)
     }
 
     /// Estimates the space that the sequenced, uninstalled commits will need in the trees.
@@ -322,7 +341,7 @@ impl Sequencer {
     }
 
     /// Whether a commit of this transaction is sequenced and not yet installed.
-    fn has_commit_of(&self, txn: TxnId) -> bool {
+    pub fn has_commit_of(&self, txn: TxnId) -> bool {
         self.items().any(|it| it.txn == txn && it.commit.is_some())
     }
 
@@ -563,16 +582,7 @@ impl Store {
 
     /// Stops retaining log for the chunks of a transaction that has ended.
     pub(crate) fn forget_chunks(&self, txn: TxnId) {
-        if let Some(replica) = self.replica.get() {
-            return replica.forget_chunks(txn);
-        }
-        let mut sequencer = lock(&self.sequencer);
-        if !sequencer.unsealed.is_empty() {
-            let is_sequenced = sequencer.has_commit_of(txn);
-            if !is_sequenced {
-                sequencer.unsealed.remove(&txn);
-            }
-        }
+        self.commit_log().forget_chunks(self, txn);
     }
 
     /// Wakes every task that could advance the queue.
@@ -622,24 +632,28 @@ impl Store {
         }
     }
 
-    /// Waits for the outcome of a commit or its chunks. On a cluster node the background tasks do the work.
-    #[inline]
-    pub(crate) async fn wait_for_commit(&self, cx: &Cx, slot: Arc<CommitSlot>) -> Result<Timestamp> {
-        match self.replica.get() {
-            Some(_) => std::future::poll_fn(|context| slot.poll(context.waker())).await,
-            None => self.wait_for(cx, slot).await,
-        }
+    /// Waits for the outcome of a commit or its chunks.
+    pub(crate) fn wait_for_commit(
+        &self,
+        cx: &Cx,
+        slot: Arc<CommitSlot>,
+    ) -> impl Future<Output = Result<Timestamp>> {
+        self.wait_in(self.commit_log(), cx, slot)
     }
 
-    /// Waits for a slot's outcome, and leads the queue if no other task does. If dropped early, it passes the
-    /// lead on.
+    /// Waits for the outcome of an item of the local log.
     pub(crate) async fn wait_for(&self, cx: &Cx, slot: Arc<CommitSlot>) -> Result<Timestamp> {
+        self.wait_in(&self.local_log, cx, slot).await
+    }
+
+    /// Waits for a slot's outcome, and drives the log meanwhile. If dropped early, it passes the lead on.
+    async fn wait_in(&self, log: &dyn CommitLog, cx: &Cx, slot: Arc<CommitSlot>) -> Result<Timestamp> {
         let waiting = Waiting { store: self, slot };
         std::future::poll_fn(|context| {
             if let Poll::Ready(outcome) = waiting.slot.poll(context.waker()) {
                 return Poll::Ready(outcome);
             }
-            self.drive(cx, &waiting.slot, context.waker());
+            log.drive(self, cx, &waiting.slot, context.waker());
             if waiting.slot.is_settled() { waiting.slot.poll(context.waker()) } else { Poll::Pending }
         })
         .await

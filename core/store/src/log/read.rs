@@ -142,6 +142,28 @@ pub async fn read_log(
     reader.finish(batch_count, salt_max).checked()
 }
 
+/// Reads about a window of batches from a log that is in use, up to the durable batch `last`. Returns them and the
+/// position after them. There are none if the log no longer has the batch at `position`. Errors: disk errors.
+pub async fn read_batches(
+    cx: &Cx,
+    position: LogPosition,
+    database: u64,
+    last: u64,
+) -> Result<(Vec<ReadBatch>, LogPosition)> {
+    let found = find_segments(cx, database).await?;
+    let mut reader =
+        Reader { cx, database, found, at: position, used: Vec::new(), window: Window::default() };
+    let (mut batches, mut byte_count) = (Vec::new(), 0);
+    while reader.at.batch_no <= last
+        && byte_count < WINDOW_BYTES
+        && let Some(batch) = reader.next_batch().await?
+    {
+        byte_count += batch.bytes.len();
+        batches.push(batch);
+    }
+    Ok((batches, reader.at))
+}
+
 impl LogEnd {
     /// Salts count up from 0, one for each segment, and must never wrap around. Errors: XX001.
     fn checked(self) -> Result<Self> {
@@ -275,15 +297,17 @@ impl Reader<'_> {
         }
     }
 
-    /// Keeps the segments that the older superblock would replay.
+    /// Keeps the segments that the older superblock would replay, or that an archive may need.
     fn keep_older(&mut self, start: u64, keep_from: u64) {
         let is_used = |file: u64| self.used.iter().any(|it| it.segment.file == file);
+        let is_next = |file: u64| self.at.offset == 0 && file == self.at.segment;
         let older = self.found.iter().filter_map(|(&file, found)| {
-            let head = found.head.filter(|head| head.batch_no < start && !is_used(file))?;
+            let head = found.head.filter(|head| head.batch_no < start && !is_used(file) && !is_next(file))?;
             Some(UsedSegment { segment: Segment { file, len: found.len }, first_batch: head.batch_no })
         });
         let mut older: Vec<UsedSegment> = older.collect();
-        older.sort_by_key(|it| it.first_batch);
+        // Of two segments that begin with the same batch, the one with the older salt was torn.
+        older.sort_by_key(|it| (it.first_batch, self.found[&it.segment.file].head.map(|head| head.salt)));
         // A segment goes only when the next one begins at or before what must be kept.
         let next_first =
             |index: usize, older: &[UsedSegment]| older.get(index + 1).map_or(start, |it| it.first_batch);

@@ -2,14 +2,14 @@
 //! commit.
 
 use super::format::{CommitHeader, Operation, first_operation, operations};
-use crate::mem::sealed::SealedWrites;
+use crate::commit::queue::Commit;
 use crate::mem::spill::SpilledPiece;
 use crate::mem::write_set::WriteSet;
 use crate::pages::is_history;
 use crate::recovery::ADOPT_BYTES_MIN;
 use crate::store::Store;
 use orrery_base::hash::checksum_chain;
-use orrery_base::{Cx, Error, Result, SqlState, probe};
+use orrery_base::{Cx, Error, Result, SqlState, Timestamp, probe};
 use std::sync::Arc;
 
 /// A write set of any size.
@@ -52,7 +52,14 @@ impl Rebuilt {
 
     /// Whether it should leave memory, and can.
     pub fn is_large(&self, store: &Store) -> bool {
-        self.writes.byte_count() >= store.spill_bytes_min() && !store.options.read_only && !self.stays
+        self.exceeds(store, usize::MAX)
+    }
+
+    /// The same, with a further limit on its memory.
+    pub fn exceeds(&self, store: &Store, bytes_max: usize) -> bool {
+        self.writes.byte_count() >= store.spill_bytes_min().min(bytes_max)
+            && !store.options.read_only
+            && !self.stays
     }
 
     /// Writes what it has in memory to free pages. Errors: disk errors, but for a full one.
@@ -79,10 +86,15 @@ impl Rebuilt {
         if self.stays { Err(Error::new(SqlState::DISK_FULL, "the disk is full")) } else { Ok(()) }
     }
 
-    /// The writes, and whether they are to become a layer of their own.
-    pub fn seal(self) -> (Arc<SealedWrites>, bool) {
+    /// Seals the writes as a commit that holds no locks, and that no client waits for.
+    pub fn into_commit(self, timestamp: Timestamp) -> Commit {
         let is_adopted = self.writes.has_spilled() || self.writes.byte_count() >= ADOPT_BYTES_MIN;
-        (Arc::new(self.writes.seal(is_adopted)), is_adopted)
+        Commit {
+            timestamp,
+            writes: Arc::new(self.writes.seal(is_adopted)),
+            locks: Default::default(),
+            is_adopted,
+        }
     }
 
     fn of_inline(header: &CommitHeader, bytes: &[u8]) -> Result<Rebuilt> {

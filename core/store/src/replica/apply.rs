@@ -1,7 +1,8 @@
 //! The replicated state machine: applies committed Raft entries to the store, in log order.
 //!
 //! A commit that this node proposed still has its write set and its locks in memory. Any other commit is
-//! rebuilt from its log frames.
+//! rebuilt from its log frames, a large one chunk by chunk as they are applied, so that its commit entry does
+//! not hold up the entries and reads after it.
 
 use super::group::{Addresses, Applied};
 use super::record::{Record, load, payload_of};
@@ -13,12 +14,15 @@ use crate::mem::view::Layer;
 use crate::store::Store;
 use orrery_base::codec::{Bytes, Stored};
 use orrery_base::task::lock;
-use orrery_base::{Cx, Error, Result, Timestamp, TreeId, TxnId, probe};
+use orrery_base::{Cx, Error, Result, TreeId, TxnId, probe};
 use orrery_raft::{Entry, Role};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Waker;
+
+/// A write set that is being rebuilt spills at this size at the latest. That bounds the work of any one entry.
+const REBUILT_BYTES_MAX: usize = 64 << 20;
 
 /// The applied state, apart from the rows. It changes only under the install lock.
 #[derive(Default)]
@@ -29,6 +33,8 @@ pub(super) struct Machine {
     /// Checkpoints record no later position than this, so the archive still finds its next entries after a
     /// restart.
     pub archived: Option<Applied>,
+    /// A later state that replaces `archived` once the archive has reached it.
+    pub next_archived: Option<Applied>,
     /// The apply task has taken entries and has not finished them.
     pub is_busy: bool,
 }
@@ -38,6 +44,8 @@ pub(super) struct Unsealed {
     /// The applied state just before the first chunk.
     before: Applied,
     records: Vec<Record>,
+    /// The write set of the first records, and how many those are.
+    rebuilt: (Chunks, usize),
 }
 
 impl Machine {
@@ -45,6 +53,20 @@ impl Machine {
     /// (REPL3).
     pub fn resumable(&self) -> &Applied {
         self.chunks.values().map(|it| &it.before).min_by_key(|it| it.index()).unwrap_or(&self.applied)
+    }
+
+    /// Moves `archived` forward, but not beyond `index`. If no position was held, a checkpoint may have passed
+    /// `index` already, so the current position is held instead.
+    pub fn retain_after(&mut self, index: u64) {
+        let current = self.resumable().clone();
+        if self.archived.is_none() || current.index() <= index {
+            (self.archived, self.next_archived) = (Some(current), None);
+            return;
+        }
+        if let Some(reached) = self.next_archived.take_if(|it| it.index() <= index) {
+            self.archived = Some(reached);
+        }
+        self.next_archived.get_or_insert(current);
     }
 }
 
@@ -96,7 +118,8 @@ impl State {
         let mut addresses = Addresses::new();
         match content {
             Content::Chunk(txn) => {
-                let first = || Unsealed { before: applied.clone(), records: Vec::new() };
+                let first =
+                    || Unsealed { before: applied.clone(), records: Vec::new(), rebuilt: Default::default() };
                 chunks.entry(txn).or_insert_with(first).records.push(entry.payload.clone());
             }
             Content::Commit(CommitHeader { txn, .. }, _) | Content::Abort(txn) => _ = chunks.remove(&txn),
@@ -175,8 +198,19 @@ impl Store {
                 }
                 foreign = Some(self.rebuild(cx, replica, header, inline).await?);
             }
+            // Recovery rebuilds at the commit, because the trees may hold that commit already.
+            let chunked = match content {
+                Content::Chunk(txn) if !is_own && keeps_budget => Some(txn),
+                _ => None,
+            };
             self.apply_one(replica, entry, content, foreign)?;
             *done_count += 1;
+            if let Some(txn) = chunked {
+                let rebuilt = self.rebuild_chunks(cx, replica, txn).await?;
+                if let Some(unsealed) = lock(&replica.state).machine.chunks.get_mut(&txn) {
+                    unsealed.rebuilt = rebuilt;
+                }
+            }
             cx.charge(bytes.0.len()).await?;
         }
         Ok(())
@@ -189,19 +223,30 @@ impl Store {
         header: &CommitHeader,
         inline: &[u8],
     ) -> Result<Commit> {
-        let records = lock(&replica.state).machine.chunks.get(&header.txn).map(|it| it.records.clone());
-        let mut chunks = Chunks::default();
-        for record in records.iter().flatten() {
+        let (chunks, _) = self.rebuild_chunks(cx, replica, header.txn).await?;
+        self.next_txn_id.fetch_max(header.txn.0.saturating_add(1), Ordering::Relaxed);
+        Ok(Rebuilt::of_commit(header, inline, Some(chunks))?.into_commit(header.timestamp))
+    }
+
+    /// Takes a transaction's write set, and adds the applied chunks that it lacks. After an error the next call
+    /// starts over from the log.
+    async fn rebuild_chunks(&self, cx: &Cx, replica: &Replica, txn: TxnId) -> Result<(Chunks, usize)> {
+        let take = |unsealed: &mut Unsealed| {
+            let (chunks, done_count) = std::mem::take(&mut unsealed.rebuilt);
+            (chunks, unsealed.records[done_count..].to_vec(), unsealed.records.len())
+        };
+        let (mut chunks, records, count) =
+            lock(&replica.state).machine.chunks.get_mut(&txn).map(take).unwrap_or_default();
+        for record in &records {
             let bytes = load(cx, std::iter::once(record)).await?.remove(0);
             let (header, part) = ChunkHeader::decode(payload_of(&bytes))?;
             chunks.add(header.chunk_no, part)?;
             cx.charge(part.len()).await?;
-            if chunks.rebuilt.is_large(self) {
+            if chunks.rebuilt.exceeds(self, REBUILT_BYTES_MAX) {
                 chunks.rebuilt.spill(self, cx).await?;
             }
         }
-        self.next_txn_id.fetch_max(header.txn.0.saturating_add(1), Ordering::Relaxed);
-        Ok(foreign_commit(Rebuilt::of_commit(header, inline, Some(chunks))?, header.timestamp))
+        Ok((chunks, count))
     }
 
     /// Installs one entry, and answers its proposer if that is on this node. Errors: the reason why the node
@@ -219,10 +264,7 @@ impl Store {
             Ok::<_, Error>(state.proposed.pop_front_if(|it| it.id == entry.id))
         })?;
         assert!(own.is_none() || foreign.is_none(), "a commit is installed once");
-        if let Some(commit) = own.as_ref().and_then(|it| it.item.commit.as_ref()) {
-            self.install_commit(commit);
-            self.views.publish(commit.timestamp);
-        }
+        self.install_and_publish(own.as_ref().and_then(|it| it.item.commit.as_ref()));
         foreign.iter().for_each(|commit| self.install_foreign(replica, commit));
         replica.with(|state| state.record_applied(entry, content));
         drop(installing);
@@ -233,10 +275,7 @@ impl Store {
     /// Installs and publishes a commit of another node. The caller holds the install lock.
     pub(super) fn install_foreign(&self, replica: &Replica, commit: &Commit) {
         probe!(self.hooks, "replica: another's commit is installed");
-        let mut install = || {
-            self.install_commit(commit);
-            self.views.publish(commit.timestamp);
-        };
+        let mut install = || _ = self.install_and_publish([commit]);
         match replica.observer.get() {
             Some(observer) => {
                 let layers = Layer::of_commit(&commit.writes, commit.timestamp);
@@ -271,10 +310,4 @@ impl Store {
         });
         self.fail_in_doubt(replica);
     }
-}
-
-/// Wraps the rebuilt writes of another node as a commit. It holds no locks, and no client waits for it here.
-pub(super) fn foreign_commit(rebuilt: Rebuilt, timestamp: Timestamp) -> Commit {
-    let (writes, is_adopted) = rebuilt.seal();
-    Commit { timestamp, writes, locks: Default::default(), is_adopted }
 }

@@ -3,7 +3,7 @@
 //! The leader runs transactions as a single node does, and proposes their log frames ([`propose`]). [`write`]
 //! stores the group's entries and votes in the local log, and [`apply`] installs the committed entries. A
 //! follower that needs compacted entries gets a snapshot ([`send`], [`receive`]). The leader admits and
-//! promotes members ([`membership`]). [`reads`] makes reads linearizable, [`archive`] feeds point-in-time
+//! promotes members ([`membership`]). [`reads`] makes reads linearizable, [`commit_log`] feeds point-in-time
 //! recovery, and [`repair`] repairs damaged pages. A driver holds a [`Member`]. Section numbers (§) refer to
 //! Ongaro's Raft dissertation.
 //!
@@ -20,7 +20,7 @@
 //! Lock order: the store's `install`, its `sequencer`, then [`Replica::state`].
 
 mod apply;
-mod archive;
+mod commit_log;
 mod fetch;
 mod group;
 mod health;
@@ -41,7 +41,6 @@ mod status;
 mod verify;
 mod write;
 
-pub use archive::{ArchiveMark, Base, Block, ForArchive, Restorer};
 pub(crate) use group::group_state_for_part;
 pub use group::{ADDRESS_BYTES_MAX, MEMBER_COUNT_MAX, NodeNumber};
 pub use member::{Member, Observer};
@@ -49,7 +48,8 @@ pub use message::Envelope;
 pub(crate) use open::RecoveredLog;
 pub use open::{Cluster, NodeOptions};
 pub use placement::Placement;
-pub(crate) use propose::{Proposer, not_leader};
+pub(crate) use propose::not_leader;
+pub(crate) use rows::AllRows;
 pub use status::{ClusterStatus, MemberStatus};
 
 use crate::commit::queue::Item;

@@ -49,7 +49,7 @@ pub struct NodeOptions {
     pub group: Option<u64>,
     /// The minimum election timeout, if it is not 10 ticks.
     pub election_ticks: Option<u32>,
-    /// The node retains its log for an archive from the start: see [`super::Member::applied_after`].
+    /// The node retains its log for an archive from the start: see [`Store::tail`].
     pub is_archived: bool,
 }
 

@@ -3,7 +3,8 @@
 
 use super::record::Record;
 use super::{Proposal, Replica, State};
-use crate::commit::queue::{Item, LogState};
+use crate::commit::commit_log::Appender;
+use crate::commit::queue::{Item, LogState, Sequencer};
 use crate::log::format::{EncodedFrame, FrameKind, frames};
 use crate::store::Store;
 use orrery_base::task::lock;
@@ -20,12 +21,12 @@ pub(super) struct Chunking {
 }
 
 /// The right to propose for one transaction. It exists only under the sequencer's lock and the replica's.
-pub(crate) struct Proposer<'a>(&'a mut State);
+struct Proposer<'a>(&'a mut State);
 
 impl Replica {
     /// Calls `propose` if the transaction may commit. Errors: 40001 if it may not (REPL4), the reason why the
-    /// node has halted, and those of `propose`.
-    pub fn propose<T>(&self, txn: TxnId, propose: impl FnOnce(Proposer<'_>) -> Result<T>) -> Result<T> {
+    /// node has halted.
+    pub(super) fn propose(&self, txn: TxnId, propose: &mut dyn FnMut(&mut dyn Appender)) -> Result<()> {
         self.with(|state| {
             state.halted.clone().map_or(Ok(()), Err)?;
             if !self.lets_write(txn) || !state.node.takes_proposals() {
@@ -36,12 +37,13 @@ impl Replica {
                 Some(state.term()),
                 "transactions write only in the term of their leader (REPL4)"
             );
-            propose(Proposer(state))
+            propose(&mut Proposer(state));
+            Ok(())
         })
     }
 
     /// Reports that a transaction has ended. If it left chunks without a commit, an abort entry is proposed.
-    pub fn forget_chunks(&self, txn: TxnId) {
+    pub(super) fn abort_chunks(&self, txn: TxnId) {
         self.with(|state| {
             if state.chunking.open.remove(&txn) {
                 state.chunking.aborted.push(txn);
@@ -51,23 +53,24 @@ impl Replica {
     }
 }
 
-impl Proposer<'_> {
+impl Appender for Proposer<'_> {
     /// See [`State::checked_time`].
-    pub fn checked_time(&self, now: u64) -> u64 {
+    fn checked_time(&self, now: u64) -> u64 {
         self.0.checked_time(now)
     }
 
     /// Returns the space that the local log needs for these bytes and all queued ones, if it does not have
     /// that much. So a full disk fails the statement and not the node (I6).
-    pub fn missing_space(&self, log: &LogState, bytes: u64, is_emergency: bool) -> Option<u64> {
+    fn reserve(&mut self, log: &mut LogState, bytes: u64, is_emergency: bool) -> Option<u64> {
         let bytes = bytes + self.0.log.unplanned_bytes;
         let is_admitted = is_emergency || log.space.admitted() >= bytes;
         (!is_admitted || !log.space.has_space(bytes, is_emergency)).then_some(bytes)
     }
 
     /// Appends the item to the Raft log. This is the commit's point of no return.
-    pub fn push(self, mut item: Item) {
-        let state = self.0;
+    fn push(&mut self, _: &mut Sequencer, mut item: Item) {
+        item.verify_new();
+        let state = &mut *self.0;
         state.propose_frames(&item.frame);
         item.frame.bytes = Default::default();
         match item.commit {

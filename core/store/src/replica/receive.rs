@@ -4,7 +4,7 @@
 //! log, and a checkpoint makes it durable atomically. Until then the node keeps its old state, votes and
 //! entries, and readers are never blocked.
 
-use super::apply::{Machine, foreign_commit};
+use super::apply::Machine;
 use super::group::Applied;
 use super::message::{PeerMessage, SnapshotChunk};
 use super::rows::AllRows;
@@ -229,7 +229,7 @@ impl Store {
                 let Difference { own, changes, .. } = difference;
                 let base = own.timestamp();
                 drop(own);
-                self.offer(replica, (foreign_commit(changes, Timestamp(timestamp)), applied), base).await?;
+                self.offer(replica, (changes.into_commit(Timestamp(timestamp)), applied), base).await?;
                 Ok(None)
             }
             _ => Err(Error::internal("the pieces of a snapshot are out of order")),

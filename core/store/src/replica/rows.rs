@@ -1,4 +1,4 @@
-//! Reads all rows of one MVCC snapshot in the order of tree and key, for snapshot transfers and repair
+//! Reads all rows of one MVCC snapshot in the order of tree and key, for snapshot transfers, archives and repair
 //! responses.
 
 use super::Envelope;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 const AHEAD_BYTES: usize = 256 << 10;
 
 /// Pins its snapshot, and so its pages, until it is dropped.
-pub(super) struct AllRows {
+pub(crate) struct AllRows {
     txn: Arc<Txn>,
     /// The ranges that have not been started.
     pub ranges: VecDeque<(TreeId, KeyRange)>,
@@ -28,7 +28,7 @@ pub(super) struct AllRows {
     given: usize,
 }
 
-pub(super) struct Row {
+pub(crate) struct Row {
     pub tree: TreeId,
     pub key: Vec<u8>,
     pub value: Vec<u8>,

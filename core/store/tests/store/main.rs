@@ -1,6 +1,7 @@
 //! The store over disks that fail, and against models.
 
 mod adopt;
+mod archive;
 mod checkpoint_metadata;
 mod closing;
 mod history;

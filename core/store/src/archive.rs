@@ -1,23 +1,23 @@
-//! Log archiving and point-in-time recovery (PITR) for a cluster node. The driver stores the bytes.
+//! Log archiving and point-in-time recovery (PITR). The driver stores the bytes.
 //!
-//! A *generation* of the archive is a *base* (all rows at one timestamp) followed by every entry that the
-//! node applies, cut into blocks. The node retains its log for the archive as it would for a follower. An
-//! archive that lags further than that starts a new generation.
+//! A *generation* of the archive is a *base* (all rows at one timestamp) followed by the tail of the commit log,
+//! cut into blocks. The store retains a limited amount of log for the archive. An archive that lags further than
+//! that starts a new generation.
 
-use super::Member;
-use super::group::Applied;
-use super::record::{Record, load, payload_of};
-use super::rows::AllRows;
-use crate::log::format::{ChunkHeader, CommitHeader, FrameKind, Operation, first_operation};
+use crate::commit::commit_log::{Tail, TailPosition};
+use crate::log::format::{
+    BATCH_HEADER_BYTES, ChunkHeader, CommitHeader, FrameKind, Operation, first_operation, frames,
+};
 use crate::options::{Durability, TxnOptions};
+use crate::replica::AllRows;
 use crate::store::Store;
 use crate::txn::Txn;
 use orrery_base::codec::Bytes;
+use orrery_base::hash::hash64;
 use orrery_base::kv::Transaction;
 use orrery_base::limits::CHUNK_BYTES_MAX;
 use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, Timestamp, TxnId, stored};
-use orrery_raft::{Entry, Payload};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -26,53 +26,27 @@ use std::sync::Arc;
 pub enum Block {
     /// Rows of the base, encoded as log operations. A block may end in the middle of an operation.
     Rows { bytes: Bytes },
-    /// Ends the base. Entries follow from `index + 1`. The base already contains their commits up to
+    /// Ends the base. Records of the log follow from `index + 1`. The base already contains their commits up to
     /// `timestamp`.
     Base { cluster: u64, index: u64, timestamp: u64 },
-    /// Entries, each with its term. With this block the archive has every commit up to `timestamp`.
+    /// Raft entries, each with its term. With this block the archive has every commit up to `timestamp`.
     Entries { cluster: u64, first_index: u64, entries: Vec<(u64, Bytes)>, timestamp: u64 },
+    /// Whole batches of a local log.
+    Batches { first_index: u64, batches: Vec<Bytes> },
 }
 stored!(enum Block {
     1 = Rows { bytes },
     2 = Base { cluster, index, timestamp },
     3 = Entries { cluster, first_index, entries, timestamp },
+    4 = Batches { first_index, batches },
 });
-
-impl Block {
-    /// The maximum size of an encoded block.
-    pub const BYTES_MAX: usize = 4 * CHUNK_BYTES_MAX;
-
-    /// Returns the cluster's id and the last index that the generation covers with this block.
-    pub fn end(&self) -> Option<(u64, u64)> {
-        match self {
-            Block::Rows { .. } => None,
-            Block::Base { cluster, index, .. } => Some((*cluster, *index)),
-            Block::Entries { cluster, first_index, entries, .. } => {
-                Some((*cluster, (first_index + entries.len() as u64).saturating_sub(1)))
-            }
-        }
-    }
-}
-
-/// The next thing that a node has for its archive.
-pub enum ForArchive {
-    /// Nothing new.
-    None,
-    /// The driver makes the block durable, and then passes the mark to [`Member::record_archived`].
-    Block(Block, ArchiveMark),
-    /// The requested entries were compacted, so a new generation must begin.
-    Gone,
-}
-
-/// The position up to which the archive no longer needs the log.
-pub struct ArchiveMark(Option<Applied>);
 
 /// Reads the base of a generation, block by block.
 pub struct Base {
     rows: AllRows,
     last: Option<Block>,
-    /// The node's applied index when the base was taken.
-    pub applied_index: u64,
+    /// The generation continues with the log after this position.
+    pub position: TailPosition,
 }
 
 impl Base {
@@ -87,69 +61,56 @@ impl Base {
     }
 }
 
-impl Member {
-    /// Begins a generation. Errors: 57P03 when the store is closed.
-    pub fn archive_base(&self) -> Result<Base> {
-        let _installing = lock(&self.0.install);
-        let rows = AllRows::of(&self.0)?;
-        let mut state = lock(&self.replica().state);
-        let (resumable, timestamp) = (state.machine.resumable().clone(), rows.timestamp().0);
-        let last = Some(Block::Base { cluster: state.cluster, index: resumable.index(), timestamp });
-        state.machine.archived.get_or_insert(resumable);
-        Ok(Base { rows, last, applied_index: state.machine.applied.index() })
+impl Store {
+    /// Identifies the commit log. The nodes of a group share it, and a restored database has a new one.
+    pub fn log_id(&self) -> u64 {
+        self.commit_log().id(self)
     }
 
-    /// Returns the next applied entries after `index`. Errors: disk errors.
-    pub async fn applied_after(&self, cx: &Cx, index: u64) -> Result<ForArchive> {
-        let (entries, cluster, reached) = {
-            let _installing = lock(&self.0.install);
-            let state = lock(&self.replica().state);
-            let (last, mut bytes) = (state.machine.applied.index(), 0);
-            if last <= index {
-                return Ok(ForArchive::None);
-            }
-            let fits = |it: &&Entry<Record>| {
-                let before = bytes;
-                bytes += it.payload.byte_count();
-                it.id.index <= last && before < CHUNK_BYTES_MAX as u64
-            };
-            let entries: Vec<Entry<Record>> =
-                state.node.entries_after(index).take_while(fits).cloned().collect();
-            let is_all = entries.last().is_some_and(|it| it.id.index == last);
-            (
-                entries,
-                state.cluster,
-                is_all.then(|| (state.machine.resumable().clone(), self.0.views.published())),
-            )
-        };
-        if entries.first().is_none_or(|it| it.id.index != index + 1) {
-            return Ok(ForArchive::Gone);
+    /// Begins a generation. The base may hold commits that are not durable yet, so the generation counts only
+    /// once it has the log up to a later [`Store::durable_through`]. Errors: 57P03 when the store is closed.
+    pub fn archive_base(self: &Arc<Self>) -> Result<Base> {
+        let _installing = lock(&self.install);
+        let (rows, position) = (AllRows::of(self)?, self.commit_log().start_tail(self));
+        let last =
+            Block::Base { cluster: position.log, index: position.index, timestamp: rows.timestamp().0 };
+        Ok(Base { rows, last: Some(last), position })
+    }
+
+    /// Returns an index up to which [`Store::tail`] can read, and which covers every commit that was acknowledged
+    /// before the call. Errors: 58030; 57P03 on a node without a leader.
+    pub async fn durable_through(&self, cx: &Cx) -> Result<u64> {
+        self.commit_log().durable_through(self, cx).await
+    }
+
+    /// Reads the next durable records of the commit log. Errors: disk errors, also when a checkpoint removes a
+    /// segment meanwhile; the call can be repeated.
+    pub async fn tail(&self, cx: &Cx, after: TailPosition) -> Result<Tail> {
+        if after.log != self.log_id() {
+            return Ok(Tail::Gone);
         }
-        let bytes = match load(cx, entries.iter().map(|it| &it.payload)).await {
-            Err(error) if error.duty() == orrery_base::Duty::Corrupt => return Ok(ForArchive::Gone),
-            loaded => loaded?,
-        };
-        let (entries, (mark, published)) =
-            (entries.iter().map(|it| it.id.term).zip(bytes).collect(), reached.unzip());
-        let block = Block::Entries {
-            cluster,
-            first_index: index + 1,
-            entries,
-            timestamp: published.map_or(0, |it| it.0),
-        };
-        Ok(ForArchive::Block(block, ArchiveMark(mark)))
+        self.commit_log().tail(self, cx, after).await
     }
 
-    /// Reports that a block is durable in the archive, so the log before its mark may be freed.
-    pub fn record_archived(&self, mark: ArchiveMark) {
-        let machine = &mut lock(&self.replica().state).machine;
-        // If no position was held, a checkpoint may have passed the mark already. Hold the current position
-        // instead.
-        let held = machine
-            .archived
-            .as_ref()
-            .map(|held| mark.0.filter(|it| it.index() > held.index()).unwrap_or_else(|| held.clone()));
-        machine.archived = Some(held.unwrap_or_else(|| machine.resumable().clone()));
+    /// Reports that the archive needs only the log after this position.
+    pub fn retain_log_after(&self, position: TailPosition) {
+        if position.log == self.log_id() {
+            self.commit_log().retain_after(position.index);
+        }
+    }
+
+    /// Stops retaining a plain store's log for an archive, so that closing leaves a single file.
+    pub fn release_log(&self) {
+        self.local_log.release();
+    }
+
+    /// Hashes all rows that a base would hold, and returns the snapshot's timestamp too. Errors: XX001, disk errors.
+    pub async fn hash_rows(self: &Arc<Self>, cx: &Cx) -> Result<(u64, Timestamp)> {
+        let (mut rows, mut hash) = (AllRows::of(self)?, 0);
+        while let Some(bytes) = rows.next_bytes(cx, CHUNK_BYTES_MAX).await? {
+            hash = hash64(hash, &bytes.0);
+        }
+        Ok((hash, rows.timestamp()))
     }
 }
 
@@ -159,8 +120,8 @@ pub struct Restorer {
     until: Timestamp,
     /// The open transactions: one for the base, and one for each large commit whose chunks are being read.
     open: BTreeMap<TxnId, Partial>,
-    /// The index of the last entry that was replayed.
-    index: Option<u64>,
+    /// The index of the last record that was replayed.
+    pub index: Option<u64>,
     term: u64,
     /// The timestamp of the last commit that was restored.
     pub restored: Timestamp,
@@ -195,7 +156,7 @@ impl Restorer {
     pub async fn add(&mut self, cx: &Cx, block: Block) -> Result<()> {
         match block {
             Block::Rows { bytes } => {
-                let mut partial = self.take(TxnId(0))?;
+                let mut partial = self.take(TxnId(0), false)?;
                 partial.add(cx, &bytes.0).await?;
                 // One transaction for each block is enough, because nobody reads the store until the restore
                 // has ended.
@@ -208,30 +169,50 @@ impl Restorer {
                 self.is_complete = self.restored >= self.until;
             }
             Block::Entries { first_index, entries, timestamp, .. } => {
-                let last = self.index.filter(|it| it + 1 >= first_index);
-                let last = last.ok_or_else(|| {
-                    Error::corrupt(format!("the archive lacks what comes before entry {first_index}"))
-                })?;
+                let last = self.index_before(first_index)?;
                 for (index, (term, bytes)) in (first_index..).zip(entries).filter(|it| it.0 > last) {
                     if std::mem::replace(&mut self.term, term) < term {
                         self.open.clear();
                     }
-                    self.add_entry(cx, &bytes).await?;
+                    if let Some((&kind, payload)) = bytes.0.split_first() {
+                        self.add_frame(cx, FrameKind::from_byte(kind), payload).await?;
+                    }
                     self.index = Some(index);
                 }
                 self.is_complete |= Timestamp(timestamp) >= self.until;
             }
+            Block::Batches { first_index, batches } => {
+                let last = self.index_before(first_index)?;
+                for (index, batch) in (first_index..).zip(batches).filter(|it| it.0 > last) {
+                    if batch.0.len() < BATCH_HEADER_BYTES {
+                        return Err(Error::corrupt(format!("batch {index} of the archive is too short")));
+                    }
+                    for frame in frames(&batch.0) {
+                        let frame = frame?;
+                        self.add_frame(cx, Some(frame.kind), frame.payload).await?;
+                    }
+                    self.index = Some(index);
+                }
+            }
+        }
+        if self.store.wants_checkpoint() {
+            self.store.checkpoint(cx).await?;
         }
         Ok(())
     }
 
-    async fn add_entry(&mut self, cx: &Cx, bytes: &Bytes) -> Result<()> {
-        let payload = payload_of(bytes);
-        match bytes.0.first().copied().and_then(FrameKind::from_byte) {
+    /// Returns the index of the last record so far. Errors: XX001 unless `first_index` connects to it.
+    fn index_before(&self, first_index: u64) -> Result<u64> {
+        let last = self.index.filter(|it| it + 1 >= first_index);
+        last.ok_or_else(|| Error::corrupt(format!("the archive lacks what comes before entry {first_index}")))
+    }
+
+    async fn add_frame(&mut self, cx: &Cx, kind: Option<FrameKind>, payload: &[u8]) -> Result<()> {
+        match kind {
             _ if self.is_complete => {}
             Some(FrameKind::Chunk) => {
                 let (header, part) = ChunkHeader::decode(payload)?;
-                let mut partial = self.take(header.txn)?;
+                let mut partial = self.take(header.txn, header.chunk_no == 0)?;
                 partial.next_no = partial.next_no.filter(|it| *it == header.chunk_no).map(|it| it + 1);
                 if partial.next_no.is_some() {
                     partial.add(cx, part).await?;
@@ -240,7 +221,7 @@ impl Restorer {
             }
             Some(FrameKind::Commit) => {
                 let (header, inline) = CommitHeader::decode(payload)?;
-                let mut partial = self.take(header.txn)?;
+                let mut partial = self.take(header.txn, header.chunk_count == 0)?;
                 self.is_complete = header.timestamp > self.until;
                 if header.timestamp > self.restored && !self.is_complete {
                     partial.add(cx, inline).await?;
@@ -259,9 +240,11 @@ impl Restorer {
         Ok(())
     }
 
-    fn take(&mut self, txn: TxnId) -> Result<Partial> {
+    /// A transaction's first frame discards the chunks under its id, which is used again after a crash.
+    fn take(&mut self, txn: TxnId, is_first: bool) -> Result<Partial> {
         self.open
             .remove(&txn)
+            .filter(|_| !is_first)
             .map_or_else(|| Ok(Partial { txn: self.begin()?, next_no: Some(0), rest: Vec::new() }), Ok)
     }
 

@@ -1,0 +1,182 @@
+//! Who may write an archive. The writer stores the manifest at least every two seconds, and another server takes
+//! over only after it has seen no change for [`LEASE_TIME`]. Safety does not depend on that time (ARCHIVE2).
+//!
+//! Nodes of the writer's cluster stand by. Any other server needs the archive's id in its data directory, so that
+//! one that starts on an empty disk does not bury the backup. And once it has seen another writer at work it never
+//! takes over, so that a restored copy does not get the archive while the original restarts.
+
+use super::health::{Alert, SERVER};
+use super::manifest::{FORMAT, MANIFEST, Manifest, OBJECTS, WriterInfo, unusable_manifest};
+use super::objects::{Version, write_file};
+use super::writer::{SCAN_PAUSE, Writer, is_own_folder};
+use super::{Archive, random_id};
+use crate::server::Server;
+use orrery_base::Result;
+use orrery_base::task::lock;
+use orrery_store::Store;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+pub(super) const LEASE_TIME: Duration = Duration::from_secs(6);
+/// The file of a data directory that has the id of its archive.
+pub(super) const ID_FILE: &str = "archive.id";
+
+struct Candidate {
+    archive: Arc<Archive>,
+    server: Arc<Server>,
+    place: String,
+    /// The manifest's version, and when it was first seen.
+    seen: Option<(Version, Instant)>,
+    has_met_writer: bool,
+}
+
+/// Writes the archive whenever this server may.
+pub(super) async fn run(archive: Arc<Archive>, server: Arc<Server>) {
+    let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
+    let place = boot
+        .and_then(|boot| Ok(format!("{}/{}", boot.trim(), orrery_drivers::served::identity(&archive.data)?)));
+    let place = place.unwrap_or_else(|_| random_id());
+    let mut candidate = Candidate {
+        archive: archive.clone(),
+        server: server.clone(),
+        place,
+        seen: None,
+        has_met_writer: false,
+    };
+    while !server.is_stopping.load(Ordering::SeqCst) {
+        while !is_connected(&server) {
+            tokio::time::sleep(SCAN_PAUSE).await;
+        }
+        if let Some(Some(writer)) = archive.report(Alert::Storage, SERVER, candidate.try_to_acquire().await) {
+            *lock(&archive.writer) = Arc::downgrade(&writer);
+            archive.clear(Alert::SecondWriter, SERVER);
+            archive.set_state("writing");
+            writer.run(&server).await;
+            tracing::warn!("archive: another server has become the writer");
+            archive.forget_alerts(SERVER);
+            candidate.has_met_writer = true;
+            continue;
+        }
+        tokio::time::sleep(archive.settings.interval).await;
+    }
+}
+
+/// Whether the server gets new commits. A node that is cut off leaves the archive to another.
+pub(super) fn is_connected(server: &Server) -> bool {
+    server.config.node.is_none() || server.databases.all().iter().any(|it| is_current(it.engine.store()))
+}
+
+/// False for a member of a group that has no data yet or no leader, and for a node's file outside its cluster.
+pub(super) fn is_current(store: &Arc<Store>) -> bool {
+    store.refuse_if_read_only().is_ok()
+        && store.member().map(|it| it.status()).is_none_or(|it| it.applied_index > 0 && it.leader.is_some())
+}
+
+impl Candidate {
+    async fn try_to_acquire(&mut self) -> Result<Option<Arc<Writer>>> {
+        let objects = self.archive.objects.clone();
+        let (mut manifest, version) = match Manifest::read(&*objects).await? {
+            Some((manifest, version)) if self.may_take_over(&manifest, &version) => (manifest, Some(version)),
+            Some(_) => return Ok(None),
+            // A new manifest would have them all deleted.
+            None if objects.folders(OBJECTS).await?.iter().any(|it| is_own_folder(it)) => {
+                return objects
+                    .get(MANIFEST)
+                    .await?
+                    .map(|_| None)
+                    .ok_or_else(|| unusable_manifest("missing"));
+            }
+            None => (Manifest { format: FORMAT, id: random_id(), ..Manifest::default() }, None),
+        };
+        let (config, data) = (&self.server.config, self.archive.data.display());
+        manifest.writer = WriterInfo {
+            session: random_id(),
+            place: self.place.clone(),
+            name: config
+                .node
+                .map_or_else(|| format!("the server of {data}"), |it| format!("node {it} in {data}")),
+            default_database: config.database.clone(),
+            groups: self.groups(),
+            has_stopped: false,
+        };
+        let Some(version) = objects.swap(MANIFEST, version, manifest.encode()).await? else {
+            return Ok(None);
+        };
+        self.remember(&manifest.id);
+        let no_version = Some(format!("\"{:032}\"", 0));
+        if objects.swap(MANIFEST, no_version, manifest.encode()).await?.is_some() {
+            let message =
+                "the storage ignores conditional writes, so a second writer could damage the archive";
+            self.archive.raise(Alert::Unfenced, SERVER, message);
+        }
+        Ok(Some(Writer::new(self.archive.clone(), manifest, version)))
+    }
+
+    fn may_take_over(&mut self, manifest: &Manifest, version: &Version) -> bool {
+        let (archive, writer, databases) = (&self.archive, &manifest.writer, self.server.databases.all());
+        // This process has the lock on the data directory, so an earlier one in the same place is dead.
+        let is_own = writer.place == self.place;
+        self.has_met_writer |= self.seen.take_if(|it| it.0 != *version).is_some() && !is_own;
+        let since = self.seen.get_or_insert_with(|| (version.clone(), Instant::now())).1;
+        let is_peer = !writer.groups.is_disjoint(&self.groups());
+        let is_related = manifest.databases.is_empty()
+            || self.has_id(&manifest.id)
+            || databases.iter().any(|it| {
+                manifest.newest(&it.name).is_some_and(|newest| newest.end.log == it.engine.store().log_id())
+            });
+        if !is_peer && (self.has_met_writer || !is_related) {
+            let name = &writer.name;
+            let message = match self.has_met_writer {
+                true => format!(
+                    "a second writer is refused: {name} writes this archive. Give this server another --archive"
+                ),
+                false => format!(
+                    "this is the archive of other data, last written by {name}. Restore from it, or give another --archive"
+                ),
+            };
+            archive.set_state("refused");
+            archive.set_stored(Manifest::default());
+            archive.raise(Alert::SecondWriter, SERVER, &message);
+            databases.iter().for_each(|it| it.engine.store().release_log());
+            return false;
+        }
+        archive.set_stored(manifest.clone());
+        if is_own || writer.has_stopped || since.elapsed() >= LEASE_TIME {
+            return true;
+        }
+        if is_peer {
+            archive.set_state("standby");
+            archive.clear(Alert::SecondWriter, SERVER);
+            self.remember(&manifest.id);
+            for database in &databases {
+                manifest
+                    .newest(&database.name)
+                    .inspect(|it| database.engine.store().retain_log_after(it.end));
+            }
+        }
+        false
+    }
+
+    fn groups(&self) -> BTreeSet<u64> {
+        let stores = self.server.databases.all().into_iter().map(|it| it.engine.store().clone());
+        stores.filter(|it| it.member().is_some() && is_current(it)).map(|it| it.log_id()).collect()
+    }
+
+    fn has_id(&self, id: &str) -> bool {
+        self.server
+            .platform
+            .blocking(|| std::fs::read_to_string(self.archive.data.join(ID_FILE)))
+            .is_ok_and(|it| it.trim() == id)
+    }
+
+    /// A full disk must not stop the backup: the ids of the databases' logs also show whose archive it is.
+    fn remember(&self, id: &str) {
+        if !self.has_id(id) {
+            drop(
+                self.server.platform.blocking(|| write_file(&self.archive.data.join(ID_FILE), id.as_bytes())),
+            );
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Replays a generation into a new file, for a restore and for a trial restore.
+
+use super::manifest::Generation;
+use super::objects::{Objects, write_file};
+use super::{random, task_failed};
+use crate::runner::Runner;
+use crate::system::{Tokio, failed};
+use orrery_base::task::Task;
+use orrery_base::{Cx, Error, Result, Timestamp};
+use orrery_drivers::{Driver, FileDriver, FileOptions};
+use orrery_store::{Block, Restorer, Store, StoreOptions};
+use std::collections::VecDeque;
+use std::path::Path;
+use std::sync::Arc;
+
+/// Objects that are fetched ahead.
+const PREFETCH_COUNT: usize = 8;
+/// The memory of the new store. A trial restore takes it beside the server's databases.
+const MEMORY_BYTES: u64 = 256 << 20;
+
+/// A store, and the disk that its tasks run on.
+#[derive(Clone)]
+pub(super) struct DrivenStore {
+    pub store: Arc<Store>,
+    pub disk: Arc<dyn Driver>,
+}
+
+impl DrivenStore {
+    /// Makes an empty store in a private file.
+    pub async fn create(file: &Path) -> Result<DrivenStore> {
+        write_file(file, &[]).map_err(failed(format!("make {}", file.display())))?;
+        let disk: Arc<dyn Driver> = Arc::new(FileDriver::open(file, &FileOptions::default())?);
+        let options = StoreOptions {
+            history_micros: 0,
+            memory_bytes: MEMORY_BYTES,
+            pool_budget_bytes: MEMORY_BYTES / 4,
+            ..orrerydb::Options::default().for_store(random)
+        };
+        let task = Task::new(disk.hooks(), |cx| async move { Store::open(&cx, options).await });
+        let store = Runner::new(Arc::new(Tokio), disk.clone()).run(task).await?;
+        Ok(DrivenStore { store, disk })
+    }
+
+    pub async fn run<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
+        &self,
+        work: impl FnOnce(Cx, Arc<Store>) -> F + Send + 'static,
+    ) -> T {
+        let store = self.store.clone();
+        let task = Task::new(self.disk.hooks(), |cx| work(cx, store));
+        Runner::new(Arc::new(Tokio), self.disk.clone()).run(task).await
+    }
+
+    pub async fn close(self) -> Result<()> {
+        self.run(|cx, store| async move { store.close(&cx).await }).await
+    }
+
+    pub async fn add(&self, mut restorer: Restorer, block: Block) -> Result<Restorer> {
+        self.run(|cx, _| async move { restorer.add(&cx, block).await.map(|()| restorer) }).await
+    }
+
+    /// Replays the commits up to `until`, and returns the last one's timestamp. Errors: XX001, the storage's, the disk's.
+    pub async fn replay(
+        &self,
+        objects: &Arc<dyn Objects>,
+        generation: &Generation,
+        until: Timestamp,
+    ) -> Result<Timestamp> {
+        let mut restorer = Restorer::new(self.store.clone(), until);
+        let (mut keys, mut fetches) = (generation.keys().into_iter(), VecDeque::new());
+        while !restorer.is_complete {
+            for key in keys.by_ref().take(PREFETCH_COUNT - fetches.len()) {
+                let objects = objects.clone();
+                fetches.push_back(tokio::spawn(async move { objects.get_value::<Vec<Block>>(&key).await }));
+            }
+            let Some(fetch) = fetches.pop_front() else { break };
+            for block in fetch.await.map_err(task_failed)?? {
+                restorer = self.add(restorer, block).await?;
+            }
+        }
+        match restorer.is_complete || restorer.index == Some(generation.end.index) {
+            true => Ok(restorer.restored),
+            false => Err(Error::corrupt(format!(
+                "generation {} does not end where the manifest says",
+                generation.id
+            ))),
+        }
+    }
+}

@@ -1,0 +1,420 @@
+//! Archives one open database: uploads its log in rounds, and starts bases and trial restores when they are due.
+//!
+//! While a base is uploaded, the log goes to the old generation and to the new one. So the archive does not lag
+//! meanwhile, and a base that takes hours needs no retained log.
+
+use super::health::Alert;
+use super::manifest::{Generation, Series};
+use super::replay::DrivenStore;
+use super::writer::Writer;
+use super::{now, random_id, task_failed, time_text, trial};
+use crate::database::Database;
+use orrery_base::task::lock;
+use orrery_base::time::Micros;
+use orrery_base::{Duty, Result};
+use orrery_store::{Base, Block, Tail};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+/// The blocks of one object, each of about 1 MiB.
+const BLOCK_COUNT_MAX: usize = 8;
+/// A generation ends when its log is larger than its base and than this, or has this many objects. That bounds
+/// the time of a restore.
+const LOG_BYTES_MIN: u64 = 1 << 30;
+const LOG_OBJECT_COUNT_MAX: u64 = 250_000;
+/// How long a closing database waits for its last upload.
+const FLUSH_TIME: Duration = Duration::from_secs(5);
+/// How long a round waits for a node's leader. After that it uploads what the node has applied.
+const LEADER_TIME: Duration = Duration::from_secs(2);
+const LEADER_TIME_AT_CLOSE: Duration = Duration::from_millis(200);
+/// A failed trial restore is repeated after this time at the latest.
+const TRIAL_RETRY_MICROS: Micros = 3_600_000_000;
+
+/// Ties a database to its stream.
+#[derive(Default)]
+pub(crate) struct Attachment {
+    is_closing: watch::Sender<bool>,
+    /// Held while a stream uses the database's files.
+    running: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl Attachment {
+    /// Lets the stream upload the last commits, and waits until it has ended.
+    pub(crate) async fn detach(&self) {
+        self.is_closing.send_replace(true);
+        drop(self.running.lock().await);
+    }
+}
+
+struct Stream {
+    writer: Arc<Writer>,
+    name: String,
+    source: DrivenStore,
+    /// The generation in the manifest, unless the log does not continue it.
+    current: Option<Shipper>,
+    /// The generation whose base is being uploaded.
+    next: Option<Shipper>,
+    /// At most one.
+    job: JoinSet<Finished>,
+    /// Generations from before this time have failed a trial restore.
+    suspect_before: Micros,
+    trial_not_before: Micros,
+}
+
+enum Finished {
+    Base(Result<Series>),
+    Trial(Result<()>),
+}
+
+/// Uploads the log of one generation.
+struct Shipper {
+    generation: Generation,
+    /// No upload has failed or been dropped since the last object, so its series may go on (ARCHIVE1).
+    is_series_open: bool,
+    _folder: Option<Arc<str>>,
+}
+
+enum Shipped {
+    All,
+    Part,
+    Gone,
+}
+
+/// Starts the database's stream, unless it has one or is closing.
+pub(super) fn start(writer: &Arc<Writer>, database: &Database) {
+    let Ok(running) = database.archive.running.clone().try_lock_owned() else { return };
+    let mut is_closing = database.archive.is_closing.subscribe();
+    let Some(disk) = database.files().upgrade().filter(|_| !*is_closing.borrow()) else { return };
+    let source = DrivenStore { store: database.engine.store().clone(), disk };
+    let (writer, mut stream) = (writer.clone(), Stream::new(writer.clone(), database.name.clone(), source));
+    tokio::spawn(async move {
+        let closing = async { drop(is_closing.wait_for(|it| *it).await) };
+        tokio::select! {
+            biased;
+            () = writer.fenced() => {}
+            () = closing => stream.close().await,
+            () = stream.run() => {}
+        }
+        stream.job.shutdown().await;
+        writer.archive.forget_alerts(&stream.name);
+        drop((stream, running));
+    });
+}
+
+impl Stream {
+    fn new(writer: Arc<Writer>, name: String, source: DrivenStore) -> Stream {
+        let mut draft = lock(&writer.draft);
+        let flushed = lock(&writer.flushed).remove(&name);
+        let current = match draft.databases.get_mut(&name).and_then(|it| it.last_mut()) {
+            Some(newest) if newest.end.log == source.store.log_id() && newest.dropped.is_none() => {
+                Some(Shipper { generation: newest.clone(), is_series_open: false, _folder: None })
+            }
+            newest => {
+                // It was dropped and made again between two looks.
+                newest.into_iter().for_each(|it| it.dropped = it.dropped.or(flushed));
+                draft.waiting.entry(name.clone()).or_insert_with(now);
+                None
+            }
+        };
+        drop(draft);
+        Stream {
+            writer,
+            name,
+            source,
+            current,
+            next: None,
+            job: JoinSet::new(),
+            suspect_before: 0,
+            trial_not_before: 0,
+        }
+    }
+
+    async fn run(&mut self) {
+        let (archive, mut hurry) = (self.writer.archive.clone(), self.writer.hurry.subscribe());
+        loop {
+            let mut pause = std::pin::pin!(sleep(archive.settings.interval));
+            let outcome = self.round(LEADER_TIME).await.and_then(|_| self.start_job());
+            if outcome.is_err() || self.next.is_none() {
+                archive.report(Alert::Storage, &self.name, outcome);
+            }
+            tokio::select! {
+                biased;
+                Some(finished) = self.job.join_next() => {
+                    if let Err(error) = self.finish_job(finished) {
+                        archive.raise(Alert::Storage, &self.name, error.message());
+                        pause.await;
+                    }
+                }
+                _ = hurry.changed() => {}
+                () = &mut pause => {}
+            }
+        }
+    }
+
+    async fn close(&mut self) {
+        let is_stalled = self.writer.is_stalled.load(Ordering::SeqCst);
+        if is_stalled || !matches!(timeout(FLUSH_TIME, self.flush()).await, Ok(Ok(()))) {
+            self.writer.is_stalled.store(true, Ordering::SeqCst);
+            tracing::warn!(database = self.name, "archive: a database closes before all of it is archived");
+        }
+    }
+
+    async fn flush(&mut self) -> Result<()> {
+        if self.current.is_none() {
+            self.start_job()?;
+            if let Some(finished) = self.job.join_next().await {
+                self.finish_job(finished)?;
+            }
+        }
+        let through = self.round(LEADER_TIME_AT_CLOSE).await?;
+        lock(&self.writer.flushed).extend(through.map(|it| (self.name.clone(), it)));
+        self.writer.publish().await.inspect(|()| self.retain_log())
+    }
+
+    /// Uploads the log so far. Returns the time up to which the draft has all commits now, if that is known.
+    async fn round(&mut self, leader_time: Duration) -> Result<Option<Micros>> {
+        self.retain_log();
+        let (time, durable) =
+            (now(), self.source.run(|cx, store| async move { store.durable_through(&cx).await }));
+        let durable = match self.source.store.member() {
+            Some(_) => timeout(leader_time, durable).await.ok().and_then(Result::ok),
+            None => durable.await.ok(),
+        };
+        let goal = durable.map(|index| (index, time));
+        while let Some(current) = &mut self.current {
+            let before = current.generation.end;
+            let shipped = current.ship(&self.writer, &self.source, goal).await?;
+            let (has_grown, through) = (current.generation.end != before, current.generation.through);
+            self.record(has_grown);
+            match shipped {
+                Shipped::All => break,
+                Shipped::Part => self.retain_log(),
+                Shipped::Gone => self.lose_log(through),
+            }
+        }
+        while let Some(next) = &mut self.next {
+            match next.ship(&self.writer, &self.source, goal).await? {
+                Shipped::All if goal.is_some() && next.generation.base.count > 0 => self.switch_generation(),
+                Shipped::All => break,
+                Shipped::Part => {}
+                Shipped::Gone => (self.next, self.job) = (None, JoinSet::new()),
+            }
+        }
+        Ok(self.current.as_ref().and(goal).map(|it| it.1))
+    }
+
+    fn lose_log(&mut self, through: Micros) {
+        let through = time_text(through);
+        let message = format!(
+            "the log does not continue the archive, which has a gap from {through} until its next base"
+        );
+        self.writer.archive.raise(Alert::Gap, &self.name, &message);
+        (self.current, self.next, self.job) = (None, None, JoinSet::new());
+    }
+
+    fn switch_generation(&mut self) {
+        self.current = self.next.take();
+        self.record(true);
+        self.writer.archive.clear(Alert::Gap, &self.name);
+        let bytes = self.current.as_ref().map(|it| it.generation.base.bytes);
+        tracing::info!(database = self.name, bytes, "the archive has a new base");
+    }
+
+    /// Copies the current generation into the draft.
+    fn record(&self, has_grown: bool) {
+        let Some(Shipper { generation, .. }) = &self.current else { return };
+        let mut draft = lock(&self.writer.draft);
+        draft.waiting.remove(&self.name);
+        let all = draft.databases.entry(self.name.clone()).or_default();
+        all.pop_if(|it| it.id == generation.id);
+        all.push(generation.clone());
+        if has_grown {
+            self.writer.changed.notify_one();
+        }
+    }
+
+    /// ARCHIVE3
+    fn retain_log(&self) {
+        let stored = self
+            .writer
+            .archive
+            .stored()
+            .newest(&self.name)
+            .filter(|_| self.current.is_some())
+            .map(|it| it.end);
+        let ends = self.current.iter().chain(&self.next).map(|it| it.generation.end).chain(stored);
+        let store = &self.source.store;
+        if let Some(end) = ends.filter(|it| it.log == store.log_id()).min_by_key(|it| it.index) {
+            store.retain_log_after(end);
+        }
+    }
+
+    fn start_job(&mut self) -> Result<()> {
+        if !self.job.is_empty() || self.next.is_some() {
+            return Ok(());
+        }
+        let Some(Shipper { generation, .. }) = &self.current else { return self.start_base() };
+        let (archive, time) = (self.writer.archive.clone(), now());
+        if generation.from < self.writer.suspect_before.load(Ordering::SeqCst) {
+            archive.raise(
+                Alert::Gap,
+                &self.name,
+                "the manifest had disappeared, so other objects may be lost too",
+            );
+            return self.start_base();
+        }
+        let is_due = |since: Micros, interval: Option<Micros>| {
+            interval.is_some_and(|it| time.saturating_sub(since) >= it)
+        };
+        if is_due(generation.verified.unwrap_or(generation.trials_from), archive.settings.verify_interval)
+            && time >= self.trial_not_before
+            && generation.from >= self.suspect_before
+            && let Ok(permit) = self.writer.trials.clone().try_acquire_owned()
+        {
+            let trial = trial::run(archive, self.name.clone(), generation.id.clone(), self.source.clone());
+            self.job.spawn(async move {
+                let _permit = permit;
+                Finished::Trial(trial.await)
+            });
+            return Ok(());
+        }
+        let is_long = generation.log_bytes() > generation.base.bytes.max(LOG_BYTES_MIN)
+            || generation.log.iter().map(|it| it.count).sum::<u64>() > LOG_OBJECT_COUNT_MAX;
+        let is_old = !generation.log.is_empty() && is_due(generation.from, archive.settings.base_interval);
+        if is_long || is_old || generation.from < self.suspect_before { self.start_base() } else { Ok(()) }
+    }
+
+    fn start_base(&mut self) -> Result<()> {
+        let Ok(permit) = self.writer.bases.clone().try_acquire_owned() else { return Ok(()) };
+        let (base, folder) = (self.source.store.archive_base()?, self.writer.new_folder());
+        let from = now().max(base.timestamp().micros());
+        let before = self.current.as_ref().map(|it| &it.generation);
+        let (trials_from, verified) = before.map_or((from, None), |it| (it.trials_from, it.verified));
+        let generation = Generation {
+            id: folder.to_string(),
+            from,
+            end: base.position,
+            trials_from,
+            verified,
+            ..Generation::default()
+        };
+        self.next = Some(Shipper { generation, is_series_open: false, _folder: Some(folder.clone()) });
+        let (writer, source) = (self.writer.clone(), self.source.clone());
+        self.job.spawn(async move {
+            let _permit = permit;
+            Finished::Base(upload_base(&writer, &source, &folder, base).await)
+        });
+        Ok(())
+    }
+
+    /// Errors: those of a base, which is then given up, because it pins a snapshot.
+    fn finish_job(&mut self, finished: Result<Finished, tokio::task::JoinError>) -> Result<()> {
+        let (next, archive) = (self.next.take(), &self.writer.archive);
+        match finished.map_err(task_failed)? {
+            Finished::Base(base) => {
+                let base = base?;
+                self.next = next.map(|it| Shipper { generation: Generation { base, ..it.generation }, ..it });
+            }
+            Finished::Trial(Ok(())) => {
+                tracing::info!(database = self.name, "archive: a trial restore has the same state hash");
+                self.current.iter_mut().for_each(|it| it.generation.verified = Some(now()));
+                archive.clear(Alert::Verify, &self.name);
+            }
+            Finished::Trial(Err(error)) => {
+                archive.raise(
+                    Alert::Verify,
+                    &self.name,
+                    &format!("a trial restore has failed: {}", error.message()),
+                );
+                self.trial_not_before =
+                    now() + archive.settings.verify_interval.unwrap_or(0).min(TRIAL_RETRY_MICROS);
+                if error.duty() == Duty::Corrupt {
+                    self.suspect_before = now();
+                    // The next manifest uploads the roles again too.
+                    lock(&self.writer.draft).roles.last_mut().into_iter().for_each(|it| it.hash = 0);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Shipper {
+    /// Uploads at most one object. `goal` is a log index, and the time of the commits that it covers.
+    async fn ship(
+        &mut self,
+        writer: &Writer,
+        source: &DrivenStore,
+        goal: Option<(u64, Micros)>,
+    ) -> Result<Shipped> {
+        let (mut blocks, mut end, mut shipped) = (Vec::new(), self.generation.end, Shipped::Part);
+        // The database was put back to an earlier state.
+        if goal.is_some_and(|(index, _)| index < end.index) && !self.is_series_open {
+            return Ok(Shipped::Gone);
+        }
+        while matches!(shipped, Shipped::Part) && blocks.len() < BLOCK_COUNT_MAX {
+            let read = || source.run(move |cx, store| async move { store.tail(&cx, end).await });
+            // A checkpoint may remove a segment under the first attempt.
+            match if let Ok(tail) = read().await { tail } else { read().await? } {
+                Tail::End => shipped = Shipped::All,
+                Tail::Gone => shipped = Shipped::Gone,
+                Tail::Block(block, after) => {
+                    blocks.push(block);
+                    end = after;
+                    if goal.is_some_and(|(index, _)| end.index >= index) {
+                        shipped = Shipped::All;
+                    }
+                }
+            }
+        }
+        if !blocks.is_empty() {
+            self.upload(writer, blocks).await?;
+            self.generation.end = end;
+        }
+        if let (Shipped::All, Some((_, time))) = (&shipped, goal.filter(|it| end.index >= it.0)) {
+            self.generation.through = time;
+        }
+        Ok(shipped)
+    }
+
+    async fn upload(&mut self, writer: &Writer, blocks: Vec<Block>) -> Result<()> {
+        let Generation { id, log, .. } = &mut self.generation;
+        let open = log.last().filter(|_| std::mem::take(&mut self.is_series_open)).cloned();
+        let mut series =
+            open.unwrap_or_else(|| Series { id: format!("log-{}", random_id()), ..Series::default() });
+        append(writer, id, &mut series, blocks).await?;
+        log.pop_if(|it| it.id == series.id);
+        log.push(series);
+        self.is_series_open = true;
+        Ok(())
+    }
+}
+
+async fn upload_base(
+    writer: &Writer,
+    source: &DrivenStore,
+    generation: &str,
+    mut base: Base,
+) -> Result<Series> {
+    let (mut series, mut blocks) = (Series { id: "base".to_owned(), ..Series::default() }, Vec::new());
+    loop {
+        let (block, rest) = source.run(|cx, _| async move { (base.next(&cx).await, base) }).await;
+        let Some(block) = block? else { break };
+        if blocks.len() == BLOCK_COUNT_MAX {
+            append(writer, generation, &mut series, std::mem::take(&mut blocks)).await?;
+        }
+        blocks.push(block);
+        base = rest;
+    }
+    append(writer, generation, &mut series, blocks).await.map(|()| series)
+}
+
+async fn append(writer: &Writer, generation: &str, series: &mut Series, blocks: Vec<Block>) -> Result<()> {
+    series.bytes += writer.archive.objects.put_value(&series.key(generation, series.count), blocks).await?;
+    series.count += 1;
+    Ok(())
+}

@@ -1,0 +1,220 @@
+"""Continuous backup as docs/backup.md describes it."""
+
+import itertools
+import json
+import secrets
+import shutil
+import subprocess
+import zlib
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+import psycopg
+import pytest
+from bucket import Archiver, Site, site_in
+from harness import run
+from nodes import HOST, NODES, cluster_in, free_ports, until
+from programs import daemon, in_full_tier
+
+CREATE = "CREATE TABLE t (id int, v text)"
+COUNT = "SELECT count(*) FROM t"
+ROW = "INSERT INTO t SELECT count(*) + 1 FROM t"
+LARGE = "INSERT INTO t SELECT n, repeat(md5(n::text), 100) FROM generate_series(1, 500) n"
+SHORT_SCHEDULE = ("--archive-retention", "2s", "--archive-base-interval", "1s")
+
+
+@pytest.fixture
+def site(tmp_path: Path) -> Iterator[Site]:
+    with site_in(tmp_path) as made:
+        yield made
+
+
+def test_a_server_is_restored_with_the_databases_and_roles_of_a_time(site: Site) -> None:
+    site.archive = "archive"
+    server = Archiver(site)
+    server.sql("CREATE ROLE ann LOGIN", "CREATE DATABASE shop OWNER ann", "CREATE DATABASE old")
+    server.wait(database="old")
+    server.sql(CREATE, LARGE, "ALTER ROLE ann CONNECTION LIMIT 7", database="shop")
+    before = server.now()
+    server.sql("DROP DATABASE shop", "DROP ROLE ann", "ALTER DATABASE old RENAME TO new")
+    until(lambda: not {"shop", "old"} & {it["name"] for it in server.status()["databases"]})
+    server.stop()
+    assert not list(server.data.glob("*-log/*"))
+    said = site.orrery("restore", "archive", "--data", "latest")
+    assert "new.db" in said and "old.db" not in said and "shop.db" not in said
+    assert "then dropped" in site.orrery("restore", "archive", "--list")
+    assert site.restored(COUNT, "--database", "shop", "--as", "again", database="again") == "500"
+    assert "ends before that time" in site.restored(COUNT, "--to", "2100-01-01")
+    assert "begins after that time" in site.restored(COUNT, "--to", "2001-01-01")
+
+    empty = Archiver(site, data="empty")
+    assert "archive of other data" in empty.alert("second_writer")
+    empty.kill()
+
+    assert "old.db" in site.orrery("restore", "archive", "--data", "earlier", "--to", before)
+    server = Archiver(site, data="earlier")
+    assert server.sql("SELECT rolconnlimit FROM pg_roles r JOIN pg_database ON datdba = r.oid WHERE datname = 'shop'") == 7
+    server.sql(ROW, database="shop")
+    server.wait(database="shop")
+    assert site.restored(COUNT, database="shop") == "501"
+    assert site.restored(COUNT, "--to", before, database="shop") == "500"
+
+
+def test_an_outage_stops_no_commit_and_leaves_no_gap(site: Site) -> None:
+    server, moments = Archiver(site), []
+    server.sql(CREATE)
+    server.wait()
+    site.bucket.is_down = True
+    for end in (Archiver.kill, Archiver.stop):
+        server.sql(LARGE, "CHECKPOINT", ROW, "CHECKPOINT", "CHECKPOINT")
+        moments.append(server.now())
+        assert "503 Service Unavailable SlowDown" in server.alert("storage")
+        end(server)
+        server = Archiver(site)
+    site.bucket.is_down = False
+    server.wait()
+    assert [site.restored(COUNT, "--to", it) for it in moments] == ["501", "1002"]
+    assert 'orrery_archive_raised_alerts_total{kind="gap"} 0' in server.get("metrics")
+    until(lambda: not server.status()["alerts"])
+
+
+@in_full_tier
+def test_a_gap_and_a_second_writer_are_alerts(site: Site) -> None:
+    server = Archiver(site)
+    server.sql(CREATE)
+    server.wait()
+    server.stop()
+    moment = site.orrery("data/postgres.db", "-qAt", "-c", ROW, "-c", "SELECT now()").splitlines()[-1]
+    shutil.copytree(server.data, site.home / "clone", symlinks=True)
+    server = Archiver(site)
+    server.wait()
+    assert "has a gap" in server.log.read_text()
+    assert 'orrery_archive_raised_alerts_total{kind="gap"} 1' in server.get("metrics")
+    assert "has a gap at that time" in site.restored(COUNT, "--to", moment)
+    clone = Archiver(site, data="clone")
+    clone.sql(LARGE)
+    assert "second writer is refused" in clone.alert("second_writer")
+    server.stop()
+    clone.alert("lag")
+    assert site.restored(COUNT) == "1"
+
+
+@in_full_tier
+def test_a_trial_restore_finds_damage_and_a_new_base_ends_it(site: Site) -> None:
+    server = Archiver(site, "--archive-verify-interval", "2s")
+    server.wait()
+    server.sql(CREATE, "INSERT INTO t VALUES (1, 'original')")
+    server.wait("verified")
+    with site.bucket.lock:
+        key, body = next(it for it in site.bucket.objects.items() if b"original" in it[1])
+        # With a checksum that fits, only the state hash can tell.
+        body = body[:-4].replace(b"original", b"tampered")
+        site.bucket.objects[key] = body + zlib.crc32(key.removeprefix("site/").encode() + body).to_bytes(4, "little")
+    assert "state hash" in server.alert("verify")
+    server.wait("verified")
+    assert site.restored("SELECT v FROM t") == "original"
+    with site.bucket.lock:
+        site.bucket.objects.clear()
+    until(lambda: site.restored("SELECT v FROM t") == "original")
+    assert "manifest had disappeared" in server.log.read_text()
+
+
+@in_full_tier
+def test_it_is_restorable_after_any_request(site: Site) -> None:
+    """Servers are killed in requests and answers are lost, while bases begin and expire. Each state of the bucket is then restored."""
+    server = Archiver(site, *SHORT_SCHEDULE)
+    server.sql(CREATE)
+    server.wait()
+    states, numbers = [dict(site.bucket.objects)], itertools.count(1)
+
+    def after() -> bool:
+        if site.bucket.objects != states[-1]:
+            states.append(dict(site.bucket.objects))
+        if (number := next(numbers)) % 41 == 0:
+            server.kill()
+        return number % 7 == 0
+
+    site.bucket.after = after
+    while len(states) < 150:
+        with suppress(psycopg.OperationalError):
+            while True:
+                server.sql(ROW, "SELECT pg_sleep(0.1)")
+        server.kill()
+        server = Archiver(site, *SHORT_SCHEDULE)
+    site.bucket.after = lambda: False
+    server.wait()
+    assert site.restored(COUNT) == str(server.sql(COUNT))
+    server.kill()
+    assert "has a gap" not in server.log.read_text()
+    assert states[0].keys() - states[-1].keys(), "nothing has expired"
+    counts = []
+    for number, state in enumerate(states):
+        for key, body in state.items():
+            (file := site.home / f"state{number}" / key).parent.mkdir(parents=True, exist_ok=True)
+            file.write_bytes(body)
+        site.archive = f"state{number}/site"
+        counts.append(int(site.restored(f"{COUNT} HAVING count(*) = coalesce(max(id), 0)")))
+    assert counts == sorted(counts)
+
+
+@in_full_tier
+def test_another_node_continues_a_shared_archive(site: Site) -> None:
+    site.archive = "archive"
+    with cluster_in(site.home, "--archive", "archive") as cluster:
+        cluster.found()
+        cluster.value(CREATE)
+        until(lambda: site.restored(COUNT) == "0")
+        cluster.kill(next(it for it in NODES if "archive: writing" in cluster.log(it)))
+        leader = cluster.leader()
+        cluster.value(LARGE)
+        moment = cluster.value("SELECT now()::text")
+        cluster.value(ROW)
+        until(lambda: site.restored(COUNT) == "501")
+        assert site.restored(COUNT, "--to", moment) == "500"
+        for node in list(cluster.processes):
+            cluster.stop(node)
+        assert cluster.orrery("cluster", "leave", f"data{leader}/postgres.db").returncode == 0
+    server = Archiver(site, data=f"data{leader}")
+    server.sql(ROW)
+    server.wait()
+    assert site.restored(COUNT) == "502"
+
+
+@pytest.fixture
+def seaweed(site: Site) -> Iterator[Site]:
+    """SeaweedFS under TLS, which checks signatures."""
+    secret, ports = secrets.token_hex(), free_ports(8)
+    identity = {"name": "test", "credentials": [{"accessKey": "id", "secretKey": secret}], "actions": ["Admin", "Read", "Write", "List"]}
+    (site.home / "s3.json").write_text(json.dumps({"identities": [identity]}))
+    request = "openssl req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out s3.pem -subj /CN=test"
+    run(*f"{request} -addext subjectAltName=IP:{HOST} -addext basicConstraints=CA:false".split(), folder=site.home)
+    flags = [f"-{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
+    command = f"weed server -dir=. -ip={HOST} -ip.bind={HOST} -s3.ip.bind={HOST} -master.telemetry=false -master.volumeSizeLimitMB=64"
+    command += " -volume.max=32 -s3 -s3.config=s3.json -s3.cert.file=s3.pem -s3.key.file=key.pem -s3.port.iceberg=0 "
+    url = f"https://{HOST}:{ports[0]}"
+    with daemon(site.home, command + " ".join(f"{flag}={port}" for flag, port in zip(flags, ports, strict=True))):
+        create = f"curl -sf --noproxy * --cacert s3.pem --aws-sigv4 aws:amz:us-east-1:s3 -u id:{secret} -X PUT {url}/backups"
+        until(lambda: subprocess.run(create.split(), cwd=site.home, check=False).returncode == 0)
+        site.environment.update(AWS_ENDPOINT_URL=url, AWS_SECRET_ACCESS_KEY=secret, AWS_CA_BUNDLE="s3.pem")
+        yield site
+
+
+@in_full_tier
+def test_seaweedfs(seaweed: Site) -> None:
+    seaweed.archive = "s3://backups/a b+c/é&=/"
+    (seaweed.home / "debug.toml").write_text("log_level = 'debug'")
+    server = Archiver(seaweed, *SHORT_SCHEDULE, "--archive-verify-interval", "4s", "--config", "debug.toml")
+    server.wait()
+    first = server.now()
+    server.sql(CREATE, *[LARGE] * 8)
+    until(lambda: "removed objects" in server.log.read_text())
+    server.wait("verified")
+    assert "begins after that time" in seaweed.restored(COUNT, "--to", first)
+    until(lambda: not server.status()["alerts"])
+    server.kill()
+    assert seaweed.restored(COUNT) == "4000"
+    seaweed.environment["AWS_SECRET_ACCESS_KEY"] = "wrong"
+    assert "SignatureDoesNotMatch" in Archiver(seaweed).alert("storage")
+    del seaweed.environment["AWS_CA_BUNDLE"]
+    assert "invalid peer certificate" in seaweed.restored(COUNT)
