@@ -118,6 +118,7 @@ enum Mischief {
 }
 
 /// One machine's disk.
+#[derive(Clone)]
 pub struct Disk {
     files: BTreeMap<FileId, SimFile>,
     /// Logs whose removal is not durable yet.
@@ -134,6 +135,7 @@ pub struct Disk {
 }
 
 /// A write to a log that a sync made durable.
+#[derive(Clone)]
 struct SyncedWrite {
     file: FileId,
     offset: u64,

@@ -78,6 +78,10 @@ pub struct Network {
     pub weather: Weather,
     /// From, to.
     pub cuts: BTreeSet<(usize, usize)>,
+    /// The bandwidth of each link for bulk messages. Others have a connection of their own, and do not wait.
+    pub bytes_per_second: Option<u64>,
+    /// Until when each link is busy with them.
+    busy_until: BTreeMap<(usize, usize), Micros>,
     /// When the last message arrives on each link.
     arrivals: BTreeMap<(usize, usize), Micros>,
     rng: Rng,
@@ -85,7 +89,14 @@ pub struct Network {
 
 impl Network {
     pub fn new(seed: u64, weather: Weather) -> Network {
-        Network { weather, cuts: BTreeSet::new(), arrivals: BTreeMap::new(), rng: Rng::fork(seed, "network") }
+        Network {
+            weather,
+            cuts: BTreeSet::new(),
+            arrivals: BTreeMap::new(),
+            bytes_per_second: None,
+            busy_until: BTreeMap::new(),
+            rng: Rng::fork(seed, "network"),
+        }
     }
 
     /// When each copy of a message arrives.
@@ -108,6 +119,14 @@ impl Network {
             }
         };
         (0..count).map(arrival).collect()
+    }
+
+    /// How much later a bulk message arrives for lack of bandwidth.
+    pub fn queue(&mut self, now: Micros, link: (usize, usize), bytes: usize) -> Micros {
+        let Some(rate) = self.bytes_per_second else { return 0 };
+        let busy_until = self.busy_until.entry(link).or_default();
+        *busy_until = now.max(*busy_until) + bytes as u64 * 1_000_000 / rate;
+        *busy_until - now
     }
 
     /// Cuts a machine off from all others, both ways.

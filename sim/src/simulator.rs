@@ -69,6 +69,8 @@ pub struct Simulator {
     pub trace: Trace,
     /// After so many steps the run is a livelock.
     pub step_count_max: u64,
+    /// No request that is submitted completes before [`Simulator::elapsed`] has reached this.
+    pub stalled_until: Micros,
     clock: Micros,
     /// Time that passed, whatever the clock says.
     elapsed: Micros,
@@ -120,6 +122,7 @@ impl Simulator {
             disk,
             trace,
             step_count_max: STEP_COUNT_MAX,
+            stalled_until: 0,
             clock: START_MICROS,
             elapsed: 0,
             step_count: 0,
@@ -350,6 +353,7 @@ impl Simulator {
             if self.rng.chance(self.pace.slow_per_mille, 1000) {
                 latency *= 100;
             }
+            latency += self.stalled_until.saturating_sub(self.elapsed);
             let (op, completion) = request.split();
             let number = self.next_request;
             self.next_request += 1;

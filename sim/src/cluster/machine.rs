@@ -30,7 +30,9 @@ pub(super) struct Machine {
     /// On another disk, which never fails.
     pub archive: Option<Arc<Mutex<Archive>>>,
     /// It is to found the cluster, and has not yet.
-    is_first: bool,
+    pub is_first: bool,
+    /// Its history may differ from the others', so it may halt. It then stays down.
+    pub may_diverge: bool,
     process: Process,
     news: Arc<Mutex<Option<News>>>,
 }
@@ -90,6 +92,7 @@ impl Machine {
             kept_index: 0,
             archive: (setup.archiving_node == Some(place)).then(Arc::default),
             is_first: place == 0,
+            may_diverge: false,
             process: Process::Down,
             news: Arc::default(),
         }
@@ -184,6 +187,10 @@ impl Cluster {
         let counts = &machine.sim.disk.counts;
         let has_failed = counts.error_count + counts.sync_error_count + counts.full_count > 0;
         match error.code() {
+            _ if error.duty() == Duty::Corrupt && machine.may_diverge => {
+                self.kill(place);
+                return Ok(());
+            }
             _ if error.duty() == Duty::Corrupt && machine.is_injured => self.replace_disk(place),
             SqlState::IO_ERROR | SqlState::DISK_FULL | SqlState::TRANSACTION_RESOLUTION_UNKNOWN
                 if has_failed =>

@@ -3,6 +3,7 @@
 //!
 //! [`Cluster`] can be driven by hand, as the page that shows it does. [`script`] drives it from a seed.
 
+mod accidents;
 mod archive;
 mod clients;
 mod judge;
@@ -102,8 +103,8 @@ pub struct Cluster {
     pub network: Network,
     agenda: Agenda<Event>,
     ledger: Arc<Mutex<Ledger>>,
-    /// Of each term.
-    leaders: BTreeMap<u64, usize>,
+    /// Of each cluster and term.
+    leaders: BTreeMap<(u64, u64), usize>,
     /// No client starts by itself.
     is_healing: bool,
     now: Micros,
@@ -248,19 +249,23 @@ impl Cluster {
             if bytes.len() > Envelope::BYTES_MAX {
                 return Err(format!("a message has {} bytes", bytes.len()));
             }
+            let wait =
+                if envelope.is_bulk() { self.network.queue(self.now, (place, to), bytes.len()) } else { 0 };
             let packet =
                 Packet { from: place, to, sent: self.now, kind: envelope.kind(), bytes: bytes.into() };
             self.network
                 .send(self.now, place, to)
                 .into_iter()
-                .for_each(|at| self.agenda.add(at, Event::Arrival(packet.clone())));
+                .for_each(|at| self.agenda.add(at + wait, Event::Arrival(packet.clone())));
         }
         self.supervise(place)
     }
 
     /// A term has one leader; and what a node has called durable and committed, it still has after any crash.
     fn look_at(&mut self, place: usize, status: &ClusterStatus) -> Result<(), String> {
-        if status.role == "leader" && *self.leaders.entry(status.term).or_insert(place) != place {
+        if status.role == "leader"
+            && *self.leaders.entry((status.cluster, status.term)).or_insert(place) != place
+        {
             return Err(format!("term {} has two leaders", status.term));
         }
         let kept = &mut self.machines[place].kept_index;

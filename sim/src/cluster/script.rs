@@ -1,5 +1,5 @@
 //! One seed of the workload `cluster`: trouble for a while, then none. The cluster must heal, take a commit, and hold the same rows on
-//! every node; and the clients' record must be true.
+//! every node; and the clients' record must be true. Then comes one of the [`super::accidents`].
 //!
 //! Files are lost or damaged on one machine at a time, and only while the others are whole: more, three nodes cannot survive.
 
@@ -35,6 +35,8 @@ enum Trouble {
     Transfer,
     FillDisk,
     FreeDisks,
+    StallDisk,
+    Throttle,
     SetClock,
     Checkpoint,
     ReplaceDisk,
@@ -75,7 +77,7 @@ impl Cluster {
 
     fn judge_when_healed(&mut self) -> Result<(), SeedOutcome> {
         self.network.cuts.clear();
-        self.network.weather = Weather::FAIR;
+        (self.network.weather, self.network.bytes_per_second) = (Weather::FAIR, None);
         for place in 0..self.machines.len() {
             let disk = &mut self.machines[place].sim.disk;
             disk.faults = DiskFaults { sector_bytes: disk.faults.sector_bytes, ..DiskFaults::default() };
@@ -109,7 +111,7 @@ impl Cluster {
         self.statuses().iter().all(|it| it.as_ref().is_some_and(is_settled))
     }
 
-    fn is_at_rest(&self) -> bool {
+    pub(super) fn is_at_rest(&self) -> bool {
         let statuses: Vec<_> = self.statuses().into_iter().flatten().collect();
         let last = statuses.iter().map(|it| it.last_index).max();
         statuses.iter().all(|it| Some(it.applied_index) == last && !it.is_repairing)
@@ -117,7 +119,7 @@ impl Cluster {
     }
 
     /// `None` where a damaged node has to be repaired first, or to begin anew.
-    fn same_contents(&mut self) -> Result<Option<Contents>, String> {
+    pub(super) fn same_contents(&mut self) -> Result<Option<Contents>, String> {
         let mut all = Vec::new();
         for place in 0..self.machines.len() {
             let Some(Opened { store, engine }) = self.machines[place].opened().cloned() else {
@@ -156,9 +158,20 @@ impl Cluster {
     fn follow_script(&mut self) -> Result<(), SeedOutcome> {
         use Trouble::*;
         let mut kinds = vec![Restart, Restart, Restart, Repair, Repair, FreeDisks];
-        for kind in
-            [Kill, Crash, Blackout, Cut, Transfer, FillDisk, SetClock, Checkpoint, ReplaceDisk, Injure]
-        {
+        for kind in [
+            Kill,
+            Crash,
+            Blackout,
+            Cut,
+            Transfer,
+            FillDisk,
+            StallDisk,
+            Throttle,
+            SetClock,
+            Checkpoint,
+            ReplaceDisk,
+            Injure,
+        ] {
             kinds.extend(std::iter::repeat_n(kind, *self.rng.pick(&[0, 1, 1, 2])));
         }
         let pause_max = *self.rng.pick(&[300_000, 1_000_000, 2_000_000]);
@@ -168,7 +181,8 @@ impl Cluster {
             let kind = *self.rng.pick(&kinds);
             self.make(kind);
         }
-        self.heal_and_judge()
+        self.heal_and_judge()?;
+        self.have_accident()
     }
 
     fn make(&mut self, trouble: Trouble) {
@@ -200,6 +214,12 @@ impl Cluster {
             }
             Trouble::FreeDisks => {
                 self.machines.iter_mut().for_each(|it| it.sim.disk.faults.capacity_bytes = u64::MAX)
+            }
+            Trouble::StallDisk => {
+                self.machines[victim].sim.stalled_until = self.now + self.rng.below(4_000_000)
+            }
+            Trouble::Throttle => {
+                self.network.bytes_per_second = *self.rng.pick(&[None, Some(600_000), Some(5_000_000)])
             }
             Trouble::SetClock => {
                 let (sim, step) =

@@ -161,3 +161,40 @@ fn changed_messages_are_read_or_refused() {
     }
     assert!(read_count > 1000 && refused_count > 1000, "{read_count} {refused_count}");
 }
+
+#[test]
+fn accidents_do_no_harm_and_their_checkers_catch_injected_bugs() {
+    use orrery_base::sim_hooks::InjectedBug::*;
+    let outcome = |accident, seed, bug| {
+        let store = StoreOptions { history_micros: 60_000_000, ..Setup::default().store };
+        let mut cluster =
+            Cluster::new(seed, Setup { store, ..Setup::default() }, SimHooks::simulated(seed, 0, bug), false);
+        cluster.advance(3_000_000).and_then(|()| cluster.have(accident))
+    };
+    let bugs =
+        [ReplicaIgnoresLogHash, ReplicaTrustsAnyClock, ReplicaLeadsWhileStalled, ReplicaRemovesUnchecked];
+    for (place, accident) in super::accidents::ACCIDENTS.into_iter().enumerate() {
+        (0..4).for_each(|seed| {
+            assert_eq!(outcome(accident, seed, None), Ok(()), "accident {place}, seed {seed}")
+        });
+        assert!(
+            bugs.get(place).is_none_or(|bug| (0..4).any(|seed| outcome(accident, seed, Some(*bug)).is_err())),
+            "accident {place}"
+        );
+    }
+}
+
+/// 5 Mbit/s, and 100 ms each way.
+#[test]
+fn large_commits_and_snapshots_cross_slow_links_without_an_election() {
+    let (mut cluster, leader) = quiet(6, 100_000, 100);
+    cluster.network.bytes_per_second = Some(625_000);
+    let term = |cluster: &Cluster| cluster.statuses()[leader].as_ref().map(|it| (it.role, it.term));
+    let before = term(&cluster);
+    (0..10).for_each(|_| cluster.send_client(leader, Errand::Write { is_large: true }));
+    cluster.advance(20_000_000).unwrap();
+    cluster.replace_disk((leader + 1) % 3);
+    cluster.start((leader + 1) % 3);
+    cluster.advance(10_000_000).unwrap();
+    assert_eq!((cluster.commit_counts().0, cluster.is_whole(), term(&cluster)), (10, true, before));
+}

@@ -6,6 +6,7 @@ use super::group::{NodeNumber, number_of};
 use super::log_hash::LogHash;
 use super::message::PeerMessage;
 use super::{State, Topic};
+use orrery_base::Timestamp;
 use orrery_base::time::Micros;
 use orrery_base::{Result, stored};
 use orrery_raft::{Index, NodeId, Role, Term};
@@ -26,10 +27,11 @@ const EVENT_COUNT_MAX: usize = 64;
 #[derive(Clone, Debug)]
 pub(super) struct Report {
     applied: Index,
+    published: u64,
     clock: Micros,
     is_fit: bool,
 }
-stored!(Report { applied, clock, is_fit });
+stored!(Report { applied, published, clock, is_fit });
 
 #[derive(Clone, Debug)]
 pub(super) struct Roster {
@@ -46,6 +48,8 @@ pub(super) struct Health {
     pub election_ticks: u64,
     /// This node's wall clock at the last tick.
     pub clock: Micros,
+    /// Its last commit at that time.
+    pub published: Timestamp,
     /// The tick of each member's last message.
     heard: BTreeMap<NodeId, u64>,
     /// On a leader, each follower's last report, with its tick.
@@ -96,6 +100,15 @@ impl State {
         }
     }
 
+    /// The last commit that a member has reported as applied.
+    pub(super) fn published_by(&self, id: NodeId) -> Option<Timestamp> {
+        self.health
+            .reports
+            .get(&id)
+            .map(|it| Timestamp(it.1.published))
+            .or((id == self.node.id()).then_some(self.health.published))
+    }
+
     /// Whether a member has answered since a tick.
     pub(super) fn is_heard_since(&self, id: NodeId, tick: u64) -> bool {
         id == self.node.id() || self.health.heard.get(&id).is_some_and(|at| *at > tick)
@@ -144,7 +157,8 @@ impl State {
         let own = self.node.id();
         if let Some(leader) = self.node.leader().filter(|it| *it != own && self.ticks > 0) {
             let (applied, clock) = (self.machine.applied.index(), self.health.clock);
-            let report = Report { applied, clock, is_fit: self.is_fit(own) };
+            let report =
+                Report { applied, published: self.health.published.0, clock, is_fit: self.is_fit(own) };
             self.send(leader, self.term(), PeerMessage::Report { report });
         }
     }

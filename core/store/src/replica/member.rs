@@ -7,6 +7,7 @@ use super::open::invalid_state;
 use super::record::Record;
 use super::{Replica, State, Topic};
 use crate::store::Store;
+use orrery_base::injected_bug;
 use orrery_base::task::{Task, lock};
 use orrery_base::{Cx, Error, Result, SqlState, Timestamp, TreeId, probe};
 use orrery_raft::{Body, Message, NodeId, Refusal, Role};
@@ -79,6 +80,7 @@ impl Member {
         self.change(|state| {
             state.ticks += 1;
             state.node.tick();
+            state.health.published = self.0.views.published();
             state.tick_health(now);
             let members = state.node.membership();
             if state.node.role() == Role::Follower
@@ -90,7 +92,9 @@ impl Member {
             state.reconcile_members(&replica.options);
             state.ask_again_if_due();
             state.propose_aborts();
-            state.transfer_if_stuck();
+            if !injected_bug!(self.0.hooks, ReplicaLeadsWhileStalled) {
+                state.transfer_if_stuck();
+            }
             state.wake_all();
         });
     }
@@ -151,6 +155,7 @@ impl Member {
                 state.record_response(fetch, number, response)
             }
             PeerMessage::Report { report } => state.answer_report(from, term, report),
+            PeerMessage::Roster { .. } if injected_bug!(self.0.hooks, ReplicaIgnoresLogHash) => {}
             PeerMessage::Roster { roster } => state.record_roster(from, term, roster)?,
             PeerMessage::Removed { index } => {
                 state.health.is_removed |= state.has_voted && index > state.machine.applied.index()
@@ -224,7 +229,7 @@ impl Member {
     /// Removes a node from the cluster. Errors: 55000 if this node does not lead, if the node is the last voter or
     /// not a member, or if too few of the other voters answer; 57P03.
     pub async fn remove(&self, number: NodeNumber) -> Result<()> {
-        let (mut begun, mut is_checked) = (None, false);
+        let (mut begun, mut is_checked) = (None, injected_bug!(self.0.hooks, ReplicaRemovesUnchecked));
         let attempt = |state: &mut State| {
             let (removal, is_first) = (state.removal_of(number), begun.is_none());
             let begun = *begun.get_or_insert(state.ticks);

@@ -167,6 +167,7 @@ impl Store {
             }
             if at > sequencer.last_timestamp
                 && at.micros() > state.checked_time(now).saturating_add(AHEAD_MICROS_MAX)
+                && !orrery_base::injected_bug!(self.hooks, ReplicaTrustsAnyClock)
             {
                 return false;
             }

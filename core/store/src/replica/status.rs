@@ -51,6 +51,8 @@ pub struct MemberStatus {
     pub is_heard: bool,
     /// It is heard, is not stopping, and has had no trouble with its disk lately.
     pub is_fit: bool,
+    /// The last commit that it has applied, as of up to half a second ago. Only the leader knows that of others.
+    pub published: Option<Timestamp>,
     /// Known only on the leader: the member's match index, and its replication mode (`probe`, `replicate` or
     /// `snapshot`).
     pub progress: Option<(u64, &'static str)>,
@@ -72,6 +74,7 @@ impl Member {
             placement: state.placement_of(id),
             is_heard: state.is_heard(id),
             is_fit: state.is_fit(id),
+            published: state.published_by(id),
             is_voter: members.is_voter(id),
             progress: node.peers().progress().get(&id).filter(|_| node.role() == Role::Leader).map(|it| {
                 match it.flow {
