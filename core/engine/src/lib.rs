@@ -33,7 +33,9 @@ pub use session::describe::{
     describe_system_views,
 };
 pub use session::login::Credentials;
+pub use session::mirror::{BlockImage, Mirrored, SessionChanges, StatementImage};
 pub use session::portals::PortalRows;
+pub use session::routing::Need;
 pub use session::runner::{Answer, DirectOutput, Host, Request, TaskRunner};
 pub use state::activity::{Connection, Encryption};
 pub use state::auto_parameters::{ForText, Places};

@@ -138,6 +138,22 @@ impl Expr {
             || matches!(self, Expr::Callee(it) if it.suspends)
     }
 
+    /// Whether it is a call that uses a sequence, an advisory lock or a notification channel.
+    pub fn uses_shared_state(&self) -> bool {
+        let Expr::Call { function, .. } = self else { return false };
+        match function.name {
+            "nextval" | "setval" | "currval" | "lastval" | "pg_notify" => true,
+            // Pools call it at each reset. A session that holds no lock can do so anywhere.
+            "pg_advisory_unlock_all" => false,
+            name => name.contains("_advisory_"),
+        }
+    }
+
+    /// Whether it is a call of a routine that may write.
+    pub fn is_volatile_routine(&self) -> bool {
+        matches!(self, Expr::Callee(it) if it.suspends && it.routine.function.volatility == Volatility::Volatile)
+    }
+
     /// Whether it may give another value each time.
     pub fn is_volatile(&self) -> bool {
         self.any(&mut |expr| {

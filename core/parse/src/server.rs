@@ -1,4 +1,4 @@
-//! LISTEN, UNLISTEN, NOTIFY; CREATE, ALTER and DROP DATABASE.
+//! LISTEN, UNLISTEN, NOTIFY; CREATE, ALTER and DROP DATABASE; ALTER CLUSTER.
 
 use super::ast::{AccessStatement, ChannelCommand, DatabaseCommand, DatabaseOption, Name, Statement};
 use super::lexer::Kind;
@@ -22,8 +22,25 @@ impl Parser<'_> {
             "create" if self.accept("database")? => Statement::Database(self.create_database()?),
             "drop" if self.accept("database")? => Statement::Database(self.drop_database()?),
             "alter" if self.accept("database")? => self.alter_database()?,
+            "alter" if self.accept("cluster")? => Statement::Database(self.alter_cluster()?),
             _ => return Ok(None),
         }))
+    }
+
+    fn alter_cluster(&mut self) -> Result<DatabaseCommand> {
+        if self.accept("remove")? {
+            return Ok(DatabaseCommand::RemoveNode { node: self.node_number()? });
+        }
+        self.expect("transfer")?;
+        self.expect("leadership")?;
+        let to = if self.accept("to")? { Some(self.node_number()?) } else { None };
+        Ok(DatabaseCommand::TransferLeadership { to })
+    }
+
+    fn node_number(&mut self) -> Result<u16> {
+        self.expect("node")?;
+        u16::try_from(self.integer()?)
+            .map_err(|_| Error::new(SqlState::INVALID_PARAMETER_VALUE, "a node's number is from 1 to 65535"))
     }
 
     /// OWNER TO, SET and RESET are parsed with the other statements about access.

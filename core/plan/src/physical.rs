@@ -46,6 +46,9 @@ pub struct Plan {
     pub splits_batches: bool,
     /// Whether some function in it changes more than its result ([`Expr::has_effect`]), so that it must run whoever takes the rows.
     pub has_effects: bool,
+    /// Whether it uses a sequence, an advisory lock or a notification channel. In a cluster the leader has those.
+    pub uses_shared_state: bool,
+    pub calls_volatile_routine: bool,
     /// How the planner came to it.
     pub reasons: Reasons,
     /// How the plan depends on the values of parameters.
@@ -92,6 +95,8 @@ impl Plan {
             batched: Vec::new(),
             runtime_filters: Vec::new(),
             has_effects: false,
+            uses_shared_state: false,
+            calls_volatile_routine: false,
             reasons: Reasons::default(),
             guards: Vec::new(),
         }

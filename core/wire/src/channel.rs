@@ -30,7 +30,7 @@ pub struct Channel<T> {
     taken: usize,
     pub(crate) output: Output,
     /// A send was begun and not finished: the client may be in the middle of a message.
-    is_torn: bool,
+    pub(crate) is_torn: bool,
     /// Set while it waits for the client, rather than for the database.
     pub(crate) is_waiting: Arc<AtomicBool>,
 }
@@ -78,6 +78,11 @@ impl<T: Transport> Channel<T> {
             // The connection is ending, so a failed send cannot be reported.
             drop(self.flush().await);
         }
+    }
+
+    /// Puts whole messages back, to be read next.
+    pub(crate) fn unread(&mut self, bytes: &[u8]) {
+        self.input.splice(..std::mem::take(&mut self.taken), bytes.iter().copied());
     }
 
     /// The type of the next message, if it has begun to arrive.

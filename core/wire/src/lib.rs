@@ -24,7 +24,7 @@ pub mod startup;
 #[cfg(test)]
 mod testing;
 
-pub use backend::{Backend, CancelKey};
+pub use backend::{Backend, CancelKey, Router, Upstream};
 pub use channel::{Channel, Transport};
 
 use orrery_base::{Error, SqlState};

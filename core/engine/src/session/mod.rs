@@ -5,7 +5,9 @@ pub(crate) mod attached;
 pub(crate) mod database;
 pub(crate) mod describe;
 pub(crate) mod login;
+pub(crate) mod mirror;
 pub(crate) mod portals;
+pub(crate) mod routing;
 pub(crate) mod runner;
 pub(crate) mod served;
 

@@ -244,6 +244,11 @@ impl Session {
         self.handle.db.store.is_following()
     }
 
+    /// What `in_hot_standby` says.
+    pub fn is_standby(&self) -> bool {
+        self.handle.db.is_standby()
+    }
+
     /// Fails the open transaction block, for an error that arose outside a statement.
     pub fn fail_transaction(&self) {
         self.handle.slot.fail_transaction();

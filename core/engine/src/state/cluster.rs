@@ -38,6 +38,22 @@ impl Observer for Caches {
 }
 
 impl DatabaseState {
+    /// Whether clients are told that it takes no writes: a follower, or a node's file that is served without its cluster.
+    pub(crate) fn is_standby(&self) -> bool {
+        self.store.is_following() || self.is_served() && self.store.refuse_if_read_only().is_err()
+    }
+
+    /// For what other sessions would not see if a follower did it. Errors: 25006.
+    pub(crate) fn require_leader(&self, action: &str) -> orrery_base::Result<()> {
+        if !self.store.is_following() {
+            return Ok(());
+        }
+        Err(with_leader(
+            self,
+            Error::new(SqlState::READ_ONLY_SQL_TRANSACTION, format!("cannot {action} on a follower")),
+        ))
+    }
+
     /// The newest catalog format that a schema change may write.
     pub(crate) fn newest_format(&self) -> CatalogFormat {
         match self.store.member().is_none() || self.members_are_current.load(Ordering::Relaxed) {
@@ -47,13 +63,11 @@ impl DatabaseState {
     }
 }
 
-/// Adds the leader's address to a read-only error on a follower.
+/// Adds the leader's number to a read-only error on a follower.
 pub(crate) fn with_leader(db: &DatabaseState, error: Error) -> Error {
     let is_refusal = error.code() == SqlState::READ_ONLY_SQL_TRANSACTION && db.store.is_following();
     let Some(status) = db.store.member().filter(|_| is_refusal).map(|it| it.status()) else { return error };
-    let leader = status.members.iter().find(|it| Some(it.number) == status.leader);
-    let leader = leader
-        .map_or("No leader is known.".to_owned(), |it| format!("Node {} leads ({}).", it.number, it.address));
-    let hint = "Name all nodes when you connect, with target_session_attrs=read-write.";
+    let leader = status.leader.map_or("No leader is known.".to_owned(), |it| format!("Node {it} leads."));
+    let hint = "This transaction could not be forwarded. Run it again, or connect to the leader.";
     error.with_detail(format!("This is node {} of a cluster. {leader}", status.number)).with_hint(hint)
 }

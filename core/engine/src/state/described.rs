@@ -39,6 +39,8 @@ pub struct Described {
     pub(crate) prepared_at: Micros,
     /// PREPARE made it, not a message of the protocol.
     pub(crate) is_from_sql: bool,
+    /// Set if another node of the cluster has described it, and this one has not: a hash of its columns.
+    pub(crate) mirrored_columns: Option<u64>,
     /// Its memory, once it has a name.
     pub(crate) kept: OnceLock<Kept>,
 }
@@ -60,8 +62,14 @@ impl Described {
             signature,
             prepared_at,
             is_from_sql: false,
+            mirrored_columns: None,
             kept: OnceLock::new(),
         }
+    }
+
+    /// Whether it needs [`crate::Session::bind_mirrored`] before its description can be used.
+    pub fn is_unbound(&self) -> bool {
+        self.mirrored_columns.is_some()
     }
 
     /// The message of the error that tells a client to prepare its statement again.

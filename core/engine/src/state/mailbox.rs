@@ -34,6 +34,7 @@ struct Contents {
     /// The reason why the session must terminate.
     end: Option<Error>,
     is_draining: bool,
+    has_lost_leader: bool,
     waker: Option<Waker>,
 }
 
@@ -62,6 +63,16 @@ impl Mailbox {
         self.change(|contents| contents.is_draining = true);
     }
 
+    /// Tells the session that its node no longer leads the cluster.
+    pub fn lose_leader(&self) {
+        self.change(|contents| contents.has_lost_leader = true);
+    }
+
+    /// Whether [`Mailbox::lose_leader`] was called since the last time.
+    pub fn take_lost_leader(&self) -> bool {
+        std::mem::take(&mut lock(&self.contents).has_lost_leader)
+    }
+
     /// Returns the reason why the session must terminate, if there is one.
     pub fn end(&self) -> Option<Error> {
         lock(&self.contents).end.clone()
@@ -77,7 +88,7 @@ impl Mailbox {
     /// Whether an idle session has notifications to send or must drain.
     pub fn has_news(&self) -> bool {
         let contents = lock(&self.contents);
-        contents.is_draining || !contents.notifications.is_empty()
+        contents.is_draining || contents.has_lost_leader || !contents.notifications.is_empty()
     }
 
     /// See [`Mailbox::drain`].

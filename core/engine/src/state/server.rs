@@ -50,7 +50,7 @@ pub struct RoleCommit {
 #[derive(Default)]
 pub(crate) struct ServerLink {
     pub(crate) other_databases: Mutex<Vec<Weak<DatabaseState>>>,
-    /// A cluster's node has none: its one database has the roles.
+    /// A cluster has none while it has only one database, which then has the roles.
     pub(crate) roles: OnceLock<Arc<dyn RoleKeeper>>,
     pub(crate) hooks: OnceLock<Box<dyn ServerHooks>>,
 }

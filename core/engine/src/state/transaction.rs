@@ -136,6 +136,14 @@ impl TransactionBlock {
         });
     }
 
+    /// Whether a block that has only read could begin anew without anybody noticing.
+    pub(crate) fn can_move(&self) -> bool {
+        let has_snapshot = self.txn.is_some() && self.level.isolation() != Isolation::ReadCommitted;
+        let has_settings =
+            self.settings_session.is_some() || self.settings_at_begin.is_some() && !self.is_implicit;
+        !(self.failed || self.has_savepoints() || has_snapshot || has_settings)
+    }
+
     /// Whether ROLLBACK TO could restore an earlier state.
     pub(crate) fn has_savepoints(&self) -> bool {
         !self.savepoints.is_empty()
@@ -263,7 +271,7 @@ impl Modes {
                 deferrable: state.settings.deferrable,
             },
         };
-        Modes { read_only: modes.read_only || db.store.is_following(), ..modes }
+        Modes { read_only: modes.read_only || db.is_standby(), ..modes }
     }
 
     /// As settings: names and values.

@@ -139,6 +139,9 @@ async fn run_immediate(
             return Err(Error::unsupported("LISTEN without a server"));
         }
         Control::Channel(command) => {
+            if !matches!(command, ast::ChannelCommand::Unlisten(_)) {
+                session.db.require_leader("use a notification channel")?;
+            }
             state.channels.push(command.clone())?;
             Tag::command(command.tag())
         }

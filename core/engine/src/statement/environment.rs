@@ -15,6 +15,7 @@ use crate::state::transaction::Modes;
 use crate::state::{sequences, snapshots};
 use crate::statement::system_views;
 use orrery_base::gauge::Gauge;
+use orrery_expr::functions::AdvisoryAction;
 
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
 use orrery_exec::{AdvisoryLocks, SequenceSource, Signals, SystemViews, WorkSpace};
@@ -144,6 +145,11 @@ impl orrery_exec::Routines for StatementEnvironment {
 
 impl AdvisoryLocks for StatementEnvironment {
     fn advisory<'a>(&'a self, cx: &'a Cx, call: &'a AdvisoryCall) -> BoxFuture<'a, Result<Vec<i64>>> {
+        if matches!(call.action, AdvisoryAction::Lock | AdvisoryAction::Try)
+            && let Err(error) = self.db.require_leader("take an advisory lock")
+        {
+            return Box::pin(async { Err(error) });
+        }
         let user_limit = self.quota.as_ref().and_then(|it| it.user_limit_bytes());
         Box::pin(self.advisory.call(&self.db, &self.txn, cx, call, user_limit.unwrap_or(self.memory_bytes())))
     }
@@ -218,6 +224,7 @@ impl Signals for StatementEnvironment {
     fn signal(&self, signal: &Signal) -> Result<i64> {
         let (id, send): (i32, fn(&Mailbox)) = match signal.clone() {
             Signal::Notify { channel, payload } => {
+                self.db.require_leader("send a notification")?;
                 return self.channels.push(ChannelCommand::Notify { channel, payload }).map(|()| 1);
             }
 

@@ -28,11 +28,27 @@ impl Database {
 
     /// What a server last wrote with [`Database::copy_roles`] or [`crate::RoleCommit::run`].
     pub fn server_mark(&self) -> Task<Result<Option<Vec<u8>>>> {
+        self.server_record(STATE_KEY.to_vec())
+    }
+
+    /// Commits records that a server keeps in the database. Backups leave them out. Errors: those of a commit.
+    pub fn write_server_records(&self, records: Vec<(Vec<u8>, Vec<u8>)>) -> Task<Result<()>> {
+        let db = self.0.clone();
+        Task::new(self.hooks().clone(), move |cx| async move {
+            let txn = db.store.begin(TxnOptions::default())?;
+            txn.begin_statement()?;
+            records.iter().try_for_each(|(key, value)| txn.put(SERVER_MARK, key, value))?;
+            txn.commit(&cx).await.map(drop)
+        })
+    }
+
+    /// See [`Database::write_server_records`].
+    pub fn server_record(&self, key: Vec<u8>) -> Task<Result<Option<Vec<u8>>>> {
         let db = self.0.clone();
         Task::new(self.hooks().clone(), move |cx| async move {
             let txn = db.store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: true })?;
             txn.begin_statement()?;
-            kv::value_of(&cx, &*txn, SERVER_MARK, STATE_KEY, ReadMode::Snapshot).await
+            kv::value_of(&cx, &*txn, SERVER_MARK, &key, ReadMode::Snapshot).await
         })
     }
 

@@ -28,12 +28,14 @@ impl ChannelCommand {
     }
 }
 
-/// CREATE DATABASE, DROP DATABASE and ALTER DATABASE … RENAME.
+/// What the server runs itself: CREATE DATABASE, DROP DATABASE, ALTER DATABASE … RENAME and ALTER CLUSTER.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DatabaseCommand {
     Create { name: String, owner: Option<String>, template: Option<String>, flags: DatabaseFlags },
     Drop { name: String, if_exists: bool, force: bool },
     Rename { name: String, to: String },
+    TransferLeadership { to: Option<u16> },
+    RemoveNode { node: u16 },
 }
 
 impl DatabaseCommand {
@@ -43,6 +45,9 @@ impl DatabaseCommand {
             DatabaseCommand::Create { .. } => "CREATE DATABASE",
             DatabaseCommand::Drop { .. } => "DROP DATABASE",
             DatabaseCommand::Rename { .. } => "ALTER DATABASE",
+            DatabaseCommand::TransferLeadership { .. } | DatabaseCommand::RemoveNode { .. } => {
+                "ALTER CLUSTER"
+            }
         }
     }
 }

@@ -124,8 +124,9 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
     guide.records_bases &= tables.iter().any(|table| is_large(table));
     let mut scanned = Vec::new();
     subqueries.iter().chain([&query]).for_each(|it| add_scanned(&it.root, &columns, &mut scanned));
-    let has_effects =
-        subqueries.iter().chain([&query]).any(|it| it.root.any_expr(&mut |expr| expr.has_effect()));
+    let [has_effects, uses_shared_state, calls_volatile_routine] =
+        [Expr::has_effect, Expr::uses_shared_state, Expr::is_volatile_routine]
+            .map(|mut test| subqueries.iter().chain([&query]).any(|it| it.root.any_expr(&mut test)));
     let first_free_param = first_free_param(subqueries.iter().chain([&query]), param_types.len());
     let peeks =
         methods.for_many || tables.iter().map(|it| it.assumed_rows()).sum::<u64>() > guide::SMALL_ROW_COUNT;
@@ -185,6 +186,8 @@ fn steered(input: Input, mut query: Query, steering: Steering) -> Result<Plan> {
         runtime_filters,
         splits_batches,
         has_effects,
+        uses_shared_state,
+        calls_volatile_routine,
         reasons,
         guards: planner.parameters.guards.into_inner(),
     })

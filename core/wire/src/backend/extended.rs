@@ -208,8 +208,22 @@ impl<T: Transport, H: Host> Backend<T, H> {
         self.channel.output.signal(Signal::CloseComplete);
     }
 
+    /// Binds a statement that was prepared on another node of the cluster.
+    pub(super) async fn bind_if_mirrored(&mut self, name: &str) -> Result<()> {
+        let Some(statement) = self.statement(name).ok().filter(|it| it.is_unbound()) else { return Ok(()) };
+        self.set_results_aside().await;
+        let bound =
+            Arc::new(self.host.run(until(self.deadline(), self.session.bind_mirrored(statement))).await?);
+        if name.is_empty() {
+            self.unnamed_statement = Some(bound);
+            return Ok(());
+        }
+        self.session.forget_statement(name);
+        self.session.name_statement(name, bound)
+    }
+
     /// Errors: 26000.
-    fn statement(&self, name: &str) -> Result<Arc<Described>> {
+    pub(super) fn statement(&self, name: &str) -> Result<Arc<Described>> {
         if !name.is_empty() {
             return self.session.named_statement(name);
         }

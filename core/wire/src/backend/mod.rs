@@ -7,6 +7,7 @@
 mod attached;
 mod copy;
 mod extended;
+mod forward;
 mod portals;
 mod results;
 mod statement;
@@ -14,6 +15,8 @@ mod statement;
 use crate::channel::{Channel, IDLE_BYTES, Transport};
 use crate::frontend::{self, Message};
 use crate::output::{Authentication, Severity};
+use forward::Routed;
+pub use forward::{Router, Upstream};
 use portals::Portal;
 
 use orrery_base::{Error, Result, SqlState};
@@ -29,12 +32,11 @@ use std::task::Poll;
 
 /// Settings that the client is told at the start, and whenever they change, beside those of
 /// [`Session::authorization`].
-const REPORTED: [&str; 11] = [
+const REPORTED: [&str; 10] = [
     "application_name",
     "client_encoding",
     "DateStyle",
     "default_transaction_read_only",
-    "in_hot_standby",
     "integer_datetimes",
     "IntervalStyle",
     "server_encoding",
@@ -112,6 +114,10 @@ pub struct Backend<T, H> {
     settings: Arc<Settings>,
     /// What the client knows of them.
     reported: Option<Arc<Settings>>,
+    /// What it knows of `in_hot_standby`.
+    reported_standby: Option<bool>,
+    forwarding: Option<Box<forward::Forwarding>>,
+    counterpart: Option<Box<forward::Counterpart>>,
     session: Session,
     host: H,
 }
@@ -121,7 +127,19 @@ impl<T: Transport, H: Host> Backend<T, H> {
     pub fn new(channel: Channel<T>, session: Session, host: H) -> Self {
         let (settings, portals) = (session.settings().unwrap_or_default(), BTreeMap::new());
         let phase = Phase::Working;
-        Backend { channel, phase, unnamed_statement: None, portals, settings, reported: None, session, host }
+        Backend {
+            channel,
+            phase,
+            unnamed_statement: None,
+            portals,
+            settings,
+            reported: None,
+            reported_standby: None,
+            forwarding: None,
+            counterpart: None,
+            session,
+            host,
+        }
     }
 
     /// Completes the login and serves the client until it sends Terminate. An open transaction is rolled
@@ -165,23 +183,34 @@ impl<T: Transport, H: Host> Backend<T, H> {
 
     async fn converse(&mut self) -> Result<()> {
         let mut body = Vec::new();
-        self.end_round().await?;
+        if self.counterpart.is_none() {
+            self.end_round().await?;
+        }
         if self.settings.is_attached {
             return Box::pin(self.answer_calls()).await;
         }
         loop {
             let tag = self.next_message(&mut body).await?;
+            if tag == forward::CHANGES {
+                self.receive_changes(&body)?;
+                continue;
+            }
             let message = Message::decode(tag, &body)?;
             let ends_round = matches!(message, Message::Query(_) | Message::Sync | Message::FunctionCall);
             match message {
                 Message::Terminate => return Ok(()),
                 Message::Sync => {}
-                Message::Flush => self.channel.flush().await?,
+                Message::Flush => {
+                    self.send_changes();
+                    self.channel.flush().await?;
+                }
                 // These are left over from a COPY that failed.
                 Message::CopyData(_) | Message::CopyDone | Message::CopyFail(_) => {}
                 _ if self.phase == Phase::Skipping => continue,
-                request => match self.answer(request).await {
-                    Ok(()) => {}
+                request => match self.dispatch(request, (tag, &body)).await {
+                    Ok(Routed::Here) => {}
+                    Ok(Routed::Elsewhere) => continue,
+                    Ok(Routed::Closed) => return Ok(()),
                     Err(Ends::Statement(error)) => self.fail(&error)?,
                     Err(Ends::Connection(error)) => return Err(error),
                 },
@@ -196,14 +225,35 @@ impl<T: Transport, H: Host> Backend<T, H> {
         }
     }
 
-    async fn answer(&mut self, request: Message<'_>) -> Step {
+    /// Admits a request, and has it answered here or by the cluster's leader.
+    async fn dispatch(&mut self, request: Message<'_>, raw: (u8, &[u8])) -> Step<Routed> {
         self.check_not_ended()?;
-        if std::mem::replace(&mut self.phase, Phase::Working) == Phase::Idle {
+        if self.phase == Phase::Idle {
             let text =
                 if let Message::Query(text) | Message::Parse { text, .. } = request { text } else { &[] };
-            self.host.admit(&self.session, text).await?;
+            let admitted = self.host.admit(&self.session, text).await;
+            if self.counterpart.is_some() && self.session.is_on_follower() {
+                return Err(Ends::Connection(Mailbox::shutdown()));
+            }
+            admitted?;
             self.refresh_settings();
         }
+        self.phase = Phase::Working;
+        if self.needs_routing()
+            && let routed @ (Routed::Elsewhere | Routed::Closed) = Box::pin(self.route(&request, raw)).await?
+        {
+            return Ok(routed);
+        }
+        if let Message::Bind(frontend::Bind { statement: name, .. })
+        | Message::Describe(frontend::Target::Statement, name) = request
+            && (self.forwarding.is_some() || self.counterpart.is_some())
+        {
+            self.bind_if_mirrored(&self.text(name)?).await?;
+        }
+        self.answer(request).await.map(|()| Routed::Here)
+    }
+
+    async fn answer(&mut self, request: Message<'_>) -> Step {
         match request {
             Message::Query(text) => self.query(&self.text(text)?).await,
             Message::Parse { name, text, oids } => {
@@ -237,7 +287,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
         let mut timer = (timeout_ms > 0).then(|| self.host.sleep(timeout_ms.saturating_mul(1000)));
         loop {
             let mailbox = self.session.mailbox();
-            let message = async { Some(self.channel.message(body, frontend::bytes_max).await) };
+            let bytes_max = if self.counterpart.is_some() { forward::bytes_max } else { frontend::bytes_max };
+            let message = async { Some(self.channel.message(body, bytes_max).await) };
             // `serve` has left this task's waker with the mailbox.
             let other = poll_fn(|context| {
                 if timer.as_mut().is_some_and(|timer| timer.as_mut().poll(context).is_ready()) {
@@ -285,6 +336,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
             self.send_notifications();
         }
         self.report_settings().await;
+        self.send_changes();
+        self.forwarding.iter_mut().for_each(|it| it.end_round());
         self.channel.output.ready_for_query(block);
         self.rest().await
     }
@@ -294,9 +347,15 @@ impl<T: Transport, H: Host> Backend<T, H> {
     async fn rest(&mut self) -> Result<()> {
         self.channel.flush().await?;
         self.channel.shrink();
-        match self.phase == Phase::Idle && self.session.mailbox().is_draining() {
-            true => Err(Mailbox::shutdown()),
-            false => Ok(()),
+        let mailbox = self.session.mailbox();
+        if self.phase != Phase::Idle || !mailbox.has_news() {
+            return Ok(());
+        }
+        match mailbox.take_lost_leader() {
+            true if self.session.has_leader_state() => Err(forward::pinned_state_lost()),
+            true if self.forwarding.is_none() => Err(Mailbox::shutdown()),
+            _ if mailbox.is_draining() => Err(Mailbox::shutdown()),
+            _ => Ok(()),
         }
     }
 
@@ -316,6 +375,13 @@ impl<T: Transport, H: Host> Backend<T, H> {
     async fn report_settings(&mut self) {
         // Deferred triggers run when an implicit block commits.
         self.send_notices();
+        // libpq uses this to find a cluster's leader among its hosts.
+        if self.counterpart.is_none() && (self.reported_standby.is_none() || self.forwarding.is_some()) {
+            let is_standby = self.session.is_standby();
+            if self.reported_standby.replace(is_standby) != Some(is_standby) {
+                self.channel.output.parameter_status("in_hot_standby", if is_standby { "on" } else { "off" });
+            }
+        }
         if self.reported.as_ref().is_some_and(|known| Arc::ptr_eq(known, &self.settings)) {
             return;
         }
@@ -329,9 +395,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         for name in REPORTED {
             let before = known.as_ref().and_then(|known| known.show(name).ok());
             if let Some(value) = self.settings.show(name).ok().filter(|now| Some(now) != before.as_ref()) {
-                // libpq uses this to find a cluster's leader among its hosts.
-                let is_standby = name == "in_hot_standby" && self.session.is_on_follower();
-                self.channel.output.parameter_status(name, if is_standby { "on" } else { &value });
+                self.channel.output.parameter_status(name, &value);
             }
         }
     }

@@ -1,6 +1,7 @@
 //! A session's settings. [`Settings`] holds the values, and [`table`] has one row per setting, from which
 //! SET, RESET, SHOW, ALTER SYSTEM and `pg_settings` work.
 
+pub(crate) mod image;
 pub(crate) mod setting;
 pub(crate) mod table;
 #[cfg(test)]

@@ -279,9 +279,7 @@ pub(super) static TABLE: &[Setting] = &[
     // Settings with one possible value.
     Setting::fixed("in_hot_standby", "off")
         .about(PRESET, "Whether this is a cluster node other than the leader.")
-        .show(
-            |it| if it.db.is_some_and(|db| db.store.is_following()) { switch(true) } else { stored_text(it) },
-        ),
+        .show(|it| if it.db.is_some_and(|db| db.is_standby()) { switch(true) } else { stored_text(it) }),
     Setting::preset("integer_datetimes", "on").kind(Bool).about(PRESET, "Timestamps are stored as integers."),
     Setting::preset("max_connections", "-1")
         .kind(Integer)

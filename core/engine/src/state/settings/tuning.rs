@@ -140,6 +140,7 @@ pub(crate) struct Overrides {
     mask: u8,
     bits: u8,
 }
+orrery_base::stored!(Overrides { mask, bits });
 
 impl Overrides {
     /// Overrides one switch with its default value.

@@ -230,6 +230,10 @@ pub(crate) fn time_zone(name: &str, value: &str) -> Result<Zone> {
     if trimmed.eq_ignore_ascii_case("local") || trimmed.eq_ignore_ascii_case("default") {
         return Ok(Zone::default());
     }
+    // As SHOW writes an offset: its abbreviation in brackets, then the POSIX offset.
+    if let Some(zone) = trimmed.strip_prefix('<').and_then(|it| posix_zone(it.split_once('>')?.1)) {
+        return Ok(zone);
+    }
     let is_posix = trimmed.contains(':') || trimmed.starts_with(|c: char| c.is_ascii_alphabetic());
     if let Some(zone) = Zone::named(trimmed).or_else(|| posix_zone(trimmed).filter(|_| is_posix)) {
         return Ok(zone);

@@ -26,6 +26,9 @@ pub(crate) fn rows(db: &DatabaseState) -> ViewRows {
             has.map_or(Datum::Null, int),
             has.map_or(Datum::Null, |it| int(status.commit_index.saturating_sub(it))),
             opt(member.progress.map(|it| it.1)),
+            Datum::Bool(member.is_heard),
+            opt(member.placement.zone.as_deref()),
+            member.published.map_or(Datum::Null, |it| super::timestamp(it.micros())),
         ]
     };
     status.members.iter().map(row).collect()

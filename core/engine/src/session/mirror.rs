@@ -1,0 +1,216 @@
+//! Keeps a session on a follower and its counterpart on the leader alike: settings, prepared statements, and a
+//! transaction block that has only read so far.
+//!
+//! Whichever side has run statements sends the other what changed. So the follower can always start a new
+//! counterpart on the next leader.
+
+use crate::session::Session;
+use crate::state::described::{Described, StatementDescription};
+use crate::state::settings::Settings;
+use crate::state::settings::image::SettingsImage;
+use crate::state::transaction::TransactionBlock;
+use crate::statement::{control, describe};
+use orrery_base::hash::hash64;
+use orrery_base::task::Task;
+use orrery_base::{Error, Result, SqlState, stored};
+use orrery_parse::ast::Level;
+use orrery_sql::system::{type_of_oid, type_oid};
+use orrery_types::SqlType;
+use orrery_types::catalog::access::RoleId;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+const LEVELS: [Level; 4] =
+    [Level::ReadUncommitted, Level::ReadCommitted, Level::RepeatableRead, Level::Serializable];
+
+/// What the other side is known to have.
+#[derive(Default)]
+pub struct Mirrored {
+    settings: Arc<Settings>,
+    image: SettingsImage,
+    statements: Arc<BTreeMap<String, Arc<Described>>>,
+}
+
+/// What one side sends the other.
+#[derive(Default, PartialEq)]
+pub struct SessionChanges {
+    settings: Option<SettingsImage>,
+    /// Comes with the settings. A new role of the same name must not take the session over.
+    login: Option<u32>,
+    /// `None` for one that was closed.
+    statements: Vec<(String, Option<StatementImage>)>,
+    pub unnamed: Option<StatementImage>,
+    pub block: Option<BlockImage>,
+}
+stored!(SessionChanges { settings, login, statements, unnamed, block });
+
+/// A prepared statement, with what its client was told.
+#[derive(Clone, PartialEq)]
+pub struct StatementImage {
+    text: String,
+    /// 0 for a parameter whose type was inferred.
+    declared_oids: Vec<u32>,
+    parameter_oids: Vec<u32>,
+    columns_hash: u64,
+    prepared_at: u64,
+    is_from_sql: bool,
+}
+stored!(StatementImage { text, declared_oids, parameter_oids, columns_hash, prepared_at, is_from_sql });
+
+/// The modes and the start of a transaction block.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub struct BlockImage {
+    level: usize,
+    read_only: bool,
+    deferrable: bool,
+    pub is_implicit: bool,
+    start: u64,
+}
+stored!(BlockImage { level, read_only, deferrable, is_implicit, start });
+
+impl StatementImage {
+    pub fn of(statement: &Described) -> StatementImage {
+        let declared = statement.prepared.iter().flat_map(|it| it.declared()).zip(&statement.parameter_oids);
+        let columns = statement.description.fields.iter().flatten();
+        let hash = columns.fold(0, |hash, it| hash64(hash ^ type_oid(it.ty) as u64, it.name.as_bytes()));
+        StatementImage {
+            text: statement.prepared.as_ref().map_or("", |it| it.text()).to_owned(),
+            declared_oids: declared.map(|(ty, oid)| if *ty == SqlType::Unknown { 0 } else { *oid }).collect(),
+            parameter_oids: statement.parameter_oids.clone(),
+            columns_hash: statement.mirrored_columns.unwrap_or(hash),
+            prepared_at: statement.prepared_at,
+            is_from_sql: statement.is_from_sql,
+        }
+    }
+}
+
+impl Session {
+    /// Whether the session has something that exists only on the leader: advisory locks, subscriptions or
+    /// temporary objects.
+    pub fn has_leader_state(&self) -> bool {
+        let has_other =
+            self.handle.slot.with(|it| it.temporary.is_some() || !it.channels.listened().is_empty());
+        has_other == Some(true) || self.holds_advisory_locks()
+    }
+
+    pub fn has_cursors(&self) -> bool {
+        self.handle.slot.with(|it| !it.cursors.declarations().is_empty()) == Some(true)
+    }
+
+    /// Whether the open block, if there is one, could go on elsewhere. It must have begun on a follower.
+    pub fn can_move(&self) -> bool {
+        self.handle.slot.with(|it| it.explicit.as_ref().is_none_or(TransactionBlock::can_move)) == Some(true)
+    }
+
+    /// Ends the open block here, so that it can go on elsewhere.
+    pub fn take_block(&self) -> Option<BlockImage> {
+        let block = self.handle.slot.with(|state| state.explicit.take())??;
+        block.txn.iter().for_each(|txn| txn.rollback());
+        let TransactionBlock { read_only, deferrable, is_implicit, start, .. } = block;
+        let level = LEVELS.iter().position(|it| *it == block.level)?;
+        Some(BlockImage { level, read_only, deferrable, is_implicit, start })
+    }
+
+    /// The inverse of [`Session::take_block`].
+    pub fn put_block(&self, image: BlockImage) {
+        let level = LEVELS.get(image.level).copied().unwrap_or(Level::Serializable);
+        let mut block = TransactionBlock::new(level, image.read_only, image.start);
+        (block.deferrable, block.is_implicit) = (image.deferrable, image.is_implicit);
+        self.handle.slot.with(|state| {
+            state.channels.roll_back_to(0);
+            state.explicit = Some(block);
+        });
+    }
+
+    /// Returns what the other side lacks. Settings wait for the end of a block, which may undo them.
+    pub fn changes(&self, known: &mut Mirrored) -> SessionChanges {
+        let mut changes = SessionChanges::default();
+        let Some(state) = self.handle.slot.borrow() else { return changes };
+        if state.explicit.is_none() && !Arc::ptr_eq(&known.settings, &state.settings) {
+            known.settings = state.settings.clone();
+            if std::mem::replace(&mut known.image, state.settings.image()) != known.image {
+                changes.settings = Some(known.image.clone());
+                changes.login = state.login.as_ref().and_then(|it| it.id).map(|it| it.0);
+            }
+        }
+        if !Arc::ptr_eq(&known.statements, &state.prepared) {
+            let before = std::mem::replace(&mut known.statements, state.prepared.clone());
+            let closed = before.keys().filter(|name| !state.prepared.contains_key(*name));
+            changes.statements.extend(closed.map(|name| (name.clone(), None)));
+            for (name, statement) in state.prepared.iter() {
+                let is_same = |old: &Arc<Described>| {
+                    Arc::ptr_eq(old, statement) || StatementImage::of(old) == StatementImage::of(statement)
+                };
+                if !before.get(name).is_some_and(is_same) {
+                    changes.statements.push((name.clone(), Some(StatementImage::of(statement))));
+                }
+            }
+        }
+        changes
+    }
+
+    /// Applies the other side's changes, and returns its unnamed statement. Errors: those of SET and of parsing; 53200.
+    pub fn apply_changes(
+        &self,
+        changes: SessionChanges,
+        known: &mut Mirrored,
+    ) -> Result<Option<Arc<Described>>> {
+        for (name, image) in changes.statements {
+            self.forget_statement(&name);
+            image.map_or(Ok(()), |it| self.name_statement(&name, self.unbound(it)?))?;
+        }
+        let mut state = self.handle.slot.take()?;
+        state.mark_succeeded();
+        if let Some(image) = changes.settings {
+            Arc::make_mut(&mut state.settings).apply_image(&image)?;
+            (known.settings, known.image) = (state.settings.clone(), image);
+        }
+        if let Some((login, id)) = state.login.as_mut().zip(changes.login) {
+            login.id = Some(RoleId(id));
+        }
+        known.statements = state.prepared.clone();
+        drop(state);
+        changes.block.into_iter().for_each(|it| self.put_block(it));
+        changes.unnamed.map(|it| self.unbound(it)).transpose()
+    }
+
+    /// It is not bound yet, because this node may not have its tables: see [`Session::bind_mirrored`].
+    fn unbound(&self, image: StatementImage) -> Result<Arc<Described>> {
+        let catalog = self
+            .handle
+            .db
+            .schema
+            .current_with_epoch()
+            .map_or_else(|| control::no_catalog().clone(), |it| it.1);
+        let types = |oids: &[u32]| {
+            Vec::from_iter(oids.iter().map(|it| type_of_oid(&catalog, *it).unwrap_or(SqlType::Unknown)))
+        };
+        let prepared =
+            self.prepare_unless_blank(&image.text)?.map(|it| it.with_declared(&types(&image.declared_oids)));
+        let description = StatementDescription { parameters: types(&image.parameter_oids), fields: None };
+        Ok(Arc::new(Described {
+            parameter_oids: image.parameter_oids,
+            is_from_sql: image.is_from_sql,
+            mirrored_columns: Some(image.columns_hash),
+            ..Described::new(prepared, description, catalog, image.prepared_at)
+        }))
+    }
+
+    /// Binds a statement for which [`Described::is_unbound`] holds. Errors: those of binding; 0A000 if its columns
+    /// are not what the client was told.
+    pub fn bind_mirrored(&self, statement: Arc<Described>) -> Task<Result<Described>> {
+        self.handle.task(move |session, cx| async move {
+            let (told, prepared) = (StatementImage::of(&statement), &statement.prepared);
+            let bound = match describe::declared(&session, &cx, prepared.clone(), &told.declared_oids).await {
+                Ok(bound) if bound.parameter_oids == told.parameter_oids => bound,
+                _ => describe::declared(&session, &cx, prepared.clone(), &told.parameter_oids).await?,
+            };
+            if StatementImage::of(&bound).columns_hash != told.columns_hash
+                && !prepared.as_ref().is_some_and(|it| it.borrows_fields())
+            {
+                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, Described::STALE));
+            }
+            Ok(Described { prepared_at: told.prepared_at, is_from_sql: told.is_from_sql, ..bound })
+        })
+    }
+}
