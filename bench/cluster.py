@@ -61,6 +61,7 @@ def latency(cluster: Cluster) -> None:
                     "three files written and synced": lambda: list(pool.map(sync, files)),
                     "a commit, plain server": lambda: plain.execute(WRITE),
                     "a commit, cluster": lambda: leader.execute(WRITE),
+                    "a commit, through a follower": lambda: follower.execute(WRITE),
                 }
             )
             in_turns(
@@ -71,8 +72,40 @@ def latency(cluster: Cluster) -> None:
                     "a read, follower, 1 s of staleness": lambda: stale.execute(READ),
                 }
             )
+            writers(cluster, plain.info.dsn)
         finally:
             server.kill()
+
+
+def writers(cluster: Cluster, plain: str) -> None:
+    """Eight clients that each insert one row in a transaction."""
+    script = cluster.home / "insert.sql"
+    script.write_text("INSERT INTO events (body) VALUES ('something has happened')")
+    rates: dict[str, list[float]] = {plain: [], cluster.address(): []}
+    for address in rates:
+        with psycopg.connect(address) as connection:
+            connection.execute("CREATE TABLE events (id bigserial PRIMARY KEY, body text)")
+    for address in list(rates) * 3:
+        said = subprocess.check_output(["pgbench", *"-n -M prepared -c 8 -T 3 -f".split(), str(script), address], text=True)
+        rates[address].append(float(re.findall(r"tps = (\d+)", said)[0]))
+    alone, replicated = map(statistics.median, rates.values())
+    print(f"8 writers: plain server {alone:.0f} a second, cluster {replicated:.0f}, ratio {replicated / alone:.2f}")
+
+
+def handover(cluster: Cluster) -> None:
+    """The longest commit of a follower's client while the leader stops. An error ends the run."""
+    pauses = []
+    for _ in range(KILL_COUNT):
+        leader, times = cluster.leader(), []
+        with cluster.connect(cluster.follower()) as client, ThreadPoolExecutor() as pool:
+            stopping = pool.submit(cluster.stop, leader)
+            while not stopping.done():
+                begun = time.perf_counter()
+                client.execute(WRITE)
+                times.append(time.perf_counter() - begun)
+        pauses.append(max(times))
+        cluster.start(leader)
+    print(f"the longest commit during a planned stop: median {statistics.median(pauses):.3f} s, at most {max(pauses):.3f}")
 
 
 def load(cluster: Cluster, seconds: int) -> subprocess.Popen[str]:
@@ -124,6 +157,7 @@ def main() -> None:
         subprocess.run(["pgbench", "-i", "-q", "-s", "10", cluster.address()], check=True, capture_output=True)
         lag(cluster)
         failover(cluster)
+        handover(cluster)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-//! `orrery cluster`: commands for a node that runs on this machine, found by its data directory; and `leave`, for one that does not run.
+//! `orrery cluster`: commands for a running node, found by its data directory or its address; and `leave`, for one that does not run.
 
 use clap::{Args, Subcommand};
 use orrery_server::cluster::admin::{Request, Status, ask};
@@ -8,15 +8,15 @@ use std::path::PathBuf;
 /// The verbs of `cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Subcommand)]
 pub enum ClusterVerb {
-    /// Make a running node the first of a new cluster, with the data that it has; the others then join by themselves
-    Init(Directory),
+    /// Form a cluster from this node without waiting for all peers; it changes nothing if there is one
+    Init(Target),
     /// Have a running node put its files aside and join as a new one
-    Join(Directory),
-    /// Take a node out of the cluster; to be run at the leader
+    Join(Target),
+    /// Take a node out of the cluster
     Remove {
         node: u16,
         #[command(flatten)]
-        at: Directory,
+        at: Target,
     },
     /// Say who leads, who votes, and how far each is
     Status {
@@ -24,14 +24,14 @@ pub enum ClusterVerb {
         #[arg(long)]
         json: bool,
         #[command(flatten)]
-        at: Directory,
+        at: Target,
     },
     /// Have another node lead
     Transfer {
         /// Which; if not given, the leader picks one
         node: Option<u16>,
         #[command(flatten)]
-        at: Directory,
+        at: Target,
     },
     /// Make the file of a stopped node a plain database again
     Leave {
@@ -42,10 +42,44 @@ pub enum ClusterVerb {
 }
 
 #[derive(Args, Clone, Debug, PartialEq, Eq)]
-pub struct Directory {
+pub struct Target {
     /// The data directory of a node that runs on this machine
-    #[arg(long, value_name = "DIR")]
-    data: PathBuf,
+    #[arg(long, value_name = "DIR", required_unless_present = "host", conflicts_with = "host")]
+    data: Option<PathBuf>,
+    /// A node's address, as among its peers
+    #[arg(long, value_name = "HOST:PORT", requires = "cluster_key")]
+    host: Option<String>,
+    /// The file with the cluster's secret, for --host
+    #[arg(long, value_name = "FILE")]
+    cluster_key: Option<PathBuf>,
+}
+
+impl Target {
+    fn ask(&self, request: Request) -> Result<Status> {
+        if let Some((host, key)) = self.host.as_ref().zip(self.cluster_key.as_ref()) {
+            return orrery_server::system::command_node(host, key, request).map_err(|error| {
+                match error.code() {
+                    SqlState::CONNECTION_FAILURE => {
+                        error.reworded(|why| format!("no node answers at {host}: {why}")).with_hint(
+                            "Give its port among the peers, not that for clients, and the cluster's key.",
+                        )
+                    }
+                    _ => error,
+                }
+            });
+        }
+        let data = self.data.clone().unwrap_or_default();
+        let answer = ask(&data, request).map_err(|error| {
+            Error::new(
+                SqlState::CONNECTION_FAILURE,
+                format!("no node answers for {}: {error}", data.display()),
+            )
+            .with_hint("Start it with \"orrery serve --node\", and run this as the same system user.")
+        })?;
+        answer.map_err(|(code, message)| {
+            Error::new(code.as_bytes().try_into().map_or(SqlState::INTERNAL_ERROR, SqlState), message)
+        })
+    }
 }
 
 /// Gives what is to be printed.
@@ -61,16 +95,7 @@ pub fn run(verb: &ClusterVerb) -> Result<String> {
         ClusterVerb::Status { at, .. } => (at, Request::Status),
         ClusterVerb::Transfer { node, at } => (at, Request::Transfer(*node)),
     };
-    let answer = ask(&at.data, request).map_err(|error| {
-        Error::new(
-            SqlState::CONNECTION_FAILURE,
-            format!("no node answers for {}: {error}", at.data.display()),
-        )
-        .with_hint("Start it with \"orrery serve --node\", and run this as the same system user.")
-    })?;
-    let status = answer.map_err(|(code, message)| {
-        Error::new(code.as_bytes().try_into().map_or(SqlState::INTERNAL_ERROR, SqlState), message)
-    })?;
+    let status = at.ask(request)?;
     Ok(match verb {
         ClusterVerb::Status { json: true, .. } => {
             serde_json::to_string(&status).expect("it has no map") + "\n"
@@ -90,16 +115,27 @@ fn shown(status: &Status) -> String {
         let role = match member.is_voter {
             true if status.leader == Some(member.node) => "leader",
             true => "follower",
+            false if member.is_non_voting => "replica",
             false => "learner",
         };
-        let progress = match (member.lag_entries, member.flow.as_deref()) {
-            (_, Some("snapshot")) => "  gets a snapshot".to_owned(),
-            (Some(lag), Some("probe")) => format!("  is not heard; {lag} entries behind"),
-            (Some(lag @ 1..), _) => format!("  {lag} entries behind"),
-            _ => String::new(),
-        };
-        text += format!("{:>4}  {:width$}  {role:8}{progress}", member.node, member.address).trim_end();
+        let flow = member.flow.as_deref();
+        let notes = [
+            member.zone.as_ref().map(|it| format!("zone {it}")),
+            member.is_preferred.then(|| "preferred".to_owned()),
+            (!member.is_heard.unwrap_or(flow != Some("probe"))).then(|| "is not heard".to_owned()),
+            (flow == Some("snapshot")).then(|| "gets a snapshot".to_owned()),
+            member.lag_entries.filter(|it| *it > 0).map(|lag| format!("{lag} entries behind")),
+        ];
+        let notes = Vec::from_iter(notes.into_iter().flatten()).join("; ");
+        text += format!("{:>4}  {:width$}  {role:8}  {notes}", member.node, member.address).trim_end();
         text.push('\n');
     }
-    text
+    for it in status.databases.iter().skip(1) {
+        text += &format!("database {}: {}, voters {:?}\n", it.name, it.role, it.voters);
+    }
+    let alerts = status.archive.iter().filter_map(|it| it["alerts"].as_array()).flatten();
+    for message in alerts.filter_map(|it| it["message"].as_str()) {
+        text += &format!("warning: archive: {message}\n");
+    }
+    status.warnings.iter().fold(text, |text, warning| text + "warning: " + warning + "\n")
 }

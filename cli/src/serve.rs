@@ -41,7 +41,19 @@ pub struct ServeArguments {
     /// Where to listen for the other nodes [default: this node's address among the peers]
     #[arg(long, value_name = "HOST:PORT")]
     cluster_listen: Option<String>,
-    /// The one database that a node serves [default: postgres]
+    /// This node's failure domain
+    #[arg(long, value_name = "NAME")]
+    zone: Option<String>,
+    /// The node, or the zone, that should lead whenever it can
+    #[arg(long, value_name = "NODE_OR_ZONE")]
+    preferred_leader: Option<String>,
+    /// Keep all data and serve clients, but never vote or lead
+    #[arg(long)]
+    non_voting: bool,
+    /// How long a follower waits for its leader at least [default: 500ms]
+    #[arg(long, value_name = "TIME")]
+    election_timeout: Option<String>,
+    /// A cluster's first database [default: postgres]
     #[arg(long, value_name = "NAME")]
     database: Option<String>,
     /// Back up all databases and roles continuously, to a directory or to s3://BUCKET/PREFIX
@@ -77,6 +89,10 @@ fn configured(arguments: ServeArguments) -> Result<Config> {
     config.peers = if arguments.peers.is_empty() { config.peers } else { arguments.peers };
     config.cluster_key = arguments.cluster_key.or(config.cluster_key);
     config.cluster_listen = arguments.cluster_listen.or(config.cluster_listen);
+    config.zone = arguments.zone.or(config.zone);
+    config.preferred_leader = arguments.preferred_leader.or(config.preferred_leader);
+    config.election_timeout = arguments.election_timeout.or(config.election_timeout);
+    config.non_voting |= arguments.non_voting;
     config.database = arguments.database.unwrap_or(config.database);
     config.archive = arguments.archive.or(config.archive);
     config.archive_retention = arguments.archive_retention.or(config.archive_retention);

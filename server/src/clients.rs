@@ -12,6 +12,8 @@ use std::sync::{Arc, Mutex};
 
 /// Connections beyond the limit that superusers get, to see to a server that is full.
 pub(crate) const RESERVED_COUNT: usize = 3;
+/// The bits of a session's id that count on one node of a cluster.
+const NODE_SESSION_BITS: u32 = 22;
 
 pub(crate) struct Clients {
     state: Mutex<State>,
@@ -24,6 +26,8 @@ struct State {
     by_number: BTreeMap<u64, Entry>,
     last_number: u64,
     last_session: u64,
+    /// On a node, the high bits of its sessions' ids.
+    session_prefix: Option<u64>,
     /// By the keys of their roles.
     users: BTreeMap<RoleId, User>,
 }
@@ -59,8 +63,23 @@ impl Clients {
     /// The process id of a new session, in whichever database.
     pub(crate) fn next_session_id(&self) -> u64 {
         let mut state = lock(&self.state);
-        state.last_session = state.last_session % i32::MAX as u64 + 1;
-        state.last_session
+        let Some(prefix) = state.session_prefix else {
+            state.last_session = state.last_session % i32::MAX as u64 + 1;
+            return state.last_session;
+        };
+        loop {
+            state.last_session += 1;
+            let id = prefix << NODE_SESSION_BITS | (state.last_session % (1 << NODE_SESSION_BITS));
+            let has_wrapped = state.last_session >> NODE_SESSION_BITS > 0;
+            if !has_wrapped || state.by_number.values().all(|it| u64::from(it.key.process) != id) {
+                return id;
+            }
+        }
+    }
+
+    /// Makes the ids differ from those of a cluster's other nodes, so that a session can keep its id on the leader.
+    pub(crate) fn number_sessions_for(&self, node: u16) {
+        lock(&self.state).session_prefix = Some(u64::from(node - 1) % 511 + 1);
     }
 
     /// Errors: 53300.

@@ -48,7 +48,7 @@ pub struct Config {
     pub log_format: LogFormat,
     /// `error`, `warn`, `info` or `debug`.
     pub log_level: String,
-    /// Its number in a cluster (*preview*); the next four are for a node only.
+    /// Its number in a cluster (*preview*); the keys up to `database` are for a node only.
     pub node: Option<u16>,
     /// `NUMBER=HOST:PORT` of the nodes, this one too.
     pub peers: Vec<String>,
@@ -56,7 +56,15 @@ pub struct Config {
     pub cluster_key: Option<PathBuf>,
     /// Where it listens for the other nodes, if not on its address among the peers.
     pub cluster_listen: Option<String>,
-    /// The one database that it serves.
+    /// The node's failure domain.
+    pub zone: Option<String>,
+    /// The number or the zone of the nodes that should lead.
+    pub preferred_leader: Option<String>,
+    /// The node has all data and serves clients, but never votes or leads.
+    pub non_voting: bool,
+    /// How long a follower waits for its leader at least, as `500ms` or `2s`.
+    pub election_timeout: Option<String>,
+    /// The cluster's first database.
     pub database: String,
     /// Continuous backup, for any server: a directory, or `s3://BUCKET/PREFIX`.
     pub archive: Option<PathBuf>,
@@ -106,6 +114,10 @@ impl Default for Config {
             peers: Vec::new(),
             cluster_key: None,
             cluster_listen: None,
+            zone: None,
+            preferred_leader: None,
+            non_voting: false,
+            election_timeout: None,
             database: crate::databases::MAINTENANCE.to_owned(),
         }
     }
@@ -173,6 +185,10 @@ impl Config {
             peers,
             cluster_key,
             cluster_listen,
+            zone,
+            preferred_leader,
+            non_voting,
+            election_timeout,
             database,
             archive
         );

@@ -41,7 +41,10 @@ pub(crate) async fn serve(server: Arc<Server>, stream: Box<dyn Stream>, peer: Pe
     client.runner.watch =
         Some(Box::new(Watch::new(channel.transport().clone(), session.mailbox().clone(), interval_ms)));
     let key = client.key.clone();
-    if let Err(error) = Backend::new(channel, session, client).serve(&key).await {
+    let route = client.route.take_if(|_| !session.settings().is_some_and(|it| it.is_attached));
+    let backend =
+        route.into_iter().fold(Backend::new(channel, session, client), |it, route| it.with_router(route));
+    if let Err(error) = backend.serve(&key).await {
         log_end(&peer, &error);
     }
 }
@@ -79,6 +82,7 @@ async fn enter(
             }
             Ok(Opening::Cancel(key)) => {
                 server.clients.signal(|entry| entry.key.matches(&key), Mailbox::cancel);
+                server.cluster.iter().for_each(|node| node.cancel_elsewhere(&key));
                 // libpq takes an end without TLS's farewell for a failure.
                 return channel.into_transport().into_stream().shutdown().await.map(|()| None).map_err(lost);
             }

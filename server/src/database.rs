@@ -13,8 +13,10 @@ use std::sync::{Arc, Weak};
 pub(crate) struct Database {
     pub(crate) name: String,
     pub(crate) engine: orrery_engine::Database,
-    /// What its file had of the list of roles when it was opened.
-    pub(crate) mark: Option<Vec<u8>>,
+    /// On a node: all that the cluster had committed by this time of our clock is applied here.
+    pub(crate) current_at: std::sync::atomic::AtomicU64,
+    /// On a node: what a planned change of the leader waits for.
+    pub(crate) transactions: Arc<crate::cluster::OpenTransactions>,
     platform: Arc<dyn Platform>,
     disk: Arc<dyn Driver>,
     /// Nobody comes in. Set before its clients are counted, and read by a client after it is one of them.
@@ -37,7 +39,7 @@ impl Database {
         let engine = runner.run(orrery_engine::Database::open(disk.hooks(), options)).await?;
         // A database whose catalog or mark cannot be read does not count as open.
         runner.run(engine.committed_catalog()).await?;
-        let mark = runner.run(engine.server_mark()).await?;
+        runner.run(engine.server_mark()).await?;
         let housekeeping = Arc::<tokio::sync::Mutex<()>>::default();
         let (running, task, database) =
             (housekeeping.clone().lock_owned().await, engine.housekeeping(), name.to_owned());
@@ -51,13 +53,30 @@ impl Database {
         Ok(Arc::new(Database {
             name,
             engine,
-            mark,
+            current_at: 0.into(),
+            transactions: Arc::default(),
             platform,
             disk,
             is_closing: false.into(),
             archive: Default::default(),
             housekeeping,
         }))
+    }
+
+    /// Panics unless the server is a node.
+    pub(crate) fn member(&self) -> orrery_store::Member {
+        self.engine.store().member().expect("a node opens its databases as members")
+    }
+
+    /// The id of its Raft group, on a node.
+    pub(crate) fn group(&self) -> Option<u64> {
+        self.engine.store().member().map(|it| it.status().cluster)
+    }
+
+    /// Whether transactions can write in this process.
+    pub(crate) fn is_writable(&self) -> bool {
+        let store = self.engine.store();
+        !store.is_poisoned() && !store.is_following() && store.refuse_if_read_only().is_ok()
     }
 
     pub(crate) fn runner(&self) -> Runner {

@@ -1,6 +1,9 @@
 //! A client that is in: what its session needs from the server, whatever the protocol.
 
 use crate::clients::Seat;
+use crate::cluster::Ticket;
+use crate::cluster::admin::Request;
+use crate::cluster::forward::Route;
 use crate::database::Database;
 use crate::runner::Runner;
 use crate::server::Server;
@@ -23,6 +26,10 @@ pub(crate) struct Client {
     pub(crate) runner: Runner,
     /// Its turn to work, while it has one.
     pub(crate) permit: Option<OwnedSemaphorePermit>,
+    /// On a node, while it is in a transaction.
+    pub(crate) ticket: Option<Ticket>,
+    /// On a node, unless the protocol has taken it and catches up by itself.
+    pub(crate) route: Option<Box<Route>>,
     pub(crate) is_superuser: bool,
     /// Its role's VALID UNTIL had passed when it came in.
     pub(crate) has_expired: bool,
@@ -37,12 +44,39 @@ pub(crate) struct Client {
 }
 
 impl Client {
+    /// Errors: 42501; 55000 without a cluster; those of the command.
+    async fn alter_cluster(
+        &mut self,
+        caller: &orrery_types::catalog::Catalog,
+        request: Request,
+    ) -> Result<Tag> {
+        if !caller.access.is_superuser(caller.viewer.current) {
+            return Err(Error::denied("must be superuser to alter the cluster"));
+        }
+        let plain = || {
+            Error::new(
+                orrery_base::SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                "this server is no node of a cluster",
+            )
+        };
+        let node = self.server.cluster.clone().ok_or_else(plain)?;
+        // A handover must not wait for the statement that asks for it.
+        self.ticket = None;
+        node.carry_out(request).await.map(|_| Tag { command: "ALTER CLUSTER", row_count: None, notice: None })
+    }
+
     /// Waits for the cluster and for a turn, until the statement is cancelled or times out.
     async fn wait_in_line(&mut self, session: &Session, text: &[u8]) -> Result<()> {
         let Client { server, database, permit, .. } = self;
         let waiting = async {
-            if let Some(node) = &server.cluster {
-                node.catch_up(database, self.max_staleness_ms).await?;
+            if server.cluster.is_some() {
+                // CREATE DATABASE copies its template in an attached session, which a handover must not hold back.
+                if !session.settings().is_some_and(|it| it.is_attached) {
+                    self.ticket = Some(database.transactions.enter(&*server.platform).await);
+                }
+                if self.route.is_some() || !session.is_on_follower() {
+                    server.databases.catch_up(database, self.max_staleness_ms).await?;
+                }
             }
             *permit = server.admission.try_enter();
             // Those who wait for its locks may have all the turns.
@@ -59,7 +93,7 @@ impl Client {
             error = interrupted => Err(error),
             admitted = waiting => admitted,
         };
-        outcome.inspect_err(|_| self.permit = None)
+        outcome.inspect_err(|_| self.release())
     }
 }
 
@@ -115,7 +149,7 @@ impl Host for Client {
     }
 
     fn release(&mut self) {
-        self.permit = None;
+        (self.permit, self.ticket) = (None, None);
     }
 
     fn manage<'a>(
@@ -124,7 +158,24 @@ impl Host for Client {
         command: &'a DatabaseCommand,
     ) -> BoxFuture<'a, Result<Tag>> {
         Box::pin(async move {
-            let caller = self.runner.run(session.catalog()).await?;
+            let mut caller = self.runner.run(session.catalog()).await?;
+            match *command {
+                DatabaseCommand::TransferLeadership { to } => {
+                    return self.alter_cluster(&caller, Request::Transfer(to)).await;
+                }
+                DatabaseCommand::RemoveNode { node } => {
+                    return self.alter_cluster(&caller, Request::Remove(node)).await;
+                }
+                DatabaseCommand::Create { .. } if self.server.cluster.is_some() => {
+                    let server = self.server.clone();
+                    self.server
+                        .platform
+                        .to_its_end(async move { server.databases.allow_several(&caller).await })
+                        .await?;
+                    caller = self.runner.run(session.catalog()).await?;
+                }
+                _ => {}
+            }
             let (server, command) = (self.server.clone(), command.clone());
             let work = async move { server.databases.run(&caller, &command, &server.clients).await };
             self.server.platform.to_its_end(work).await

@@ -49,8 +49,10 @@ impl Server {
                     return Err(Error::new(error.code(), "the database system is starting up"));
                 }
                 // Nor does one that lags know a new one.
-                if let Some((node, database)) = self.cluster.as_ref().zip(found.as_ref().ok()) {
-                    node.catch_up_if_led(database).await?;
+                if let Ok(database) = &found
+                    && self.cluster.as_ref().is_some_and(|it| !it.is_cut_off())
+                {
+                    self.databases.catch_up(database, 0).await?;
                 }
                 let verifier = self.verifier_of(found.clone().ok(), user).await?;
                 let (nonce, decoy_key) = (self.platform.random(), &self.databases.secret());
@@ -66,27 +68,51 @@ impl Server {
         self: &Arc<Self>,
         database: Arc<Database>,
         login: Login,
-        (peer, encryption): (&Peer, Option<Encryption>),
+        from: (&Peer, Option<Encryption>),
     ) -> Result<(Session, Client)> {
-        let Login { user, settings, secret_bytes, .. } = login;
+        self.start_session(database, login, from, None).await
+    }
+
+    /// [`Server::let_in`]. The client of another node brings its cancel key, and keeps its process id if that is free.
+    pub(crate) async fn start_session(
+        self: &Arc<Self>,
+        database: Arc<Database>,
+        login: Login,
+        (peer, encryption): (&Peer, Option<Encryption>),
+        key: Option<CancelKey>,
+    ) -> Result<(Session, Client)> {
+        let Login { user, settings, secret_bytes, .. } = login.clone();
         let (reload_count, loaded) = (self.reload_count.load(Ordering::Acquire), self.loaded());
-        if let Some(node) = &self.cluster {
+        if self.cluster.is_some() {
             // So a client that looks for the leader waits for an election, and one that takes old rows gets in without a quorum.
             let mut asked = Settings::default();
             let all = [loaded.config.session_settings(), settings.clone()].concat();
             let staleness = all.iter().rfind(|it| it.0.eq_ignore_ascii_case(Settings::MAX_STALENESS));
             asked.set(Settings::MAX_STALENESS, staleness.map(|it| it.1.as_str()))?;
-            node.catch_up(&database, asked.max_staleness_ms).await?;
+            self.databases.catch_up(&database, asked.max_staleness_ms).await?;
         }
         let role = self.role_to_enter(&database, &user).await?;
         refuse_superuser_settings(&role, &settings)?;
         let shown = |it: &std::net::SocketAddr| Some((it.ip().to_canonical().to_string(), it.port()));
         let (address, server_address) =
             if let Peer::Remote(from, to) = peer { (shown(from), shown(to)) } else { (None, None) };
-        let connection = Connection { address, server_address, started: self.platform.now(), encryption };
-        let session = database.engine.client_session(&user, self.clients.next_session_id(), connection);
-        let mut key = CancelKey { process: session.id() as u32, secret: vec![0; secret_bytes] };
-        self.platform.fill_random(&mut key.secret);
+        let connection = Connection {
+            address,
+            server_address,
+            started: self.platform.now(),
+            encryption: encryption.clone(),
+        };
+        let brought = key
+            .as_ref()
+            .map(|it| it.process)
+            .filter(|id| self.clients.count(|it| it.key.process == *id) == 0);
+        let id = brought.map_or_else(|| self.clients.next_session_id(), u64::from);
+        let session = database.engine.client_session(&user, id, connection);
+        let key = key.unwrap_or_else(|| {
+            let mut key = CancelKey { process: id as u32, secret: vec![0; secret_bytes] };
+            self.platform.fill_random(&mut key.secret);
+            key
+        });
         let mailbox = session.mailbox().clone();
         let entry = Entry { key: key.clone(), database: database.name.clone(), role: role.key, mailbox };
         let seat = self.clients.seat(entry, (&user, &role), &loaded.config, &self.descriptors)?;
@@ -95,7 +121,7 @@ impl Server {
         }
         if database.is_closing.load(Ordering::SeqCst) {
             let dropped = || no_database(&database.name).with_detail("It is being dropped.");
-            return Err(self.cluster.as_ref().map_or_else(dropped, |node| node.why_closed()));
+            return Err(self.cluster.as_ref().map_or_else(dropped, |_| shutting_down()));
         }
         let own_settings = [role.settings, settings].concat();
         session.serve(
@@ -107,6 +133,8 @@ impl Server {
         runner.run(session.authorization()).await?;
         self.metrics.logins.inc();
         let client = Client {
+            route: crate::cluster::forward::Route::new(self, &database, login, &key, (peer, encryption)),
+            ticket: None,
             server: self.clone(),
             database,
             user,

@@ -96,6 +96,11 @@ fn register_cluster(registry: &mut Registry, status: &ClusterStatus) {
     ] {
         registry.register(name, help, ConstCounter::new(status.repaired_page_count));
     }
+    let heard = Labelled::<Gauge>::default();
+    for member in &status.members {
+        heard.get_or_create(&[("node", member.number.to_string())]).set(member.is_heard.into());
+    }
+    registry.register("is_heard", "Whether a node answers the leader", heard);
     let lags = Labelled::<Gauge>::default();
     for (number, (matched, _)) in status.members.iter().filter_map(|it| Some((it.number, it.progress?))) {
         lags.get_or_create(&[("node", number.to_string())])
@@ -155,8 +160,24 @@ pub(crate) fn exposition(server: &Server, format: Exposition, is_shown: impl Fn(
     }
     server.archive.get().inspect(|it| it.register(&mut registry, &is_shown));
     register_databases(&mut registry, server, is_shown);
-    if let Some(member) = server.cluster.as_ref().and_then(|node| node.member()) {
-        register_cluster(registry.sub_registry_with_prefix("cluster"), &member.status());
+    if let Some(node) = &server.cluster {
+        let registry = registry.sub_registry_with_prefix("cluster");
+        let diverged_count = node
+            .groups()
+            .iter()
+            .filter(|it| it.has_diverged.load(std::sync::atomic::Ordering::SeqCst))
+            .count();
+        registry.register(
+            "diverged",
+            "Databases that have halted because their log is not the leader's",
+            ConstGauge::new(diverged_count as i64),
+        );
+        registry.register(
+            "warnings",
+            "The warnings that orrery cluster status shows",
+            ConstGauge::new(node.warnings().len() as i64),
+        );
+        node.member().iter().for_each(|it| register_cluster(registry, &it.status()));
     }
     let mut text = String::new();
     prometheus_client::encoding::text::encode(&mut text, &registry).expect("writing to a string cannot fail");

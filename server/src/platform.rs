@@ -44,6 +44,11 @@ pub trait Platform: Send + Sync {
     fn connect<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
         Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
     }
+
+    /// Like [`Platform::connect`], for a connection that must last while the other end reads nothing.
+    fn connect_for_bulk<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        self.connect(address)
+    }
 }
 
 /// See [`Platform::usage`].

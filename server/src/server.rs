@@ -2,7 +2,7 @@
 
 use crate::admission::Admission;
 use crate::clients::Clients;
-use crate::cluster::{ClusterNode, Command};
+use crate::cluster::ClusterNode;
 use crate::config::Config;
 use crate::databases::Databases;
 use crate::descriptors::Descriptors;
@@ -23,7 +23,9 @@ const LOBBY_COUNT: usize = 256;
 /// The pause after `accept` failed, as it does while the process has no descriptor left.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Connections of the listener for a cluster's nodes, and of that for its commands.
+/// A node whose recovery takes longer listens meanwhile, to tell its operator and its peers so.
+const RECOVERY_TIME: Duration = Duration::from_secs(1);
+/// Connections of the listener for a cluster's nodes during their handshakes, and of that for its commands.
 const NODE_CONNECTION_COUNT: usize = 64;
 /// How long a new connection waits for a place.
 const PLACE_TIME: Duration = Duration::from_secs(2);
@@ -76,14 +78,13 @@ impl Server {
         storage: Box<dyn Storage>,
     ) -> Result<Arc<Server>> {
         let loaded = Loaded::new(config.clone())?;
-        let (cluster, orders) = ClusterNode::new(&config, platform.clone())?.unzip();
-        let only = cluster.clone().map(|node| (config.database.clone(), node));
+        let cluster = ClusterNode::new(&config, platform.clone())?;
         let databases = Databases::new(
             platform.clone(),
             storage.into(),
             config.database_options()?,
             config.max_connections,
-            only,
+            cluster.clone(),
         )?;
         if cluster.is_none() {
             databases.start(owner).await?;
@@ -105,9 +106,9 @@ impl Server {
             config,
             platform,
         });
-        if let Some((node, orders)) = server.cluster.clone().zip(orders) {
-            server.platform.spawn(Box::pin(node.clone().live(server.clone(), orders)));
-            server.platform.until(|| node.has_started.load(Ordering::Acquire)).await;
+        if let Some(node) = &server.cluster {
+            node.start(&server);
+            server.platform.within(RECOVERY_TIME, server.platform.until(|| node.first.has_started())).await;
         }
         let own = server.clone();
         server.spawn_until_stop(async move { own.databases.divide_memory(&own.config.options).await });
@@ -155,6 +156,15 @@ impl Server {
     /// Lets nobody in any more, gives open transactions their time (or until `hurry`), ends the rest, and closes the databases with a
     /// checkpoint. Errors: the disk's; nothing that was acknowledged is lost by them.
     pub async fn stop(&self, hurry: impl Future<Output = ()>) -> Result<()> {
+        let (mut hurry, mut drain_time) =
+            (std::pin::pin!(hurry), Duration::from_secs(self.loaded().config.drain_seconds));
+        if let Some(node) = &self.cluster {
+            drain_time = tokio::select! {
+                biased;
+                left = node.leave(drain_time) => left,
+                () = &mut hurry => node.leave(Duration::ZERO).await,
+            };
+        }
         self.is_stopping.store(true, Ordering::SeqCst);
         self.stop_began.notify_waiters();
         let all_gone = || self.platform.until(|| self.clients.count(|_| true) == 0);
@@ -164,15 +174,12 @@ impl Server {
         self.clients.signal(|_| true, Mailbox::drain);
         tokio::select! {
             biased;
-            _ = self.platform.within(Duration::from_secs(self.loaded().config.drain_seconds), all_answered) => {}
-            () = hurry => {}
+            _ = self.platform.within(drain_time, all_answered) => {}
+            () = hurry, if !drain_time.is_zero() => {}
         }
         self.clients.signal(|_| true, Mailbox::terminate);
         all_gone().await;
-        match &self.cluster {
-            Some(node) => node.order(Command::Stop).await,
-            None => self.databases.close().await,
-        }
+        self.databases.close().await
     }
 
     /// Waits until the server begins to stop.
@@ -194,10 +201,9 @@ impl Server {
                 }
                 (Ok((stream, peer)), _, Some(node)) => self.platform.spawn(Box::pin(async move {
                     match protocol {
-                        Protocol::Nodes => node.receive_all(stream, peer).await,
+                        Protocol::Nodes => node.take_call(stream, peer, node_place).await,
                         _ => node.answer_admin(stream, peer).await,
                     }
-                    drop(node_place);
                 })),
                 (Ok(_), _, None) => {}
                 (Err(error), ..) => {

@@ -59,7 +59,7 @@ class Cluster:
             self.processes[node] = process = subprocess.Popen(command, cwd=self.home, stdout=subprocess.PIPE, stderr=log)
         assert process.stdout
         with process.stdout as out:
-            greeting = out.readline().decode().split()
+            greeting = next((line for line in out if line.startswith(b"Ready")), b"").decode().split()
         assert "-U" in greeting, self.log(node)
         self.user = greeting[greeting.index("-U") + 1]
 

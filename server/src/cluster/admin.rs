@@ -1,8 +1,12 @@
 //! What `orrery cluster` asks of a running node: a line of JSON each way, over a Unix socket that only the server's own system user
-//! is answered on.
+//! is answered on; or a call to its cluster port, by whoever has the key.
 
 use super::ClusterNode;
-use super::life::Command;
+use super::Command;
+use super::calls::{Call, Purpose};
+use super::founding::Stage;
+use super::keys::Keys;
+use super::leadership::COMMAND_PATIENCE;
 use crate::platform::{Peer, Stream};
 use orrery_base::{Error, Result, SqlState};
 use orrery_store::{ClusterStatus, NodeNumber};
@@ -30,7 +34,7 @@ pub enum Request {
 pub type Answer = std::result::Result<Status, (String, String)>;
 
 /// What a node knows of its cluster.
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub struct Status {
     pub node: NodeNumber,
     /// See [`ClusterStatus::role`].
@@ -42,6 +46,24 @@ pub struct Status {
     /// Its disk refuses.
     pub is_stuck: bool,
     pub members: Vec<MemberLine>,
+    /// The cluster's id in hexadecimal.
+    #[serde(default)]
+    pub cluster: String,
+    #[serde(default)]
+    pub databases: Vec<DatabaseLine>,
+    #[serde(default)]
+    pub warnings: Vec<String>,
+    /// As in the status over HTTP.
+    pub archive: Option<serde_json::Value>,
+}
+
+/// A database's group, as the node knows it.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct DatabaseLine {
+    pub name: String,
+    pub role: String,
+    pub leader: Option<NodeNumber>,
+    pub voters: Vec<NodeNumber>,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -52,6 +74,13 @@ pub struct MemberLine {
     /// Only the leader knows these.
     pub lag_entries: Option<u64>,
     pub flow: Option<String>,
+    /// An earlier release does not say.
+    pub is_heard: Option<bool>,
+    pub zone: Option<String>,
+    #[serde(default)]
+    pub is_preferred: bool,
+    #[serde(default)]
+    pub is_non_voting: bool,
 }
 
 impl From<ClusterStatus> for Status {
@@ -63,6 +92,10 @@ impl From<ClusterStatus> for Status {
             node: it.number,
             address: it.address,
             is_voter: it.is_voter,
+            is_heard: Some(it.is_heard),
+            zone: it.placement.zone,
+            is_preferred: it.placement.is_preferred,
+            is_non_voting: it.placement.is_non_voting,
             lag_entries: it.progress.map(|it| commit_index.saturating_sub(it.0)),
             flow: it.progress.map(|it| it.1.to_owned()),
         };
@@ -76,6 +109,8 @@ impl From<ClusterStatus> for Status {
             applied_index,
             is_stuck,
             members,
+            cluster: format!("{:016x}", status.cluster),
+            ..Status::default()
         }
     }
 }
@@ -89,6 +124,21 @@ pub fn ask(data: &std::path::Path, request: Request) -> std::io::Result<Answer> 
     let mut line = String::new();
     std::io::BufReader::new(stream).read_line(&mut line)?;
     Ok(serde_json::from_str(&line)?)
+}
+
+/// Asks the node that has this cluster address. Errors: the node's; 08006, F0000.
+pub(crate) async fn ask_at(
+    platform: &dyn crate::platform::Platform,
+    address: &str,
+    key: &std::path::Path,
+    request: Request,
+) -> Result<Status> {
+    let mut call = Call::connect(platform, &Keys::load(key)?, address, false).await?;
+    call.ask(platform, None, Purpose::Command(request)).await
+}
+
+fn refused(why: impl Into<String>) -> Error {
+    Error::new(SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE, why)
 }
 
 impl ClusterNode {
@@ -110,28 +160,103 @@ impl ClusterNode {
         drop(stream.write_all(line.as_bytes()).await);
     }
 
-    async fn carry_out(&self, request: Request) -> Result<Status> {
-        let member = || self.member().ok_or_else(|| self.why_closed());
+    pub(crate) async fn carry_out(self: &Arc<Self>, request: Request) -> Result<Status> {
         match request {
             Request::Status => {}
-            Request::Init | Request::Join => {
-                let is_init = matches!(request, Request::Init);
-                self.order(if is_init { Command::Init } else { Command::Join }).await?;
-                let is_there = || self.member().is_some_and(|it| it.is_leading() || !is_init);
-                let unready = || {
-                    Error::new(
-                        SqlState::CANNOT_CONNECT_NOW,
-                        "the node does not come to serve: its log says why",
-                    )
-                };
-                self.platform
-                    .within(REQUEST_TIME, self.platform.until(is_there))
-                    .await
-                    .ok_or_else(unready)?;
+            Request::Init => self.init().await?,
+            Request::Join => self.join().await?,
+            Request::Remove(_) | Request::Transfer(_) => {
+                self.change_at_leader(request).await?;
+                // So that the status shows the change. A node that was removed gets no answer.
+                self.platform.within(self.election_time(), self.catch_up(&*self.first.database()?, 0)).await;
             }
-            Request::Remove(number) => member()?.remove(number).await?,
-            Request::Transfer(to) => member()?.transfer(to).await?,
         }
-        Ok(member()?.status().into())
+        self.status()
+    }
+
+    /// Errors: 57P03 while the first database is closed.
+    pub(crate) fn status(&self) -> Result<Status> {
+        let role = |it: &str| Status { node: self.number, role: it.to_owned(), ..Status::default() };
+        let status = match self.first.database() {
+            Err(_) if !self.first.has_started() => role("recovering"),
+            Err(_) if self.first.has_diverged.load(std::sync::atomic::Ordering::SeqCst) => role("halted"),
+            Err(error) if self.first.has_own_data() => {
+                return Err(error.reworded(|_| self.warnings().join("\n")));
+            }
+            database => database?.member().status().into(),
+        };
+        let line = |group: &Arc<super::Group>| {
+            let Status { role, leader, members, .. } =
+                group.member().map_or_else(|| role("closed"), |it| it.status().into());
+            DatabaseLine {
+                name: group.name.clone(),
+                role,
+                leader,
+                voters: members.iter().filter(|it| it.is_voter).map(|it| it.node).collect(),
+            }
+        };
+        Ok(Status {
+            databases: self.groups().iter().map(line).collect(),
+            warnings: self.warnings(),
+            archive: self.server()?.archive.get().map(|it| it.status(&|_| true)),
+            ..status
+        })
+    }
+
+    /// Runs a removal or a transfer on the leader, wherever that is.
+    async fn change_at_leader(&self, request: Request) -> Result<()> {
+        let database = self.first.database()?;
+        let member = database.member();
+        self.catch_up(&database, 0).await?;
+        let status = member.status();
+        let can_lead = |to: Option<NodeNumber>| {
+            status.members.iter().any(|it| {
+                it.is_voter && it.is_heard && to.map_or(it.number != self.number, |to| it.number == to)
+            })
+        };
+        match request {
+            _ if !member.is_leading() => {}
+            Request::Transfer(Some(to)) if to == self.number => return Ok(()),
+            Request::Transfer(Some(to)) if !can_lead(Some(to)) => {
+                return Err(refused(format!("node {to} is no voter of the cluster, or is not heard")));
+            }
+            Request::Transfer(to) => {
+                return self.hand_over(&database, to, COMMAND_PATIENCE, "a command").await;
+            }
+            Request::Remove(number) if number != self.number || !can_lead(None) => {
+                return member.remove(number).await;
+            }
+            _ => self.hand_over(&database, None, COMMAND_PATIENCE, "this node is to be removed").await?,
+        }
+        let leader = member.leader().ok_or_else(|| refused("this node hears no leader of its cluster"))?.0;
+        match (self.call::<Status>(leader, Purpose::Command(request)).await.map(drop), request) {
+            (Err(error), Request::Transfer(to)) if error.code() == SqlState::FEATURE_NOT_SUPPORTED => {
+                member.transfer(to).await
+            }
+            (outcome, _) => outcome,
+        }
+    }
+
+    /// Puts the node's files aside, unless its cluster needs its vote.
+    async fn join(self: &Arc<Self>) -> Result<()> {
+        if let Some(status) = self
+            .member()
+            .map(|it| it.status())
+            .filter(|it| matches!(it.role, "leader" | "follower" | "candidate"))
+        {
+            let voters = || status.members.iter().filter(|it| it.is_voter);
+            let can_be_spared = status.role != "leader"
+                && status.leader.is_some()
+                && voters().filter(|it| it.is_heard && it.number != self.number).count()
+                    > voters().count() / 2;
+            let is_other = |stage| matches!(stage, Stage::Member { cluster, hears_leader: true } if cluster != status.cluster);
+            if !can_be_spared && !self.survey_peers().await.values().flatten().any(|it| is_other(it.stage)) {
+                return Err(refused(match status.role {
+                    "leader" => "the node leads its cluster: hand that over first",
+                    _ => "without this node's vote the cluster could not admit it again",
+                }));
+            }
+        }
+        self.server()?.databases.set_others_aside(self.first.order(Command::Join)).await
     }
 }

@@ -1,6 +1,6 @@
 //! Which catalog format the other nodes understand, and what follows from it.
 //!
-//! A node that understands format 4 says so in the TLS handshake of its links (ALPN), which an earlier release ignores.
+//! A node that understands format 4 and [`super::calls`] says so in the TLS handshake (ALPN), which an earlier release ignores.
 //!
 //! - FORMAT1: the engine may write format 4 only while every member is known to understand it.
 //! - FORMAT2: once the catalog has that format, nothing is taken from an older node or sent to it. So it is neither admitted nor given
@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 
 /// See the module.
-pub(super) const PROTOCOL: &[u8] = b"orrery-catalog/4";
+pub(super) const PROTOCOL: &[u8] = b"orrery/3";
 
 #[derive(Default)]
 pub(super) struct Formats(Mutex<Known>);
@@ -45,8 +45,8 @@ impl Formats {
 
 impl ClusterNode {
     /// Records what a handshake with a node has negotiated. Errors: why no link with it may be used.
-    pub(super) async fn greet(&self, node: NodeNumber, protocol: Option<&[u8]>) -> std::io::Result<()> {
-        let format = if protocol == Some(PROTOCOL) { CatalogFormat::V4 } else { CatalogFormat::V3 };
+    pub(super) async fn greet(&self, node: NodeNumber, is_current: bool) -> orrery_base::Result<()> {
+        let format = if is_current { CatalogFormat::V4 } else { CatalogFormat::V3 };
         let database = {
             let mut known = lock(&self.formats.0);
             known.of_nodes.insert(node, format);
@@ -57,30 +57,28 @@ impl ClusterNode {
             self.read_format(&database).await;
         }
         match self.formats.is_too_old(node) {
-            true => Err(std::io::Error::other(format!(
+            true => Err(orrery_base::Error::denied(format!(
                 "node {node} runs an earlier release, which cannot read the catalog (format 4): upgrade it"
             ))),
             false => Ok(()),
         }
     }
 
+    /// Whether every member is known to run this release.
+    pub(crate) fn are_current(&self, status: &ClusterStatus) -> bool {
+        let known = lock(&self.formats.0);
+        let is_current =
+            |number| number == self.number || known.of_nodes.get(&number) == Some(&CatalogFormat::NEWEST);
+        !status.members.is_empty() && status.members.iter().all(|it| is_current(it.number))
+    }
+
     /// FORMAT1. It is called at each tick.
     pub(super) fn follow_members(&self, database: &Database, status: &ClusterStatus) {
-        let has_older = {
-            let known = lock(&self.formats.0);
-            let others = || {
-                status
-                    .members
-                    .iter()
-                    .filter(|it| it.number != self.number)
-                    .map(|it| known.of_nodes.get(&it.number))
-            };
-            let are_current = others().all(|it| it == Some(&CatalogFormat::NEWEST));
-            database.engine.set_members_are_current(are_current && !status.members.is_empty());
-            others().flatten().any(|it| *it < CatalogFormat::NEWEST)
-        };
-        // A schema change may have been under way when that member came.
-        if has_older && let Some(format) = database.engine.last_known_format() {
+        // An earlier release is in no other group than the first.
+        let are_current = database.name != self.first.name || self.are_current(status);
+        database.engine.set_members_are_current(are_current);
+        // A schema change may have been under way when an older member came.
+        if !are_current && let Some(format) = database.engine.last_known_format() {
             lock(&self.formats.0).of_catalog = format;
         }
     }

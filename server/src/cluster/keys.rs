@@ -1,5 +1,7 @@
 //! TLS between the nodes of a cluster. All derive one Ed25519 key from a secret that they share, and each side proves that it has that
 //! key (raw public keys, RFC 7250): there are no certificates to issue or to expire. Who has the secret is a node.
+//!
+//! The file may hold several secrets, so that one can replace another without a stop. A node proves the first, and accepts all.
 
 use crate::config::invalid;
 use orrery_base::{Error, Result};
@@ -25,34 +27,48 @@ const SEED_PREFIX: [u8; 16] = [0x30, 0x2e, 2, 1, 0, 0x30, 5, 6, 3, 0x2b, 0x65, 0
 pub(super) struct Keys {
     pub(super) acceptor: TlsAcceptor,
     pub(super) connector: TlsConnector,
+    /// The keys that it accepts.
+    pub(super) public: Vec<Vec<u8>>,
     /// For other uses than TLS. It tells nothing of the key.
     pub(super) derived_secret: [u8; 32],
 }
 
 impl Keys {
-    /// Blanks, line ends and a byte-order mark around the secret do not count. Errors: F0000.
+    /// A line `---` separates secrets. Blanks, line ends and a byte-order mark around one do not count. Errors: F0000.
     pub(super) fn load(path: &Path) -> Result<Keys> {
         let unusable = |why: &dyn std::fmt::Display| {
             invalid(format!("could not use the cluster's key {}: {why}", path.display()))
         };
         let bytes = std::fs::read(path).map_err(|error| unusable(&error))?;
-        let secret = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).trim_ascii();
-        if secret.len() < SECRET_BYTES_MIN {
+        let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
+        let lines = Vec::from_iter(text.split_inclusive(|it| *it == b'\n'));
+        let secrets = Vec::from_iter(
+            lines.split(|it| it.trim_ascii() == b"---").map(|it| it.concat().trim_ascii().to_vec()),
+        );
+        if secrets.iter().any(|it| it.len() < SECRET_BYTES_MIN) {
             let error = unusable(&format!("it has fewer than {SECRET_BYTES_MIN} bytes"));
             return Err(error.with_hint("Make one with \"openssl rand -hex 32\"."));
         }
-        Keys::of(secret).map_err(|error| Error::internal(format!("TLS cannot be set up: {error}")))
+        Keys::of(&secrets).map_err(|error| Error::internal(format!("TLS cannot be set up: {error}")))
     }
 
-    fn of(secret: &[u8]) -> Result<Keys, rustls::Error> {
+    fn of(secrets: &[Vec<u8>]) -> Result<Keys, rustls::Error> {
         #[expect(deprecated, reason = "as for clients")]
         let provider = Arc::new(crypto::ring::default_provider());
-        let seed = digest(&SHA256, &[b"orrery cluster key\0", secret].concat());
-        let private = PrivatePkcs8KeyDer::from([&SEED_PREFIX, seed.as_ref()].concat());
-        let key = provider.key_provider.load_private_key(private.into())?;
-        let public = key.public_key().ok_or(rustls::InconsistentKeys::Unknown)?.into_owned();
-        let own = Arc::new(rustls::sign::CertifiedKey::new(vec![public.to_vec().into()], key));
-        let same = Arc::new(SameKey { public, algorithms: provider.signature_verification_algorithms });
+        let (mut keys, mut public) = (Vec::new(), Vec::new());
+        for secret in secrets {
+            let seed = digest(&SHA256, &[b"orrery cluster key\0", &secret[..]].concat());
+            let private = PrivatePkcs8KeyDer::from([&SEED_PREFIX, seed.as_ref()].concat());
+            let key = provider.key_provider.load_private_key(private.into())?;
+            public.push(key.public_key().ok_or(rustls::InconsistentKeys::Unknown)?.to_vec());
+            keys.push(key);
+        }
+        let own =
+            Arc::new(rustls::sign::CertifiedKey::new(vec![public[0].clone().into()], keys.swap_remove(0)));
+        let same = Arc::new(SameKey {
+            public: public.clone(),
+            algorithms: provider.signature_verification_algorithms,
+        });
         let mut server = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_client_cert_verifier(same.clone())
@@ -68,22 +84,28 @@ impl Keys {
         server.alpn_protocols = vec![super::formats::PROTOCOL.to_vec()];
         client.alpn_protocols.clone_from(&server.alpn_protocols);
         let mut derived_secret = [0; 32];
-        derived_secret
-            .copy_from_slice(digest(&SHA256, &[b"orrery derived secret\0", secret].concat()).as_ref());
-        Ok(Keys { acceptor: Arc::new(server).into(), connector: Arc::new(client).into(), derived_secret })
+        derived_secret.copy_from_slice(
+            digest(&SHA256, &[b"orrery derived secret\0", &secrets[0][..]].concat()).as_ref(),
+        );
+        Ok(Keys {
+            acceptor: Arc::new(server).into(),
+            connector: Arc::new(client).into(),
+            public,
+            derived_secret,
+        })
     }
 }
 
-/// Accepts the cluster's own key, and no other.
+/// Accepts the cluster's own keys, and no other.
 #[derive(Debug)]
 struct SameKey {
-    public: SubjectPublicKeyInfoDer<'static>,
+    public: Vec<Vec<u8>>,
     algorithms: crypto::WebPkiSupportedAlgorithms,
 }
 
 impl SameKey {
     fn check(&self, shown: &CertificateDer<'_>) -> Result<(), rustls::Error> {
-        if shown.as_ref() == self.public.as_ref() {
+        if self.public.iter().any(|it| it == shown.as_ref()) {
             Ok(())
         } else {
             Err(CertificateError::UnknownIssuer.into())
@@ -106,10 +128,12 @@ macro_rules! signed_by_the_key {
         fn verify_tls13_signature(
             &self,
             message: &[u8],
-            _: &CertificateDer<'_>,
+            shown: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, rustls::Error> {
-            crypto::verify_tls13_signature_with_raw_key(message, &self.public, signature, &self.algorithms)
+            self.check(shown)?;
+            let public = SubjectPublicKeyInfoDer::from(shown.as_ref());
+            crypto::verify_tls13_signature_with_raw_key(message, &public, signature, &self.algorithms)
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

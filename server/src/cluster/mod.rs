@@ -1,192 +1,203 @@
-//! The server as a node of a cluster (*preview*). It serves one database, whose store is a member of a Raft group; here are its ticks, its
-//! connections ([`links`], [`keys`], [`formats`]), its life ([`life`]) and the commands of `orrery cluster` ([`admin`]).
+//! The server as a node of a cluster (*preview*). Each database is a store in a Raft group of its own
+//! ([`groups`]). The *first* group is that of the configured database: its members are the cluster's, and the
+//! other groups follow its leader ([`leadership`]).
+//!
+//! Nodes call each other over TLS ([`keys`], [`calls`]) to carry Raft's messages ([`links`], [`formats`]), clients'
+//! transactions ([`forward`]) and operators' commands ([`admin`]), and to form a cluster ([`founding`]).
 
 pub mod admin;
+pub(crate) mod calls;
+mod events;
 mod formats;
+pub(crate) mod forward;
+mod founding;
+mod groups;
 mod keys;
-mod life;
+mod leadership;
 mod links;
+mod options;
 
-pub(crate) use life::Command;
+pub(crate) use groups::{Command, Group};
+pub(crate) use leadership::{OpenTransactions, Ticket};
 
-use crate::config::{Config, invalid};
-use crate::database::Database;
+use crate::config::Config;
+use crate::database::{Database, shutting_down};
 use crate::platform::Platform;
+use crate::server::Server;
 use keys::Keys;
+use orrery_base::Result;
 use orrery_base::task::{Task, lock};
-use orrery_base::time::Micros;
-use orrery_base::{Error, Result, SqlState};
-use orrery_store::{ADDRESS_BYTES_MAX, MEMBER_COUNT_MAX, Member, NodeNumber};
+use orrery_store::{Member, NodeNumber, NodeOptions};
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
-use tokio::sync::mpsc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::time::Duration;
 
-/// The same complaint is logged once in so long.
-const COMPLAINT_MICROS: Micros = 60_000_000;
+const TICK: Duration = Duration::from_micros(Member::TICK_MICROS);
+/// Between two readings of the key file.
+const KEY_PAUSE: Duration = Duration::from_secs(1);
 
 /// See the module.
 pub(crate) struct ClusterNode {
-    number: NodeNumber,
+    pub(crate) number: NodeNumber,
     /// The addresses that it was started with, its own among them.
     peers: BTreeMap<NodeNumber, String>,
+    options: NodeOptions,
+    /// Tells this process from another with the same number.
+    instance: u64,
     platform: Arc<dyn Platform>,
-    keys: Keys,
+    server: OnceLock<Weak<Server>>,
+    keys: Mutex<Arc<Keys>>,
     links: links::Links,
     formats: formats::Formats,
-    /// Or why the database is not open.
-    member: Mutex<Result<Member>>,
-    /// The database has been opened once, or has failed to.
-    pub(crate) has_started: AtomicBool,
-    orders: mpsc::Sender<life::Order>,
-    /// All that the cluster had committed by this time of our clock is applied here.
-    current_at: AtomicU64,
-    complaints: Mutex<BTreeMap<String, Micros>>,
-}
-
-impl Config {
-    /// The nodes' addresses by their numbers; `None` for a server that is no node. Errors: F0000.
-    pub(crate) fn cluster_peers(&self) -> Result<Option<(NodeNumber, BTreeMap<NodeNumber, String>)>> {
-        let Some(number) = self.node else {
-            let is_plain =
-                self.peers.is_empty() && self.cluster_listen.is_none() && self.cluster_key.is_none();
-            return if is_plain {
-                Ok(None)
-            } else {
-                Err(invalid("peers and a cluster's key are for a node: give --node NUMBER"))
-            };
-        };
-        let mut peers = BTreeMap::new();
-        for peer in self.peers.iter().map(|it| it.trim()) {
-            let has_port = |address: &str| {
-                address.rsplit_once(':').is_some_and(|it| !it.0.is_empty() && it.1.parse::<u16>().is_ok())
-            };
-            let parsed = peer.split_once('=').filter(|it| has_port(it.1) && it.1.len() <= ADDRESS_BYTES_MAX);
-            let parsed = parsed
-                .and_then(|(number, address)| Some((number.parse().ok().filter(|it| *it > 0)?, address)));
-            let (number, address) = parsed.ok_or_else(|| {
-                invalid(format!("a peer is NUMBER=HOST:PORT, with a number from 1, not \"{peer}\""))
-            })?;
-            if peers.values().any(|it| it == address) || peers.insert(number, address.to_owned()).is_some() {
-                return Err(invalid(format!("the peers name the number or the address of \"{peer}\" twice")));
-            }
-        }
-        if !peers.contains_key(&number) || peers.len() > MEMBER_COUNT_MAX {
-            return Err(invalid(format!(
-                "the peers must name node {number} itself, and at most {MEMBER_COUNT_MAX} nodes"
-            )));
-        }
-        if self.cluster_key.is_none() {
-            return Err(invalid("the nodes of a cluster share a secret: give --cluster-key FILE"));
-        }
-        let options = self.database_options()?;
-        if options.seed.is_some() || options.durability != orrerydb::Durability::Full {
-            return Err(invalid("the options seed and durability are not for a node"));
-        }
-        Ok(Some((number, peers)))
-    }
+    pub(crate) first: Arc<Group>,
+    others: Mutex<Vec<Arc<Group>>>,
+    founding: founding::Founding,
+    /// It is handing over before it stops.
+    pub(crate) is_leaving: AtomicBool,
+    has_stopped: AtomicBool,
+    complaints: events::Complaints,
 }
 
 impl ClusterNode {
-    /// With the orders that its life is to take. Errors: F0000.
-    pub(crate) fn new(
-        config: &Config,
-        platform: Arc<dyn Platform>,
-    ) -> Result<Option<(Arc<ClusterNode>, life::Orders)>> {
+    /// Errors: F0000.
+    pub(crate) fn new(config: &Config, platform: Arc<dyn Platform>) -> Result<Option<Arc<ClusterNode>>> {
         let Some(((number, peers), key)) = config.cluster_peers()?.zip(config.cluster_key.as_ref()) else {
             return Ok(None);
         };
-        let (orders, taken) = mpsc::channel(1);
-        let node = ClusterNode {
+        let (server, links, formats, others, founding, is_leaving, has_stopped, complaints) =
+            Default::default();
+        Ok(Some(Arc::new(ClusterNode {
+            options: config.node_options(number, &peers)?,
+            instance: u64::from_le_bytes(platform.random()),
+            keys: Mutex::new(Keys::load(key)?.into()),
+            first: Group::new(&config.database, 0),
             number,
             peers,
             platform,
-            keys: Keys::load(key)?,
-            links: links::Links::default(),
-            formats: formats::Formats::default(),
-            member: Mutex::new(Err(Error::new(
-                SqlState::CANNOT_CONNECT_NOW,
-                "the database system is starting up",
-            ))),
-            has_started: AtomicBool::new(false),
-            orders,
-            current_at: AtomicU64::new(0),
-            complaints: Mutex::default(),
-        };
-        Ok(Some((Arc::new(node), taken)))
+            server,
+            links,
+            formats,
+            others,
+            founding,
+            is_leaving,
+            has_stopped,
+            complaints,
+        })))
+    }
+
+    /// Starts the node's tasks. Its databases are recovered meanwhile.
+    pub(crate) fn start(self: &Arc<Self>, server: &Arc<Server>) {
+        self.server.get_or_init(|| Arc::downgrade(server));
+        server.clients.number_sessions_for(self.number);
+        self.platform.spawn(Box::pin(self.clone().run_group(server.clone(), self.first.clone(), false)));
+        self.peers.keys().filter(|it| **it != self.number).for_each(|it| drop(self.link(*it)));
+        self.repeat(TICK, |node, _| async move { node.tick() });
+        self.repeat(2 * TICK, |node, server| async move { node.found_if_due(&server).await });
+        self.repeat(2 * TICK, |node, _| async move { node.place_leaders().await });
+        self.repeat(TICK, |_, server| async move { server.databases.follow_registry().await });
+        self.repeat(KEY_PAUSE, |node, server| async move { node.reload_keys(&server.config) });
+    }
+
+    /// Closes all databases. Errors: the first.
+    pub(crate) async fn stop(&self) -> Result<()> {
+        let mut outcome = Ok(());
+        for group in self.groups().into_iter().rev() {
+            outcome = outcome.and(group.order(Command::Stop).await);
+        }
+        self.has_stopped.store(true, Ordering::SeqCst);
+        outcome
+    }
+
+    fn repeat<F: Future<Output = ()> + Send>(
+        self: &Arc<Self>,
+        pause: Duration,
+        step: impl Fn(Arc<Self>, Arc<Server>) -> F + Send + 'static,
+    ) {
+        let node = self.clone();
+        self.platform.spawn(Box::pin(async move {
+            while let Ok(server) = node.server() {
+                step(node.clone(), server).await;
+                node.platform.sleep(pause).await;
+            }
+        }));
+    }
+
+    /// All groups tick together, so that their heartbeats share a write to each peer.
+    fn tick(&self) {
+        for group in self.groups() {
+            let Ok(database) = group.database() else { continue };
+            let member = database.member();
+            member.tick(self.platform.now());
+            let status = member.status();
+            self.follow_members(&database, &status);
+            self.log_changes(&group, &member, status);
+        }
+    }
+
+    fn reload_keys(&self, config: &Config) {
+        match config.cluster_key.as_ref().map(|it| self.platform.blocking(|| Keys::load(it))) {
+            Some(Ok(keys)) if keys.public != self.keys().public => {
+                tracing::info!(
+                    keys = keys.public.len(),
+                    "the cluster's key file has changed, and is in force"
+                );
+                *lock(&self.keys) = keys.into();
+            }
+            Some(Err(error)) => self.complain(&format!("{}; the keys before it hold", error.message())),
+            _ => {}
+        }
+    }
+
+    /// Errors: 57P03 once the node has stopped.
+    pub(crate) fn server(&self) -> Result<Arc<Server>> {
+        self.server
+            .get()
+            .and_then(Weak::upgrade)
+            .filter(|_| !self.has_stopped.load(Ordering::SeqCst))
+            .ok_or_else(shutting_down)
+    }
+
+    fn keys(&self) -> Arc<Keys> {
+        lock(&self.keys).clone()
     }
 
     /// A secret that all nodes have.
     pub(crate) fn secret(&self) -> [u8; 32] {
-        self.keys.derived_secret
+        self.keys().derived_secret
     }
 
-    /// While the database is open.
+    /// That of the first group, while its database is open.
     pub(crate) fn member(&self) -> Option<Member> {
-        lock(&self.member).clone().ok()
+        self.first.member()
     }
 
-    /// 57P03, with the reason, for clients of a node whose database is not open.
-    pub(crate) fn why_closed(&self) -> Error {
-        let reason = lock(&self.member)
-            .as_ref()
-            .err()
-            .map_or("it is being opened".to_owned(), |it| it.message().to_owned());
-        Error::new(SqlState::CANNOT_CONNECT_NOW, format!("node {} is not serving: {reason}", self.number))
+    /// The minimum election timeout.
+    fn election_time(&self) -> Duration {
+        TICK * self.options.election_ticks.unwrap_or(10)
     }
 
-    /// Waits until this node has all that its cluster had committed so long ago. Errors: 57P03.
+    /// How long a client waits for a leader.
+    pub(crate) fn leader_timeout(&self) -> Duration {
+        Duration::from_secs(5).max(4 * self.election_time())
+    }
+
+    /// Waits until a database has all that its group had committed so long ago. Errors: 57P03.
     pub(crate) async fn catch_up(&self, database: &Database, staleness_ms: u64) -> Result<()> {
         let now = self.platform.now();
-        let age = now.checked_sub(self.current_at.load(Ordering::Acquire));
+        let age = now.checked_sub(database.current_at.load(Ordering::Acquire));
         if age.is_some_and(|age| age < staleness_ms.saturating_mul(1000)) {
             return Ok(());
         }
-        let member = database.engine.store().member().ok_or_else(|| self.why_closed())?;
+        let member = database.member();
         let task = Task::new(database.engine.hooks().clone(), |cx| async move { member.catch_up(&cx).await });
         database.runner().run(task).await?;
-        self.current_at.store(now, Ordering::Release);
+        database.current_at.store(now, Ordering::Release);
         Ok(())
     }
 
-    /// The same, where that can be hoped for; a node without rows has nothing to go by otherwise. Errors: 57P03.
-    pub(crate) async fn catch_up_if_led(&self, database: &Database) -> Result<()> {
-        let is_adrift =
-            self.member().map(|it| it.status()).is_some_and(|it| it.leader.is_none() && it.applied_index > 0);
-        if is_adrift { Ok(()) } else { self.catch_up(database, 0).await }
-    }
-
-    /// Logs what may happen ten times a second for hours.
-    pub(crate) fn complain(&self, what: &str, address: &str) {
-        let (now, mut complaints) = (self.platform.now(), lock(&self.complaints));
-        complaints.retain(|_, at| at.abs_diff(now) < COMPLAINT_MICROS);
-        if !complaints.contains_key(what) {
-            complaints.insert(what.to_owned(), now);
-            tracing::warn!(address, "{what}");
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn mistakes_are_named() {
-        let good = "node = 1\ncluster_key = 'k'\noptions = 'format=preview'\npeers = ['1=a:1', ' 2=[::1]:2']";
-        for (old, new, named) in [
-            ("", "", "Ok"),
-            ("node = 1", "", "give --node"),
-            ("node = 1", "node = 3", "name node 3 itself"),
-            ("cluster_key = 'k'", "", "share a secret"),
-            ("format=preview", "", "Ok"),
-            ("format=preview", "format=preview durability=none", "not for a node"),
-            ("1=a:1", "a:1", "NUMBER=HOST:PORT"),
-            ("1=a:1", "1=a", "NUMBER=HOST:PORT"),
-            (" 2=", "1=", "twice"),
-        ] {
-            let config: Config = good.replacen(old, new, 1).parse().unwrap();
-            assert!(format!("{:?}", config.cluster_peers()).contains(named), "{old} → {new}");
-        }
+    /// Whether it has rows to go by, and no hope of newer ones.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.member().map(|it| it.status()).is_some_and(|it| it.leader.is_none() && it.applied_index > 0)
     }
 }

@@ -31,18 +31,31 @@ struct New<'a> {
 }
 
 impl Databases {
-    /// Errors: 42501, 3D000, 42P04, 55006, the disk's; 0A000 on a cluster's node.
+    /// Errors: 42501, 3D000, 42P04, 55006, the disk's; 40001 on a cluster's node.
     pub(crate) async fn run(
         &self,
         caller: &Catalog,
         command: &DatabaseCommand,
         clients: &Clients,
     ) -> Result<Tag> {
-        self.roles().map_err(|_| Error::unsupported(format!("{} on a node of a cluster", command.tag())))?;
         let user = caller.access.name_of(caller.viewer.current);
         let mut tag = Tag { command: command.tag(), row_count: None, notice: None };
         let _changing = self.begin_change().await?;
+        if let Some(replicated) = &self.replicated {
+            if let DatabaseCommand::Drop { name, .. } | DatabaseCommand::Rename { name, .. } = command
+                && *name == replicated.records.node.first.name
+            {
+                return Err(Error::new(
+                    SqlState::OBJECT_IN_USE,
+                    "a cluster's first database cannot be dropped or renamed",
+                ));
+            }
+            self.lead_all().await?;
+        }
         match command {
+            DatabaseCommand::TransferLeadership { .. } | DatabaseCommand::RemoveNode { .. } => {
+                return Err(Error::internal("ALTER CLUSTER is the node's to run"));
+            }
             DatabaseCommand::Create { name, owner, template, flags } => {
                 self.create(caller, name, (owner.as_deref(), template.as_deref()), *flags).await?;
                 tracing::info!(database = name, user, "created a database");
@@ -62,6 +75,13 @@ impl Databases {
             }
         }
         Ok(tag)
+    }
+
+    /// Prepares a cluster for CREATE DATABASE. The caller's catalog is out of date afterwards.
+    pub(crate) async fn allow_several(&self, caller: &Catalog) -> Result<()> {
+        require_createdb(caller, "create database")?;
+        let _changing = self.begin_change().await?;
+        self.start_registry().await
     }
 
     /// Makes one of the databases that always exist, unless it is there.
@@ -104,11 +124,8 @@ impl Databases {
     async fn is_worth_copying(&self, caller: &Catalog, template: &str) -> Result<bool> {
         let database = self.find_while_changing(template).await?;
         let catalog = database.runner().run(database.engine.committed_catalog()).await?;
-        let is_template = self
-            .roles()?
-            .list()
-            .database_named(template)
-            .is_some_and(|it| it.1.security.database.is_template);
+        let is_template =
+            self.roles.list().database_named(template).is_some_and(|it| it.1.security.database.is_template);
         if !is_template && template != TEMPLATE {
             require_owner(caller, template)?;
         }
@@ -118,35 +135,44 @@ impl Databases {
 
     /// Errors: the disk's; nothing is left of it then.
     async fn make(&self, new: New<'_>) -> Result<()> {
-        // A DROP that a crash cut short may have left a log.
-        self.remove(new.name)?;
-        let made = async {
-            if let Some(template) = new.template {
-                self.platform.blocking(|| self.storage.copy(template, new.name))?;
-            }
-            let database = self.open_file(new.name, Cluster::None).await?;
-            let listed = async {
-                // A copy has the settings of its template.
-                if new.template.is_none() {
-                    database.runner().run(database.engine.enable_auto_tuning()).await?;
-                }
-                self.roles()?.add(&database, |draft, key, entry| new.describe(draft, key, entry)).await
-            }
-            .await;
-            match listed {
-                Ok(()) => self.publish(new.name, Some(database)),
-                Err(_) => drop(database.close().await),
-            }
-            listed
+        self.vacate_name(new.name)?;
+        let (new, discard) = (&new, |error| self.remove(new.name).err().unwrap_or(error));
+        let list = |database| async move {
+            self.roles.add(&database, |draft, key, entry| new.describe(draft, key, entry)).await
         };
-        made.await.or_else(|error| self.remove(new.name).and(Err(error)))
+        let database = self.make_file(new).await.map_err(discard)?;
+        if self.replicated.is_some() {
+            self.close_file(database).await.map_err(discard)?;
+            return self.replicate(new.name, list).await;
+        }
+        if let Err(error) = list(database.clone()).await {
+            drop(database.close().await);
+            return Err(discard(error));
+        }
+        self.publish(new.name, Some(database));
+        Ok(())
+    }
+
+    async fn make_file(&self, new: &New<'_>) -> Result<Arc<Database>> {
+        if let Some(template) = new.template {
+            self.platform.blocking(|| self.storage.copy(template, new.name))?;
+        }
+        let database = self.open_file(new.name, Cluster::None).await?;
+        // A copy has the settings of its template.
+        if new.template.is_none()
+            && let Err(error) = database.runner().run(database.engine.enable_auto_tuning()).await
+        {
+            drop(database.close().await);
+            return Err(error);
+        }
+        Ok(database)
     }
 
     async fn drop_one(&self, caller: &Catalog, name: &str, force: bool, clients: &Clients) -> Result<()> {
-        let roles = self.roles()?;
+        let roles = &self.roles;
         let is_superuser = caller.access.is_superuser(caller.viewer.current);
         match self.find_while_changing(name).await {
-            Err(error) if error.duty() == Duty::Corrupt && is_superuser => {}
+            Err(error) if error.duty() == Duty::Corrupt && is_superuser && self.replicated.is_none() => {}
             found => {
                 let database = found?;
                 require_owner(caller, name)?;
@@ -162,6 +188,9 @@ impl Databases {
                     return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "cannot drop a template database"));
                 }
                 self.vacate(&database, force, clients, || true).await?;
+                if self.replicated.is_some() {
+                    return self.drop_or_rename(database, None).await;
+                }
                 // On a full disk it fails, and this command is the way to free space.
                 drop(roles.save_now().await);
                 roles.disconnect(name);
@@ -182,11 +211,15 @@ impl Databases {
         if name == caller.database_name() {
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "current database cannot be renamed"));
         }
+        if self.replicated.is_some() {
+            self.vacate(&database, false, clients, || true).await?;
+            return self.drop_or_rename(database, Some(to)).await;
+        }
         self.remove(to)?;
         // A client that is still logging in would keep the file locked.
         self.vacate(&database, false, clients, || Arc::strong_count(&database) == 1).await?;
-        self.roles()?.try_to_copy().await;
-        self.roles()?.disconnect(name);
+        self.roles.try_to_copy().await;
+        self.roles.disconnect(name);
         let (closed, files) = (database.checkpoint_and_close().await, database.files());
         drop(database);
         self.platform.until(|| files.strong_count() == 0).await;
@@ -215,12 +248,17 @@ impl Databases {
         if self.platform.within(LEAVING_TIME, have_left).await.is_some() {
             return Ok(());
         }
-        database.is_closing.store(false, Ordering::SeqCst);
-        self.publish(name, Some(database.clone()));
+        self.readmit(database);
         Err(Error::new(
             SqlState::OBJECT_IN_USE,
             format!("database \"{name}\" is being accessed by other users"),
         ))
+    }
+
+    /// Undoes [`Databases::vacate`].
+    pub(super) fn readmit(&self, database: &Arc<Database>) {
+        database.is_closing.store(false, Ordering::SeqCst);
+        self.publish(&database.name, Some(database.clone()));
     }
 
     /// Errors: 42P04.
@@ -266,7 +304,7 @@ impl New<'_> {
 }
 
 /// Whether a database has nothing that a new one lacks.
-fn is_blank(catalog: &Catalog) -> bool {
+pub(super) fn is_blank(catalog: &Catalog) -> bool {
     let is_database = |id: u32| catalog.databases().any(|it| it.0 == id);
     let has_only_public = catalog.objects().filter(|it| !is_database(it.id)).map(|it| it.name).eq(["public"]);
     has_only_public

@@ -19,7 +19,7 @@ impl Databases {
     pub(crate) async fn divide_memory(&self, options: &str) {
         let is_set = |name| options.split_whitespace().any(|word| word.starts_with(name));
         let mut seen = Seen::new();
-        while !is_set("memory=") && self.roles().is_ok() {
+        while !is_set("memory=") {
             let all = self.all();
             if !is_set("pool=") {
                 self.divide_pool(&all, &seen);

@@ -2,14 +2,16 @@
 
 mod commands;
 mod memory;
+pub(crate) mod registry;
+mod replicated;
 
 use crate::clients::Clients;
 use crate::cluster::ClusterNode;
 use crate::database::{Database, no_database, shutting_down};
 use crate::platform::{Platform, Storage};
 use crate::roles::Roles;
+use orrery_base::Result;
 use orrery_base::task::lock;
-use orrery_base::{Error, Result};
 use orrery_engine::{Mailbox, ServerHooks};
 use orrery_store::{Cluster, StoreOptions};
 use orrery_types::catalog::access::server::RoleList;
@@ -32,16 +34,11 @@ pub(crate) struct Databases {
     open: Mutex<BTreeMap<String, Arc<Database>>>,
     /// Held by whoever changes them; whether all were closed for good.
     changing: tokio::sync::Mutex<bool>,
-    kind: Kind,
+    roles: Arc<Roles>,
+    /// Set on a cluster's node.
+    replicated: Option<replicated::Replicated>,
     /// `pg_reload_conf()` was called in one of them.
     pub(crate) reload_requests: Arc<Notify>,
-}
-
-enum Kind {
-    /// Those of a directory, which share their roles.
-    Directory(Arc<Roles>),
-    /// The one of a cluster's node, which the node opens and closes. It has its roles itself.
-    Node(String, Arc<ClusterNode>),
 }
 
 /// What each engine may ask of the server.
@@ -77,70 +74,84 @@ impl Databases {
         storage: Arc<dyn Storage>,
         options: orrerydb::Options,
         max_connections: usize,
-        only: Option<(String, Arc<ClusterNode>)>,
+        node: Option<Arc<ClusterNode>>,
     ) -> Result<Self> {
-        let kind = match only {
-            Some((name, node)) => Kind::Node(name, node),
-            None => Kind::Directory(Roles::load(platform.clone(), storage.clone())?),
-        };
+        let records = node.map(|node| registry::Records::new(node, platform.clone()));
+        let roles = Roles::load(platform.clone(), storage.clone(), records.clone())?;
+        let replicated = records.map(replicated::Replicated::new);
         let (open, changing, reload_requests) = Default::default();
-        Ok(Databases { platform, storage, options, max_connections, open, changing, kind, reload_requests })
+        Ok(Databases {
+            platform,
+            storage,
+            options,
+            max_connections,
+            open,
+            changing,
+            roles,
+            replicated,
+            reload_requests,
+        })
     }
 
     /// A secret that stays the same over restarts, and on all nodes of a cluster.
     pub(crate) fn secret(&self) -> [u8; 32] {
-        match &self.kind {
-            Kind::Directory(roles) => roles.secret,
-            Kind::Node(_, node) => node.secret(),
-        }
-    }
-
-    /// Errors: 0A000 on a node.
-    fn roles(&self) -> Result<&Arc<Roles>> {
-        match &self.kind {
-            Kind::Directory(roles) => Ok(roles),
-            Kind::Node(..) => Err(Error::unsupported("more than one database on a node of a cluster")),
-        }
+        self.replicated.as_ref().map_or(self.roles.secret, |it| it.records.node.secret())
     }
 
     /// Opens a node's database, for clients too.
     pub(crate) async fn open_node(&self, name: &str, cluster: Cluster) -> Result<Arc<Database>> {
         if matches!(&cluster, Cluster::Node(node) if node.is_first) {
             // What older versions left wrong is put right only in a plain file.
-            self.open_file(name, Cluster::None).await?.close().await?;
+            self.close_file(self.open_file(name, Cluster::None).await?).await?;
         }
         self.open_file(name, cluster).await.inspect(|database| self.publish(name, Some(database.clone())))
     }
 
-    /// Ends its clients, and closes it.
-    pub(crate) async fn close_node(&self, database: &Database, clients: &Clients) -> Result<()> {
+    /// Ends its clients, and closes it. `server_goes_on` is false at a stop.
+    pub(crate) async fn close_node(
+        &self,
+        database: &Database,
+        clients: &Clients,
+        server_goes_on: bool,
+    ) -> Result<()> {
         self.publish(&database.name, None);
-        database.is_closing.store(true, Ordering::SeqCst);
-        clients.signal(|_| true, Mailbox::terminate);
-        self.platform.until(|| clients.count(|_| true) == 0).await;
+        database.is_closing.store(server_goes_on, Ordering::SeqCst);
+        clients.signal(|it| it.database == database.name, Mailbox::terminate);
+        self.platform.until(|| clients.count(|it| it.database == database.name) == 0).await;
+        self.roles.disconnect(&database.name);
         database.close().await
+    }
+
+    /// Closes a database that nobody else has, and waits until it can be opened again.
+    async fn close_file(&self, database: Arc<Database>) -> Result<()> {
+        let (closed, files) = (database.close().await, database.files());
+        drop(database);
+        self.platform.until(|| files.strong_count() == 0).await;
+        closed
     }
 
     /// See [`Storage::set_aside`].
     pub(crate) fn set_aside(&self, name: &str) -> Result<()> {
         let folder = self.platform.blocking(|| self.storage.set_aside(name))?;
-        tracing::warn!(
-            database = name,
-            folder,
-            "the node's files are put aside, and it asks to join as a new one"
-        );
+        tracing::warn!(database = name, folder, "this node's files of a database are put aside");
         Ok(())
     }
 
     /// Opens and recovers all, and makes those that clients expect. One that does not open keeps no other from being served: its
     /// clients hear why.
     pub(crate) async fn start(&self, owner: &str) -> Result<()> {
-        let (roles, names, mut opened) = (self.roles()?, self.names()?, Vec::new());
+        let (roles, names, mut opened) = (&self.roles, self.names()?, Vec::new());
         for name in &names {
             match self.open_file(name, Cluster::None).await {
                 Ok(database) => opened.push(database),
                 Err(error) => tracing::error!(database = name, %error, "could not open a database"),
             }
+        }
+        for file in opened.iter().filter(|it| it.engine.store().refuse_if_read_only().is_err()) {
+            tracing::warn!(
+                database = file.name,
+                "a cluster node's file is served without --node: it is read-only, and falls out of date"
+            );
         }
         // All at once, so that their copies of a role are compared with each other.
         roles.take_in(&opened, &names).await?;
@@ -164,14 +175,11 @@ impl Databases {
 
     /// The database of this name, also one whose file has just been put there. Errors: 3D000, 57P03, those of opening.
     pub(crate) async fn find(&self, name: &str) -> Result<Arc<Database>> {
+        if self.replicated.is_some() {
+            return Box::pin(self.find_replicated(name)).await;
+        }
         if let Some(database) = lock(&self.open).get(name) {
             return Ok(database.clone());
-        }
-        if let Kind::Node(only, node) = &self.kind {
-            let other = || {
-                no_database(name).with_hint(format!("A cluster has one database: this one's is \"{only}\"."))
-            };
-            return Err(if name == only { node.why_closed() } else { other() });
         }
         let _changing = self.begin_change().await?;
         self.find_while_changing(name).await
@@ -189,10 +197,17 @@ impl Databases {
 
     /// Makes the role of the server's system user where there is none.
     pub(crate) async fn ensure_superuser(&self, database: &Database, role: &str) -> Result<()> {
-        if let Kind::Directory(roles) = &self.kind {
-            return roles.ensure_superuser(role).await;
+        let Some(replicated) = &self.replicated else { return self.roles.ensure_superuser(role).await };
+        let mut runner = database.runner();
+        self.read_records().await?;
+        if runner.run(database.engine.credentials(role)).await?.is_some() {
+            return Ok(());
         }
-        let (_changing, mut runner) = (self.begin_change().await?, database.runner());
+        let _changing = self.begin_change().await?;
+        if replicated.registry().is_some() {
+            self.lead_all().await?;
+            return self.roles.ensure_superuser(role).await;
+        }
         if runner.run(database.engine.credentials(role)).await?.is_some() {
             return Ok(());
         }
@@ -205,7 +220,10 @@ impl Databases {
     /// Checkpoints and closes all. Errors: the first; recovery sees to that database.
     pub(crate) async fn close(&self) -> Result<()> {
         *self.changing.lock().await = true;
-        let (roles, all) = (self.roles()?, self.all());
+        if let Some(replicated) = &self.replicated {
+            return replicated.records.node.stop().await;
+        }
+        let (roles, all) = (&self.roles, self.all());
         roles.try_to_copy().await;
         let mut outcome = roles.save_now().await;
         lock(&self.open).clear();
@@ -222,6 +240,9 @@ impl Databases {
     }
 
     async fn find_while_changing(&self, name: &str) -> Result<Arc<Database>> {
+        if self.replicated.is_some() {
+            return Box::pin(self.find_replicated(name)).await;
+        }
         if let Some(database) = lock(&self.open).get(name) {
             return Ok(database.clone());
         }
@@ -230,7 +251,7 @@ impl Databases {
             return Err(no_database(name));
         }
         let database = self.open_file(name, Cluster::None).await?;
-        if let Err(error) = self.roles()?.take_in(std::slice::from_ref(&database), &names).await {
+        if let Err(error) = self.roles.take_in(std::slice::from_ref(&database), &names).await {
             drop(database.close().await);
             return Err(error);
         }
@@ -270,6 +291,10 @@ impl Databases {
     }
 
     fn names(&self) -> Result<Vec<String>> {
+        self.replicated.as_ref().map_or_else(|| self.file_names(), |it| Ok(it.names()))
+    }
+
+    fn file_names(&self) -> Result<Vec<String>> {
         self.platform.blocking(|| self.storage.names())
     }
 

@@ -3,6 +3,8 @@
 //! Everything under `/api` but the health check takes a bearer token, also from loopback: any page that a user's browser shows can reach that address.
 
 mod answer;
+mod forward;
+mod health;
 mod request;
 mod statements;
 mod tokens;
@@ -14,16 +16,16 @@ use crate::server::Server;
 use answer::Failure;
 use axum::Router;
 use axum::extract::{Request, State};
+use axum::http::HeaderMap;
 use axum::http::header::{ACCEPT, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
-use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use orrery_engine::Encryption;
 use serde_json::json;
+pub(crate) use statements::answer_forwarded;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 pub use tokens::Token;
 
@@ -81,8 +83,8 @@ fn routes() -> Router<Visit> {
         .route("/page.js", file("text/javascript", include_str!("../../page/page.js")))
         .route("/api/v1/query", post(query))
         .route("/api/v1/transaction", post(transaction))
-        .route("/health", get(health))
-        .route("/api/v1/health", get(health))
+        .nest("/health", health::routes())
+        .nest("/api/v1/health", health::routes())
         .route("/api/v1/status", get(status))
         .route("/api/v1/metrics", get(all_metrics))
 }
@@ -105,29 +107,11 @@ async fn transaction(State(visit): State<Visit>, request: Request) -> Result<Res
     statements::answer(&visit, &token, request::transaction(&visit.server, request).await?).await
 }
 
-/// For load balancers and supervisors, which have no token: so it names nothing.
-async fn health(State(Visit { server, .. }): State<Visit>) -> Response {
-    let has_leader = |node: &Arc<crate::cluster::ClusterNode>| {
-        node.member().is_some_and(|it| it.status().leader.is_some())
-    };
-    let (code, word) = match () {
-        () if server.is_stopping.load(Ordering::SeqCst) => (StatusCode::SERVICE_UNAVAILABLE, "stopping"),
-        () if !server.cluster.as_ref().is_none_or(has_leader) => {
-            (StatusCode::SERVICE_UNAVAILABLE, "no leader")
-        }
-        () if server.databases.all().iter().any(|it| it.engine.store().is_poisoned()) => {
-            (StatusCode::SERVICE_UNAVAILABLE, "a database takes no writes")
-        }
-        () => (StatusCode::OK, "ok"),
-    };
-    (code, [(CONTENT_TYPE, JSON)], format!("{}\n", json!({ "status": word }))).into_response()
-}
-
 async fn status(State(visit): State<Visit>, headers: HeaderMap) -> Result<Response, Failure> {
     let (token, server) = (visit.token(&headers)?, &visit.server);
     let databases = server.databases.all().into_iter().filter(|it| token.is_for(&it.name)).map(|it| {
         let connections = server.clients.count(|entry| entry.database == it.name);
-        json!({ "name": it.name, "connections": connections, "writable": !it.engine.store().is_poisoned() })
+        json!({ "name": it.name, "connections": connections, "writable": it.is_writable() })
     });
     let status = json!({
         "version": env!("CARGO_PKG_VERSION"),

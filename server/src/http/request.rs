@@ -9,6 +9,7 @@ use orrery_types::array::{DIMENSION_COUNT_MAX, quote_into};
 use orrery_types::datum::Datum;
 use orrery_types::{SqlType, text};
 use serde::Deserialize;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use std::future::poll_fn;
@@ -19,6 +20,7 @@ pub(super) const NDJSON: &str = "application/x-ndjson";
 const BODY_BYTES_MAX: usize = 16 << 20;
 
 /// What a request asks for.
+#[derive(Deserialize, Serialize)]
 pub(super) struct Work {
     pub(super) database: Option<String>,
     pub(super) settings: Vec<(String, String)>,
@@ -27,7 +29,7 @@ pub(super) struct Work {
     pub(super) framing: Framing,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Statement {
     pub(super) sql: String,
@@ -36,7 +38,7 @@ pub(super) struct Statement {
     pub(super) params: Vec<Box<RawValue>>,
 }
 
-#[derive(Clone, Copy, Default, Deserialize, PartialEq, Eq)]
+#[derive(Clone, Copy, Default, Deserialize, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum RowForm {
     #[default]
@@ -47,7 +49,7 @@ pub(super) enum RowForm {
 }
 
 /// How the results are framed.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Framing {
     /// One result, as one document.
     One,

@@ -2,12 +2,15 @@
 
 use super::Visit;
 use super::answer::{self, Chunk, Failure, Writer};
+use super::forward;
 use super::request::{self, Framing, Statement, Work};
 use super::tokens::Token;
+use crate::cluster::calls::{Call, Purpose};
 use crate::host::Client;
 use crate::rules::{Method, Visitor};
 use axum::response::Response;
 use orrery_base::{Error, Result, SqlState};
+use orrery_engine::Need;
 use orrery_engine::{Execution, Host, Mailbox, Prepared, Request, Session, TaskRunner};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
@@ -22,9 +25,19 @@ use tokio::sync::mpsc;
 const SECRET_BYTES: usize = 32;
 
 pub(super) async fn answer(visit: &Visit, token: &Token, work: Work) -> Result<Response, Failure> {
-    let mut request_session = log_in(visit, token, &work).await?;
-    let ((sender, chunks), framing) = (mpsc::channel(1), work.framing);
-    visit.server.platform.spawn(Box::pin(async move {
+    let (request_session, framing) = (log_in(visit, token, &work).await?, work.framing);
+    answer::response(start(request_session, work), framing).await
+}
+
+/// Answers the request that a cluster's follower has forwarded.
+pub(crate) async fn answer_forwarded(session: Session, client: Client, mut call: Call) -> Result<()> {
+    let work = call.receive().await?;
+    forward::to_follower(call, start(RequestSession { session, client, is_forwarded: false }, work)).await
+}
+
+fn start(mut request_session: RequestSession, work: Work) -> mpsc::Receiver<Chunk> {
+    let (sender, chunks) = mpsc::channel(1);
+    request_session.client.server.platform.clone().spawn(Box::pin(async move {
         let mailbox = request_session.session.mailbox().clone();
         let mut last = tokio::select! {
             biased;
@@ -33,14 +46,17 @@ pub(super) async fn answer(visit: &Visit, token: &Token, work: Work) -> Result<R
             last = request_session.all(&work, &sender) => last,
         };
         // Not raced with the order to end: an error must mean that nothing was committed.
-        if last.is_ok() {
+        if request_session.is_forwarded {
+            last = last
+                .map_err(|it| if mailbox.end().is_some() { forward::unknown_outcome().into() } else { it });
+        } else if last.is_ok() {
             last = request_session.commit().await.map_err(Failure::from).and(last);
         }
         drop(request_session);
         // The send fails only if the client has disconnected.
         drop(sender.send(last).await);
     }));
-    answer::response(chunks, framing).await
+    chunks
 }
 
 async fn log_in(
@@ -65,18 +81,30 @@ async fn log_in(
             format!("role \"{}\" is past its VALID UNTIL", client.user),
         ));
     }
-    Ok(RequestSession { session, client })
+    Ok(RequestSession { session, client, is_forwarded: false })
 }
 
 struct RequestSession {
     session: Session,
     client: Client,
+    /// The leader runs it.
+    is_forwarded: bool,
 }
 
 impl RequestSession {
     async fn all(&mut self, work: &Work, chunks: &mpsc::Sender<Chunk>) -> Chunk {
         let first = work.statements.first().map_or("", |it| &it.sql);
         self.client.admit(&self.session, first.as_bytes()).await?;
+        if let Some(route) = self.client.route.clone().filter(|_| self.session.is_on_follower()) {
+            let statements =
+                work.statements.iter().filter_map(|it| self.session.prepare(&it.sql).ok()).collect();
+            if self.client.run(self.session.need(statements, false)).await? >= Need::PrefersLeader
+                && let Some(leader) = route.call_leader(Purpose::Http).await?
+            {
+                self.is_forwarded = true;
+                return forward::to_leader(leader, work, chunks).await;
+            }
+        }
         let mut writer = Writer::new(work.rows, work.framing, chunks);
         for (index, statement) in work.statements.iter().enumerate() {
             let place = (work.framing == Framing::List).then_some(index);

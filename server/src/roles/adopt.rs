@@ -17,6 +17,10 @@ pub(super) struct Arrival {
     pub(super) name: String,
     /// `None` if the list does not know its file.
     pub(super) key: Option<u32>,
+    /// See [`crate::database::Database::group`].
+    pub(super) group: Option<u64>,
+    /// It is the maintenance database, or a cluster's first.
+    pub(super) is_trusted: bool,
     /// As its file has it.
     pub(super) access: Access,
 }
@@ -52,7 +56,7 @@ pub(super) fn all(roles: &Roles, draft: &mut Draft, arrivals: &[Arrival]) -> Res
         arrivals.iter().map(|it| it.key.map_or_else(|| roles.new_key(), Ok)).collect::<Result<Vec<_>>>()?;
     let entry = |arrival: &Arrival| match arrival.key.and_then(|key| draft.list.databases.get(&key)) {
         Some(known) => ListedDatabase { name: arrival.name.clone(), ..ListedDatabase::clone(known) },
-        None => roles.new_entry(&arrival.name),
+        None => roles.new_entry(&arrival.name, arrival.group),
     };
     let mut entries = Vec::from_iter(arrivals.iter().map(entry));
     let (before, mut adopted) = (draft.list.clone(), Vec::new());
@@ -62,7 +66,7 @@ pub(super) fn all(roles: &Roles, draft: &mut Draft, arrivals: &[Arrival]) -> Res
         let kinds = identical(copies);
         for kind in &kinds {
             let Found { role, definition, .. } = kind[0];
-            let is_trusted = kind.iter().any(|it| arrivals[it.place].name == RoleList::MAINTENANCE);
+            let is_trusted = kind.iter().any(|it| arrivals[it.place].is_trusted);
             let was_dropped = (RoleList::KEYS.start..next_key).contains(&role.id.0)
                 && before.role(role.id).is_none()
                 && !before.databases.contains_key(&role.id.0);

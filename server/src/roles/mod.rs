@@ -9,8 +9,10 @@
 mod adopt;
 mod check;
 mod codec;
+mod replicated;
 
 use crate::database::Database;
+use crate::databases::registry::{Record, Records};
 use crate::platform::{Platform, Storage};
 use adopt::Arrival;
 use codec::{Mark, Saved};
@@ -32,6 +34,8 @@ const COPY_PAUSE: Duration = Duration::from_millis(500);
 pub(crate) struct Roles {
     platform: Arc<dyn Platform>,
     storage: Arc<dyn Storage>,
+    /// On a cluster's node, these have the list in place of its file.
+    records: Option<Arc<Records>>,
     list: Mutex<Arc<RoleList>>,
     next_key: AtomicU32,
     /// Makes up the salts of roles that do not exist, the same at each start.
@@ -58,8 +62,13 @@ pub(crate) struct Draft {
 
 impl Roles {
     /// Reads the list. Errors: XX001, the disk's.
-    pub(crate) fn load(platform: Arc<dyn Platform>, storage: Arc<dyn Storage>) -> Result<Arc<Roles>> {
-        let saved = match platform.blocking(|| storage.read_roles())? {
+    pub(crate) fn load(
+        platform: Arc<dyn Platform>,
+        storage: Arc<dyn Storage>,
+        records: Option<Arc<Records>>,
+    ) -> Result<Arc<Roles>> {
+        let file = if records.is_some() { None } else { platform.blocking(|| storage.read_roles())? };
+        let saved = match file {
             Some(bytes) => Saved::decode(&bytes)?,
             None => Saved {
                 version: 0,
@@ -71,6 +80,7 @@ impl Roles {
         Ok(Arc::new(Roles {
             platform,
             storage,
+            records,
             list: Mutex::new(Arc::new(saved.list)),
             next_key: saved.next_key.into(),
             secret: saved.secret,
@@ -104,16 +114,32 @@ impl Roles {
         let mut progress = self.progress.lock().await;
         let mut arrivals = Vec::new();
         for database in databases {
-            let mark = database.mark.as_deref().and_then(Mark::decode);
-            let key = mark
-                .as_ref()
-                .and_then(|mark| self.key_by_token(mark.token, &database.name, names, &arrivals));
+            let (group, mark) =
+                (database.group(), database.runner().run(database.engine.server_mark()).await?);
+            let mark = mark
+                .as_deref()
+                .and_then(Mark::decode)
+                .filter(|it| group.is_none_or(|group| it.token == group));
+            let key = match group {
+                Some(group) => self.key_of_group(group),
+                None => mark
+                    .as_ref()
+                    .and_then(|mark| self.key_by_token(mark.token, &database.name, names, &arrivals)),
+            };
             if let Some(mark) = mark.filter(|it| key.is_some() && it.version == progress.version + 1) {
                 self.next_key.fetch_max(mark.next_key, Ordering::Relaxed);
                 self.put_in_force(&mut progress, &mark.change);
             }
             let catalog = database.runner().run(database.engine.committed_catalog()).await?;
-            arrivals.push(Arrival { name: database.name.clone(), key, access: catalog.access.clone() });
+            let is_trusted = database.name
+                == self.records.as_ref().map_or(RoleList::MAINTENANCE, |it| &it.node.first.name);
+            arrivals.push(Arrival {
+                name: database.name.clone(),
+                key,
+                group,
+                is_trusted,
+                access: catalog.access.clone(),
+            });
         }
         let mut draft = self.draft();
         let is_gone =
@@ -130,9 +156,14 @@ impl Roles {
         }
         let keys = adopt::all(self, &mut draft, &arrivals)?;
         if !draft.change.is_empty() {
+            // No database may follow keys that the next leader would not know.
+            if self.records.is_some() {
+                self.write(progress.version + 1, draft.list.clone()).await?;
+            }
             self.put_in_force(&mut progress, &draft.change);
+            progress.is_saved = self.records.is_some();
         }
-        self.save_or_complain(&mut progress);
+        self.save_or_complain(&mut progress).await;
         for ((database, arrival), key) in databases.iter().zip(&arrivals).zip(&keys) {
             self.connect(database, *key, arrival.key.is_none());
         }
@@ -162,7 +193,7 @@ impl Roles {
         database: &Arc<Database>,
         describe: impl FnOnce(&mut Draft, u32, &mut ListedDatabase) -> Result<()>,
     ) -> Result<()> {
-        let (key, mut entry) = (self.new_key()?, self.new_entry(&database.name));
+        let (key, mut entry) = (self.new_key()?, self.new_entry(&database.name, database.group()));
         self.change(|draft| {
             describe(draft, key, &mut entry)?;
             draft.change.set_database(&mut draft.list, key, Some(entry));
@@ -174,10 +205,11 @@ impl Roles {
         Ok(())
     }
 
-    fn new_entry(&self, name: &str) -> ListedDatabase {
+    /// In a cluster, a database's token is the id of its group.
+    fn new_entry(&self, name: &str, group: Option<u64>) -> ListedDatabase {
         ListedDatabase {
             name: name.to_owned(),
-            token: u64::from_le_bytes(self.platform.random()),
+            token: group.unwrap_or_else(|| u64::from_le_bytes(self.platform.random())),
             ..ListedDatabase::default()
         }
     }
@@ -196,7 +228,7 @@ impl Roles {
         draft.change.set_role(&mut draft.list, role.id, Some(ListedRole::of_server(role)));
         // Even on a full disk: the owner must get in to free some space.
         self.put_in_force(&mut progress, &draft.change);
-        self.save_or_complain(&mut progress);
+        self.save_or_complain(&mut progress).await;
         drop(progress);
         self.copy_all().await;
         Ok(())
@@ -214,13 +246,13 @@ impl Roles {
         if let Some((key, _)) = draft.list.database_named(name) {
             draft.remove_database(key);
             self.put_in_force(&mut progress, &draft.change);
-            self.save_or_complain(&mut progress);
+            self.save_or_complain(&mut progress).await;
         }
     }
 
     /// Saves the list if its file is behind (ROLES2), as before a database's mark is lost. Errors: the disk's.
     pub(crate) async fn save_now(&self) -> Result<()> {
-        self.save(&mut *self.progress.lock().await)
+        self.save(&mut *self.progress.lock().await).await
     }
 
     /// Changes the list, durably or not at all.
@@ -229,7 +261,7 @@ impl Roles {
         let mut draft = self.draft();
         edit(&mut draft)?;
         check::change(&self.list(), &draft.change)?;
-        self.write(progress.version + 1, draft.list)?;
+        self.write(progress.version + 1, draft.list).await?;
         self.put_in_force(&mut progress, &draft.change);
         progress.is_saved = true;
         Ok(())
@@ -256,24 +288,27 @@ impl Roles {
         self.open_databases().iter().for_each(|(_, database)| database.engine.follow_roles());
     }
 
-    fn save(&self, progress: &mut Progress) -> Result<()> {
+    async fn save(&self, progress: &mut Progress) -> Result<()> {
         if !progress.is_saved {
-            self.write(progress.version, RoleList::clone(&self.list()))?;
+            self.write(progress.version, RoleList::clone(&self.list())).await?;
             progress.is_saved = true;
         }
         Ok(())
     }
 
-    fn save_or_complain(&self, progress: &mut Progress) {
-        if let Err(error) = self.save(progress) {
+    async fn save_or_complain(&self, progress: &mut Progress) {
+        if let Err(error) = self.save(progress).await {
             tracing::error!(%error, "could not save the list of roles: they cannot be changed until it can");
         }
     }
 
-    fn write(&self, version: u64, list: RoleList) -> Result<()> {
+    async fn write(&self, version: u64, list: RoleList) -> Result<()> {
         let saved =
             Saved { version, next_key: self.next_key.load(Ordering::Relaxed), secret: self.secret, list };
-        self.platform.blocking(|| self.storage.write_roles(&saved.encode()))
+        match &self.records {
+            Some(records) => records.write(Record::Roles, saved.encode()).await,
+            None => self.platform.blocking(|| self.storage.write_roles(&saved.encode())),
+        }
     }
 
     fn mark(&self, database: u32, version: u64, change: ListChange) -> Vec<u8> {
@@ -309,18 +344,21 @@ impl Roles {
 
     /// ROLES1
     async fn commit(self: &Arc<Self>, own: u32, commit: RoleCommit) -> Result<Timestamp> {
+        if let Some(records) = &self.records {
+            Box::pin(records.node.server()?.databases.lead_all()).await?;
+        }
         let mut progress = self.progress.lock().await;
         let database = lock(&self.open).get(&own).and_then(Weak::upgrade);
         let database = database
             .ok_or_else(|| Error::new(SqlState::CANNOT_CONNECT_NOW, "the database is being closed"))?;
-        self.save(&mut progress)?;
+        self.save(&mut progress).await?;
         self.check(own, &commit.change).await?;
         let change = commit.change.clone();
         let mark = self.mark(own, progress.version + 1, change.clone());
         let at = database.runner().run(commit.run(mark)).await?;
         lock(&self.unmarked).remove(&own);
         self.put_in_force(&mut progress, &change);
-        self.save_or_complain(&mut progress);
+        self.save_or_complain(&mut progress).await;
         drop(progress);
         self.copy_all().await;
         Ok(at)
@@ -347,9 +385,7 @@ impl Roles {
     /// Whether every file that takes writes has its copies now.
     pub(crate) async fn try_to_copy(&self) -> bool {
         let mut are_done = true;
-        for (key, database) in
-            self.open_databases().into_iter().filter(|it| !it.1.engine.store().is_poisoned())
-        {
+        for (key, database) in self.open_databases().into_iter().filter(|it| it.1.is_writable()) {
             let mark = lock(&self.unmarked).contains(&key).then(|| self.mark(key, 0, ListChange::default()));
             match database.runner().run(database.engine.copy_roles(mark)).await {
                 Ok(true) => drop(lock(&self.unmarked).remove(&key)),

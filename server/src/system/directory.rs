@@ -114,11 +114,22 @@ impl Storage for Directory {
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {
         let (from, to) = (self.file_of(from), self.file_of(to));
-        // A database that was closed cleanly has no log, so one step renames all of it.
-        let renamed = gone(std::fs::remove_dir(orrery_drivers::files::log_dir_of(&from)))
-            .and_then(|()| std::fs::rename(&from, &to))
-            .and_then(|()| orrery_drivers::files::sync_dir(&self.path));
-        renamed.map_err(failed(format!("rename {}", from.display())))
+        let [old_log, new_log] = [&from, &to].map(|it| orrery_drivers::files::log_dir_of(it));
+        let rename = || {
+            // A node's file always has a log. It gets both names first, so that one step renames all of the database.
+            if old_log.exists() {
+                DirBuilder::new().mode(0o700).create(&new_log)?;
+                for segment in std::fs::read_dir(&old_log)? {
+                    let name = segment?.file_name();
+                    std::fs::hard_link(old_log.join(&name), new_log.join(&name))?;
+                }
+                orrery_drivers::files::sync_dir(&new_log).and(orrery_drivers::files::sync_dir(&self.path))?;
+            }
+            std::fs::rename(&from, &to)?;
+            orrery_drivers::files::sync_dir(&self.path)?;
+            gone(std::fs::remove_dir_all(&old_log))
+        };
+        rename().map_err(failed(format!("rename {}", from.display())))
     }
 
     fn size(&self, name: &str) -> Option<u64> {

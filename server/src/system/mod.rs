@@ -4,6 +4,7 @@ mod directory;
 mod log;
 mod sockets;
 
+use crate::cluster::admin;
 use crate::config::{Config, invalid};
 use crate::http::Token;
 use crate::platform::{Listener, Platform, Stream, Usage};
@@ -200,6 +201,12 @@ pub fn leave_cluster(file: &std::path::Path) -> Result<()> {
     orrery_drivers::run(&disk, orrery_drivers::run(&disk, opening)?.close())
 }
 
+/// Sends a command to the node at a cluster address, with the cluster's key. Errors: the node's; 08006, F0000.
+pub fn command_node(address: &str, key: &std::path::Path, request: admin::Request) -> Result<admin::Status> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(failed("start the runtime"))?.block_on(admin::ask_at(&Tokio, address, key, request))
+}
+
 pub(crate) struct Tokio;
 
 impl Platform for Tokio {
@@ -248,7 +255,11 @@ impl Platform for Tokio {
     }
 
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
-        Box::pin(sockets::connect(address))
+        Box::pin(sockets::connect(address, false))
+    }
+
+    fn connect_for_bulk<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
+        Box::pin(sockets::connect(address, true))
     }
 }
 

@@ -29,11 +29,13 @@ const KEEPALIVE_COUNT: u32 = 6;
 const UNCONFIRMED_MILLIS: u32 = 3000;
 
 /// A connection to another node.
-pub(super) async fn connect(address: &str) -> io::Result<Box<dyn Stream>> {
+pub(super) async fn connect(address: &str, may_stall: bool) -> io::Result<Box<dyn Stream>> {
     let stream = tokio::net::TcpStream::connect(address).await?;
     stream.set_nodelay(true)?;
     #[cfg(target_os = "linux")]
-    sockopt::set_tcp_user_timeout(&stream, UNCONFIRMED_MILLIS)?;
+    sockopt::set_tcp_user_timeout(&stream, if may_stall { 0 } else { UNCONFIRMED_MILLIS })?;
+    #[cfg(not(target_os = "linux"))]
+    let _ = may_stall;
     Ok(Box::new(stream))
 }
 

@@ -1,0 +1,72 @@
+//! Routes for load balancers and supervisors. They take no token, so they name nothing.
+
+use super::{JSON, Visit};
+use crate::server::Server;
+use axum::Router;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::routing::{MethodRouter, get};
+use serde_json::json;
+use std::sync::atomic::Ordering;
+
+/// A node that has more committed entries to apply would keep its clients waiting.
+const LAG_ENTRIES_MAX: u64 = 10_000;
+
+/// Says what is wrong.
+type Check = fn(&Server) -> Option<&'static str>;
+
+pub(super) fn routes() -> Router<Visit> {
+    Router::new()
+        .route("/", route(unready))
+        .route("/live", route(|_| None))
+        .route("/ready", route(unready))
+        // A leader that is about to stop still takes writes, and no other node would take its place.
+        .route("/leader", route(|it| unwell(it).or((!leads(it)).then_some("not the leader"))))
+        .route("/replica", route(|it| unready(it).or(leads(it).then_some("not a replica"))))
+}
+
+fn route(check: Check) -> MethodRouter<Visit> {
+    get(move |State(visit): State<Visit>| async move {
+        let (code, word) =
+            check(&visit.server).map_or((StatusCode::OK, "ok"), |it| (StatusCode::SERVICE_UNAVAILABLE, it));
+        (code, [(CONTENT_TYPE, JSON)], format!("{}\n", json!({ "status": word })))
+    })
+}
+
+fn leads(server: &Server) -> bool {
+    match &server.cluster {
+        Some(node) => node.member().is_some_and(|it| it.is_leading()),
+        None => server.databases.all().iter().all(|it| it.is_writable()),
+    }
+}
+
+fn unready(server: &Server) -> Option<&'static str> {
+    let is_leaving = server.cluster.as_ref().is_some_and(|it| it.is_leaving.load(Ordering::SeqCst));
+    is_leaving.then_some("stopping").or_else(|| unwell(server))
+}
+
+fn unwell(server: &Server) -> Option<&'static str> {
+    if server.is_stopping.load(Ordering::SeqCst) {
+        return Some("stopping");
+    }
+    if server.databases.all().iter().any(|it| it.engine.store().is_poisoned()) {
+        return Some("a database takes no writes");
+    }
+    let node = server.cluster.as_ref()?;
+    let Some(first) = node.member().map(|it| it.status()).filter(|it| it.leader.is_some()) else {
+        return Some("no leader");
+    };
+    let is_member = first.members.iter().any(|it| it.number == node.number && it.placement.is_non_voting)
+        || first.role != "learner";
+    let groups = node.groups();
+    match () {
+        () if !is_member || matches!(first.role, "joining" | "removed") => Some("not a member"),
+        () if groups.iter().any(|it| it.has_diverged.load(Ordering::SeqCst)) => Some("diverged"),
+        () if groups.iter().filter_map(|it| it.member()).any(|it| it.status().is_stuck) => {
+            Some("the disk takes no writes")
+        }
+        () if first.commit_index > first.applied_index + LAG_ENTRIES_MAX => Some("catching up"),
+        () => None,
+    }
+}
