@@ -26,7 +26,7 @@ const fn language(name: &'static str, stemmer: Stemmer, stop_text: &'static str)
 
 macro_rules! stop_words {
     ($code:literal) => {
-        include_str!(concat!(env!("OUT_DIR"), "/", $code))
+        include_str!(concat!("../stop_words/", $code, ".txt"))
     };
 }
 
