@@ -69,6 +69,7 @@ impl<'a> Call<'a> {
                 Ok(Flow::RaiseAgain(error)) => self.handle(error)?,
                 Err(error) => self.handle(self.with_location(error))?,
             }
+            self.run_integer_steps();
         }
         self.flush_rows().await?;
         self.implicit_result().map_err(|error| self.with_location(error))

@@ -18,7 +18,7 @@ pub(crate) struct Fragment {
     /// The variable for each parameter.
     places: Vec<Place>,
     /// The types that dynamically typed variables had when it was bound.
-    assumed: Vec<(VariableId, SqlType, Option<Arc<RowType>>)>,
+    pub(crate) assumed: Vec<(VariableId, SqlType, Option<Arc<RowType>>)>,
     /// Of an expression: the type that it is converted to.
     target: Option<Type>,
     /// The expression and its type, if it needs no query.

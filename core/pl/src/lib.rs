@@ -12,6 +12,7 @@ mod errors;
 mod fragments;
 mod host;
 mod instance;
+mod integers;
 mod results;
 mod scalar;
 mod statements;
