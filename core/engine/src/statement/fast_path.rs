@@ -253,6 +253,7 @@ fn run(
         txn,
         params,
         transaction_start: start,
+        statement_start: if plan.has_triggers() && explicit.is_some() { clock.now() } else { start },
         format: &settings.format,
         random,
         sequences: &Reserved(db, &entry.catalog),

@@ -38,6 +38,12 @@ impl Running<'_> {
             txn,
             params,
             transaction_start: self.scope.start,
+            statement_start: self
+                .scope
+                .calls
+                .frame
+                .as_ref()
+                .map_or_else(|| self.cx.now(), |it| it.statement_start),
             format: &state.settings.format,
             random: &state.random,
             sequences: &Reserved(db, &ready.catalog),

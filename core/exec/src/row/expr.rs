@@ -77,7 +77,7 @@ impl Frame<'_> {
     }
 
     #[inline]
-    fn store(&mut self, value: &Datum, ty: SqlType) -> Step<Cell> {
+    pub(super) fn store(&mut self, value: &Datum, ty: SqlType) -> Step<Cell> {
         match value {
             Datum::Text(text) | Datum::Jsonb(text) => self.spend_bytes(text.len())?,
             Datum::Bytea(bytes) => self.spend_bytes(bytes.len())?,

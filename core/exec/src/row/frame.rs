@@ -26,6 +26,7 @@ pub struct RowContext<'a> {
     /// `$1…`, of the plan's types.
     pub params: &'a [Datum],
     pub transaction_start: Micros,
+    pub statement_start: Micros,
     pub format: &'a FormatSettings,
     pub random: &'a Randomness,
     pub sequences: &'a dyn RowSequences,

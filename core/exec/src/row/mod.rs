@@ -18,6 +18,7 @@ mod operator;
 mod result;
 mod scan;
 mod table;
+mod triggers;
 mod write;
 
 use std::sync::Arc;
@@ -55,6 +56,7 @@ pub struct RowPlan {
     budget: Budget,
     takes_locks: bool,
     calls_functions: bool,
+    has_triggers: bool,
     is_point: bool,
     skipped_runs: AtomicU32,
 }
@@ -89,6 +91,11 @@ impl RowPlan {
     /// Whether it may read [`RowContext::transaction_start`].
     pub fn needs_time(&self) -> bool {
         self.calls_functions
+    }
+
+    /// Whether it may read [`RowContext::statement_start`].
+    pub fn has_triggers(&self) -> bool {
+        self.has_triggers
     }
 
     /// See [`Statement::is_point`].

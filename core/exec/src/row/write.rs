@@ -12,6 +12,7 @@ use super::foreign::ForeignKeys;
 use super::frame::{Frame, RowScratch, Sink, Slot, Step, Stop, require};
 use super::operator::RowOp;
 use super::table::{RowCodec, entry_key};
+use super::triggers::BeforeTriggers;
 use crate::entries::{delete_entry, put_entry};
 
 /// The work of writing one row.
@@ -35,7 +36,8 @@ pub(super) enum Action {
 pub(super) struct Change {
     pub(super) old: Option<Vec<Slot>>,
     pub(super) new: Option<Vec<Slot>>,
-    /// The assignments and generated columns.
+    pub(super) triggers: Option<Box<BeforeTriggers>>,
+    /// The assignments, unless triggers have them, and generated columns.
     pub(super) computed: Vec<Assignment>,
     pub(super) checks: Vec<RowExpr>,
     pub(super) assigns_key: bool,
@@ -226,6 +228,9 @@ impl Write {
     /// Computes, checks and encodes the new row.
     #[inline]
     fn prepare(&self, change: &Change, frame: &mut Frame<'_>) -> Step {
+        if let Some(triggers) = &change.triggers {
+            triggers.fire(&self.codec.table, change.old.as_deref(), frame)?;
+        }
         frame.assign(&change.computed)?;
         for check in &change.checks {
             require(check.eval(frame)? != Cell::FALSE)?;

@@ -45,7 +45,7 @@ pub(super) fn statement(statement: &Statement, choice: ExecutorChoice) -> Option
     let checks_estimates = choice == ExecutorChoice::Auto && !is_point;
     if choice == ExecutorChoice::Batch
         || statement.members().is_some()
-        || statement.relations().is_some_and(|it| !it.triggers.is_empty())
+        || !super::triggers::are_supported(statement)
         || checks_estimates && plan.root.cost_estimate > COST_MAX
     {
         return None;
@@ -84,6 +84,7 @@ pub(super) fn statement(statement: &Statement, choice: ExecutorChoice) -> Option
         budget: if choice == ExecutorChoice::Row { FORCED_BUDGET } else { BUDGET },
         takes_locks: is_write || plan.locks_rows(),
         calls_functions: compiler.calls_functions,
+        has_triggers: statement.relations().is_some_and(|it| !it.triggers.is_empty()),
         is_point,
         skipped_runs: 0.into(),
     })

@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use orrery_base::kv::RowLock;
 use orrery_expr::Expr;
+use orrery_plan::triggers::BoundTrigger;
 use orrery_plan::{Delete, Insert, Op, Recheck, Relations, Rule, Update, Written};
 use orrery_types::SqlType;
+use orrery_types::catalog::triggers::Operation;
 use orrery_types::catalog::{Entries, Table};
 use orrery_types::encode;
 
@@ -16,6 +18,7 @@ use crate::row::foreign::ForeignKeys;
 use crate::row::frame::Slot;
 use crate::row::operator::RowOp;
 use crate::row::table::RowCodec;
+use crate::row::triggers::BeforeTriggers;
 use crate::row::write::{Action, Change, ConflictUpdate, OnConflict, Target, Write};
 
 /// What a table computes and requires of its rows.
@@ -25,6 +28,19 @@ struct Rules<'a> {
     generated: &'a [(usize, Expr)],
     checks: &'a [(Rule, Expr)],
     relations: &'a Option<Arc<Relations>>,
+}
+
+impl Rules<'_> {
+    fn triggers(self, operation: Operation, assignments: &[(usize, Expr)]) -> Vec<Arc<BoundTrigger>> {
+        let all =
+            self.relations.iter().filter_map(|it| it.triggers.get(&self.table.id.0)).flat_map(|it| &it.all);
+        let is_of_columns = |it: &BoundTrigger| {
+            operation == Operation::Insert
+                || it.columns.is_empty()
+                || assignments.iter().any(|set| it.columns.contains(&set.0))
+        };
+        all.filter(|it| it.kind.operations.contains(&operation) && is_of_columns(it)).cloned().collect()
+    }
 }
 
 impl Compiler<'_> {
@@ -128,6 +144,33 @@ impl Compiler<'_> {
         self.expr(recheck?.0.as_ref().unwrap_or(&Expr::bool(true)), row)
     }
 
+    /// Moves `new` to other registers, since a trigger may change any column.
+    fn before_triggers(
+        &mut self,
+        triggers: Vec<Arc<BoundTrigger>>,
+        old: Option<&[Slot]>,
+        new: &mut Vec<Slot>,
+        assigned: &[(usize, Expr)],
+        inputs: &[Slot],
+    ) -> Option<BeforeTriggers> {
+        self.calls_functions = true;
+        let mut assignments = Vec::with_capacity(new.len());
+        for (id, &Slot { ty, .. }) in new.iter().enumerate() {
+            let value = match assigned.iter().find(|it| it.0 == id) {
+                Some((_, value)) => self.expr(value, inputs),
+                None => self.expr(&Expr::Column { id, ty }, new),
+            };
+            assignments.push((self.slot(ty), value?.into_type(ty)));
+        }
+        *new = assignments.iter().map(|it| it.0).collect();
+        let both = [old.unwrap_or(new), new].concat();
+        let all = triggers
+            .into_iter()
+            .map(|it| self.optional(&it.condition, &both).map(|when| (it, when)))
+            .collect::<Option<_>>()?;
+        Some(BeforeTriggers { assignments, new: new.clone(), all })
+    }
+
     /// `new` is the new row before its assignments, which read `inputs`.
     fn change(
         &mut self,
@@ -138,7 +181,17 @@ impl Compiler<'_> {
         inputs: &[Slot],
     ) -> Option<Change> {
         let (table, mut computed, mut checks) = (rules.table, Vec::new(), Vec::new());
+        let mut triggers = None;
         if let Some(new) = &mut new {
+            let firing = rules
+                .triggers(if old.is_some() { Operation::Update } else { Operation::Insert }, assignments);
+            let assignments = if firing.is_empty() {
+                assignments
+            } else {
+                triggers =
+                    Some(Box::new(self.before_triggers(firing, old.as_deref(), new, assignments, inputs)?));
+                &[]
+            };
             for (position, (ordinal, expr)) in assignments.iter().chain(rules.generated).enumerate() {
                 let keeps_inputs = |old: &Vec<Slot>| expr.columns_all(|id| old[id] == new[id]);
                 if table.columns[*ordinal].is_virtual && old.as_ref().is_some_and(keeps_inputs) {
@@ -177,12 +230,16 @@ impl Compiler<'_> {
                 computed.push((old[*ordinal], self.expr(expr, old)?.into_type(old[*ordinal].ty)));
             }
         }
-        let foreign_keys = match rules.relations {
+        let foreign_keys = match rules
+            .relations
+            .as_ref()
+            .filter(|it| it.triggers.is_empty() || it.tables.contains_key(&table.id.0))
+        {
             Some(relations) => Some(ForeignKeys::new(relations, table, &may_change)?),
             None => None,
         };
         let assigns_key = table.primary_key.iter().any(may_change);
-        Some(Change { old, new, computed, checks, assigns_key, indexes, foreign_keys })
+        Some(Change { old, new, triggers, computed, checks, assigns_key, indexes, foreign_keys })
     }
 }
 
