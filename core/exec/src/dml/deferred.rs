@@ -1,9 +1,7 @@
 //! Checks of foreign keys and of UNIQUE constraints that wait for the end of the transaction, or for SET CONSTRAINTS … IMMEDIATE.
 //!
-//! A check is remembered by values, not by a row, and asks what the tables hold when its time comes: made twice, or after its
-//! statement was undone, it does no harm. So checks stay remembered as long as a savepoint may bring an older state back.
-//!
-//! A deferred trigger must fire exactly once, so a savepoint takes back both its queuing and its firing.
+//! A check is remembered by values, not by a row, and asks what the tables hold when its time comes. Deferred triggers wait here too.
+//! ROLLBACK TO takes back both the queuing of either and its being done.
 
 use super::foreign::{Constraint, Event};
 use super::triggers::QueuedTrigger;
@@ -18,17 +16,50 @@ use std::sync::{Arc, Mutex};
 /// What waits in a transaction.
 #[derive(Default)]
 pub struct Deferred {
-    waiting: Mutex<Vec<(Arc<Relations>, Event)>>,
+    waiting: Mutex<Queue<(Arc<Relations>, Event)>>,
     modes: Mutex<ConstraintModes>,
-    triggers: Mutex<DeferredTriggers>,
+    triggers: Mutex<Queue<QueuedTrigger>>,
 }
 
-#[derive(Debug, Default)]
-struct DeferredTriggers {
-    /// Each with whether it has fired.
-    queued: Vec<(QueuedTrigger, bool)>,
-    /// Positions in `queued`, in the order of firing.
-    fired: Vec<usize>,
+struct Queue<T> {
+    /// Each with whether it is done.
+    items: Vec<(T, bool)>,
+    /// Positions in `items`, in the order in which they were done.
+    done: Vec<usize>,
+}
+
+/// How many items were queued, and how many were done.
+type QueueMark = (usize, usize);
+
+impl<T> Default for Queue<T> {
+    fn default() -> Self {
+        Queue { items: Vec::new(), done: Vec::new() }
+    }
+}
+
+impl<T: Clone> Queue<T> {
+    fn mark(&self) -> QueueMark {
+        (self.items.len(), self.done.len())
+    }
+
+    fn roll_back_to(&mut self, (item_count, done_count): QueueMark) {
+        self.done
+            .drain(done_count.min(self.done.len())..)
+            .for_each(|position| self.items[position].1 = false);
+        self.items.truncate(item_count);
+    }
+
+    fn pending(&self) -> impl Iterator<Item = &T> {
+        self.items.iter().filter(|it| !it.1).map(|it| &it.0)
+    }
+
+    /// The next item from `position` on whose time has come. It counts as done.
+    fn take(&mut self, position: &mut usize, is_due: impl Fn(&T) -> bool) -> Option<T> {
+        *position += self.items.get(*position..)?.iter().position(|it| !it.1 && is_due(&it.0))?;
+        self.items[*position].1 = true;
+        self.done.push(*position);
+        Some(self.items[*position].0.clone())
+    }
 }
 
 /// What SET CONSTRAINTS said: of all, and of single ones (by table and name) since.
@@ -36,27 +67,21 @@ struct DeferredTriggers {
 pub struct ConstraintModes {
     all: Option<bool>,
     single: BTreeMap<(u32, String), bool>,
-    /// At a savepoint: how many triggers were queued, and how many had fired.
-    trigger_counts: (usize, usize),
+    /// At a savepoint: those of the checks and of the triggers.
+    marks: [QueueMark; 2],
 }
 
 impl Deferred {
     /// The modes as they are, for a savepoint.
     pub fn modes(&self) -> ConstraintModes {
-        let triggers = lock(&self.triggers);
-        ConstraintModes {
-            trigger_counts: (triggers.queued.len(), triggers.fired.len()),
-            ..lock(&self.modes).clone()
-        }
+        let marks = [lock(&self.waiting).mark(), lock(&self.triggers).mark()];
+        ConstraintModes { marks, ..lock(&self.modes).clone() }
     }
 
     /// Goes back to modes of before.
     pub fn set_modes(&self, modes: ConstraintModes) {
-        let DeferredTriggers { queued, fired } = &mut *lock(&self.triggers);
-        fired
-            .drain(modes.trigger_counts.1.min(fired.len())..)
-            .for_each(|position| queued[position].1 = false);
-        queued.truncate(modes.trigger_counts.0);
+        lock(&self.waiting).roll_back_to(modes.marks[0]);
+        lock(&self.triggers).roll_back_to(modes.marks[1]);
         *lock(&self.modes) = modes;
     }
 
@@ -83,38 +108,40 @@ impl Deferred {
     }
 
     pub(crate) fn push(&self, relations: Arc<Relations>, event: Event) {
-        lock(&self.waiting).push((relations, event));
+        lock(&self.waiting).items.push(((relations, event), false));
     }
 
     pub(super) fn push_trigger(&self, trigger: QueuedTrigger) {
-        lock(&self.triggers).queued.push((trigger, false));
+        lock(&self.triggers).items.push((trigger, false));
     }
 
     /// The next trigger from `position` on whose time has come. It counts as fired.
     fn next_trigger(&self, position: &mut usize, is_end: bool) -> Option<QueuedTrigger> {
-        let DeferredTriggers { queued, fired } = &mut *lock(&self.triggers);
-        *position += queued
-            .get(*position..)?
-            .iter()
-            .position(|(it, has_fired)| !has_fired && (is_end || !self.is_deferred(&it.constraint())))?;
-        queued[*position].1 = true;
-        fired.push(*position);
-        Some(queued[*position].0.clone())
+        lock(&self.triggers).take(position, |it| is_end || !self.is_deferred(&it.constraint()))
+    }
+
+    fn next_check(&self, position: &mut usize, is_end: bool) -> Option<(Arc<Relations>, Event)> {
+        lock(&self.waiting).take(position, |(relations, event)| {
+            is_end || !event.constraint(relations).is_ok_and(|it| self.is_deferred(&it))
+        })
     }
 
     /// Whether there is nothing to check.
     pub fn is_empty(&self) -> bool {
-        lock(&self.waiting).is_empty() && lock(&self.triggers).queued.is_empty()
+        lock(&self.waiting).items.is_empty() && lock(&self.triggers).items.is_empty()
     }
 
     /// Errors: 55006 when a check of a table's rows waits, and a command would change the table under it.
     pub fn refuse_change(&self, table: u32, name: &str, command: &str) -> Result<()> {
-        let is_of = |(relations, event): &(Arc<Relations>, Event)| event.is_of(relations, table);
-        if !lock(&self.waiting).iter().any(is_of)
-            && lock(&self.triggers)
-                .queued
-                .iter()
-                .all(|(it, has_fired)| *has_fired || it.trigger.table != table)
+        if matches!(command, "CREATE TRIGGER" | "ALTER TRIGGER" | "COMMENT") {
+            return Ok(());
+        }
+        // A dropped trigger must not fire later, but no check depends on it.
+        let is_of = |(relations, event): &(Arc<Relations>, Event)| {
+            command != "DROP TRIGGER" && event.is_of(relations, table)
+        };
+        if !lock(&self.waiting).pending().any(is_of)
+            && lock(&self.triggers).pending().all(|it| it.trigger.table != table)
         {
             return Ok(());
         }
@@ -138,20 +165,15 @@ impl Deferred {
                 cx.charge(512).await?;
                 context.call(&queued.trigger.callee, Arguments::Trigger(queued.event)).await?;
             }
-            let (mut at, mut waiting) = (0, Vec::new());
-            loop {
-                let next = lock(&self.waiting).get(at).cloned();
-                let Some((relations, event)) = next else { break };
-                at += 1;
-                if !is_end && self.is_deferred(&event.constraint(&relations)?) {
-                    waiting.push((relations, event));
-                    continue;
-                }
+            position = 0;
+            while let Some((relations, event)) = self.next_check(&mut position, is_end) {
                 cx.charge(256).await?;
                 event.check_late(cx, context, &relations).await?;
             }
             if !may_return {
-                *lock(&self.waiting) = waiting;
+                let mut waiting = lock(&self.waiting);
+                waiting.items.retain(|it| !it.1);
+                waiting.done.clear();
             }
             Ok(())
         })
