@@ -122,7 +122,11 @@ impl Session for Open {
         for statement in connection.parse(statement).map_err(from_database)? {
             let outcome = run_statement(connection, &statement, sink);
             for notice in connection.take_notices().unwrap_or_default() {
-                sink.raised(&notice);
+                // The tag's own notices are printed with it.
+                let of_tag = outcome.as_ref().ok().and_then(|it| it.as_ref()?.notice.as_ref());
+                if !of_tag.is_some_and(|all| all.lines().any(|it| it.ends_with(notice.report.message()))) {
+                    sink.raised(&notice);
+                }
             }
             outcome?.map_or(Ok(()), |tag| done(&tag, sink))?;
         }

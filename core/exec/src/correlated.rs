@@ -244,7 +244,11 @@ impl Shared {
             }
             Effect::Advisory(call) => environment.advisory(cx, call).await?,
             Effect::Signals(signals) => {
-                signals.iter().map(|it| environment.signal(it)).collect::<Result<_>>()?
+                let mut answers = Vec::with_capacity(signals.len());
+                for signal in signals {
+                    answers.push(environment.signal(cx, signal).await?);
+                }
+                answers
             }
             Effect::Last => vec![session.last().ok_or_else(|| undefined(None))?],
             Effect::Set(sequence, values) => {

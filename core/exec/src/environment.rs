@@ -56,8 +56,8 @@ pub trait AdvisoryLocks: Send + Sync {
 /// The way to other sessions.
 pub trait Signals: Send + Sync {
     /// 1 if there was somebody to send it to, else 0; or the number of an exported snapshot. Errors: 22023, 42501.
-    fn signal(&self, _signal: &Signal) -> Result<i64> {
-        Err(Error::unsupported("a signal to other sessions"))
+    fn signal<'a>(&'a self, _cx: &'a Cx, _signal: &'a Signal) -> BoxFuture<'a, Result<i64>> {
+        Box::pin(async { Err(Error::unsupported("a signal to other sessions")) })
     }
 }
 

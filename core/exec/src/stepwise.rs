@@ -142,6 +142,19 @@ impl Shared {
     /// Computes the operands of a node, then the node.
     async fn apply_to_values(&self, cx: &Cx, expr: &Expr, columns: &[ArrayRef], row: usize) -> Result<Datum> {
         if let Some((value, body)) = expr.as_shared_value() {
+            if let Some(ty) = expr.tested_element() {
+                let Datum::Array(array) = self.step(cx, value, columns, row).await? else {
+                    return Ok(true.into());
+                };
+                for value in array.items.iter().cloned() {
+                    if self.step(cx, &body(&Expr::Literal { value, ty }), columns, row).await?
+                        == Datum::Bool(false)
+                    {
+                        return Ok(false.into());
+                    }
+                }
+                return Ok(true.into());
+            }
             let value = Expr::Literal { value: self.step(cx, value, columns, row).await?, ty: value.ty() };
             return self.step(cx, &body(&value), columns, row).await;
         }

@@ -16,6 +16,38 @@ static USE: Scalar = typed_entry("value", &[], SqlType::Unknown, false, |_| {
 })
 .changing(Volatility::Volatile);
 
+/// Like `LET`, but the expression is a condition on each element of the value. The result is whether it is false for none.
+static EACH: Scalar = typed_entry("each element", &[], SqlType::Bool, false, |_| {
+    Err(Error::internal("a test of elements as a function"))
+});
+
+/// Builds conditions on the elements of an array.
+pub struct EachElement {
+    number: Expr,
+    /// Stands for the element.
+    pub placeholder: Expr,
+}
+
+impl EachElement {
+    /// `number` is unique in the statement.
+    pub fn new(number: usize, ty: SqlType) -> EachElement {
+        let number = Expr::Literal { value: Datum::Int8(number as i64), ty: SqlType::Int8 };
+        EachElement {
+            placeholder: Expr::Call { function: &USE, args: vec![number.clone()], ty, position: 0 },
+            number,
+        }
+    }
+
+    pub fn passes(&self, array: Expr, condition: Expr) -> Expr {
+        Expr::Call {
+            function: &EACH,
+            ty: SqlType::Bool,
+            args: vec![self.number.clone(), array, condition],
+            position: 0,
+        }
+    }
+}
+
 /// A value that was replaced by a placeholder.
 #[derive(Default)]
 pub struct SharedValue(Option<[Expr; 2]>);
@@ -48,7 +80,15 @@ impl Expr {
             substitute(&mut body, number, computed);
             body
         };
-        std::ptr::eq(*function, &LET).then_some((value, with))
+        (std::ptr::eq(*function, &LET) || std::ptr::eq(*function, &EACH)).then_some((value, with))
+    }
+
+    /// If [`EachElement::passes`] made this: the type of the elements, which the body takes in place of the shared value.
+    pub fn tested_element(&self) -> Option<SqlType> {
+        match self {
+            Expr::Call { function, args, .. } if std::ptr::eq(*function, &EACH) => args[1].ty().element(),
+            _ => None,
+        }
     }
 }
 

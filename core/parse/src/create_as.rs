@@ -46,12 +46,13 @@ impl Parser<'_> {
             return Ok(None);
         }
         self.expect("as")?;
-        self.refuse_word("execute", "CREATE TABLE AS EXECUTE")?;
-        let query = self.query()?;
+        let executes = if self.accept("execute")? { Some(self.executed()?) } else { None };
+        let query = if executes.is_some() { super::ast::Query::empty(name.at) } else { self.query()? };
         let with_data = self.with_data()?;
         let (name, query) = (name.clone(), Box::new(query));
         let materialized = None;
         Ok(Some(CreateTableAs {
+            executes,
             name,
             temporary,
             if_not_exists,
@@ -77,6 +78,7 @@ impl Parser<'_> {
         let materialized = Some(self.text[start..self.last_end].to_owned());
         let (temporary, with_data, on_commit) = (false, self.with_data()?, OnCommit::default());
         let create = CreateTableAs {
+            executes: None,
             name,
             temporary,
             if_not_exists,
@@ -140,6 +142,7 @@ impl Parser<'_> {
                 let (columns, if_not_exists, with_data) = (Vec::new(), false, true);
                 let (materialized, on_commit) = (None, OnCommit::default());
                 let create = CreateTableAs {
+                    executes: None,
                     name,
                     temporary,
                     if_not_exists,

@@ -8,7 +8,7 @@ use orrery_base::{Error, Result};
 use orrery_types::array::ArrayValue;
 use orrery_types::datum::Datum;
 use orrery_types::text::FormatSettings;
-use orrery_types::{Reg, SqlType};
+use orrery_types::{Element, Reg, SqlType};
 
 impl Parser<'_> {
     /// The kind of objects, if the name of such an array type comes next.
@@ -47,7 +47,7 @@ impl Parser<'_> {
             }
             ExprKind::Param(_) => return each_of(input, kind),
             ExprKind::Cast { ty, .. } if ty.element() == Some(SqlType::Text) => return each_of(input, kind),
-            other => return Ok(cast(other, ty).kind),
+            other => return Ok(cast(other, SqlType::Array(Element::of_reg(kind))).kind),
         };
         Ok(ExprKind::Array(items.into_iter().map(|item| cast(item, SqlType::Reg(kind))).collect()))
     }

@@ -70,7 +70,7 @@ impl Parser<'_> {
             }
             "show" => self.show(),
             "prepare" => self.prepare(),
-            "execute" => self.execute(),
+            "execute" => self.executed().map(|(name, args)| Statement::Execute { name, args }),
             "deallocate" => {
                 self.accept("prepare")?;
                 Ok(Statement::Deallocate(if self.accept("all")? { None } else { Some(self.name()?) }))
@@ -528,14 +528,15 @@ impl Parser<'_> {
         Ok(Statement::Prepare { name, types, statement: self.inner_statement()? })
     }
 
-    fn execute(&mut self) -> Result<Statement> {
+    /// What follows EXECUTE.
+    pub(super) fn executed(&mut self) -> Result<(crate::ast::Name, Vec<crate::ast::Expr>)> {
         let name = self.name()?;
         let mut args = Vec::new();
         if self.accept_punct(b'(')? {
             args = self.list(|parser| parser.expr())?;
             self.expect_punct(b')')?;
         }
-        Ok(Statement::Execute { name, args })
+        Ok((name, args))
     }
 
     fn explain(&mut self) -> Result<Statement> {

@@ -91,7 +91,13 @@ impl Parser<'_> {
         self.expect_phrase(&["execute function", "execute procedure"], |it| it)?;
         let function = self.called_name()?;
         self.expect_punct(b'(')?;
-        let arguments = if self.is_punct(b')')? { Vec::new() } else { self.list(Self::trigger_argument)? };
+        let arguments = if self.is_punct(b')')? {
+            Vec::new()
+        } else {
+            // PostgreSQL's grammar allows a leading comma, and programs that generate triggers write one.
+            self.accept_punct(b',')?;
+            self.list(Self::trigger_argument)?
+        };
         self.expect_punct(b')')?;
         let kind = TriggerKind { timing, operations, is_for_row, constraint, transition_names, arguments };
         Ok(AccessStatement::Trigger {

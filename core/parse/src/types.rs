@@ -84,6 +84,7 @@ pub(super) fn simple(word: &str) -> Option<SqlType> {
         "regproc" => SqlType::Reg(Reg::Proc),
         "regprocedure" => SqlType::Reg(Reg::Procedure),
         "regrole" => SqlType::Reg(Reg::Role),
+        "regoperator" => SqlType::Reg(Reg::Operator),
         "bit" => SqlType::TextBacked(TextBacked::named("bit").map(|_| TextBacked::Bit(Some(1)))?),
         other => SqlType::TextBacked(TextBacked::named(other)?),
     })

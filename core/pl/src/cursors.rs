@@ -31,7 +31,14 @@ impl Call<'_> {
     ) -> Result<()> {
         let (statements, values) = self.statements_of(source).await?;
         let query = match &statements[..] {
-            [one] if matches!(*one.parsed.statement, ast::Statement::Query(_)) => one,
+            [one]
+                if matches!(
+                    *one.parsed.statement,
+                    ast::Statement::Query(_) | ast::Statement::Execute { .. }
+                ) =>
+            {
+                one
+            }
             _ => {
                 return Err(Error::new(
                     INVALID_CURSOR_DEFINITION,

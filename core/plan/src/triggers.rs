@@ -12,6 +12,8 @@ pub struct TableTriggers {
     pub table: Arc<Table>,
     /// In the order in which they fire.
     pub all: Vec<Arc<BoundTrigger>>,
+    /// The same as the table's owner runs them, where a foreign key's action may fire them for another user.
+    pub as_owner: Option<Box<TableTriggers>>,
 }
 
 #[derive(Debug)]

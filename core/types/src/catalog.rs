@@ -15,6 +15,7 @@ mod index_kind;
 mod inheritance;
 mod lookups;
 mod memo;
+mod nested_types;
 mod statistics;
 pub mod text_objects;
 pub mod trees;
@@ -318,7 +319,12 @@ impl Catalog {
 
     /// What a column gets where nothing is given: its own default, or its domain's.
     pub fn default_of<'a>(&'a self, column: &'a Column) -> Option<&'a Definition> {
-        let of_domain = || self.domains(column.domain?).pop()?.default.as_ref();
+        let of_domain = || {
+            self.domains(column.domain.filter(|id| !self.is_array_of_domain(column.ty, *id))?)
+                .pop()?
+                .default
+                .as_ref()
+        };
         column.default.as_ref().or_else(of_domain)
     }
 

@@ -119,6 +119,8 @@ pub enum Reg {
     Procedure,
     /// `regrole`
     Role,
+    /// `regoperator`
+    Operator,
 }
 
 /// A modifier that rounds: `numeric(p, s)` that is no [`SqlType::Decimal`], fewer than six digits of seconds, or an interval's fields.
@@ -270,6 +272,18 @@ impl Element {
     /// Of an `oid[]` in a served statement, which is a `bigint[]` to everything but the protocol. Never stored.
     pub const OID: Element = Element { tag: SqlType::Int8.tag(), modifier: 2 };
 
+    /// Of a cast to `regtype[]` and the like. Only syntax trees have it: the value is a `bigint[]`.
+    pub const fn of_reg(kind: Reg) -> Element {
+        Element { modifier: Element::OID.modifier + kind as u32, ..Element::OID }
+    }
+
+    /// The other way round.
+    pub fn reg(self) -> Option<Reg> {
+        [Reg::Class, Reg::Type, Reg::Namespace, Reg::Proc, Reg::Procedure, Reg::Role, Reg::Operator]
+            .into_iter()
+            .find(|it| Element::of_reg(*it) == self)
+    }
+
     fn is_vector(self) -> bool {
         self == Element::INT2_VECTOR || self == Element::OID_VECTOR
     }
@@ -285,6 +299,7 @@ impl Element {
             SqlType::Char(Some(limit)) => (18, limit + 1),
             SqlType::Record(id) => (24, id),
             SqlType::Enum(id) => (25, id),
+            SqlType::TextBacked(TextBacked::Void) => (SqlType::Text.tag(), 0),
             SqlType::TextBacked(own) => (27, own.code()),
             // `oid[]` is `bigint[]`.
             SqlType::Reg(_) => (4, 0),
@@ -317,6 +332,8 @@ impl Element {
 impl SqlType {
     /// `anyarray` in a signature.
     pub const ANY_ARRAY: SqlType = SqlType::Array(Element::ANY);
+    /// The result of a function that returns nothing. No column is of it.
+    pub const VOID: SqlType = SqlType::TextBacked(TextBacked::Void);
 
     /// Its number in stored bytes: never changes.
     pub const fn tag(&self) -> u8 {
@@ -434,6 +451,7 @@ impl SqlType {
             SqlType::Decimal { precision, scale } => format!("numeric({precision},{scale})"),
             SqlType::Varchar(Some(limit)) => format!("character varying({limit})"),
             SqlType::Char(Some(limit)) => format!("character({limit})"),
+            SqlType::Array(element) if let Some(kind) = element.reg() => format!("{}[]", SqlType::Reg(kind)),
             SqlType::Array(element) if !element.is_vector() => format!("{}[]", element.ty().name()),
             SqlType::Typmod(typmod) => typmod.name(),
             SqlType::TextBacked(own) => own.name(),
@@ -477,6 +495,7 @@ impl SqlType {
             SqlType::Reg(Reg::Proc) => "regproc",
             SqlType::Reg(Reg::Procedure) => "regprocedure",
             SqlType::Reg(Reg::Role) => "regrole",
+            SqlType::Reg(Reg::Operator) => "regoperator",
             SqlType::Typmod(typmod) => typmod.layout().base_name(),
             SqlType::Array(Element::INT2_VECTOR) => "int2vector",
             SqlType::Array(Element::OID_VECTOR) => "oidvector",

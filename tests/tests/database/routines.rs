@@ -113,3 +113,16 @@ fn concurrent_writers_fire_a_trigger_once_for_each_change() {
         [200, 200]
     );
 }
+
+#[test]
+fn the_notices_of_commands_are_taken_with_those_of_routines() {
+    let database = orrerydb::Database::in_memory().unwrap();
+    let mut connection = database.connect();
+    connection.run("DROP TABLE IF EXISTS a; DO 'BEGIN DROP TABLE IF EXISTS b; END'").unwrap();
+    connection.run("SET client_min_messages = warning; DROP TABLE IF EXISTS c").unwrap();
+    let notices = connection.take_notices().unwrap();
+    assert_eq!(
+        Vec::from_iter(notices.iter().map(|it| it.report.message())),
+        ["a", "b"].map(|it| format!("table \"{it}\" does not exist, skipping"))
+    );
+}

@@ -3,10 +3,10 @@
 use super::catalog_cache::newest;
 use super::database::DatabaseState;
 use orrery_base::kv::{Isolation, TableLock, Transaction};
-use orrery_base::{Cx, Result, buggify, probe};
+use orrery_base::{Cx, Error, Result, SqlState, buggify, probe};
 use orrery_exec::methods::{IndexAccess, gin};
 use orrery_store::{Durability, TxnOptions};
-use orrery_types::catalog::{Index, Table};
+use orrery_types::catalog::{Catalog, Index, Table};
 
 /// Fewer slow no search down noticeably.
 const PENDING_COUNT_MIN: usize = 1000;
@@ -57,4 +57,23 @@ pub(crate) async fn merge(
             return Ok(());
         }
     }
+}
+
+/// `gin_clean_pending_list`. Returns how many of PostgreSQL's pages the committed pending entries would fill. Errors: 42809, 42501.
+pub(crate) async fn clean(db: &DatabaseState, cx: &Cx, catalog: &Catalog, oid: i64) -> Result<i64> {
+    const PAGE_BYTES: usize = 8192;
+    let found = catalog.tables.values().find_map(|table| {
+        let place = table
+            .searchable_indexes()
+            .find(|it| orrery_sql::system::oids::of(table.indexes[*it].tree.0) == oid)?;
+        Some((table, &table.indexes[place]))
+    });
+    let (table, index) = found.ok_or_else(|| {
+        Error::new(SqlState::WRONG_OBJECT_TYPE, format!("relation {oid} is not a GIN index"))
+    })?;
+    catalog.require_owner(table.id.0)?;
+    let txn = db.store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: true })?;
+    let bytes = gin::pending_bytes(IndexAccess { cx, txn: &*txn, table, index }).await?;
+    drop(txn);
+    merge(db, cx, table, index, 1).await.map(|()| bytes.div_ceil(PAGE_BYTES) as i64)
 }

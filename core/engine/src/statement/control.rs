@@ -458,7 +458,10 @@ pub(crate) async fn in_transaction(
             running.state.name_statement(name, Arc::new(Described { is_from_sql: true, ..described }))?;
             Ok(Execution::Done(Tag::command("PREPARE")))
         }
-        Control::Execute { name, args } => execute(running, name, args, ready).await,
+        Control::Execute { name, args, into: Some(create) } => {
+            Box::pin(execute_into(running, name, args, create, ready)).await
+        }
+        Control::Execute { name, args, into: None } => execute(running, name, args, ready).await,
         Control::Analyze(tables) => analyze_tables(running, tables, ready).await,
         Control::Vacuum { analyze, full, tables } => vacuum(running, *analyze, *full, tables, ready).await,
         Control::TableAs(create) => table_as(running, create, ready, params).await,
@@ -482,6 +485,31 @@ async fn execute(
     let (prepared, params) = prepared_with_arguments(running, name, args, ready).await?;
     // The recursion is one level deep, because a prepared statement is never an EXECUTE.
     Box::pin(running.prepared(&prepared, Params::Cast(params))).await
+}
+
+/// CREATE TABLE AS EXECUTE. Errors: 42809.
+async fn execute_into(
+    running: &mut Running<'_>,
+    name: &str,
+    args: &[ast::Expr],
+    create: &ast::CreateTableAs,
+    ready: &Ready,
+) -> Result<Execution> {
+    let (prepared, params) = prepared_with_arguments(running, name, args, ready).await?;
+    let bind = || prepared.bind(&ready.catalog, running.scope.settings, &running.scope.governor);
+    let bound = running.session.db.binding(&prepared, &ready.catalog, bind)?.bound;
+    let (ast::Statement::Query(query), Bound::Dml(planned), None) =
+        (&*prepared.parsed.statement, &*bound, &prepared.parsed.as_of)
+    else {
+        return Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "prepared statement is not a plain SELECT"));
+    };
+    let create = ast::CreateTableAs { query: Box::new(query.clone()), executes: None, ..create.clone() };
+    let parsed = orrery_parse::Parsed {
+        statement: Arc::new(ast::Statement::CreateTableAs(create)),
+        ..(*prepared.parsed).clone()
+    };
+    let whole = Arc::new(Prepared::new(Arc::new(parsed), run::param_types(planned).to_vec()));
+    Box::pin(running.prepared(&whole, Params::Cast(params))).await
 }
 
 /// Looks up the statement that EXECUTE names and evaluates its arguments.

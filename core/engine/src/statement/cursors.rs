@@ -12,7 +12,7 @@ use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_parse::ast::{self, Declare, ExprKind, Fetch, FetchStep};
 use orrery_parse::{Parsed, shift};
 use orrery_plan::{Field, Statement};
-use orrery_sql::bind::{Bound, KEY_OF};
+use orrery_sql::bind::{Bound, Control, KEY_OF};
 use std::sync::Arc;
 
 /// DECLARE: runs the query to its end. Errors: 25P01 outside of a block, 42P03, 53100, and those of the
@@ -38,14 +38,28 @@ pub(crate) async fn declare(
     }
     let prepared = Arc::new(outer.inner(statement));
     let shifted = |error| shift(error, statement.offset_chars);
-    let ready: Ready =
+    let mut ready: Ready =
         bind::prepare_to_run(&running.session.db, running.cx, running.scope, &prepared, params)
             .await
             .map_err(shifted)?;
+    let mut values = params.values().to_vec();
+    if let Bound::Control(Control::Execute { name, args, .. }) = &*ready.bound {
+        let (named, arguments) =
+            Box::pin(super::control::prepared_with_arguments(running, name, args, &ready)).await?;
+        ready = Box::pin(bind::prepare_to_run(
+            &running.session.db,
+            running.cx,
+            running.scope,
+            &named,
+            &Params::NONE,
+        ))
+        .await?;
+        values = arguments;
+    }
     let Bound::Dml(Statement::Query(plan)) = &*ready.bound else {
         return Err(Error::unsupported("DECLARE CURSOR of a change in WITH"));
     };
-    let context = running.context(&ready.catalog, &plan.param_types, params.values())?;
+    let context = running.context(&ready.catalog, &plan.param_types, &values)?;
     let (keys, fields): (Vec<_>, Vec<_>) =
         plan.root.fields.iter().cloned().enumerate().partition(|(_, field)| field.name.starts_with(KEY_OF));
     let fields: Vec<Field> = fields.into_iter().map(|it| it.1).collect();

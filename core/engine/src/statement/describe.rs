@@ -108,10 +108,12 @@ pub(crate) async fn declared(
     types.resize(types.len().max(inferred.len()), SqlType::Unknown);
     let mut parameter_oids = oids.to_vec();
     parameter_oids.resize(types.len(), 0);
+    let signature = prepared.as_ref().and_then(|it| it.signature(fields.as_deref()?));
     for (index, ty) in types.iter_mut().enumerate().filter(|it| *it.1 == SqlType::Unknown) {
         let known = inferred.get(index).filter(|it| **it != SqlType::Unknown);
         *ty = known.map_or(SqlType::Text, SqlType::base_of_value);
-        parameter_oids[index] = type_oid(*ty) as u32;
+        parameter_oids[index] =
+            signature.as_ref().and_then(|it| it.domains.get(&index).copied()).unwrap_or(type_oid(*ty) as u32);
     }
     let description = StatementDescription { parameters: types, fields };
     Ok(Described { parameter_oids, ..Described::new(prepared, description, catalog, cx.now()) })

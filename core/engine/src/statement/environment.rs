@@ -12,7 +12,7 @@ use crate::state::settings::Settings;
 use crate::state::statement_log::StatementRun;
 use crate::state::temp_files::TempFiles;
 use crate::state::transaction::Modes;
-use crate::state::{sequences, snapshots};
+use crate::state::{gin_upkeep, sequences, snapshots};
 use crate::statement::system_views;
 use orrery_base::gauge::Gauge;
 use orrery_expr::functions::AdvisoryAction;
@@ -221,13 +221,22 @@ impl WorkSpace for StatementEnvironment {
 }
 
 impl Signals for StatementEnvironment {
-    fn signal(&self, signal: &Signal) -> Result<i64> {
+    fn signal<'a>(&'a self, cx: &'a Cx, signal: &'a Signal) -> BoxFuture<'a, Result<i64>> {
+        Box::pin(self.send(cx, signal))
+    }
+}
+
+impl StatementEnvironment {
+    async fn send(&self, cx: &Cx, signal: &Signal) -> Result<i64> {
         let (id, send): (i32, fn(&Mailbox)) = match signal.clone() {
             Signal::Notify { channel, payload } => {
                 self.db.require_leader("send a notification")?;
                 return self.channels.push(ChannelCommand::Notify { channel, payload }).map(|()| 1);
             }
 
+            Signal::MergePending(oid) => {
+                return Box::pin(gin_upkeep::clean(&self.db, cx, &self.catalog, oid)).await;
+            }
             Signal::Cancel(id) => (id, Mailbox::cancel),
             Signal::Terminate(_) if !self.settings.is_served => {
                 return Err(Error::unsupported("pg_terminate_backend without a server"));

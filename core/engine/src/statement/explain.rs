@@ -36,7 +36,7 @@ pub(crate) async fn explain(
         .await
         .map_err(|error| shift(error, statement.offset_chars))?;
     let mut params = given.values().to_vec();
-    if let Bound::Control(Control::Execute { name, args }) = &*ready.bound {
+    if let Bound::Control(Control::Execute { name, args, into: None }) = &*ready.bound {
         (prepared, params) = control::prepared_with_arguments(running, name, args, &ready).await?;
         ready =
             bind::prepare_to_run(&running.session.db, running.cx, running.scope, &prepared, &Params::NONE)

@@ -97,7 +97,14 @@ pub(crate) async fn statement(
     state.run = None;
     let block = state.explicit.as_ref().map(|explicit| explicit.failed);
     state.activity.end(block, &state.settings.application_name);
-    count(outcome, run).map(|execution| with_parser_notices(execution, prepared))
+    let execution = with_parser_notices(count(outcome, run)?, prepared);
+    // A server sends them with the tag.
+    if let (Execution::Done(tag), false) = (&execution, state.settings.is_served) {
+        tag.notices()
+            .filter(|it| state.settings.sends(it.severity))
+            .for_each(|it| session.mailbox.notices.push(it));
+    }
+    Ok(execution)
 }
 
 /// Adds the parser's notices to the command tag.

@@ -68,8 +68,10 @@ impl RowWriter<'_> {
                     must_be_one(cx, context, &related(relations, table)?.table, index, &values).await?
                 }
                 Event::Left { table, referrer, old, new } => {
+                    self.is_cascading = true;
                     self.act(cx, relations, (related(relations, table)?, referrer), &old, new.as_deref())
-                        .await?
+                        .await?;
+                    self.is_cascading = false;
                 }
             }
         }

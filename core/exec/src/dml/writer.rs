@@ -29,6 +29,8 @@ pub(super) struct RowWriter<'a> {
     pub(super) named: u32,
     pub(super) assigned: Vec<usize>,
     pub(super) is_moving: bool,
+    /// A foreign key's action is running.
+    pub(super) is_cascading: bool,
     /// Unless the statement has [`super::Parts`].
     pub(super) own_statements: super::triggers::StatementTriggers,
 }
@@ -56,6 +58,7 @@ impl<'a> RowWriter<'a> {
             named: 0,
             assigned: Vec::new(),
             is_moving: false,
+            is_cascading: false,
             own_statements: Default::default(),
         }
     }

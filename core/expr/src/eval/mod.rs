@@ -169,6 +169,23 @@ fn with_shared_value(
     let Some((value, body)) = expr.as_shared_value() else {
         return evaluate(expr, columns, row_count, context);
     };
+    if let Some(ty) = expr.tested_element() {
+        let (arrays, test) = (
+            evaluate_array(value, columns, row_count, context)?,
+            Expr::Not(Box::new(body(&Expr::Column { id: 0, ty }))),
+        );
+        let passes = |row| match datum_at(&*arrays, value.ty(), row)? {
+            Datum::Array(array) if !array.items.is_empty() => {
+                Ok(filter_mask(&test, &[columns::array_of(&array.items, ty)?], array.items.len(), context)?
+                    .true_count()
+                    == 0)
+            }
+            _ => Ok(true),
+        };
+        return Ok(Value::Array(Arc::new(BooleanArray::from(
+            (0..row_count).map(passes).collect::<Result<Vec<bool>>>()?,
+        ))));
+    }
     let body = body(&Expr::Column { id: columns.len(), ty: value.ty() });
     evaluate(
         &body,

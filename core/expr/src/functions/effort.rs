@@ -39,6 +39,12 @@ impl Scalar {
         }
     }
 
+    /// Whether it is worth carrying its arguments through a sort, to compute it only for the rows that LIMIT keeps.
+    pub fn is_expensive(&self) -> bool {
+        matches!(self.name, "ts_headline" | "ts_rank" | "ts_rank_cd" | "to_tsvector" | "crypt")
+            || self.name.starts_with("pgp_sym_")
+    }
+
     /// Whether it asks for more of the statement than its transaction's start and the session's settings.
     pub fn needs_statement(&self) -> bool {
         self.name == "statement_timestamp" || super::asks_running(self)

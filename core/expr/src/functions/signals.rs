@@ -1,12 +1,12 @@
-//! Functions that reach other sessions: `pg_notify`, `pg_cancel_backend`, `pg_terminate_backend`, `pg_reload_conf`, `pg_export_snapshot`.
-//! They ask the engine, as sequence
+//! Functions that reach other sessions: `pg_notify`, `pg_cancel_backend`, `pg_terminate_backend`, `pg_reload_conf`, `pg_export_snapshot`,
+//! `gin_clean_pending_list`. They ask the engine, as sequence
 //! functions do (see `sequence.rs`), in the order of the rows.
 
 use super::{Effect, EvalContext, Scalar, Value, volatile};
 use orrery_base::{Error, Result};
-use orrery_types::SqlType;
 use orrery_types::columns::{array_of, datum_at};
 use orrery_types::datum::Datum;
+use orrery_types::{Reg, SqlType};
 
 /// What one call asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,9 +21,12 @@ pub enum Signal {
     Reload,
     /// Other sessions may import the statement's snapshot. The answer is its number.
     ExportSnapshot,
+    /// The pending entries of the GIN index with this OID are merged. The answer is how many pages they took.
+    MergePending(i64),
 }
 
-pub(super) static ENTRIES: [Scalar; 5] = [
+pub(super) static ENTRIES: [Scalar; 6] = [
+    volatile("gin_clean_pending_list", &[SqlType::Reg(Reg::Class)], SqlType::Int8, merge_pending),
     Scalar { strict: false, ..volatile("pg_notify", &[SqlType::Text, SqlType::Text], SqlType::Text, notify) },
     volatile("pg_cancel_backend", &[SqlType::Int4], SqlType::Bool, |context, args, row_count| {
         signal_sessions(context, &args[0], row_count, Signal::Cancel)
@@ -72,6 +75,16 @@ fn signal_sessions(
         *row = Datum::Bool(answer != 0);
     }
     array_of(&rows, SqlType::Bool).map(Value::Array)
+}
+
+fn merge_pending(context: &EvalContext<'_>, args: &[Value], row_count: usize) -> Result<Value> {
+    let mut rows = values(&args[0], SqlType::Int8, row_count)?;
+    let signals = rows
+        .iter()
+        .filter_map(|it| if let Datum::Int8(oid) = it { Some(Signal::MergePending(*oid)) } else { None });
+    let answers = send(context, signals.collect())?;
+    rows.iter_mut().filter(|row| !row.is_null()).zip(answers).for_each(|(row, count)| *row = count.into());
+    array_of(&rows, SqlType::Int8).map(Value::Array)
 }
 
 fn values(arg: &Value, ty: SqlType, row_count: usize) -> Result<Vec<Datum>> {

@@ -21,7 +21,9 @@ pub fn context(from: SqlType, to: SqlType) -> Option<CastContext> {
     Some(match (from, to) {
         (Unknown, _) => Implicit,
         (_, Unknown) => return None,
-        (CITEXT, Text) | (CONFIGURATION | DICTIONARY, Int8) | (Int8, CONFIGURATION | DICTIONARY) => Implicit,
+        (CITEXT | SqlType::VOID, Text)
+        | (CONFIGURATION | DICTIONARY, Int8)
+        | (Int8, CONFIGURATION | DICTIONARY) => Implicit,
         (_, CITEXT) if from != to => Assignment,
         (CITEXT, _) if !matches!(to, CITEXT | Char(_)) => Explicit,
         (HSTORE, SqlType::Json | SqlType::Jsonb) | (TEXTS, HSTORE) => Explicit,

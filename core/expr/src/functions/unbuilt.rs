@@ -6,7 +6,6 @@ const NAMES: &[&str] = &[
     "box",
     "circle",
     "convert",
-    "current_query",
     "erf",
     "erfc",
     "float4send",
@@ -47,7 +46,7 @@ const NAMES: &[&str] = &[
 const SPECIALISED: &str = "
     brin_desummarize_range brin_summarize_new_values brin_summarize_range cursor_to_xml
     cursor_to_xmlschema database_to_xml database_to_xml_and_xmlschema database_to_xmlschema
-    gin_clean_pending_list has_parameter_privilege lo_close lo_creat lo_create lo_export
+    has_parameter_privilege lo_close lo_creat lo_create lo_export
     lo_from_bytea lo_get lo_import lo_lseek lo_lseek64 lo_open lo_put lo_tell lo_tell64 lo_truncate
     lo_truncate64 lo_unlink loread lowrite makeaclitem pg_available_extension_versions pg_backup_*
     pg_collation_actual_version pg_collation_for pg_column_compression pg_column_is_updatable
@@ -58,7 +57,7 @@ const SPECIALISED: &str = "
     pg_get_publication_tables pg_get_replica_identity_index pg_get_replication_slots pg_get_shmem_allocations
     pg_get_statisticsobjdef pg_get_statisticsobjdef_expressions pg_get_wal_resource_managers pg_hba_file_rules
     pg_ident_file_mappings pg_identify_object pg_identify_object_as_address pg_import_system_collations
-    pg_index_column_has_property pg_index_has_property pg_indexam_has_property pg_indexam_progress_phasename
+    pg_index_has_property pg_indexam_has_property pg_indexam_progress_phasename
     pg_isolation_test_session_is_blocked pg_jit_available pg_last_committed_xact pg_lock_status
     pg_log_backend_memory_contexts pg_logical_* pg_ls_* pg_mcv_list_items pg_nextoid
     pg_notification_queue_usage pg_prepared_statement pg_prepared_xact pg_promote pg_read_*
@@ -93,10 +92,7 @@ pub fn is_known_aggregate(name: &str, first_type: &str) -> bool {
 
 /// Whether PostgreSQL has a type of this name that Orrery lacks. A user's type may have the name, so the parser cannot refuse it.
 pub fn is_known_type(name: &str) -> bool {
-    matches!(
-        name,
-        "pg_node_tree" | "pg_snapshot" | "tid" | "regcollation" | "regoper" | "regoperator" | "txid_snapshot"
-    )
+    matches!(name, "pg_node_tree" | "pg_snapshot" | "tid" | "regcollation" | "regoper" | "txid_snapshot")
 }
 
 #[cfg(test)]

@@ -76,6 +76,8 @@ pub struct CreateTableAs {
     pub columns: Vec<Name>,
     /// What it is made of.
     pub query: Box<Query>,
+    /// AS EXECUTE: the prepared statement that has the query, and its arguments.
+    pub executes: Option<(Name, Vec<Expr>)>,
     /// Not WITH NO DATA.
     pub with_data: bool,
     /// CREATE MATERIALIZED VIEW: its query's text.

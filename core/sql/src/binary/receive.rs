@@ -160,7 +160,7 @@ impl Receiver<'_> {
             TextBacked::Tsvector => receive_vector(reader, self.charset)?,
             TextBacked::Tsquery => receive_query(reader, self.charset)?,
             TextBacked::Hstore => receive_hstore(reader, self.charset)?,
-            TextBacked::Citext | TextBacked::Refcursor => {
+            TextBacked::Citext | TextBacked::Refcursor | TextBacked::Void => {
                 receive_text(reader.rest(), self.charset)?.into_owned()
             }
             TextBacked::Regconfig | TextBacked::Regdictionary => {

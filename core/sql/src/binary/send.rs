@@ -3,8 +3,8 @@
 use super::text_search::{send_hstore, send_query, send_vector};
 use super::{EPOCH_DAYS, EPOCH_MICROS, IPV4, IPV6, JSON_VERSION, range_flag, sign};
 use crate::system::text_search;
-use crate::system::{oids, type_oid};
-use orrery_types::catalog::{Catalog, UserTypeKind};
+use crate::system::{declared_oid, type_oid};
+use orrery_types::catalog::Catalog;
 use orrery_types::record::RecordValue;
 
 use orrery_base::{Error, Result, SqlState};
@@ -139,10 +139,9 @@ fn record(
     charset: Charset,
     catalog: Option<&Catalog>,
 ) -> Result<()> {
-    let own = if let SqlType::Record(id) = ty { catalog.and_then(|it| it.types.get(&id)) } else { None };
-    let declared = match own.map(|it| &it.kind) {
-        Some(UserTypeKind::Composite(fields)) => &fields[..],
-        _ => &[],
+    let declared = match (ty, catalog) {
+        (SqlType::Record(id), Some(catalog)) => catalog.row_fields(id),
+        _ => Vec::new(),
     };
     let tags = |ty: SqlType| (ty.base().tag(), ty.base().element().map(|it| it.tag()));
     out.extend((record.fields.len() as u32).to_be_bytes());
@@ -153,7 +152,9 @@ fn record(
             (_, SqlType::Unknown | SqlType::Enum(0)) => (SqlType::Text, None),
             (_, own) => (own, None),
         };
-        out.extend((domain.map_or_else(|| type_oid(ty), oids::of) as u32).to_be_bytes());
+        out.extend(
+            (catalog.map_or_else(|| type_oid(ty), |it| declared_oid(it, ty, domain)) as u32).to_be_bytes(),
+        );
         send_field(out, &field.value, ty, charset, catalog)?;
     }
     Ok(())
@@ -185,7 +186,9 @@ fn text_backed(
         TextBacked::Tsvector => send_vector(out, text, charset)?,
         TextBacked::Tsquery => send_query(out, text, charset)?,
         TextBacked::Hstore => send_hstore(out, text, charset)?,
-        TextBacked::Citext | TextBacked::Refcursor => out.extend_from_slice(&charset.encode(text)?),
+        TextBacked::Citext | TextBacked::Refcursor | TextBacked::Void => {
+            out.extend_from_slice(&charset.encode(text)?)
+        }
         TextBacked::Regconfig | TextBacked::Regdictionary => {
             let number = text_search::find(catalog.unwrap_or(&Catalog::default()), ty, text)?.number;
             out.extend((number as u32).to_be_bytes());

@@ -233,6 +233,8 @@ impl<'a> Binder<'a> {
     pub(super) fn count_relation(&mut self, at: u32) -> Result<()> {
         self.shared.relation_count += 1;
         if self.shared.relation_count > RELATION_COUNT_MAX {
+            // The next attempt computes the WITH queries that are used several times only once.
+            self.shared.with.uses.repeat_all_reused(&self.shared.with.own);
             let message = format!("statement uses more than {RELATION_COUNT_MAX} relations");
             return Err(Error::new(SqlState::STATEMENT_TOO_COMPLEX, message).at(at));
         }

@@ -177,7 +177,7 @@ pub enum Control {
         statement: Arc<Parsed>,
     },
     /// EXECUTE: see [`execute_arguments`].
-    Execute { name: String, args: Vec<ast::Expr> },
+    Execute { name: String, args: Vec<ast::Expr>, into: Option<Box<ast::CreateTableAs>> },
     /// DEALLOCATE name, or ALL
     Deallocate(Option<String>),
     /// EXPLAIN: bind `statement` with [`bind`], then [`crate::explain::text`].

@@ -360,7 +360,7 @@ impl NameResolver<'_> {
         }
     }
 
-    /// Errors: 42704; 0A000 for arrays of domains.
+    /// Errors: 42704; 0A000 for an array of a domain over an array.
     pub(crate) fn named_type(&self, named: &NamedType) -> Result<Meant> {
         let NamedType { name, is_array } = named;
         if let Some((table, column)) = name.text.split_once(ast::TYPE_OF_COLUMN) {
@@ -396,9 +396,9 @@ impl NameResolver<'_> {
         if !is_array {
             return Ok(Meant { ty, domain });
         }
-        let array = if domain.is_some() { None } else { ty.array() };
-        let ty = array.ok_or_else(|| Error::unsupported(format!("array of {}", name.text)).at(name.at))?;
-        Ok(Meant { ty, domain: None })
+        let ty =
+            ty.array().ok_or_else(|| Error::unsupported(format!("array of {}", name.text)).at(name.at))?;
+        Ok(Meant { ty, domain })
     }
 
     /// A table of the catalog. Errors: 42P01; 0A000 for a view.

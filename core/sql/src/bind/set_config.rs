@@ -11,7 +11,7 @@ use orrery_base::Result;
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, ExprKind, Select, SelectItem, SetExpr};
 use orrery_plan::Field;
-use orrery_types::catalog::{Function, Language, ValueType};
+use orrery_types::catalog::{Function, Language, ValueType, Volatility};
 use orrery_types::{CastContext, SqlType};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -99,11 +99,9 @@ impl Binder<'_> {
 
     /// `current_setting` after a call that may have changed the setting. Otherwise a statement reads its settings once.
     pub(super) fn changing_setting(&mut self, name: Located, is_lax: bool, at: u32) -> Result<Expr> {
-        self.built_in_routine(
-            as_routine("current_setting", &[SqlType::Text], &format!("$1, {is_lax}")),
-            vec![name],
-            at,
-        )
+        let routine = as_routine("current_setting", &[SqlType::Text], &format!("$1, {is_lax}"));
+        // A volatile call would be put off until after ORDER BY, away from the call that changes the setting.
+        self.built_in_routine(Function { volatility: Volatility::Stable, ..routine }, vec![name], at)
     }
 
     /// `None`: it takes a query to compute them.

@@ -25,6 +25,8 @@ const OIDS_COLUMNS: &str =
 pub struct Signature {
     /// The types that the places of undeclared parameters ask for, where the plan takes another.
     pub parameters: BTreeMap<usize, SqlType>,
+    /// The OIDs of the domains that undeclared parameters are cast to.
+    pub domains: BTreeMap<usize, u32>,
     /// One for each column of the result.
     pub columns: Vec<ColumnSource>,
 }
@@ -87,8 +89,7 @@ impl Binder<'_> {
     pub(super) fn record_asked(&self, index: usize, ty: SqlType) {
         let Some(signature) = &self.shared.signature else { return };
         let is_told = match ty.element().unwrap_or(ty) {
-            // The row of a table goes as its text.
-            SqlType::Record(id) => self.catalog.types.get(&id).is_some(),
+            SqlType::Record(id) => id != 0 && !self.catalog.functions.contains_key(&id),
             SqlType::Enum(_) | SqlType::Reg(_) => true,
             _ => matches!(
                 ty,
@@ -137,12 +138,9 @@ impl Binder<'_> {
             attribute = Some((oids::of(table.id.0) as u32, table.column_number(ordinal) as u16));
             declared = column.assigned();
         }
-        let text_of = match (expr, expr.ty()) {
-            _ if expr.as_routine_call().is_some_and(|it| it.0.routine.function.returns_void()) => {
-                Some(TextOf::Void)
-            }
-            (Expr::Call { function, .. }, _) if function.is_void() => Some(TextOf::Void),
-            (_, SqlType::Reg(kind)) if kind != Reg::Oid => Some(TextOf::Reg(kind)),
+        let text_of = match expr.ty() {
+            SqlType::VOID => Some(TextOf::Void),
+            SqlType::Reg(kind) if kind != Reg::Oid => Some(TextOf::Reg(kind)),
             _ => None,
         };
         ColumnSource { attribute, modifier: type_modifier(declared) as i32, text_of }

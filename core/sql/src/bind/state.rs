@@ -147,7 +147,7 @@ pub(super) struct Outer {
 pub(super) struct CteUses {
     /// How often each was put in place.
     counts: RefCell<Vec<(Arc<ast::Query>, usize)>>,
-    /// Those of the statement's own WITH that are volatile and used twice: they run once, apart, and the statement is bound anew.
+    /// Those of the statement's own WITH that are used twice, and are volatile or too large to inline: they run once, apart, and the statement is bound anew.
     repeated: RefCell<Vec<Arc<ast::Query>>>,
     /// A call that was bound so far may change settings. It is here because all parts of a statement share this.
     pub(super) may_change_settings: std::cell::Cell<bool>,
@@ -164,6 +164,14 @@ impl CteUses {
     pub(super) fn repeat(&self, query: &Arc<ast::Query>) {
         if !self.is_repeated(query) {
             self.repeated.borrow_mut().push(query.clone());
+        }
+    }
+
+    pub(super) fn repeat_all_reused(&self, among: &[Arc<ast::Query>]) {
+        for (query, count) in self.counts.borrow().iter() {
+            if *count > 1 && among.iter().any(|it| Arc::ptr_eq(it, query)) {
+                self.repeat(query);
+            }
         }
     }
 

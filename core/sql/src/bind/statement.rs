@@ -238,7 +238,7 @@ fn bind_command(binder: &mut Binder<'_>, parsed: &Parsed) -> Result<Bound> {
         }
         ast::Statement::Nothing(notice) => Ok(Bound::Ddl(Ddl::Nothing(notice.clone()))),
         ast::Statement::Execute { name, args } => {
-            control(Control::Execute { name: name.text.clone(), args: args.clone() })
+            control(Control::Execute { name: name.text.clone(), args: args.clone(), into: None })
         }
         ast::Statement::Deallocate(name) => {
             control(Control::Deallocate(name.as_ref().map(|name| name.text.clone())))

@@ -96,6 +96,12 @@ impl ExprBinder<'_, '_> {
         if name.text == "pg_partition_ancestors" {
             return self.series_call("unnest", &ancestors(args, at)?, at).map(Some);
         }
+        if let ("array_to_string", [array, rest @ ..]) = (&*name.text, args)
+            && let Some(names) = self.names_of_objects(array)?
+        {
+            let args = [vec![(names, at)], self.located(rest)?].concat();
+            return self.binder.plain_call(name, args, at).map(Some);
+        }
         if name.text == "set_config" {
             let bound = self.located(args)?;
             return self.binder.nested_set_config(bound, at).map(Some);
@@ -115,6 +121,20 @@ impl ExprBinder<'_, '_> {
             return self.binder.catalog_call(name, bound, at).map(Some);
         }
         self.sequence_call(name, args, at)
+    }
+
+    /// A cast to `regtype[]` or the like as an array of names. `None`: it is another expression.
+    pub(super) fn names_of_objects(&mut self, array: &ast::Expr) -> Result<Option<Expr>> {
+        let ExprKind::Cast { ty: SqlType::Array(element), .. } = array.kind else { return Ok(None) };
+        let Some((what, ty)) = element.reg().and_then(name_lookup).zip(SqlType::Text.array()) else {
+            return Ok(None);
+        };
+        Ok(Some(call(
+            &functions::NAMES,
+            vec![self.expr(array)?, known_objects(self.binder.catalog, what)?],
+            ty,
+            0,
+        )))
     }
 }
 
@@ -181,7 +201,7 @@ impl NameResolver<'_> {
                     self.catalog.schema(name).map(oids::of).or_else(of_parsed)
                 }
             },
-            Reg::Proc | Reg::Procedure | Reg::Role => {
+            Reg::Proc | Reg::Procedure | Reg::Role | Reg::Operator => {
                 let all = system::known_names(self.catalog, kind);
                 let find = |key: &str| Ok(all.iter().find(|it| it.0 == key).map(|it| it.1));
                 system::named(kind, text, self.catalog.database_name(), &find)
@@ -222,13 +242,7 @@ impl NameResolver<'_> {
             ExprKind::Cast { ty, .. } => Ok(system::type_oid(*ty)),
             ExprKind::NamedCast { named, .. } => {
                 let meant = self.named_type(named).map_err(place)?;
-                Ok(match (meant.domain, meant.ty) {
-                    (Some(domain), _) => oids::of(domain.id),
-                    (None, SqlType::Record(id)) if self.catalog.table_by_id(id).is_some() => {
-                        oids::row_type(id)
-                    }
-                    (None, ty) => system::type_oid(ty),
-                })
+                Ok(system::declared_oid(self.catalog, meant.ty, meant.domain.map(|it| it.id)))
             }
             _ => {
                 Err(Error::new(SqlState::SYNTAX_ERROR, format!("syntax error at or near \"{text}\"")).at(at))
@@ -337,19 +351,11 @@ impl Binder<'_> {
     /// The number of an object as a value of a type that is none: its name for texts, or the number.
     pub(super) fn plain_reg(&mut self, expr: Expr, kind: Reg, target: SqlType) -> Result<Expr> {
         let is_text = target.base() == SqlType::Text || matches!(target, SqlType::Char(_));
-        let what = match kind {
-            Reg::Class if is_text => Lookup::Relation,
-            Reg::Proc if is_text => Lookup::Routine,
-            Reg::Procedure if is_text => Lookup::Procedure,
-            Reg::Role if is_text => Lookup::Role,
-            Reg::Type if is_text => Lookup::Type,
-            Reg::Namespace if is_text => Lookup::Schema,
-            _ => {
-                return Ok(match expr {
-                    Expr::Literal { value, .. } => Expr::Literal { value, ty: SqlType::Int8 },
-                    expr => call(&functions::RETYPE, vec![expr], SqlType::Int8, 0),
-                });
-            }
+        let Some(what) = name_lookup(kind).filter(|_| is_text) else {
+            return Ok(match expr {
+                Expr::Literal { value, .. } => Expr::Literal { value, ty: SqlType::Int8 },
+                expr => call(&functions::RETYPE, vec![expr], SqlType::Int8, 0),
+            });
         };
         self.looked_up(&functions::NAME, expr, what)
     }
@@ -484,15 +490,24 @@ impl Binder<'_> {
         }
     }
 
-    /// `current_setting(name, missing_ok)`: what SHOW gives when the statement runs. Errors: 0A000 for names out of columns.
-    fn current_setting(&mut self, name: Located, rest: Vec<Located>, at: u32) -> Result<Expr> {
-        let is_lax = match rest.first() {
-            None => false,
-            Some((Expr::Literal { value: Datum::Bool(value), .. }, _)) => *value,
-            Some(_) => {
-                return Err(Error::unsupported("current_setting with a flag that is no literal").at(at));
-            }
-        };
+    /// `current_setting(name, missing_ok)`: what SHOW gives when the statement runs.
+    fn current_setting(&mut self, name: Located, mut rest: Vec<Located>, at: u32) -> Result<Expr> {
+        let (flag, at_flag) = rest.pop().unwrap_or((Expr::bool(false), at));
+        let mut flag = self.coerce(flag, SqlType::Bool, CastContext::Implicit, at_flag)?;
+        if let Expr::Literal { value: Datum::Bool(is_lax), .. } = flag {
+            return self.setting(name, is_lax, at);
+        }
+        self.shared.limits.check_copies(&name.0, 2, at)?;
+        self.shared.limits.check_copies(&flag, 2, at)?;
+        let (shared, ty) = (self.share(&mut flag), SqlType::Text);
+        let branches = vec![
+            (flag.clone(), self.setting(name.clone(), true, at)?),
+            (Expr::Not(Box::new(flag)), self.setting(name, false, at)?),
+        ];
+        Ok(shared.within(Expr::Case { branches, otherwise: Box::new(null(ty)), ty }))
+    }
+
+    fn setting(&mut self, name: Located, is_lax: bool, at: u32) -> Result<Expr> {
         if self.shared.inlines_nothing
             || self.shared.with.uses.may_change_settings.get()
                 && self.views.is_empty()
@@ -501,8 +516,13 @@ impl Binder<'_> {
             return self.changing_setting(name, is_lax, at);
         }
         let name = self.coerce(name.0, SqlType::Text, CastContext::Implicit, name.1)?;
-        if name.has_columns() {
-            return self.written_call("pg_session_setting", vec![(name, at)], at);
+        if name.has_columns() || self.shared.parameters.sees_outside(&name) {
+            let found = self.written_call("pg_session_setting", vec![(name.clone(), at)], at)?;
+            return Ok(if is_lax {
+                found
+            } else {
+                call(&functions::SETTING, vec![found, name], SqlType::Text, at)
+            });
         }
         let view = system::system_view(system::SYSTEM_VIEW_SCHEMA, "current_settings");
         let view = view.ok_or_else(|| Error::internal("no relation of settings"))?;
@@ -582,4 +602,17 @@ fn call(function: &'static Scalar, args: Vec<Expr>, ty: SqlType, position: u32) 
 
 fn is_constant(expr: &Expr, wanted: bool) -> bool {
     matches!(expr, Expr::Literal { value: Datum::Bool(value), .. } if *value == wanted)
+}
+
+fn name_lookup(kind: Reg) -> Option<Lookup> {
+    Some(match kind {
+        Reg::Oid => return None,
+        Reg::Class => Lookup::Relation,
+        Reg::Proc => Lookup::Routine,
+        Reg::Procedure => Lookup::Procedure,
+        Reg::Role => Lookup::Role,
+        Reg::Operator => Lookup::Operator,
+        Reg::Type => Lookup::Type,
+        Reg::Namespace => Lookup::Schema,
+    })
 }

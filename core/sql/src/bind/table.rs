@@ -15,7 +15,7 @@ use orrery_parse::ast;
 use orrery_plan::Rule;
 use orrery_plan::logical::ColumnId;
 use orrery_types::catalog::access::{ObjectKind, Privileges};
-use orrery_types::catalog::{Bound, Check, Column, PartitionKey, Partitioning, Table, Volatility};
+use orrery_types::catalog::{Bound, Column, PartitionKey, Partitioning, Table, Volatility};
 use orrery_types::datum::Datum;
 use orrery_types::names;
 use std::rc::Rc;
@@ -127,23 +127,12 @@ impl TableBinder<'_, '_> {
         let Some(domain) = column.domain else { return Ok(Vec::new()) };
         let shown = self.binder.catalog.types.get(&domain).map_or("", |it| names::last(&it.name)).to_owned();
         let value = self.binder.column_expr(scope.ids[ordinal]);
-        let domains = self.binder.catalog.domains(domain);
-        let mut checks = Vec::new();
-        if domains.iter().any(|it| it.not_null) {
-            let is_there = Expr::Not(Box::new(Expr::IsNull(Box::new(value.clone()))));
-            let rule = Rule::Domain { domain: shown.clone(), constraint: None };
-            checks.push((rule, scope.by_ordinal(is_there, table)));
-        }
-        for domain in domains {
-            for Check { name, expression: check, .. } in &domain.checks {
-                let tree = orrery_parse::stored::expression(check)?;
-                let bound = self.binder.for_stored_text().domain_check(domain, &tree, &value)?;
-                let bound = scope.by_ordinal(crate::bind::without_positions(bound), table);
-                let rule = Rule::Domain { domain: shown.clone(), constraint: Some(name.clone()) };
-                checks.push((rule, bound));
-            }
-        }
-        Ok(checks)
+        let tests = self.binder.domain_tests(&value, domain, 0)?.into_iter();
+        Ok(tests
+            .map(|(test, constraint)| {
+                (Rule::Domain { domain: shown.clone(), constraint }, scope.by_ordinal(test, table))
+            })
+            .collect())
     }
 
     /// The generated columns: ordinals and expressions by ordinal.

@@ -52,6 +52,7 @@ pub async fn execute(
         change.keep_comments()?;
         change.keep_extensions()?;
         change.check_new_types()?;
+        change.check_row_types()?;
         change.keep_access()?;
         change.store_old_definitions()?;
         if let Some(changed) = change.finish(cx, &mut held).await? {

@@ -42,9 +42,10 @@ pub struct TypeRewrite {
 impl TypeRewrite {
     pub(crate) fn new(catalog: &Catalog, ty: UserType, change: ValueChange) -> TypeRewrite {
         let mut own = TypeRewrite { ty, change, tables: Vec::new(), holders: BTreeMap::new() };
+        let row_types = stored_row_types(catalog);
         loop {
             let count = own.holders.len();
-            for other in catalog.types.values() {
+            for other in catalog.types.values().chain(&row_types) {
                 let is_holder = match &other.kind {
                     _ if other.id == own.ty.id => true,
                     UserTypeKind::Composite(fields) => fields.iter().any(|it| own.is_in(it.1)),
@@ -302,4 +303,18 @@ impl Change {
         }
         self.put_altered(new)
     }
+}
+
+/// The row types of tables that columns, fields or domains have, as composite types.
+fn stored_row_types(catalog: &Catalog) -> Vec<Arc<UserType>> {
+    let columns = catalog.tables.values().flat_map(|it| &it.columns).map(|it| it.ty);
+    let fields = catalog.types.values().flat_map(|it| fields_of(it)).map(|it| it.1);
+    let bases = catalog.types.values().flat_map(|it| catalog.domains(it.id)).map(|it| it.base);
+    let as_composite = |ty: SqlType| {
+        let SqlType::Record(id) = ty.element().unwrap_or(ty) else { return None };
+        let name = catalog.table_by_id(id)?.name.clone();
+        let fields = catalog.row_fields(id).into_iter().map(|it| (it.0.to_owned(), it.1, it.2)).collect();
+        Some(Arc::new(UserType { id, name, kind: UserTypeKind::Composite(fields) }))
+    };
+    columns.chain(fields).chain(bases).filter_map(as_composite).collect()
 }

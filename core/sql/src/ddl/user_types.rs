@@ -11,7 +11,9 @@ use orrery_plan::Rule;
 use orrery_types::SqlType;
 use orrery_types::catalog::access::ObjectKind;
 use orrery_types::catalog::declared::COLLATIONS;
-use orrery_types::catalog::{Column, Definition, Node, Table, Use, UserType, UserTypeKind};
+use orrery_types::catalog::{
+    Catalog, Column, Definition, Node, Table, Use, UserType, UserTypeKind, ValueType,
+};
 use orrery_types::names;
 use orrery_types::text_backed::{Span, TextBacked, UserSpan};
 use std::sync::Arc;
@@ -61,7 +63,9 @@ impl Change {
                 it.declared.collation.as_ref().is_some_and(|name| COLLATIONS.iter().all(|it| it.0 != name))
                     || it.generated.as_ref().is_some_and(|it| it.code().contains(INDEX_KEY))
             };
-            if catalog.table_by_id(id).is_some_and(|it| it.columns.iter().any(has_language)) {
+            if catalog.table_by_id(id).is_some_and(|it| it.columns.iter().any(has_language))
+                || has_nested_type(catalog, id)
+            {
                 return Err(refusal);
             }
             used.extend(catalog.table_by_id(id).iter().flat_map(|it| &it.columns).map(|it| it.ty));
@@ -84,6 +88,31 @@ impl Change {
         }
         let is_new = |ty: &SqlType| matches!(ty.element().unwrap_or(*ty), SqlType::TextBacked(own) if own.needs_format_4());
         if used.iter().any(is_new) { Err(refusal) } else { Ok(()) }
+    }
+
+    /// Stored rows of a table's type do not follow changes of its columns. This also keeps a table from containing itself. Errors: 0A000.
+    pub(super) fn check_row_types(&self) -> Result<()> {
+        let catalog = &self.catalog;
+        for id in self.txn.redefined() {
+            let Some(table) = catalog.table_by_id(id).and(self.before.table_by_id(id)) else { continue };
+            if catalog.row_fields(id) == self.before.row_fields(id) {
+                continue;
+            }
+            let is_row = |ty: SqlType| ty.element().unwrap_or(ty) == SqlType::Record(id);
+            let holds_rows = |node: &Node| match node {
+                Node::Column(of, _) => catalog.row_fields(*of).iter().any(|it| is_row(it.1)),
+                _ => catalog.domains(node.object()).iter().any(|it| is_row(it.base)),
+            };
+            if let Some(user) = self.dependents(&Node::Object(id)).into_iter().find(holds_rows) {
+                let message = format!(
+                    "cannot alter table \"{}\" because {} uses its row type",
+                    names::last(&table.name),
+                    catalog.describe_node(&user)
+                );
+                return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+            }
+        }
+        Ok(())
     }
 
     /// Errors: 42704 when it is gone.
@@ -179,4 +208,20 @@ fn is_violated(table: &Table, ordinal: usize, by_null: bool) -> Error {
     };
     let (column, table) = (&table.columns[ordinal].name, names::last(&table.name));
     Error::new(code, format!("column \"{column}\" of table \"{table}\" contains {what}"))
+}
+
+/// Whether an object declares an array of a domain, or stores rows of a table's type.
+fn has_nested_type(catalog: &Catalog, id: u32) -> bool {
+    if let Some(function) = catalog.functions.get(&id) {
+        let mut types = function.parameters.iter().map(|it| it.ty).chain([function.result]);
+        return types.any(|it| matches!(it, ValueType::Domain(ty, id) if catalog.is_array_of_domain(ty, id)));
+    }
+    let is_row = |ty: SqlType| matches!(ty.element().unwrap_or(ty), SqlType::Record(of) if catalog.table_by_id(of).is_some());
+    let is_stored = catalog.table_by_id(id).is_some() || catalog.types.contains_key(&id);
+    catalog.domains(id).iter().any(|it| is_row(it.base))
+        || is_stored
+            && catalog
+                .row_fields(id)
+                .iter()
+                .any(|it| is_row(it.1) || it.2.is_some_and(|id| catalog.is_array_of_domain(it.1, id)))
 }

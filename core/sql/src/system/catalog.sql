@@ -390,3 +390,13 @@ CREATE FUNCTION information_schema._pg_truetypid(pg_attribute record, pg_type re
 
 CREATE FUNCTION information_schema._pg_truetypmod(pg_attribute record, pg_type record) RETURNS integer LANGUAGE sql IMMUTABLE
     AS $$SELECT CASE WHEN ($2).typtype = 'd' THEN ($2).typtypmod ELSE ($1).atttypmod END$$;
+
+CREATE FUNCTION pg_catalog.pg_index_column_has_property(regclass, integer, text) RETURNS boolean LANGUAGE sql STABLE STRICT
+    AS $$SELECT CASE WHEN lower($3) = 'returnable' THEN is_btree WHEN lower($3) IN ('orderable', 'distance_orderable') AND NOT is_key THEN false
+        WHEN is_key THEN CASE lower($3)
+            WHEN 'asc' THEN is_btree AND bits & 1 = 0 WHEN 'desc' THEN is_btree AND bits & 1 = 1
+            WHEN 'nulls_first' THEN is_btree AND bits & 2 = 2 WHEN 'nulls_last' THEN is_btree AND bits & 2 = 0
+            WHEN 'orderable' THEN is_btree WHEN 'search_array' THEN is_btree WHEN 'search_nulls' THEN is_btree
+            WHEN 'distance_orderable' THEN false END END
+    FROM (SELECT c.relam = 403 AS is_btree, $2 <= i.indnkeyatts AS is_key, i.indoption[$2 - 1]::integer AS bits
+        FROM pg_catalog.pg_index i JOIN pg_catalog.pg_class c ON c.oid = i.indexrelid WHERE i.indexrelid = $1 AND $2 BETWEEN 1 AND i.indnatts) k$$;

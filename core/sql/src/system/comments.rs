@@ -69,8 +69,11 @@ fn place(catalog: &Catalog, on: &Commented) -> Option<(i64, i64, i64)> {
         CommentedPart::Function(_) => return None,
         CommentedPart::Whole => (oids::of(*object), CLASS, 0),
         CommentedPart::Column(ordinal) => {
-            let relation =
-                if catalog.types.contains_key(object) { oids::row_type(*object) } else { oids::of(*object) };
+            let relation = if catalog.types.contains_key(object) {
+                oids::composite_relation(*object)
+            } else {
+                oids::of(*object)
+            };
             let number = catalog.table_by_id(*object).map_or(ordinal + 1, |it| it.column_number(*ordinal));
             (relation, CLASS, number as i64)
         }

@@ -40,6 +40,8 @@ pub enum Lookup {
     Ancestors,
     /// `pg_get_userbyid`
     Role,
+    /// An operator with the types of its operands.
+    Operator,
     /// `regproc` as text.
     Routine,
     /// `pg_function_is_visible`: those that are.
@@ -119,6 +121,7 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
             let views = catalog.views.values().chain(catalog.materialized.values());
             gathered(&mut views.map(|view| (oids::of(view.id), view_text(catalog, view, style))))
         }
+        Lookup::Operator => gathered(&mut super::operators::signatures(catalog).into_iter()),
         Lookup::Role => gathered(&mut super::access::role_names(catalog)),
         Lookup::Routine
         | Lookup::VisibleRoutine
@@ -141,7 +144,9 @@ pub fn lookup(catalog: &Catalog, what: Lookup) -> BTreeMap<i64, String> {
             gathered(&mut all.map(|it| (it.object * COLUMNS + it.column, it.text.to_owned())))
         }
         Lookup::Visible => {
-            let all = oids::relations(catalog).into_iter();
+            let all = oids::relations(catalog)
+                .into_iter()
+                .chain(catalog.types.values().map(|it| (oids::composite_relation(it.id), &*it.name)));
             let all = all.filter(|(_, name)| is_visible(catalog, name));
             gathered(&mut all.map(|it| (it.0, String::new())))
         }

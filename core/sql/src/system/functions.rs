@@ -48,10 +48,10 @@ fn seen(catalog: &Catalog) -> impl Iterator<Item = &Arc<Function>> {
     catalog.functions.values().filter(|it| !it.is_operator() && relations::is_seen(catalog, &it.name))
 }
 
-pub(super) fn number_of(ty: ValueType) -> i64 {
+pub(super) fn number_of(catalog: &Catalog, ty: ValueType) -> i64 {
     match ty {
         ValueType::Plain(ty) => type_oid(ty),
-        ValueType::Domain(_, id) => oids::of(id),
+        ValueType::Domain(ty, id) => super::declared_oid(catalog, ty, Some(id)),
         ValueType::Pseudo(pseudo) => match pseudo {
             Pseudo::AnyElement => 2283,
             Pseudo::AnyArray => 2277,
@@ -104,9 +104,9 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             text("u"),
             int2(inputs.len()),
             int2(inputs.iter().filter(|it| it.default.is_some()).count()),
-            oid(number_of(result(function))),
-            oid_vector(inputs.iter().map(|it| number_of(it.ty))),
-            all_of(has_outputs, SqlType::Int8, &|it| oid(number_of(it.ty))),
+            oid(number_of(catalog, result(function))),
+            oid_vector(inputs.iter().map(|it| number_of(catalog, it.ty))),
+            all_of(has_outputs, SqlType::Int8, &|it| oid(number_of(catalog, it.ty))),
             all_of(has_outputs, SqlType::Text, &|it| text(mode(it.mode))),
             all_of(has_names, SqlType::Text, &|it| text(it.name.as_deref().unwrap_or_default())),
             super::opt_text((!defaults.is_empty()).then(|| defaults.join(", "))),
@@ -116,7 +116,7 @@ fn functions(catalog: &Catalog) -> Vec<Vec<Datum>> {
             oid(if function.language == orrery_types::catalog::Language::Sql { 14 } else { 13563 }),
         ]
     };
-    seen(catalog).map(row).chain(system_rows().map(|row| [row, vec![Datum::Null]].concat())).collect()
+    seen(catalog).map(row).chain(system_rows(catalog).map(|row| [row, vec![Datum::Null]].concat())).collect()
 }
 
 /// A function that is there from the start. The numbers are not PostgreSQL's.
@@ -181,7 +181,7 @@ fn of_types() -> impl Iterator<Item = SystemFunction> {
     })
 }
 
-fn system_rows() -> impl Iterator<Item = Vec<Datum>> {
+fn system_rows(catalog: &Catalog) -> impl Iterator<Item = Vec<Datum>> {
     of_system().map(|it| {
         vec![
             oid(it.number),
@@ -197,8 +197,8 @@ fn system_rows() -> impl Iterator<Item = Vec<Datum>> {
             text("s"),
             int2(it.args.len()),
             int2(0),
-            oid(number_of(it.result)),
-            oid_vector(it.args.iter().map(|ty| number_of(*ty))),
+            oid(number_of(catalog, it.result)),
+            oid_vector(it.args.iter().map(|ty| number_of(catalog, *ty))),
             Datum::Null,
             Datum::Null,
             Datum::Null,

@@ -328,7 +328,8 @@ fn column_row(
         number(datetime_precision),
         opt_text(column.and_then(|it| it.declared.collation.as_ref())),
     ]);
-    let domain = column.and_then(|it| catalog.types.get(&it.domain?));
+    let domain = column
+        .and_then(|it| catalog.types.get(&it.domain.filter(|id| !catalog.is_array_of_domain(it.ty, *id))?));
     row.extend(domain.map_or_else(|| vec![Datum::Null; 3], |it| full(catalog, &it.name)));
     row.extend([
         text(udt_schema),

@@ -4,6 +4,7 @@ use super::dictionary;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::functions::arrays::text_of;
 use orrery_expr::functions::{Scalar, typed_entry};
+use orrery_types::array::ArrayValue;
 use orrery_types::blanks::TrimBlanks;
 use orrery_types::datum::Datum;
 use orrery_types::text::oid;
@@ -26,12 +27,29 @@ pub static LOOKUP: Scalar = typed_entry("lookup", &[Int8, Bytea], Text, true, |c
 
 /// The same; the digits of others, and of 0 a dash.
 pub static NAME: Scalar = typed_entry("reg name", &[Int8, Bytea], Text, true, |call| {
-    call.rows(true, |values| match (find(&values[0], &values[1])?, number(&values[0])?) {
-        (Some(name), _) => Ok(name),
-        (None, 0) => Ok(Datum::Text("-".into())),
-        (None, number) => Ok(Datum::Text(number.to_string().into())),
+    call.rows(true, |values| name(&values[0], &values[1]))
+});
+
+/// The same for each element of an array.
+pub static NAMES: Scalar = typed_entry("reg names", &[], Text, true, |call| {
+    call.rows(true, |values| {
+        let Datum::Array(array) = &values[0] else { return Ok(Datum::Null) };
+        let items = array
+            .items
+            .iter()
+            .map(|it| if it.is_null() { Ok(Datum::Null) } else { name(it, &values[1]) })
+            .collect::<Result<_>>()?;
+        Ok(Datum::Array(ArrayValue { element: Text, dimensions: array.dimensions.clone(), items }.into()))
     })
 });
+
+fn name(object: &Datum, names: &Datum) -> Result<Datum> {
+    Ok(match (find(object, names)?, number(object)?) {
+        (Some(name), _) => name,
+        (None, 0) => "-".into(),
+        (None, number) => number.to_string().into(),
+    })
+}
 
 /// `format_type`: the number, the modifier, the names by number.
 pub static FORMAT_TYPE: Scalar = typed_entry("format type", &[Int8, Int4, Bytea], Text, false, |call| {
@@ -86,7 +104,8 @@ pub static NUMBER: Scalar =
     });
 
 /// The kinds of objects with the types of their numbers, and what errors say of them.
-const KINDS: [(Reg, &str, &str, SqlState); 6] = [
+const KINDS: [(Reg, &str, &str, SqlState); 7] = [
+    (Reg::Operator, "regoperator", "operator", SqlState::UNDEFINED_FUNCTION),
     (Reg::Class, "regclass", "relation", SqlState::UNDEFINED_TABLE),
     (Reg::Type, "regtype", "type", SqlState::UNDEFINED_OBJECT),
     (Reg::Namespace, "regnamespace", "schema", SqlState::UNDEFINED_SCHEMA),

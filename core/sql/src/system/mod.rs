@@ -57,8 +57,8 @@ pub use support_functions::{operator_identity, operator_name};
 pub use system_views::{SEQUENCE_POSITIONS, SYSTEM_VIEW_SCHEMA, system_view, system_views};
 pub use texts::{Written, is_written, written_functions, written_relation};
 pub use types::{
-    VOID_OID, column_modifier, format_type, modifier as type_modifier, pseudo_type, type_length, type_of_oid,
-    type_oid,
+    VOID_OID, column_modifier, declared_oid, format_type, modifier as type_modifier, pseudo_type,
+    type_length, type_of_oid, type_oid,
 };
 
 /// A relation of a system schema.

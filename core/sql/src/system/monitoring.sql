@@ -135,3 +135,6 @@ CREATE FUNCTION pg_catalog.pg_database_size(text) RETURNS bigint LANGUAGE sql ST
 
 CREATE FUNCTION pg_catalog.pg_database_size(bigint) RETURNS bigint LANGUAGE sql STABLE STRICT
     AS 'SELECT bytes FROM pg_catalog.pg_database_sizes WHERE datid = $1';
+
+CREATE FUNCTION pg_catalog.current_query() RETURNS text LANGUAGE sql STABLE
+    AS 'SELECT query FROM pg_catalog.pg_stat_activity WHERE pid = pg_backend_pid() AND datname = current_database()';

@@ -26,6 +26,9 @@ pub fn known_names(catalog: &Catalog, kind: Reg) -> Vec<(String, i64)> {
             for (number, stored) in oids::relations(catalog) {
                 let is_visible = orrery_types::catalog::is_visible(catalog, stored);
                 add(catalog.schema_name(stored), names::last(stored), is_visible, number);
+                if catalog.temporary.as_ref().is_some_and(|prefix| stored.starts_with(&**prefix)) {
+                    add("pg_temp", names::last(stored), false, number);
+                }
             }
             SYSTEM_RELATIONS.iter().for_each(|(number, name)| add("pg_catalog", name, true, *number));
         }
@@ -49,6 +52,9 @@ pub fn known_names(catalog: &Catalog, kind: Reg) -> Vec<(String, i64)> {
                     add(&it.schema, &with_types, it.is_visible, it.number);
                 }
             }
+        }
+        Reg::Operator => {
+            all.extend(super::operators::signatures(catalog).into_iter().map(|(number, name)| (name, number)))
         }
         Reg::Role => all.extend(super::access::role_names(catalog).map(|(number, name)| (name, number))),
     }
@@ -104,7 +110,7 @@ pub fn key(kind: Reg, text: &str, database: &str) -> Result<String> {
             // `character varying`, `integer[]`
             Err(_) => return Ok(text.trim_blanks().to_ascii_lowercase()),
         },
-        Reg::Procedure => {
+        Reg::Procedure | Reg::Operator => {
             let Some((name, types)) = text.split_once('(') else {
                 return orrery_parse::relation_name(text, database);
             };
@@ -115,6 +121,13 @@ pub fn key(kind: Reg, text: &str, database: &str) -> Result<String> {
                 .map(str::trim_blanks)
                 .filter(|it| !it.is_empty());
             let types: Vec<String> = types.map(type_key).collect();
+            if kind == Reg::Operator {
+                return Ok(format!(
+                    "{}({})",
+                    name.trim_blanks().trim_start_matches("pg_catalog."),
+                    types.join(",")
+                ));
+            }
             return Ok(format!("{}({})", orrery_parse::relation_name(name, database)?, types.join(",")));
         }
         _ => text,
@@ -126,6 +139,7 @@ pub fn key(kind: Reg, text: &str, database: &str) -> Result<String> {
 fn type_key(text: &str) -> String {
     match orrery_parse::expression(&format!("NULL::{text}")).map(|it| it.kind) {
         Ok(ExprKind::Cast { ty, .. }) => ty.name(),
+        _ if text.eq_ignore_ascii_case("none") => "NONE".to_owned(),
         _ => text.to_owned(),
     }
 }

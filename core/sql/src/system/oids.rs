@@ -104,9 +104,14 @@ pub fn primary_key(table: &Table) -> i64 {
     of(table.id.0) + 1
 }
 
-/// That of the row type of a table or a view.
+/// That of the row type of a table or a view. It is the relation's own, so that a row's type has a number without the catalog.
 pub fn row_type(relation: u32) -> i64 {
-    of(relation) + 2
+    of(relation)
+}
+
+/// That of a composite type in `pg_class`.
+pub fn composite_relation(ty: u32) -> i64 {
+    of(ty) + 2
 }
 
 /// That of the array type of a user's type.

@@ -100,8 +100,8 @@ fn operators(catalog: &Catalog) -> Vec<Vec<Datum>> {
     for operator in catalog.functions.values() {
         let FunctionKind::Operator(function) = &operator.kind else { continue };
         let (kind, left, right) = match &operator.parameters[..] {
-            [right] => ("l", 0, number_of(right.ty)),
-            [left, right] => ("b", number_of(left.ty), number_of(right.ty)),
+            [right] => ("l", 0, number_of(catalog, right.ty)),
+            [left, right] => ("b", number_of(catalog, left.ty), number_of(catalog, right.ty)),
             _ => continue,
         };
         let mut row = vec![
@@ -119,7 +119,7 @@ fn operators(catalog: &Catalog) -> Vec<Vec<Datum>> {
             [
                 left,
                 right,
-                number_of(operator.result),
+                number_of(catalog, operator.result),
                 0,
                 0,
                 super::support_functions::number(catalog, function),
@@ -131,4 +131,33 @@ fn operators(catalog: &Catalog) -> Vec<Vec<Datum>> {
         rows.push(row);
     }
     rows
+}
+
+/// Each operator's number, and its text as a `regoperator`.
+pub(super) fn signatures(catalog: &Catalog) -> Vec<(i64, String)> {
+    let names = types::type_names(catalog);
+    let type_name = |number| names.get(&number).map_or("NONE", String::as_str);
+    let signature = |row: Vec<Datum>| {
+        let [
+            Datum::Int8(number),
+            Datum::Text(symbol),
+            _,
+            _,
+            _,
+            _,
+            _,
+            Datum::Int8(left),
+            Datum::Int8(right),
+            ..,
+        ] = &row[..]
+        else {
+            return None;
+        };
+        let hidden = oids::id_of(*number)
+            .and_then(|id| catalog.functions.get(&id))
+            .filter(|it| !orrery_types::catalog::is_visible(catalog, &it.name));
+        let name = hidden.map_or_else(|| symbol.to_string(), |it| super::operator_name(catalog, it));
+        Some((*number, format!("{name}({},{})", type_name(*left), type_name(*right))))
+    };
+    operators(catalog).into_iter().filter_map(signature).collect()
 }

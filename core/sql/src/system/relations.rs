@@ -371,7 +371,9 @@ fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
                 check_count: table.checks.len(),
                 tuples: table.statistics.as_ref().map(|it| it.row_count),
                 has_index: has_indexes(table),
-                has_triggers: !table.foreign_keys.is_empty() || referred.contains(&table.id.0),
+                has_triggers: !table.foreign_keys.is_empty()
+                    || referred.contains(&table.id.0)
+                    || !catalog.triggers_of(table.id.0).is_empty(),
                 has_children: catalog.has_children(table),
                 is_partition: table.inheritance.bound.is_some(),
                 bound: super::bound_text(catalog, table),
@@ -383,7 +385,7 @@ fn classes(catalog: &Catalog) -> Vec<Vec<Datum>> {
         rows.extend(index_classes(catalog, table));
     }
     let plain = |id, name, kind, row_type, column_count| {
-        let number = if kind == "c" { oids::row_type(id) } else { oids::of(id) };
+        let number = if kind == "c" { oids::composite_relation(id) } else { oids::of(id) };
         class(
             catalog,
             catalog.access.of(id),
@@ -485,11 +487,7 @@ fn attribute(
     vec![
         oid(relation),
         text(name),
-        oid(match column.and_then(|it| it.domain) {
-            _ if dropped => 0,
-            Some(domain) => oids::of(domain),
-            None => types::type_oid(ty),
-        }),
+        oid(if dropped { 0 } else { types::declared_oid(catalog, ty, column.and_then(|it| it.domain)) }),
         int4(declared.and_then(|it| it.statistics_target).map_or(-1, i64::from)),
         Datum::Int2(length),
         int2(number),
@@ -581,8 +579,16 @@ fn attributes(catalog: &Catalog) -> Vec<Vec<Datum>> {
     }
     for ty in catalog.types.values() {
         if let orrery_types::catalog::UserTypeKind::Composite(fields) = &ty.kind {
-            for (place, (name, ty_of, _)) in fields.iter().enumerate() {
-                rows.push(attribute(catalog, oids::row_type(ty.id), place + 1, name, *ty_of, None));
+            for (place, (name, ty_of, domain)) in fields.iter().enumerate() {
+                let column = Column { domain: *domain, ..Column::new(name, *ty_of) };
+                rows.push(attribute(
+                    catalog,
+                    oids::composite_relation(ty.id),
+                    place + 1,
+                    name,
+                    *ty_of,
+                    Some(&column),
+                ));
             }
         }
     }

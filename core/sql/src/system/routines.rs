@@ -31,7 +31,9 @@ pub fn type_text(catalog: &Catalog, ty: ValueType) -> String {
     };
     let (ty, brackets) = match ty {
         ValueType::Pseudo(pseudo) => return pseudo.name().to_owned(),
-        ValueType::Domain(ty, id) => return named(id).unwrap_or_else(|| ty.name()),
+        ValueType::Domain(ty, id) => {
+            return named(id).unwrap_or_else(|| ty.name()) + catalog.domain_brackets(ty, id);
+        }
         ValueType::Plain(ty) => match ty.element() {
             Some(element) => (element, "[]"),
             None => (ty, ""),

@@ -29,7 +29,7 @@ fn aggregates(catalog: &Catalog) -> Vec<Vec<Datum>> {
             oid(number(catalog, &it.transition)),
             oid(it.finish.as_ref().map_or(0, |it| number(catalog, it))),
             Datum::Bool(it.finish_takes_arguments),
-            oid(number_of(it.state)),
+            oid(number_of(catalog, it.state)),
             opt_text(it.initial.as_ref()),
         ])
     };

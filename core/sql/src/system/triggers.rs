@@ -7,7 +7,7 @@ use super::{
 use crate::bind::print::{self, Style};
 use orrery_types::SqlType;
 use orrery_types::array::ArrayValue;
-use orrery_types::catalog::triggers::{Operation, Trigger, TriggerFunction, TriggerKind};
+use orrery_types::catalog::triggers::{AppliedTrigger, Operation, Trigger, TriggerFunction, TriggerKind};
 use orrery_types::catalog::{Catalog, full_name, visible_name};
 use orrery_types::datum::Datum;
 use orrery_types::names::{self, quoted};
@@ -64,35 +64,52 @@ pub(super) const VIEWS: &[CatalogView] = &[
             ("action_reference_new_row", NAME),
             ("created", SqlType::Timestamptz),
         ],
-        rows: |catalog| seen(catalog).flat_map(|it| standard_rows(catalog, it)).collect(),
+        rows: |catalog| seen(catalog).flat_map(|it| standard_rows(catalog, (it.0, it.1.trigger))).collect(),
     },
 ];
 
-fn seen(catalog: &Catalog) -> impl Iterator<Item = (u32, &Trigger)> {
-    catalog
-        .triggers()
-        .filter(|it| catalog.relation_name(it.0).is_some_and(|name| relations::is_seen(catalog, name)))
+/// The triggers of each relation, with those that a partition has from its parents.
+fn seen(catalog: &Catalog) -> impl Iterator<Item = (u32, AppliedTrigger<'_>)> {
+    let mut ids = std::collections::BTreeSet::from_iter(catalog.triggers().map(|it| it.0));
+    let partitioned =
+        ids.clone().into_iter().filter_map(|id| catalog.table_by_id(id)).filter(|it| it.is_partitioned());
+    ids.extend(partitioned.flat_map(|it| catalog.descendants(it)).map(|it| it.id.0));
+    ids.into_iter()
+        .filter(|id| catalog.relation_name(*id).is_some_and(|name| relations::is_seen(catalog, name)))
+        .flat_map(|id| catalog.triggers_of(id).into_iter().map(move |it| (id, it)))
 }
 
-fn catalog_row(catalog: &Catalog, (relation, trigger): (u32, &Trigger)) -> Vec<Datum> {
+fn number(catalog: &Catalog, relation: u32, applied: AppliedTrigger<'_>) -> i64 {
+    match relation == applied.owner {
+        true => oids::of(applied.trigger.id),
+        false => oids::part(
+            relation,
+            catalog.triggers_of(relation).iter().filter(|it| it.trigger.id < applied.trigger.id).count(),
+        ),
+    }
+}
+
+fn catalog_row(catalog: &Catalog, (relation, applied): (u32, AppliedTrigger<'_>)) -> Vec<Datum> {
+    let (AppliedTrigger { owner, trigger, firing }, table) = (applied, catalog.table_by_id(relation));
+    let parent = table.filter(|_| relation != owner).and_then(|it| it.inheritance.parents.first());
+    let column_number = |place: usize| {
+        Some(table?.column_number(table?.column(catalog.attribute_name(owner, place as u32)?)?))
+    };
     let TriggerKind { timing, operations, is_for_row, constraint, transition_names: [old, new], arguments } =
         &trigger.kind;
     let bits = usize::from(*is_for_row)
         + [2, 0, 64][*timing as usize]
         + operations.iter().map(|it| 4 << *it as usize).sum::<usize>();
-    let numbers = trigger
-        .columns
-        .iter()
-        .map(|it| int2(catalog.table_by_id(relation).map_or(it + 1, |table| table.column_number(*it))));
+    let numbers = trigger.columns.iter().map(|it| int2(column_number(*it).unwrap_or(it + 1)));
     let (is_deferrable, is_deferred) = constraint.unwrap_or_default();
     vec![
-        oid(oids::of(trigger.id)),
+        oid(number(catalog, relation, applied)),
         oid(oids::of(relation)),
-        oid(0),
+        oid(parent.map_or(0, |it| number(catalog, *it, applied))),
         text(&trigger.name),
         oid(if let TriggerFunction::User(id) = trigger.function { oids::of(id) } else { 0 }),
         int2(bits),
-        text(["O", "R", "A", "D"][trigger.firing as usize]),
+        text(["O", "R", "A", "D"][firing as usize]),
         false.into(),
         oid(0),
         oid(0),
@@ -125,7 +142,7 @@ fn standard_rows(catalog: &Catalog, (relation, trigger): (u32, &Trigger)) -> Vec
             database,
             schema,
             text(names::last(stored)),
-            int4(catalog.access.of(relation).triggers.iter().filter(is_earlier).count() as i64),
+            int4(catalog.triggers_of(relation).iter().map(|it| it.trigger).filter(is_earlier).count() as i64),
             opt_text(condition(catalog, trigger, Style::Catalog)),
             text(action(catalog, trigger, Style::Catalog)),
             text(level(kind)),
@@ -166,8 +183,13 @@ fn action(catalog: &Catalog, trigger: &Trigger, style: Style) -> String {
 /// The statement that creates a trigger.
 pub fn trigger_definition(catalog: &Catalog, relation: u32, trigger: &Trigger, style: Style) -> String {
     let (kind, stored) = (&trigger.kind, catalog.relation_name(relation).unwrap_or_default());
+    let owner = catalog
+        .triggers_of(relation)
+        .iter()
+        .find(|it| it.trigger.id == trigger.id)
+        .map_or(relation, |it| it.owner);
     let columns = Vec::from_iter(
-        trigger.columns.iter().filter_map(|it| catalog.attribute_name(relation, *it as u32)).map(quoted),
+        trigger.columns.iter().filter_map(|it| catalog.attribute_name(owner, *it as u32)).map(quoted),
     );
     let operation = |it: &Operation| match it {
         Operation::Update if !columns.is_empty() => format!("UPDATE OF {}", columns.join(", ")),
@@ -208,6 +230,8 @@ pub fn trigger_definition(catalog: &Catalog, relation: u32, trigger: &Trigger, s
 
 pub(super) fn definitions(catalog: &Catalog, style: Style) -> Vec<(i64, String)> {
     seen(catalog)
-        .map(|(relation, it)| (oids::of(it.id), trigger_definition(catalog, relation, it, style)))
+        .map(|(relation, it)| {
+            (number(catalog, relation, it), trigger_definition(catalog, relation, it.trigger, style))
+        })
         .collect()
 }

@@ -59,6 +59,7 @@ const BUILTIN: &[Builtin] = &[
     builtin(1186, 1187, "interval", SqlType::Interval, 16, "T"),
     builtin(1700, 1231, "numeric", SqlType::Numeric, -1, "N"),
     builtin(2202, 2207, "regprocedure", SqlType::Reg(Reg::Procedure), 4, "N"),
+    builtin(2204, 2209, "regoperator", SqlType::Reg(Reg::Operator), 4, "N"),
     builtin(2205, 2210, "regclass", SqlType::Reg(Reg::Class), 4, "N"),
     builtin(2206, 2211, "regtype", SqlType::Reg(Reg::Type), 4, "N"),
     builtin(2950, 2951, "uuid", SqlType::Uuid, 16, "U"),
@@ -171,7 +172,6 @@ fn plain(ty: SqlType) -> SqlType {
 pub fn type_oid(ty: SqlType) -> i64 {
     match ty {
         SqlType::Enum(id) => oids::of(id),
-        // A table's rows and a composite type have different numbers, and only the catalog tells them apart.
         SqlType::Record(0) | SqlType::Unknown => 2249,
         SqlType::Record(id) => oids::of(id),
         SqlType::Array(Element::OID) => describe(OID).array,
@@ -183,6 +183,15 @@ pub fn type_oid(ty: SqlType) -> i64 {
         },
         SqlType::TextBacked(own) => oids::text_backed(own).0,
         ty => describe(ty).number,
+    }
+}
+
+/// The number of a type that may have been declared as a domain, or as an array of one.
+pub fn declared_oid(catalog: &Catalog, ty: SqlType, domain: Option<u32>) -> i64 {
+    match domain {
+        Some(id) if catalog.is_array_of_domain(ty, id) => oids::array_type(id),
+        Some(id) => oids::of(id),
+        None => type_oid(ty),
     }
 }
 
@@ -204,7 +213,13 @@ pub fn type_of_oid(catalog: &Catalog, oid: u32) -> Result<SqlType> {
         };
         (oids::user_type(it).0, oids::user_type(it).1, ty)
     });
-    let mut all = builtin.chain(text_backed).chain([(2249, 2287, SqlType::Record(0))]).chain(users);
+    let relations = [oid, oid - (oids::array_type(0) - oids::of(0))]
+        .into_iter()
+        .filter_map(oids::id_of)
+        .filter(|id| catalog.table_by_id(*id).is_some() || catalog.view_by_id(*id).is_some());
+    let rows = relations.map(|id| (oids::row_type(id), oids::array_type(id), SqlType::Record(id)));
+    let mut all =
+        builtin.chain(text_backed).chain([(2249, 2287, SqlType::Record(0))]).chain(users).chain(rows);
     let found = all.find(|it| it.0 == oid || it.1 == oid);
     let found = found.and_then(|(own, _, ty)| if own == oid { Some(ty) } else { ty.array() });
     found.ok_or_else(|| Error::new(SqlState::UNDEFINED_OBJECT, format!("type with OID {oid} does not exist")))
@@ -304,7 +319,9 @@ pub(super) fn type_names(catalog: &Catalog) -> BTreeMap<i64, String> {
     }
     let relations = catalog.tables.values().map(|it| (it.id.0, &it.name));
     for (id, name) in relations.chain(catalog.views.values().map(|it| (it.id, &it.name))) {
-        all.insert(oids::row_type(id), shown_name(catalog, name));
+        let name = shown_name(catalog, name);
+        all.insert(oids::array_type(id), format!("{name}[]"));
+        all.insert(oids::row_type(id), name);
     }
     all
 }
@@ -358,7 +375,7 @@ pub(super) fn io_stems() -> impl Iterator<Item = (i64, String, SqlType)> {
         if PLAIN.contains(&name) || name.starts_with("reg") { name.to_owned() } else { format!("{name}_") }
     };
     let own = BUILTIN.iter().map(move |it| (it.number, stem(it.name), it.ty));
-    let extras = orrery_types::text_backed::ABOUT.iter().filter(|it| it.category != "R");
+    let extras = orrery_types::text_backed::ABOUT.iter().filter(|it| !matches!(it.category, "R" | "P"));
     let extras = extras.map(|it| {
         (
             it.oid,
@@ -514,7 +531,7 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
             UserTypeKind::Backed(of) => Row { kind: kind_letter(*of), category: of.about().category, ..own },
             UserTypeKind::Enum(_) => Row { length: 4, kind: "e", category: "E", ..own },
             UserTypeKind::Composite(_) => {
-                Row { kind: "c", category: "C", relation: oids::row_type(ty.id), ..own }
+                Row { kind: "c", category: "C", relation: oids::composite_relation(ty.id), ..own }
             }
             UserTypeKind::Domain(domain) => Row {
                 length: type_length(domain.base),
@@ -535,7 +552,11 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
     for (id, name) in relations.chain(catalog.views.values().map(|it| (it.id, &it.name))) {
         let own = plain(oids::row_type(id), names::last(name).to_owned(), oids::schema(catalog, name));
         let owner = catalog.access.of(id).owner;
-        rows.push(row(Row { kind: "c", category: "C", relation: oids::of(id), owner, ..own }));
+        let of = array(oids::array_type(id), own.number, &own.name, own.schema, 0);
+        rows.extend(
+            [Row { kind: "c", category: "C", relation: oids::of(id), array: of.number, owner, ..own }, of]
+                .map(row),
+        );
     }
     rows
 }

@@ -270,7 +270,9 @@ impl Catalog {
         };
         match ty {
             ValueType::Pseudo(pseudo) => pseudo.name().to_owned(),
-            ValueType::Domain(ty, id) => named(id).unwrap_or_else(|| ty.name()),
+            ValueType::Domain(ty, id) => {
+                named(id).unwrap_or_else(|| ty.name()) + self.domain_brackets(ty, id)
+            }
             ValueType::Plain(ty) => match self.type_id(ty.element().unwrap_or(ty)) {
                 Some(id) => {
                     let name = named(id).unwrap_or_else(|| "record".to_owned());

@@ -54,6 +54,8 @@ pub enum TextBacked {
     Citext,
     /// `hstore`
     Hstore,
+    /// `void`: its one value is the empty text.
+    Void,
 }
 
 /// What a range is of.
@@ -149,6 +151,7 @@ about! {
     TextBacked::Hstore, "hstore", "hstore", 15003, 15004, "U";
     TextBacked::Range(Span::User(UserSpan(0))), "range", "range", 0, 0, "R";
     TextBacked::Multirange(Span::User(UserSpan(0))), "multirange", "multirange", 0, 0, "R";
+    TextBacked::Void, "void", "void", 2278, 0, "P";
 }
 
 impl Span {
@@ -259,6 +262,7 @@ impl TextBacked {
             TextBacked::Refcursor => (24, None),
             TextBacked::Citext => (25, None),
             TextBacked::Hstore => (26, None),
+            TextBacked::Void => (29, None),
         };
         kind << 26
             | match modifier {
@@ -293,6 +297,7 @@ impl TextBacked {
             26 => TextBacked::Hstore,
             27 => TextBacked::Range(Span::User(UserSpan(modifier))),
             28 => TextBacked::Multirange(Span::User(UserSpan(modifier))),
+            29 => TextBacked::Void,
             _ => return None,
         })
     }
@@ -308,6 +313,7 @@ impl TextBacked {
                 | TextBacked::Regconfig
                 | TextBacked::Regdictionary
                 | TextBacked::Refcursor
+                | TextBacked::Void
                 | TextBacked::Hstore
         )
     }
@@ -329,6 +335,7 @@ impl TextBacked {
             TextBacked::Tsquery => tsquery::parse_with(text, &mut tsquery::Part::term)?.text(),
             TextBacked::Regconfig | TextBacked::Regdictionary => Ok(object_name(text)),
             TextBacked::Refcursor | TextBacked::Citext => Ok(text.to_owned()),
+            TextBacked::Void => Ok(String::new()),
             TextBacked::Hstore => hstore::parse(text).map(hstore::normal_text),
             TextBacked::Range(span) => ranges::parse(text, span, settings).map(|it| ranges::text(&it, None)),
             TextBacked::Multirange(span) => {
@@ -380,7 +387,7 @@ impl TextBacked {
 
 /// The types that every database has.
 pub fn built_in() -> impl Iterator<Item = &'static About> {
-    ABOUT.iter().filter(|it| !it.own.is_in_catalog())
+    ABOUT.iter().filter(|it| !it.own.is_in_catalog() && it.own != TextBacked::Void)
 }
 
 /// Unicode's lower case, one character for each.

@@ -150,7 +150,10 @@ impl Script<'_> {
 
 fn column(catalog: &Catalog, column: &Column) -> String {
     let domain = column.domain.and_then(|id| catalog.types.get(&id));
-    let mut ty = domain.map_or_else(|| type_name(catalog, column.assigned()), |it| path(catalog, &it.name));
+    let mut ty = domain.map_or_else(
+        || type_name(catalog, column.assigned()),
+        |it| path(catalog, &it.name) + catalog.domain_brackets(column.ty, it.id),
+    );
     if column.declared.has_full_precision && domain.is_none() {
         ty = format_type(type_oid(column.ty), &type_name(catalog, column.ty), Some(column_modifier(column)));
     }

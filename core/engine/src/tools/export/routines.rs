@@ -48,7 +48,10 @@ fn type_statement(catalog: &Catalog, ty: &UserType) -> Option<String> {
         UserTypeKind::Composite(fields) => {
             let fields = fields.iter().map(|(field, ty, domain)| {
                 let domain = domain.and_then(|id| catalog.types.get(&id));
-                let ty = domain.map_or_else(|| type_name(catalog, *ty), |it| path(catalog, &it.name));
+                let ty = domain.map_or_else(
+                    || type_name(catalog, *ty),
+                    |it| path(catalog, &it.name) + catalog.domain_brackets(*ty, it.id),
+                );
                 format!("{} {ty}", name(field))
             });
             format!("CREATE TYPE {shown} AS ({})", list(fields))

@@ -79,7 +79,8 @@ impl RowWriter<'_> {
         let is_first = lock(self.statements()).get(&(table, occasion.operation)).is_none();
         if is_first {
             lock(self.statements()).insert((table, occasion.operation), Begun::default());
-            Box::pin(occasion.fire_now(cx, self.runtime, Timing::Before, triggers)).await?;
+            Box::pin(occasion.fire_now(cx, self.runtime, Timing::Before, self.as_acting_user(triggers)))
+                .await?;
         }
         Ok(())
     }

@@ -20,6 +20,11 @@ impl<'a> RowWriter<'a> {
         self.referential.as_ref()?.relations.triggers.get(&table)
     }
 
+    /// A foreign key's action runs as the table's owner, and so do its BEFORE triggers. AFTER triggers fire when it is over.
+    pub(super) fn as_acting_user<'t>(&self, triggers: &'t TableTriggers) -> &'t TableTriggers {
+        triggers.as_owner.as_deref().filter(|_| self.is_cascading).unwrap_or(triggers)
+    }
+
     /// The table's triggers, if one of them is a row trigger of this kind.
     pub(in crate::dml) fn row_triggers(
         &self,
@@ -44,7 +49,7 @@ impl<'a> RowWriter<'a> {
         if let Some(new) = &mut new {
             table.visible().filter(|it| it.1.generated.is_some()).for_each(|it| new[it.0] = Datum::Null);
         }
-        for trigger in &triggers.all {
+        for trigger in &self.as_acting_user(triggers).all {
             let occasion = Occasion::of_row(old, new.as_ref().map(|it| &it[..]), &self.assigned);
             let Some(event) = occasion.event(cx, self.runtime, timing, table, trigger).await? else {
                 continue;

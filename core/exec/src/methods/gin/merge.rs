@@ -21,6 +21,14 @@ pub async fn has_pending(at: IndexAccess<'_>, count: usize) -> Result<bool> {
     Ok(true)
 }
 
+pub async fn pending_bytes(at: IndexAccess<'_>) -> Result<usize> {
+    let (mut pending, mut bytes) = (at.read(KeyRange::prefix(&[PENDING]), ReadMode::Snapshot)?, 0);
+    while let Some((key, value)) = pending.next().await? {
+        bytes += key.len() + value.len();
+    }
+    Ok(bytes)
+}
+
 /// Does one step, after the key that the last one returned. Returns `None` at the end, or if another transaction is merging.
 ///
 /// The caller holds a ROW SHARE lock on the table.

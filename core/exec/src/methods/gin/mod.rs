@@ -12,7 +12,7 @@ mod load;
 mod merge;
 mod search;
 
-pub use merge::{has_pending, merge_pending};
+pub use merge::{has_pending, merge_pending, pending_bytes};
 
 use super::{Entry, IndexAccess, IndexMethod, Loader, Matches, RowKey, Tally};
 use crate::Shared;

@@ -237,7 +237,9 @@ impl Subject {
             add(number, 0, Some(&access.effective_acl(object.id, object.kind)));
             if self == Subject::Object(ObjectKind::Type) {
                 let open = Acl::initial(ObjectKind::Type, access.of(object.id).owner);
-                add(oids::row_type(object.id), 0, Some(&open));
+                if object.kind == ObjectKind::Table {
+                    add(oids::row_type(object.id), 0, Some(&open));
+                }
                 add(oids::array_type(object.id), 0, Some(&open));
             } else if matches!(self, Subject::Column | Subject::AnyColumn) {
                 for (ordinal, _) in catalog.columns_of(&object) {

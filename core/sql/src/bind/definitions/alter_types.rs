@@ -265,10 +265,8 @@ fn refuse_cycle(catalog: &Catalog, field: SqlType, of: &UserType) -> Result<()> 
                 format!("composite type {} cannot be made a member of itself", names::last(&of.name));
             return Err(Error::new(SqlState::INVALID_TABLE_DEFINITION, message));
         }
-        if let Some(UserTypeKind::Composite(fields)) = catalog.types.get(&id).map(|it| &it.kind)
-            && seen.insert(id)
-        {
-            open.extend(fields.iter().map(|it| it.1));
+        if seen.insert(id) {
+            open.extend(catalog.row_fields(id).iter().map(|it| it.1));
         }
     }
     Ok(())

@@ -24,9 +24,19 @@ impl DdlBinder<'_, '_> {
             materialized,
             on_commit,
             declared,
+            executes,
         } = create;
+        if let Some((name, args)) = executes {
+            return Ok(Control::Execute {
+                name: name.text.clone(),
+                args: args.clone(),
+                into: Some(Box::new(create.clone())),
+            });
+        }
         let name = &self.names.temporary_name_if(*temporary, name)?;
-        if parsed.param_count > 0 {
+        if self.binder.shared.parameters.types.contains(&SqlType::Unknown)
+            || parsed.param_count > 0 && materialized.is_some()
+        {
             return Err(Error::unsupported("parameters in CREATE TABLE AS").at(name.at));
         }
         if let Some(notice) = self.check_new_name(name, *if_not_exists)? {
@@ -53,7 +63,7 @@ impl DdlBinder<'_, '_> {
             }
             let ty = match self.binder.declared_type(&bound, ordinal) {
                 // A bare literal has no type yet: it is text in a table.
-                SqlType::Unknown => SqlType::Text,
+                SqlType::Unknown | SqlType::VOID => SqlType::Text,
                 ty if ty.is_vector() => ty.base(),
                 ty => ty,
             };

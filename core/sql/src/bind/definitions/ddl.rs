@@ -261,8 +261,8 @@ impl DdlBinder<'_, '_> {
             return Err(crate::bind::queries::scope::no_table(name));
         };
         if actions.iter().any(|action| {
-            use ast::AlterAction::{RenameConstraint, RenameTo, SetSchema};
-            matches!(action, RenameTo(_) | SetSchema(_) | RenameConstraint { .. })
+            use ast::AlterAction::{RenameConstraint, SetSchema};
+            matches!(action, SetSchema(_) | RenameConstraint { .. })
         }) {
             refuse_temporary(&table.name, "this renaming in a temporary table", name.at)?;
         }

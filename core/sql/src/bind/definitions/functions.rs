@@ -193,9 +193,7 @@ impl DdlBinder<'_, '_> {
         let mut actor = self.names.access.onlooker();
         actor.path = options.security.path.clone().flatten().or(actor.path);
         let binder = &mut self.binder.acting_as(&actor);
-        binder
-            .validate_body(function, body)
-            .or_else(|error| if is_recursion(function, &error) { Ok(()) } else { Err(error) })?;
+        binder.validate_body(function, body)?;
         match body.is_standard {
             // What calls a function that is run is bound only in part, and so cannot be resolved.
             true => {
@@ -280,23 +278,15 @@ pub(crate) fn check_function_schema(catalog: &Catalog, name: &Name) -> Result<()
         Some(("information_schema", own)) => {
             Err(Error::unsupported(format!("function information_schema.{own}")).at(name.at))
         }
-        Some((schema, _)) if !super::schemas::is_schema(catalog, schema) => {
+        Some((schema, _))
+            if !super::schemas::is_schema(catalog, schema)
+                && (schema != "pg_temp" || catalog.temporary.is_none()) =>
+        {
             let message = format!("schema \"{schema}\" does not exist");
             Err(Error::new(SqlState::UNDEFINED_SCHEMA, message).at(name.at))
         }
         _ => Ok(()),
     }
-}
-
-/// Whether the body fails only because the function, or the temporary schema that comes with it, does not exist yet.
-fn is_recursion(function: &Function, error: &Error) -> bool {
-    let called = error.message().split('(').next().and_then(|it| it.rsplit([' ', '.']).next());
-    !function.is_standard
-        && match error.code() {
-            SqlState::UNDEFINED_FUNCTION => called == Some(names::last(&function.name)),
-            SqlState::UNDEFINED_SCHEMA => error.message().contains("\"pg_temp\""),
-            _ => false,
-        }
 }
 
 /// Errors: 42P13 for what the function's language cannot have.

@@ -192,7 +192,10 @@ impl DdlBinder<'_, '_> {
         };
         if let Some(domain) = column.domain.and_then(|id| self.catalog.types.get(&id)) {
             let text = names::written(self.catalog.schema_name(&domain.name), names::last(&domain.name));
-            definition.ty.named = Some(Box::new(NamedType { name: Name { text, at }, is_array: false }));
+            definition.ty.named = Some(Box::new(NamedType {
+                name: Name { text, at },
+                is_array: self.catalog.is_array_of_domain(column.ty, domain.id),
+            }));
         }
         Ok(definition)
     }

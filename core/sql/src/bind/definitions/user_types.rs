@@ -59,6 +59,9 @@ impl DdlBinder<'_, '_> {
             NewType::Composite(fields) => UserTypeKind::Composite(self.new_fields(fields)?),
             NewType::Domain { base, default, not_null, checks } => {
                 let Meant { ty, domain } = self.names.meant(base)?;
+                if domain.as_ref().is_some_and(|it| self.catalog.is_array_of_domain(ty, it.id)) {
+                    return Err(Error::unsupported("a domain over an array of a domain").at(name.at));
+                }
                 let mut new = Domain {
                     base: ty,
                     parent: domain.map(|it| it.id),
@@ -125,15 +128,24 @@ impl DdlBinder<'_, '_> {
         Ok(new)
     }
 
-    /// Values are kept of composite types that cannot change, not of tables' rows.
+    /// Errors: 0A000 for a type whose values cannot be stored.
     pub(crate) fn refuse_row_type(&self, ty: SqlType, at: u32) -> Result<()> {
         match ty.element().unwrap_or(ty) {
             _ if ty.is_vector() || matches!(ty, SqlType::Reg(kind) if kind != Reg::Oid) => {
                 Err(Error::unsupported(format!("column of type {}", ty.name())).at(at))
             }
-            SqlType::Record(id) if !self.catalog.types.contains_key(&id) => {
-                Err(Error::unsupported("column of a table's row type").at(at))
+            SqlType::Record(id)
+                if self
+                    .catalog
+                    .table_by_id(id)
+                    .is_some_and(|it| !orrery_types::catalog::is_temporary(&it.name)) =>
+            {
+                Ok(())
             }
+            SqlType::Record(id) if !self.catalog.types.contains_key(&id) => Err(Error::unsupported(
+                "column of type record, or of the row type of a view or temporary table",
+            )
+            .at(at)),
             _ => Ok(()),
         }
     }

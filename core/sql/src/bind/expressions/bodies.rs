@@ -66,6 +66,18 @@ impl Binder<'_> {
         Some(self.capture(0, id, ty, &name))
     }
 
+    /// `parameter.field` in a body. `None`: no parameter has this name and such a field.
+    pub(crate) fn parameter_field(&mut self, parameter: &Name, field: &Name) -> Result<Option<Expr>> {
+        let Some(call) = self.outer.first().filter(|it| it.is_call) else { return Ok(None) };
+        let Some(SourceColumn::Parameter(index)) =
+            call.scope.find(None, parameter)?.map(|it| it.source.column)
+        else {
+            return Ok(None);
+        };
+        let Some(row) = self.body_parameter(index as usize + 1) else { return Ok(None) };
+        self.field_of_parameter(row, index as usize, field)
+    }
+
     /// The query of a function's body in which `args` stand for the parameters.
     pub(crate) fn body(&mut self, call: &Call) -> Result<Body> {
         let function = &call.function;
@@ -337,7 +349,16 @@ impl Binder<'_> {
             return Err(Error::internal("a body that is no query"));
         };
         let is_open = function.parameters.iter().any(|it| it.ty.is_polymorphic());
-        if is_open { Ok(()) } else { self.validate_query(function, query, &moved) }
+        if is_open {
+            return Ok(());
+        }
+        match self.validate_query(function, query, &moved) {
+            // It may be recursive, and so be run.
+            Err(error) if error.code() == SqlState::UNDEFINED_FUNCTION => {
+                self.validate_run(function, &body.text, &moved)
+            }
+            outcome => outcome,
+        }
     }
 
     /// Binds one statement of a function's body, with NULL for each argument.

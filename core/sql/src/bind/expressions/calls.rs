@@ -197,9 +197,16 @@ impl Binder<'_> {
                 debug_assert_eq!(id, function.id);
                 SqlType::Record(0)
             }
+            ValueType::Pseudo(Pseudo::Void) => self.void_type(),
             ty => standing.of(ty).ok_or_else(open)?,
         };
         let fields = match own_row {
+            false
+                if let SqlType::Record(id) = result
+                    && function.value_type().is_polymorphic() =>
+            {
+                super::composite::shape_by_id(self.catalog, id)
+            }
             false => result_fields(self.catalog, &function),
             true => {
                 let mut fields = Vec::with_capacity(outputs.len());
@@ -211,6 +218,15 @@ impl Binder<'_> {
             }
         };
         Ok(Call { function, args: values, result, fields, at })
+    }
+
+    /// Definitions have `text` in its place, as the views of released files do.
+    pub(crate) fn void_type(&self) -> SqlType {
+        if self.reading.defines || self.reading.is_stored || !self.views.is_empty() {
+            SqlType::Text
+        } else {
+            SqlType::VOID
+        }
     }
 
     /// A value that a function gives as one of a domain.

@@ -6,6 +6,7 @@ use crate::bind::stored::record::Constant;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::{self, CastContext};
+use orrery_types::Element;
 use orrery_types::catalog::{Catalog, ValueType};
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::TextBacked;
@@ -298,6 +299,10 @@ pub(crate) fn common_type(catalog: &Catalog, what: &str, types: &[(SqlType, u32)
     let mut common = if has_literals { first.base_of_value() } else { first };
     for &(ty, at) in known {
         if ty == common {
+            continue;
+        }
+        if [ty, common].iter().all(|it| matches!(*it, SqlType::Array(Element::OID | Element::OID_VECTOR))) {
+            common = SqlType::Array(Element::OID);
             continue;
         }
         if ty.base_of_value() == common.base_of_value() {

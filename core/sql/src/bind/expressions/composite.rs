@@ -532,9 +532,13 @@ impl Binder<'_> {
         }
         let keeps_types = self.reading.keeps_types;
         match ty.element().unwrap_or(ty) {
-            // The row of a table or a view goes as its text.
+            SqlType::VOID => Some(SqlType::Text),
+            // The row of a function's OUT parameters has no type in the catalog.
             SqlType::Record(id)
-                if keeps_types && (id == 0 || self.catalog.types.values().any(|it| it.id == id)) =>
+                if keeps_types
+                    && (id == 0
+                        || self.catalog.types.contains_key(&id)
+                        || self.catalog.relation_name(id).is_some()) =>
             {
                 None
             }

@@ -188,7 +188,14 @@ impl ExprBinder<'_, '_> {
 
     fn cast(&mut self, input: &ast::Expr, ty: SqlType, at: u32) -> Result<Expr> {
         let at_input = location(input);
-        let ty = if ty == SqlType::Array(Element::OID) && !self.binder.has_catalog_types() {
+        if ty.element().unwrap_or(ty).base() == SqlType::Text
+            && let Some(names) = self.names_of_objects(input)?
+        {
+            return self.binder.coerce(names, ty, CastContext::Explicit, at);
+        }
+        let ty = if matches!(ty, SqlType::Array(it) if it.reg().is_some())
+            || ty == SqlType::Array(Element::OID) && !self.binder.has_catalog_types()
+        {
             ty.base()
         } else {
             ty
@@ -392,7 +399,7 @@ impl ExprBinder<'_, '_> {
             return Ok(parameter);
         }
         if let Some(table) = table {
-            return Err(no_from_entry(table));
+            return self.binder.parameter_field(table, name)?.ok_or_else(|| no_from_entry(table));
         }
         if table.is_none()
             && let Some(row) = self.whole_row(name)?

@@ -12,6 +12,7 @@ pub(crate) mod domains;
 pub(crate) mod enums;
 pub(crate) mod expr;
 mod extensions;
+mod json_oids;
 pub(crate) mod lists;
 pub(crate) mod names;
 pub(crate) mod overloads;

@@ -46,6 +46,16 @@ impl Candidate {
         self.places.iter().map(|place| inputs[*place].ty).collect()
     }
 
+    fn differs_only_in_strings(&self, other: &Candidate) -> bool {
+        self.types == other.types
+            && self
+                .declared()
+                .into_iter()
+                .zip(other.declared())
+                .zip(&self.types)
+                .all(|((a, b), ty)| a == b || ty.element().unwrap_or(*ty) == SqlType::Text)
+    }
+
     fn is_variadic(&self) -> bool {
         self.function.inputs().last().is_some_and(|it| it.mode == ParameterMode::Variadic)
     }
@@ -107,12 +117,17 @@ impl Binder<'_> {
         // number of arguments before a variable one, and then the order of `search_path`.
         candidates.sort_by_cached_key(|it| {
             let declared = it.declared();
-            let is_exact = |(declared, given): &(&ValueType, &SqlType)| match given {
-                SqlType::Unknown => declared.plain() == Some(SqlType::Text),
-                given => declared.plain() == Some(given.base_of_value()),
-            };
-            let inexact = declared.iter().zip(given).filter(|it| !is_exact(it)).count();
-            (declared.iter().any(|it| matches!(it, ValueType::Pseudo(_))), inexact, it.is_variadic())
+            let inexact = declared
+                .iter()
+                .zip(given)
+                .filter(|(declared, given)| declared.plain() != Some(given.base_of_value()));
+            let unpreferred = inexact.clone().filter(|it| it.0.plain() != Some(SqlType::Text)).count();
+            (
+                declared.iter().any(|it| matches!(it, ValueType::Pseudo(_))),
+                inexact.count(),
+                unpreferred,
+                it.is_variadic(),
+            )
         });
         let fixed =
             Vec::from_iter(candidates.iter().filter(|it| !it.is_variadic()).map(|it| it.types.clone()));
@@ -122,7 +137,29 @@ impl Binder<'_> {
         let shown = names::shown(name);
         let is_contested = !call.name.text.contains('\0') && is_built_in(name)
             || functions::is_of_extension(names::last(name));
-        let found = match choose(&candidates.iter().collect::<Vec<_>>(), &types, false) {
+        // `choose` cannot tell `text`, `varchar` and `name` apart. The order above has decided between them.
+        let mut distinct: Vec<&Candidate> = Vec::new();
+        for candidate in &candidates {
+            if !distinct.iter().any(|it| it.differs_only_in_strings(candidate)) {
+                distinct.push(candidate);
+            }
+        }
+        // To `choose`, a polymorphic parameter matches a literal exactly. A parameter of a string type comes first, though.
+        for place in (0..types.len()).filter(|it| types[*it] == SqlType::Unknown) {
+            let is_twin = |a: &Candidate, b: &Candidate| {
+                b.types[place] == SqlType::Text
+                    && (0..types.len()).all(|it| {
+                        types[it] == SqlType::Unknown
+                            || a.types[it] == b.types[it]
+                            || b.types[it] == types[it]
+                    })
+            };
+            let all = distinct.clone();
+            distinct.retain(|it| {
+                it.types[place] != SqlType::Unknown || !all.iter().any(|other| is_twin(it, other))
+            });
+        }
+        let found = match choose(&distinct, &types, false) {
             Choice::One(found) => found,
             _ if is_contested && self.built_in_takes(call, given) => return Ok(None),
             Choice::None => return Err(no_function(&shown, &types, at)),

@@ -221,6 +221,14 @@ impl Binder<'_> {
             args.into_iter().map(|(arg, at)| Ok((self.settled(arg, at)?, at))).collect::<Result<Vec<_>>>()?;
         let args = if is_comparison(op) { self.beside_oid(args)? } else { args };
         let args = self.beside_names(args)?;
+        // Rows have the same image if they have the same text: 1.0 differs from 1.00, and fields need no equality.
+        if matches!(op, "*=" | "*<>") && args.iter().all(|it| matches!(it.0.ty(), SqlType::Record(_))) {
+            let texts = args
+                .into_iter()
+                .map(|(row, at)| Ok((self.coerce(row, SqlType::Text, CastContext::Explicit, at)?, at)))
+                .collect::<Result<_>>()?;
+            return self.operator(&op[1..], texts, at);
+        }
         if let Some(call) = self.enum_operator(op, &args, at)? {
             return Ok(call);
         }
@@ -323,6 +331,7 @@ impl Binder<'_> {
         if all.is_empty() {
             return Ok(None);
         }
+        let args = self.json_arguments(name, args)?;
         if let Some((function, args)) = self.polymorphic(all, &args)? {
             return self.call_as_is(function, args, at).map(Some);
         }
@@ -380,7 +389,7 @@ impl Binder<'_> {
         for (index, (arg, at)) in args.into_iter().enumerate() {
             cast.push(self.coerce_argument(arg, place(function, index), at)?);
         }
-        let ty = result_type(function.result, &cast);
+        let ty = if function.is_void() { self.void_type() } else { result_type(function.result, &cast) };
         self.configure_text_search(function, &mut cast)?;
         self.fold(Expr::Call { function, args: cast, ty, position: at })
     }

@@ -372,6 +372,9 @@ impl ExprBinder<'_, '_> {
             let message = format!("argument of {word} must not contain variables");
             return Err(Error::new(SqlState::INVALID_COLUMN_REFERENCE, message).at(at));
         }
+        let is_call = (bound.calls_engine() || bound.is_volatile())
+            && !self.binder.shared.parameters.sees_outside(&bound);
+        let bound = if is_call { self.binder.computed_once(bound) } else { bound };
         if mode != FrameMode::Range {
             let ty = bound.ty();
             let count =

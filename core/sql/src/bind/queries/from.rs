@@ -149,8 +149,8 @@ impl FromBinder<'_, '_> {
         let level = Level::forbidding("FROM clause of their own query level");
         let (_, result) = self.binder.inside(Rc::new(seen), level, bind);
         let ((root, scope), captures) = result?;
-        let anew =
-            (!captures.is_empty() && is_volatile(&root)).then(|| self.binder.each_row_anew()).transpose()?;
+        let sees_left = captures.iter().any(|it| matches!(it.1, Expr::Column { .. }));
+        let anew = (sees_left && is_volatile(&root)).then(|| self.binder.each_row_anew()).transpose()?;
         // A column of a query further outside is its parameter here as there.
         let free = captures.into_iter().map(|it| (it.0, it.1));
         Ok(Item {

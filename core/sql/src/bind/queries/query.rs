@@ -127,7 +127,7 @@ impl Binder<'_> {
                 (bound, Rc::new(Scope::default()))
             }
         };
-        let late = if *with_ties { Vec::new() } else { take_late(&mut bound.root) };
+        let late = if *with_ties { Vec::new() } else { take_late(&mut bound.root, limit.is_some()) };
         if limit.is_some() || offset.is_some() {
             let limit = self.row_count(&scope, limit.as_ref(), "LIMIT")?;
             let offset = self.row_count(&scope, offset.as_ref(), "OFFSET")?;
@@ -603,7 +603,8 @@ impl Binder<'_> {
 }
 
 /// Volatile columns that ORDER BY does not read are computed after it and after LIMIT, as PostgreSQL does it: takes them out.
-pub(crate) fn take_late(root: &mut Logical) -> Vec<(ColumnId, Expr)> {
+/// With a limit, so are expensive ones.
+pub(crate) fn take_late(root: &mut Logical, has_limit: bool) -> Vec<(ColumnId, Expr)> {
     let Logical::Sort { input, keys } = root else { return Vec::new() };
     let Logical::Extend { exprs, .. } = &mut **input else { return Vec::new() };
     let ids: Vec<ColumnId> = exprs.iter().map(|it| it.0).collect();
@@ -611,7 +612,11 @@ pub(crate) fn take_late(root: &mut Logical) -> Vec<(ColumnId, Expr)> {
         let reads = |expr: &Expr| !expr.columns_all(|other| other != id);
         keys.iter().any(|key| key.column == id) || exprs.iter().any(|(_, expr)| reads(expr))
     };
-    let is_late: Vec<bool> = exprs.iter().map(|(id, expr)| expr.is_volatile() && !is_read(*id)).collect();
+    let is_expensive = |expr: &Expr| {
+        has_limit && expr.any(&mut |it| matches!(it, Expr::Call { function, .. } if function.is_expensive()))
+    };
+    let is_late: Vec<bool> =
+        exprs.iter().map(|(id, expr)| (expr.is_volatile() || is_expensive(expr)) && !is_read(*id)).collect();
     let mut late = Vec::new();
     for (id, is_late) in ids.into_iter().zip(is_late) {
         if let Some(at) = exprs.iter().position(|it| is_late && it.0 == id) {

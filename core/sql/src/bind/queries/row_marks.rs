@@ -137,7 +137,7 @@ impl Binder<'_> {
                 format!("relation \"{}\" in FOR UPDATE clause not found in FROM clause", stray.text);
             return Err(Error::new(SqlState::UNDEFINED_TABLE, message).at(stray.at));
         }
-        let late = take_late(&mut query.root);
+        let late = take_late(&mut query.root, false);
         let mut root = std::mem::replace(&mut query.root, Logical::one_row());
         let mut exprs = late;
         // What nobody sorts by is computed of the locked rows.

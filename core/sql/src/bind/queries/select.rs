@@ -275,10 +275,12 @@ impl Binder<'_> {
             fields.push(Field { name, ty: expr.ty() });
             let cast = cast.filter(|_| !matches!(expr, Expr::Column { .. }));
             let id = place(self, expr)?;
-            self.shared
-                .literals
-                .casts
-                .extend(cast.filter(|ty| *ty != SqlType::Array(Element::OID)).map(|ty| (id, ty)));
+            self.shared.literals.casts.extend(
+                cast.filter(
+                    |ty| !matches!(ty, SqlType::Array(it) if *it == Element::OID || it.reg().is_some()),
+                )
+                .map(|ty| (id, ty)),
+            );
             // DISTINCT has compared it as a text.
             self.shared.literals.bare.extend(bare.filter(|_| !distinct).map(|value| (id, value, at)));
             output.push(id);

@@ -130,26 +130,22 @@ impl Binder<'_> {
                     if arg.has_columns() || arg.is_volatile() || self.shared.parameters.sees_outside(arg) {
                         continue;
                     }
-                    let (id, ty) = (self.column(arg.ty()), arg.ty());
-                    let root = Logical::Extend {
-                        input: Box::new(Logical::one_row()),
-                        exprs: vec![(id, arg.clone())],
-                    };
-                    let index = self.subquery(Query {
-                        root,
-                        output: vec![id],
-                        fields: vec![Field { name: "value".to_owned(), ty }],
-                    });
-                    *arg = Expr::Subquery {
-                        index,
-                        kind: SubqueryUse::Scalar,
-                        args: Vec::new(),
-                        ty,
-                        position: 0,
-                    };
+                    *arg = self.computed_once(arg.clone());
                 }
             }
             _ => {}
         }
+    }
+
+    /// A value that depends on no row, as a subquery.
+    pub(crate) fn computed_once(&mut self, value: Expr) -> Expr {
+        let (id, ty) = (self.column(value.ty()), value.ty());
+        let root = Logical::Extend { input: Box::new(Logical::one_row()), exprs: vec![(id, value)] };
+        let index = self.subquery(Query {
+            root,
+            output: vec![id],
+            fields: vec![Field { name: "value".to_owned(), ty }],
+        });
+        Expr::Subquery { index, kind: SubqueryUse::Scalar, args: Vec::new(), ty, position: 0 }
     }
 }

@@ -76,8 +76,22 @@ impl Binder<'_> {
             let message = format!("return type mismatch in function declared to return {declared}");
             Error::new(SqlState::INVALID_FUNCTION_DEFINITION, message).with_detail(detail)
         };
-        let (catalog, mut given) = (self.access().catalog_for_validation(), None);
+        let (mut catalog, mut given) = (self.access().catalog_for_validation(), None);
+        // A body in a string may call its own function.
+        if !function.is_standard {
+            let id = catalog.next_tree;
+            catalog.functions.insert(id, Arc::new(Function { id, ..function.clone() }));
+        }
         for statement in &parsed {
+            // As in PostgreSQL, the names in a utility statement are looked up only when it runs.
+            use orrery_parse::ast::Statement::{Call, Delete, Insert, Merge, Query, Update};
+            if !matches!(
+                *statement.statement,
+                Query(_) | Insert(_) | Update(_) | Delete(_) | Merge(_) | Call(_)
+            ) {
+                given = None;
+                continue;
+            }
             let settings = BindSettings { is_validation: true, ..BindSettings::default() };
             let bound = crate::bind::bind(statement, &catalog, &types, settings);
             let bound = bound.map_err(|error| moved(orrery_parse::shift(error, statement.offset_chars)))?;

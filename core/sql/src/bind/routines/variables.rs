@@ -85,7 +85,15 @@ impl Binder<'_> {
             return Ok(Some(parameter(self, index)));
         }
         let Some(index) = table.and_then(place) else { return Ok(None) };
-        let row = parameter(self, index);
+        self.field_of_parameter(parameter(self, index), index, name)
+    }
+
+    pub(crate) fn field_of_parameter(
+        &mut self,
+        row: Expr,
+        index: usize,
+        name: &Name,
+    ) -> Result<Option<Expr>> {
         let shape = self.shape_of(&row).unwrap_or_default();
         let Some(place) = shape.iter().position(|it| it.0 == name.text) else { return Ok(None) };
         self.record_meaning(name.at, || {

@@ -31,6 +31,7 @@ pub(super) fn literal(recorder: &Recorder, expr: &mut Expr) {
 }
 
 pub(super) fn operands(recorder: &Recorder, expr: &mut Expr) {
+    mark_extension_operator(recorder, expr);
     let parent = match &mut expr.kind {
         ExprKind::NamedCast { input, named } if named.is_array => return elements(input, &named.name),
         ExprKind::Cast { .. } | ExprKind::NamedCast { .. } | ExprKind::Coerced { .. } | ExprKind::Row(_) => {
@@ -52,6 +53,43 @@ pub(super) fn operands(recorder: &Recorder, expr: &mut Expr) {
         _ => Parent::Other,
     };
     walk::operands(expr).into_iter().for_each(|it| operand(recorder, it, parent));
+}
+
+/// Casts the operand that selects an extension's operator to its own type. By that the printer knows that the operator may need a schema.
+fn mark_extension_operator(recorder: &Recorder, expr: &mut Expr) {
+    let op = match &expr.kind {
+        ExprKind::Unary { op, .. }
+        | ExprKind::Binary { op, .. }
+        | ExprKind::Quantified { op, .. }
+        | ExprKind::QuantifiedArray { op, .. } => op.clone(),
+        ExprKind::Like { .. } => "~~".to_owned(),
+        ExprKind::Between { .. } | ExprKind::InList { .. } | ExprKind::InSubquery { .. } => "=".to_owned(),
+        _ => return,
+    };
+    let operands = walk::operands(expr);
+    // A cast to text is printed, so it is left out where a literal has one anyway.
+    let has_literal = operands.iter().any(|it| matches!(it.kind, ExprKind::String(_)));
+    for (place, operand) in operands.into_iter().take(2).enumerate() {
+        let Some(&ty) = recorder.types.get(&operand.at) else { continue };
+        // A pattern is matched against folded texts.
+        let keeps_type =
+            recorder.casts.get(&operand.at).is_none_or(|it| *it == ty) || place == 0 && op.contains('~');
+        if keeps_type && !(has_literal && ty == SqlType::Text) && operator_extension(&op, ty).is_some() {
+            coerce(operand, ty);
+        }
+    }
+}
+
+/// The extension that has this operator for an operand of this type.
+pub(super) fn operator_extension(op: &str, operand: SqlType) -> Option<&'static str> {
+    match operand {
+        SqlType::TextBacked(own @ (TextBacked::Citext | TextBacked::Hstore)) => Some(own.about().short),
+        SqlType::Text => functions::extensions::scalars(op)
+            .iter()
+            .find(|it| it.1.args == [SqlType::Text; 2])
+            .map(|it| it.0),
+        _ => None,
+    }
 }
 
 /// The literals of `ARRAY[…]` that is cast to an array of a user's type.

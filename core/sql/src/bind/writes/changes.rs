@@ -1,5 +1,5 @@
 //! INSERT, UPDATE and DELETE in WITH. Each is a statement of its own, run once; all see the rows as they were before, and of each
-//! other what RETURNING gives. So is a volatile query in WITH that is used twice; the others are put in place of their names.
+//! other what RETURNING gives. So is a query in WITH that is used twice, if it is volatile or too large; the others are put in place of their names.
 
 use crate::bind::binder::{BindContext, Binder};
 use crate::bind::logical::{Action, LogicalChange, LogicalPlan};

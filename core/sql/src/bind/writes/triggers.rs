@@ -1,5 +1,6 @@
 //! Binds the triggers that a change of rows may fire, and lets a view with INSTEAD OF triggers stand in for a table.
 
+use crate::bind::access::Actor;
 use crate::bind::binder::{BindContext, Binder};
 use crate::bind::expressions::composite::shape_by_id;
 use crate::bind::writes::DmlBinder;
@@ -86,12 +87,20 @@ impl DmlBinder<'_, '_> {
         let referrers = std::collections::BTreeSet::from_iter(
             related.clone().flat_map(|it| &it.referrers).map(|it| it.table),
         );
+        let mut cascaded = std::collections::BTreeSet::new();
         for reached in related.filter(|it| it.is_changed && referrers.contains(&it.table.id.0)) {
             let siblings = reached.root.iter().flat_map(|it| &it.tables).map(|it| it.table());
+            cascaded.extend(siblings.clone().chain([&reached.table]).map(|it| it.id.0));
             tables.extend(siblings.chain([&reached.table]).map(|it| (it.id.0, (it.clone(), any))));
         }
         for (id, (table, operations)) in tables {
-            if let Some(triggers) = self.binder.table_triggers(&table, operations)? {
+            if let Some(mut triggers) = self.binder.table_triggers(&table, operations)? {
+                let user = self.catalog.access.of(id).owner;
+                if cascaded.contains(&id) && user != self.binder.actor.user {
+                    let owner = Actor { user, reader: user, ..self.binder.actor.clone() };
+                    triggers.as_owner =
+                        self.binder.acting_as(&owner).table_triggers(&table, operations)?.map(Box::new);
+                }
                 Arc::make_mut(relations.get_or_insert_default()).triggers.insert(id, triggers);
             }
         }
@@ -141,7 +150,7 @@ impl Binder<'_> {
             .filter(applies)
             .map(|it| self.bound_trigger(table, it).map(Arc::new))
             .collect::<Result<Vec<_>>>()?;
-        Ok((!all.is_empty()).then(|| TableTriggers { table: table.clone(), all }))
+        Ok((!all.is_empty()).then(|| TableTriggers { table: table.clone(), all, as_owner: None }))
     }
 
     fn bound_trigger(

@@ -91,21 +91,6 @@ impl<'t> Printer<'t> {
         }
     }
 
-    /// PostgreSQL, which may read a dump, finds an extension's function only in the extension's schema.
-    fn extension_schema(&mut self, function: &str) {
-        let catalog = self.catalog;
-        let owner =
-            functions::extensions::scalars(function).first().filter(|_| functions::is_of_extension(function));
-        if let Some(extension) = owner.and_then(|it| catalog.extensions.get(it.0))
-            && catalog
-                .searched(catalog.viewer.current, catalog.path.as_ref())
-                .is_some_and(|it| !it.contains(&extension.schema))
-        {
-            let schema = extension.schema.and_then(|id| catalog.schemas.get(&id));
-            self.push(&format!("{}.", quoted(schema.map_or("public", String::as_str))));
-        }
-    }
-
     fn users_operator(&mut self, operator: &Function, operands: &'t [Expr]) {
         let own = names::last(&operator.name);
         let symbol = match self.is_found(operator) && !is_built_in(own) {

@@ -54,6 +54,9 @@ impl<'t> Printer<'t> {
     pub(super) fn shown(&self, expr: &'t Expr) -> &'t Expr {
         match &expr.kind {
             ExprKind::Coerced { input, .. } if matches!(self.style, Style::Script | Style::Format3) => input,
+            ExprKind::Coerced { input, .. } if self.is_like_postgres() && self.is_operator_mark(expr) => {
+                input
+            }
             _ => expr,
         }
     }
@@ -121,10 +124,10 @@ impl<'t> Printer<'t> {
     fn chain(&mut self, mut first: &'t Expr) {
         let mut links = Vec::new();
         while let ExprKind::Binary { op, left, right, .. } = &first.kind {
-            links.push((op.as_str(), &**right));
+            links.push((self.operator(op, &[left, right]), &**right));
             first = self.shown(left);
         }
-        links.reverse();
+        let links: Vec<(&str, &Expr)> = links.iter().rev().map(|it| (&*it.0, it.1)).collect();
         let is_long = links.len() > NESTED_CHAIN_MAX;
         let left_floor = |op| match power_of(op) {
             COMPARE if is_long => LIKE,
@@ -153,7 +156,7 @@ impl<'t> Printer<'t> {
         let is_wrapped = is_wrapped && self.style == Style::Catalog;
         self.push_if(is_wrapped, "(");
         self.operand(left);
-        self.push(&format!(" {op} "));
+        self.push(&format!(" {} ", self.operator(op, &[left, right])));
         self.operand(right);
         self.push_if(is_wrapped, ")");
     }
@@ -169,6 +172,7 @@ impl<'t> Printer<'t> {
                 self.expr(input, NOT);
             }
             ExprKind::Unary { op, input, .. } => {
+                let op = self.operator(op, &[input]);
                 self.push(&format!("{op} "));
                 self.expr(input, CAST);
             }
@@ -196,16 +200,21 @@ impl<'t> Printer<'t> {
                 let is_apart = *negated && self.is_like_postgres();
                 self.push_if(is_apart, "NOT (");
                 self.operand(input);
-                self.push(if *negated && !is_apart { " NOT IN " } else { " IN " });
+                match self.operator("=", &[input]).as_str() {
+                    "=" => self.push(if *negated && !is_apart { " NOT IN " } else { " IN " }),
+                    op => self.push(&format!(" {op} ANY ")),
+                }
                 self.subquery(query);
                 self.push_if(is_apart, ")");
             }
             ExprKind::Quantified { input, op, all, query } => {
+                let op = self.operator(op, &[input]);
                 self.expr(input, SIGN);
                 self.push(&format!(" {op} {} ", if *all { "ALL" } else { "ANY" }));
                 self.subquery(query);
             }
             ExprKind::QuantifiedArray { input, op, all, array } => {
+                let op = self.operator(op, &[input]);
                 self.expr(input, SIGN);
                 self.push(&format!(" {op} {} (", if *all { "ALL" } else { "ANY" }));
                 self.expr(array, 0);
@@ -267,7 +276,7 @@ impl<'t> Printer<'t> {
             matches!(&list[0].kind, ExprKind::Coerced { ty, .. } if ty.ty == SqlType::Varchar(None));
         let is_wrapped = is_varchar && self.style == Style::Catalog;
         self.operand(input);
-        self.push(if negated { " <> ALL (" } else { " = ANY (" });
+        self.push(&format!(" {} {} (", self.operator(op, &[input]), if negated { "ALL" } else { "ANY" }));
         self.push_if(is_wrapped, "(");
         self.push("ARRAY[");
         self.list(list);
@@ -292,7 +301,7 @@ impl<'t> Printer<'t> {
         let (open, between, close) =
             if self.is_like_postgres() { ("like_escape(", ", ", ")") } else { ("", " ESCAPE ", "") };
         self.operand(input);
-        self.push(&format!(" {op} {open}"));
+        self.push(&format!(" {} {open}", self.operator(&op, &[input])));
         self.operand(pattern);
         self.push(between);
         self.operand(escape);
