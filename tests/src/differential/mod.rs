@@ -22,6 +22,7 @@ pub mod engines;
 mod expressions;
 pub mod forms;
 pub mod generate;
+mod mirror;
 pub mod oracle;
 pub mod query;
 pub mod run;

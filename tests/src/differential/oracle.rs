@@ -5,6 +5,7 @@ use super::changes::Change;
 use super::engines::Sqlite;
 use super::engines::{Answer, Orrery, WAYS};
 use super::forms::Form;
+use super::mirror;
 use super::query::{Expr, Query, Ty};
 use super::tables::Table;
 use orrerydb::{Database, Result};
@@ -81,6 +82,9 @@ impl Lab {
             for sql in table.create_indexes() {
                 lab.ours[0].1.run(&sql)?;
             }
+        }
+        if let Some(table) = mirror::mirrored(tables) {
+            lab.ours[0].1.run(&mirror::create(table))?;
         }
         Ok(lab)
     }
@@ -256,6 +260,18 @@ impl Lab {
                 if theirs != ours {
                     return finding("SQLite", &change.ours, theirs, ours);
                 }
+            }
+        }
+        self.search_mirror()
+    }
+
+    fn search_mirror(&mut self) -> Option<Finding> {
+        let (_, by_index) = self.ours.iter_mut().find(|it| it.0 == "enable_seqscan")?;
+        for [search, plain] in mirror::searches(mirror::mirrored(&self.tables)?) {
+            self.comparison_count += 1;
+            let (expected, actual) = (self.bare.answer(&plain), by_index.answer(&search));
+            if !is_excused(&expected) && !same(&expected, &actual, false) {
+                return finding("triggers and GIN", &search, expected, actual);
             }
         }
         None

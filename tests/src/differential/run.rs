@@ -107,7 +107,7 @@ fn script(seed: u64, tables: &[Table], log: &[String], finding: &Finding) -> Str
             writeln!(text, "{sql};").expect("writing to a string");
         }
     }
-    for sql in log {
+    for sql in super::mirror::mirrored(tables).map(super::mirror::create).iter().chain(log) {
         writeln!(text, "{sql};").expect("writing to a string");
     }
     if log.last() != Some(&finding.sql) {

@@ -1,5 +1,5 @@
 //! Which statements are counted: all that give a table, but for those that need what no other database has. A statement that names
-//! something needs what its making needed: a function in PL/pgSQL, a table with a column of points, a table with such a trigger.
+//! something needs what its making needed: a function in C, a table with a column of points, a table with such a trigger.
 
 use std::collections::BTreeMap;
 
@@ -84,14 +84,11 @@ fn reason(sql: &str) -> Option<&'static str> {
     if text.starts_with('\\') || text.contains("\\g") {
         return Some("a command of psql's");
     }
-    if has("plpgsql") || first == "do" {
-        return Some("PL/pgSQL");
-    }
     if has("language") && (has("c") || has("internal")) || text.contains("regresslib") {
         return Some("a C function");
     }
-    const GEOMETRIC: [&str; 8] = ["point", "box", "circle", "polygon", "lseg", "path", "line", "tsvector"];
-    if GEOMETRIC.iter().take(7).any(|name| has(name)) || has("gist") || has("spgist") {
+    const GEOMETRIC: [&str; 7] = ["point", "box", "circle", "polygon", "lseg", "path", "line"];
+    if GEOMETRIC.iter().any(|name| has(name)) || has("gist") || has("spgist") {
         return Some("a geometric type");
     }
     if has("collate") && !text.contains("collate \"c\"") || has("lc_messages") || has("collation") {
@@ -111,7 +108,7 @@ mod tests {
     fn what_no_other_database_has_is_not_counted() {
         assert_eq!(reason("SELECT 1"), None);
         assert_eq!(reason("\\d t"), Some("a command of psql's"));
-        assert_eq!(reason("CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS ''"), Some("PL/pgSQL"));
+        assert_eq!(reason("CREATE FUNCTION f() RETURNS int LANGUAGE plpgsql AS ''"), None);
         assert_eq!(reason("SELECT '(1,2)'::point"), Some("a geometric type"));
         assert_eq!(reason("SELECT pointless FROM t"), None);
         assert_eq!(reason("EXPLAIN SELECT 1"), Some("the text of another planner's plan"));
@@ -121,14 +118,17 @@ mod tests {
     fn what_is_made_of_it_is_not_counted_either() {
         let mut needs = Needs::default();
         for (sql, expected) in [
-            ("CREATE FUNCTION grow(int) RETURNS int LANGUAGE plpgsql AS ''", Some("PL/pgSQL")),
-            ("SELECT grow(1)", Some("PL/pgSQL")),
+            ("CREATE FUNCTION grow(int) RETURNS int LANGUAGE c AS ''", Some("a C function")),
+            ("SELECT grow(1)", Some("a C function")),
             ("SELECT grow FROM t", None),
-            ("CREATE AGGREGATE total (int) (sfunc = grow, stype = int)", Some("PL/pgSQL")),
-            ("SELECT total(a) FROM t", Some("PL/pgSQL")),
-            ("CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW EXECUTE PROCEDURE grow()", Some("PL/pgSQL")),
-            ("SELECT * FROM t", Some("PL/pgSQL")),
-            ("DROP TRIGGER g ON t", Some("PL/pgSQL")),
+            ("CREATE AGGREGATE total (int) (sfunc = grow, stype = int)", Some("a C function")),
+            ("SELECT total(a) FROM t", Some("a C function")),
+            (
+                "CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW EXECUTE PROCEDURE grow()",
+                Some("a C function"),
+            ),
+            ("SELECT * FROM t", Some("a C function")),
+            ("DROP TRIGGER g ON t", Some("a C function")),
             ("SELECT * FROM t", None),
             ("CREATE TEMP TABLE places (at point)", Some("a geometric type")),
             ("TABLE places", Some("a geometric type")),
