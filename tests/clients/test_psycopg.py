@@ -73,6 +73,18 @@ def test_all_types_have_postgresqls_bytes(connection: Connection) -> None:
 
 
 @both_formats
+def test_rows_of_tables_are_records(connection: Connection, binary: bool) -> None:
+    connection.execute("CREATE DOMAIN amount AS int CHECK (VALUE > 0); CREATE TABLE item (n int, note varchar(9), size amount)")
+    item = CompositeInfo.fetch(connection, "item")
+    assert item
+    register_composite(item, connection)
+    assert item.python_type
+    one = item.python_type(1, "a", None)
+    connection.execute("INSERT INTO item SELECT (%t).*", [one])
+    assert connection.execute("SELECT item, ARRAY[item] FROM item", binary=binary).fetchall() == [(one, [one])]
+
+
+@both_formats
 def test_types_of_users(connection: Connection, binary: bool) -> None:
     connection.execute("CREATE TYPE mood AS ENUM ('sad', 'fine'); CREATE TYPE entry AS (n int, note varchar(9), mood mood)")
     Mood = Enum("Mood", ["sad", "fine"])

@@ -452,7 +452,7 @@ impl Binder<'_> {
     }
 
     /// A text that is known when the statement runs as a row of the type `id`, its fields checked against their domains.
-    fn read_row(&mut self, text: Expr, id: u32, at: u32) -> Result<Expr> {
+    pub(super) fn read_row(&mut self, text: Expr, id: u32, at: u32) -> Result<Expr> {
         if field_domains(self.catalog, id).iter().all(Option::is_none) {
             return read_text(self.catalog, text, SqlType::Record(id), at);
         }

@@ -249,6 +249,7 @@ impl Binder<'_> {
         let Expr::Param { index, .. } = &param else { return Ok(param) };
         match self.shared.parameters.read.iter().find(|it| it.0 == *index) {
             Some(&(_, SqlType::Reg(kind))) => self.number_of_text(param, kind, false, at),
+            Some(&(_, SqlType::Record(id))) => self.read_row(param, id, at),
             Some(&(_, ty)) => read_text(self.catalog, param, ty, at),
             None => Ok(param),
         }
