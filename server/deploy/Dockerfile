@@ -1,11 +1,13 @@
-# From the root of the repository: docker build -f server/deploy/Dockerfile -t orrery .
+# From the root of the repository: docker build -f server/deploy/Dockerfile -t orrery:0.1.0 .
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
 RUN cargo build --locked --profile dist -p orrery-cli
 
 FROM debian:bookworm-slim
-RUN useradd --system --uid 999 orrery && install -d -o orrery -m 700 /var/lib/orrery
+# Certificate authorities for an archive in a bucket, curl for Compose's health checks, psql for the operator.
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates curl postgresql-client && rm -rf /var/lib/apt/lists/*
+RUN useradd --system --uid 999 orrery && install -d -o orrery -m 700 /var/lib/orrery /var/backups/orrery
 COPY --from=build /source/target/dist/orrery /usr/local/bin/orrery
 USER 999
 WORKDIR /var/lib/orrery

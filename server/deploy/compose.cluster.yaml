@@ -1,10 +1,9 @@
 # Three nodes on one machine (preview): see docs/cluster.md.
 #
-# openssl rand -hex 32 > cluster.key
-# docker compose -f compose.cluster.yaml up -d
-# docker compose -f compose.cluster.yaml exec node1 orrery cluster init --data .
-# docker compose -f compose.cluster.yaml exec node1 orrery postgres.db -c "ALTER ROLE orrery PASSWORD '...'"
-# psql "host=127.0.0.1,127.0.0.1,127.0.0.1 port=5441,5442,5443 user=orrery dbname=postgres target_session_attrs=read-write"
+# (umask 077; echo "ORRERY_CLUSTER_KEY=$(openssl rand -hex 32)" > .env)
+# docker compose -f compose.cluster.yaml up --wait
+# docker compose -f compose.cluster.yaml exec node1 psql -h /tmp postgres -c '\password'
+# psql -h 127.0.0.1 -p 5441 -U orrery postgres
 name: orrery-cluster
 x-node: &node
   build:
@@ -15,10 +14,19 @@ x-node: &node
     - serve
     - --data=/var/lib/orrery
     - --listen=0.0.0.0:5432
+    - --http=0.0.0.0:8080
+    - --archive=/var/backups/orrery
+    - --archive-retention=7d
     - --peers=1=node1:7432,2=node2:7432,3=node3:7432
     - --cluster-listen=0.0.0.0:7432
     - --cluster-key=/run/secrets/cluster-key
-  secrets: [cluster-key]
+  secrets:
+    - { source: cluster-key, uid: "999", mode: 0400 }
+  healthcheck:
+    test: [CMD, curl, -fsS, "http://127.0.0.1:8080/health/ready"]
+    interval: 5s
+    start_period: 1h
+  mem_limit: 2g
   ulimits:
     nofile: 65536
   stop_grace_period: 2m
@@ -28,21 +36,23 @@ services:
     <<: *node
     command: [--node=1]
     ports: ["127.0.0.1:5441:5432"]
-    volumes: ["data1:/var/lib/orrery"]
+    volumes: ["data1:/var/lib/orrery", "archive:/var/backups/orrery"]
   node2:
     <<: *node
     command: [--node=2]
     ports: ["127.0.0.1:5442:5432"]
-    volumes: ["data2:/var/lib/orrery"]
+    volumes: ["data2:/var/lib/orrery", "archive:/var/backups/orrery"]
   node3:
     <<: *node
     command: [--node=3]
     ports: ["127.0.0.1:5443:5432"]
-    volumes: ["data3:/var/lib/orrery"]
+    volumes: ["data3:/var/lib/orrery", "archive:/var/backups/orrery"]
 secrets:
   cluster-key:
-    file: cluster.key
+    # A file would be mounted with its owner and mode on the host, and user 999 could not read a private one.
+    environment: ORRERY_CLUSTER_KEY
 volumes:
   data1:
   data2:
   data3:
+  archive:

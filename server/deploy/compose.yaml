@@ -12,6 +12,10 @@ services:
       - "127.0.0.1:8080:8080"
     volumes:
       - data:/var/lib/orrery
+    healthcheck:
+      test: [CMD, curl, -fsS, "http://127.0.0.1:8080/health"]
+      interval: 5s
+      start_period: 1h
     ulimits:
       nofile: 65536
     stop_grace_period: 2m

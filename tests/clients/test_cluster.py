@@ -7,15 +7,12 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-import kubernetes_validate
 import psycopg
 import pytest
-import yaml
 from harness import HERE, run
 from nodes import NODES, Cluster, cluster_in, until
 from psycopg import errors
 
-DEPLOY = HERE / "../../server/deploy"
 HASH = "SELECT md5(string_agg(t::text, '' ORDER BY t::text)) FROM t"
 LARGE = "INSERT INTO t SELECT n, repeat(md5(n::text), 30) FROM generate_series({}, {}) n"
 
@@ -224,10 +221,3 @@ def test_pgbench_goes_on_when_the_leader_is_killed(cluster: Cluster) -> None:
     assert 0 <= cluster.value(history) - int(processed[1]) <= said.count("aborted"), said
     assert cluster.value(history) > before, said
     assert cluster.value("SELECT (SELECT sum(delta) FROM pgbench_history) = (SELECT sum(abalance) FROM pgbench_accounts)")
-
-
-def test_the_files_for_deployment_fit_their_schemas() -> None:
-    objects = list(yaml.safe_load_all((DEPLOY / "statefulset.yaml").read_text()))
-    assert [kubernetes_validate.validate(it, "1.35", strict=True) and it["kind"] for it in objects][-1] == "StatefulSet"
-    services = yaml.safe_load((DEPLOY / "compose.cluster.yaml").read_text())["services"]
-    assert [it["command"] for it in services.values()] == [[f"--node={node}"] for node in NODES]

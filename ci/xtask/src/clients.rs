@@ -117,6 +117,37 @@ pub fn compare_plans(orrery: &Path) -> Result<Outcome, Failure> {
         .run()
 }
 
+/// Continuous backup under faults and against SeaweedFS, and the files of `server/deploy` against Kubernetes and Compose.
+pub fn operations() -> Result<Outcome, Failure> {
+    const TOOLS: [&str; 5] =
+        ["seaweedfs=4.18", "etcd", "kubernetes-server=1.34", "kubernetes-helm=4", "docker-compose"];
+    let needs = [("micromamba", "--version"), ("curl", "--version"), ("openssl", "version")];
+    if !python::is_installed() || !needs.iter().all(|(name, flag)| program(name).args([*flag]).succeeds()) {
+        return Ok(Outcome::Skipped("it needs Python 3.10 with venv, micromamba, curl and openssl".into()));
+    }
+    let folder = target_folder().join("operations");
+    if !folder.join("bin/helm").exists() {
+        let create = [
+            "create",
+            "--yes",
+            "--override-channels",
+            "--channel",
+            "conda-forge",
+            "--prefix",
+            &folder.to_string_lossy(),
+        ];
+        program("micromamba").args(create).args(TOOLS).run()?;
+    }
+    let tests = program(&python_environment()?.to_string_lossy()).args([
+        "-B",
+        "-m",
+        "pytest",
+        "test_backup.py",
+        "test_deploy.py",
+    ]);
+    tests.folder(TESTS).env("ORRERY", server()?).env("OPERATIONS_TOOLS", folder.join("bin")).run()
+}
+
 /// The program that `ORRERY` names, or the one of the other tests.
 fn server() -> Result<PathBuf, Failure> {
     match std::env::var_os("ORRERY") {

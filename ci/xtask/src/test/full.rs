@@ -25,6 +25,7 @@ pub const SLICES: &[Step] = &[
     Step::required("fuzz-long", fuzz),
     Step::required("limits-all", || Checked::build("orrery-fuzz", &[])?.program("orrery-limits").run()),
     Step::optional("chaos-long", chaos_at_length),
+    Step::optional("operations", crate::clients::operations),
     Step::optional("corpora", || given(&[Need::Shared("corpora/postgres")], corpora)),
     Step::required("differential", differential),
     Step::optional("plans", || {
