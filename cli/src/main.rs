@@ -88,6 +88,10 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         Verb::Check { database, salvage: Some(target) } => run_salvage(&database, &target),
         Verb::Backup { database, target } => Ok(list_copies(&db::backup(&database, &target)?)),
         #[cfg(unix)]
+        Verb::Restore { data: Some(data), .. } if restore::has_running_node(&data) => {
+            Err(db::from_database(restore::refused_by_node(&data)))
+        }
+        #[cfg(unix)]
         Verb::Restore { backup, data, database, name, to, .. }
             if orrery_server::archive::is_archive(backup.as_ref()) =>
         {

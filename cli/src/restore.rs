@@ -58,6 +58,18 @@ pub fn of_archive(
     Ok(lines)
 }
 
+/// A node serves only the databases of its cluster, so it would ignore a restored file.
+pub fn has_running_node(data: &str) -> bool {
+    std::os::unix::net::UnixStream::connect(Path::new(data).join(orrery_server::cluster::admin::SOCKET_LINK))
+        .is_ok()
+}
+
+/// 0A000
+pub fn refused_by_node(data: &str) -> Error {
+    Error::new(SqlState::FEATURE_NOT_SUPPORTED, format!("cannot restore into {data}, where a node of a cluster runs"))
+        .with_hint("Restore into another directory, run CREATE DATABASE in the cluster, and pipe \"orrery export FILE\" into psql.")
+}
+
 /// Errors: XX001.
 fn checked_row_count(file: &Path) -> Result<u64> {
     let (summary, findings) =

@@ -75,6 +75,11 @@ pub fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
     report
 }
 
+/// Whether the seed keeps an archive of its plain store.
+pub fn is_archived(seed: u64) -> bool {
+    seed % 5 == 3
+}
+
 /// What a run came to, a panic too.
 pub(crate) fn caught(run: impl FnOnce() -> SeedOutcome) -> SeedOutcome {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| SeedOutcome::Panic(panic_text(panic.as_ref())))
@@ -124,7 +129,7 @@ impl Run {
         if matches!(knobs.workload, Workload::Tuning | Workload::Bookings) {
             knobs.enlarge_for_tuning();
         } else {
-            knobs.store.is_archived = seed % 5 == 3;
+            knobs.store.is_archived = is_archived(seed);
         }
         if let Some(max) = options.op_count_max {
             knobs.op_count = knobs.op_count.min(max);

@@ -121,6 +121,7 @@ def test_a_trial_restore_finds_damage_and_a_new_base_ends_it(site: Site) -> None
 
 
 @in_full_tier
+@pytest.mark.timeout(900)
 def test_it_is_restorable_after_any_request(site: Site) -> None:
     """Servers are killed in requests and answers are lost, while bases begin and expire. Each state of the bucket is then restored."""
     server = Archiver(site, *SHORT_SCHEDULE)
@@ -179,6 +180,56 @@ def test_another_node_continues_a_shared_archive(site: Site) -> None:
     server.sql(ROW)
     server.wait()
     assert site.restored(COUNT) == "502"
+
+
+@in_full_tier
+def test_a_cluster_is_restored_as_a_server_and_as_a_cluster(site: Site) -> None:
+    site.archive = "archive"
+    owner = "SELECT rolname || rolconnlimit FROM pg_roles r JOIN pg_database ON datdba = r.oid WHERE datname = 'shop'"
+
+    def listed() -> str:
+        return site.orrery("restore", "archive", "--list")
+
+    with cluster_in(site.home, "--archive", "archive") as cluster:
+
+        def in_shop(sql: str) -> None:
+            with psycopg.connect(cluster.address(), dbname="shop") as connection:
+                connection.execute(sql)
+
+        cluster.found()
+        for sql in ("CREATE ROLE ann LOGIN", "CREATE DATABASE first OWNER ann", "ALTER DATABASE first RENAME TO shop"):
+            cluster.value(sql)
+        until(lambda: "shop: from" in listed())
+        in_shop(f"{CREATE}; {LARGE}; ALTER ROLE ann CONNECTION LIMIT 7")
+        before = cluster.value("SELECT now()::text")
+        cluster.value("DROP DATABASE shop")
+        cluster.value("DROP ROLE ann")
+        until(lambda: listed().endswith("then dropped or renamed"))
+        assert "where a node of a cluster runs" in site.orrery("restore", "archive", "--data", "data1", "--database", "shop")
+        site.orrery("restore", "archive", "--data", "scratch", "--database", "shop", "--to", before)
+        cluster.value("CREATE DATABASE copy")
+        assert "COPY 500" in run("psql", f"{cluster.address()} dbname=copy", given=site.orrery("export", "scratch/shop.db") + "\n")
+        for node in NODES:
+            cluster.kill(node)
+            shutil.rmtree(site.home / f"data{node}")
+        said = site.orrery("restore", "archive", "--data", "data2", "--to", before)
+        assert "shop.db" in said and "first.db" not in said, said
+        assert (site.home / "data2/roles").exists()
+
+        server = Archiver(site, data="data2")
+        assert server.sql(owner) == "ann7"
+        server.wait(database="template1")
+        server.stop()
+        assert "WARN" not in server.log.read_text()
+
+        for node in NODES:
+            cluster.start(node)
+        cluster.leader()
+        assert cluster.value(owner) == "ann7"
+        in_shop(ROW)
+        until(lambda: site.restored(COUNT, "--to", cluster.value("SELECT now()::text"), database="shop") == "501")
+        until(lambda: not any(cluster.status(it)["archive"]["alerts"] for it in NODES))
+        assert not any("second_writer" in cluster.log(it) for it in NODES)
 
 
 @pytest.fixture

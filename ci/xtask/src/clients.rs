@@ -121,9 +121,12 @@ pub fn compare_plans(orrery: &Path) -> Result<Outcome, Failure> {
 pub fn operations() -> Result<Outcome, Failure> {
     const TOOLS: [&str; 5] =
         ["seaweedfs=4.18", "etcd", "kubernetes-server=1.34", "kubernetes-helm=4", "docker-compose"];
-    let needs = [("micromamba", "--version"), ("curl", "--version"), ("openssl", "version")];
+    let needs =
+        [("micromamba", "--version"), ("curl", "--version"), ("psql", "--version"), ("openssl", "version")];
     if !python::is_installed() || !needs.iter().all(|(name, flag)| program(name).args([*flag]).succeeds()) {
-        return Ok(Outcome::Skipped("it needs Python 3.10 with venv, micromamba, curl and openssl".into()));
+        return Ok(Outcome::Skipped(
+            "it needs Python 3.10 with venv, micromamba, curl, psql and openssl".into(),
+        ));
     }
     let folder = target_folder().join("operations");
     if !folder.join("bin/helm").exists() {

@@ -30,6 +30,7 @@ struct Candidate {
     /// The manifest's version, and when it was first seen.
     seen: Option<(Version, Instant)>,
     has_met_writer: bool,
+    first_refusal: Option<Instant>,
 }
 
 /// Writes the archive whenever this server may.
@@ -44,6 +45,7 @@ pub(super) async fn run(archive: Arc<Archive>, server: Arc<Server>) {
         place,
         seen: None,
         has_met_writer: false,
+        first_refusal: None,
     };
     while !server.is_stopping.load(Ordering::SeqCst) {
         while !is_connected(&server) {
@@ -74,6 +76,12 @@ pub(super) fn is_current(store: &Arc<Store>) -> bool {
         && store.member().map(|it| it.status()).is_none_or(|it| it.applied_index > 0 && it.leader.is_some())
 }
 
+/// The ids of the Raft groups that the server is a current member of.
+pub(super) fn groups_of(server: &Server) -> BTreeSet<u64> {
+    let stores = server.databases.all().into_iter().map(|it| it.engine.store().clone());
+    stores.filter(|it| it.member().is_some() && is_current(it)).map(|it| it.log_id()).collect()
+}
+
 impl Candidate {
     async fn try_to_acquire(&mut self) -> Result<Option<Arc<Writer>>> {
         let objects = self.archive.objects.clone();
@@ -98,7 +106,7 @@ impl Candidate {
                 .node
                 .map_or_else(|| format!("the server of {data}"), |it| format!("node {it} in {data}")),
             default_database: config.database.clone(),
-            groups: self.groups(),
+            groups: groups_of(&self.server),
             has_stopped: false,
         };
         let Some(version) = objects.swap(MANIFEST, version, manifest.encode()).await? else {
@@ -120,13 +128,18 @@ impl Candidate {
         let is_own = writer.place == self.place;
         self.has_met_writer |= self.seen.take_if(|it| it.0 != *version).is_some() && !is_own;
         let since = self.seen.get_or_insert_with(|| (version.clone(), Instant::now())).1;
-        let is_peer = !writer.groups.is_disjoint(&self.groups());
+        let is_peer = !writer.groups.is_disjoint(&groups_of(&self.server));
         let is_related = manifest.databases.is_empty()
             || self.has_id(&manifest.id)
             || databases.iter().any(|it| {
                 manifest.newest(&it.name).is_some_and(|newest| newest.end.log == it.engine.store().log_id())
             });
         if !is_peer && (self.has_met_writer || !is_related) {
+            // In a cluster that was just restored, the node with the data is about to take the archive over.
+            let waited = self.first_refusal.get_or_insert_with(Instant::now).elapsed();
+            if self.server.config.node.is_some() && !self.has_met_writer && waited < 2 * LEASE_TIME {
+                return false;
+            }
             let name = &writer.name;
             let message = match self.has_met_writer {
                 true => format!(
@@ -157,11 +170,6 @@ impl Candidate {
             }
         }
         false
-    }
-
-    fn groups(&self) -> BTreeSet<u64> {
-        let stores = self.server.databases.all().into_iter().map(|it| it.engine.store().clone());
-        stores.filter(|it| it.member().is_some() && is_current(it)).map(|it| it.log_id()).collect()
     }
 
     fn has_id(&self, id: &str) -> bool {

@@ -54,6 +54,8 @@ pub(super) struct Generation {
     pub id: String,
     pub from: Micros,
     pub through: Micros,
+    /// Since when the database had been without a base, if this is its first.
+    pub waited_from: Option<Micros>,
     /// When the database ceased to exist under this name.
     pub dropped: Option<Micros>,
     pub base: Series,
@@ -148,6 +150,14 @@ impl Manifest {
             .with_hint("Choose another time, or restore other databases with --database.")),
             None => Err(ends_early(name, found.through)),
         }
+    }
+
+    /// The databases that existed at a time, and had no base yet.
+    pub fn waiting_at(&self, time: Micros) -> BTreeSet<String> {
+        let was_awaited =
+            |it: &Generation| it.waited_from.is_some_and(|since| (since..it.from).contains(&time));
+        let earlier = self.databases.iter().filter(|it| it.1.iter().any(was_awaited)).map(|it| it.0);
+        self.waiting.iter().filter(|it| *it.1 <= time).map(|it| it.0).chain(earlier).cloned().collect()
     }
 
     /// Forgets what no restore to `horizon` or later needs.

@@ -6,12 +6,16 @@ use super::objects::{self, Objects, is_bucket, make_folder, write_file};
 use super::replay::DrivenStore;
 use super::{legacy, now, time_text};
 use crate::databases::MAINTENANCE;
+use crate::databases::registry::{self, Record};
 use crate::system::failed;
 use orrery_base::codec::Bytes;
+use orrery_base::kv::{self, ReadMode, Transaction};
 use orrery_base::time::Micros;
 use orrery_base::{Result, Timestamp};
 use orrery_drivers::files::sync_dir;
 use orrery_drivers::served;
+use orrery_store::TxnOptions;
+use orrery_types::catalog::trees::SERVER_MARK;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -87,10 +91,8 @@ pub fn restore(
             return Err(lacks("has no such database at that time").with_hint("--list shows what it has."));
         }
         if selection == Selection::All {
-            let waiting = manifest.waiting.iter().filter(|(_, since)| until.is_none_or(|it| it >= **since));
-            restored.left_out.extend(
-                waiting.map(|it| it.0.clone()).filter(|name| generations.iter().all(|it| it.0 != name)),
-            );
+            let waiting = manifest.waiting_at(until.unwrap_or(Micros::MAX)).into_iter();
+            restored.left_out.extend(waiting.filter(|name| generations.iter().all(|it| it.0 != name)));
             restored.server_files.push((ID_FILE, manifest.id.clone().into_bytes()));
             restored
                 .server_files
@@ -101,6 +103,10 @@ pub fn restore(
             let target = DrivenStore::create(&file).await?;
             restored.last_commit =
                 restored.last_commit.max(target.replay(&objects, generation, end).await?.micros());
+            if selection == Selection::All {
+                let roles = roles_of_cluster(&target, generation.end.log).await?;
+                restored.server_files.extend(roles.map(|it| (served::ROLES_FILE, it)));
+            }
             target.close().await?;
             restored.files.push(file);
         }
@@ -115,7 +121,7 @@ pub fn describe(location: &Path) -> Result<Vec<String>> {
     for (name, all) in &manifest.databases {
         for (place, it) in all.iter().enumerate() {
             let remark = match all.get(place + 1) {
-                _ if it.dropped.is_some() => ", then dropped",
+                _ if it.dropped.is_some() => ", then dropped or renamed",
                 Some(next) if next.from > it.through => ", then a gap",
                 _ => "",
             };
@@ -172,6 +178,16 @@ pub(super) async fn roles_at(
     let versions: Vec<(Micros, Bytes)> = objects.get_value(&upload.key()).await?;
     let version = versions.iter().rfind(|it| it.0 <= time).or(versions.first());
     Ok(version.map(|it| it.1.0.to_vec()).filter(|it| !it.is_empty()))
+}
+
+/// Returns the list of roles that a cluster keeps in its first database, if this is that one.
+async fn roles_of_cluster(database: &DrivenStore, group: u64) -> Result<Option<Vec<u8>>> {
+    let (txn, key) =
+        (database.store.begin(TxnOptions::default())?, registry::key(Record::Roles, Some(group)));
+    txn.begin_statement()?;
+    database
+        .run(|cx, _| async move { kv::value_of(&cx, &*txn, SERVER_MARK, &key, ReadMode::Snapshot).await })
+        .await
 }
 
 /// Reads the manifest. For a time that has just passed, it gives a running writer the chance to get there.

@@ -30,7 +30,7 @@ const LOG_OBJECT_COUNT_MAX: u64 = 250_000;
 const FLUSH_TIME: Duration = Duration::from_secs(5);
 /// How long a round waits for a node's leader. After that it uploads what the node has applied.
 const LEADER_TIME: Duration = Duration::from_secs(2);
-const LEADER_TIME_AT_CLOSE: Duration = Duration::from_millis(200);
+const LEADER_TIME_AT_CLOSE: Duration = Duration::from_millis(500);
 /// A failed trial restore is repeated after this time at the latest.
 const TRIAL_RETRY_MICROS: Micros = 3_600_000_000;
 
@@ -91,6 +91,7 @@ pub(super) fn start(writer: &Arc<Writer>, database: &Database) {
     let Some(disk) = database.files().upgrade().filter(|_| !*is_closing.borrow()) else { return };
     let source = DrivenStore { store: database.engine.store().clone(), disk };
     let (writer, mut stream) = (writer.clone(), Stream::new(writer.clone(), database.name.clone(), source));
+    lock(&writer.streaming).insert(database.name.clone());
     tokio::spawn(async move {
         let closing = async { drop(is_closing.wait_for(|it| *it).await) };
         tokio::select! {
@@ -101,6 +102,7 @@ pub(super) fn start(writer: &Arc<Writer>, database: &Database) {
         }
         stream.job.shutdown().await;
         writer.archive.forget_alerts(&stream.name);
+        lock(&writer.streaming).remove(&stream.name);
         drop((stream, running));
     });
 }
@@ -297,6 +299,7 @@ impl Stream {
         let generation = Generation {
             id: folder.to_string(),
             from,
+            waited_from: lock(&self.writer.draft).waiting.get(&self.name).copied(),
             end: base.position,
             trials_from,
             verified,

@@ -2,7 +2,7 @@
 //! streams fill in, and deletes what has expired.
 
 use super::health::{Alert, SERVER};
-use super::lease::{is_connected, is_current};
+use super::lease::{groups_of, is_connected, is_current};
 use super::manifest::{MANIFEST, MANIFEST_COPY, Manifest, OBJECTS, RoleUpload};
 use super::objects::Version;
 use super::{Archive, now, random_id, stream};
@@ -47,6 +47,8 @@ pub(super) struct Writer {
     pub is_stalled: AtomicBool,
     /// Databases that were closed with all their commits archived, and when.
     pub flushed: Mutex<BTreeMap<String, Micros>>,
+    /// The databases whose streams run, also while they close.
+    pub streaming: Mutex<BTreeSet<String>>,
     pub bases: Arc<Semaphore>,
     pub trials: Arc<Semaphore>,
 }
@@ -64,6 +66,7 @@ impl Writer {
             suspect_before: AtomicU64::new(0),
             is_stalled: AtomicBool::new(false),
             flushed: Mutex::default(),
+            streaming: Mutex::default(),
             bases: Arc::new(Semaphore::new(BASE_COUNT_MAX)),
             trials: Arc::new(Semaphore::new(1)),
         })
@@ -171,7 +174,8 @@ impl Writer {
         loop {
             let open = self.start_streams(server);
             if is_connected(server) {
-                server.platform.blocking(|| self.record_drops(&open));
+                lock(&self.draft).writer.groups = groups_of(server);
+                self.record_drops(server, &open).await;
             }
             sleep(SCAN_PAUSE).await;
         }
@@ -184,19 +188,36 @@ impl Writer {
         databases.iter().map(|it| it.name.clone()).collect()
     }
 
-    /// A database that is closed and has no file was dropped or renamed.
-    fn record_drops(&self, open: &BTreeSet<String>) {
-        let file = |name: &str| self.archive.data.join(orrery_drivers::served::file_name(name));
-        let is_gone =
-            |name: &String| !open.contains(name) && file(name).try_exists().is_ok_and(|exists| !exists);
+    /// Whether a database that is not open was dropped or renamed.
+    async fn is_gone(&self, server: &Server, name: &str) -> bool {
+        if server.config.node.is_none() {
+            let file = self.archive.data.join(orrery_drivers::served::file_name(name));
+            return server.platform.blocking(|| file.try_exists()).is_ok_and(|exists| !exists);
+        }
+        // A node's files say nothing: it may have just joined. This asks the cluster's current list.
+        server.databases.find(name).await.is_err_and(|it| it.code() == SqlState::INVALID_CATALOG_NAME)
+    }
+
+    async fn record_drops(&self, server: &Server, open: &BTreeSet<String>) {
+        let closed = {
+            let draft = lock(&self.draft);
+            let names = draft.current().map(|it| it.0).chain(draft.waiting.keys());
+            BTreeSet::from_iter(names.filter(|it| !open.contains(*it)).cloned())
+        };
+        let mut gone = BTreeSet::new();
+        for name in closed {
+            if !lock(&self.streaming).contains(&name) && self.is_gone(server, &name).await {
+                gone.insert(name);
+            }
+        }
         let mut draft = lock(&self.draft);
-        draft.waiting.retain(|name, _| !is_gone(name));
+        draft.waiting.retain(|name, _| !gone.contains(name));
         // A renamed database stays under its old name until it has a base under the new one.
         if draft.waiting.keys().any(|it| open.contains(it)) {
             return;
         }
         for (name, all) in &mut draft.databases {
-            if let Some(newest) = all.last_mut().filter(|it| it.dropped.is_none() && is_gone(name)) {
+            if let Some(newest) = all.last_mut().filter(|it| it.dropped.is_none() && gone.contains(name)) {
                 newest.dropped = Some(lock(&self.flushed).remove(name).unwrap_or_else(now));
                 self.changed.notify_one();
             }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 /// In a node's data directory: a symbolic link to the socket.
-pub(crate) const SOCKET_LINK: &str = "cluster.socket";
+pub const SOCKET_LINK: &str = "cluster.socket";
 
 const REQUEST_BYTES_MAX: u64 = 1024;
 const REQUEST_TIME: Duration = Duration::from_secs(5);

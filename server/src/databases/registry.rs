@@ -85,7 +85,7 @@ impl Records {
 }
 
 /// It has the cluster's id, so that a restored file does not bring the records of its former cluster into a new one.
-fn key(record: Record, cluster: Option<u64>) -> Vec<u8> {
+pub(crate) fn key(record: Record, cluster: Option<u64>) -> Vec<u8> {
     [&b"cluster"[..], &cluster.unwrap_or(0).to_be_bytes(), &[record as u8]].concat()
 }
 

@@ -52,13 +52,15 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
     let workloads = [
         ("Raft", Workload::Raft),
         ("Replica", Workload::Cluster),
+        ("Tail", Workload::KeyValue),
         ("Gin", Workload::Bookings),
         ("Trigger", Workload::Bookings),
         ("Prepared", Workload::Bookings),
     ];
     let workload = workloads.into_iter().find(|it| name.starts_with(it.0)).map(|it| it.1);
     let options = SeedOptions { bug: Some(bug), workload, ..SeedOptions::default() };
-    let caught = (0..seed_count_max).find_map(|seed| {
+    let can_meet_it = |seed: &u64| !name.starts_with("Tail") || orrery_sim::seed::is_archived(*seed);
+    let caught = (0..seed_count_max).filter(can_meet_it).find_map(|seed| {
         let outcome = run_seed(seed, &options).outcome;
         (outcome != SeedOutcome::Pass).then_some((seed + 1, outcome))
     });

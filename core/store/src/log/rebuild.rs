@@ -52,14 +52,7 @@ impl Rebuilt {
 
     /// Whether it should leave memory, and can.
     pub fn is_large(&self, store: &Store) -> bool {
-        self.exceeds(store, usize::MAX)
-    }
-
-    /// The same, with a further limit on its memory.
-    pub fn exceeds(&self, store: &Store, bytes_max: usize) -> bool {
-        self.writes.byte_count() >= store.spill_bytes_min().min(bytes_max)
-            && !store.options.read_only
-            && !self.stays
+        self.writes.byte_count() >= store.spill_bytes_min() && !store.options.read_only && !self.stays
     }
 
     /// Writes what it has in memory to free pages. Errors: disk errors, but for a full one.

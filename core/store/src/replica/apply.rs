@@ -21,9 +21,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Waker;
 
-/// A write set that is being rebuilt spills at this size at the latest. That bounds the work of any one entry.
-const REBUILT_BYTES_MAX: usize = 64 << 20;
-
 /// The applied state, apart from the rows. It changes only under the install lock.
 #[derive(Default)]
 pub(super) struct Machine {
@@ -242,7 +239,7 @@ impl Store {
             let (header, part) = ChunkHeader::decode(payload_of(&bytes))?;
             chunks.add(header.chunk_no, part)?;
             cx.charge(part.len()).await?;
-            if chunks.rebuilt.exceeds(self, REBUILT_BYTES_MAX) {
+            if chunks.rebuilt.is_large(self) {
                 chunks.rebuilt.spill(self, cx).await?;
             }
         }
