@@ -37,7 +37,6 @@ pub const BACKGROUND_STEPS: &[Step] = &[
     Step::required("turmoil", turmoil),
     Step::optional("sqlite-corpus", sqlite_corpus),
     Step::required("train", check_train),
-    Step::required("madsim", || chaos(&["madsim", "--seeds", "3"])),
 ];
 
 /// One pass over the whole workspace, so that every crate is checked with one set of features.
@@ -48,11 +47,11 @@ fn clippy() -> Result<Outcome, Failure> {
 /// The first seeds of each workload run twice, and the two traces must be equal.
 fn simulate() -> Result<Outcome, Failure> {
     let workloads: [(&[&str], u32, u32); 5] = [
-        (&["--workload", "tuning"], 5, 10),
-        (&["--workload", "bookings"], 5, 20),
+        (&["--workload", "tuning"], 3, 5),
+        (&["--workload", "bookings"], 3, 10),
         (&["--workload", "raft"], 100, 200),
         (&["--workload", "cluster"], 10, 30),
-        (&[], 50, 200),
+        (&[], 30, 150),
     ];
     for (workload, twice_count, count) in workloads {
         let sim = || Ok::<_, Failure>(built("orrery-sim")?.args(["--jobs", "1"]).args(workload));

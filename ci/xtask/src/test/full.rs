@@ -26,6 +26,7 @@ pub const SLICES: &[Step] = &[
     Step::required("limits-all", || Checked::build("orrery-fuzz", &[])?.program("orrery-limits").run()),
     Step::optional("chaos-long", chaos_at_length),
     Step::optional("operations", crate::clients::operations),
+    Step::required("madsim", || chaos(&["madsim", "--seeds", "20"])),
     Step::optional("corpora", || given(&[Need::Shared("corpora/postgres")], corpora)),
     Step::required("differential", differential),
     Step::optional("plans", || {

@@ -8,8 +8,19 @@ use crate::tools;
 use std::path::PathBuf;
 
 /// Parts of the names of the tests that run in the CI tier and not in the quick one.
-pub const CI_TIER: &[&str] =
-    &["suspend::", "shuffle::", "shorten::", "by_row::", "by_batch::", "kept_seed::"];
+pub const CI_TIER: &[&str] = &[
+    "suspend::",
+    "shuffle::",
+    "shorten::",
+    "by_row::",
+    "by_batch::",
+    "kept_seed::",
+    "queries_as_views::",
+    "salvage::each_page",
+    "salvage::the_log",
+    "killed_imports_are",
+    "the_demo_of_tuning",
+];
 
 /// The targets of the one build. Examples are only linted.
 pub const TARGETS: [&str; 4] = ["--locked", "--lib", "--bins", "--tests"];
