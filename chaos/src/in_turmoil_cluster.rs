@@ -218,7 +218,7 @@ impl Network for AnyNode {
         (RUNTIME.elapsed)()
     }
 
-    /// A write, and SERIALIZABLE, on a node that does not lead.
+    /// A write, and SERIALIZABLE, on a node that ceases to lead just as the statement begins.
     fn refusals(&self) -> &'static [&'static str] {
         &["25006", "0A000"]
     }

@@ -122,6 +122,15 @@ impl Clients {
         Ok(Seat { clients: self.clone(), number, quota, files })
     }
 
+    pub(crate) fn key_of(&self, session: u64) -> Option<CancelKey> {
+        lock(&self.state)
+            .by_number
+            .values()
+            .map(|it| &it.key)
+            .find(|it| u64::from(it.process) == session)
+            .cloned()
+    }
+
     /// How many of them are such.
     pub(crate) fn count(&self, is_such: impl Fn(&Entry) -> bool) -> usize {
         lock(&self.state).by_number.values().filter(|entry| is_such(entry)).count()

@@ -91,7 +91,7 @@ impl Server {
             asked.set(Settings::MAX_STALENESS, staleness.map(|it| it.1.as_str()))?;
             self.databases.catch_up(&database, asked.max_staleness_ms).await?;
         }
-        let role = self.role_to_enter(&database, &user).await?;
+        let role = self.role_to_enter(&database, &user, key.is_some()).await?;
         refuse_superuser_settings(&role, &settings)?;
         let shown = |it: &std::net::SocketAddr| Some((it.ip().to_canonical().to_string(), it.port()));
         let (address, server_address) =
@@ -182,7 +182,12 @@ impl Server {
         Ok(database.runner().run(database.engine.credentials(user)).await?.and_then(|it| it.verifier))
     }
 
-    async fn role_to_enter(&self, database: &Database, user: &str) -> Result<Credentials> {
+    async fn role_to_enter(
+        &self,
+        database: &Database,
+        user: &str,
+        is_forwarded: bool,
+    ) -> Result<Credentials> {
         let mut role = database.runner().run(database.engine.credentials(user)).await?;
         if role.is_none() && user == self.owner {
             self.databases.ensure_superuser(database, user).await?;
@@ -190,6 +195,11 @@ impl Server {
         }
         match role {
             None => Err(unauthorized(format!("role \"{user}\" does not exist"))),
+            // Its own node has let it in, and rules for logins do not end a session.
+            Some(mut role) if is_forwarded => {
+                (role.connection_limit, role.database.connection_limit) = (None, None);
+                Ok(role)
+            }
             Some(role) if !role.can_login => {
                 Err(unauthorized(format!("role \"{user}\" is not permitted to log in")))
             }

@@ -56,6 +56,13 @@ def test_nodes_wait_for_all_peers_and_start_from_the_one_with_data(cluster):
     cluster.start(3)
     settle(cluster, 2)
     assert (cluster.value("TABLE t", 1), run(cluster, 2, "shop", "TABLE t", user="clerk")) == (3, 4)
+    for name, outcome in (("postgres", 'database "shop" cannot come'), ("shop", "node 2: leader")):
+        for node in list(cluster.processes):
+            cluster.kill(node)
+        assert cluster.orrery("cluster", "leave", f"data2/{name}.db").returncode == 0
+        cluster.start(2)
+        assert outcome in cluster.command(2, "init")
+    assert run(cluster, 2, "shop", "TABLE t", user="clerk") == 4
 
 
 def test_two_nodes_with_data_form_no_cluster_until_one_is_chosen(cluster):
@@ -112,7 +119,8 @@ def test_databases_and_roles_reach_a_node_that_was_away(cluster):
     shutil.rmtree(cluster.home / "data2")
     start_all(cluster)
     settle(cluster, 4)
-    assert run(cluster, 2, "b", "SELECT string_agg(datname, ' ' ORDER BY datname) FROM pg_database WHERE NOT datistemplate") == "a b c postgres"
+    names = "SELECT string_agg(datname, ' ' ORDER BY datname) FROM pg_database WHERE NOT datistemplate"
+    assert run(cluster, 2, "b", names) == "a b c postgres"
     cluster.value("ALTER CLUSTER REMOVE NODE 3", 2)
     until(lambda: all(it["voters"] == [1, 2] for it in cluster.status(1)["databases"]))
     assert not list(cluster.home.glob("data*/aside-*"))
@@ -125,6 +133,12 @@ def test_a_replica_does_not_vote_and_the_preferred_zone_leads(cluster):
     until(lambda: (cluster.status(3).get("leader"), cluster.status(3).get("role")) == (2, "learner"))
     cluster.value("CREATE TABLE t ()", 3)
     assert [(it["zone"], it["is_voter"]) for it in cluster.status(3)["members"]] == [("east", True), ("west", True), (None, False)]
+    cluster.stop(3)
+    cluster.command(1, "remove", "3")
+    cluster.start(3, "--non-voting")
+    until(lambda: cluster.status(3).get("role") == "removed")
+    cluster.command(3, "join")
+    until(lambda: cluster.status(3).get("role") == "learner")
     cluster.stop(3)
     cluster.start(3)
     assert cluster.leader() == 2

@@ -195,3 +195,20 @@ def test_a_new_role_of_the_same_name_does_not_take_a_session_over(cluster):
         with pytest.raises(psycopg.Error):
             old.execute("DROP TABLE t")
     assert cluster.value("SELECT count(*) FROM t") == 0
+
+
+def test_guards_hold_in_forwarded_transactions(cluster, client):
+    client.execute("SET client_encoding = 'LATIN1'; SET orrery.max_staleness = '1h'")
+    for count in range(1, 10):
+        client.execute("INSERT INTO t (v) VALUES ('é')")
+        assert one(client, "SELECT count(*) FROM t WHERE v = chr(233)") == count
+    with ThreadPoolExecutor() as pool:
+        sleeping = pool.submit(client.execute, "DELETE FROM t WHERE pg_sleep(600) IS NOT NULL")
+        cancel = "SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE wait_event = 'Leader' AND query LIKE 'DELETE%'"
+        until(lambda: cluster.value(cancel, cluster.follower()) == 0 and sleeping.done())
+        assert isinstance(sleeping.exception(), errors.QueryCanceled)
+    client.execute("SET idle_in_transaction_session_timeout = 100")
+    client.execute("BEGIN READ ONLY; LOCK t IN SHARE MODE")
+    cluster.value("DELETE FROM t")
+    with pytest.raises(errors.IdleInTransactionSessionTimeout):
+        client.execute("SELECT 1")

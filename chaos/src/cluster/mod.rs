@@ -310,7 +310,7 @@ impl Network for Sockets {
         self.begun.elapsed()
     }
 
-    /// A write, and SERIALIZABLE, on a node that does not lead.
+    /// A write, and SERIALIZABLE, on a node that ceases to lead just as the statement begins.
     fn refusals(&self) -> &'static [&'static str] {
         &["25006", "0A000"]
     }

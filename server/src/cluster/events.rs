@@ -42,12 +42,39 @@ impl ClusterNode {
         let mut warnings =
             Vec::from_iter(lock(&self.complaints.0).iter().filter(is_current).map(|it| it.0.clone()));
         warnings.extend(self.member().and_then(|it| self.weak_quorum(&it.status())));
+        warnings.extend(
+            self.missing_copies()
+                .iter()
+                .map(|(node, name)| format!("node {node} has not joined database \"{name}\" yet")),
+        );
         for group in self.groups() {
             warnings.extend(
                 group.database().err().map(|it| format!("database \"{}\": {}", group.name, it.message())),
             );
         }
         warnings
+    }
+
+    /// The nodes that are up and are not full members of some database's group, with that database's name.
+    pub(crate) fn missing_copies(&self) -> Vec<(orrery_store::NodeNumber, String)> {
+        let names = self.server().and_then(|it| it.databases.names()).unwrap_or_default();
+        let (groups, nodes) =
+            (self.groups(), self.member().map(|it| it.status().members).unwrap_or_default());
+        let mut missing = Vec::new();
+        for name in names {
+            let members = groups
+                .iter()
+                .find(|it| it.name == name)
+                .and_then(|it| it.member())
+                .map(|it| it.status().members)
+                .unwrap_or_default();
+            // A replaced node is there twice until its successor votes.
+            let has_joined = |number| matches!(Vec::from_iter(members.iter().filter(|it| it.number == number))[..], [it] if it.is_voter || it.placement.is_non_voting);
+            let known =
+                nodes.iter().filter(|it| it.is_heard && (it.number == self.number || !members.is_empty()));
+            missing.extend(known.filter(|it| !has_joined(it.number)).map(|it| (it.number, name.clone())));
+        }
+        missing
     }
 
     /// Why one failure would lose commits or stop the cluster, although the configuration suggests otherwise.
@@ -112,7 +139,7 @@ fn role_line(status: &ClusterStatus) -> String {
         ("removed", _) => {
             "this node was removed from the cluster: \"orrery cluster join\" brings it back".to_owned()
         }
-        ("halted", _) => "this node has left its group".to_owned(),
+        ("halted", _) => "the database is closing".to_owned(),
         ("joining", None) => "this node is joining: it waits for a leader to admit it".to_owned(),
         ("joining", Some(leader)) => {
             format!("this node is joining: it waits for a snapshot from node {leader}")

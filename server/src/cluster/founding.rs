@@ -149,11 +149,16 @@ impl ClusterNode {
         };
         let mut outcome = Ok(());
         if let Verdict::Found = verdict {
-            tracing::info!(
-                cause = if is_ordered { "orrery cluster init" } else { "all peers are up" },
-                "this node forms a new cluster"
-            );
-            outcome = server.databases.found_cluster(self.first.order(Command::Init)).await;
+            outcome = server
+                .databases
+                .found_cluster(async {
+                    tracing::info!(
+                        cause = if is_ordered { "orrery cluster init" } else { "all peers are up" },
+                        "this node forms a new cluster"
+                    );
+                    self.first.order(Command::Init).await
+                })
+                .await;
         }
         self.founding.is_declared.store(false, Ordering::SeqCst);
         outcome.map(|()| verdict)

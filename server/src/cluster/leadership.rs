@@ -116,6 +116,12 @@ impl ClusterNode {
         let begun = self.platform.now();
         let left =
             || drain_time.saturating_sub(Duration::from_micros(self.platform.now().saturating_sub(begun)));
+        // While the groups have different leaders, roles cannot be changed. So that time is kept short.
+        for database in
+            databases.iter().filter(|it| it.member().is_leading() && it.member().status().members.len() > 1)
+        {
+            self.platform.within(left(), database.transactions.ended(&*self.platform)).await;
+        }
         for database in databases {
             let status = database.member().status();
             let first_leader = self.member().and_then(|it| Some(it.leader()?.0));

@@ -259,14 +259,11 @@ impl ClusterNode {
                     outcome = self.send_to(number, address, link) => outcome,
                 };
                 let members = self.member().map(|it| it.status().members).unwrap_or_default();
-                match outcome {
-                    Err(error) if members.is_empty() || members.iter().any(|it| it.number == number) => {
-                        self.complain(&format!(
-                            "node {number} is not reached: {} ({address})",
-                            error.message()
-                        ));
-                    }
-                    _ => self.withdraw_complaints(&format!("node {number} is not reached")),
+                self.withdraw_complaints(&format!("node {number} is not reached"));
+                if let Err(error) = outcome
+                    && (members.is_empty() || members.iter().any(|it| it.number == number))
+                {
+                    self.complain(&format!("node {number} is not reached: {} ({address})", error.message()));
                 }
             }
             link.lanes.iter().for_each(|lane| *lock(&lane.waiting) = Vec::new());

@@ -43,6 +43,7 @@ pub(crate) struct Databases {
 
 /// What each engine may ask of the server.
 struct Hooks {
+    node: std::sync::Weak<ClusterNode>,
     max_connections: usize,
     platform: Arc<dyn Platform>,
     storage: Arc<dyn Storage>,
@@ -56,6 +57,14 @@ impl ServerHooks for Hooks {
 
     fn max_connections(&self) -> usize {
         self.max_connections
+    }
+
+    fn cancel_elsewhere(&self, session: u64) {
+        if let Some(node) = self.node.upgrade()
+            && let Some(key) = node.server().ok().and_then(|it| it.clients.key_of(session))
+        {
+            node.cancel_elsewhere(&key);
+        }
     }
 
     fn reload(&self) {
@@ -268,6 +277,7 @@ impl Databases {
         let platform = self.platform.clone();
         database.engine.set_clock(Arc::new(move || platform.now()));
         database.engine.set_served(Box::new(Hooks {
+            node: self.replicated.as_ref().map(|it| Arc::downgrade(&it.records.node)).unwrap_or_default(),
             max_connections: self.max_connections,
             platform: self.platform.clone(),
             storage: self.storage.clone(),
@@ -290,7 +300,7 @@ impl Databases {
         }
     }
 
-    fn names(&self) -> Result<Vec<String>> {
+    pub(crate) fn names(&self) -> Result<Vec<String>> {
         self.replicated.as_ref().map_or_else(|| self.file_names(), |it| Ok(it.names()))
     }
 

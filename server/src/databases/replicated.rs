@@ -242,30 +242,10 @@ impl Databases {
     /// Runs `init`, and brings the directory's other databases into the new cluster.
     pub(crate) async fn found_cluster(&self, init: impl Future<Output = Result<()>>) -> Result<()> {
         let (_changing, node) = (self.begin_change().await?, &self.replicated().records.node);
+        let (names, mut founded) = (self.files_to_adopt().await?, Vec::new());
         init.await?;
-        let (mut founded, owner) = (Vec::new(), node.server()?.owner.clone());
-        for name in self.file_names()?.into_iter().filter(|it| *it != node.first.name) {
-            // Every plain server has these, whether they are used or not.
-            let is_initial = [super::MAINTENANCE, super::TEMPLATE, &owner].contains(&name.as_str());
-            let adopted = async {
-                let file = self.open_file(&name, Cluster::None).await?;
-                let (catalog, is_plain) = (
-                    file.runner().run(file.engine.committed_catalog()).await,
-                    file.engine.store().refuse_if_read_only(),
-                );
-                self.close_file(file).await.and(is_plain)?;
-                if is_initial && is_blank(&*catalog?) {
-                    Ok(None)
-                } else {
-                    self.found_group(&name).await.map(|it| Some(it.0))
-                }
-            };
-            match adopted.await {
-                Ok(id) => founded.extend(id.map(|id| (id, name))),
-                Err(error) => {
-                    tracing::error!(database = name, %error, "a database stays out of the new cluster")
-                }
-            }
+        for name in names {
+            founded.push((self.found_group(&name).await?.0, name));
         }
         if founded.is_empty() {
             return Ok(());
@@ -274,6 +254,39 @@ impl Databases {
         self.lead_all().await?;
         self.change_registry(|it| it.names.extend(founded)).await?;
         self.lead_all().await
+    }
+
+    /// Errors: 55000 if a database could not come along, since the new cluster would silently lack it.
+    async fn files_to_adopt(&self) -> Result<Vec<String>> {
+        let node = &self.replicated().records.node;
+        let (mut names, owner) = (Vec::new(), node.server()?.owner.clone());
+        for name in self.file_names()?.into_iter().filter(|it| *it != node.first.name) {
+            let refusal = |why: &str| {
+                Error::new(
+                    SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
+                    format!(
+                        "database \"{name}\" cannot come into a new cluster: {why}. To go without it, move its files away"
+                    ),
+                )
+            };
+            let file = self.open_file(&name, Cluster::None).await.map_err(|it| refusal(it.message()))?;
+            let catalog = file.runner().run(file.engine.committed_catalog()).await;
+            let obstacle = match file.engine.store() {
+                store if store.refuse_if_read_only().is_err() => {
+                    Some("stop the node, and run \"orrery cluster leave\" on its file")
+                }
+                store if !store.prepared_transactions().is_empty() => Some("it has prepared transactions"),
+                _ => None,
+            };
+            self.close_file(file).await?;
+            obstacle.map_or(Ok(()), |why| Err(refusal(why)))?;
+            // Every plain server has these, whether they are used or not.
+            let is_initial = [super::MAINTENANCE, super::TEMPLATE, &owner].contains(&name.as_str());
+            if !is_initial || !is_blank(&*catalog?) {
+                names.push(name);
+            }
+        }
+        Ok(names)
     }
 
     /// Puts the other databases aside, and runs `join` for the first.

@@ -54,18 +54,20 @@ fn unwell(server: &Server) -> Option<&'static str> {
         return Some("a database takes no writes");
     }
     let node = server.cluster.as_ref()?;
-    let Some(first) = node.member().map(|it| it.status()).filter(|it| it.leader.is_some()) else {
+    let Some(first) =
+        node.member().map(|it| it.status()).filter(|it| it.leader.is_some() || it.role == "removed")
+    else {
         return Some("no leader");
     };
-    let is_member = first.members.iter().any(|it| it.number == node.number && it.placement.is_non_voting)
-        || first.role != "learner";
+
     let groups = node.groups();
     match () {
-        () if !is_member || matches!(first.role, "joining" | "removed") => Some("not a member"),
+        () if matches!(first.role, "joining" | "removed") => Some("not a member"),
         () if groups.iter().any(|it| it.has_diverged.load(Ordering::SeqCst)) => Some("diverged"),
         () if groups.iter().filter_map(|it| it.member()).any(|it| it.status().is_stuck) => {
             Some("the disk takes no writes")
         }
+        () if node.missing_copies().iter().any(|it| it.0 == node.number) => Some("catching up"),
         () if first.commit_index > first.applied_index + LAG_ENTRIES_MAX => Some("catching up"),
         () => None,
     }

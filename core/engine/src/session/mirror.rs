@@ -6,6 +6,7 @@
 
 use crate::session::Session;
 use crate::state::described::{Described, StatementDescription};
+use crate::state::prepared::CACHED_TEXT_BYTES_MAX;
 use crate::state::settings::Settings;
 use crate::state::settings::image::SettingsImage;
 use crate::state::transaction::TransactionBlock;
@@ -99,7 +100,26 @@ impl Session {
 
     /// Whether the open block, if there is one, could go on elsewhere. It must have begun on a follower.
     pub fn can_move(&self) -> bool {
-        self.handle.slot.with(|it| it.explicit.as_ref().is_none_or(TransactionBlock::can_move)) == Some(true)
+        // Cursors that outlast a transaction stay behind, and do not keep later ones here.
+        let has_cursors = self.has_cursors();
+        let can_move = |it: &TransactionBlock| it.can_move() && !(has_cursors && it.read_only);
+        self.handle.slot.with(|it| it.explicit.as_ref().is_none_or(can_move)) == Some(true)
+    }
+
+    /// Shows in `pg_stat_activity` which statement the leader runs for the session, if any, and in what block.
+    pub fn show_forwarded(&self, text: Option<&[u8]>, block: Option<bool>, now: u64) {
+        let shown = |it: &[u8]| {
+            if it.len() > CACHED_TEXT_BYTES_MAX {
+                String::new()
+            } else {
+                String::from_utf8_lossy(it).into_owned()
+            }
+        };
+        self.handle.slot.with(|state| {
+            let mut latest = orrery_base::task::lock(&state.activity.latest);
+            (latest.queued, latest.is_forwarded, latest.block, latest.begun) =
+                (text.map(shown), text.is_some(), block, now);
+        });
     }
 
     /// Ends the open block here, so that it can go on elsewhere.

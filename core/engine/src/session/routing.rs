@@ -115,6 +115,7 @@ impl Judge<'_> {
             {
                 Need::PrefersLeader
             }
+            Ast::LockTable(it) if it.mode != orrery_base::kv::TableLock::AccessShare => Need::Leader,
             Ast::Set { local: true, .. }
             | Ast::Savepoint(_)
             | Ast::SetConstraints { .. }

@@ -59,6 +59,8 @@ pub(crate) struct LatestStatement {
     pub(crate) login: Option<Login>,
     /// The text of a statement that waits for admission, before it is parsed.
     pub(crate) queued: Option<String>,
+    /// That statement runs on the cluster's leader instead.
+    pub(crate) is_forwarded: bool,
 }
 
 impl SessionActivity {

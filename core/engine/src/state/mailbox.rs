@@ -35,6 +35,7 @@ struct Contents {
     end: Option<Error>,
     is_draining: bool,
     has_lost_leader: bool,
+    cancel_count: u64,
     waker: Option<Waker>,
 }
 
@@ -49,7 +50,13 @@ impl Mailbox {
 
     /// Cancels the statement that runs, if one does.
     pub fn cancel(&self) {
+        lock(&self.contents).cancel_count += 1;
         self.cancel.cancel();
+    }
+
+    /// Grows with each [`Mailbox::cancel`]. It shows one that came between two tasks of a statement.
+    pub fn cancel_count(&self) -> u64 {
+        lock(&self.contents).cancel_count
     }
 
     /// Ends the session, whatever it does.

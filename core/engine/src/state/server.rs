@@ -23,6 +23,8 @@ pub trait ServerHooks: Send + Sync {
     /// The size of the files of one of its databases.
     fn database_bytes(&self, name: &str) -> Option<u64>;
 
+    /// Cancels what a cluster's other nodes run for the session of this id.
+    fn cancel_elsewhere(&self, _session: u64) {}
     /// Asks it to read its configuration again.
     fn reload(&self);
 

@@ -269,6 +269,7 @@ impl StatementEnvironment {
             ));
         }
         send(&session.activity.mailbox);
+        self.db.server.hooks.get().inspect(|it| it.cancel_elsewhere(session.activity.id));
         Ok(1)
     }
 }

@@ -154,12 +154,17 @@ impl State {
     }
 
     pub(super) fn send_report(&mut self) {
-        let own = self.node.id();
-        if let Some(leader) = self.node.leader().filter(|it| *it != own && self.ticks > 0) {
-            let (applied, clock) = (self.machine.applied.index(), self.health.clock);
-            let report =
-                Report { applied, published: self.health.published.0, clock, is_fit: self.is_fit(own) };
-            self.send(leader, self.term(), PeerMessage::Report { report });
+        let (own, members) = (self.node.id(), self.node.membership());
+        // A learner never campaigns, so this is how it learns that it was removed.
+        let recipients = match members.learners.contains(&own) && !self.node.hears_leader() {
+            true => Vec::from_iter(members.voters.iter().copied()),
+            false => Vec::from_iter(self.node.leader().filter(|it| *it != own && self.ticks > 0)),
+        };
+        let (applied, published, clock) =
+            (self.machine.applied.index(), self.health.published.0, self.health.clock);
+        let report = Report { applied, published, clock, is_fit: self.is_fit(own) };
+        for id in recipients {
+            self.send(id, self.term(), PeerMessage::Report { report: report.clone() });
         }
     }
 

@@ -79,7 +79,7 @@ impl Member {
         }
         self.change(|state| {
             state.ticks += 1;
-state.sending.nudged.clear();
+            state.sending.nudged.clear();
             state.node.tick();
             state.health.published = self.0.views.published();
             state.tick_health(now);

@@ -171,9 +171,10 @@ impl State {
     fn ask_to_join(&mut self, options: &NodeOptions) {
         let (id, known) = (self.node.id(), &self.machine.applied.addresses);
         let has_moved = known.get(&id).is_some_and(|it| *it != options.address);
-        let is_waiting = !self.node.hears_leader() && !self.node.membership().is_voter(id) && !self.has_voted;
         // A non-voting replica is a full member as soon as it is a learner.
         self.has_voted |= self.node.membership().is_voter(id) || self.placement_of(id).is_non_voting;
+        let is_waiting = !self.node.hears_leader() && !self.node.membership().is_voter(id) && !self.has_voted;
+
         if has_moved && self.leader_term.is_some() {
             self.admit(id, options.address.clone());
         } else if has_moved || is_waiting {

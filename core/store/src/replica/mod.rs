@@ -232,8 +232,10 @@ impl State {
 
     fn dispatch(&mut self, mut message: Message<Record>) {
         assert_eq!(message.from, self.node.id(), "a node sends only its own messages");
-        if self.is_redundant(&message) { return; }
-self.shorten_probe(&mut message);
+        if self.is_redundant(&message) {
+            return;
+        }
+        self.shorten_probe(&mut message);
         match &message.body {
             Body::Snapshot { .. } => self.queue_snapshot(message.to),
             Body::Append { entries, .. } if self.must_wait_for_log(message.to, entries) => {

@@ -35,8 +35,8 @@ pub(super) struct Sending {
     loads: VecDeque<Message<Record>>,
     /// Followers that need a snapshot.
     wanted: VecDeque<NodeId>,
-/// The followers that got an empty append in this tick.
-pub nudged: Vec<NodeId>,
+    /// The followers that got an empty append in this tick.
+    pub nudged: Vec<NodeId>,
     /// The last index of the snapshot being sent. The log after it is retained.
     pub index: Option<Index>,
     /// The id of the latest transfer.
@@ -64,16 +64,20 @@ impl State {
     }
 
     /// Whether an append only announces a commit while later entries are in flight, whose commit will be announced too.
-/// One in each tick is sent all the same, because it also finds out that appends were lost.
-pub(super) fn is_redundant(&mut self, message: &Message<Record>) -> bool {
-let is_early = matches!(&message.body, Body::Append { entries, commit, previous } if entries.is_empty() && *commit < previous.index);
-if !is_early || self.node.peers().progress().get(&message.to).is_none_or(|it| it.flow != Flow::Replicate) { return false; }
-let is_repeated = self.sending.nudged.contains(&message.to);
-self.sending.nudged.extend((!is_repeated).then_some(message.to));
-is_repeated
-}
+    /// One in each tick is sent all the same, because it also finds out that appends were lost.
+    pub(super) fn is_redundant(&mut self, message: &Message<Record>) -> bool {
+        let is_early = matches!(&message.body, Body::Append { entries, commit, previous } if entries.is_empty() && *commit < previous.index);
+        if !is_early
+            || self.node.peers().progress().get(&message.to).is_none_or(|it| it.flow != Flow::Replicate)
+        {
+            return false;
+        }
+        let is_repeated = self.sending.nudged.contains(&message.to);
+        self.sending.nudged.extend((!is_repeated).then_some(message.to));
+        is_repeated
+    }
 
-/// Raft repeats a probe at every heartbeat, so large ones would fill a slow link.
+    /// Raft repeats a probe at every heartbeat, so large ones would fill a slow link.
     pub(super) fn shorten_probe(&self, message: &mut Message<Record>) {
         if let Body::Append { entries, .. } = &mut message.body
             && self.node.peers().progress().get(&message.to).is_some_and(|it| it.flow == Flow::Probe)

@@ -1,6 +1,6 @@
 //! A session's settings in the form in which they travel between the nodes of a cluster.
 
-use super::setting::{Context, Setting, Value};
+use super::setting::{Setting, Value};
 use super::tuning::Overrides;
 use super::{Settings, table};
 use orrery_base::{Result, stored};
@@ -19,11 +19,9 @@ stored!(SettingsImage { shown, custom, authorization, role, tuning });
 
 impl Settings {
     pub(crate) fn image(&self) -> SettingsImage {
-        let of_session =
-            |it: &&Setting| matches!(it.context, Context::Session | Context::Unlisted) && it.system.is_none();
         let shown = |it: &Setting| Some((it.name.to_owned(), it.value(self, None).map(Value::shown)?));
         SettingsImage {
-            shown: table::TABLE.iter().filter(of_session).filter_map(shown).collect(),
+            shown: table::TABLE.iter().filter(|it| it.system.is_none()).filter_map(shown).collect(),
             custom: self.custom.clone(),
             authorization: self.assumed.authorization.as_deref().map(str::to_owned),
             role: self.assumed.role.as_deref().map(str::to_owned),
@@ -31,11 +29,17 @@ impl Settings {
         }
     }
 
-    /// A setting that only the other node's release has is left out. Errors: those of SET.
+    /// A setting that this release lacks, or has fixed at another value, is left out. Errors: those of SET.
     pub(crate) fn apply_image(&mut self, image: &SettingsImage) -> Result<()> {
         for (name, value) in &image.shown {
             if self.show(name).is_ok_and(|own| own != *value) {
-                self.set(name, Some(value))?;
+                self.set(name, Some(value)).or_else(|it| {
+                    if it.code() == orrery_base::SqlState::CANT_CHANGE_RUNTIME_PARAM {
+                        Ok(())
+                    } else {
+                        Err(it)
+                    }
+                })?;
             }
         }
         (self.custom, self.tuning) = (image.custom.clone(), image.tuning);

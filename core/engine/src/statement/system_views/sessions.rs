@@ -109,6 +109,7 @@ fn row(environment: &StatementEnvironment, session: &SeenSession, waits: &BTreeM
     let since = Some(activity.since.load(Ordering::Relaxed)).filter(|&it| has_txn && it > 0);
     let begun = Some(latest.begun).filter(|it| *it > 0);
     let wait = match latest.queued {
+        Some(_) if latest.is_forwarded => Some(("IPC", "Leader")),
         Some(_) => Some(("IPC", "Admission")),
         None => waits.get(&txn).filter(|_| has_txn).map(|it| ("Lock", *it)),
     };

@@ -65,6 +65,8 @@ pub(super) struct Forwarding {
     has_caught_up: bool,
     /// The client does not know yet that its transaction was lost with the leader.
     is_aborted: bool,
+    /// The session may have written since the node last caught up for it. It must see that, whatever staleness it accepts.
+    has_forwarded: bool,
 }
 
 /// What became of a message.
@@ -92,6 +94,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             began_on_follower: false,
             has_caught_up: false,
             is_aborted: false,
+            has_forwarded: false,
         };
         Backend { forwarding: Some(Box::new(forwarding)), ..self }
     }
@@ -112,6 +115,11 @@ impl<T: Transport, H: Host> Backend<T, H> {
 
     /// Forwards a message that needs the leader, and prepares this node for any other. `raw` is its type and body.
     pub(super) async fn route(&mut self, request: &Message<'_>, raw: (u8, &[u8])) -> Step<Routed> {
+        let (mailbox, cancel_count) = (self.session.mailbox().clone(), self.session.mailbox().cancel_count());
+        let check_cancel = || match mailbox.cancel_count() == cancel_count {
+            true => Ok(()),
+            false => Err(Error::new(SqlState::QUERY_CANCELED, "canceling statement due to user request")),
+        };
         let statements = self.statements_of(request);
         if self.forwarding().is_aborted && !matches!(request, Message::Close(..)) {
             return self.report_abort(statements.first());
@@ -119,7 +127,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
         if self.session.transaction_status() == Some(true) && statements.len() <= 1 {
             return Ok(Routed::Here);
         }
-        let has_results = self.portals.keys().any(|it| !it.is_empty()) || self.session.has_cursors();
+        let has_results = self.portals.keys().any(|it| !it.is_empty());
         let can_move = self.forwarding().began_on_follower && self.session.can_move() && !has_results;
         // A session that accepts old rows goes on reading without a leader.
         let stays = self.settings.max_staleness_ms > 0 && !self.forwarding().router.hears_leader();
@@ -127,6 +135,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             let need = self.need_of(request, statements.clone()).await?;
             if can_move && (need == Need::Leader || need == Need::PrefersLeader && !stays) {
                 if let Some(link) = self.link().await? {
+                    check_cancel()?;
                     return self.relay(link, raw).await.map_err(Ends::Connection);
                 }
                 if !self.session.is_on_follower() {
@@ -137,11 +146,14 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 return Err(leader_changed().into());
             }
             if need == Need::Session || std::mem::replace(&mut self.forwarding().has_caught_up, true) {
+                check_cancel()?;
                 return Ok(Routed::Here);
             }
             // The catalog may be newer afterwards, so the statements are judged again.
-            let staleness_ms = self.settings.max_staleness_ms;
+            let staleness_ms =
+                if self.forwarding().has_forwarded && !stays { 0 } else { self.settings.max_staleness_ms };
             self.forwarding().router.catch_up(staleness_ms).await?;
+            self.forwarding().has_forwarded &= stays;
         }
     }
 

@@ -131,6 +131,8 @@ impl<T: Transport, H: Host> Backend<T, H> {
         let end = self.exchange(&mut link, &mut round).await?;
         self.phase = Phase::Idle;
         self.forwarding().end_round();
+        self.forwarding().has_forwarded = true;
+        self.session.show_forwarded(None, None, self.host.now());
         let can_repeat = !round.is_later && !round.is_answered;
         match end {
             End::Closed => return Ok(Routed::Closed),
@@ -154,11 +156,16 @@ impl<T: Transport, H: Host> Backend<T, H> {
 
     fn pass_on(&mut self, link: &mut Link, round: &mut Round, tag: u8, body: &[u8]) -> Result<()> {
         let message = Message::decode(tag, body)?;
-        round.ends_block |= match &message {
-            Message::Query(text) | Message::Parse { text, .. } if !mentions_end_of_block(text) => false,
-
-            _ => self.statements_of(&message).iter().any(|it| it.ends_block()),
+        let (statements, text) = match message {
+            Message::Query(text) | Message::Parse { text, .. } if !mentions_end_of_block(text) => {
+                (Vec::new(), Some(text))
+            }
+            _ => (self.statements_of(&message), None),
         };
+        round.ends_block |= statements.iter().any(|it| it.ends_block());
+        if let text @ Some(_) = text.or(statements.first().map(|it| it.text().as_bytes())) {
+            self.session.show_forwarded(text, round.block, self.host.now());
+        }
         if matches!(message, Message::Query(_) | Message::Parse { name: [], .. }) {
             (self.unnamed_statement, link.has_unnamed) = (None, tag == b'P');
         }
@@ -213,6 +220,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
                 b'E' if body.starts_with(b"SFATAL\0") => end = Some(End::Closed),
                 b'Z' => {
                     let block = (body != b"I").then_some(body == b"E");
+                    self.session.show_forwarded(None, block, self.host.now());
                     let ends_block = round.ends_block && block.is_some() && !round.is_simple;
                     *round = Round { block, ends_block, is_later: true, ..Round::default() };
                     end = (round.block.is_none() && !link.is_pinned).then_some(End::Idle);
