@@ -6,7 +6,7 @@ use super::Command;
 use super::calls::{Call, Purpose};
 use super::founding::Stage;
 use super::keys::Keys;
-use super::leadership::COMMAND_PATIENCE;
+use super::leadership::COMMAND_TIMEOUT;
 use crate::platform::{Peer, Stream};
 use orrery_base::{Error, Result, SqlState};
 use orrery_store::{ClusterStatus, NodeNumber};
@@ -221,12 +221,12 @@ impl ClusterNode {
                 return Err(refused(format!("node {to} is no voter of the cluster, or is not heard")));
             }
             Request::Transfer(to) => {
-                return self.hand_over(&database, to, COMMAND_PATIENCE, "a command").await;
+                return self.hand_over(&database, to, COMMAND_TIMEOUT, "a command").await;
             }
             Request::Remove(number) if number != self.number || !can_lead(None) => {
                 return member.remove(number).await;
             }
-            _ => self.hand_over(&database, None, COMMAND_PATIENCE, "this node is to be removed").await?,
+            _ => self.hand_over(&database, None, COMMAND_TIMEOUT, "this node is to be removed").await?,
         }
         let leader = member.leader().ok_or_else(|| refused("this node hears no leader of its cluster"))?.0;
         match (self.call::<Status>(leader, Purpose::Command(request)).await.map(drop), request) {

@@ -186,7 +186,7 @@ mod tests {
     async fn only_the_same_secret_gets_through() {
         let meet = async |one: &[u8], other: &[u8]| {
             let (near, far) = tokio::io::duplex(1 << 16);
-            let (caller, called) = (Keys::of(one).unwrap(), Keys::of(other).unwrap());
+            let (caller, called) = (Keys::of(&[one.to_vec()]).unwrap(), Keys::of(&[other.to_vec()]).unwrap());
             let name = ServerName::try_from("orrery").unwrap();
             let (calling, answering) =
                 tokio::join!(caller.connector.connect(name, near), called.acceptor.accept(far));

@@ -19,7 +19,7 @@ use std::time::Duration;
 const HOLD_TIME: Duration = Duration::from_millis(100);
 const HOLD_TIME_MAX: Duration = Duration::from_secs(1);
 /// How long a command waits for open transactions.
-pub(super) const COMMAND_PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const COMMAND_TIMEOUT: Duration = Duration::from_secs(2);
 /// A node that lacks more entries is not handed the leadership unasked.
 const LAG_ENTRIES_MAX: u64 = 64;
 
@@ -90,17 +90,17 @@ impl Drop for Hold<'_> {
 }
 
 impl ClusterNode {
-    /// Transactions that are still open after `patience` fail with 40001. Errors: 55000, 57P03.
+    /// Transactions that are still open after `timeout` fail with 40001. Errors: 55000, 57P03.
     pub(super) async fn hand_over(
         &self,
         database: &Database,
         to: Option<NodeNumber>,
-        patience: Duration,
+        timeout: Duration,
         cause: &str,
     ) -> Result<()> {
         tracing::info!(database = database.name, to, cause, "handing the leadership over");
         let (open, platform) = (&database.transactions, &*self.platform);
-        let quiet = platform.within(patience, open.quiesce(platform)).await;
+        let quiet = platform.within(timeout, open.quiesce(platform)).await;
         let _hold = open.hold();
         if quiet.is_none() {
             platform.within(HOLD_TIME, open.ended(platform)).await;
@@ -146,7 +146,7 @@ impl ClusterNode {
             if self.is_leaving.load(Ordering::SeqCst) {
                 return;
             }
-            let (status, mut patience) = (database.member().status(), COMMAND_PATIENCE);
+            let (status, mut timeout) = (database.member().status(), COMMAND_TIMEOUT);
             let (to, cause) = if database.name != self.first.name {
                 self.remove_former_members(database, &status).await;
                 (successors(&status).find(|it| Some(it.number) == first.leader), "it leads the cluster")
@@ -155,14 +155,14 @@ impl ClusterNode {
             } else {
                 let is_preferred =
                     status.members.iter().any(|it| it.number == self.number && it.placement.is_preferred);
-                patience = Duration::from_secs(server.loaded().config.drain_seconds);
+                timeout = Duration::from_secs(server.loaded().config.drain_seconds);
                 (
                     successors(&status).find(|it| it.placement.is_preferred && !is_preferred),
                     "it is the preferred leader",
                 )
             };
             if let Some(to) = to
-                && let Err(error) = self.hand_over(database, Some(to.number), patience, cause).await
+                && let Err(error) = self.hand_over(database, Some(to.number), timeout, cause).await
             {
                 self.complain(&format!("database \"{}\": {}", database.name, error.message()));
                 self.platform.sleep(self.leader_timeout()).await;

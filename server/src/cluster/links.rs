@@ -38,6 +38,7 @@ const CLOCK_DIFFERENCE_MICROS_MAX: Micros = 5_000_000;
 /// Of an earlier release: the version of the messages; the caller's number and address, and whom it believes to call.
 type Greeting = (u32, ((u32, String), u32));
 
+#[expect(clippy::large_enum_variant, reason = "nearly all frames are messages")]
 enum Frame {
     Message {
         group: u64,

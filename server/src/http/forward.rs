@@ -9,7 +9,7 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::mpsc;
 
 /// `None` ends the answer.
-type RemoteChunk = Option<Result<String, (RemoteError, Option<usize>)>>;
+type RemoteChunk = Option<Result<String, (Box<RemoteError>, Option<usize>)>>;
 
 /// Sends all chunks but the last, which it returns. Errors: 08007 if the leader is lost.
 pub(super) async fn to_leader(leader: LeaderCall, work: &Work, chunks: &mpsc::Sender<Chunk>) -> Chunk {
@@ -18,7 +18,7 @@ pub(super) async fn to_leader(leader: LeaderCall, work: &Work, chunks: &mpsc::Se
         call.send(work).await.ok()?;
         let mut last = None;
         while let Some(chunk) = call.receive::<RemoteChunk>().await.ok()? {
-            let chunk = chunk.map_err(|(error, statement)| Failure { error: error.into(), statement });
+            let chunk = chunk.map_err(|(error, statement)| Failure { error: (*error).into(), statement });
             if let Some(earlier) = last.replace(chunk) {
                 chunks.send(earlier).await.ok()?;
             }
@@ -41,7 +41,8 @@ pub(super) async fn to_follower(mut call: Call, mut chunks: mpsc::Receiver<Chunk
             chunk = chunks.recv() => chunk,
             _ = call.stream.read_u8() => return Ok(()),
         };
-        let chunk: RemoteChunk = chunk.map(|it| it.map_err(|it| ((&it.error).into(), it.statement)));
+        let chunk: RemoteChunk =
+            chunk.map(|it| it.map_err(|it| (Box::new((&it.error).into()), it.statement)));
         call.send(&chunk).await?;
         if chunk.is_none() {
             return Ok(());

@@ -11,7 +11,7 @@ use orrery_base::time::Micros;
 const SECOND: Micros = 1_000_000;
 const DAY: Micros = 86_400 * SECOND;
 /// Far more than an election and a commit take on the slowest disks.
-const PATIENCE: Micros = 20 * SECOND;
+const TIMEOUT: Micros = 20 * SECOND;
 
 /// Takes the places of the leader and of its followers.
 pub(super) type Accident = fn(&mut Cluster, [usize; 3]) -> Result<(), String>;
@@ -41,7 +41,7 @@ impl Cluster {
 
     /// Gets a commit through on another node than `absent`, and returns that node.
     fn commit_beside(&mut self, absent: Option<usize>) -> Result<usize, String> {
-        let (end, count) = (self.now + PATIENCE, self.commit_counts().0);
+        let (end, count) = (self.now + TIMEOUT, self.commit_counts().0);
         while self.now < end {
             let leads = |it: &usize| {
                 Some(*it) != absent && self.machines[*it].member().is_some_and(|it| it.is_leading())
@@ -58,7 +58,7 @@ impl Cluster {
     }
 
     fn wait_for(&mut self, what: &str, holds: impl Fn(&Cluster) -> bool) -> Result<(), String> {
-        let end = self.now + 3 * PATIENCE;
+        let end = self.now + 3 * TIMEOUT;
         while !holds(self) {
             if self.now > end {
                 return Err(format!("waited in vain until {what}: {:?}", self.statuses()));

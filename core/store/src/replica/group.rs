@@ -110,11 +110,14 @@ mod tests {
         let membership =
             Membership { outgoing: ids().collect(), next_learners: ids().collect(), ..Membership::of(ids()) };
         let snapshot = Snapshot { last: EntryId { term: u64::MAX, index: u64::MAX }, membership };
-        let applied =
-            Applied { snapshot, addresses: ids().map(|id| (id, "a".repeat(ADDRESS_BYTES_MAX))).collect() };
+        let applied = Applied {
+            snapshot,
+            hash: LogHash { origin: u64::MAX, sum: u64::MAX },
+            addresses: ids().map(|id| (id, "a".repeat(ADDRESS_BYTES_MAX))).collect(),
+        };
         let hard_state = HardState { term: u64::MAX, vote: Some(u64::MAX), commit: u64::MAX };
         let kept =
             GroupState { cluster: u64::MAX, id: u64::MAX, hard_state, applied, history_from: u64::MAX };
-        assert!(kept.to_bytes().len() <= crate::pages::GROUP_BYTES_MAX);
+        assert!(kept.encode().len() <= crate::pages::GROUP_BYTES_MAX);
     }
 }

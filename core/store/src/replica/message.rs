@@ -214,7 +214,8 @@ mod tests {
     fn the_bytes_are_those_of_the_version() {
         let (last, committed) = (EntryId { term: 3, index: 130 }, EntryId { term: 2, index: 7 });
         let snapshot = Snapshot { last, membership: Membership::of([1, 2]) };
-        let applied = Applied { snapshot, addresses: [(1, "one".to_owned())].into() };
+        let applied =
+            Applied { snapshot, hash: LogHash::default(), addresses: [(1, "one".to_owned())].into() };
         let bytes = || Bytes([0xff, 0].into());
         let bodies = [
             Body::PreVote { last, committed },

@@ -1,4 +1,5 @@
 //! The tail of a plain store's log: what is retained for an archive, and when that is given up.
+#![allow(clippy::unwrap_used, reason = "a test")]
 
 use crate::txn_support::sim::{Sim, small, started};
 use orrery_store::{Store, StoreOptions, Tail, TailPosition};

@@ -16,10 +16,11 @@ use std::sync::Arc;
 
 /// Identifies the content of an object: its ETag.
 pub(super) type Version = String;
+pub(super) type Object = (Vec<u8>, Version);
 
 /// A write is atomic, and durable when it returns. One that fails or is dropped may still take effect.
 pub(super) trait Objects: Send + Sync {
-    fn get<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<Option<(Vec<u8>, Version)>>>;
+    fn get<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<Option<Object>>>;
 
     fn put<'a>(&'a self, key: &'a str, bytes: Vec<u8>) -> BoxFuture<'a, Result<()>>;
 
