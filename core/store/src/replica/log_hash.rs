@@ -59,14 +59,16 @@ impl State {
             // A leader has every committed entry.
             None => index > last_index,
         };
-        if !is_different {
-            return Ok(());
-        }
+        if is_different { Err(self.diverged(index)) } else { Ok(()) }
+    }
+
+    /// Records that the node has diverged, and returns the reason to halt.
+    pub(super) fn diverged(&mut self, index: Index) -> Error {
         self.health.has_diverged = true;
-        Err(Error::corrupt(format!(
+        Error::corrupt(format!(
             "this node has diverged: its committed entries up to {index} are not the leader's, \
              as happens when a node is restored from an old copy"
         ))
-        .with_hint("Its file may hold commits that the others lack. \"orrery cluster join\" puts it aside."))
+        .with_hint("Its file may hold commits that the others lack. \"orrery cluster join\" puts it aside.")
     }
 }

@@ -29,6 +29,8 @@ pub struct Member(pub(super) Arc<Store>);
 
 /// The timeout of a leadership transfer or a removal, in ticks.
 const COMMAND_TICKS: u64 = 100;
+/// More than a no-op takes in the log.
+const PROBE_BYTES: u64 = 1024;
 
 impl Store {
     /// Returns `None` unless the store was opened as a cluster node.
@@ -77,6 +79,11 @@ impl Member {
         {
             return self.0.halt(replica, error);
         }
+        let store = &self.0;
+        let has_space =
+            lock(&store.sequencer).log.as_ref().is_some_and(|it| it.space.has_space(PROBE_BYTES, false));
+        let is_busy =
+            store.views.snapshot_count() > 0 || store.growing.is_taken() || store.checkpointing.is_taken();
         self.change(|state| {
             state.ticks += 1;
             state.sending.nudged.clear();
@@ -93,6 +100,9 @@ impl Member {
             state.reconcile_members(&replica.options);
             state.ask_again_if_due();
             state.propose_aborts();
+            // On a disk that has been full, probes must not use up the log's reserve for deletions (I6).
+            let may_probe = has_space || state.full_disk_transfer_at.is_none() || store.growing.is_taken();
+            state.probe_disk(is_busy && may_probe);
             if !injected_bug!(self.0.hooks, ReplicaLeadsWhileStalled) {
                 state.transfer_if_stuck();
             }

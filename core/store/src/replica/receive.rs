@@ -239,13 +239,18 @@ impl Store {
     /// Passes the snapshot to Raft, unless the rows have changed since they were compared with it. Waits
     /// until it is durable or refused.
     async fn offer(&self, replica: &Replica, staged: (Commit, Applied), base: Timestamp) -> Result<()> {
+        let mut has_diverged = false;
         let offer = |state: &mut State| {
             let Some(Incoming { sender: Sender { id, term, .. }, .. }) = state.receiving.current else {
                 return;
             };
             assert!(!state.receiving.is_staged(), "snapshots are installed one at a time");
             let snapshot = staged.1.snapshot.clone();
-            if self.views.published() == base {
+            if staged.0.timestamp < base && snapshot.last.index > state.machine.applied.index() {
+                // Rows cannot go back in time. A leader that has applied an entry of its own term has every commit
+                // that this node could have, and any other sends a newer snapshot next time.
+                has_diverged = snapshot.last.term == term && term == state.term();
+            } else if self.views.published() == base {
                 let (last, before) = (snapshot.last, state.node.applied().last);
                 let _ = state.node.step(Message {
                     from: id,
@@ -258,6 +263,9 @@ impl Store {
             }
         };
         self.until_fully_applied(replica, offer).await?;
+        if has_diverged {
+            self.halt(replica, replica.with(|state| state.diverged(state.machine.applied.index())));
+        }
         self.fail_in_doubt(replica);
         replica
             .until(Topic::Receive, |it| {
@@ -290,7 +298,7 @@ impl Store {
                 state.receiving.is_unlogged = true;
                 state.receiving.staged.take().expect("Raft accepts only what was staged")
             });
-            // This node's rows may already be newer than the snapshot's (REPL3).
+            // This node may already have the snapshot's rows (REPL3).
             if commit.timestamp > self.views.published() {
                 self.history_from.store(commit.timestamp.0, Ordering::SeqCst);
                 self.install_foreign(replica, &commit);

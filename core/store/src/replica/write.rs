@@ -33,6 +33,8 @@ pub(super) struct Log {
     is_writing: bool,
     /// For how many ticks the write in progress has lasted while a quorum of other nodes had its entries.
     overdue_ticks: u64,
+    /// For how many ticks the store has had work that may wait for the disk, and the log has had none.
+    quiet_ticks: u64,
     /// The size of the entries for which no log space is reserved yet.
     pub unplanned_bytes: u64,
     /// The last write to the disk failed and is being retried.
@@ -205,6 +207,17 @@ impl State {
         self.log.overdue_ticks > 2 * self.health.election_ticks
     }
 
+    /// Transactions may hang in a read, a spill or the log's growth before they propose anything. So a busy leader
+    /// whose log is quiet writes a no-op, which shows whether its disk is stalled. Runs on each tick.
+    pub(super) fn probe_disk(&mut self, is_busy: bool) {
+        let is_quiet = is_busy && !self.log.is_writing && self.leader_term.is_some();
+        self.log.quiet_ticks = if is_quiet { self.log.quiet_ticks + 1 } else { 0 };
+        if self.log.quiet_ticks > 2 * self.health.election_ticks && self.node.membership().voters.len() > 2 {
+            self.log.quiet_ticks = 0;
+            let _ = self.node.propose(None, Record::default());
+        }
+    }
+
     /// Transfers leadership while the disk is stuck or stalled, because a leader that cannot write cannot apply
     /// either. Runs on each tick.
     pub(super) fn transfer_if_stuck(&mut self) {
@@ -296,7 +309,8 @@ impl Store {
                 }
             }
             replica.with(|state| {
-                (state.log.is_stuck, state.log.is_writing, state.log.overdue_ticks) = (false, false, 0);
+                (state.log.is_stuck, state.log.is_writing) = (false, false);
+                (state.log.overdue_ticks, state.log.quiet_ticks) = (0, 0);
                 state.log.unwritten_change.take_if(|it| *it <= hard_state.commit);
                 batch.done.into_iter().for_each(|it| state.node.record_written(it.answers, it.receipt));
             });
