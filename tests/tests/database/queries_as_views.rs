@@ -59,6 +59,8 @@ impl Trial {
         match check(self, sql) {
             // Views have no columns of pseudo-types, and do not write.
             Err(error) if error.contains("42P16") || error.contains("0A000") => return Ok(false),
+            // Only a statement's own WITH queries are computed once to stay within the limit on relations.
+            Err(error) if error.contains("relations") && error.contains("54001") => return Ok(false),
             other => other?,
         }
         let Some(texts) = self.texts() else { return Ok(true) };
