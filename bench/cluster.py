@@ -72,7 +72,7 @@ def latency(cluster: Cluster) -> None:
                     "a read, follower, 1 s of staleness": lambda: stale.execute(READ),
                 }
             )
-            writers(cluster, plain.info.dsn)
+            writers(cluster, f"host=127.0.0.1 port={port} user={cluster.user} dbname=postgres")
         finally:
             server.kill()
 
