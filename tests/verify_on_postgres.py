@@ -9,7 +9,7 @@ locale. No dependencies: it speaks the simple query protocol itself, and needs a
 read and write the temporary directory (for COPY). The expected results are PostgreSQL 15's.
 
 What it deliberately skips: files whose head holds the words "Orrery only", records under `skipif postgresql` or
-`onlyif orrery`.
+`onlyif orrery`, and tests/slt/vectors on a server without pgvector.
 """
 
 import argparse
@@ -173,6 +173,9 @@ def run_file(args, path, number):
         return 0, 0
     database = f"slt_{os.getpid()}_{number}"
     control = Connection(args, args.database)
+    if "vectors" in path.parts and not control.run("select from pg_available_extensions where name = 'vector'")[1]:
+        control.close()
+        return 0, 0
     control.run(f"create database {database} template template0 encoding 'UTF8' lc_collate 'C' lc_ctype 'C'")
     temp = pathlib.Path(tempfile.mkdtemp())
     temp.chmod(0o777)

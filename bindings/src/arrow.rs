@@ -5,11 +5,13 @@
 //! |---|---|
 //! | `numeric` (any scale a value), arrays, `json`, `inet` and the like | Utf8, PostgreSQL's text; the field's metadata says the type: `orrery.type = integer[]` |
 //! | `numeric(p,s)` | Decimal128(p, s) |
+//! | `vector`, `halfvec` | lists of Float32, of a fixed size if the type has one; with `orrery.type` |
 //! | `interval` | Interval(MonthDayNano) |
 //! | `uuid` | FixedSizeBinary(16), Arrow's extension type `arrow.uuid` |
 //! | `timestamp`, `timestamptz` | Timestamp(µs), the latter of zone UTC |
 //! | the others | their namesakes |
 
+use crate::arrow_vectors;
 use crate::stream::RowStream;
 use crate::types::Field;
 use arrow_array::cast::AsArray;
@@ -25,6 +27,7 @@ use orrery_types::columns::Batch;
 use orrery_types::columns::{array_of, datum_at};
 use orrery_types::datum::{Datum, Interval};
 use orrery_types::numeric::DECIMAL_NAN;
+use orrery_types::vector::{VectorKind, exposed};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -116,6 +119,7 @@ pub(crate) fn schema_of(fields: &[Field]) -> SchemaRef {
         match field.ty.to_engine() {
             SqlType::Numeric
             | SqlType::Array(_)
+            | SqlType::Vector(..)
             | SqlType::Json
             | SqlType::Jsonb
             | SqlType::TextBacked(_) => arrow.with_metadata(metadata("orrery.type", &field.ty.name())),
@@ -132,7 +136,10 @@ fn metadata(key: &str, value: &str) -> BTreeMap<String, String> {
 
 fn type_of(ty: SqlType) -> DataType {
     match ty {
-        SqlType::Numeric | SqlType::Unknown | SqlType::Array(_) => DataType::Utf8,
+        SqlType::Numeric | SqlType::Unknown | SqlType::Array(_) | SqlType::Vector(VectorKind::Sparse, _) => {
+            DataType::Utf8
+        }
+        SqlType::Vector(_, dimensions) => arrow_vectors::data_type(dimensions),
         SqlType::Interval => DataType::Interval(IntervalUnit::MonthDayNano),
         SqlType::Timestamptz => DataType::Timestamp(TimeUnit::Microsecond, Some("UTC".into())),
         other => other.arrow(),
@@ -151,8 +158,8 @@ fn record_batch(batch: &Batch, fields: &[Field], schema: &SchemaRef) -> Result<R
 pub(crate) fn column_out(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
     let values = || (0..column.len()).map(|row| datum_at(&**column, ty, row));
     Ok(match ty {
-        SqlType::Numeric | SqlType::Unknown | SqlType::Array(_) => {
-            let text = |value: Datum| match value {
+        SqlType::Numeric | SqlType::Unknown | SqlType::Array(_) | SqlType::Vector(VectorKind::Sparse, _) => {
+            let text = |value: Datum| match exposed(value, ty) {
                 Datum::Null => None,
                 Datum::Text(text) => Some(text.to_string()),
                 Datum::Numeric(number) => Some(number.to_string()),
@@ -165,6 +172,7 @@ pub(crate) fn column_out(column: &ArrayRef, ty: SqlType) -> Result<ArrayRef> {
             };
             Arc::new(values().map(|value| value.map(text)).collect::<Result<StringArray>>()?)
         }
+        SqlType::Vector(kind, dimensions) => arrow_vectors::lists(column, kind, dimensions)?,
         SqlType::Interval => {
             let interval = |value: Datum| match value {
                 Datum::Interval(interval) => month_day_nano(interval).map(Some),

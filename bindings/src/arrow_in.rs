@@ -24,7 +24,7 @@ pub(crate) fn sql_type(field: &ArrowField) -> Result<SqlType> {
         DataType::UInt16 | DataType::Int32 => SqlType::Int4,
         DataType::UInt32 | DataType::Int64 => SqlType::Int8,
         DataType::UInt64 => SqlType::Decimal { precision: 20, scale: 0 },
-        DataType::Float32 => SqlType::Float4,
+        DataType::Float16 | DataType::Float32 => SqlType::Float4,
         DataType::Float64 => SqlType::Float8,
         DataType::Decimal32(precision, scale)
         | DataType::Decimal64(precision, scale)
@@ -110,6 +110,9 @@ fn reader(column: &ArrayRef) -> Result<ValueAt<'_>> {
     }
     Ok(match column.data_type() {
         DataType::Int8 => each!(column.as_primitive::<arrow::Int8Type>(), it => Datum::Int2(it.into())),
+        DataType::Float16 => {
+            each!(column.as_primitive::<arrow::Float16Type>(), it => Datum::Float4(it.to_f32()))
+        }
         DataType::UInt8 => each!(column.as_primitive::<arrow::UInt8Type>(), it => Datum::Int2(it.into())),
         DataType::UInt16 => each!(column.as_primitive::<arrow::UInt16Type>(), it => Datum::Int4(it.into())),
         DataType::UInt32 => each!(column.as_primitive::<arrow::UInt32Type>(), it => Datum::Int8(it.into())),

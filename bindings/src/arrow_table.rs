@@ -84,7 +84,11 @@ impl Connection {
             names.push(quote_name(column.map_or(field.name(), |it| &it.name)));
             types.push(match (sql_type(field)?, column.map(|it| it.ty)) {
                 (_, Some(types::SqlType::Json | types::SqlType::Jsonb)) if is_list => SqlType::Jsonb,
-                (SqlType::Jsonb, Some(types::SqlType::Array(_))) if is_list => SqlType::Text,
+                (SqlType::Jsonb, Some(ty @ types::SqlType::Array(_)))
+                    if is_list && !ty.to_engine().holds_vectors() =>
+                {
+                    SqlType::Text
+                }
                 (ty, _) => ty,
             });
         }
@@ -134,13 +138,16 @@ impl Connection {
         self.describe_statement(&self.prepare(&sql).ok()?).ok()?.fields
     }
 
-    /// The type that one of our results says a column of texts to be of.
+    /// The type that one of our results says a column of texts or vectors to be of.
     fn own_type<'f>(&self, field: &'f ArrowField) -> Option<&'f str> {
         let name = field.metadata().get("orrery.type")?;
         let is_word =
             |c: char| c.is_ascii_alphanumeric() || matches!(c, ' ' | '_' | '(' | ')' | ',' | '[' | ']');
         let is_type = || self.prepare(&format!("select null::{name}")).is_ok();
-        (field.data_type() == &DataType::Utf8 && name.chars().all(is_word) && is_type()).then_some(name)
+        let is_vector = arrow_json::item_of(field.data_type()).is_some()
+            && (name.starts_with("vector") || name.starts_with("halfvec"));
+        ((field.data_type() == &DataType::Utf8 || is_vector) && name.chars().all(is_word) && is_type())
+            .then_some(name)
     }
 }
 

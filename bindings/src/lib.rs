@@ -27,6 +27,7 @@ mod arrow;
 mod arrow_in;
 mod arrow_json;
 mod arrow_table;
+mod arrow_vectors;
 #[cfg(unix)]
 mod attached;
 #[cfg(unix)]

@@ -6,6 +6,7 @@ use orrery_types::SqlType;
 use orrery_types::array::{ArrayValue, Dimension};
 use orrery_types::datum::Datum;
 use orrery_types::numeric::Numeric;
+use orrery_types::vector::{VectorKind, of_exposed};
 use std::sync::Arc;
 
 /// The array of these elements, the last subscript varying fastest; `lengths` are those of its dimensions, outermost first. It is an array of
@@ -34,6 +35,11 @@ pub fn list_value(lengths: &[usize], items: Vec<Value>) -> Result<Value> {
         common = wider(common, item.natural_type())?;
     }
     items.iter_mut().for_each(|item| widen(item, common));
+    // SQL has no arrays of arrays, so these can only be vectors.
+    if common.element().is_some_and(|it| it.is_numeric()) {
+        common = VectorKind::Full.ty();
+        items = items.into_iter().map(|it| of_exposed(it, common)).collect::<Result<_>>()?;
+    }
     let mut array = ArrayValue::of(common, items);
     if !array.items.is_empty() {
         let dimension = |&length: &usize| Dimension { length: length as u32, lower: 1 };

@@ -4,9 +4,11 @@ use crate::rows::FromValue;
 use crate::types::{self, Value};
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::ResultRow;
+use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 use orrery_types::value_ref::ValueRef;
-use std::cell::Cell;
+use orrery_types::vector::exposed;
+use std::cell::{Cell, OnceCell};
 
 /// A row, valid while the closure of [`Connection::query_row`](crate::Connection::query_row) runs.
 ///
@@ -16,6 +18,8 @@ use std::cell::Cell;
 pub struct RowRef<'a> {
     source: Source<'a>,
     mistake: Cell<Option<Error>>,
+    /// The values, once a vector among them was asked for: it cannot be read in place.
+    converted: OnceCell<Vec<Datum>>,
 }
 
 #[derive(Clone, Copy)]
@@ -26,11 +30,11 @@ enum Source<'a> {
 
 impl<'a> RowRef<'a> {
     pub(crate) fn of_result(row: &'a ResultRow<'a>) -> Self {
-        RowRef { source: Source::Result(row), mistake: Cell::new(None) }
+        RowRef { source: Source::Result(row), converted: OnceCell::new(), mistake: Cell::new(None) }
     }
 
     pub(crate) fn of_values(values: &'a [Datum]) -> Self {
-        RowRef { source: Source::Values(values), mistake: Cell::new(None) }
+        RowRef { source: Source::Values(values), converted: OnceCell::new(), mistake: Cell::new(None) }
     }
 
     /// The first mistake of a getter.
@@ -58,9 +62,23 @@ impl<'a> RowRef<'a> {
             return Err(Error::new(SqlState::UNDEFINED_COLUMN, message));
         }
         match &self.source {
+            Source::Result(row) if matches!(row.ty(column), SqlType::Vector(..)) => {
+                Ok(ValueRef::from(&self.converted(row)?[column]))
+            }
             Source::Result(row) => row.value(column),
             Source::Values(values) => Ok(ValueRef::from(&values[column])),
         }
+    }
+
+    #[cold]
+    fn converted(&self, row: &ResultRow<'_>) -> Result<&[Datum]> {
+        if let Some(values) = self.converted.get() {
+            return Ok(values);
+        }
+        let values = (0..self.len())
+            .map(|it| Ok(exposed(row.value(it)?.into(), row.ty(it))))
+            .collect::<Result<_>>()?;
+        Ok(self.converted.get_or_init(|| values))
     }
 
     /// The value as `pick` sees it; a mistake is noted, and gives the default.

@@ -11,6 +11,7 @@ use orrery_types::columns::Batch;
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
 use orrery_types::text::{self, FormatSettings};
+use orrery_types::vector::exposed;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
@@ -79,11 +80,15 @@ impl Row {
 
     /// A column's value. Errors: 42703 when there is no such column.
     pub fn value(&self, column: usize) -> Result<Value> {
-        self.datum(column).map(Value::from_datum)
+        self.exposed(column).map(Value::from_datum)
+    }
+
+    fn exposed(&self, column: usize) -> Result<Datum> {
+        Ok(exposed(self.datum(column)?, self.fields[column].ty.to_engine()))
     }
 
     pub(crate) fn datums(&self) -> Result<Vec<Datum>> {
-        (0..self.len()).map(|column| self.datum(column)).collect()
+        (0..self.len()).map(|column| self.exposed(column)).collect()
     }
 
     fn datum(&self, column: usize) -> Result<Datum> {
@@ -184,6 +189,13 @@ impl FromValue for Vec<u8> {
     }
 }
 
+// Not `Vec<f32>`: released programs may leave the element type of `Vec<u8>` to inference.
+impl FromValue for Box<[f32]> {
+    fn from_value(value: &Value) -> Option<Self> {
+        value.to_floats().map(Into::into)
+    }
+}
+
 impl FromValue for Value {
     fn from_value(value: &Value) -> Option<Self> {
         Some(value.clone())
@@ -192,10 +204,10 @@ impl FromValue for Value {
 
 /// One value of a batch's column. Errors: XX000 when the column is not of that type.
 pub fn value_at(column: &ArrayRef, ty: SqlType, row: usize) -> Result<Value> {
-    datum_at(&**column, ty.to_engine(), row).map(Value::from_datum)
+    datum_at(&**column, ty.to_engine(), row).map(|it| Value::from_datum(exposed(it, ty.to_engine())))
 }
 
 /// A value as PostgreSQL would show it under its default settings; NULL as nothing.
 pub fn format_value(value: &Value, ty: SqlType) -> String {
-    text::format(&value.to_datum(), ty.to_engine(), FormatSettings::default())
+    text::format(&value.to_datum_of(ty.to_engine()), ty.to_engine(), FormatSettings::default())
 }

@@ -267,6 +267,7 @@ fn kind(ty: SqlType) -> Kind {
     match ty {
         SqlType::Bool => Kind::Boolean,
         ty if ty.is_numeric() => Kind::Number,
+        ty if ty.is_dense_vector() => Kind::Vector,
         _ => Kind::Text,
     }
 }

@@ -68,6 +68,8 @@ pub enum Kind {
     Number,
     /// `t` or `f`, `true` or `false`.
     Boolean,
+    /// `[1,2]`: a list in JSON.
+    Vector,
     /// Anything else.
     Text,
 }
@@ -368,6 +370,7 @@ fn json_value(cell: Option<&str>, kind: Kind) -> String {
         (Some("t" | "true"), Kind::Boolean) => "true".to_string(),
         (Some("f" | "false"), Kind::Boolean) => "false".to_string(),
         (Some(text), Kind::Number) if is_json_number(text) => text.to_string(),
+        (Some(text), Kind::Vector) => text.to_string(),
         (Some(text), _) => json_string(text),
     }
 }

@@ -102,6 +102,11 @@ impl Letter {
             SqlType::Record(_) | SqlType::Enum(_) | SqlType::TextBacked(_) => 'T',
             SqlType::Time => 'C',
             SqlType::Json | SqlType::Jsonb => 'J',
+            SqlType::Array(_)
+                if matches!(ty.base_name().trim_end_matches("[]"), "vector" | "halfvec" | "sparsevec") =>
+            {
+                'T'
+            }
             SqlType::Array(_) => 'R',
             SqlType::Bytea => 'X',
             SqlType::Date => 'A',

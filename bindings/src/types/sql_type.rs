@@ -2,7 +2,8 @@
 
 use super::Value;
 use orrery_base::Result;
-use orrery_types::text_backed::TextBacked;
+use orrery_types::text_backed;
+use orrery_types::vector::VectorKind;
 use orrery_types::{Reg, SqlType as EngineType};
 use std::fmt;
 
@@ -66,9 +67,9 @@ pub enum SqlType {
     Enum(u32),
     /// `oid`, `regclass` and the other object identifiers.
     Reg(Reg),
-    /// Any other type, such as `inet`, `money` or a range. Its values are [`Value::Text`].
+    /// Any other type, such as `inet`, `money`, `sparsevec` or a range. Its values are [`Value::Text`].
     TextBacked(TextBacked),
-    /// An array of any number of dimensions.
+    /// An array of any number of dimensions. `vector` and `halfvec` are arrays of `real` with names of their own.
     Array(Element),
     /// A type whose modifier rounds values when they are stored or cast, such as `timestamp(3)`.
     Fitted(Typmod),
@@ -90,7 +91,12 @@ impl SqlType {
 
     /// The element type of an array type.
     pub fn element(&self) -> Option<SqlType> {
-        self.to_engine().element().map(SqlType::from_engine)
+        if let SqlType::Array(element) = self { Some(element.ty()) } else { None }
+    }
+
+    /// Whether it is pgvector's `vector` or `halfvec`.
+    pub fn is_dense_vector(&self) -> bool {
+        matches!(self, SqlType::Array(Element(EngineType::Vector(..))))
     }
 
     /// Whether it is `int2vector` or `oidvector`.
@@ -195,8 +201,10 @@ impl SqlType {
             EngineType::Record(id) => SqlType::Record(id),
             EngineType::Enum(id) => SqlType::Enum(id),
             EngineType::Reg(kind) => SqlType::Reg(kind),
-            EngineType::TextBacked(ty) => SqlType::TextBacked(ty),
-            EngineType::Array(element) => SqlType::Array(Element(element)),
+            EngineType::TextBacked(_) | EngineType::Vector(VectorKind::Sparse, _) => {
+                SqlType::TextBacked(TextBacked(ty))
+            }
+            EngineType::Array(_) | EngineType::Vector(..) => SqlType::Array(Element(ty)),
             EngineType::Typmod(typmod) => SqlType::Fitted(Typmod(typmod)),
         }
     }
@@ -230,8 +238,7 @@ impl SqlType {
             SqlType::Record(id) => EngineType::Record(id),
             SqlType::Enum(id) => EngineType::Enum(id),
             SqlType::Reg(kind) => EngineType::Reg(kind),
-            SqlType::TextBacked(ty) => EngineType::TextBacked(ty),
-            SqlType::Array(Element(element)) => EngineType::Array(element),
+            SqlType::TextBacked(TextBacked(ty)) | SqlType::Array(Element(ty)) => ty,
             SqlType::Fitted(Typmod(typmod)) => EngineType::Typmod(typmod),
         }
     }
@@ -245,18 +252,53 @@ impl fmt::Display for SqlType {
 
 /// The element type of a [`SqlType::Array`].
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Element(orrery_types::Element);
+pub struct Element(EngineType);
 
 impl Element {
     /// The type; `Unknown` for [`SqlType::ANY_ARRAY`].
     pub const fn ty(self) -> SqlType {
-        SqlType::from_engine(self.0.ty())
+        if let EngineType::Array(element) = self.0 {
+            SqlType::from_engine(element.ty())
+        } else {
+            SqlType::Float4
+        }
     }
 }
 
 impl fmt::Debug for Element {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
+        if let EngineType::Array(element) = self.0 { element.fmt(f) } else { fmt::Debug::fmt(&self.0, f) }
+    }
+}
+
+/// Which type a [`SqlType::TextBacked`] is.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TextBacked(EngineType);
+
+impl TextBacked {
+    /// The type as SQL writes it.
+    pub fn name(self) -> String {
+        self.0.name()
+    }
+
+    /// The type without its modifier.
+    pub fn base(self) -> TextBacked {
+        TextBacked(self.0.base())
+    }
+}
+
+/// Released programs can call the methods of the engine's type. For a `sparsevec` those treat values as plain texts.
+impl std::ops::Deref for TextBacked {
+    type Target = text_backed::TextBacked;
+
+    fn deref(&self) -> &Self::Target {
+        if let EngineType::TextBacked(own) = &self.0 { own } else { &text_backed::TextBacked::Refcursor }
+    }
+}
+
+impl fmt::Debug for TextBacked {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let EngineType::TextBacked(own) = self.0 { own.fmt(f) } else { fmt::Debug::fmt(&self.0, f) }
     }
 }
 

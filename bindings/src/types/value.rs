@@ -8,6 +8,7 @@ use orrery_types::numeric::Numeric;
 use orrery_types::record;
 use orrery_types::text::FormatSettings;
 use orrery_types::value_ref::ValueRef as DatumRef;
+use orrery_types::vector::{exposed, of_exposed};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
@@ -48,7 +49,7 @@ pub enum Value {
     Time(i64),
     /// `jsonb`, in its normal form.
     Jsonb(Arc<str>),
-    /// An array.
+    /// An array, a `vector` or a `halfvec`.
     Array(Arc<ArrayValue>),
     /// A row value.
     Record(Arc<RecordValue>),
@@ -59,6 +60,29 @@ impl Value {
     #[inline]
     pub fn integer(value: i64) -> Value {
         Value::from_datum(Datum::integer(value))
+    }
+
+    /// A `real[]`, which also fits where a statement wants a `vector`, a `halfvec` or a `sparsevec`.
+    pub fn from_floats(elements: &[f32]) -> Value {
+        let dimension = Dimension { length: elements.len() as u32, lower: 1 };
+        let dimensions = Vec::from_iter((!elements.is_empty()).then_some(dimension));
+        Value::Array(Arc::new(ArrayValue {
+            element: SqlType::Float4,
+            dimensions,
+            items: elements.iter().copied().map(Value::Float4).collect(),
+        }))
+    }
+
+    /// The elements of a `vector`, a `halfvec`, or a `real[]` of one dimension without NULLs.
+    pub fn to_floats(&self) -> Option<Vec<f32>> {
+        match self {
+            Value::Array(array) if array.element == SqlType::Float4 && array.dimensions.len() < 2 => array
+                .items
+                .iter()
+                .map(|it| if let Value::Float4(element) = it { Some(*element) } else { None })
+                .collect(),
+            _ => None,
+        }
     }
 
     /// Whether it is NULL.
@@ -115,6 +139,11 @@ impl Value {
             Value::Text(it) => Datum::Text(it.clone()),
             other => other.any_to_datum(),
         }
+    }
+
+    /// A malformed vector becomes an empty one, which every statement refuses.
+    pub(crate) fn to_datum_of(&self, ty: orrery_types::SqlType) -> Datum {
+        of_exposed(self.to_datum(), ty).unwrap_or_else(|_| Datum::Bytea([].into()))
     }
 
     fn any_to_datum(&self) -> Datum {
@@ -361,7 +390,8 @@ impl ArrayValue {
     }
 
     fn from_engine(array: &array::ArrayValue) -> Arc<ArrayValue> {
-        let items = array.items.iter().cloned().map(Value::from_datum).collect();
+        let items =
+            array.items.iter().map(|it| Value::from_datum(exposed(it.clone(), array.element))).collect();
         Arc::new(ArrayValue {
             element: SqlType::from_engine(array.element),
             dimensions: array.dimensions.clone(),
@@ -371,7 +401,11 @@ impl ArrayValue {
 
     fn to_engine(&self) -> Arc<array::ArrayValue> {
         let (element, dimensions) = (self.element.to_engine(), self.dimensions.clone());
-        Arc::new(array::ArrayValue { element, dimensions, items: datums(&self.items) })
+        Arc::new(array::ArrayValue {
+            element,
+            dimensions,
+            items: self.items.iter().map(|it| it.to_datum_of(element)).collect(),
+        })
     }
 }
 
@@ -423,7 +457,7 @@ impl RecordValue {
         let field = |it: &record::Field| RecordField {
             name: it.name.clone(),
             ty: SqlType::from_engine(it.ty),
-            value: Value::from_datum(it.value.clone()),
+            value: Value::from_datum(exposed(it.value.clone(), it.ty)),
         };
         Arc::new(RecordValue { fields: record.fields.iter().map(field).collect() })
     }
@@ -432,7 +466,7 @@ impl RecordValue {
         let field = |it: &RecordField| record::Field {
             name: it.name.clone(),
             ty: it.ty.to_engine(),
-            value: it.value.to_datum(),
+            value: it.value.to_datum_of(it.ty.to_engine()),
         };
         Arc::new(record::RecordValue { fields: self.fields.iter().map(field).collect() })
     }

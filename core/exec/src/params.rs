@@ -50,15 +50,15 @@ pub fn cast_param_columns(
         let is_unfit = matches!(
             ty,
             SqlType::Varchar(Some(_)) | SqlType::Name | SqlType::QuotedChar | SqlType::Decimal { .. }
-        );
-        if from == ty
+        ) || ty.holds_vectors();
+        if from == ty && !ty.holds_vectors()
             || ty == SqlType::Unknown
             || from.base() == ty.base() && from.arrow() == ty.arrow() && !is_unfit
         {
             return Ok(column.clone());
         }
         let is_text = from.base() == SqlType::Text && !matches!(ty.base(), SqlType::Text | SqlType::Unknown);
-        if is_text || from == SqlType::Unknown {
+        if is_text || from == SqlType::Unknown || ty.holds_vectors() {
             let value = |row| cast_param(context, &datum_at(&**column, from, row)?, ty);
             let values: Vec<Datum> = (0..params.row_count).map(value).collect::<Result<_>>()?;
             return array_of(&values, ty);
@@ -77,8 +77,14 @@ pub fn cast_param_columns(
 /// that type. Errors: 22P02 when something of it would be lost.
 pub fn check_exact(context: &ExecContext, value: &Datum, ty: SqlType) -> Result<()> {
     let from = value.natural_type();
+
     let is_text = |ty: SqlType| matches!(ty.base(), SqlType::Text | SqlType::Unknown);
-    if is_text(from) || is_text(ty) || from == ty.base() || functions::cast_context(ty, from).is_none() {
+    if is_text(from)
+        || ty.holds_vectors()
+        || is_text(ty)
+        || from == ty.base()
+        || functions::cast_context(ty, from).is_none()
+    {
         return Ok(());
     }
     let cast = cast_param(context, value, ty)?;
@@ -102,6 +108,7 @@ fn cast_param(context: &ExecContext, value: &Datum, ty: SqlType) -> Result<Datum
         Datum::Text(text) if !matches!(ty.base(), SqlType::Text | SqlType::Unknown) => {
             return text::parse_with(text, ty, context.settings());
         }
+        _ if ty.holds_vectors() => return functions::vector_casts::from_parameter(value, ty),
         other => other.natural_type(),
     };
     if from == ty

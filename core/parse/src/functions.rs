@@ -151,7 +151,7 @@ impl Parser<'_> {
         let name = Name { text: [table, column].join(TYPE_OF_COLUMN), at: first.at };
         Ok(TypeName {
             ty: orrery_types::SqlType::Unknown,
-            named: Some(Box::new(NamedType { name, is_array: false })),
+            named: Some(Box::new(NamedType::new(name, false))),
         })
     }
 

@@ -154,11 +154,38 @@ impl Parser<'_> {
         match self.type_after(&name) {
             Ok(ty) => Ok(self.array_of(ty)?.into()),
             Err(error) if error.code() == SqlState::UNDEFINED_OBJECT => {
+                let modifiers = self.named_modifiers()?;
                 let is_array = self.is_array_type()?;
-                let named = Some(Box::new(NamedType { name, is_array }));
+                let named = Some(Box::new(NamedType { name, is_array, modifiers }));
                 Ok(TypeName { ty: SqlType::Unknown, named })
             }
             Err(error) => Err(error),
+        }
+    }
+
+    /// The parentheses of `vector(3)`. Errors: 22P02.
+    fn named_modifiers(&mut self) -> Result<Vec<i64>> {
+        let mut modifiers = Vec::new();
+        if !self.accept_punct(b'(')? {
+            return Ok(modifiers);
+        }
+        loop {
+            let next = self.peek()?;
+            modifiers.push(if next.kind == Kind::String {
+                let written = self.string()?;
+                let message = format!("invalid input syntax for type integer: \"{written}\"");
+                written
+                    .trim()
+                    .parse()
+                    .map_err(|_| Error::new(SqlState::INVALID_TEXT_REPRESENTATION, message).at(next.at))?
+            } else if self.accept_operator("-")? {
+                -self.integer()?
+            } else {
+                self.integer()?
+            });
+            if !self.accept_punct(b',')? {
+                return self.expect_punct(b')').map(|()| modifiers);
+            }
         }
     }
 

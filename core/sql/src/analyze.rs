@@ -190,7 +190,8 @@ fn column(table: &Table, layout: &RowLayout, ordinal: usize, sample: &Sample) ->
         distinct_count,
         mean_width_bytes,
         most_common: most_common.collect(),
-        histogram: histogram(&groups, &common),
+        // The sample is in the order of the bytes, which is not that of vectors.
+        histogram: if ty.vector().is_some() { Vec::new() } else { histogram(&groups, &common) },
         correlation,
     })
 }

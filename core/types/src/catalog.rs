@@ -224,6 +224,8 @@ pub enum UserTypeKind {
     Domain(Domain),
     /// A range, its multirange, or the type of an extension.
     Backed(crate::text_backed::TextBacked),
+    /// A type of the extension `vector`.
+    Vector(crate::vector::VectorKind),
 }
 
 /// A domain: a type with constraints. Columns and expressions are of its base type; the constraints are looked at where a value is

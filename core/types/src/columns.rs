@@ -90,7 +90,8 @@ impl ColumnBuilder {
             | SqlType::Record(_)
             | SqlType::Enum(_)
             | SqlType::TextBacked(_)
-            | SqlType::Bytea => {
+            | SqlType::Bytea
+            | SqlType::Vector(..) => {
                 let mut offsets = Vec::with_capacity(capacity + 1);
                 offsets.push(0);
                 Values::Bytes(offsets, Vec::with_capacity(capacity * 8))
@@ -253,9 +254,11 @@ impl ColumnBuilder {
                 let offsets = OffsetBuffer::new(ScalarBuffer::from(offsets));
                 let bytes = Buffer::from_vec(bytes);
                 match self.ty {
-                    SqlType::Numeric | SqlType::Bytea | SqlType::Array(_) | SqlType::Record(_) => {
-                        Arc::new(BinaryArray::new(offsets, bytes, nulls))
-                    }
+                    SqlType::Numeric
+                    | SqlType::Bytea
+                    | SqlType::Array(_)
+                    | SqlType::Vector(..)
+                    | SqlType::Record(_) => Arc::new(BinaryArray::new(offsets, bytes, nulls)),
                     _ => Arc::new(StringArray::try_new(offsets, bytes, nulls).map_err(not_utf8)?),
                 }
             }
@@ -369,7 +372,9 @@ pub fn datum_at(array: &dyn Array, ty: SqlType, row: usize) -> Result<Datum> {
             | SqlType::Unknown,
             DataType::Utf8,
         ) => Datum::Text(array.as_string::<i32>().value(row).into()),
-        (SqlType::Bytea, DataType::Binary) => Datum::Bytea(array.as_binary::<i32>().value(row).into()),
+        (SqlType::Bytea | SqlType::Vector(..), DataType::Binary) => {
+            Datum::Bytea(array.as_binary::<i32>().value(row).into())
+        }
         (SqlType::Date, DataType::Date32) => {
             Datum::Date(array.as_primitive::<arrow::Date32Type>().value(row))
         }

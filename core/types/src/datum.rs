@@ -178,6 +178,7 @@ impl Datum {
             (Datum::Text(a), Datum::Text(b), SqlType::TextBacked(own)) if own.is_keyed() => {
                 own.key(a).cmp(&own.key(b))
             }
+            (Datum::Bytea(a), Datum::Bytea(b), SqlType::Vector(kind, _)) => kind.key(a).cmp(&kind.key(b)),
             _ => self.order(other),
         }
     }

@@ -49,6 +49,7 @@ pub fn physical_type(ty: SqlType) -> PhysicalType {
         | SqlType::Enum(_)
         | SqlType::TextBacked(_)
         | SqlType::Bytea
+        | SqlType::Vector(..)
         | SqlType::Unknown => PhysicalType::Bytes,
         SqlType::Typmod(typmod) => physical_type(typmod.layout()),
     }
@@ -141,6 +142,9 @@ pub fn push_key(key: &mut Vec<u8>, value: &Datum, ty: SqlType, descending: bool)
         Datum::Jsonb(value) => writer.bytes(&json::key(value), descending),
         Datum::Array(value) => writer.bytes(&value.key(), descending),
         Datum::Record(value) => writer.bytes(&value.key(), descending),
+        Datum::Bytea(value) if let SqlType::Vector(kind, _) = ty => {
+            writer.bytes(&kind.key(value), descending)
+        }
         Datum::Bytea(value) => writer.bytes(value, descending),
         Datum::Interval(value) => writer.i128(interval_key(*value), descending),
         Datum::Uuid(value) => writer.fixed(value, descending),

@@ -25,11 +25,14 @@ pub mod text;
 pub mod text_backed;
 pub mod value_bytes;
 pub mod value_ref;
+pub mod vector;
 use crate::datum::{Datum, Interval};
 use crate::text_backed::TextBacked;
+use crate::vector::VectorKind;
 use arrow_schema::{DataType, TimeUnit};
 use orrery_base::Result;
 use std::fmt;
+use std::num::NonZeroU32;
 
 /// A SQL type with its modifier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -100,6 +103,8 @@ pub enum SqlType {
     /// A type with a modifier that counts when a value is given to a column or cast, and nowhere else: no column and no
     /// expression is of it, but of its [`SqlType::layout`].
     Typmod(Typmod),
+    /// `vector`, `halfvec` or `sparsevec`, with its dimensions if they are declared. See [`crate::vector`].
+    Vector(VectorKind, Option<NonZeroU32>),
 }
 
 /// What a number of the catalog is of.
@@ -299,6 +304,7 @@ impl Element {
             SqlType::Char(Some(limit)) => (18, limit + 1),
             SqlType::Record(id) => (24, id),
             SqlType::Enum(id) => (25, id),
+            SqlType::Vector(_, Some(dimensions)) => (ty.tag(), dimensions.get()),
             SqlType::TextBacked(TextBacked::Void) => (SqlType::Text.tag(), 0),
             SqlType::TextBacked(own) => (27, own.code()),
             // `oid[]` is `bigint[]`.
@@ -322,6 +328,7 @@ impl Element {
                 None => SqlType::Unknown,
             },
             tag => match SqlType::of_tag(tag) {
+                Some(SqlType::Vector(kind, _)) => SqlType::Vector(kind, NonZeroU32::new(self.modifier)),
                 Some(ty) => ty,
                 None => SqlType::Unknown,
             },
@@ -367,6 +374,7 @@ impl SqlType {
             SqlType::QuotedChar => 26,
             SqlType::TextBacked(_) => 27,
             SqlType::Reg(Reg::Oid) => 28,
+            SqlType::Vector(kind, _) => 29 + *kind as u8,
             // Nothing of them is kept.
             SqlType::Reg(_) => 4,
         }
@@ -398,6 +406,7 @@ impl SqlType {
             25 => SqlType::Enum(0),
             26 => SqlType::QuotedChar,
             28 => SqlType::Reg(Reg::Oid),
+            29..=31 => VectorKind::ALL[tag as usize - 29].ty(),
             _ => return None,
         })
     }
@@ -415,6 +424,29 @@ impl SqlType {
         }
     }
 
+    /// The kind and the declared dimensions of one of pgvector's types.
+    pub fn vector(self) -> Option<(VectorKind, Option<u32>)> {
+        if let SqlType::Vector(kind, dimensions) = self {
+            Some((kind, dimensions.map(NonZeroU32::get)))
+        } else {
+            None
+        }
+    }
+
+    /// Whether it is one of pgvector's types, or an array of one.
+    pub fn holds_vectors(self) -> bool {
+        self.element().unwrap_or(self).vector().is_some()
+    }
+
+    /// The `(3)` of `vector(3)` or `vector(3)[]`; otherwise empty.
+    pub fn vector_modifier(self) -> String {
+        self.element()
+            .unwrap_or(self)
+            .vector()
+            .and_then(|it| it.1)
+            .map_or_else(String::new, |it| format!("({it})"))
+    }
+
     /// Whether it is `int2vector` or `oidvector`.
     pub fn is_vector(&self) -> bool {
         matches!(self, SqlType::Array(element) if element.is_vector())
@@ -422,8 +454,10 @@ impl SqlType {
 
     /// Whether values compare by `value_key`, not by their bytes in an array.
     pub fn is_keyed(&self) -> bool {
-        matches!(self, SqlType::Char(_) | SqlType::Jsonb | SqlType::Array(_) | SqlType::Record(_))
-            || matches!(self, SqlType::TextBacked(own) if own.is_keyed())
+        matches!(
+            self,
+            SqlType::Char(_) | SqlType::Jsonb | SqlType::Array(_) | SqlType::Record(_) | SqlType::Vector(..)
+        ) || matches!(self, SqlType::TextBacked(own) if own.is_keyed())
     }
 
     /// A number that says which type it is, with its modifier. Of no array.
@@ -455,6 +489,7 @@ impl SqlType {
             SqlType::Array(element) if !element.is_vector() => format!("{}[]", element.ty().name()),
             SqlType::Typmod(typmod) => typmod.name(),
             SqlType::TextBacked(own) => own.name(),
+            SqlType::Vector(kind, Some(dimensions)) => format!("{}({dimensions})", kind.name()),
             other => other.base_name().to_owned(),
         }
     }
@@ -473,6 +508,7 @@ impl SqlType {
             SqlType::Text => "text",
             SqlType::Varchar(_) => "character varying",
             SqlType::Bytea => "bytea",
+            SqlType::Vector(kind, _) => kind.name(),
             SqlType::Date => "date",
             SqlType::Timestamp => "timestamp without time zone",
             SqlType::Timestamptz => "timestamp with time zone",
@@ -511,6 +547,7 @@ impl SqlType {
                 SqlType::Text => "text[]",
                 SqlType::Varchar(_) => "character varying[]",
                 SqlType::Bytea => "bytea[]",
+                SqlType::Vector(kind, _) => kind.array_name(),
                 SqlType::Date => "date[]",
                 SqlType::Timestamp => "timestamp without time zone[]",
                 SqlType::Timestamptz => "timestamp with time zone[]",
@@ -540,6 +577,7 @@ impl SqlType {
             SqlType::Char(_) => SqlType::Char(None),
             SqlType::Record(_) => SqlType::Record(0),
             SqlType::Reg(_) => SqlType::Int8,
+            SqlType::Vector(kind, _) => kind.ty(),
             SqlType::TextBacked(own) => SqlType::TextBacked(own.base()),
             SqlType::Typmod(typmod) => typmod.layout(),
             SqlType::Array(element) => element.ty().base().array().unwrap_or(*self),
@@ -552,6 +590,7 @@ impl SqlType {
         match self.layout() {
             SqlType::Decimal { .. } => SqlType::Numeric,
             SqlType::Varchar(_) => SqlType::Varchar(None),
+            SqlType::Vector(kind, _) => kind.ty(),
             SqlType::Char(_) => SqlType::Char(None),
             SqlType::TextBacked(own) => SqlType::TextBacked(own.base()),
             SqlType::Array(element) if element != Element::OID => {
@@ -585,7 +624,11 @@ impl SqlType {
             SqlType::Int8 | SqlType::Reg(_) => DataType::Int64,
             SqlType::Float4 => DataType::Float32,
             SqlType::Float8 => DataType::Float64,
-            SqlType::Numeric | SqlType::Bytea | SqlType::Array(_) | SqlType::Record(_) => DataType::Binary,
+            SqlType::Numeric
+            | SqlType::Bytea
+            | SqlType::Vector(..)
+            | SqlType::Array(_)
+            | SqlType::Record(_) => DataType::Binary,
             SqlType::Decimal { precision, scale } => DataType::Decimal128(*precision, *scale as i8),
             SqlType::Text
             | SqlType::Varchar(_)

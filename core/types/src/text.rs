@@ -120,6 +120,7 @@ pub fn format_into(into: &mut String, value: &Datum, ty: SqlType, settings: Form
         Datum::Float8(value) => format_rounded(into, *value, 15 + settings.extra_float_digits),
         Datum::Numeric(value) => push(into, value),
         Datum::Text(value) => into.push_str(value),
+        Datum::Bytea(value) if let SqlType::Vector(kind, _) = ty => kind.format_into(into, value),
         Datum::Bytea(value) if settings.escapes_bytea => escape_bytea(into, value),
         Datum::Bytea(value) => format_bytea(into, value),
         Datum::Date(days) => civil::format_date(into, *days, settings.date_style, settings.date_order),
@@ -277,6 +278,7 @@ pub fn parse_with(text: &str, ty: SqlType, settings: FormatSettings) -> Result<D
         SqlType::Decimal { precision, scale } => {
             Datum::Numeric(parse_numeric(text)?.with_modifier(u32::from(precision), i32::from(scale))?)
         }
+        SqlType::Vector(kind, dimensions) => kind.fit(&kind.parse(text)?, dimensions)?,
         SqlType::Bytea => Datum::Bytea(parse_bytea(text)?.into()),
         SqlType::Uuid => Datum::Uuid(parse_uuid(text).ok_or_else(|| invalid(ty, text))?),
         SqlType::Date | SqlType::Timestamp | SqlType::Timestamptz => parse_datetime(text, ty, settings)?,
@@ -450,7 +452,7 @@ fn parse_float8(text: &str) -> Result<f64> {
     Ok(value)
 }
 
-fn parse_float4(text: &str) -> Result<f32> {
+pub(crate) fn parse_float4(text: &str) -> Result<f32> {
     let trimmed = text.trim_blanks();
     if let Some(value) = special_float(trimmed) {
         return Ok(value as f32);

@@ -68,7 +68,7 @@ pub fn read_datum(bytes: &mut &[u8], ty: SqlType) -> Option<Datum> {
         | SqlType::Enum(_)
         | SqlType::TextBacked(_)
         | SqlType::Json => Datum::Text(std::str::from_utf8(take_bytes(bytes)?).ok()?.into()),
-        SqlType::Bytea => Datum::Bytea(take_bytes(bytes)?.into()),
+        SqlType::Bytea | SqlType::Vector(..) => Datum::Bytea(take_bytes(bytes)?.into()),
         SqlType::Interval => Datum::Interval(columns::interval_from(take(bytes, 16)?)),
         SqlType::Uuid => Datum::Uuid(fixed(bytes)?),
         SqlType::Typmod(_) => return None,

@@ -121,7 +121,7 @@ impl<'a> ValueRef<'a> {
             | SqlType::Enum(_)
             | SqlType::TextBacked(_)
             | SqlType::Json => ValueRef::Text(encode::utf8(bytes)?),
-            SqlType::Bytea | SqlType::Unknown => ValueRef::Bytea(bytes),
+            SqlType::Bytea | SqlType::Vector(..) | SqlType::Unknown => ValueRef::Bytea(bytes),
             SqlType::Interval => ValueRef::Interval(crate::columns::interval_from(&fixed::<16>(bytes))),
             SqlType::Uuid => ValueRef::Uuid(fixed(bytes)),
             SqlType::Typmod(typmod) => ValueRef::of_bytes(bytes, typmod.layout())?,

@@ -13,6 +13,7 @@ use orrery_expr::functions::write_json;
 use orrery_types::columns::{Batch, datum_at};
 use orrery_types::json::quote;
 use orrery_types::text;
+use orrery_types::vector::VectorKind;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -205,6 +206,12 @@ impl<'a> Writer<'a> {
             match self.form {
                 RowForm::Texts if !value.is_null() => {
                     quote(&mut self.text, &text::format(&value, field.ty, of.format()))
+                }
+                // A dense vector's text is a JSON list.
+                _ if matches!(field.ty.vector(), Some((VectorKind::Full | VectorKind::Half, _)))
+                    && !value.is_null() =>
+                {
+                    text::format_into(&mut self.text, &value, field.ty, of.format())
                 }
                 _ => write_json(&mut self.text, &value, field.ty, of.format()),
             }

@@ -136,6 +136,12 @@ pub(super) fn parameter(value: &RawValue, ty: SqlType) -> Result<Datum> {
         _ if matches!(ty, SqlType::Json | SqlType::Jsonb) => Datum::Text(json.into()),
         Some(b'{') => Datum::Text(json.into()),
         Some(b'[') if ty.element().is_none() => Datum::Text(json.into()),
+        Some(b'[')
+            if ty.holds_vectors()
+                && let Some(text) = orrery_types::vector::array_text(json) =>
+        {
+            text.into()
+        }
         Some(b'[') => {
             let mut literal = String::new();
             push_element(&mut literal, value, 0)?;

@@ -549,8 +549,18 @@ impl Prepared {
             Err(error) if !is_of_types(error) => return asked,
             _ => {}
         }
+        let wanted = match asked.as_ref().map(|it| &*it.bound) {
+            Ok(Bound::Dml(statement)) => statement.param_types(),
+            _ => &[],
+        };
         let given = |index: usize| match self.declared.get(index) {
             Some(&declared) if declared != SqlType::Unknown => declared,
+            // An array stays a vector, whatever the other values are.
+            _ if wanted.get(index).is_some_and(|it| it.holds_vectors())
+                && matches!(params.type_of(index), SqlType::Array(_) | SqlType::Jsonb) =>
+            {
+                SqlType::Unknown
+            }
             _ => params.type_of(index),
         };
         let types: Vec<SqlType> = (0..self.param_count()).map(given).collect();

@@ -115,7 +115,7 @@ impl Arena {
             (Datum::Text(value), _) if is_string(ty) => self.push(value.as_bytes()),
             (Datum::Text(value), SqlType::Char(_) | SqlType::Json | SqlType::TextBacked(_))
             | (Datum::Jsonb(value), SqlType::Jsonb) => self.push(value.as_bytes()),
-            (Datum::Bytea(value), SqlType::Bytea) => self.push(value),
+            (Datum::Bytea(value), SqlType::Bytea | SqlType::Vector(..)) => self.push(value),
             (Datum::Float4(value), SqlType::Float4) => self.push(&value.to_le_bytes()),
             (Datum::Float8(value), SqlType::Float8) => self.push(&value.to_le_bytes()),
             (Datum::Numeric(value), SqlType::Decimal { .. }) => {

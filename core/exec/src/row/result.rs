@@ -119,6 +119,11 @@ impl<'a> ResultRow<'a> {
         self.cells.len()
     }
 
+    #[inline]
+    pub fn ty(&self, index: usize) -> orrery_types::SqlType {
+        self.fields[index].ty
+    }
+
     /// A column of an integer type that is not NULL; `None` for others.
     #[inline]
     pub fn integer(&self, index: usize) -> Option<i64> {

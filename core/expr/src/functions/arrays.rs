@@ -552,7 +552,7 @@ pub(super) static ENTRIES: &[Scalar] = &[
             let message = "thresholds array must not contain NULLs";
             return Err(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, message));
         }
-        let below = thresholds.items.partition_point(|it| it.order(&values[0]).is_le());
+        let below = thresholds.items.partition_point(|it| it.order_as(&values[0], thresholds.element).is_le());
         Ok(Datum::Int4(below as i32))
     }),
     typed!("array_position", &[ARRAY, ANY], INT4, strict false, |values| {

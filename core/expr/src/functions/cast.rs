@@ -2,7 +2,7 @@
 
 use super::kernel::{self, Row, datums};
 use super::numeric::{fit, out_of_range};
-use super::{CastContext, EvalContext, Value, dates};
+use super::{CastContext, EvalContext, Value, dates, vector_casts};
 use arrow_array::types::*;
 use arrow_schema::DataType;
 use orrery_base::{Error, Result, SqlState};
@@ -23,6 +23,9 @@ pub fn context(from: SqlType, to: SqlType) -> Option<CastContext> {
     let (from, to) = (from.base(), to.base());
     if let (SqlType::Array(from), SqlType::Array(to)) = (from, to) {
         return context(from.ty(), to.ty());
+    }
+    if from.vector().or(to.vector()).is_some() {
+        return vector_casts::context(from, to);
     }
     if let (SqlType::TextBacked(_), _) | (_, SqlType::TextBacked(_)) = (from, to) {
         return super::text_backed_casts::context(from, to);
@@ -82,6 +85,12 @@ pub fn cast(
     let args = std::slice::from_ref(value);
     if let SqlType::Typmod(typmod) = to {
         return datums(args, rows, typmod.layout(), |row| typmod.fit(&read(row, from)?));
+    }
+    if let SqlType::Vector(kind, _) = from {
+        if to == kind.ty() {
+            return Ok(value.clone());
+        }
+        return datums(args, rows, to, |row| vector_casts::from_vector(row.bytes(0)?, kind, to, explicit));
     }
     let settings = context.settings();
     if matches!(from, SqlType::TextBacked(_)) || matches!(to, SqlType::TextBacked(_)) {
@@ -173,7 +182,7 @@ fn read(row: &Row<'_>, ty: SqlType) -> Result<Datum> {
         | SqlType::Enum(_)
         | SqlType::TextBacked(_)
         | SqlType::Json => Datum::Text(row.text(0)?.into()),
-        SqlType::Bytea => Datum::Bytea(row.bytes(0)?.into()),
+        SqlType::Bytea | SqlType::Vector(..) => Datum::Bytea(row.bytes(0)?.into()),
         SqlType::Date => Datum::Date(row.i32(0)?),
         SqlType::Timestamp => Datum::Timestamp(row.i64(0)?),
         SqlType::Timestamptz => Datum::Timestamptz(row.i64(0)?),
@@ -211,11 +220,17 @@ pub fn cast_datum(value: &Datum, to: SqlType, explicit: bool, settings: FormatSe
                 Datum::Text(padded) if is_padded => {
                     cast_datum(&Datum::Text(text::unpadded(padded).into()), element.ty(), explicit, settings)
                 }
+                Datum::Bytea(value) if let SqlType::Vector(kind, _) = array.element => {
+                    vector_casts::from_vector(value, kind, element.ty(), explicit)
+                }
                 item => cast_datum(item, element.ty(), explicit, settings),
             };
             let items = array.items.iter().map(item).collect::<Result<_>>()?;
             let dimensions = array.dimensions.clone();
             Datum::Array(ArrayValue { element: element.ty().base(), dimensions, items }.into())
+        }
+        (Datum::Array(array), SqlType::Vector(kind, dimensions)) => {
+            kind.fit(&kind.encode_array(array)?, dimensions)?
         }
         (Datum::Text(text), to) => text::parse_with(text, to, settings)?,
         (Datum::Bool(value), SqlType::Int4) => Datum::Int4(i32::from(*value)),

@@ -240,6 +240,7 @@ pub fn value_key<'a>(arg: &Arg<'a>, row: usize, ty: SqlType) -> Result<Cow<'a, [
         }
         (Arg::Text(array, mask), SqlType::TextBacked(own)) => own.key(array.value(row & mask)),
         (Arg::Text(array, mask), _) => Cow::Borrowed(text::unpadded(array.value(row & mask)).as_bytes()),
+        (Arg::Bytes(array, mask), SqlType::Vector(kind, _)) => Cow::Owned(kind.key(array.value(row & mask))),
         (Arg::Bytes(array, mask), SqlType::Array(_)) => {
             Cow::Owned(ArrayValue::decode(array.value(row & mask))?.key())
         }

@@ -64,6 +64,7 @@ pub mod text_search;
 mod times;
 pub mod unbuilt;
 mod units;
+pub mod vector_casts;
 
 pub use advisory::{AdvisoryAction, AdvisoryCall, asks_advisory};
 pub use aggregates::{is_ordered_set, takes_order};

@@ -142,7 +142,7 @@ fn hash(value: &Datum, ty: SqlType) -> Result<u64> {
         Datum::Int8(value) | Datum::Time(value) => long(*value),
         Datum::Timestamp(value) | Datum::Timestamptz(value) => long(value.wrapping_sub(EPOCH_MICROS)),
         Datum::Text(value) if matches!(ty.base(), SqlType::Text) => hash_bytes(value.as_bytes()),
-        Datum::Bytea(value) => hash_bytes(value),
+        Datum::Bytea(value) if ty.vector().is_none() => hash_bytes(value),
         Datum::Uuid(value) => hash_bytes(value),
         // Of these PostgreSQL hashes its own representation: any hash that equal values share tells partitions apart.
         other => {

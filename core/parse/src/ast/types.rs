@@ -19,6 +19,14 @@ pub struct NamedType {
     pub name: Name,
     /// An array of it.
     pub is_array: bool,
+    /// The numbers in parentheses after its name.
+    pub modifiers: Vec<i64>,
+}
+
+impl NamedType {
+    pub fn new(name: Name, is_array: bool) -> NamedType {
+        NamedType { name, is_array, modifiers: Vec::new() }
+    }
 }
 
 impl From<SqlType> for TypeName {

@@ -148,7 +148,7 @@ impl Compiler<'_> {
             } else {
                 path.concat()
             };
-            let named = NamedType { name: Name { text, at: 0 }, is_array: false };
+            let named = NamedType::new(Name { text, at: 0 }, false);
             return Ok(VariableType::Named(TypeName { ty: SqlType::Unknown, named: Some(Box::new(named)) }));
         }
         type_name(self.text_of(&tokens)).map_err(|error| error.shifted(at - 1))

@@ -4,6 +4,7 @@
 mod receive;
 mod send;
 mod text_search;
+mod vectors;
 
 use orrery_base::{Error, Result, SqlState};
 pub use receive::{receive, receive_text};

@@ -78,6 +78,9 @@ impl Receiver<'_> {
                 Datum::Numeric(numeric(reader)?.with_modifier(precision.into(), scale.into())?)
             }
             SqlType::Bytea => Datum::Bytea(reader.rest().into()),
+            SqlType::Vector(kind, dimensions) => {
+                kind.fit(&super::vectors::receive(reader, kind)?, dimensions)?
+            }
             SqlType::Uuid => Datum::Uuid(reader.array()?),
             SqlType::Date => Datum::Date(date(reader.i32()?)?),
             SqlType::Time => Datum::Time(time(reader.i64()?)?),

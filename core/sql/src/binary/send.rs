@@ -58,6 +58,7 @@ pub fn send(
             out.push(JSON_VERSION);
             out.extend_from_slice(&charset.encode(text)?);
         }
+        (Datum::Bytea(bytes), SqlType::Vector(kind, _)) => kind.send(bytes, out),
         (Datum::Bytea(bytes), _) => out.extend_from_slice(bytes),
         (Datum::Uuid(bytes), _) => out.extend(bytes),
         (Datum::Date(days @ (i32::MIN | i32::MAX)), _) => out.extend(days.to_be_bytes()),

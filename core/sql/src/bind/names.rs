@@ -17,6 +17,7 @@ use orrery_types::catalog::access::{DATABASE, ObjectKind, Privileges};
 use orrery_types::catalog::{
     Catalog, Function, PSEUDO_TYPES, Ref, Table, UserTypeKind, ValueType, is_temporary,
 };
+use orrery_types::vector::VectorKind;
 use orrery_types::{SqlType, names};
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -144,7 +145,7 @@ impl NameResolver<'_> {
             format!("column \"{column}\" of relation \"{}\" does not exist", name.own().text),
         )
         .at(name.at);
-        let SqlType::Record(id) = self.named_type(&NamedType { name, is_array: false })?.ty else {
+        let SqlType::Record(id) = self.named_type(&NamedType::new(name, false))?.ty else {
             return Err(missing);
         };
         let (_, found) = super::RoutineResolver
@@ -362,7 +363,7 @@ impl NameResolver<'_> {
 
     /// Errors: 42704; 0A000 for an array of a domain over an array.
     pub(crate) fn named_type(&self, named: &NamedType) -> Result<Meant> {
-        let NamedType { name, is_array } = named;
+        let NamedType { name, is_array, modifiers } = named;
         if let Some((table, column)) = name.text.split_once(ast::TYPE_OF_COLUMN) {
             return self.type_of_column(Name { text: table.to_owned(), at: name.at }, column);
         }
@@ -375,6 +376,9 @@ impl NameResolver<'_> {
         let (ty, domain) = match self.catalog.user_type(&stored) {
             Some(found) => match &found.kind {
                 UserTypeKind::Backed(own) => (SqlType::TextBacked(*own), None),
+                UserTypeKind::Vector(kind) => {
+                    (kind.with_modifiers(modifiers).map_err(|it| it.at(name.at))?, None)
+                }
                 UserTypeKind::Enum(_) => (SqlType::Enum(found.id), None),
                 UserTypeKind::Composite(_) => (SqlType::Record(found.id), None),
                 UserTypeKind::Domain(domain) => (domain.base, Some(found.clone())),
@@ -390,9 +394,18 @@ impl NameResolver<'_> {
                 None if orrery_expr::functions::unbuilt::is_known_type(&name.text) => {
                     return Err(Error::unsupported(format!("type {}", name.text)).at(name.at));
                 }
+                None if VectorKind::ALL.iter().any(|it| it.name() == name.text)
+                    && !self.catalog.extensions.contains_key("vector") =>
+                {
+                    return Err(undefined(name).with_hint("Run CREATE EXTENSION vector first."));
+                }
                 None => return Err(undefined(name)),
             },
         };
+        if !modifiers.is_empty() && (domain.is_some() || ty.vector().is_none()) {
+            let message = format!("type modifier is not allowed for type \"{}\"", names::shown(&name.text));
+            return Err(Error::new(SqlState::SYNTAX_ERROR, message).at(name.at));
+        }
         if !is_array {
             return Ok(Meant { ty, domain });
         }

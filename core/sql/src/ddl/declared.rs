@@ -12,7 +12,7 @@ use orrery_types::catalog::declared::Extension;
 use orrery_types::catalog::text_objects::{TextKind, TextObject};
 use orrery_types::catalog::trees::EXTENSIONS;
 use orrery_types::catalog::triggers::Firing;
-use orrery_types::catalog::{CatalogFormat, Table, UserType, UserTypeKind};
+use orrery_types::catalog::{CatalogFormat, Table, UserType};
 use orrery_types::names;
 use std::sync::Arc;
 
@@ -82,13 +82,15 @@ impl Change {
             ExtensionChange::Create { name, schema } => {
                 let extension = Extension { id: self.next_id()?, name: name.clone(), schema };
                 self.txn.put(EXTENSIONS, name.as_bytes(), &codec::encode_extension(&extension))?;
-                let stored = schema.map_or_else(|| name.clone(), |id| names::stored_in(id, &name));
-                if let Some(own) = extension.own_type() {
-                    self.create_type(UserType { id: 0, name: stored, kind: UserTypeKind::Backed(own) })?;
-                } else if name == "unaccent" {
+                let stored =
+                    |name: &str| schema.map_or_else(|| name.to_owned(), |id| names::stored_in(id, name));
+                for (name, kind) in extension.own_types() {
+                    self.create_type(UserType { id: 0, name: stored(name), kind })?;
+                }
+                if name == "unaccent" {
                     self.create_text_object(TextObject::new(
                         TextKind::Dictionary,
-                        &stored,
+                        &stored(&name),
                         &[("template", &name), ("rules", &name)],
                     ))?;
                 }
@@ -96,8 +98,10 @@ impl Change {
                 Ok(())
             }
             ExtensionChange::Drop { names, cascade } => {
-                let members =
-                    names.iter().filter_map(|it| self.catalog.member_of(self.catalog.extensions.get(it)?));
+                let members = names
+                    .iter()
+                    .filter_map(|it| self.catalog.extensions.get(it))
+                    .flat_map(|it| self.catalog.members_of(it));
                 self.drop_ids(at, members.collect(), cascade).await?;
                 self.remove_extensions(names)
             }
@@ -114,8 +118,8 @@ impl Change {
     /// An extension goes with its schema, or with the object that it created.
     pub(super) fn keep_extensions(&mut self) -> Result<()> {
         let is_homeless = |it: &&Extension| {
-            self.catalog.member_of(it).is_none()
-                && (self.before.member_of(it).is_some()
+            self.catalog.members_of(it).is_empty()
+                && (!self.before.members_of(it).is_empty()
                     || it.schema.is_some_and(|id| !self.catalog.schemas.contains_key(&id)))
         };
         let names = self.catalog.extensions.values().filter(is_homeless).map(|it| it.name.clone()).collect();

@@ -50,7 +50,7 @@ impl TypeRewrite {
                     _ if other.id == own.ty.id => true,
                     UserTypeKind::Composite(fields) => fields.iter().any(|it| own.is_in(it.1)),
                     UserTypeKind::Domain(domain) => own.is_in(domain.base),
-                    UserTypeKind::Backed(_) | UserTypeKind::Enum(_) => false,
+                    UserTypeKind::Backed(_) | UserTypeKind::Vector(_) | UserTypeKind::Enum(_) => false,
                 };
                 own.holders.extend(is_holder.then(|| (other.id, other.clone())));
             }

@@ -47,8 +47,9 @@ fn rows(catalog: &Catalog) -> Vec<Vec<Datum>> {
         add_keys(catalog, table, &mut all);
     }
     for extension in catalog.extensions.values() {
-        let member = catalog.member_of(extension).and_then(|id| address(catalog, &Node::Object(id)));
-        all.extend(member.map(|it| (it, (EXTENSION, oids::of(extension.id), 0), "e")));
+        let members =
+            catalog.members_of(extension).into_iter().filter_map(|id| address(catalog, &Node::Object(id)));
+        all.extend(members.map(|it| (it, (EXTENSION, oids::of(extension.id), 0), "e")));
     }
     // Who depends on a column is not listed for the whole relation too.
     let on_columns = all.iter().filter(|it| it.1.2 > 0);

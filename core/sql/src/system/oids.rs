@@ -130,7 +130,11 @@ pub fn text_backed(ty: TextBacked) -> (i64, i64) {
 
 /// Those of a type of the catalog and of its array type.
 pub fn user_type(ty: &UserType) -> (i64, i64) {
-    if let UserTypeKind::Backed(own) = ty.kind { text_backed(own) } else { (of(ty.id), array_type(ty.id)) }
+    match ty.kind {
+        UserTypeKind::Backed(own) => text_backed(own),
+        UserTypeKind::Vector(kind) => kind.oids(),
+        _ => (of(ty.id), array_type(ty.id)),
+    }
 }
 
 /// That of the rule of a view.

@@ -106,6 +106,9 @@ static ALL: LazyLock<Vec<Class>> = LazyLock::new(|| {
             add(oids::BRIN, &format!("{name}_bloom"), number, false);
         }
     }
+    for kind in orrery_types::vector::VectorKind::ALL {
+        add(oids::BTREE, kind.name(), kind.oids().0, true);
+    }
     for (stem, input, is_default) in ORDERED {
         add(oids::BTREE, stem, input, is_default);
         add(oids::HASH, stem, input, is_default);

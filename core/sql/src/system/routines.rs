@@ -40,7 +40,9 @@ pub fn type_text(catalog: &Catalog, ty: ValueType) -> String {
         },
     };
     let name = match ty {
-        ty if let Some(id) = catalog.type_id(ty) => named(id).unwrap_or_else(|| "record".to_owned()),
+        ty if let Some(id) = catalog.type_id(ty) => {
+            named(id).unwrap_or_else(|| "record".to_owned()) + &ty.vector_modifier()
+        }
         ty => ty.name(),
     };
     name + brackets

@@ -9,6 +9,7 @@ use orrery_types::catalog::{Catalog, Column, UserTypeKind};
 use orrery_types::datum::Datum;
 use orrery_types::names;
 use orrery_types::text_backed::{TextBacked, built_in};
+use orrery_types::vector::VectorKind;
 use orrery_types::{Element, Reg, SqlType, Typmod};
 use std::collections::BTreeMap;
 
@@ -155,7 +156,11 @@ pub(super) fn describe(ty: SqlType) -> &'static Builtin {
 
 /// `typname` of a built-in type.
 pub(super) fn short_name(ty: SqlType) -> &'static str {
-    if let SqlType::TextBacked(own) = ty { own.about().short } else { describe(ty).name }
+    match ty {
+        SqlType::TextBacked(own) => own.about().short,
+        SqlType::Vector(kind, _) => kind.name(),
+        _ => describe(ty).name,
+    }
 }
 
 /// The type without its modifier.
@@ -179,9 +184,11 @@ pub fn type_oid(ty: SqlType) -> i64 {
             SqlType::Enum(id) | SqlType::Record(id) if id > 0 => oids::array_type(id),
             SqlType::Record(_) => 2287,
             SqlType::TextBacked(own) => oids::text_backed(own).1,
+            SqlType::Vector(kind, _) => kind.oids().1,
             ty => describe(ty).array,
         },
         SqlType::TextBacked(own) => oids::text_backed(own).0,
+        SqlType::Vector(kind, _) => kind.oids().0,
         ty => describe(ty).number,
     }
 }
@@ -208,6 +215,7 @@ pub fn type_of_oid(catalog: &Catalog, oid: u32) -> Result<SqlType> {
         let ty = match &it.kind {
             UserTypeKind::Enum(_) => SqlType::Enum(it.id),
             UserTypeKind::Backed(own) => SqlType::TextBacked(*own),
+            UserTypeKind::Vector(kind) => kind.ty(),
             UserTypeKind::Composite(_) => SqlType::Record(it.id),
             UserTypeKind::Domain(domain) => domain.base.base_of_value(),
         };
@@ -249,6 +257,7 @@ pub fn modifier(ty: SqlType) -> i64 {
             | TextBacked::Varbit(Some(length))
             | TextBacked::Timetz(Some(length)),
         ) => i64::from(length),
+        SqlType::Vector(_, Some(dimensions)) => dimensions.get().into(),
         SqlType::Decimal { precision, scale } => (i64::from(precision) << 16 | i64::from(scale)) + 4,
         SqlType::Typmod(typmod) if typmod.interval_fields().is_some() => {
             let (first, last) = typmod.interval_fields().unwrap_or_default();
@@ -384,7 +393,9 @@ pub(super) fn io_stems() -> impl Iterator<Item = (i64, String, SqlType)> {
         )
     });
     let kinds = OF_KINDS.iter().map(|(family, stem)| (*family, format!("{stem}_"), SqlType::Unknown));
-    own.chain(extras).chain(kinds)
+    own.chain(extras)
+        .chain(kinds)
+        .chain(VectorKind::ALL.map(|it| (it.oids().0, format!("{}_", it.name()), it.ty())))
 }
 
 /// A type's name with its modifier, as `format_type` gives it.
@@ -416,6 +427,9 @@ pub fn format_type(number: i64, name: &str, modifier: Option<i64>) -> String {
             format!("{name}{precision}{array}")
         }
         1186 | 1187 | 1560..=1563 => format!("{plain}({modifier}){array}"),
+        _ if VectorKind::ALL.iter().any(|it| number == it.oids().0 || number == it.oids().1) => {
+            format!("{plain}({modifier}){array}")
+        }
         _ => name.to_owned(),
     }
 }
@@ -529,6 +543,7 @@ fn types(catalog: &Catalog) -> Vec<Vec<Datum>> {
         };
         rows.push(row(match &ty.kind {
             UserTypeKind::Backed(of) => Row { kind: kind_letter(*of), category: of.about().category, ..own },
+            UserTypeKind::Vector(_) => own,
             UserTypeKind::Enum(_) => Row { length: 4, kind: "e", category: "E", ..own },
             UserTypeKind::Composite(_) => {
                 Row { kind: "c", category: "C", relation: oids::composite_relation(ty.id), ..own }

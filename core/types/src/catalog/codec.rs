@@ -5,7 +5,8 @@
 //! ```text
 //! type        u8 tag: 0 unknown, 1 boolean, 2 smallint, 3 integer, 4 bigint, 5 real, 6 double, 7 numeric,
 //!             8 numeric(p,s) + u8 p + u8 s, 9 text, 10 varchar + opt u32, 11 bytea, 12 date, 13 timestamp,
-//!             14 timestamptz, 15 interval, 16 uuid, …, 24 row + u32 id, 25 enum + u32 id, 27 own + u32 `TextBacked::code`
+//!             14 timestamptz, 15 interval, 16 uuid, …, 24 row + u32 id, 25 enum + u32 id, 27 own + u32 `TextBacked::code`,
+//!             29 vector, 30 halfvec, 31 sparsevec, each + u32 dimensions or 0
 //! table       u8 version = 2, u32 id, u32 tree, str name, u32 schema version, list column, list u32 primary key,
 //!             opt str primary key name, opt u32 row-id sequence, list index, list check; version 1 ends here;
 //!             list column more, list index more, list foreign key; version 2 ends here, version 3 has: list u32 parents,
@@ -467,6 +468,7 @@ impl Writer {
             SqlType::Array(element) => self.ty(element.ty()),
             SqlType::Record(id) | SqlType::Enum(id) => self.u32(id),
             SqlType::TextBacked(own) => self.u32(own.code()),
+            SqlType::Vector(_, dimensions) => self.u32(dimensions.map_or(0, Into::into)),
             SqlType::Typmod(typmod) => {
                 let (tag, precision, scale) = typmod.parts();
                 self.0.push(tag);
@@ -669,7 +671,10 @@ impl<'a> Reader<'a> {
             27 => {
                 SqlType::TextBacked(crate::text_backed::TextBacked::of_code(self.u32()?).ok_or_else(damaged)?)
             }
-            tag => SqlType::of_tag(tag).ok_or_else(damaged)?,
+            tag => match SqlType::of_tag(tag).ok_or_else(damaged)? {
+                SqlType::Vector(kind, _) => SqlType::Vector(kind, std::num::NonZeroU32::new(self.u32()?)),
+                ty => ty,
+            },
         })
     }
 

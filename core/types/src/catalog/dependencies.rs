@@ -176,7 +176,7 @@ impl Edges<'_> {
             UserTypeKind::Backed(TextBacked::Multirange(Span::User(span))) => {
                 self.add(&whole, Node::Object(span.id()), true)
             }
-            UserTypeKind::Enum(_) | UserTypeKind::Backed(_) => {}
+            UserTypeKind::Enum(_) | UserTypeKind::Backed(_) | UserTypeKind::Vector(_) => {}
             UserTypeKind::Composite(fields) => {
                 for (place, (_, of, domain)) in fields.iter().enumerate() {
                     self.on_type(&Node::Column(ty.id, place), *of, *domain);

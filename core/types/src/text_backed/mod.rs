@@ -79,8 +79,9 @@ impl UserSpan {
 
     /// `None`: the id is too large, or no range can have such bounds.
     pub fn new(id: u32, element: SqlType) -> Option<UserSpan> {
-        let is_plain = !matches!(element, SqlType::Unknown | SqlType::Json | SqlType::Record(_))
-            && SqlType::of_tag(element.tag()) == Some(element);
+        let is_plain =
+            !matches!(element, SqlType::Unknown | SqlType::Json | SqlType::Record(_) | SqlType::Vector(..))
+                && SqlType::of_tag(element.tag()) == Some(element);
         (is_plain && id < 1 << (26 - Self::TAG_BITS))
             .then(|| UserSpan(id << Self::TAG_BITS | u32::from(element.tag())))
     }

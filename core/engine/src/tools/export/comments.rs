@@ -77,6 +77,9 @@ fn column(catalog: &Catalog, id: u32, ordinal: usize) -> Option<&str> {
     }
     match &catalog.types.get(&id)?.kind {
         UserTypeKind::Composite(fields) => fields.get(ordinal).map(|it| it.0.as_str()),
-        UserTypeKind::Enum(_) | UserTypeKind::Backed(_) | UserTypeKind::Domain(_) => None,
+        UserTypeKind::Enum(_)
+        | UserTypeKind::Backed(_)
+        | UserTypeKind::Vector(_)
+        | UserTypeKind::Domain(_) => None,
     }
 }

@@ -40,7 +40,7 @@ fn type_statement(catalog: &Catalog, ty: &UserType) -> Option<String> {
                 span.element()
             )
         }
-        UserTypeKind::Backed(_) => return None,
+        UserTypeKind::Backed(_) | UserTypeKind::Vector(_) => return None,
         UserTypeKind::Enum(labels) => {
             let labels = labels.iter().map(|label| literal(label));
             format!("CREATE TYPE {shown} AS ENUM ({})", list(labels))

@@ -12,6 +12,7 @@ mod runs;
 mod spread;
 mod string_agg;
 mod sums;
+pub(super) mod vectors;
 
 use self::bits::{BitConfig, BitKind, Bits, PairKind, Pairs};
 use self::extremes::{Extreme, ExtremeConfig, Truth};
@@ -518,5 +519,5 @@ static GATHERED: [Aggregate; 6] = {
     ]
 };
 
-pub(super) static ENTRIES: [&[Aggregate]; 9] =
-    [&SUMS, &EVERY, &EXTREMES, &SPREADS, &ORDERED, &GATHERED, &KEYED, &BITS, &PAIRS];
+pub(super) static ENTRIES: [&[Aggregate]; 10] =
+    [&SUMS, &EVERY, &EXTREMES, &SPREADS, &ORDERED, &GATHERED, &KEYED, &BITS, &PAIRS, &vectors::ENTRIES];

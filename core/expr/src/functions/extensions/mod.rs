@@ -4,6 +4,7 @@
 pub mod citext;
 pub mod hstore;
 mod trigrams;
+pub mod vectors;
 
 use super::extras::{plain, text};
 use super::text_search::DICTIONARY;
@@ -28,7 +29,7 @@ pub fn scalars(name: &str) -> &'static [Entry] {
             ("pg_trgm", trigrams::ENTRIES),
             ("unaccent", UNACCENT),
         ];
-        for (extension, entries) in all {
+        for (extension, entries) in all.into_iter().chain(vectors::ENTRIES.map(|it| ("vector", it))) {
             entries.iter().for_each(|it| index.entry(it.name).or_default().push((extension, it)));
         }
         index

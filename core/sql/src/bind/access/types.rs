@@ -69,7 +69,7 @@ impl Authorizer<'_> {
 /// What a type is made of.
 fn parts(ty: &UserType) -> Vec<Used> {
     match &ty.kind {
-        UserTypeKind::Backed(_) | UserTypeKind::Enum(_) => Vec::new(),
+        UserTypeKind::Backed(_) | UserTypeKind::Vector(_) | UserTypeKind::Enum(_) => Vec::new(),
         UserTypeKind::Composite(fields) => fields.iter().map(|it| (it.1, it.2)).collect(),
         UserTypeKind::Domain(domain) => vec![(domain.base, domain.parent)],
     }

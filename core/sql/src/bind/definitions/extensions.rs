@@ -79,8 +79,10 @@ impl DdlBinder<'_, '_> {
         }
         let recorded = names.iter().filter(|name| self.catalog.extensions.contains_key(&name.text));
         let recorded: Vec<String> = recorded.map(|name| name.text.clone()).collect();
-        let mut members =
-            recorded.iter().filter_map(|it| self.catalog.member_of(self.catalog.extensions.get(it)?));
+        let mut members = recorded
+            .iter()
+            .filter_map(|it| self.catalog.extensions.get(it))
+            .flat_map(|it| self.catalog.members_of(it));
         members.try_for_each(|id| self.catalog.require_owner(id))?;
         match names.first() {
             Some(name) if recorded.is_empty() => Ok(Ddl::Nothing(format!("{}, skipping", missing(name)))),

@@ -194,6 +194,7 @@ impl DdlBinder<'_, '_> {
             let text = names::written(self.catalog.schema_name(&domain.name), names::last(&domain.name));
             definition.ty.named = Some(Box::new(NamedType {
                 name: Name { text, at },
+                modifiers: Vec::new(),
                 is_array: self.catalog.is_array_of_domain(column.ty, domain.id),
             }));
         }

@@ -37,7 +37,7 @@ pub(crate) fn category(ty: SqlType) -> Category {
         SqlType::Interval => Category::Timespan,
         SqlType::Unknown => Category::Unknown,
         SqlType::Bytea | SqlType::Uuid | SqlType::Json | SqlType::Jsonb => Category::User,
-        SqlType::Record(_) | SqlType::Enum(_) => Category::User,
+        SqlType::Record(_) | SqlType::Enum(_) | SqlType::Vector(..) => Category::User,
         SqlType::TextBacked(own) => match own.about().category {
             "D" => Category::DateTime,
             "I" => Category::Network,

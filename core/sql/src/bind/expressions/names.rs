@@ -90,6 +90,7 @@ fn type_name(ty: SqlType) -> &'static str {
         SqlType::Name => "name",
         SqlType::QuotedChar => "char",
         SqlType::Bytea => "bytea",
+        SqlType::Vector(kind, _) => kind.name(),
         SqlType::Date => "date",
         SqlType::Timestamp => "timestamp",
         SqlType::Timestamptz => "timestamptz",

@@ -34,6 +34,8 @@ impl ParamUse {
     pub fn takes(self, from: SqlType, to: SqlType) -> bool {
         match self {
             _ if from == to => true,
+            // Programs give vectors as arrays.
+            _ if to.holds_vectors() && from.element().is_some() => true,
             ParamUse::Other | ParamUse::Shown => false,
             ParamUse::Assigned => {
                 functions::cast_context(from, to).is_some_and(|it| it <= CastContext::Assignment)

@@ -7,6 +7,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_expr::functions::extensions::citext::CITEXT;
 use orrery_expr::functions::extensions::hstore::HSTORE;
+use orrery_expr::functions::extensions::vectors::{FULL, HALF};
 use orrery_expr::functions::text_search::{QUERY, VECTOR};
 use orrery_expr::functions::{self, Aggregate, CastContext, ResultType, Scalar};
 use orrery_types::SqlType;
@@ -310,8 +311,8 @@ impl Binder<'_> {
             .collect();
         let other = match types.as_slice() {
             [SqlType::Text | SqlType::Unknown, SqlType::Text | SqlType::Unknown] => return Ok(args),
-            [SqlType::Unknown, SqlType::Bytea | SqlType::Jsonb | VECTOR | QUERY | HSTORE]
-            | [SqlType::Bytea | SqlType::Jsonb | VECTOR | QUERY | HSTORE, SqlType::Unknown] => {
+            [SqlType::Unknown, SqlType::Bytea | FULL | HALF | SqlType::Jsonb | VECTOR | QUERY | HSTORE]
+            | [SqlType::Bytea | FULL | HALF | SqlType::Jsonb | VECTOR | QUERY | HSTORE, SqlType::Unknown] => {
                 return Ok(args);
             }
             [SqlType::Char(_), SqlType::Text | SqlType::Unknown | SqlType::Char(_)] => return Ok(args),

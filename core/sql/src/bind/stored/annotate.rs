@@ -71,6 +71,7 @@ fn mark_extension_operator(recorder: &Recorder, expr: &mut Expr) {
     let has_literal = operands.iter().any(|it| matches!(it.kind, ExprKind::String(_)));
     for (place, operand) in operands.into_iter().take(2).enumerate() {
         let Some(&ty) = recorder.types.get(&operand.at) else { continue };
+        let ty = ty.vector().map_or(ty, |it| it.0.ty());
         // A pattern is matched against folded texts.
         let keeps_type =
             recorder.casts.get(&operand.at).is_none_or(|it| *it == ty) || place == 0 && op.contains('~');
@@ -84,6 +85,7 @@ fn mark_extension_operator(recorder: &Recorder, expr: &mut Expr) {
 pub(super) fn operator_extension(op: &str, operand: SqlType) -> Option<&'static str> {
     match operand {
         SqlType::TextBacked(own @ (TextBacked::Citext | TextBacked::Hstore)) => Some(own.about().short),
+        SqlType::Vector(..) => Some("vector"),
         SqlType::Text => functions::extensions::scalars(op)
             .iter()
             .find(|it| it.1.args == [SqlType::Text; 2])
@@ -176,9 +178,10 @@ fn coerce(expr: &mut Expr, to: SqlType) {
         }
         SqlType::Enum(id) | SqlType::Record(id) => {
             let name = Name { text: Ref::Object(id).name(), at: 0 };
-            let named = NamedType { name, is_array: to.element().is_some() };
+            let named = NamedType::new(name, to.element().is_some());
             TypeName { ty: SqlType::Unknown, named: Some(Box::new(named)) }
         }
+        SqlType::Vector(..) => to.base().into(),
         _ => to.into(),
     };
     let input = Box::new(std::mem::replace(expr, Expr { kind: ExprKind::Null, at: 0 }));

@@ -113,7 +113,13 @@ impl Reshape<'_> {
                 let name = super::rewrite::name(Ref::Object(id).name());
                 ExprKind::NamedCast {
                     input,
-                    named: Box::new(NamedType { name, is_array: ty.element().is_some() }),
+                    named: Box::new(NamedType {
+                        name,
+                        is_array: ty.element().is_some(),
+                        modifiers: Vec::from_iter(
+                            ty.element().unwrap_or(ty).vector().and_then(|it| it.1).map(i64::from),
+                        ),
+                    }),
                 }
             }
             None => ExprKind::Cast { input, ty },

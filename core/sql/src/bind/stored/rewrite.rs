@@ -270,7 +270,7 @@ impl Rewriter<'_> {
     }
 
     fn named_type(&self, named: &mut NamedType) {
-        let element = NamedType { name: named.name.clone(), is_array: false };
+        let element = NamedType::new(named.name.clone(), false);
         let id = self.names.named_type(&element).ok().and_then(|meant| match (meant.domain, meant.ty) {
             (Some(domain), _) => Some(domain.id),
             (None, ty) => self.names.catalog.type_id(ty),

@@ -4,6 +4,7 @@ use super::{Reader, VERSION, Writer, damaged};
 use crate::catalog::text_objects::{DictionaryRef, TextKind, TextObject};
 use crate::catalog::{Domain, UserType, UserTypeKind};
 use crate::text_backed::TextBacked;
+use crate::vector::VectorKind;
 use orrery_base::Result;
 
 /// Encodes a type.
@@ -25,6 +26,7 @@ pub fn encode_type(ty: &UserType) -> Vec<u8> {
                 out.opt(domain.as_ref(), |out, id| out.u32(*id));
             });
         }
+        UserTypeKind::Vector(kind) => out.0.extend([4, *kind as u8]),
         UserTypeKind::Backed(own) => {
             out.0.push(3);
             out.u32(own.code());
@@ -62,6 +64,7 @@ pub fn decode_type(bytes: &[u8]) -> Result<UserType> {
             })
         }
         3 => UserTypeKind::Backed(TextBacked::of_code(input.u32()?).ok_or_else(damaged)?),
+        4 => UserTypeKind::Vector(*VectorKind::ALL.get(usize::from(input.u8()?)).ok_or_else(damaged)?),
         _ => return Err(damaged()),
     };
     input.end()?;

@@ -522,11 +522,15 @@ impl<'t> Printer<'t> {
                 } else {
                     self.object_name(id)
                 });
+                self.push(&ty.vector_modifier());
                 self.push_if(ty.element().is_some(), "[]");
             }
             Target::Plain(ty) => self.push(&ty.name()),
             Target::Named(named) => {
                 self.name(&named.name);
+                if let [modifier] = named.modifiers[..] {
+                    self.push(&format!("({modifier})"));
+                }
                 self.push_if(named.is_array, "[]");
             }
         }

@@ -24,7 +24,9 @@ impl Printer<'_> {
             .iter()
             .filter(|_| is_symbol)
             .find_map(|it| operator_extension(op, self.implicit_type(it)?));
+        // Bit strings are not marked, but only one extension has these.
         extension
+            .or((is_symbol && matches!(op, "<~>" | "<%>")).then_some("vector"))
             .and_then(|it| self.unsearched_schema(it))
             .map_or_else(|| op.to_owned(), |schema| format!("OPERATOR({schema}.{op})"))
     }
@@ -41,6 +43,7 @@ impl Printer<'_> {
         let Ref::Object(id) = Ref::of(&named.name.text)? else { return None };
         match self.catalog.types.get(&id)?.kind {
             UserTypeKind::Backed(own) if !named.is_array => Some(SqlType::TextBacked(own)),
+            UserTypeKind::Vector(kind) if !named.is_array => Some(kind.ty()),
             _ => None,
         }
     }
