@@ -146,7 +146,11 @@ impl Cluster {
         self.wait_for("it leads", |it| it.machines[place].member().is_some_and(|it| it.is_leading()))?;
         let leader = self.commit_beside(Some(place))?;
         self.advance(SECOND)?;
-        match [place, leader].map(|it| self.machines[it].member().map(|it| it.status().members.len())) {
+        // A request to join that was long on its way may add a learner, which must never answer.
+        let count = |it: orrery_store::Member| {
+            it.status().members.iter().filter(|it| it.is_voter || it.is_heard).count()
+        };
+        match [place, leader].map(|it| self.machines[it].member().map(count)) {
             [Some(1), Some(3)] => Ok(()),
             counts => Err(format!("two clusters have mixed, and have {counts:?} members")),
         }

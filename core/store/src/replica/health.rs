@@ -109,9 +109,9 @@ impl State {
             .or((id == self.node.id()).then_some(self.health.published))
     }
 
-    /// Whether a member has answered since a tick.
-    pub(super) fn is_heard_since(&self, id: NodeId, tick: u64) -> bool {
-        id == self.node.id() || self.health.heard.get(&id).is_some_and(|at| *at > tick)
+    /// Whether a member has acknowledged an entry to this leader.
+    pub(super) fn has_acknowledged(&self, id: NodeId, index: Index) -> bool {
+        id == self.node.id() || self.node.peers().progress().get(&id).is_some_and(|it| it.matched >= index)
     }
 
     /// Whether nothing speaks against a member as the leader. Only a leader knows that of the others.

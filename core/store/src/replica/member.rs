@@ -240,13 +240,22 @@ impl Member {
     /// Removes a node from the cluster. Errors: 55000 if this node does not lead, if the node is the last voter or
     /// not a member, or if too few of the other voters answer; 57P03.
     pub async fn remove(&self, number: NodeNumber) -> Result<()> {
-        let (mut begun, mut is_checked) = (None, injected_bug!(self.0.hooks, ReplicaRemovesUnchecked));
+        let (mut begun, mut probe, mut is_checked) =
+            (None, None, injected_bug!(self.0.hooks, ReplicaRemovesUnchecked));
         let attempt = |state: &mut State| {
             let (removal, is_first) = (state.removal_of(number), begun.is_none());
             let begun = *begun.get_or_insert(state.ticks);
             let is_last = state.node.membership().voters.iter().all(|id| number_of(*id) == number);
-            // Only answers after the command count, because a node may have died just before it.
-            is_checked |= state.has_quorum_without(number, |id| state.is_heard_since(id, begun + 1));
+            // A node may have died just before the command, and its messages may come late. Only a new entry proves that it runs.
+            let probe = *probe.get_or_insert(state.node.last_entry().index + 1);
+            if state.leader_term.is_some()
+                && state.node.last_entry().index < probe
+                && !removal.is_empty()
+                && !is_last
+            {
+                let _ = state.node.propose(None, Default::default());
+            }
+            is_checked |= state.has_quorum_without(number, |id| state.has_acknowledged(id, probe));
             let refusal = match () {
                 () if is_first && removal.is_empty() => format!("node {number} is no member of the cluster"),
                 () if is_first && state.leader_term.is_none() => "only the leader removes nodes".to_owned(),
