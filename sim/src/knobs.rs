@@ -59,6 +59,8 @@ pub enum Workload {
     Tuning,
     /// GIN, exclusion constraints and two-phase commit, likewise.
     Bookings,
+    /// Vector indexes, likewise.
+    Vectors,
     /// The consensus alone, in a run of its own. No seed draws it.
     Raft,
     /// Stores as the nodes of a cluster, likewise.
@@ -72,6 +74,7 @@ impl Workload {
         (Workload::Sql, "sql"),
         (Workload::Tuning, "tuning"),
         (Workload::Bookings, "bookings"),
+        (Workload::Vectors, "vectors"),
         (Workload::Raft, "raft"),
         (Workload::Cluster, "cluster"),
     ];

@@ -126,7 +126,7 @@ impl Run {
         let mut knobs = Knobs::draw(seed);
         trouble::turn_off(&mut knobs, &options.without);
         knobs.workload = options.workload.unwrap_or(knobs.workload);
-        if matches!(knobs.workload, Workload::Tuning | Workload::Bookings) {
+        if matches!(knobs.workload, Workload::Tuning | Workload::Bookings | Workload::Vectors) {
             knobs.enlarge_for_tuning();
         } else {
             knobs.store.is_archived = is_archived(seed);
@@ -156,7 +156,7 @@ impl Run {
     }
 
     fn run(&mut self) -> Result<(), Stop> {
-        if matches!(self.knobs.workload, Workload::Tuning | Workload::Bookings) {
+        if matches!(self.knobs.workload, Workload::Tuning | Workload::Bookings | Workload::Vectors) {
             return self.run_tuning();
         }
         loop {

@@ -36,6 +36,8 @@ const COMPARISONS: &[&str] = &[
     "bench/server.py",
     "bench/disk.py",
     "bench/engines.py",
+    "bench/embeddings.py",
+    "bench/vectors.py",
     "bench/statements.py",
     "bench/online_index.py",
     "bench/routines.py",

@@ -5,6 +5,7 @@ use super::Batch;
 use super::memory::Reservation;
 use super::probe::{Matcher, Outer};
 use super::query::{BoxOperator, Operator, Place, batch_bytes, build};
+use crate::nearest::QueryBatch;
 use arrow_array::Array;
 use orrery_base::limits::{BATCH_BYTES, BATCH_ROW_COUNT};
 use orrery_base::{BoxFuture, Cx, Result};
@@ -40,6 +41,7 @@ pub struct Apply {
 struct At {
     outer: Outer,
     tuples: Tuples,
+    queries: Option<Arc<QueryBatch>>,
     /// The next row to be looked at.
     row: usize,
     /// Pairs that did not fit in the batch before.
@@ -87,8 +89,9 @@ impl Apply {
                 for &column in &self.unread {
                     batch.columns[column] = nulls_of(self.matcher.left_types[column], batch.row_count)?;
                 }
+                let queries = self.query_batch(&tuples, batch.row_count)?;
                 let (outer, pending) = (Outer::new(batch), VecDeque::new());
-                self.at = Some(At { outer, tuples, row: 0, pending, running: None });
+                self.at = Some(At { outer, tuples, queries, row: 0, pending, running: None });
             }
             let (left_rows, rights) = self.collect(cx).await?;
             let Some(at) = &mut self.at else { continue };
@@ -142,6 +145,7 @@ impl Apply {
                 let params: Vec<_> =
                     self.args.iter().zip(values).map(|(arg, value)| (arg.0, value.0)).collect();
                 let shared = self.place.shared.with_params(&params);
+                let shared = at.queries.clone().map(|it| shared.with_query_batch(it)).unwrap_or(shared);
                 at.running = Some((build(&self.right.0, &shared, self.right.1)?, key, Some(Vec::new())));
                 continue;
             };
@@ -162,6 +166,15 @@ impl Apply {
             }
         }
         Ok((left_rows, rights))
+    }
+
+    fn query_batch(&self, tuples: &Tuples, row_count: usize) -> Result<Option<Arc<QueryBatch>>> {
+        let Some((scan, arg)) = QueryBatch::scan_in(&self.right.0, self.right.1, &self.args) else {
+            return Ok(None);
+        };
+        let values =
+            (0..row_count).map(|row| Ok(tuples.row(row)?.swap_remove(arg).0)).collect::<Result<Vec<_>>>()?;
+        Ok(Some(Arc::new(QueryBatch::new(scan, &values))))
     }
 
     fn keep(&mut self, key: Vec<u8>, batches: Vec<Batch>) {

@@ -2,7 +2,7 @@
 
 use super::{ExecContext, scan};
 use crate::VirtualColumns;
-use crate::methods::{IndexAccess, exclusion, method_of};
+use crate::methods::{BuildSource, IndexAccess, exclusion, method_of};
 use orrery_base::kv::{Flow, Isolation, KeyRange, Lookup, ReadMode, RowRef, RowSink};
 use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_types::catalog::{Index, Table};
@@ -48,8 +48,12 @@ pub async fn build_index(
     if context.txn.isolation() != Isolation::ReadCommitted {
         refuse_newer_rows(cx, context, table).await?;
     }
-    let mut scan = context.txn.scan(table.tree, KeyRange::all(), ReadMode::Current, false)?;
+
     let (at, method) = (IndexAccess { cx, txn: &*context.txn, table, index }, method_of(index));
+    if let Some(build) = method.build(at, BuildSource::new(context, computed)) {
+        return build.await;
+    }
+    let mut scan = context.txn.scan(table.tree, KeyRange::all(), ReadMode::Current, false)?;
     let mut loader = method.loader(context.work_memory_bytes);
     let mut more = true;
     while more {

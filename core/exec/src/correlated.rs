@@ -288,6 +288,10 @@ impl Shared {
         Arc::new(Shared { part: Some((scan, ranges)), ..self.copy() })
     }
 
+    pub fn with_query_batch(&self, batch: Arc<crate::nearest::QueryBatch>) -> Arc<Shared> {
+        Arc::new(Shared { query_batch: Some(batch), ..self.copy() })
+    }
+
     fn copy(&self) -> Shared {
         Shared {
             context: self.context.clone(),
@@ -297,6 +301,7 @@ impl Shared {
             working: self.working.clone(),
             runtime_filters: self.runtime_filters.clone(),
             part: None,
+            query_batch: None,
             correlated: self.correlated.clone(),
             splits_batches: self.splits_batches,
             interleaves_effects: self.interleaves_effects,

@@ -1,5 +1,6 @@
 //! What the executor needs from the engine beside the transaction, by what it is about.
 
+use crate::methods::vector::{VectorRuntime, VectorSettings};
 use crate::{MemoryQuota, SessionSequences};
 use orrery_base::gauge::Gauge;
 use orrery_base::task::BoxFuture;
@@ -132,7 +133,27 @@ pub trait Routines: Send + Sync {
     }
 }
 
-/// All of it.
-pub trait Environment: SequenceSource + AdvisoryLocks + Routines + Signals + SystemViews + WorkSpace {}
+/// What vector indexes need beside their trees.
+pub trait Vectors: Send + Sync {
+    fn vectors(&self) -> &VectorRuntime;
 
-impl<T: SequenceSource + AdvisoryLocks + Routines + Signals + SystemViews + WorkSpace> Environment for T {}
+    fn vector_settings(&self) -> VectorSettings {
+        VectorSettings::default()
+    }
+
+    /// For the progress of a build.
+    fn session_id(&self) -> u64 {
+        0
+    }
+}
+
+/// All of it.
+pub trait Environment:
+    SequenceSource + AdvisoryLocks + Routines + Signals + SystemViews + Vectors + WorkSpace
+{
+}
+
+impl<T: SequenceSource + AdvisoryLocks + Routines + Signals + SystemViews + Vectors + WorkSpace> Environment
+    for T
+{
+}

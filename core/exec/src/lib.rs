@@ -24,6 +24,7 @@ pub mod memory;
 mod merge_join;
 pub mod methods;
 pub mod metrics;
+mod nearest;
 mod nested_loop;
 mod parallel;
 mod params;
@@ -60,7 +61,7 @@ pub use calls::{CallChannel, CallRequest, CallResult};
 pub use dml::{ConstraintModes, Deferred, Parts, change, check_foreign_key, insert_many, repeated};
 pub use dml::{fire_truncate_triggers, violated_domain};
 pub use environment::{
-    AdvisoryLocks, Environment, Routines, SequenceSource, Signals, SystemViews, WorkSpace,
+    AdvisoryLocks, Environment, Routines, SequenceSource, Signals, SystemViews, Vectors, WorkSpace,
 };
 pub use memory::MemoryQuota;
 pub use metrics::{NodeMetrics, RunMetrics};

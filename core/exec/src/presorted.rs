@@ -29,7 +29,7 @@ pub fn sort(
     Box::new(Sort::new(
         first_groups(input, &keys[..presorted], limit, &place),
         keys.to_vec(),
-        limit,
+        limit.filter(|_| presorted < keys.len()),
         types,
         place,
     ))

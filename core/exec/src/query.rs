@@ -17,6 +17,7 @@ use super::{
     hash_join, index, limit, lock_rows, merge_join, nested_loop, parallel, project, recursive, scan,
     system_view_scan, values, versions, window,
 };
+use crate::nearest;
 use arrow_array::{Array, ArrayRef};
 use arrow_schema::DataType;
 use orrery_base::kv::KeyRange;
@@ -57,6 +58,8 @@ pub struct Shared {
     pub runtime_filters: Arc<RuntimeFilters>,
     /// A scan by its number, and the ranges of its table that are its part here.
     pub part: Option<(usize, Vec<KeyRange>)>,
+    /// The queries of the outer rows, for an exact search on the inner side of a dependent join.
+    pub query_batch: Option<Arc<nearest::QueryBatch>>,
     /// As in the plan, or a parameter is wide.
     pub splits_batches: bool,
     /// Several operators have effects, so each row passes all of them before the next one starts.
@@ -234,6 +237,7 @@ async fn open(
         memory,
         runtime_filters,
         part: None,
+        query_batch: None,
         splits_batches,
         interleaves_effects: has_effects_above || plan.has_effects && operators_with_effects(&plan.root) > 1,
     });
@@ -273,8 +277,11 @@ pub fn build(node: &PlanNode, shared: &Arc<Shared>, number: usize) -> Result<Box
     operators = operators.into_iter().map(|input| pace.apply(input, shared)).collect();
     let operator: BoxOperator = match &node.op {
         // A scan would ask its filter for all rows of a leaf at least.
-        Op::TableScan { filter: Some(filter), .. } | Op::IndexScan { filter: Some(filter), .. }
-            if !pace.is_free() =>
+        // That of the nearest rows keeps a filter that may protect its key.
+        Op::TableScan { filter: Some(filter), bounds, .. }
+        | Op::IndexScan { filter: Some(filter), bounds, .. }
+            if !pace.is_free()
+                && bounds.nearest.as_ref().is_none_or(|it| matches!(it.key, Expr::Column { .. })) =>
         {
             let mut bare = node.clone();
             if let Op::TableScan { filter, .. } | Op::IndexScan { filter, .. } = &mut bare.op {
@@ -398,6 +405,21 @@ fn assemble(node: &PlanNode, inputs: Vec<BoxOperator>, place: Place) -> Result<B
 }
 
 fn scan_of(op: &Op, place: Place) -> Result<BoxOperator> {
+    if let Op::TableScan { table, columns, bounds, filter, .. }
+    | Op::IndexScan { table, columns, bounds, filter, .. } = op
+        && let Some(nearest) = bounds.nearest.clone()
+    {
+        let index = if let Op::IndexScan { index, .. } = op { Some(*index) } else { None };
+        let spec = nearest::Spec {
+            place,
+            table: table.clone(),
+            index,
+            columns: columns.clone(),
+            filter: filter.clone(),
+            nearest,
+        };
+        return Ok(Box::new(nearest::NearestScan::new(spec)));
+    }
     Ok(match op {
         Op::TableScan { table, columns, bounds, filter, reverse } => Box::new(scan::TableScan::new(
             place,

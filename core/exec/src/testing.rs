@@ -144,6 +144,14 @@ impl AdvisoryLocks for Counting {
 
 impl SystemViews for Counting {}
 
+impl crate::Vectors for Counting {
+    fn vectors(&self) -> &crate::methods::vector::VectorRuntime {
+        static RUNTIME: std::sync::OnceLock<crate::methods::vector::VectorRuntime> =
+            std::sync::OnceLock::new();
+        RUNTIME.get_or_init(Default::default)
+    }
+}
+
 impl WorkSpace for Counting {
     fn temp_file(&self) -> u64 {
         self.0.fetch_add(1, Atomic::Relaxed)

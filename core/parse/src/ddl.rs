@@ -580,6 +580,8 @@ impl Parser<'_> {
                 "btree" => {}
                 "hash" => create.kind = IndexKind::Hash,
                 "gin" => create.kind = IndexKind::Gin,
+                "hnsw" => create.kind = IndexKind::Hnsw,
+                "ivfflat" => create.kind = IndexKind::IvfFlat,
                 "gist" | "spgist" | "brin" => {
                     create.placeholder = Some(self.placeholder_index(method, unique)?);
                     return Ok(create);

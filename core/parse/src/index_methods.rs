@@ -72,10 +72,12 @@ pub(super) fn check_features(index: &CreateIndex) -> Result<()> {
     let method = index.kind.name();
     let what = match method {
         "gin" | "brin" if index.kind.is_exclusion() => "exclusion constraints",
-        "gin" | "hash" if index.unique => "unique indexes",
-        "hash" | "spgist" if index.columns.len() > 1 => "multicolumn indexes",
-        "gin" if !index.include.is_empty() => "included columns",
-        "gin" | "gist" if index.columns.iter().any(|it| it.descending || it.nulls_first) => {
+        "gin" | "hash" | "hnsw" | "ivfflat" if index.unique => "unique indexes",
+        "hash" | "spgist" | "hnsw" | "ivfflat" if index.columns.len() > 1 => "multicolumn indexes",
+        "gin" | "hnsw" | "ivfflat" if !index.include.is_empty() => "included columns",
+        "gin" | "gist" | "hnsw" | "ivfflat"
+            if index.columns.iter().any(|it| it.descending || it.nulls_first) =>
+        {
             "ASC/DESC options"
         }
         _ => return Ok(()),

@@ -9,7 +9,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_types::catalog::declared::{COLLATIONS, DeclaredColumn, OptionChanges, StorageOptions};
 
 /// Numbers, with the least and the greatest that they may be.
-const NUMBERS: [(&str, i64, i64); 20] = [
+const NUMBERS: [(&str, i64, i64); 23] = [
     ("autovacuum_analyze_threshold", 0, i32::MAX as i64),
     ("autovacuum_freeze_max_age", 100_000, 2_000_000_000),
     ("autovacuum_freeze_min_age", 0, 1_000_000_000),
@@ -20,7 +20,10 @@ const NUMBERS: [(&str, i64, i64); 20] = [
     ("autovacuum_vacuum_cost_limit", 1, 10_000),
     ("autovacuum_vacuum_insert_threshold", -1, i32::MAX as i64),
     ("autovacuum_vacuum_threshold", 0, i32::MAX as i64),
+    ("ef_construction", 4, 1000),
     ("fillfactor", 10, 100),
+    ("lists", 1, 32_768),
+    ("m", 2, 100),
     ("gin_pending_list_limit", 64, i32::MAX as i64),
     ("log_autovacuum_min_duration", -1, i32::MAX as i64),
     ("parallel_workers", 0, 1024),
@@ -272,6 +275,13 @@ fn check(name: &Name, value: Option<&str>) -> Result<()> {
         let detail = format!("Valid values are between \"{least}\" and \"{greatest}\".");
         let message = format!("value {shown} out of bounds for option \"{name}\"");
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_detail(detail));
+    }
+    if name == "quantizer" {
+        return match value.unwrap_or("true") {
+            "rabitq" | "pq" => Ok(()),
+            other => invalid(format!("invalid value for enum option \"{name}\": {other}"))
+                .map_err(|it| it.with_detail("Valid values are \"rabitq\" and \"pq\".")),
+        };
     }
     if !SWITCHES.contains(&name) {
         return invalid(format!("unrecognized parameter \"{name}\""));

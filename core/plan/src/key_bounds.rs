@@ -18,6 +18,20 @@ pub struct KeyBounds<E = Expr> {
     pub not_null: bool,
     /// Of an index without an order, in place of all the above.
     pub searches: Vec<IndexSearch>,
+    /// All rows, by distance and not by key. Through an index that order is approximate.
+    pub nearest: Option<Arc<Nearest>>,
+}
+
+/// `ORDER BY key operator value`. In a plan, the expressions are over the table's columns by ordinal.
+#[derive(Clone, Debug)]
+pub struct Nearest {
+    pub key: Expr,
+    pub operator: &'static str,
+    pub value: Expr,
+    /// The whole of it.
+    pub distance: Expr,
+    /// The rows that are wanted if nothing above the scan rejects any; at least one.
+    pub row_count: usize,
 }
 
 /// `key operator value`, which an index method answers.
@@ -70,6 +84,7 @@ impl<E> Default for KeyBounds<E> {
             pattern: None,
             not_null: false,
             searches: Vec::new(),
+            nearest: None,
         }
     }
 }
@@ -131,7 +146,7 @@ impl<E> KeyBounds<E> {
         if let Some((kind, pattern)) = &self.pattern {
             mapped.pattern = Some((*kind, f(pattern)?));
         }
-        self.searches.is_empty().then_some(mapped)
+        (self.searches.is_empty() && self.nearest.is_none()).then_some(mapped)
     }
 }
 

@@ -57,6 +57,7 @@ fn reads_one_row(node: &PlanNode, takes_first: bool) -> bool {
         }
         Op::TableScan { table, bounds, filter, .. } => {
             !table.primary_key.is_empty()
+                && bounds.nearest.is_none()
                 && bounds.is_one_prefix()
                 && (bounds.equal.len() == table.primary_key.len() || takes_first && filter.is_none())
         }

@@ -325,6 +325,7 @@ pub enum Op {
         /// Rows wanted, if few: LIMIT + OFFSET.
         limit: Option<u64>,
         /// Incremental sort: the input is sorted by this many keys, so reading stops with the group that reaches `limit`, or when the consumer does.
+        /// If it is all of them, that order is approximate, and the peers of the last row are kept.
         presorted: usize,
     },
     /// Locks rows one after the other, as they are asked for, and gives them in their newest version.

@@ -58,6 +58,8 @@ pub struct Demand {
     pub rare: Vec<(Expr, f64)>,
     /// All columns that are looked at.
     pub read: Vec<usize>,
+    /// The column by whose distance the first rows are wanted, and the operator.
+    pub nearest: Option<(usize, &'static str)>,
 }
 
 /// Of one operator, beside its rows and its cost.

@@ -104,6 +104,7 @@ pub enum SystemViewKind {
     HeldLocks,
     /// Indexes' figures, as PostgreSQL lists them.
     IndexActivity,
+    IndexBuilds,
     /// Locks held and waited for.
     Locks,
     /// Budgets of memory.
@@ -130,6 +131,7 @@ pub enum SystemViewKind {
     TreeStatistics,
     /// What self-tuning tells.
     Tuning(TuningView),
+    VectorIndexes,
 }
 
 /// The relations of self-tuning: each is `orrery.` and its name.

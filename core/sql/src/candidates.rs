@@ -11,6 +11,7 @@ use orrery_expr::Expr;
 use orrery_expr::functions::Operator;
 use orrery_plan::Demand;
 use orrery_types::SqlType;
+use orrery_types::catalog::DISTANCES;
 use orrery_types::catalog::{Catalog, Index, Table, full_name};
 use orrery_types::names::{self, quoted};
 use std::borrow::Cow;
@@ -44,6 +45,8 @@ pub struct Candidate {
     pub bytes: u64,
     /// Computing its entry fails for no row: else making it could make somebody's INSERT fail.
     pub is_total: bool,
+    /// A vector index, with which results change.
+    pub is_approximate: bool,
 }
 
 /// A key over the table's columns by ordinal, and whether it descends.
@@ -81,7 +84,7 @@ pub fn candidates(catalog: &Catalog, demand: &Demand) -> Vec<Candidate> {
         let rest = own.iter().map(move |keys| keys.iter().filter(is_free).cloned().collect::<Vec<Key>>());
         rest.map(move |keys| (if keys.is_empty() { any.iter().cloned().collect() } else { keys }, Some(rare)))
     });
-    let mut all: Vec<Candidate> = Vec::new();
+    let mut all = Vec::from_iter(vector_candidate(catalog, demand));
     for found in whole.chain(partial).filter_map(|(keys, rare)| candidate(catalog, table, &keys, rare)) {
         if all.iter().all(|it| it.name != found.name) {
             all.push(found);
@@ -93,8 +96,12 @@ pub fn candidates(catalog: &Catalog, demand: &Demand) -> Vec<Candidate> {
 /// The texts of the keys and predicates by which a demand could enter an index.
 pub fn entrances(demand: &Demand) -> Vec<String> {
     let names = column_names(&demand.table);
-    let columns =
-        demand.joined.iter().chain(demand.order.first().map(|it| &it.0)).map(|it| names[*it].clone());
+    let columns = demand
+        .joined
+        .iter()
+        .chain(demand.order.first().map(|it| &it.0))
+        .chain(demand.nearest.iter().map(|it| &it.0))
+        .map(|it| names[*it].clone());
     let exprs = demand.equal.iter().chain(&demand.ranges).chain(demand.rare.iter().map(|it| &it.0));
     exprs.map(|it| key_text(it, &names)).chain(columns).collect()
 }
@@ -202,6 +209,35 @@ fn candidate(
         share,
         bytes: (table.assumed_rows() as f64 * share * (key_bytes + ENTRY_BYTES)) as u64,
         is_total: exprs().all(|expr| !expr.any(&mut |it| may_raise(it))),
+        is_approximate: false,
+    })
+}
+
+/// An inverted file where there is a class for it, since that costs least to build and keep.
+fn vector_candidate(catalog: &Catalog, Demand { table, nearest, .. }: &Demand) -> Option<Candidate> {
+    let (ordinal, operator) = (*nearest)?;
+    let (column, word) = (&table.columns[ordinal], DISTANCES.iter().find(|it| it.0 == operator)?.1);
+    let (type_name, entrance) = (column.ty.vector().map_or("bit", |it| it.0.name()), quoted(&column.name));
+    let method =
+        if type_name == "sparsevec" || matches!(word, "l1" | "jaccard") { "hnsw" } else { "ivfflat" };
+    let vector_bytes = bytes_of(&Expr::Column { id: ordinal, ty: column.ty }, table);
+    let entry_bytes = ENTRY_BYTES + if method == "hnsw" { vector_bytes } else { vector_bytes / 16.0 };
+    Some(Candidate {
+        table: table.clone(),
+        name: format!(
+            "{}_{word}_idx",
+            names::cut(&format!("{}_{}", names::last(&table.name), column.name), 50)
+        ),
+        definition: format!(
+            "ON {} USING {method} ({entrance} {type_name}_{word}_ops)",
+            full_name(catalog, &table.name)
+        ),
+        entrance,
+        columns: vec![ordinal],
+        share: 1.0,
+        bytes: (table.assumed_rows() as f64 * entry_bytes) as u64,
+        is_total: true,
+        is_approximate: true,
     })
 }
 

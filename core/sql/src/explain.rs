@@ -484,6 +484,11 @@ impl<'a> Printer<'a> {
     ) {
         let names = self.key_columns(table, index, number);
         let types: Vec<_> = key_ordinals(table, index).into_iter().map(|it| table.columns[it].ty).collect();
+        if let Some(nearest) = &bounds.nearest {
+            let columns: Vec<String> =
+                table.columns.iter().map(|it| orrery_types::names::quoted(&it.name)).collect();
+            self.detail(depth, "Order By", &print(&nearest.distance, &columns));
+        }
         let texts = bounds::conditions(bounds, &names, &types);
         match texts.len() {
             0 => {}

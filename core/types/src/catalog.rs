@@ -32,7 +32,7 @@ pub use function_kind::{FunctionKind, SupportFunction, UserAggregate};
 pub use functions::{
     Function, FunctionParameter, Language, PSEUDO_TYPES, ParameterMode, Pseudo, ValueType, Volatility,
 };
-pub use index_kind::IndexKind;
+pub use index_kind::{DISTANCES, IndexKind};
 pub use inheritance::{Bound, Edge, Inheritance, PartitionKey, Partitioning, Strategy, range_key};
 use orrery_base::{Error, SqlState, TreeId};
 pub use statistics::{ColumnGroup, ColumnStatistics, LiveRows, TableStatistics};

@@ -74,6 +74,32 @@ pub fn l2_squared(a: &[f32], b: &[f32]) -> f32 {
     )
 }
 
+/// Scales to length 1, unless it is too short for that.
+pub fn normalize(vector: &mut [f32]) {
+    let factor = 1.0 / dot(vector, vector).sqrt();
+    if factor.is_finite() {
+        vector.iter_mut().for_each(|it| *it *= factor);
+    }
+}
+
+pub fn difference(a: &[f32], b: &[f32]) -> Vec<f32> {
+    a.iter().zip(b).map(|(a, b)| a - b).collect()
+}
+
+pub fn to_bytes(floats: &[f32]) -> Vec<u8> {
+    floats.iter().flat_map(|it| it.to_le_bytes()).collect()
+}
+
+pub fn from_bytes(bytes: &[u8]) -> Vec<f32> {
+    bytes.as_chunks::<4>().0.iter().map(|it| it.value()).collect()
+}
+
+/// The nearest integer modulo 256, for a float of less than 2^22. Unlike a cast it vectorises.
+#[inline(always)]
+pub(crate) fn round_to_byte(value: f32) -> u8 {
+    (value + 12_582_912.0).to_bits() as u8
+}
+
 /// The number of bits that are set in `combine` of the pairs of words.
 #[inline(always)]
 pub(crate) fn count_bits(a: &[u8], b: &[u8], combine: impl Fn(u64, u64) -> u64) -> u32 {

@@ -1,7 +1,7 @@
 //! The distances of pgvector's operators, between stored values.
 
 use crate::dispatch::simd;
-use crate::kernels::{Element, count_bits, sum};
+use crate::kernels::{Element, count_bits, dot, normalize, sum};
 
 /// How a vector is stored. All numbers are little-endian.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +40,102 @@ impl Space {
             Encoding::Sparse => sparse(self.metric, a, b),
             Encoding::Bits => bits(self.metric, a, b),
         }
+    }
+
+    /// Whether its distance follows from dot products of dense floats.
+    pub fn is_euclidean(self) -> bool {
+        matches!(self.encoding, Encoding::F32 | Encoding::F16) && self.metric != Metric::L1
+    }
+
+    /// False for a vector whose distance to every other is NaN.
+    pub fn has_distances(self, vector: &[u8]) -> bool {
+        self.metric != Metric::Cosine || !self.distance(vector, vector).is_nan()
+    }
+
+    /// A distance in the unit of [`Estimate`], which is the squared distance of [`Space::floats`] where that has the same order.
+    pub fn score(self, distance: f64) -> f32 {
+        match self.metric {
+            Metric::L2 => (distance * distance) as f32,
+            Metric::Cosine => (2.0 * distance) as f32,
+            _ => distance as f32,
+        }
+    }
+
+    /// The elements of a dense vector, at length 1 for the cosine distance. Huge ones are cut, so that no sum of squares overflows.
+    pub fn floats(self, vector: &[u8]) -> Vec<f32> {
+        let mut floats = self.elements(vector);
+        floats.iter_mut().for_each(|it| *it = it.clamp(-1e15, 1e15));
+        if self.metric == Metric::Cosine {
+            normalize(&mut floats);
+        }
+        floats
+    }
+
+    pub(crate) fn elements(self, vector: &[u8]) -> Vec<f32> {
+        match self.encoding {
+            Encoding::F32 => vector.as_chunks::<4>().0.iter().map(|it| it.value()).collect(),
+            Encoding::F16 => vector.as_chunks::<2>().0.iter().map(|it| it.value()).collect(),
+            Encoding::Bits => vector
+                .iter()
+                .flat_map(|byte| (0..8).rev().map(move |bit| f32::from(byte >> bit & 1)))
+                .collect(),
+            Encoding::Sparse => Vec::new(),
+        }
+    }
+}
+
+/// An approximate [`Space::score`].
+#[derive(Clone, Copy, Debug)]
+pub struct Estimate {
+    pub score: f32,
+    /// The standard deviation of its error.
+    pub deviation: f32,
+}
+
+/// A vector that is compared with many others.
+#[derive(Clone)]
+pub struct Query {
+    space: Space,
+    bytes: Vec<u8>,
+    /// The elements and the sum of their squares, for the cosine distance.
+    floats: Vec<f32>,
+    squared: f32,
+}
+
+impl Query {
+    pub fn new(space: Space, vector: &[u8]) -> Self {
+        let floats = if space.metric == Metric::Cosine { space.elements(vector) } else { Vec::new() };
+        Query { space, bytes: vector.to_vec(), squared: dot(&floats, &floats), floats }
+    }
+
+    pub fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// As [`Space::distance`]; `None` for a vector of other dimensions.
+    pub fn distance(&self, vector: &[u8]) -> Option<f64> {
+        let fits = match self.space.encoding {
+            Encoding::Sparse => vector.get(..4) == self.bytes.get(..4),
+            _ => vector.len() == self.bytes.len(),
+        };
+        fits.then(|| match (self.space.metric, self.space.encoding) {
+            (Metric::Cosine, Encoding::F32) => self.cosine(vector.as_chunks::<4>().0),
+            (Metric::Cosine, Encoding::F16) => self.cosine(vector.as_chunks::<2>().0),
+            _ => self.space.distance(vector, &self.bytes),
+        })
+    }
+
+    fn cosine<T: Element>(&self, vector: &[T]) -> f64 {
+        simd(
+            #[inline(always)]
+            || {
+                cosine(
+                    sum(vector, &self.floats, |a, b| a * b),
+                    sum(vector, vector, |a, b| a * b),
+                    self.squared,
+                )
+            },
+        )
     }
 }
 

@@ -56,6 +56,7 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
         ("Gin", Workload::Bookings),
         ("Trigger", Workload::Bookings),
         ("Prepared", Workload::Bookings),
+        ("Vector", Workload::Vectors),
     ];
     let workload = workloads.into_iter().find(|it| name.starts_with(it.0)).map(|it| it.1);
     let options = SeedOptions { bug: Some(bug), workload, ..SeedOptions::default() };

@@ -1,11 +1,11 @@
 //! The run of `--workload tuning`: epochs of `workload/tuning.rs` beside the engine's own housekeeping, each ended by a crash. The decisions
-//! that a recovery finds go into the trace, so two runs of a seed have one hash only if they decide alike. `--workload bookings` runs in the same way.
+//! that a recovery finds go into the trace, so two runs of a seed have one hash only if they decide alike. `--workload bookings` and `vectors` run in the same way.
 
 use super::{Run, Slot, Stop};
 use crate::knobs::Workload;
 use crate::simulator::Step;
-use crate::workload::bookings;
 use crate::workload::tuning::{self, Findings, Shared};
+use crate::workload::{bookings, vectors};
 use orrery_base::rng::Rng;
 use orrery_base::task::{Task, lock};
 use orrery_base::{Cx, Result};
@@ -56,15 +56,16 @@ impl Run {
         let (slot, findings): (Slot<_>, _) = (Arc::default(), findings.clone());
         let (into, is_new, mut store) = (slot.clone(), self.epoch == 0, self.knobs.store.clone());
         store.durability = Durability::Full;
-        let is_bookings = self.knobs.workload == Workload::Bookings;
+        let workload = self.knobs.workload;
         let open = async move |cx: &Cx| -> Result<_> {
             let options = DatabaseOptions { store, ..Default::default() };
             let shared = Shared { db: cx.run(Database::open(cx.hooks().clone(), options)).await?, findings };
-            match (is_new, is_bookings) {
-                (true, true) => bookings::prepare(cx, &shared.db).await?,
-                (true, false) => tuning::prepare(cx, &shared.db).await?,
-                (false, true) => bookings::inspect(cx, &shared).await?,
-                (false, false) => {}
+            match (is_new, workload) {
+                (true, Workload::Bookings) => bookings::prepare(cx, &shared.db).await?,
+                (true, Workload::Vectors) => vectors::prepare(cx, &shared.db).await?,
+                (true, _) => tuning::prepare(cx, &shared.db).await?,
+                (false, Workload::Bookings) => bookings::inspect(cx, &shared).await?,
+                (false, _) => {}
             }
             let decisions = tuning::inspect(cx, &shared).await?;
             Ok((shared, decisions))
@@ -87,6 +88,7 @@ impl Run {
             let rng = rng(&name);
             let task = match self.knobs.workload {
                 Workload::Bookings => Task::new(self.hooks.clone(), |cx| bookings::user(cx, shared, rng)),
+                Workload::Vectors => Task::new(self.hooks.clone(), |cx| vectors::user(cx, shared, rng)),
                 _ => Task::new(self.hooks.clone(), move |cx| tuning::user(cx, shared, (place, count), rng)),
             };
             self.sim.spawn(name, task);
@@ -94,6 +96,7 @@ impl Run {
         let (own, rng) = (shared.clone(), rng("operator"));
         let task = match self.knobs.workload {
             Workload::Bookings => Task::new(self.hooks.clone(), |cx| bookings::operator(cx, own, rng)),
+            Workload::Vectors => Task::new(self.hooks.clone(), |cx| vectors::operator(cx, own, rng)),
             _ => Task::new(self.hooks.clone(), |cx| tuning::operator(cx, own, rng)),
         };
         self.sim.spawn("operator", task);

@@ -10,6 +10,7 @@ pub mod schema;
 pub mod sql;
 pub mod tables;
 pub mod tuning;
+pub mod vectors;
 
 use orrery_base::Result;
 use orrery_base::kv::{Flow, RowRef, RowSink};

@@ -35,3 +35,4 @@ mod trigger_copies;
 mod tuning;
 mod two_phase;
 mod vacuum;
+mod vector_indexes;

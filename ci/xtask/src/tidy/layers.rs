@@ -18,7 +18,7 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-expr", &["orrery-base", "orrery-crypto", "orrery-text", "orrery-types", "orrery-vector"]),
     ("orrery-pl", &["orrery-base", "orrery-types", "orrery-parse", "orrery-expr"]),
     ("orrery-plan", &["orrery-base", "orrery-learn", "orrery-types", "orrery-expr"]),
-    ("orrery-exec", &["orrery-base", "orrery-types", "orrery-expr", "orrery-plan"]),
+    ("orrery-exec", &["orrery-base", "orrery-types", "orrery-expr", "orrery-plan", "orrery-vector"]),
     (
         "orrery-sql",
         &[

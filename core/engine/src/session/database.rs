@@ -30,6 +30,11 @@ impl Database {
         self.0.clock.get_or_init(|| clock);
     }
 
+    /// Gives it a GPU, for batches of exact vector searches and for k-means. No result depends on it. Only the first call counts.
+    pub fn set_accelerator(&self, accelerator: Arc<dyn crate::Accelerator>) {
+        self.0.vectors.accelerator.get_or_init(|| accelerator);
+    }
+
     /// Tells the database that a server has it.
     pub fn set_served(&self, server: Box<dyn crate::state::server::ServerHooks>) {
         self.0.server.hooks.get_or_init(|| server);
@@ -64,10 +69,11 @@ impl Database {
         Task::new(self.0.hooks.clone(), move |cx| async move {
             let mut background_tasks = db.store.housekeeping(&cx);
             let mut tuning = db.tuning.run_in_background(&db, &cx);
+            let mut vectors = Box::pin(crate::state::vector_upkeep::run_in_background(&db, &cx));
             std::future::poll_fn(|context| {
                 let end = background_tasks.as_mut().poll(context);
                 if end.is_pending() {
-                    let _never_ready = tuning.as_mut().poll(context);
+                    let _never_ready = (tuning.as_mut().poll(context), vectors.as_mut().poll(context));
                 }
                 end
             })

@@ -16,6 +16,7 @@ use orrery_base::disk::{DiskOp, FileId};
 use orrery_base::gauge::Gauge;
 use orrery_base::task::lock;
 use orrery_base::{Cx, SimHooks};
+use orrery_exec::methods::vector::VectorRuntime;
 use orrery_plan::optimize::Methods;
 use orrery_store::Store;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -53,6 +54,7 @@ pub(crate) struct DatabaseState {
     /// The sessions that have temporary tables.
     pub(crate) temporary: TemporaryNumbers,
     pub(crate) changed_rows: Arc<ChangedRows>,
+    pub(crate) vectors: VectorRuntime,
 }
 
 impl DatabaseState {
@@ -66,6 +68,7 @@ impl DatabaseState {
         opened: orrery_base::time::Micros,
     ) -> Self {
         DatabaseState {
+            vectors: VectorRuntime::new(store.memory_bytes()),
             store,
             name,
             schema: Arc::default(),

@@ -34,3 +34,4 @@ pub(crate) mod temp_files;
 pub(crate) mod temporary;
 pub(crate) mod transaction;
 pub(crate) mod tuning_hooks;
+pub(crate) mod vector_upkeep;

@@ -545,6 +545,14 @@ async fn vacuum(
         return Err(Error::new(SqlState::ACTIVE_SQL_TRANSACTION, message));
     }
     for table in tables {
+        Box::pin(crate::state::vector_upkeep::vacuum(
+            &running.session.db,
+            running.cx,
+            table,
+            running.session.id,
+            running.state.settings.vectors,
+        ))
+        .await?;
         for place in table.searchable_indexes() {
             Box::pin(crate::state::gin_upkeep::merge(
                 &running.session.db,

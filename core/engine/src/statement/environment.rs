@@ -15,6 +15,7 @@ use crate::state::transaction::Modes;
 use crate::state::{gin_upkeep, sequences, snapshots};
 use crate::statement::system_views;
 use orrery_base::gauge::Gauge;
+use orrery_exec::methods::vector::{VectorRuntime, VectorSettings};
 use orrery_expr::functions::AdvisoryAction;
 
 use orrery_base::{BoxFuture, Cx, Error, Result, SqlState};
@@ -172,6 +173,20 @@ impl SystemViews for StatementEnvironment {
         part: u64,
     ) -> BoxFuture<'a, Result<Option<Vec<Vec<Datum>>>>> {
         Box::pin(system_views::rows(self, cx, what, wanted, part))
+    }
+}
+
+impl orrery_exec::Vectors for StatementEnvironment {
+    fn vectors(&self) -> &VectorRuntime {
+        &self.db.vectors
+    }
+
+    fn vector_settings(&self) -> VectorSettings {
+        self.settings.vectors
+    }
+
+    fn session_id(&self) -> u64 {
+        self.session_id
     }
 }
 

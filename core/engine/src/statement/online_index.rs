@@ -183,18 +183,10 @@ impl Progress<'_> {
             return Ok(None);
         }
         let keys = self.watch.take_until(to.snapshot_timestamp()).filter(|_| self.snapshot.is_some());
-        let memory_bytes = running.context(&ready.catalog, &[], &[])?.work_memory_bytes;
+        let context = running.context(&ready.catalog, &[], &[])?;
         let from = self.snapshot.as_deref().map(|it| it as &dyn Transaction);
         self.build
-            .catch_up(&CatchUp {
-                cx,
-                governor: &running.scope.governor,
-                memory_bytes,
-                from,
-                to: &*to,
-                keys: keys.as_deref(),
-                writer,
-            })
+            .catch_up(&CatchUp { cx, context: &context, from, to: &*to, keys: keys.as_deref(), writer })
             .await?;
         self.snapshot = Some(to);
         Ok(Some(ready))

@@ -303,6 +303,7 @@ impl Tuner {
     pub(super) fn obstacle(&self, advice: &Advice) -> Option<&'static str> {
         let build_ms = self.state().budget.build_ms;
         match advice.candidate.is_total {
+            _ if advice.candidate.is_approximate => Some("it makes searches approximate"),
             false => Some("its expression could fail for a row to come"),
             true => (build_ms > 0 && advice.build_micros / 1000 > build_ms)
                 .then_some("building it would take too long"),

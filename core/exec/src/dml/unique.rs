@@ -41,6 +41,9 @@ impl Target<'_> {
         let entry = |(place, index): (usize, &Index)| {
             let method = method_of(index);
             let entry = method.entry(self.table, index, row, primary_key)?;
+            if index.kind.is_vector() {
+                self.context.environment.vectors().record_write(index.tree);
+            }
             let locked_row = (method.locks_rows() && !entry.bytes.is_empty()).then(|| primary_key.to_vec());
             Ok(Entry { tree: index.tree, key: entry.bytes, is_unique: entry.is_unique, place, locked_row })
         };

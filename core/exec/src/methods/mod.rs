@@ -5,13 +5,14 @@ pub mod exclusion;
 pub mod gin;
 mod row_key;
 mod search_scan;
+pub mod vector;
 
 pub use row_key::RowKey;
-pub(crate) use search_scan::SearchScan;
+pub(crate) use search_scan::{SearchScan, fetch_rows};
 
-use crate::{CopiedRows, Shared};
+use crate::{CopiedRows, Shared, VirtualColumns};
 use orrery_base::kv::{Flow, KeyRange, ReadMode, RowRef, RowSink, Scan, Transaction};
-use orrery_base::{BoxFuture, Cx, Result, TreeId};
+use orrery_base::{BoxFuture, Cx, Governor, Result, TreeId};
 use orrery_plan::IndexSearch;
 use orrery_types::catalog::{Index, IndexKind, Table};
 use orrery_types::datum::Datum;
@@ -50,6 +51,35 @@ pub struct IndexAccess<'a> {
     pub index: &'a Index,
 }
 
+/// The rows that an index is built from, and what the build may use.
+#[derive(Clone, Copy)]
+pub struct BuildSource<'a> {
+    pub txn: &'a dyn Transaction,
+    pub mode: ReadMode,
+    pub computed: &'a VirtualColumns,
+    pub governor: &'a Governor,
+    pub runtime: &'a vector::VectorRuntime,
+    pub memory_bytes: usize,
+    pub session: u64,
+}
+
+impl<'a> BuildSource<'a> {
+    /// The newest rows, for a statement that keeps writers out.
+    pub fn new(context: &'a crate::ExecContext, computed: &'a VirtualColumns) -> Self {
+        let (environment, runtime) = (&context.environment, context.environment.vectors());
+        let wanted_bytes = runtime.build_bytes(environment.vector_settings());
+        BuildSource {
+            txn: &*context.txn,
+            mode: ReadMode::Current,
+            computed,
+            governor: &context.governor,
+            runtime,
+            memory_bytes: environment.quota().map_or(wanted_bytes, |it| it.budget_bytes(wanted_bytes)),
+            session: environment.session_id(),
+        }
+    }
+}
+
 pub trait IndexMethod: Sync {
     /// Errors: 42704, 42809 or 0A000 for a definition that it cannot index.
     fn validate(&self, _table: &Table, _index: &Index) -> Result<()> {
@@ -69,6 +99,11 @@ pub trait IndexMethod: Sync {
 
     /// A way to fill an empty tree that is better than adding entries one by one.
     fn loader(&self, _memory_bytes: usize) -> Option<Box<dyn Loader>> {
+        None
+    }
+
+    /// Fills an empty tree, if the method needs more than one pass over the rows.
+    fn build<'a>(&self, _at: IndexAccess<'a>, _source: BuildSource<'a>) -> Option<BoxFuture<'a, Result<()>>> {
         None
     }
 
@@ -114,6 +149,7 @@ pub fn method_of(index: &Index) -> &'static dyn IndexMethod {
     match index.kind {
         IndexKind::BTree | IndexKind::Hash => &btree::BTree,
         IndexKind::Gin => &gin::Gin,
+        IndexKind::Hnsw | IndexKind::IvfFlat => &vector::VectorMethod,
         IndexKind::Exclusion { .. } => &exclusion::Exclusion,
     }
 }
@@ -132,11 +168,7 @@ impl<'a> IndexAccess<'a> {
     }
 
     fn read(self, range: KeyRange, mode: ReadMode) -> Result<Reader<'a>> {
-        Ok(Reader {
-            cx: self.cx,
-            scan: Some(self.txn.scan(self.tree(), range, mode, false)?),
-            rows: Vec::new().into_iter(),
-        })
+        Ok(Reader::new(self.cx, self.txn.scan(self.tree(), range, mode, false)?))
     }
 
     /// The first key and value of a range, or the last, in the newest version.
@@ -163,7 +195,11 @@ struct Reader<'a> {
     rows: std::vec::IntoIter<(Vec<u8>, Vec<u8>)>,
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    fn new(cx: &'a Cx, scan: Box<dyn Scan>) -> Self {
+        Reader { cx, scan: Some(scan), rows: Vec::new().into_iter() }
+    }
+
     async fn next(&mut self) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
         while self.rows.as_slice().is_empty()
             && let Some(mut scan) = self.scan.take()

@@ -67,19 +67,29 @@ impl SearchScan {
         let Some(rows) = matches.rows else {
             return Ok(Box::new(TableScan::new(place, table, columns, KeyBounds::default(), None, false)));
         };
-        let mut reservation = place.reserve();
-        reservation.hold(rows.iter().map(RowKey::memory_bytes).sum())?;
-        let decoder = (!columns.is_empty()).then(|| RowDecoder::new(&table, columns, None));
-        Ok(Box::new(Fetch {
-            place,
-            table,
-            decoder,
-            waiting: rows.into_iter(),
-            run: RowKeys::default(),
-            run_length: 4,
-            _reservation: reservation,
-        }))
+        fetch_rows(place, table, columns, rows)
     }
+}
+
+/// Reads the rows of these keys, in this order.
+pub(crate) fn fetch_rows(
+    place: Place,
+    table: Arc<Table>,
+    columns: Vec<usize>,
+    rows: Vec<RowKey>,
+) -> Result<Box<dyn Operator>> {
+    let mut reservation = place.reserve();
+    reservation.hold(rows.iter().map(RowKey::memory_bytes).sum())?;
+    let decoder = (!columns.is_empty()).then(|| RowDecoder::new(&table, columns, None));
+    Ok(Box::new(Fetch {
+        place,
+        table,
+        decoder,
+        waiting: rows.into_iter(),
+        run: RowKeys::default(),
+        run_length: 4,
+        _reservation: reservation,
+    }))
 }
 
 impl Operator for SearchScan {

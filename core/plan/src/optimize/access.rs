@@ -78,6 +78,7 @@ impl Planner {
             paths.push(Rc::new(path));
             paths = prune(paths, wanted);
         }
+        paths.extend(self.nearest_paths(table, columns, predicates, wanted, &best));
         paths
     }
 

@@ -26,6 +26,7 @@ const ARM_COUNT_MAX: usize = 4;
 struct Above {
     joined: Vec<ColumnId>,
     order: Vec<(ColumnId, bool)>,
+    nearest: Option<(ColumnId, &'static str)>,
 }
 
 /// A scan with what is asked of it.
@@ -75,7 +76,9 @@ impl Planner {
                 });
                 above.joined.extend(sides.flatten().filter_map(column_of));
             }
-            Logical::Sort { keys, .. } => {
+            Logical::Sort { input, keys } => {
+                above.nearest = super::nearest::distance_order(input, keys)
+                    .and_then(|it| Some((column_of(&it.key)?, it.operator)));
                 above.order = keys.iter().map(|it| (it.column, it.descending)).collect()
             }
             Logical::Aggregate { groups, .. } => {
@@ -117,6 +120,7 @@ impl Planner {
             joined,
             order: above.order.iter().map_while(|it| Some((ordinal(it.0)?, it.1))).collect(),
             rare: ranked,
+            nearest: above.nearest.and_then(|it| Some((ordinal(it.0)?, it.1))),
             read: columns.iter().filter(|it| it.0 != ROW_KEY && is_read(it.1)).map(|it| it.0).collect(),
         }
     }

@@ -25,6 +25,7 @@ mod join_graph;
 mod limits;
 mod lookup;
 mod merge;
+mod nearest;
 mod nullness;
 mod ordering;
 mod parameters;
@@ -231,6 +232,8 @@ struct Planner {
     choices: Vec<u64>,
     /// Likewise.
     demands: Vec<Demand>,
+    /// The distances by which the sorts that are being planned would like their rows, by their columns.
+    distances: std::cell::RefCell<std::collections::BTreeMap<ColumnId, crate::Nearest>>,
 }
 
 /// What the parent would like: rows in this order, and how many of them it will take.
@@ -281,6 +284,7 @@ impl Planner {
             scanned,
             choices,
             demands,
+            distances: Default::default(),
         }
     }
 
@@ -290,6 +294,7 @@ impl Planner {
         let mut root = rules::push_down(root, Vec::new());
         barriers::remove_idle(&mut root, false);
         unique::remove_joins(&mut root, &mut ColumnSet::of(output.iter().copied()));
+        self.push_distances_down(&mut root);
         limits::push_down(&mut root, &self.parameters);
         let used = |root: &Logical| {
             let mut used = ColumnSet::of(output.iter().copied());

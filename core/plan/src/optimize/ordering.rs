@@ -25,12 +25,23 @@ impl Planner {
         used: &ColumnSet,
     ) -> Vec<Rc<Path>> {
         let limit = wanted.row_count.filter(|rows| *rows < 1e6);
+        if let Some(paths) =
+            limit.and_then(|rows| self.sorted_by_distance(node, keys, (rows as u64, false), used))
+        {
+            return paths;
+        }
         // How many rows are wanted is said of this order only: a sort further down must keep all of its own.
         let inputs = self.paths(node, &Wanted { order: keys.to_vec(), row_count: None }, used);
         inputs.into_iter().map(|input| self.sorted(node, input, keys, limit)).collect()
     }
 
-    fn sorted(&self, node: &Logical, input: Rc<Path>, keys: &[LogicalKey], limit: Option<f64>) -> Rc<Path> {
+    pub(super) fn sorted(
+        &self,
+        node: &Logical,
+        input: Rc<Path>,
+        keys: &[LogicalKey],
+        limit: Option<f64>,
+    ) -> Rc<Path> {
         let presorted = input.sorted_prefix(keys, |id| self.is_not_null(node, id));
         let known: Vec<ColumnId> =
             keys[..presorted].iter().map(|it| it.column).chain(input.constant.iter().copied()).collect();
@@ -105,6 +116,9 @@ impl Planner {
     ) -> Vec<Rc<Path>> {
         let row_count = self.parameters.row_count(limit.as_ref(), offset.as_ref()).map(|it| it as f64);
         let inputs = self.paths(input, &Wanted { order: wanted.order.clone(), row_count }, used);
+        if limit.is_none() && wanted.order.first().is_some_and(|it| self.is_distance(it.column)) {
+            return inputs.chunks(1).map(|input| self.limited(input, limit, offset)).collect();
+        }
         vec![self.limited(&inputs, limit, offset)]
     }
 
@@ -155,6 +169,10 @@ impl Planner {
         keys.extend(order.iter().filter(|key| !partition.contains(&key.column)));
         let sorted = if keys.is_empty() {
             self.paths(input, &Wanted::default(), used)
+        } else if let Some(paths) =
+            row_limit.and_then(|rows| self.sorted_by_distance(input, &keys, (rows, true), used))
+        {
+            paths
         } else {
             self.sort_paths(input, &keys, &Wanted::default(), used)
         };

@@ -450,8 +450,13 @@ impl Planner {
         wanted: &Wanted,
         used: &ColumnSet,
     ) -> Vec<Rc<Path>> {
-        let source =
-            |id| exprs.iter().find(|it| it.0 == id).map_or(Some(id), |it| self.hidden.column_of(&it.1));
+        let source = |id| {
+            exprs
+                .iter()
+                .find(|it| it.0 == id)
+                .filter(|_| !self.is_distance(id))
+                .map_or(Some(id), |it| self.hidden.column_of(&it.1))
+        };
         let order = wanted
             .order
             .iter()

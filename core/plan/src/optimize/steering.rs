@@ -43,7 +43,9 @@ impl Planner {
         let join = |method, left: &Path, right| mix(mix(method, self.relations(left)), right);
         Some(match &path.op {
             PathOp::Access(it) => {
-                let how = u64::from(it.reverse) + 2 * u64::from(it.bounds.is_unbounded());
+                let how = u64::from(it.reverse)
+                    + 2 * u64::from(it.bounds.is_unbounded())
+                    + 4 * u64::from(it.bounds.nearest.is_some());
                 mix(mix(self.relations(path), way(&it.table, it.index)), how)
             }
             PathOp::Equi(EquiJoin { left, right, sorted, .. }) => {

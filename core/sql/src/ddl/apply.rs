@@ -167,8 +167,9 @@ impl Change {
 
     pub(super) fn put_table(&mut self, mut table: Table) -> Result<()> {
         if table.indexes.iter().any(|it| !it.kind.is_ordered()) {
-            self.catalog.format.require_v4("a GIN index or an exclusion constraint")?;
+            self.catalog.format.require_v4("a GIN index, a vector index or an exclusion constraint")?;
         }
+        super::declared::check_vector_options(&table)?;
         if table.is_partitioned() && table.indexes.iter().any(|it| it.kind.is_exclusion()) {
             return Err(Error::unsupported("an exclusion constraint on a partitioned table"));
         }

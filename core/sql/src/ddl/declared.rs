@@ -6,7 +6,7 @@ use super::{ExtensionChange, codec};
 use crate::bind::Alter;
 use crate::system::extensions::ALWAYS_RECORDED;
 use crate::system::type_length;
-use orrery_base::Result;
+use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::{Name, StorageChange};
 use orrery_types::catalog::declared::Extension;
 use orrery_types::catalog::text_objects::{TextKind, TextObject};
@@ -125,4 +125,21 @@ impl Change {
         let names = self.catalog.extensions.values().filter(is_homeless).map(|it| it.name.clone()).collect();
         self.remove_extensions(names)
     }
+}
+
+/// Errors: those of a vector index's method; 22023 if anything else has one of their options.
+pub(super) fn check_vector_options(table: &Table) -> Result<()> {
+    let (own, others): (Vec<_>, Vec<_>) = table.indexes.iter().partition(|it| it.kind.is_vector());
+    let lists = others
+        .iter()
+        .map(|it| &it.declared.options)
+        .chain([&table.declared.options, &table.declared.key_options]);
+    let mut names = lists.flat_map(|it| &it.0).filter_map(|it| it.split('=').next());
+    if let Some(name) = names.find(|it| matches!(*it, "m" | "ef_construction" | "lists" | "quantizer")) {
+        return Err(Error::new(
+            SqlState::INVALID_PARAMETER_VALUE,
+            format!("unrecognized parameter \"{name}\""),
+        ));
+    }
+    own.into_iter().try_for_each(|index| orrery_exec::methods::method_of(index).validate(table, index))
 }

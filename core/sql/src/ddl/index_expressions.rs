@@ -75,8 +75,14 @@ impl Change {
     }
 
     pub(super) async fn build_index(&self, at: At<'_>, table: &Table, index: &Index) -> Result<()> {
-        orrery_exec::build_index(at.cx, at.ctx, table, index, &super::virtual_columns(&self.catalog, table)?)
-            .await
+        orrery_exec::build_index(
+            at.cx,
+            at.ctx,
+            table,
+            index,
+            &super::virtual_columns::virtual_columns_with(&self.catalog, table, index)?,
+        )
+        .await
     }
 
     /// Whether every row holds the values that an index's expressions give now.

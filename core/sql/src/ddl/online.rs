@@ -4,7 +4,7 @@
 
 use orrery_base::kv::{self, KeyRange, ReadMode, RowLock, Transaction, Wait};
 use orrery_base::{Cx, Governor, Result, TreeId};
-use orrery_exec::methods::{IndexAccess, method_of};
+use orrery_exec::methods::{BuildSource, IndexAccess, method_of};
 use orrery_exec::{CopiedRows, ExecContext, VirtualColumns, duplicated};
 use orrery_types::catalog::trees::STATE;
 use orrery_types::catalog::{Catalog, CatalogFormat, Index, Table};
@@ -14,7 +14,7 @@ use orrery_types::encode::{self, OldRows};
 use super::change::Change;
 use super::change::DdlHost;
 use super::locks::SchemaLocks;
-use super::virtual_columns::{virtual_columns, with_index_columns};
+use super::virtual_columns::with_index_columns;
 use super::{NewIndex, STATE_KEY};
 
 const UNFINISHED: u8 = 1;
@@ -31,8 +31,8 @@ pub struct IndexBuild {
 #[derive(Clone, Copy)]
 pub struct CatchUp<'a> {
     pub cx: &'a Cx,
-    pub governor: &'a Governor,
-    pub memory_bytes: usize,
+    /// That of the statement, for its limits.
+    pub context: &'a ExecContext,
     /// `None`: there are no entries yet.
     pub from: Option<&'a dyn Transaction>,
     pub to: &'a dyn Transaction,
@@ -53,9 +53,10 @@ impl IndexBuild {
         {
             return Ok(None);
         }
+        let index = new.clone().into_index(TreeId(0));
         Ok(Some(IndexBuild {
-            computed: virtual_columns(catalog, &extended)?,
-            index: new.clone().into_index(TreeId(0)),
+            computed: super::virtual_columns::virtual_columns_with(catalog, &extended, &index)?,
+            index,
             table: extended,
         }))
     }
@@ -69,6 +70,16 @@ impl IndexBuild {
 
     /// Errors: 23505 if rows of the later snapshot share a unique key; 54000; what the expressions raise.
     pub async fn catch_up(&self, step: &CatchUp<'_>) -> Result<()> {
+        let source = BuildSource {
+            txn: step.to,
+            mode: ReadMode::Snapshot,
+            ..BuildSource::new(step.context, &self.computed)
+        };
+        if step.from.is_none()
+            && let Some(build) = method_of(&self.index).build(self.access(step), source)
+        {
+            return build.await;
+        }
         // All old entries go first, since a unique key may have passed from one row to another.
         if let Some(from) = step.from {
             self.pass(step, from, Some(step.to), false).await?;
@@ -96,8 +107,10 @@ impl IndexBuild {
         }
         let (mut scan, mut has_more) =
             (source.scan(self.table.tree, KeyRange::all(), ReadMode::Snapshot, false)?, true);
-        let (at, mut loader) =
-            (self.access(step), method_of(&self.index).loader(step.memory_bytes).filter(|_| other.is_none()));
+        let (at, mut loader) = (
+            self.access(step),
+            method_of(&self.index).loader(step.context.work_memory_bytes).filter(|_| other.is_none()),
+        );
         while has_more {
             let mut rows = CopiedRows::default();
             has_more = scan.next_batch(step.cx, &mut rows).await?;
@@ -106,7 +119,7 @@ impl IndexBuild {
                 continue;
             };
             for ((key, bytes), row) in
-                rows.0.iter().zip(self.decode(rows.0.iter().map(|it| &it.1), step.governor)?)
+                rows.0.iter().zip(self.decode(rows.0.iter().map(|it| &it.1), &step.context.governor)?)
             {
                 step.cx.charge(bytes.len() + 128).await?;
                 loader.add(at, &row, key).await?;
@@ -126,7 +139,7 @@ impl IndexBuild {
         other: Option<&dyn Transaction>,
         adds: bool,
     ) -> Result<()> {
-        let (CatchUp { cx, writer, governor, .. }, tree) = (*step, self.index.tree);
+        let (CatchUp { cx, writer, .. }, tree, governor) = (*step, self.index.tree, &step.context.governor);
         let at = self.access(step);
         for ((key, bytes), row) in rows.iter().zip(self.decode(rows.iter().map(|it| &it.1), governor)?) {
             cx.charge(bytes.len() + 128).await?;

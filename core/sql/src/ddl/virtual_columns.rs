@@ -13,8 +13,9 @@ use orrery_expr::functions::collations::SORT_KEY;
 use orrery_expr::functions::enums::{CHECKED, RANK};
 use orrery_expr::functions::text_search::{CONFIGURATION, DICTIONARY};
 use orrery_types::SqlType;
-use orrery_types::catalog::{Catalog, CatalogFormat, Column, Table};
+use orrery_types::catalog::{Catalog, CatalogFormat, Column, Index, Table};
 use orrery_types::datum::Datum;
+use orrery_types::text_backed::TextBacked::{Bit, Varbit};
 
 use crate::bind::Alter;
 
@@ -24,6 +25,17 @@ pub fn virtual_columns(catalog: &Catalog, table: &Table) -> Result<VirtualColumn
         return Ok(VirtualColumns::default());
     }
     Ok(VirtualColumns::new(table, &Alter::new(catalog, &Arc::new(table.clone())).generated()?))
+}
+
+/// As [`virtual_columns`], for an index that the table may not have yet.
+pub(super) fn virtual_columns_with(
+    catalog: &Catalog,
+    table: &Table,
+    index: &Index,
+) -> Result<VirtualColumns> {
+    let mut table = table.clone();
+    table.indexes.push(index.clone());
+    virtual_columns(catalog, &table)
 }
 
 /// The table with the hidden columns of a new index, which are all virtual or all stored. Errors: 54011.
@@ -39,8 +51,11 @@ pub(super) fn with_index_columns(catalog: &Catalog, table: &Table, hidden: &[Col
     let generated = Alter::new(catalog, &Arc::new(new.clone())).generated()?;
     let mut objects = hidden.iter().flat_map(|it| &it.generated).flat_map(|it| it.objects());
     let is_enum = |id| new.columns.iter().any(|it| it.ty == SqlType::Enum(id));
+    let is_of_vectors = |id| {
+        catalog.extensions.get("vector").is_some_and(|it| it.id == id || catalog.members_of(it).contains(&id))
+    };
     let is_virtual = catalog.format >= CatalogFormat::V4
-        && objects.all(|id| id == table.id.0 || is_enum(id))
+        && objects.all(|id| id == table.id.0 || is_enum(id) || is_of_vectors(id))
         && generated.iter().all(|it| it.0 < table.columns.len() || !it.1.any(&mut may_change));
     new.columns[table.columns.len()..].iter_mut().for_each(|it| it.is_virtual = is_virtual);
     Ok(new)
@@ -77,6 +92,8 @@ fn may_change(expr: &Expr) -> bool {
         }
         Expr::Cast { input, ty, .. } => match (input.ty().base(), ty.base()) {
             (Date | Timestamp, Date | Timestamp | Time) | (_, Float4 | Float8) => false,
+            (SqlType::Vector(..) | SqlType::Array(_), SqlType::Vector(..))
+            | (SqlType::TextBacked(Bit(_) | Varbit(_)), SqlType::TextBacked(Bit(_))) => false,
             (from, to) => from != to && !(has_one_text(from) && has_one_text(to)),
         },
         Expr::Subquery { .. } => true,

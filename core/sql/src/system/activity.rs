@@ -162,6 +162,38 @@ const CURSORS: &[(&str, SqlType)] = &[
     ("creation_time", TIMESTAMP),
 ];
 
+const INDEX_BUILDS: &[(&str, SqlType)] = &[
+    ("pid", INT4),
+    ("datid", OID),
+    ("datname", NAME),
+    ("relid", OID),
+    ("index_relid", OID),
+    ("command", TEXT),
+    ("phase", TEXT),
+    ("lockers_total", INT8),
+    ("lockers_done", INT8),
+    ("current_locker_pid", INT8),
+    ("blocks_total", INT8),
+    ("blocks_done", INT8),
+    ("tuples_total", INT8),
+    ("tuples_done", INT8),
+    ("partitions_total", INT8),
+    ("partitions_done", INT8),
+];
+
+const VECTOR_INDEXES: &[(&str, SqlType)] = &[
+    ("table_name", TEXT),
+    ("index_name", TEXT),
+    ("method", TEXT),
+    ("segments", INT8),
+    ("vectors", INT8),
+    ("pending_added", INT8),
+    ("pending_removed", INT8),
+    ("effort", INT8),
+    ("recall", FLOAT8),
+    ("cached_bytes", INT8),
+];
+
 const fn view(
     what: SystemViewKind,
     name: &'static str,
@@ -180,6 +212,11 @@ pub(super) static VIEWS: &[SystemView] = &[
     view(SystemViewKind::IndexActivity, "pg_stat_user_indexes", INDEXES),
     view(SystemViewKind::DatabaseActivity, "pg_stat_database", DATABASES),
     view(SystemViewKind::PreparedStatements, "pg_prepared_statements", PREPARED),
+    view(SystemViewKind::IndexBuilds, "pg_stat_progress_create_index", INDEX_BUILDS),
+    SystemView {
+        schema: super::system_views::SYSTEM_VIEW_SCHEMA,
+        ..view(SystemViewKind::VectorIndexes, "vector_indexes", VECTOR_INDEXES)
+    },
     view(SystemViewKind::Cursors, "pg_cursors", CURSORS),
     view(SystemViewKind::PreparedTransactions, "pg_prepared_xacts", PREPARED_TRANSACTIONS),
     view(SystemViewKind::Channels, "pg_listening_channels", &[("name", TEXT)]),

@@ -56,9 +56,20 @@ pub const GIST: i64 = 783;
 pub const GIN: i64 = 2_742;
 pub const BRIN: i64 = 3_580;
 pub const SPGIST: i64 = 4_000;
+/// Those of the extension `vector`.
+pub const HNSW: i64 = 15_101;
+pub const IVFFLAT: i64 = 15_102;
 /// All of indexes, with their names.
-pub const INDEX_METHODS: [(i64, &str); 6] =
-    [(BTREE, "btree"), (HASH, "hash"), (GIST, "gist"), (GIN, "gin"), (BRIN, "brin"), (SPGIST, "spgist")];
+pub const INDEX_METHODS: [(i64, &str); 8] = [
+    (BTREE, "btree"),
+    (HASH, "hash"),
+    (GIST, "gist"),
+    (GIN, "gin"),
+    (BRIN, "brin"),
+    (SPGIST, "spgist"),
+    (HNSW, "hnsw"),
+    (IVFFLAT, "ivfflat"),
+];
 /// That of tables.
 pub const HEAP: i64 = 2;
 

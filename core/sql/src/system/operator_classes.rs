@@ -3,8 +3,10 @@
 use super::{BOOL, CatalogView, NAME, OID, oid, oids, text, types};
 use orrery_base::{Error, Result, SqlState};
 use orrery_parse::ast::Name;
+use orrery_types::catalog::DISTANCES;
 use orrery_types::datum::Datum;
 use orrery_types::text_backed::TextBacked;
+use orrery_types::vector::VectorKind;
 use orrery_types::{Reg, SqlType};
 use std::sync::LazyLock;
 
@@ -35,6 +37,7 @@ const ANY_RANGE: i64 = 3831;
 const ANY_MULTIRANGE: i64 = 4537;
 const RECORD: i64 = 2249;
 const TEXT: i64 = 25;
+const BIT: i64 = 1560;
 const BPCHAR: i64 = 1042;
 const INET: i64 = 869;
 const JSONB: i64 = 3802;
@@ -114,8 +117,28 @@ static ALL: LazyLock<Vec<Class>> = LazyLock::new(|| {
         add(oids::HASH, stem, input, is_default);
     }
     OTHERS.into_iter().for_each(|(method, stem, input, is_default)| add(method, stem, input, is_default));
+    for (method, stem, input) in vector_classes() {
+        add(method, &stem, input, method == oids::IVFFLAT && stem == "vector_l2");
+    }
     all
 });
+
+/// Those of pgvector: method, stem and input type.
+fn vector_classes() -> Vec<(i64, String, i64)> {
+    let mut all = Vec::new();
+    for (name, input) in VectorKind::ALL.map(|it| (it.name(), it.oids().0)).into_iter().chain([("bit", BIT)])
+    {
+        for (_, word) in
+            DISTANCES.into_iter().filter(|it| matches!(it.1, "hamming" | "jaccard") == (input == BIT))
+        {
+            all.push((oids::HNSW, format!("{name}_{word}"), input));
+            if name != "sparsevec" && !matches!(word, "l1" | "jaccard") {
+                all.push((oids::IVFFLAT, format!("{name}_{word}"), input));
+            }
+        }
+    }
+    all
+}
 
 /// The input of the default class for a column of this type.
 fn input_of(ty: SqlType) -> i64 {
@@ -148,6 +171,7 @@ pub fn declared(method: i64, name: &Name, ty: SqlType) -> Result<Option<String>>
         return Err(Error::new(SqlState::UNDEFINED_OBJECT, message));
     };
     if class.input == input_of(ty)
+        || class.input == BIT && matches!(ty, SqlType::TextBacked(TextBacked::Varbit(_)))
         || class.name == "gin_trgm_ops" && ty == SqlType::TextBacked(TextBacked::Citext)
     {
         return Ok((!class.is_default).then(|| class.name.clone()));

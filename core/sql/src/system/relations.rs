@@ -770,8 +770,10 @@ fn tablespaces(_: &Catalog) -> Vec<Vec<Datum>> {
     vec![vec![oid(1663), text("pg_default"), oid(oids::ROLE), Datum::Null, Datum::Null]]
 }
 
-fn access_methods(_: &Catalog) -> Vec<Vec<Datum>> {
+fn access_methods(catalog: &Catalog) -> Vec<Vec<Datum>> {
     let row = |number, name: &str, kind: &str| vec![oid(number), text(name), oid(0), text(kind)];
-    let of_indexes = oids::INDEX_METHODS.map(|(number, name)| row(number, name, "i"));
+    let exists = |it: &(i64, &str)| it.0 < oids::HNSW || catalog.extensions.contains_key("vector");
+    let of_indexes =
+        oids::INDEX_METHODS.into_iter().filter(exists).map(|(number, name)| row(number, name, "i"));
     std::iter::once(row(oids::HEAP, "heap", "t")).chain(of_indexes).collect()
 }

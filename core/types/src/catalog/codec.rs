@@ -195,6 +195,8 @@ fn encode_index(out: &mut Writer, index: &Index) {
     match kind {
         IndexKind::BTree | IndexKind::Hash => out.bool(*unique),
         IndexKind::Gin => out.0.push(2),
+        IndexKind::Hnsw => out.0.push(4),
+        IndexKind::IvfFlat => out.0.push(5),
         IndexKind::Exclusion { method, operators } => {
             out.0.push(3);
             out.str(method);
@@ -300,6 +302,8 @@ fn decode_index(input: &mut Reader<'_>) -> Result<Index> {
         unique @ (0 | 1) => (unique == 1, IndexKind::BTree),
         2 => (false, IndexKind::Gin),
         3 => (false, IndexKind::Exclusion { method: input.str()?, operators: input.list(Reader::str)? }),
+        4 => (false, IndexKind::Hnsw),
+        5 => (false, IndexKind::IvfFlat),
         _ => return Err(damaged()),
     };
     let [is_constraint, nulls_equal, deferrable, deferred, is_marked, is_repeated, hash, is_sparse] =

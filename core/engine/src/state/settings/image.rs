@@ -42,6 +42,12 @@ impl Settings {
                 })?;
             }
         }
+        // An image cannot tell a default from the same number that was set, and only the second overrides the measured effort.
+        for name in ["hnsw.ef_search", "ivfflat.probes", "maintenance_work_mem"] {
+            if !self.texts.contains_key(name) {
+                self.set(name, None)?;
+            }
+        }
         (self.custom, self.tuning) = (image.custom.clone(), image.tuning);
         self.assumed.authorization = image.authorization.as_deref().map(Into::into);
         self.assumed.role = image.role.as_deref().map(Into::into);

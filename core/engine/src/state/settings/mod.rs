@@ -61,6 +61,7 @@ pub struct Settings {
     pub(crate) plan_cache_mode: PlanCacheMode,
     /// `orrery.tuning` and the switches of its parts, as far as they are not the database's.
     pub(crate) tuning: Overrides,
+    pub(crate) vectors: orrery_exec::methods::vector::VectorSettings,
     /// `application_name`
     pub application_name: String,
     /// `search_path`, as it is shown.
@@ -115,6 +116,7 @@ impl Default for Settings {
             executor: ExecutorChoice::Auto,
             plan_cache_mode: PlanCacheMode::Auto,
             tuning: Default::default(),
+            vectors: Default::default(),
             application_name: String::new(),
             search_path: table::SEARCH_PATH.to_owned(),
             path: None,

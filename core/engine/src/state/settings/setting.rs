@@ -314,8 +314,10 @@ pub(super) fn set_ignored(settings: &mut Settings, to: Assignment<'_>) -> Result
     } else if let Some((least, most)) = to.setting.range {
         let (number, shown) = number(to.setting, value)?;
         if !(least..=most).contains(&number) {
-            let message =
-                format!("{number} is outside the valid range for parameter \"{name}\" ({least} .. {most:e})");
+            let message = format!(
+                "{number} is outside the valid range for parameter \"{name}\" ({least} .. {})",
+                if most < 1e15 { most.to_string() } else { format!("{most:e}") }
+            );
             return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message));
         }
         shown.shown()
@@ -333,8 +335,11 @@ pub(super) fn set_word(settings: &mut Settings, to: Assignment<'_>) -> Result<()
     let has = |word: &str| matches!(to.setting.kind, Kind::Enum(words) if words.contains(&word));
     let word =
         parse_bool(to.value()).filter(|_| has("off")).map_or_else(|| to.value().to_ascii_lowercase(), on_off);
-    if !has(&word) {
-        return Err(invalid(to.setting.name, to.value()));
+    if let Kind::Enum(words) = to.setting.kind
+        && !has(&word)
+    {
+        return Err(invalid(to.setting.name, to.value())
+            .with_hint(format!("Available values: {}.", words.join(", "))));
     }
     settings.store_text(to.setting, word);
     Ok(())
@@ -366,4 +371,10 @@ fn show_tuning(it: Reading<'_>) -> Option<Value> {
     }
     let overrides = it.session.tuning;
     text(it.db.map_or(overrides.over(Switches::DEFAULT), |db| db.tuning.switches(overrides)).show(setting))
+}
+
+/// Sets a [`Setting::number`] whose default is chosen by the database, and returns the number if one is given.
+pub(super) fn set_override(settings: &mut Settings, to: Assignment<'_>) -> Result<Option<usize>> {
+    set_ignored(settings, to)?;
+    to.given.map(|it| Ok(number(to.setting, it)?.0 as usize)).transpose()
 }

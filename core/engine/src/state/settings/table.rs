@@ -4,6 +4,7 @@
 use super::Settings;
 use super::setting::Context::{Session, Unlisted};
 use super::setting::Kind::{Bool, Enum, Integer, Kilobytes, Milliseconds, Real, Text};
+use super::setting::set_override;
 use super::setting::{
     Assignment, CLIENT, PLANNER, PRESET, Setting, Value, set_fixed, set_ignored, set_word, stored_text,
     switch, text,
@@ -142,6 +143,30 @@ pub(super) static TABLE: &[Setting] = &[
             Ok(())
         })
         .show(|it| text(it.session.assumed.text_search.as_deref().unwrap_or("pg_catalog.english"))),
+    Setting::number("orrery.vector_recall", "0.95", Real, (0.0, 1.0))
+        .about(
+            PLANNER,
+            "The share of the nearest rows that a vector index is to find; 1: all searches are exact.",
+        )
+        .set(|s, to| {
+            set_override(s, to).and_then(|_| to.parse(values::fraction)).map(|it| s.vectors.recall = it)
+        }),
+    Setting::number("hnsw.ef_search", "40", Integer, (1.0, 1000.0))
+        .about(PLANNER, "If set, the effort of an HNSW search, in place of the measured one.")
+        .set(|s, to| set_override(s, to).map(|it| s.vectors.ef_search = it)),
+    Setting::number("ivfflat.probes", "1", Integer, (1.0, 32_768.0))
+        .about(PLANNER, "If set, the lists that a search reads, in place of the measured number.")
+        .set(|s, to| set_override(s, to).map(|it| s.vectors.probes = it)),
+    Setting::number("maintenance_work_mem", "64MB", Kilobytes, (1024.0, INT_MAX))
+        .about(MEMORY, "If set, a limit on the memory for building a vector index.")
+        .set(|s, to| {
+            set_override(s, to).map(|it| s.vectors.build_bytes = it.map(|it| it.saturating_mul(1024)))
+        }),
+    Setting::word("hnsw.iterative_scan", &["off", "relaxed_order", "strict_order"]),
+    Setting::word("ivfflat.iterative_scan", &["off", "relaxed_order"]),
+    Setting::number("hnsw.max_scan_tuples", "20000", Integer, (1.0, INT_MAX)),
+    Setting::number("hnsw.scan_mem_multiplier", "1", Real, (1.0, 1000.0)),
+    Setting::number("ivfflat.max_probes", "32768", Integer, (1.0, 32_768.0)),
     Setting::new("pg_trgm.similarity_threshold", "0.3", Real)
         .about(CLIENT, "The least similarity for the operator %.")
         .set(|s, to| to.parse(values::fraction).map(|it| s.format.thresholds.set(Similarity::Whole, it)))
@@ -358,7 +383,6 @@ pub(super) static TABLE: &[Setting] = &[
     Setting::number("join_collapse_limit", "8", Integer, (1.0, INT_MAX)),
     Setting::ignored("log_duration", "off"),
     Setting::ignored("log_lock_waits", "off"),
-    Setting::number("maintenance_work_mem", "64MB", Kilobytes, (1024.0, INT_MAX)),
     Setting::number("max_parallel_workers", "8", Integer, (0.0, 1024.0)),
     Setting::number("max_parallel_workers_per_gather", "2", Integer, (0.0, 1024.0)),
     Setting::number("max_stack_depth", "2MB", Kilobytes, (100.0, INT_MAX)),

@@ -87,7 +87,7 @@ fn relation_numbers(environment: &StatementEnvironment) -> BTreeMap<TreeId, i64>
 }
 
 /// The tables that the session may know of.
-fn known_tables(environment: &StatementEnvironment) -> impl Iterator<Item = &Arc<Table>> {
+pub(super) fn known_tables(environment: &StatementEnvironment) -> impl Iterator<Item = &Arc<Table>> {
     let own = environment.catalog.temporary.as_ref();
     let is_known = move |table: &&Arc<Table>| {
         !is_temporary(&table.name) || own.is_some_and(|prefix| table.name.starts_with(&**prefix))

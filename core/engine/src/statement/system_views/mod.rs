@@ -8,6 +8,7 @@ mod session;
 pub(crate) mod sessions;
 mod settings;
 mod statements;
+mod vectors;
 
 use crate::state::database::DatabaseState;
 use crate::state::statement_log;
@@ -98,6 +99,8 @@ pub(crate) async fn rows(
         SystemViewKind::TableActivity => activity::tables(environment),
         SystemViewKind::IndexActivity => activity::indexes(environment),
         SystemViewKind::DatabaseActivity => sessions::databases(environment),
+        SystemViewKind::IndexBuilds => vectors::builds(environment),
+        SystemViewKind::VectorIndexes => Box::pin(vectors::indexes(environment, cx)).await?,
         SystemViewKind::Blockers => process::blockers(environment),
         SystemViewKind::DatabaseSizes => database_sizes(environment),
         SystemViewKind::Process => process::rows(environment),

@@ -134,6 +134,12 @@ impl DdlBinder<'_, '_> {
         create: &ast::CreateIndex,
     ) -> Result<(NewIndex, Vec<String>)> {
         let ast::CreateIndex { columns, unique, nulls_equal, include, predicate, .. } = create;
+        if create.kind.is_vector() && !self.catalog.extensions.contains_key("vector") {
+            let message = format!("access method \"{}\" does not exist", create.kind.name());
+            return Err(
+                Error::new(SqlState::UNDEFINED_OBJECT, message).with_hint("Run CREATE EXTENSION vector.")
+            );
+        }
         let plain = NewIndex::plain(String::new(), Vec::with_capacity(columns.len()), *unique, false);
         let mut index = NewIndex { nulls_equal: *nulls_equal, kind: create.kind.clone(), ..plain };
         let (mut names, row) = (Vec::with_capacity(columns.len()), Place::Row(&table.name, &table.columns));

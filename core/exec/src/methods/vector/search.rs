@@ -1,0 +1,92 @@
+//! Finds the candidates of a query, in segments and among pending entries.
+
+use super::runtime::{PENDING_COUNT_MAX, VectorSettings};
+use super::storage::{ADDED, Member, VectorIndex, pending_row};
+use orrery_base::Result;
+use orrery_vector::{Best, Estimate, Query, Rank};
+
+/// Recall is measured for so many neighbours.
+pub(super) const MEASURED_DEPTH: usize = 10;
+
+/// A member after the score that it very probably does not fall below.
+pub(crate) type Candidate = (Rank, Member);
+
+/// The search for one query's `depth` nearest members.
+pub(crate) struct Search<'q> {
+    pub(super) query: &'q Query,
+    pub(super) depth: usize,
+    /// Probes, or `ef_search`.
+    pub(super) effort: usize,
+    pub(super) found: Best<Member>,
+}
+
+impl<'q> Search<'q> {
+    pub(crate) fn new(query: &'q Query, depth: usize, effort: usize) -> Self {
+        // Where many lists must be probed, the codes tell neighbours apart less well, too.
+        let count = 8 * depth + effort.saturating_mul(effort / 64 + 1).min(1 << 14) + 32;
+        Search { query, depth, effort, found: Best::new(count) }
+    }
+
+    /// `confidence` is in standard deviations.
+    pub(super) fn offer(&mut self, member: &Member, estimate: Estimate, confidence: f32) {
+        self.found.offer(Rank::of(estimate.score - confidence * estimate.deviation), || member.clone());
+    }
+}
+
+impl VectorIndex<'_> {
+    /// The effort for the `depth` nearest members, of a query that wants `row_count` rows. `None` if it takes an exact search.
+    pub(crate) fn effort(
+        &self,
+        query: &Query,
+        settings: VectorSettings,
+        row_count: usize,
+        depth: usize,
+    ) -> Option<usize> {
+        let is_graph = self.definition.is_graph;
+        let (effort, for_depth) = match if is_graph { settings.ef_search } else { settings.probes } {
+            _ if !self.definition.accepts(query.bytes()) || settings.recall >= 1.0 => return None,
+            _ if self.directory.segments.is_empty() => (1, depth),
+            Some(given) => (given, row_count),
+            None => (self.directory.effort_for(settings.recall)?.0, MEASURED_DEPTH),
+        };
+        let growth = (depth as f64 / for_depth as f64).max(1.0).sqrt();
+        Some((effort as f64 * if is_graph { growth * growth.sqrt() } else { growth }) as usize)
+    }
+
+    /// The candidates in order, and how many vectors there are.
+    pub(crate) async fn candidates(&self, mut search: Search<'_>) -> Result<(Vec<Candidate>, usize)> {
+        self.search_segments(std::slice::from_mut(&mut search)).await?;
+        search.found.trim();
+        let (space, mut pending_count) = (self.definition.space, 0);
+        self.each_entry(&[ADDED], self.mode, &mut |entry| {
+            let member = || {
+                Member::new(
+                    pending_row(&[entry.key_prefix, entry.key_suffix].concat()).unwrap_or_default(),
+                    entry.value,
+                )
+            };
+            search.found.offer(
+                search.query.distance(entry.value).map_or(Rank::NAN, |it| Rank::of(space.score(it))),
+                member,
+            );
+            pending_count += 1;
+        })
+        .await?;
+        let is_slowed = pending_count >= PENDING_COUNT_MAX;
+        self.runtime.record_search(
+            self.at.tree(),
+            search.query.bytes(),
+            is_slowed,
+            self.directory.was_measured_with_queries,
+        );
+        Ok((search.found.into_sorted(), self.directory.member_count().saturating_add(pending_count)))
+    }
+
+    pub(super) async fn search_segments(&self, searches: &mut [Search<'_>]) -> Result<()> {
+        match self.definition.is_graph {
+            _ if self.directory.segments.is_empty() => Ok(()),
+            true => self.search_graphs(searches).await,
+            false => self.search_lists(searches).await,
+        }
+    }
+}
