@@ -412,6 +412,14 @@ orrery_status orrery_bind_text(orrery_statement *statement, uintptr_t index, con
 orrery_status orrery_bind_bytes(orrery_statement *statement, uintptr_t index, const uint8_t *value, uintptr_t len);
 
 /**
+ * Binds `count` floats as a vector, a halfvec or a real[]; they are copied.
+ *
+ * # Safety
+ * `value` is NULL or points at `count` floats.
+ */
+orrery_status orrery_bind_floats(orrery_statement *statement, uintptr_t index, const float *value, uintptr_t count);
+
+/**
  * How many parameters it has; 0 for no statement.
  */
 uintptr_t orrery_param_count(const orrery_statement *statement);
@@ -513,6 +521,19 @@ orrery_status orrery_column_bytes(const orrery_statement *statement,
                                   uintptr_t column,
                                   const uint8_t **out,
                                   uintptr_t *len);
+
+/**
+ * Copies at most `capacity` elements of a vector, halfvec or real[] column to `out`; `*count` is how many it has.
+ * Errors: 22004 for NULL, 42804 for another type.
+ *
+ * # Safety
+ * `out` is NULL or a place for `capacity` floats; `count` is NULL or a place for a number.
+ */
+orrery_status orrery_column_floats(const orrery_statement *statement,
+                                   uintptr_t column,
+                                   float *out,
+                                   uintptr_t capacity,
+                                   uintptr_t *count);
 
 /**
  * Sets a key.

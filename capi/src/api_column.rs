@@ -254,3 +254,28 @@ pub unsafe extern "C" fn orrery_column_bytes(
         Ok(orrery_status::ORRERY_OK)
     })
 }
+
+/// Copies at most `capacity` elements of a vector, halfvec or real[] column to `out`; `*count` is how many it has.
+/// Errors: 22004 for NULL, 42804 for another type.
+///
+/// # Safety
+/// `out` is NULL or a place for `capacity` floats; `count` is NULL or a place for a number.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn orrery_column_floats(
+    statement: *const orrery_statement,
+    column: usize,
+    out: *mut f32,
+    capacity: usize,
+    count: *mut usize,
+) -> orrery_status {
+    on(statement, column, |state, column| {
+        let elements: Box<[f32]> = typed(state, column, "floats")?;
+        // SAFETY: this function's contract.
+        unsafe { raw::give(count, elements.len())? };
+        for (place, element) in elements.iter().take(capacity).enumerate() {
+            // SAFETY: `place` is below `capacity`, and NULL ends the loop at the first element.
+            unsafe { raw::give(out.wrapping_add(place), *element)? };
+        }
+        Ok(orrery_status::ORRERY_OK)
+    })
+}

@@ -299,6 +299,24 @@ pub unsafe extern "C" fn orrery_bind_bytes(
     })
 }
 
+/// Binds `count` floats as a vector, a halfvec or a real[]; they are copied.
+///
+/// # Safety
+/// `value` is NULL or points at `count` floats.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn orrery_bind_floats(
+    statement: *mut orrery_statement,
+    index: usize,
+    value: *const f32,
+    count: usize,
+) -> orrery_status {
+    on(statement, |state, _| {
+        // SAFETY: this function's contract.
+        let value = unsafe { raw::floats(value, count)? };
+        state.bind(index, Value::from_floats(value))
+    })
+}
+
 /// How many parameters it has; 0 for no statement.
 #[unsafe(no_mangle)]
 pub extern "C" fn orrery_param_count(statement: *const orrery_statement) -> usize {

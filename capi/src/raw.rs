@@ -35,6 +35,19 @@ pub(crate) unsafe fn bytes<'a>(bytes: *const u8, len: usize) -> Result<&'a [u8],
     }
 }
 
+/// As [`bytes`].
+///
+/// # Safety
+/// It is NULL or points at that many floats.
+pub(crate) unsafe fn floats<'a>(floats: *const f32, count: usize) -> Result<&'a [f32], Stop> {
+    match (floats.is_null(), count) {
+        (_, 0) => Ok(&[]),
+        (true, _) => Err(Stop::Misuse("floats are NULL")),
+        // SAFETY: not NULL, and by this function's contract that many floats.
+        (false, count) => Ok(unsafe { std::slice::from_raw_parts(floats, count) }),
+    }
+}
+
 /// Whether there is a place for an answer: asked before anything is opened that nobody could close.
 pub(crate) fn check_place<T>(out: *mut T) -> Result<(), Stop> {
     if out.is_null() { Err(Stop::Misuse("the place for an answer is NULL")) } else { Ok(()) }

@@ -47,6 +47,11 @@ static orrery_status bind_one(orrery_statement *statement, size_t index, const c
     if (strncmp(text, "text", 4) == 0) {
         return orrery_bind_text(statement, index, value);
     }
+    if (strncmp(text, "vector", 6) == 0) {
+        float floats[4];
+        int count = sscanf(value, "%f %f %f %f", floats, floats + 1, floats + 2, floats + 3);
+        return orrery_bind_floats(statement, index, floats, (size_t)count);
+    }
     if (strncmp(text, "bytes", 5) == 0) {
         uint8_t bytes[64];
         size_t len = strlen(value) / 2;

@@ -21,6 +21,27 @@ static void check(int holds, const char *what, int line)
 #define CHECK(what) check((what), #what, __LINE__)
 #define MISUSE(call) (CHECK((call) == ORRERY_MISUSE), CHECK(strcmp(orrery_error_sqlstate(), "HY010") == 0))
 
+static void vectors(void)
+{
+    const float given[] = {0.1f, -2, 3};
+    float found[] = {0, 0, 7};
+    size_t count = 0;
+    orrery_database *database = NULL;
+    orrery_connection *connection = NULL;
+    orrery_statement *statement = NULL;
+    CHECK(orrery_open(":memory:", NULL, &database) == ORRERY_OK && orrery_connect(database, &connection) == ORRERY_OK);
+    CHECK(orrery_run(connection, "create extension vector") == ORRERY_OK);
+    CHECK(orrery_prepare(connection, "select $1::vector, 1", &statement) == ORRERY_OK);
+    MISUSE(orrery_bind_floats(statement, 1, NULL, 3));
+    CHECK(orrery_bind_floats(statement, 1, given, 3) == ORRERY_OK && orrery_step(statement) == ORRERY_ROW);
+    CHECK(orrery_column_floats(statement, 0, NULL, 0, &count) == ORRERY_OK && count == 3);
+    MISUSE(orrery_column_floats(statement, 0, NULL, 3, &count));
+    CHECK(orrery_column_floats(statement, 0, found, 2, &count) == ORRERY_OK);
+    CHECK(found[0] == given[0] && found[1] == given[1] && found[2] == 7);
+    CHECK(orrery_column_floats(statement, 1, found, 3, &count) == ORRERY_ERROR);
+    CHECK(orrery_finalize(statement) == ORRERY_OK && orrery_disconnect(connection) == ORRERY_OK && orrery_close(database) == ORRERY_OK);
+}
+
 static void nulls(void)
 {
     int64_t number;
@@ -235,6 +256,7 @@ int main(void)
 {
     CHECK(orrery_error_sqlstate() == NULL && orrery_error_position() == 0);
     nulls();
+    vectors();
     closed_handles();
     interrupts();
     arrow_through();

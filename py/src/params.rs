@@ -87,6 +87,13 @@ impl Prepared {
                     )?)
                 })
             }
+            // A row of a matrix, for a statement of one parameter.
+            None if self.statement.param_count() == 1
+                && params.get_type().name()? == "ndarray"
+                && params.len().is_ok_and(|it| it > 1) =>
+            {
+                push(params)
+            }
             None if !is_mapping && !params.is_instance_of::<PyString>() => {
                 params.try_iter().map_err(|_| refuse(WRONG_KIND))?.try_for_each(|object| push(&object?))
             }

@@ -157,6 +157,10 @@ fn other(object: &Bound<'_, PyAny>) -> PyResult<Value> {
     if object.hasattr("dtype")? && object.hasattr("tolist")? {
         return from_numpy(object);
     }
+    // The classes of the package `pgvector`.
+    if object.get_type().module()?.to_str()?.starts_with("pgvector.") && object.hasattr("to_text")? {
+        return from_python(&object.call_method0("to_text")?);
+    }
     // pandas' "not available".
     if object.get_type().name()? == "NAType" {
         return Ok(Value::Null);
@@ -169,6 +173,7 @@ fn other(object: &Bound<'_, PyAny>) -> PyResult<Value> {
 fn from_numpy(object: &Bound<'_, PyAny>) -> PyResult<Value> {
     let kind = object.getattr("dtype")?.getattr("kind")?.extract::<String>()?;
     let unit = match kind.as_str() {
+        "f" if let Some(array) = floats(object)? => return Ok(array),
         "M" => "datetime64[us]",
         "m" => "timedelta64[us]",
         _ => return from_python(&object.call_method0("tolist")?),
@@ -183,6 +188,22 @@ fn from_numpy(object: &Bound<'_, PyAny>) -> PyResult<Value> {
         return from_python(&plain);
     }
     from_python(&plain)
+}
+
+/// A plain numpy array of floats, without a Python object for each. `None` for scalars, masked arrays and the like.
+fn floats(array: &Bound<'_, PyAny>) -> PyResult<Option<Value>> {
+    if array.get_type().name()? != "ndarray" {
+        return Ok(None);
+    }
+    let lengths: Vec<usize> = array.getattr("shape")?.extract()?;
+    if !(1..=DIMENSION_COUNT_MAX).contains(&lengths.len()) || lengths.contains(&0) {
+        return Ok(None);
+    }
+    let bytes = array.call_method1("astype", ("<f8",))?.call_method0("tobytes")?.cast_into::<PyBytes>()?;
+    let items = bytes.as_bytes().as_chunks().0.iter().map(|it| Value::Float8(f64::from_le_bytes(*it)));
+    orrerydb::list_value(&lengths, items.collect())
+        .map(Some)
+        .map_err(|error| error::raise(array.py(), &error))
 }
 
 /// A list as an array; lists in it are further dimensions.

@@ -18,6 +18,8 @@ def value(text):
         return rest == "t"
     if kind == "text":
         return rest
+    if kind == "vector":
+        return [float(it) for it in rest.split()]
     if kind == "bytes":
         return bytes.fromhex(rest)
     assert kind == "null", kind
@@ -35,6 +37,8 @@ def cell(it):
         return "t" if it else "f"
     if isinstance(it, float):
         return "%.17g" % it
+    if isinstance(it, list):
+        return "[" + ",".join(map(cell, it)) + "]"
     if isinstance(it, bytes):
         return "\\x" + it.hex()
     if isinstance(it, datetime.datetime):

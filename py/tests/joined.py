@@ -31,6 +31,10 @@ def main(path: str) -> None:
     assert other.execute("select price from stock where id = ?", (1,)).fetchall() == [(Decimal("19.90"),)]
     assert sqlstate_of(lambda: other.execute("insert into stock values (2)")) == "23505"
     assert sqlstate_of(lambda: other.key_value().get(b"key")) == "0A000"
+    other.executescript("create extension vector; alter table stock add v vector(2)")
+    other.executemany("update stock set v = ? where id = ?", [([0.5, -1], 1), ([3, 4], 2)])
+    assert other.execute("select v, array[v] from stock where id = ?", (1,)).fetchall() == [([0.5, -1], [[0.5, -1]])]
+    assert other.execute("select v from stock order by v <-> ?", ([3, 3],)).fetchall() == [([3, 4],), ([0.5, -1],)]
     one.close()
     other.close()
 

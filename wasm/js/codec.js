@@ -27,7 +27,7 @@ const DIMENSIONS_MAX = 6;
 
 function sizeOf(value, depth = 0) {
   if (typeof value === "string") return 5 + value.length * 3;
-  if (value instanceof Uint8Array) return 5 + value.length;
+  if (value instanceof Uint8Array || value instanceof Float32Array) return 5 + value.byteLength;
   if (typeof value === "bigint") return 5 + value.toString().length + 4;
   if (Array.isArray(value)) {
     if (depth === DIMENSIONS_MAX) throw new OrreryError("54000", `an array has more than ${DIMENSIONS_MAX} dimensions`);
@@ -90,6 +90,12 @@ function writeValue(value, at) {
     view.setUint32(at + 1, value.length, true);
     bytes.set(value, at + 5);
     return at + 5 + value.length;
+  }
+  if (value instanceof Float32Array) {
+    bytes[at] = 11;
+    view.setUint32(at + 1, value.byteLength, true);
+    for (let index = 0; index < value.length; index++) view.setFloat32(at + 5 + 4 * index, value[index], true);
+    return at + 5 + value.byteLength;
   }
   if (value instanceof Date) {
     bytes[at] = 8;
@@ -189,6 +195,12 @@ function readValue() {
     case 9:
       place = at + 4;
       return view.getInt32(at, true);
+    case 11: {
+      const floats = new Float32Array(view.getUint32(at, true) / 4);
+      for (let index = 0; index < floats.length; index++) floats[index] = view.getFloat32(at + 4 + 4 * index, true);
+      place = at + 4 + floats.byteLength;
+      return floats;
+    }
   }
   throw new OrreryError("XX000", "the rows are not whole");
 }

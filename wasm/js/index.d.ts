@@ -9,13 +9,13 @@ declare global {
  * What may be a parameter. Integers are of the smallest type that has room for them, other numbers `double precision`, a `Date` `timestamptz`,
  * an array an array of its elements' type; a string has no type, and is what its place asks for.
  */
-export type Param = null | undefined | boolean | number | bigint | string | Uint8Array | Date | readonly Param[];
+export type Param = null | undefined | boolean | number | bigint | string | Uint8Array | Float32Array | Date | readonly Param[];
 
 /**
  * What may come back: `smallint`, `integer`, `real`, `double precision` as number; `bigint` as number where that is exact, else
- * as bigint; `bytea` as Uint8Array; `timestamptz` as Date (whole milliseconds); all else, `numeric` too, as PostgreSQL's text.
+ * as bigint; `bytea` as Uint8Array; `vector` and `halfvec` as Float32Array; `timestamptz` as Date (whole milliseconds); all else, `numeric` too, as PostgreSQL's text.
  */
-export type Value = null | boolean | number | bigint | string | Uint8Array | Date;
+export type Value = null | boolean | number | bigint | string | Uint8Array | Float32Array | Date;
 
 export type Row = Record<string, Value>;
 

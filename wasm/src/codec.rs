@@ -12,6 +12,7 @@
 //! | 8 | f64, milliseconds since 1970 | `timestamptz` | `timestamptz` |
 //! | 9 | i32 | – | `smallint`, `integer` |
 //! | 10 | u32 count, so many values | an array | – |
+//! | 11 | u32 length in bytes, f32s | `real[]` | `vector`, `halfvec` |
 
 use orrerydb::{Error, Result, SqlState, SqlType, Value, ValueRef, format_value};
 
@@ -26,6 +27,7 @@ const NUMERIC: u8 = 7;
 const TIMESTAMP: u8 = 8;
 const INT: u8 = 9;
 const LIST: u8 = 10;
+const FLOATS: u8 = 11;
 
 /// JavaScript's dates end here, on both sides of 1970.
 const DATE_MILLIS_MAX: i64 = 8_640_000_000_000_000;
@@ -72,6 +74,12 @@ impl Reader<'_> {
             BYTES => {
                 let len = self.length()?;
                 Value::Bytea(self.take(len)?.into())
+            }
+            FLOATS => {
+                let len = self.length()?;
+                Value::from_floats(&Vec::from_iter(
+                    self.take(len)?.as_chunks().0.iter().map(|it| f32::from_le_bytes(*it)),
+                ))
             }
             NUMERIC => {
                 let text = self.text()?;
@@ -158,6 +166,10 @@ pub(crate) fn write(into: &mut Vec<u8>, value: &ValueRef<'_>, ty: SqlType) -> Re
                 return Err(Error::new(SqlState::DATETIME_FIELD_OVERFLOW, message));
             }
             write_float(into, TIMESTAMP, millis as f64);
+        }
+        ValueRef::Array(_) if ty.is_dense_vector() => {
+            let elements = owned(value).to_floats().unwrap_or_default();
+            write_bytes(into, FLOATS, &Vec::from_iter(elements.into_iter().flat_map(f32::to_le_bytes)));
         }
         other => write_bytes(into, TEXT, format_value(&owned(other), ty).as_bytes()),
     }

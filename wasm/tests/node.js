@@ -31,6 +31,15 @@ const tests = {
     await db.close();
   },
 
+  async "vectors are Float32Arrays"() {
+    const db = await open("memory");
+    await db.exec("create extension vector");
+    const v = new Float32Array([9, 0.1, -2]).subarray(1);
+    assert.deepStrictEqual(await db.query("select $1::vector v", [v]), [{ v }]);
+    assert.deepStrictEqual(await db.query("select unnest($1::vector[]) v", [[v, v]]), [{ v }, { v }]);
+    await db.close();
+  },
+
   async "values go in and come out"() {
     const db = await open("memory");
     const params = [null, true, false, 7, -1, 2 ** 52, 0.5, -0, 2n ** 62n, -(2n ** 63n), "", "häß ✓", "x".repeat(5000), new Uint8Array([0, 255]), new Date(1e12)];

@@ -36,6 +36,7 @@ function value(text) {
     case "bool": return rest === "t";
     case "text": return rest;
     case "bytes": return unhex(rest);
+    case "vector": return Float32Array.from(rest.split(" "), Number);
     case "null": return null;
   }
   throw new Error(`bind ${type}`);
@@ -56,6 +57,7 @@ function cell(it, type) {
   if (it === null) return "NULL";
   if (typeof it === "boolean") return it ? "t" : "f";
   if (it instanceof Uint8Array) return `\\x${hex(it)}`;
+  if (it instanceof Float32Array) return `[${it}]`;
   if (it instanceof Date) return it.toISOString().replace("T", " ").replace(/\.000Z$/, "+00");
   if (type === "real" || type === "double precision") return float(it);
   return String(it);

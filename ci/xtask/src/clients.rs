@@ -19,7 +19,8 @@ const MODULE_SOURCES: [&str; 5] = [
     "py/python/orrerydb/_row.py",
     "py/python/orrerydb/sqlalchemy",
 ];
-const MODULE_TESTS: [&str; 6] = [
+const MODULE_TESTS: [&str; 7] = [
+    "py/tests/test_vectors.py",
     "tests/definitions_on_postgres.py",
     "py/tests/test_connections.py",
     "py/tests/test_functions.py",

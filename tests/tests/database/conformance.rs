@@ -30,6 +30,7 @@ fn value(text: &str) -> Value {
         "bool" => Value::Bool(value == "t"),
         "text" => Value::from(value),
         "bytes" => Value::from(bytes(value)),
+        "vector" => Value::from_floats(&Vec::from_iter(value.split(' ').map(|it| it.parse().unwrap()))),
         "null" => Value::Null,
         other => panic!("bind {other}"),
     }

@@ -54,6 +54,15 @@ fn values_travel_both_ways_with_all_their_digits() {
 }
 
 #[test]
+fn vectors_are_lists() {
+    let server = Server::start("");
+    server.post("query", json!({ "sql": "create extension vector" }));
+    let body =
+        json!({ "sql": "select $1::vector a, ($2::halfvec[])[2] b", "params": [[1, 1e-7], [null, [0.5]]] });
+    assert_eq!(server.post("query", body).1["rows"], json!([{ "a": [1, 1e-7], "b": [0.5] }]));
+}
+
+#[test]
 fn a_transaction_is_all_or_nothing() {
     let server = Server::start("");
     assert_eq!(

@@ -36,13 +36,6 @@ impl Registered {
                 format!("function {} is no longer registered", function.name),
             )
         })?;
-        let types = function
-            .inputs()
-            .into_iter()
-            .map(|it| it.ty.plain().unwrap_or(orrery_types::SqlType::Unknown))
-            .chain(std::iter::repeat(orrery_types::SqlType::Unknown));
-        self.callbacks[place](
-            args.into_iter().zip(types).map(|(value, ty)| orrery_types::vector::exposed(value, ty)).collect(),
-        )
+        self.callbacks[place](args)
     }
 }

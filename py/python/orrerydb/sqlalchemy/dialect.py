@@ -13,7 +13,8 @@ import orrerydb
 
 from .ddl import OrreryDDLCompiler
 from .threaded import ThreadedConnection
-from .types import COLSPECS
+from .types import COLSPECS, Processor
+from .vectors import adapted
 
 # A result of fewer rows is read at once, so that it outlives its transaction as with other drivers. A larger one streams.
 BUFFERED_ROW_COUNT = 10_000
@@ -25,6 +26,9 @@ DISCONNECTED = {"08006", "57P01", "57P03"}
 class OrreryExecutionContext(PGExecutionContext):
     def create_server_side_cursor(self) -> Any:
         return self._dbapi_connection.cursor(server_side=True) if self.dialect.is_async else self._dbapi_connection.cursor()
+
+    def get_result_processor(self, type_: Any, colname: str, coltype: Any) -> Processor:
+        return adapted(super().get_result_processor(type_, colname, coltype), type_, coltype)
 
     def post_exec(self) -> None:
         if self._is_server_side or self.dialect.is_async or self.executemany or self.is_crud or self.cursor.description is None:

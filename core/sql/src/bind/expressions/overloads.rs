@@ -240,17 +240,12 @@ impl Binder<'_> {
         if !self.built_in_takes(call, given) {
             return false;
         }
-        // A user's function of `real[]` takes vectors too, but only by a cast.
-        if types
-            .iter()
-            .zip(&own.types)
-            .any(|(given, own)| given.vector().is_some() && own.element().is_some())
-        {
-            return true;
+        // Users have functions of pgvector's names, mostly of `real[]`, to which vectors cast. Those lose only to a better fit.
+        if functions::extensions::scalars(&call.name.own().text).iter().any(|it| it.0 == "vector") {
+            return types.iter().zip(&own.types).any(|(given, own)| given.vector().is_some() && given != own);
         }
         // In PostgreSQL an extension's functions are in a user's schema, too.
-        let comes_first =
-            self.precedes_pg_catalog(&own.function) || functions::is_of_extension(&call.name.own().text);
+        let comes_first = self.precedes_pg_catalog(&own.function) || functions::is_of_extension(name);
         // `varchar` counts as `text` from here on, but a `varchar` argument fits such a parameter better.
         let is_varchar = |(declared, given): (&ValueType, &SqlType)| {
             matches!((declared.plain(), given), (Some(SqlType::Varchar(_)), SqlType::Varchar(_)))
