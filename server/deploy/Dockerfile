@@ -2,7 +2,7 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
 COPY . .
-RUN cargo build --locked --profile dist -p orrery-cli
+RUN cargo build --locked --profile dist -p orrery-cli --features full
 
 FROM debian:bookworm-slim
 # Certificate authorities for an archive in a bucket, curl for Compose's health checks, psql for the operator.

@@ -6,9 +6,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-const PYTEST_FILES: [&str; 4] = [
+const PYTEST_FILES: [&str; 5] = [
     "py/tests/test_connections.py",
     "py/tests/test_functions.py",
+    "py/tests/test_vectors.py",
     "py/tests/test_frames.py",
     "py/tests/test_sqlalchemy.py",
 ];
@@ -64,7 +65,7 @@ pub fn installed() -> Result<Result<PathBuf, String>, Failure> {
     let wheels = folder("wheels")?;
     let build = program(&maturin.to_string_lossy());
     build
-        .args(["build", "--locked", "--profile", "dev", "-m", "py/Cargo.toml", "-o"])
+        .args(["build", "--locked", "--profile", "dev", "--features", "lean", "-m", "py/Cargo.toml", "-o"])
         .args([&wheels])
         .run()?;
     let python = environment(&folder("python")?)?;

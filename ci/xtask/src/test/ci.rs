@@ -39,9 +39,12 @@ pub const BACKGROUND_STEPS: &[Step] = &[
     Step::required("train", check_train),
 ];
 
-/// One pass over the whole workspace, so that every crate is checked with one set of features.
+/// One pass over the whole workspace, so that every crate is checked with one set of features. The slice `gpu` checks the one left out.
 fn clippy() -> Result<Outcome, Failure> {
-    cargo(&["clippy", "--workspace", "--examples"]).args(suite::TARGETS).args(["--", "-D", "warnings"]).run()
+    cargo(&["clippy", "--workspace", "--exclude", "orrery-gpu", "--examples"])
+        .args(suite::TARGETS)
+        .args(["--", "-D", "warnings"])
+        .run()
 }
 
 /// The first seeds of each workload run twice, and the two traces must be equal.

@@ -41,6 +41,7 @@ pub const SLICES: &[Step] = &[
     Step::optional("npm-package", bindings::javascript::run),
     Step::optional("sqlalchemy", bindings::python::sqlalchemy_suite),
     Step::required("threads", || Checked::build("orrery-threads", &[])?.program("orrery-threads").run()),
+    Step::optional("gpu", gpu),
     Step::optional("coverage", coverage::run),
 ];
 
@@ -73,6 +74,20 @@ fn simulate(workload: &str, from: u64, count: u64, probes: &str) -> Result<Outco
     }
     let seeds = ["--from".into(), from.to_string(), "--seeds".into(), count.to_string()];
     sim.args(seeds).args(["--probes", &format!("tests/seeds/{probes}.txt")]).run()
+}
+
+/// The shader against the CPU, then SQL with and without it. Debian's lavapipe stands in for a device.
+fn gpu() -> Result<Outcome, Failure> {
+    let has_driver = cfg!(target_os = "macos") || std::path::Path::new("/usr/share/vulkan/icd.d").exists();
+    if !has_driver
+        && let skipped @ Outcome::Skipped(_) =
+            crate::tools::install_debian(&["libvulkan1", "mesa-vulkan-drivers"])?
+    {
+        return Ok(skipped);
+    }
+    cargo(&["clippy", "--locked", "-p", "orrery-gpu", "--all-targets", "--", "-D", "warnings"]).run()?;
+    cargo(&["test", "--locked", "-p", "orrery-gpu", "--lib"]).run()?;
+    cargo(&["test", "--locked", "-p", "orrerydb", "--features", "full", "--test", "api", "gpu"]).run()
 }
 
 fn fuzz() -> Result<Outcome, Failure> {

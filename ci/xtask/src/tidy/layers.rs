@@ -62,6 +62,7 @@ const MAP: &[(&str, &[&str])] = &[
         ],
     ),
     ("orrery-drivers", &["orrery-base"]),
+    ("orrery-gpu", &["orrery-base", "orrery-vector"]),
     (
         "orrery-sim",
         &["orrery-base", "orrery-raft", "orrery-store", "orrery-types", "orrery-sql", "orrery-engine"],
@@ -70,7 +71,15 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-threads", &["orrery-base"]),
     (
         "orrerydb",
-        &["orrery-base", "orrery-store", "orrery-types", "orrery-engine", "orrery-wire", "orrery-drivers"],
+        &[
+            "orrery-base",
+            "orrery-store",
+            "orrery-types",
+            "orrery-engine",
+            "orrery-wire",
+            "orrery-drivers",
+            "orrery-gpu",
+        ],
     ),
     ("orrery-chaos", &["orrery-base", "orrery-drivers", "orrery-server", "orrery-sim"]),
     ("orrery-fuzz", &["orrery-base", "orrery-drivers", "orrery-engine", "orrery-wire", "orrerydb"]),
