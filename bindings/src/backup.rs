@@ -85,6 +85,7 @@ impl Database {
         let permissions = match &self.0.engine {
             Engine::Embedded(_) => self.0.driver.permissions(),
             Engine::Attached(server) => Some(server.permissions()),
+            Engine::Simulated(_) => None,
         };
         // The copy of a write-protected file has to be written, too.
         part.make_file(permissions.map(|mode| mode | 0o600))?;
@@ -117,6 +118,7 @@ impl Database {
                     rest = further;
                 }
             }
+            Engine::Simulated(_) => return Err(crate::simulated::refused("a backup")),
             Engine::Attached(server) => {
                 let mut rest = server.begin_backup()?;
                 while let (Some(piece), ()) = rest.next(None)? {

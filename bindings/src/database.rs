@@ -8,6 +8,8 @@ use crate::driver::Adapter;
 use crate::key_value::{self, KeyValue};
 use crate::machine;
 #[cfg(unix)]
+use crate::simulated::{self, Simulation};
+#[cfg(unix)]
 use crate::slot::FileSlot;
 use crate::stream::OpenResults;
 use orrery_base::{Cx, Error, Result, SqlState};
@@ -184,6 +186,8 @@ pub(crate) enum Engine {
     Embedded(orrery_engine::Database),
     #[cfg(unix)]
     Attached(Server),
+    #[cfg(unix)]
+    Simulated(Arc<dyn Simulation>),
 }
 
 /// Who does it.
@@ -251,6 +255,13 @@ impl Database {
     /// A database over a driver of your own.
     pub fn with_driver(driver: Arc<dyn crate::Driver>, options: &Options) -> Result<Database> {
         Database::start(Arc::new(Adapter(driver)), options, false)
+    }
+
+    /// A database whose statements run in a simulation. No part of the interface.
+    #[cfg(unix)]
+    #[doc(hidden)]
+    pub fn simulated(simulation: Arc<dyn Simulation>) -> Database {
+        elsewhere(Engine::Simulated(simulation))
     }
 
     fn start(driver: Arc<dyn Driver>, options: &Options, in_memory: bool) -> Result<Database> {
@@ -341,14 +352,18 @@ impl Shared {
         match &self.engine {
             Engine::Embedded(engine) => Some(engine),
             #[cfg(unix)]
-            Engine::Attached(_) => None,
+            Engine::Attached(_) | Engine::Simulated(_) => None,
         }
     }
 
     /// The same, for something that needs it here. Errors: 0A000, 55000.
     pub(crate) fn engine(&self, for_what: &str) -> Result<&orrery_engine::Database> {
         self.check_process()?;
-        self.embedded().ok_or_else(|| not_through_server(for_what))
+        self.embedded().ok_or_else(|| match self.engine {
+            #[cfg(unix)]
+            Engine::Simulated(_) => simulated::refused(for_what),
+            _ => not_through_server(for_what),
+        })
     }
 
     /// Errors: 55000 in a process that was forked from the one that opened the database.
@@ -389,6 +404,8 @@ impl Shared {
                 server.close();
                 Ok(())
             }
+            #[cfg(unix)]
+            Engine::Simulated(_) => Ok(()),
         };
         if let Housekeeping::Thread(handle) = &self.housekeeping {
             let handle = handle.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
@@ -451,8 +468,14 @@ pub(crate) fn attach(path: &Path, options: &Options) -> Result<Option<Database>>
     if options.seed.is_some() || options.now.is_some() {
         return Err(not_through_server("a fixed seed or clock"));
     }
-    Ok(Some(Database(Arc::new(Shared {
-        engine: Engine::Attached(server),
+    Ok(Some(elsewhere(Engine::Attached(server))))
+}
+
+/// A database whose files and housekeeping are somebody else's.
+#[cfg(unix)]
+fn elsewhere(engine: Engine) -> Database {
+    Database(Arc::new(Shared {
+        engine,
         driver: Arc::new(FileSlot::empty()),
         housekeeping: Housekeeping::Thread(Mutex::new(None)),
         is_closed: AtomicBool::new(false),
@@ -460,7 +483,7 @@ pub(crate) fn attach(path: &Path, options: &Options) -> Result<Option<Database>>
         results: OpenResults::default(),
         files: OnceLock::new(),
         birth: Birth::here(),
-    }))))
+    }))
 }
 
 #[cfg(unix)]

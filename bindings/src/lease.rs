@@ -74,6 +74,12 @@ impl Lease {
         Lease { database, lease_count, is_released: AtomicBool::new(false) }
     }
 
+    /// The only share in a database. No part of the interface.
+    #[doc(hidden)]
+    pub fn sole(database: Database) -> Lease {
+        Lease::new(database, Arc::default())
+    }
+
     /// The database.
     pub fn database(&self) -> &Database {
         &self.database

@@ -55,6 +55,8 @@ mod runner;
 #[cfg(unix)]
 mod salvage;
 mod session;
+#[doc(hidden)]
+pub mod simulated;
 #[cfg(unix)]
 mod slot;
 mod small_result;

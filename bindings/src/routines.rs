@@ -24,6 +24,8 @@ impl Connection {
             Session::Attached(session) => {
                 session.call(&self.link, &orrery_wire::attach::Call::TakeNotices)?
             }
+            #[cfg(unix)]
+            Session::Simulated(session) => session.simulation.take_notices(session.number),
         };
         Ok(notices.into_iter().map(|it| Notice { severity: it.severity.name(), report: it.report }).collect())
     }
@@ -36,10 +38,9 @@ impl Connection {
         signature: &str,
         function: impl Fn(&[Value]) -> Result<Value> + Send + Sync + 'static,
     ) -> Result<()> {
-        let session = self
-            .session
-            .embedded()
-            .ok_or_else(|| Error::unsupported("a function of a process that is attached to a server"))?;
+        let session = self.session.embedded().ok_or_else(|| {
+            Error::unsupported("a function of a process that is attached to a server or a simulation")
+        })?;
         let callback = move |args: Vec<Datum>| {
             let args = Vec::from_iter(args.into_iter().map(Value::from_datum));
             let panicked = |_| Error::new(SqlState(*b"38000"), "a function of the program panicked");

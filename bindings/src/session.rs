@@ -1,10 +1,11 @@
-//! Where a connection's statements run: in this process, or in the server that it is attached to. All above this file is the same for both.
+//! Where a connection's statements run: in this process, in the server that it is attached to, or in a simulation. All above this file is
+//! the same for each.
 
-#[cfg(unix)]
-use crate::attached;
 use crate::connection::Answer;
 use crate::database::{Engine, Shared};
 use crate::stream::{Link, RowStream};
+#[cfg(unix)]
+use crate::{attached, simulated};
 use orrery_base::{Error, Result};
 use orrery_engine::{
     Cancel, CopyIn, CopyOut, Execution, ForText, Prepared, Rows, SchemaScript, StatementDescription,
@@ -22,6 +23,8 @@ pub(crate) enum Session {
     Embedded(orrery_engine::Session),
     #[cfg(unix)]
     Attached(Box<attached::Session>),
+    #[cfg(unix)]
+    Simulated(Box<simulated::Session>),
 }
 
 impl Session {
@@ -32,6 +35,10 @@ impl Session {
             Engine::Attached(server) => {
                 Session::Attached(attached::Session::new(shared.check_process().map(|()| server)).into())
             }
+            #[cfg(unix)]
+            Engine::Simulated(simulation) => {
+                Session::Simulated(simulated::Session::new(simulation.clone()).into())
+            }
         }
     }
 
@@ -41,7 +48,7 @@ impl Session {
         match self {
             Session::Embedded(session) => Some(session),
             #[cfg(unix)]
-            Session::Attached(_) => None,
+            Session::Attached(_) | Session::Simulated(_) => None,
         }
     }
 
@@ -50,6 +57,8 @@ impl Session {
             Session::Embedded(session) => session.id(),
             #[cfg(unix)]
             Session::Attached(session) => session.id,
+            #[cfg(unix)]
+            Session::Simulated(session) => session.number.into(),
         }
     }
 
@@ -59,6 +68,8 @@ impl Session {
             Session::Embedded(session) => session.transaction_status(),
             #[cfg(unix)]
             Session::Attached(session) => session.transaction_status(),
+            #[cfg(unix)]
+            Session::Simulated(session) => session.simulation.transaction_status(session.number),
         }
     }
 
@@ -67,6 +78,8 @@ impl Session {
             Session::Embedded(session) => session.cancel_handle(),
             #[cfg(unix)]
             Session::Attached(session) => session.cancel_handle(),
+            #[cfg(unix)]
+            Session::Simulated(_) => Cancel::default(),
         }
     }
 
@@ -75,6 +88,8 @@ impl Session {
             Session::Embedded(session) => session.prepare(sql),
             #[cfg(unix)]
             Session::Attached(session) => session.prepare(sql),
+            #[cfg(unix)]
+            Session::Simulated(session) => session.prepare(sql),
         }
     }
 
@@ -83,6 +98,8 @@ impl Session {
             Session::Embedded(session) => session.parse(sql),
             #[cfg(unix)]
             Session::Attached(session) => session.parse(sql),
+            #[cfg(unix)]
+            Session::Simulated(session) => session.parse(sql),
         }
     }
 
@@ -90,11 +107,9 @@ impl Session {
         match self {
             Session::Embedded(session) => session.prepare_text(sql),
             #[cfg(unix)]
-            Session::Attached(session) => Ok(ForText {
-                prepared: session.prepare(sql)?,
-                params: Vec::new(),
-                places: Default::default(),
-            }),
+            Session::Attached(_) | Session::Simulated(_) => {
+                Ok(ForText { prepared: self.prepare(sql)?, params: Vec::new(), places: Default::default() })
+            }
         }
     }
 
@@ -121,6 +136,8 @@ impl Session {
             },
             #[cfg(unix)]
             Session::Attached(session) => session.execute(link, prepared, params),
+            #[cfg(unix)]
+            Session::Simulated(session) => session.execute(link, prepared, params),
         }
     }
 
@@ -143,6 +160,8 @@ impl Session {
                 let params = Columns::of(&params, types)?;
                 session.call(link, &Call::ExecuteMany { statement: Source::of(prepared), params })
             }
+            #[cfg(unix)]
+            Session::Simulated(session) => session.execute_many(prepared, &types, &params),
         }
     }
 
@@ -157,6 +176,8 @@ impl Session {
             Session::Attached(session) => {
                 session.call(link, &Call::DescribeStatement { statement: Source::of(prepared) })
             }
+            #[cfg(unix)]
+            Session::Simulated(session) => session.describe(prepared),
         }
     }
 
@@ -165,6 +186,8 @@ impl Session {
             Session::Embedded(session) => link.drive(session.describe()),
             #[cfg(unix)]
             Session::Attached(session) => session.call(link, &Call::DescribeTables),
+            #[cfg(unix)]
+            Session::Simulated(_) => Err(simulated::refused("describing tables")),
         }
     }
 
@@ -173,6 +196,8 @@ impl Session {
             Session::Embedded(session) => link.drive(session.schema_script()),
             #[cfg(unix)]
             Session::Attached(session) => session.call(link, &Call::SchemaScript),
+            #[cfg(unix)]
+            Session::Simulated(_) => Err(simulated::refused("exporting the schema")),
         }
     }
 
@@ -181,6 +206,8 @@ impl Session {
             Session::Embedded(session) => link.drive(session.copy_in(prepared)).map(Work::Embedded),
             #[cfg(unix)]
             Session::Attached(session) => session.copy_in(link, prepared).map(Work::Attached),
+            #[cfg(unix)]
+            Session::Simulated(_) => Err(simulated::refused("COPY")),
         }
     }
 
@@ -193,6 +220,8 @@ impl Session {
             Session::Attached(session) => {
                 session.copy_out(link, prepared).map(|(handle, tag)| (tag, Work::Attached(handle)))
             }
+            #[cfg(unix)]
+            Session::Simulated(_) => Err(simulated::refused("COPY")),
         }
     }
 }

@@ -154,6 +154,8 @@ pub enum Verb {
         #[arg(long)]
         trace: bool,
     },
+    /// Replay the file of a failed simulation, and query its state at any step
+    Replay(crate::replay::ReplayArguments),
     /// Print a synthetic workload as a script: tables, skewed data, a stream of statements (preview)
     Workload(crate::workload::WorkloadArguments),
     /// Make a database from real data, query it, kill it in the middle of a write and recover

@@ -18,6 +18,7 @@ mod import;
 mod interrupt;
 mod lists;
 mod output;
+mod replay;
 #[cfg(unix)]
 mod restore;
 #[cfg(unix)]
@@ -133,6 +134,7 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         Verb::Kv { database, verb } => run_key_value(&database, &verb),
         Verb::Workload(arguments) => workload::run(&arguments).map(|()| ExitCode::SUCCESS),
         Verb::Sim { seed, seeds, trace } => sim::run(seed, seeds, trace),
+        Verb::Replay(arguments) => replay::run(&arguments),
         Verb::Demo { database } => demo::run(database.as_deref()),
     }
 }

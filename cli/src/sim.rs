@@ -9,6 +9,7 @@ use std::io::{self, Write};
 use std::process::ExitCode;
 use std::time::Instant;
 
+use orrery_sim::replay_file::SeedFile;
 use orrery_sim::{SeedOptions, run_seed};
 
 use crate::SIM_USAGE_STATUS;
@@ -37,6 +38,7 @@ pub fn run(first: u64, count: u64, keep_trace: bool) -> Result<ExitCode> {
             say(&report)?;
         }
         if report.exit_code() != 0 {
+            say(&SeedFile::save(&report))?;
             return Ok(ExitCode::from(report.exit_code()));
         }
         hash = hash.rotate_left(1) ^ report.trace_hash;

@@ -98,7 +98,7 @@ pub(crate) fn connect(
 }
 
 impl Connection {
-    fn new(
+    pub(crate) fn new(
         py: Python<'_>,
         lease: Arc<Lease>,
         autocommit: bool,

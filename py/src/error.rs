@@ -35,6 +35,7 @@ create_exception!(orrerydb, NotSupportedError, DatabaseError, "Not built (class 
 pub(crate) fn raise(py: Python<'_>, error: &orrerydb::Error) -> PyErr {
     let (code, message) = (error.code(), error.message().to_owned());
     let exception = match &code.as_str()[..2] {
+        _ if code == orrerydb_testing::harness::STOPPED => crate::testing::Stopped::new_err(message),
         "0A" => NotSupportedError::new_err(message),
         "22" => DataError::new_err(message),
         "23" => IntegrityError::new_err(message),

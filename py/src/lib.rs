@@ -14,6 +14,7 @@ mod many;
 mod params;
 mod routines;
 mod rows;
+mod testing;
 mod value;
 
 use pyo3::prelude::*;
@@ -30,6 +31,8 @@ mod _orrerydb {
     use super::key_value::KeyValue;
     #[pymodule_export]
     use super::routines::Notice;
+    #[pymodule_export]
+    use super::testing::{Replay, Search, Stage, Stopped};
 
     #[pymodule_init]
     fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {

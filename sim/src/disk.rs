@@ -454,7 +454,7 @@ impl Disk {
         let file = self.files.entry(id).or_default();
         let len = len as usize;
         if file.cache.len() < len {
-            file.cache.resize(len, 0);
+            grow(&mut file.cache, len);
             if let FileId::Log(_) = id {
                 let sequence = self.next_sequence;
                 self.next_sequence += 1;
@@ -464,7 +464,7 @@ impl Disk {
                     change: Change::Truncate { len },
                 });
             } else {
-                file.durable.resize(len.max(file.durable.len()), 0);
+                grow(&mut file.durable, len);
             }
         }
         self.sync_entry(id);
@@ -572,14 +572,17 @@ impl Change {
     }
 }
 
+/// Appends zeros up to a length. Unoptimised, `resize` would write them one by one, which takes longer than a short run does.
+fn grow(bytes: &mut Vec<u8>, len: usize) {
+    bytes.append(&mut vec![0; len.saturating_sub(bytes.len())]);
+}
+
 fn write_into(bytes: &mut Vec<u8>, offset: usize, data: &[u8]) {
     if data.is_empty() {
         return;
     }
     let end = offset + data.len();
-    if bytes.len() < end {
-        bytes.resize(end, 0);
-    }
+    grow(bytes, end);
     bytes[offset..end].copy_from_slice(data);
 }
 

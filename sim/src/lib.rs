@@ -17,6 +17,7 @@ pub mod network;
 pub mod output;
 pub mod parallel;
 mod raft;
+pub mod replay_file;
 pub mod report;
 pub mod seed;
 pub mod simulator;

@@ -2,6 +2,7 @@
 //! 3 crash, 4 usage, or the output could not be written. A reader that leaves early ends the printing, not the run.
 
 use orrery_base::hash::hash64;
+use orrery_sim::replay_file::SeedFile;
 use orrery_sim::{
     Output, SeedOptions, SeedReport, Trouble, Workload, canary_lives, parallel, rerun_command, run_seed,
 };
@@ -224,10 +225,14 @@ fn explain(report: &SeedReport, arguments: &Arguments, output: &mut Output) {
     let commit = option_env!("ORRERY_COMMIT").map_or_else(commit, str::to_owned);
     output.complain(format_args!("commit {commit}"));
     output.complain(format_args!("rerun: {}", report.rerun_command()));
-    if arguments.shrink {
+    let saved = if arguments.shrink {
         let smaller = shrink(report, arguments.options());
         output.complain(format_args!("shrunk: {}", rerun_command(report.seed, &smaller)));
-    }
+        SeedFile::save(&run_seed(report.seed, &smaller))
+    } else {
+        SeedFile::save(report)
+    };
+    output.complain(format_args!("{saved}"));
 }
 
 /// What is checked out here, if anything is.

@@ -26,7 +26,7 @@ use orrery_base::sim_hooks::InjectedBug;
 use orrery_base::task::{Task, lock};
 use orrery_base::{Cx, Error, Result, SimHooks, Timestamp};
 use orrery_engine::{Database, DatabaseOptions};
-use orrery_store::{Durability, Store, TxnOptions};
+use orrery_store::{Durability, Store, StoreOptions, TxnOptions};
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -73,6 +73,19 @@ pub fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
         report.reached.insert("sim: runs that leaked a store", 1);
     }
     report
+}
+
+/// What a process that is killed after so many steps of a seed leaves, and how to open it. `None` for workloads of several machines.
+pub fn disk_after(seed: u64, options: &SeedOptions, step_count: u64) -> Option<(Disk, StoreOptions)> {
+    if matches!(options.workload, Some(Workload::Raft | Workload::Cluster)) {
+        return None;
+    }
+    let mut run = Run::new(seed, options);
+    // The watchdog ends the run there, so its outcome means nothing.
+    run.sim.step_count_max = step_count;
+    drop(catch_unwind(AssertUnwindSafe(|| run.run())));
+    run.sim.kill();
+    Some((run.sim.disk.clone(), run.knobs.store.clone()))
 }
 
 /// Whether the seed keeps an archive of its plain store.

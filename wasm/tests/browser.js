@@ -1,7 +1,7 @@
 // The package in headless Chromium: `browser.js PART SITE CHROMIUM [ARGUMENTS]`. SITE is a folder of static files: the package in
 // `orrerydb/`, Arrow in `arrow.js`, this folder in `tests/`, the demo page in `demo/`. Parts: `conformance STEPS` prints the transcript;
 // `walk SHELL PYTHON FILES_PY SCREENSHOT` tries what only a browser has; SHELL is the native `orrery`, PYTHON an interpreter with the
-// module, or "". `cluster` walks the page in `cluster/`, and takes the same arguments.
+// module, or "". `cluster` and `replay` walk the pages in those folders, and take the same arguments.
 
 import assert from "node:assert";
 import { execFileSync } from "node:child_process";
@@ -343,6 +343,48 @@ async function cluster(browser, url) {
   await page.close();
 }
 
+/** A failure that the browser finds has one trace hash on the replay page, natively and in Python. */
+async function replay(browser, url, folder) {
+  const [shell, python, , screenshot] = more;
+  const page = await newPage(browser, `${url}replay/`);
+  await page.setViewport({ width: 1360, height: 560 });
+  const [text, hash] = await page.evaluate(async () => {
+    const { simulate } = await import("/orrerydb/testing.js");
+    const charge = (tx) => tx.query("INSERT INTO charges VALUES (gen_random_uuid(), $1) RETURNING id, now(), random()", [30]);
+    const pay = (db) => db.transaction(charge).catch(() => pay(db));
+    const invariant = async (db) => (await db.query("SELECT amount FROM charges")).length === 1;
+    const setup = "CREATE TABLE charges (id uuid PRIMARY KEY, amount int)";
+    return simulate({ setup, clients: [pay], invariant, faults: ["failover"] }).catch((it) => [it.file, it.traceHash]);
+  });
+  const shows = (id, pattern) =>
+    page.waitForFunction((id, it) => new RegExp(it).test(document.getElementById(id).textContent), { timeout: WAIT_MILLIS }, id, pattern);
+  const upload = async (name, contents) => {
+    fs.writeFileSync(path.join(folder, name), contents);
+    await (await page.$("#file")).uploadFile(path.join(folder, name));
+    return path.join(folder, name);
+  };
+  await upload("damaged.replay", text.replace("charges", "changes"));
+  await shows("status", "damaged: its checksum");
+  const file = await upload("pay.replay", text);
+  await shows("status", `trace hash ${hash}, as recorded`);
+  await shows("rows", "^idamount$");
+  await page.click("#next");
+  await page.click("#next");
+  await page.select("#client", "pay");
+  await shows("rows", "^idamount.{36}30$");
+  await page.select("#client", "");
+  await shows("rows", "^idamount$");
+  await page.click("#steps div:nth-child(7)");
+  await shows("rows", "^idamount(.{36}30){2}$");
+  await page.screenshot({ path: path.join(path.dirname(screenshot), "replay.png") });
+  const others = [[shell, "replay"], [python, "-c", "import sys, orrerydb.testing as t; print(t.Replay(sys.argv[1]))"]];
+  for (const [program, ...args] of others.filter(([it]) => it !== "")) {
+    assert.match(execFileSync(program, [...args, file], { encoding: "utf8" }), new RegExp(`trace hash ${hash}, as recorded`));
+  }
+  console.log(`replay: trace hash ${hash} in Chromium, natively${python ? " and in Python" : ""}`);
+  await page.close();
+}
+
 const server = await serve();
 const url = `http://127.0.0.1:${server.address().port}/`;
 const profile = fs.mkdtempSync(path.join(os.tmpdir(), "orrery-chromium-"));
@@ -351,6 +393,8 @@ try {
   const page = await newPage(browser, `${url}tests/blank.html`);
   if (part === "conformance") {
     await conformance(page);
+  } else if (part === "replay") {
+    await replay(browser, url, profile);
   } else if (part === "cluster") {
     await cluster(browser, url);
   } else {

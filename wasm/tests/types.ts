@@ -1,6 +1,7 @@
 // That the types say what the package does: compiled, never run.
 
 import { OrreryError, open, type Database, type Row } from "orrerydb";
+import { FAULTS, replay, simulate } from "orrerydb/testing";
 
 const db: Database = await open("opfs:shop.orrery", { seed: 7, durability: "interval:10" });
 const rows: Row[] = await db.query("select 1", [1, 2n, "a", null, [1, [2]], new Date(), new Uint8Array(1)]);
@@ -18,6 +19,11 @@ try {
 } catch (error) {
   if (error instanceof OrreryError) console.log(error.code, error.position?.toFixed(), bytes, found, closed);
 }
+const client = (db: Database) => db.execute("select 1");
+await simulate({ clients: [client, (db) => db.sleep(db.random())], faults: FAULTS, tolerate: ["40001", RangeError] });
+console.log((await (await replay(bytes)).query("select 1", { step: 0 })).rows[0][0]?.length);
+// @ts-expect-error: there is no such fault.
+await simulate({ clients: [client], faults: ["flood"] });
 // @ts-expect-error: an object is no parameter.
 await db.query("select $1", [{}]);
 // @ts-expect-error: there is no such option.

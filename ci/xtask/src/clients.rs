@@ -12,19 +12,22 @@ const NODE_TESTS: &str = "tests/clients/node";
 const LINT_CONFIG: &str = "tests/clients/pyproject.toml";
 
 /// The annotated parts of the Python module, and the other tests that are linted.
-const MODULE_SOURCES: [&str; 5] = [
+const MODULE_SOURCES: &[&str] = &[
     "py/python/orrerydb/_display.py",
     "py/python/orrerydb/_frames.py",
     "py/python/orrerydb/_json.py",
     "py/python/orrerydb/_row.py",
     "py/python/orrerydb/sqlalchemy",
+    "py/python/orrerydb/testing",
 ];
-const MODULE_TESTS: [&str; 7] = [
+const MODULE_TESTS: &[&str] = &[
     "py/tests/test_vectors.py",
     "tests/definitions_on_postgres.py",
     "py/tests/test_connections.py",
     "py/tests/test_functions.py",
     "py/tests/test_frames.py",
+    "py/tests/test_known_bugs.py",
+    "py/tests/test_testing.py",
     "py/tests/test_sqlalchemy.py",
     "py/tests/sqlalchemy_suite",
 ];
@@ -90,6 +93,10 @@ pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
     copy_files(NODE_TESTS, &node)?;
     copy(Path::new("server/page/page.js"), &node.join("page.js"))?;
     copy(Path::new("wasm/cluster/cluster.js"), &node.join("cluster.js"))?;
+    copy_files("wasm/replay", &node.join("browser"))?;
+    for name in ["testing.js", "testing-actor.js", "testing-module.js"] {
+        copy(&Path::new("wasm/js").join(name), &node.join("browser").join(name))?;
+    }
     program("node").args(["node_modules/eslint/bin/eslint.js", "."]).folder(&node).run()?;
 
     let chromium = match (install_packages()?, javascript::chromium()?) {

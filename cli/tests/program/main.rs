@@ -7,6 +7,7 @@ mod index_methods;
 mod log;
 mod old_definitions;
 mod released;
+mod replay;
 mod scripts;
 mod server;
 mod shell;

@@ -12,6 +12,7 @@ use orrery_base::rng::Rng;
 use orrery_base::task::{Task, lock};
 use orrery_base::time::Micros;
 use orrery_base::{BoxFuture, Cx, Duty, Error, SqlState};
+use orrery_engine::Database;
 use orrery_store::{Envelope, Member, NodeOptions, Store, StoreOptions};
 use std::sync::{Arc, Mutex};
 
@@ -49,6 +50,9 @@ impl Opener {
     pub const STORE: Opener = Opener(|cx, options| {
         Box::pin(async { Ok(Opened { store: Store::open(cx, options).await?, engine: None }) })
     });
+
+    /// The whole engine.
+    pub const SQL: Opener = Opener(super::sql::open);
 }
 
 #[derive(Clone)]
@@ -59,6 +63,8 @@ pub(super) struct Opened {
 
 /// What runs on top of a node's store.
 pub(super) trait Engine: Send + Sync {
+    fn database(&self) -> Database;
+
     /// In place of the store's.
     fn housekeeping(&self) -> Task<Result<(), Error>>;
 
@@ -165,15 +171,26 @@ impl Cluster {
         !matches!(self.machines[place].process, Process::Down)
     }
 
+    /// The engine of a node that runs one.
+    pub fn database(&self, place: usize) -> Option<Database> {
+        Some(self.machines[place].opened()?.engine.as_ref()?.database())
+    }
+
+    /// A node's tasks, disk and clock, with its time brought up to now.
+    pub fn machine(&mut self, place: usize) -> &mut Simulator {
+        let sim = &mut self.machines[place].sim;
+        sim.wait_until(self.now);
+        sim
+    }
+
     pub(super) fn spawn<F: Future<Output = ()> + Send + 'static>(
         &mut self,
         place: usize,
         name: &str,
         body: impl FnOnce(Cx) -> F,
     ) {
-        let sim = &mut self.machines[place].sim;
-        sim.wait_until(self.now);
-        sim.spawn(name, Task::new(self.hooks.clone(), body));
+        let task = Task::new(self.hooks.clone(), body);
+        self.machine(place).spawn(name, task);
     }
 
     /// Errors: the node has ended for no reason that its disk has given.

@@ -175,25 +175,39 @@ impl Cluster {
     /// Lets time pass. Errors: what a checker has found.
     pub fn advance(&mut self, micros: Micros) -> Result<(), String> {
         let end = self.now + micros;
-        loop {
-            let machine = self
-                .machines
-                .iter()
-                .enumerate()
-                .filter_map(|(place, it)| Some((it.sim.next_due()?, Some(place))))
-                .min();
-            let event = self.agenda.next_time().map(|at| (at, None));
-            let Some((at, place)) = machine.into_iter().chain(event).min().filter(|it| it.0 <= end) else {
-                break;
-            };
-            self.now = self.now.max(at);
-            match place {
-                Some(place) => self.step(place)?,
-                None => self.happen()?,
-            }
+        while let Some(due) = self.next_due().filter(|it| it.0 <= end) {
+            self.perform(due)?;
         }
         self.now = self.now.max(end);
         lock(&self.ledger).failure.clone().map_or(Ok(()), Err)
+    }
+
+    /// When the next thing happens, and on which machine unless it is an event between them.
+    pub fn next_due(&self) -> Option<(Micros, Option<usize>)> {
+        let machines = self
+            .machines
+            .iter()
+            .enumerate()
+            .filter_map(|(place, it)| Some((it.sim.next_due()?, Some(place))));
+        machines.chain(self.agenda.next_time().map(|at| (at, None))).min()
+    }
+
+    /// Lets that happen. Errors: what a checker has found.
+    pub fn step_once(&mut self) -> Result<(), String> {
+        self.next_due().map_or(Ok(()), |due| self.perform(due))
+    }
+
+    /// Lets time pass as if all machines were paused.
+    pub fn skip_to(&mut self, now: Micros) {
+        self.now = self.now.max(now);
+    }
+
+    fn perform(&mut self, (at, place): (Micros, Option<usize>)) -> Result<(), String> {
+        self.skip_to(at);
+        match place {
+            Some(place) => self.step(place),
+            None => self.happen(),
+        }
     }
 
     fn happen(&mut self) -> Result<(), String> {

@@ -6,7 +6,7 @@
 use super::clients::Errand;
 use super::judge::{self, Contents};
 use super::machine::Opened;
-use super::{Cluster, Opener, Setup, sql};
+use super::{Cluster, Opener, Setup};
 use crate::disk::DiskFaults;
 use crate::injure::Injury;
 use crate::knobs::Knobs;
@@ -54,7 +54,7 @@ pub(crate) fn run_seed(seed: u64, options: &SeedOptions) -> SeedReport {
         client_micros_max: *rng.pick(&[30_000, 100_000, 100_000]),
         large_per_mille: *rng.pick(&[0, 0, 0, 20]),
         archiving_node: *rng.pick(&[None, None, Some(0), Some(1)]),
-        opener: if rng.chance(1, 4) { Opener(sql::open) } else { Opener::STORE },
+        opener: if rng.chance(1, 4) { Opener::SQL } else { Opener::STORE },
     };
     let hooks = SimHooks::simulated(seed, knobs.buggify_per_mille, options.bug);
     let mut cluster = Cluster::new(seed, setup, hooks, options.keep_trace);

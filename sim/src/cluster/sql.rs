@@ -54,6 +54,10 @@ pub(super) fn open(cx: &Cx, store: StoreOptions) -> BoxFuture<'_, Result<Opened>
 }
 
 impl Engine for Sql {
+    fn database(&self) -> Database {
+        self.db.clone()
+    }
+
     fn housekeeping(&self) -> Task<Result<()>> {
         self.db.housekeeping()
     }

@@ -3,7 +3,7 @@ import globals from "globals";
 
 export default [
   js.configs.recommended,
-  { ignores: ["page.js", "cluster.js"], languageOptions: { globals: globals.node } },
-  // The server's page and the cluster's, which are copied here to be linted.
-  { files: ["page.js", "cluster.js"], languageOptions: { globals: globals.browser } },
+  { ignores: ["page.js", "cluster.js", "browser/*.js"], languageOptions: { globals: globals.node } },
+  // What runs in a browser is copied here to be linted.
+  { files: ["page.js", "cluster.js", "browser/*.js"], languageOptions: { globals: globals.browser } },
 ];

@@ -101,6 +101,8 @@ fn walk_node(built: &Path) -> Result<Outcome, Failure> {
     hold("Node, a program of release 0.1", &released, "wasm/tests/release-0.1.txt")?;
     let native = native_shell()?;
     run_node(&project, &["tests/node.js".into(), text(&native)])?;
+    let manual = text(root.join("docs/testing-your-application.md"));
+    run_node(&project, &["tests/testing.js".into(), text(&native), manual])?;
     let types = ["node_modules/typescript/bin/tsc", "--noEmit", "--strict", "--target", "es2022", "--lib"];
     let types = types.into_iter().chain(["es2022,dom", "--module", "nodenext", "tests/types.ts"]);
     program("node").args(types).folder(&project).run()?;
@@ -151,16 +153,19 @@ fn walk_browser(built: &Path, how: Build) -> Result<Outcome, Failure> {
     let (native, files) = (native_shell()?, repository_root().join("py/tests/files.py"));
     let arguments = [text(&native), python, text(files), text(scripts.join("demo.png"))];
     script("walk").args(&arguments).run()?;
+    script("replay").args(&arguments).run()?;
     script("cluster").args(&arguments).run()
 }
 
-/// The static files of the demo page, with the package and its data beside, and those of the cluster's page.
+/// The static files of the demo page, with the package and its data beside, and those of the replay page and the cluster's.
 fn site(built: &Path, how: Build) -> Result<PathBuf, Failure> {
     let site = folder("site")?;
     copy_files(&text(built), &site.join("orrerydb"))?;
     copy_files("wasm/demo", &site.join("demo"))?;
     copy_files(&text(built), &site.join("demo/orrerydb"))?;
     copy_files("data/nycflights13", &site.join("demo/data"))?;
+    copy_files("wasm/replay", &site.join("replay"))?;
+    copy_files(&text(built), &site.join("replay/orrerydb"))?;
     copy_files("wasm/cluster", &site.join("cluster"))?;
     copy(&wasm::cluster_module(how)?.map_err(Failure::new)?, &site.join("cluster/cluster.wasm"))?;
     Ok(site)

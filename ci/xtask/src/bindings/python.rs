@@ -6,7 +6,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-const PYTEST_FILES: [&str; 5] = [
+const MISSING: &str = "the Python binding needs python3, 3.10 or newer, with venv";
+const KNOWN_BUGS: &str = "py/tests/test_known_bugs.py";
+const PYTEST_FILES: &[&str] = &[
+    KNOWN_BUGS,
+    "py/tests/test_testing.py",
     "py/tests/test_connections.py",
     "py/tests/test_functions.py",
     "py/tests/test_vectors.py",
@@ -46,6 +50,22 @@ pub fn sqlalchemy_suite() -> Result<Outcome, Failure> {
     run_side_by_side(["orrery", "orrery+asyncio"].map(suite))
 }
 
+/// Runs the corrected forms of the known application bugs for 5,000 seeds each, on an optimised module, and prints its seeds a second.
+pub fn applications() -> Result<Outcome, Failure> {
+    if !is_installed() {
+        return Ok(Outcome::Skipped(MISSING.into()));
+    }
+    let python = install("release", "python-release")?;
+    pip(&python, &["-c", "py/tests/requirements.txt", "pytest"])?;
+    let pytest = |which: &str| {
+        let pytest =
+            program(&python.to_string_lossy()).args(["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"]);
+        pytest.args([KNOWN_BUGS, "--orrery-seeds=5000", "-k", which]).run()
+    };
+    pytest("not twenty")?;
+    pytest("twenty")
+}
+
 /// The interpreter of an environment that has nothing but the module, made once a run of ours; or what is missing here.
 pub fn installed() -> Result<Result<PathBuf, String>, Failure> {
     static MADE: OnceLock<PathBuf> = OnceLock::new();
@@ -53,8 +73,14 @@ pub fn installed() -> Result<Result<PathBuf, String>, Failure> {
         return Ok(Ok(python.clone()));
     }
     if !is_installed() {
-        return Ok(Err("the Python binding needs python3, 3.10 or newer, with venv".into()));
+        return Ok(Err(MISSING.into()));
     }
+    let python = install("dev", "python")?;
+    Ok(Ok(MADE.get_or_init(|| python).clone()))
+}
+
+/// Builds the wheel in a profile, and installs it into a new environment of this name.
+fn install(profile: &str, name: &str) -> Result<PathBuf, Failure> {
     // The tool that builds wheels may stay from run to run; the environment that they are installed into is new.
     let tools = target_folder().join("bindings/python-tools");
     let maturin = tools.join("bin/maturin");
@@ -65,15 +91,15 @@ pub fn installed() -> Result<Result<PathBuf, String>, Failure> {
     let wheels = folder("wheels")?;
     let build = program(&maturin.to_string_lossy());
     build
-        .args(["build", "--locked", "--profile", "dev", "--features", "lean", "-m", "py/Cargo.toml", "-o"])
+        .args(["build", "--locked", "--profile", profile, "--features", "lean", "-m", "py/Cargo.toml", "-o"])
         .args([&wheels])
         .run()?;
-    let python = environment(&folder("python")?)?;
+    let python = environment(&folder(name)?)?;
     let module = wheel(&wheels)?;
     pip_of(&python).args(["--no-deps"]).args([&module]).run()?;
     let first = "import orrerydb; print(orrerydb.connect().execute('select 1').fetchall())";
     program(&python.to_string_lossy()).args(["-c", first]).run()?;
-    Ok(Ok(MADE.get_or_init(|| python).clone()))
+    Ok(python)
 }
 
 /// Whether a Python that is new enough is here.

@@ -20,6 +20,7 @@ pub const SLICES: &[Step] = &[
     Step::required("sim-raft", || simulate("raft", 0, 20_000, "raft-probes")),
     Step::required("sim-cluster-1", || simulate("cluster", 0, 2500, "cluster-probes")),
     Step::required("sim-cluster-2", || simulate("cluster", 2500, 2500, "cluster-probes")),
+    Step::optional("sim-applications", bindings::python::applications),
     Step::required("mutation-all", || {
         Checked::build("orrery-mutation", &[])?.program("orrery-mutation").run()
     }),

@@ -83,12 +83,19 @@ const MAP: &[(&str, &[&str])] = &[
     ),
     ("orrery-chaos", &["orrery-base", "orrery-drivers", "orrery-server", "orrery-sim"]),
     ("orrery-fuzz", &["orrery-base", "orrery-drivers", "orrery-engine", "orrery-wire", "orrerydb"]),
-    ("orrery-py", &["orrerydb"]),
+    (
+        "orrerydb-testing",
+        &["orrery-base", "orrery-store", "orrery-types", "orrery-engine", "orrery-sim", "orrerydb"],
+    ),
+    ("orrery-py", &["orrerydb", "orrerydb-testing"]),
     ("orrery-capi", &["orrerydb"]),
     ("orrery-wasm", &["orrerydb"]),
     ("orrery-wasm-bind", &[]),
     ("orrery-workload", &["orrery-base"]),
-    ("orrery-cli", &["orrerydb", "orrery-drivers", "orrery-server", "orrery-sim", "orrery-workload"]),
+    (
+        "orrery-cli",
+        &["orrerydb", "orrerydb-testing", "orrery-drivers", "orrery-server", "orrery-sim", "orrery-workload"],
+    ),
     ("orrery-tests", &["orrerydb", "orrery-drivers", "orrery-engine", "orrery-sim", "orrery-workload"]),
     (
         "orrery-bench",
@@ -96,7 +103,7 @@ const MAP: &[(&str, &[&str])] = &[
     ),
     ("xtask", &[]),
     ("orrery-wasm-probe", &["orrery-base", "orrery-engine"]),
-    ("orrery-wasm-sim", &["orrery-sim"]),
+    ("orrery-wasm-sim", &["orrery-sim", "orrerydb", "orrerydb-testing"]),
     ("orrery-cluster-page", &["orrery-base", "orrery-store", "orrery-sim"]),
 ];
 

@@ -12,6 +12,8 @@ const RECORD: &str = "ci/wasm-size.txt";
 /// What a page may load first.
 const BYTES_MAX: usize = 2_500_000;
 const MODULE: &str = "orrerydb_wasm_bg.wasm";
+/// Only `orrerydb/testing` loads it.
+const SIMULATOR: &str = "testing.wasm";
 
 /// Builds it, as it is shipped also makes it small and holds its size; the folder, or what is missing.
 pub fn build(how: Build) -> Result<Result<PathBuf, String>, Failure> {
@@ -46,6 +48,8 @@ fn assemble(how: Build) -> Result<Result<PathBuf, String>, Failure> {
     for (from, to) in [("wasm/package.json", "package.json"), ("docs/javascript.md", "README.md")] {
         copy(Path::new(from), &package.join(to))?;
     }
+    let simulator = compile(&toolchain, how, "orrery-wasm-sim")?.join("orrery_wasm_sim.wasm");
+    copy(&simulator, &package.join(SIMULATOR))?;
     if how == Build::Shipped {
         make_small(&package.join(MODULE))?;
     }
@@ -100,7 +104,7 @@ pub fn copy(from: &Path, to: &Path) -> Result<(), Failure> {
 
 /// What a page loads, compressed as servers do it for browsers: Node has brotli.
 const MEASURE: &str = "const { readdirSync, readFileSync } = require('fs'), zlib = require('zlib'); \
-    const files = readdirSync('.').filter((name) => /\\.(js|wasm)$/.test(name) && name !== 'node-disk.js'); \
+    const files = readdirSync('.').filter((name) => /\\.(js|wasm)$/.test(name) && !/^(node-disk|testing)/.test(name)); \
     console.log(files.reduce((sum, name) => sum + zlib.brotliCompressSync(readFileSync(name)).length, 0))";
 
 fn check_size(package: &Path) -> Result<(), Failure> {

@@ -16,7 +16,7 @@ pub fn run() -> Result<Outcome, Failure> {
         Err(missing) => return Ok(Outcome::Skipped(missing)),
     };
     let module = compile(&toolchain, Build::Tests, "orrery-wasm-sim")?.join("orrery_wasm_sim.wasm");
-    let script = repository_root().join("ci/wasm-sim/traces.mjs");
+    let script = repository_root().join("sim/wasm/traces.mjs");
     let in_node = program("node").args([script]).args([module]).args([SEED_COUNT]).output()?;
     let native = ["run", "-q", "--locked", "--bin", "orrery-sim", "--", "--hashes", "--seeds", SEED_COUNT];
     compare(&cargo(&native).output()?, &in_node)?;

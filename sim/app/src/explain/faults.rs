@@ -1,0 +1,133 @@
+//! Anomalies of error handling: what a client did after a statement failed.
+
+use super::effects::Commit;
+use super::{Anomaly, Case};
+use orrery_base::SqlState;
+
+const IDEMPOTENCY_KEY: &str = "give the operation an idempotency key: insert it under a unique constraint in the same \
+    transaction, do nothing if it is there, and retry until a commit is acknowledged.";
+
+impl Case<'_> {
+    /// A client ended with 40001 or 40P01.
+    pub(super) fn unhandled_conflict(&self) -> Option<Anomaly> {
+        let (event, code) = self.fatal_statement().filter(|it| it.1.starts_with("40"))?;
+        let (who, step) = (self.name(event), self.step(event));
+        Some(match (code, self.events[event].request()?.fault) {
+            ("40P01", None) => Anomaly {
+                name: "deadlock",
+                story: format!("at step {step} {who} waited for a transaction that waited for {who}."),
+                fix: "take locks in one order everywhere, such as by ascending key, or retry the transaction on 40P01.",
+            },
+            _ => Anomaly {
+                name: "missing retry",
+                story: format!(
+                    "the transaction of {who} was aborted with {code} at step {step}, and {who} gave up."
+                ),
+                fix: "on 40001 and 40P01, roll back and run the whole transaction again.",
+            },
+        })
+    }
+
+    /// Looks at the statements that failed through no mistake of their own, from the last.
+    pub(super) fn mishandled_fault(&self) -> Option<Anomaly> {
+        let is_fault = |code: SqlState| ["08", "40", "53"].iter().any(|it| code.as_str().starts_with(it));
+        let failed = Vec::from_iter((0..self.events.len()).rev().filter(|at| {
+            self.record.clients().contains(&self.actor(*at)) && self.events[*at].error().is_some_and(is_fault)
+        }));
+        if let (Some(event), Some((_, "25P02"))) = (failed.first(), self.fatal_statement()) {
+            let story = format!(
+                "{} went on in the transaction that failed at step {}.",
+                self.name(*event),
+                self.step(*event)
+            );
+            return Some(Anomaly {
+                name: "missing rollback",
+                story,
+                fix: "roll back, and run the whole transaction again.",
+            });
+        }
+        failed
+            .iter()
+            .find_map(|it| self.duplicate(*it))
+            .or_else(|| failed.first().map(|it| self.aftermath(*it)))
+    }
+
+    /// Writes that had been committed when `event` failed were sent again after it.
+    fn duplicate(&self, event: usize) -> Option<Anomaly> {
+        let (who, fatal) = (self.name(event), self.fatal_statement().map(|it| it.0));
+        let repeats = |first: &Commit, again: usize| {
+            // After another statement's failure, equal texts with other values are the next round of a loop.
+            self.writes(first.event).filter_map(|it| it.request()).any(|a| {
+                let mut later = self.writes(again).filter_map(|it| it.request());
+                later.any(|b| a.sql == b.sql && (first.event == event || a.call == b.call))
+            })
+        };
+        let first = self.own_commits(event).filter(|it| it.event <= event && it.has_effect()).last()?;
+        let mut later = self.own_commits(event).filter(|it| it.has_effect()).map(|it| it.event).chain(fatal);
+        let again =
+            later.find(|it| *it > event && self.actor(*it) == self.actor(event) && repeats(first, *it))?;
+        if first.event != event && repeats(first, event) {
+            return None;
+        }
+        let (first, failed, again) = (self.step(first.event), self.step(event), self.step(again));
+        let story = format!(
+            "the commit at step {first} took effect. After the error at step {failed}, {who} did the same work again (step {again})."
+        );
+        Some(Anomaly { name: "duplicate on retry", story, fix: IDEMPOTENCY_KEY })
+    }
+
+    fn aftermath(&self, event: usize) -> Anomaly {
+        let (who, step) = (self.name(event), self.step(event));
+        let effective =
+            Vec::from_iter(self.own_commits(event).filter(|it| it.has_effect()).map(|it| it.event));
+        let is_unknown = self.events[event].error() == Some(SqlState::TRANSACTION_RESOLUTION_UNKNOWN);
+        let has_returned = self.record.actors[self.actor(event)].has_returned;
+        let has_more_to_commit = effective.len() < self.serial_commit_counts[self.actor(event)];
+        let is_retried = self.own_commits(event).any(|later| {
+            later.event > event
+                && self.writes(event).all(|a| self.writes(later.event).any(|b| a.sql() == b.sql()))
+        });
+        let (name, story, fix) = match effective.last() {
+            _ if is_retried => (
+                "unsafe retry",
+                format!(
+                    "{who} tried again after step {step}, but what its first attempt read or did outside the database was not undone."
+                ),
+                "repeat the whole transaction, its reads included. Cause outside effects after the commit, or through an outbox table.",
+            ),
+            Some(last) if has_more_to_commit => (
+                "partial update",
+                format!(
+                    "{who} committed a part of its work at step {}, and the error at step {step} kept it from the rest.",
+                    self.step(*last)
+                ),
+                "do all of the work in one transaction.",
+            ),
+            _ if effective.contains(&event) => (
+                "commit taken for failed",
+                format!(
+                    "the commit at step {step} took effect although {who} got an error: 08007 means that the outcome is unknown."
+                ),
+                IDEMPOTENCY_KEY,
+            ),
+            _ if has_returned && is_unknown => (
+                "unacknowledged commit believed",
+                format!(
+                    "the commit at step {step} did not take effect, and {who} returned normally: 08007 means that the outcome is unknown."
+                ),
+                IDEMPOTENCY_KEY,
+            ),
+            _ if has_returned => (
+                "swallowed error",
+                format!("the transaction of {who} failed at step {step}, and {who} returned normally."),
+                "pass the error on, or roll back and run the transaction again.",
+            ),
+            _ => (
+                "interrupted work",
+                format!("{who} ended after the error at step {step}, and its transaction was rolled back."),
+                "retry it, and cause outside effects only after the commit. If giving up is right, let the test allow for it.",
+            ),
+        };
+        Anomaly { name, story, fix }
+    }
+}

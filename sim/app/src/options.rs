@@ -1,0 +1,110 @@
+//! What a test asks for.
+
+use orrery_base::{Error, Result, SqlState};
+use serde::{Deserialize, Serialize};
+
+/// A kind of fault that a test allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Fault {
+    /// The power fails during a statement, and the database restarts: 08006, or 08007 for a commit.
+    Crash,
+    /// The connection breaks before a commit arrives, or before its answer does: 08007.
+    UnknownCommit,
+    /// A write or a commit fails with 40001 or 40P01.
+    Conflict,
+    /// The disk is full during a commit: 53100.
+    DiskFull,
+    /// The database is a cluster of three, whose leader fails during a statement: 08006 or 08007.
+    Failover,
+}
+
+/// The default isolation level of all connections.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Level {
+    #[default]
+    #[serde(rename = "read committed")]
+    ReadCommitted,
+    #[serde(rename = "repeatable read")]
+    RepeatableRead,
+    #[serde(rename = "serializable")]
+    Serializable,
+}
+
+impl Level {
+    pub fn name(self) -> &'static str {
+        match self {
+            Level::ReadCommitted => "READ COMMITTED",
+            Level::RepeatableRead => "REPEATABLE READ",
+            Level::Serializable => "SERIALIZABLE",
+        }
+    }
+}
+
+/// The manual has a table of them.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Options {
+    /// Their names.
+    pub(crate) clients: Vec<String>,
+    pub(crate) seeds: u64,
+    pub(crate) seed: Option<u64>,
+    pub(crate) faults: Vec<Fault>,
+    pub(crate) max_faults: usize,
+    pub(crate) max_statements: usize,
+    pub(crate) isolation: Level,
+    pub(crate) tolerate: Vec<String>,
+    pub(crate) check_determinism: bool,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Options {
+            clients: Vec::new(),
+            seeds: 200,
+            seed: None,
+            faults: Vec::new(),
+            max_faults: 2,
+            max_statements: 2000,
+            isolation: Level::default(),
+            tolerate: Vec::new(),
+            check_determinism: true,
+        }
+    }
+}
+
+impl Options {
+    /// Errors: 22023.
+    pub fn from_json(text: &str) -> Result<Options> {
+        // By way of a value, so that no message has a position in a text that the user never saw.
+        let options: Options =
+            serde_json::from_str(text).and_then(serde_json::from_value).map_err(invalid)?;
+        options.validate().map(|()| options)
+    }
+
+    pub(crate) fn validate(&self) -> Result<()> {
+        if self.clients.is_empty() || self.seeds == 0 {
+            return Err(invalid("a test needs at least one client and one seed"));
+        }
+        match self.tolerate.iter().find(|it| it.len() != 5) {
+            Some(code) => Err(invalid(format_args!("{code:?} is not a SQLSTATE"))),
+            None => Ok(()),
+        }
+    }
+
+    /// The names of all actors: the set-up, the clients, the invariant. Clients of one name are numbered.
+    pub(crate) fn actors(&self) -> Vec<String> {
+        let client =
+            |(index, name): (usize, &String)| match self.clients.iter().filter(|it| *it == name).count() {
+                1 => name.clone(),
+                _ => format!("{name}#{}", index + 1),
+            };
+        let clients = self.clients.iter().enumerate().map(client);
+        ["setup".to_owned()].into_iter().chain(clients).chain(["invariant".to_owned()]).collect()
+    }
+}
+
+fn invalid(why: impl std::fmt::Display) -> Error {
+    Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid simulation option: {why}"))
+}

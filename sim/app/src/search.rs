@@ -1,0 +1,212 @@
+//! Which runs a test makes: its seeds, some of them twice, and after a failure those that shrink it.
+//!
+//! The search is an `async fn` that awaits each run, so it reads as a loop although the harness of a language makes the runs.
+
+use crate::explain::explain;
+use crate::options::{Fault, Options};
+use crate::run::{Plan, Record, Run, Schedule};
+use crate::script::{self, Head, Origin};
+use crate::shrink::{Shrunk, shrink};
+use crate::timeline::{self, counted};
+use crate::world::trace_hash;
+use orrery_base::BoxFuture;
+use orrery_base::task::lock;
+use serde::Serialize;
+use std::fmt;
+use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll, Waker};
+
+/// One seed in so many runs twice, beside one that fails.
+const REPEAT_EVERY: u64 = 20;
+
+/// What the seeds of a passing test did.
+#[derive(Clone, Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct Summary {
+    pub seeds: u64,
+    /// Those of clients.
+    pub statements: usize,
+    pub faults: usize,
+}
+
+/// A failing test, shrunk. It prints as its report.
+#[derive(Clone, Default, Serialize)]
+#[non_exhaustive]
+pub struct Failure {
+    pub seed: u64,
+    /// Its name, such as `lost update`, where it has one.
+    pub anomaly: Option<&'static str>,
+    pub clients: usize,
+    /// Those of clients, BEGIN and COMMIT included.
+    pub statements: usize,
+    pub faults: usize,
+    pub trace_hash: String,
+    /// The timeline, the explanation and the remedy.
+    pub report: String,
+    /// The contents of the replay file.
+    pub file: String,
+    /// Which run is reported, so that a harness can add its exception.
+    #[doc(hidden)]
+    pub run: u64,
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.report)
+    }
+}
+
+impl fmt::Debug for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.report)
+    }
+}
+
+impl std::error::Error for Failure {}
+
+type Verdict = Result<Summary, Box<Failure>>;
+
+pub enum Next {
+    Run(Box<Run>),
+    End(Verdict),
+}
+
+impl Next {
+    /// The verdict as `{"Ok": summary}` or `{"Err": failure}`.
+    pub fn json(verdict: &Verdict) -> String {
+        script::json_line(verdict)
+    }
+}
+
+pub struct Search {
+    runner: Arc<Runner>,
+    work: BoxFuture<'static, Verdict>,
+    run_count: u64,
+}
+
+impl Search {
+    pub fn new(options: Options) -> Search {
+        let runner =
+            Arc::new(Runner { options: options.into(), plan: Mutex::default(), record: Mutex::default() });
+        Search { work: Box::pin(search(runner.clone())), runner, run_count: 0 }
+    }
+
+    /// Takes back the last run, which is over, and says what follows it. Not to be called after the end.
+    pub fn advance(&mut self, last: Option<Run>) -> Next {
+        *lock(&self.runner.record) = last.map(Run::into_record);
+        if let Poll::Ready(verdict) = self.work.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            return Next::End(verdict);
+        }
+        self.run_count += 1;
+        let plan = lock(&self.runner.plan).take().expect("the last run was handed back");
+        Next::Run(Box::new(Run::new(self.run_count, self.runner.options.clone(), plan)))
+    }
+}
+
+/// Passes plans to the harness, and records back.
+pub(crate) struct Runner {
+    options: Arc<Options>,
+    plan: Mutex<Option<Plan>>,
+    record: Mutex<Option<Record>>,
+}
+
+impl Runner {
+    pub async fn run(&self, plan: Plan) -> Record {
+        *lock(&self.plan) = Some(plan);
+        std::future::poll_fn(|_| lock(&self.record).take().map_or(Poll::Pending, Poll::Ready)).await
+    }
+}
+
+async fn search(runner: Arc<Runner>) -> Verdict {
+    let (options, mut summary) = (&runner.options, Summary::default());
+    let (actors, is_cluster) = (options.actors(), options.faults.contains(&Fault::Failover));
+    let seeds = options.seed.map_or(0..=options.seeds - 1, |seed| seed..=seed);
+    for seed in seeds.clone() {
+        let plan = Plan {
+            origin: Origin { seed, is_cluster, isolation: options.isolation },
+            commit_limits: vec![usize::MAX; actors.len()],
+            schedule: Schedule::Drawn { seed, fault_count_max: options.max_faults },
+        };
+        let record = runner.run(plan.clone()).await;
+        if options.check_determinism
+            && (record.finding.is_some() || summary.seeds.is_multiple_of(REPEAT_EVERY))
+        {
+            let again = runner.run(plan).await;
+            if let Some(finding) = difference(&record, &again, &actors) {
+                return Err(misuse(&again, actors, "nondeterministic test", finding));
+            }
+        }
+        if record.finding.is_some() {
+            let size = size(&record);
+            return Err(report(&shrink(&runner, record).await, &size, actors));
+        }
+        summary.seeds += 1;
+        summary.statements += record.statement_count();
+        summary.faults += record.choices.faults.len();
+        if seed == *seeds.end() && summary.statements == 0 {
+            let finding = "No client sent a statement to the simulated database, so nothing was tested.\n\
+                Fix: let the clients use the connection that they are given.";
+            return Err(misuse(&record, actors, "empty test", finding.to_owned()));
+        }
+    }
+    Ok(summary)
+}
+
+/// Where two runs of one plan part.
+fn difference(first: &Record, second: &Record, actors: &[String]) -> Option<String> {
+    let (records, count) = ([first, second], first.events.len().max(second.events.len()));
+    let index = (0..count)
+        .find(|at| first.events.get(*at).map(|it| &it.step) != second.events.get(*at).map(|it| &it.step));
+    if index.is_none() && first.signature() == second.signature() {
+        return None;
+    }
+    let [first, second] =
+        records.map(|record| match (index.and_then(|at| record.events.get(at)), &record.finding) {
+            (Some(event), _) => {
+                format!("{}: {}", actors[event.step.actor], timeline::action(&event.step.action))
+            }
+            (None, Some(finding)) => format!("{} failed: {}", actors[finding.actor], finding.problem.message),
+            (None, None) => "the test passed".to_owned(),
+        });
+    Some(format!(
+        "The same seed ran twice, and the test's code did different things:\n  first   {first}\n  second  {second}\n\
+         Fix: look for the real clock, unseeded random numbers, or state that outlives a run, and reset such state in the set-up. \
+         If the difference is harmless, turn the determinism check off; a seed may then not repeat, but its file will."
+    ))
+}
+
+fn size(record: &Record) -> String {
+    let (clients, statements) =
+        (counted(record.client_count(), "client"), counted(record.statement_count(), "statement"));
+    format!("{clients}, {statements}, {}", counted(record.choices.faults.len(), "fault"))
+}
+
+fn report(shrunk: &Shrunk, first_size: &str, actors: Vec<String>) -> Box<Failure> {
+    let (record, (anomaly, finding)) = (&shrunk.record, explain(shrunk, &actors));
+    let (seed, size) = (record.plan.origin.seed, size(record));
+    let origin = if size == first_size { String::new() } else { format!(" (shrunk from {first_size})") };
+    let steps = timeline::abridged(&timeline::steps(&record.events, &actors));
+    let gap = if steps.is_empty() { "" } else { "\n\n" };
+    let report =
+        format!("{} at seed {seed}: {size}{origin}{gap}{steps}\n\n{finding}", anomaly.unwrap_or("failure"));
+    Box::new(Failure { anomaly, report, ..failure(record, actors, finding) })
+}
+
+fn misuse(record: &Record, actors: Vec<String>, name: &'static str, finding: String) -> Box<Failure> {
+    let report = format!("{name} at seed {}\n\n{finding}", record.plan.origin.seed);
+    Box::new(Failure { anomaly: Some(name), report, ..failure(record, actors, finding) })
+}
+
+fn failure(record: &Record, actors: Vec<String>, finding: String) -> Failure {
+    let head = Head { origin: record.plan.origin, actors, trace_hash: trace_hash(&record.events), finding };
+    Failure {
+        seed: head.origin.seed,
+        clients: record.client_count(),
+        statements: record.statement_count(),
+        faults: record.choices.faults.len(),
+        file: script::write(&head, record.events.iter().map(|it| &it.step)),
+        trace_hash: head.trace_hash,
+        run: record.number,
+        ..Failure::default()
+    }
+}

@@ -1,0 +1,148 @@
+//! The harness for Rust, what each fault does to a commit, and replay files. The known bugs are in `py/tests/test_known_bugs.py`.
+#![allow(clippy::unwrap_used, reason = "helpers of tests")]
+
+use orrery_sim::replay_file::{SeedFile, seal, unseal};
+use orrery_sim::{SeedOptions, Workload, run_seed};
+use orrerydb::{Connection, Result};
+use orrerydb_testing::{Failure, Fault, Replay, Test};
+use std::collections::BTreeSet;
+use std::sync::Mutex;
+
+fn counter<'a>() -> Test<'a> {
+    Test::new(|con| con.run("CREATE TABLE t (n int); INSERT INTO t VALUES (0)"))
+}
+
+fn read(con: &mut Connection) -> Result<i32> {
+    con.query("SELECT n FROM t", &[])?.next().unwrap()?.get(0)
+}
+
+fn increment(con: &mut Connection) -> Result<()> {
+    con.transaction(|tx| {
+        read(tx).and_then(|n| tx.execute("UPDATE t SET n = $1", &[(n + 1).into()])).map(drop)
+    })
+}
+
+fn lost_update() -> Box<Failure> {
+    let test = counter().client("a", increment).client("b", increment);
+    test.invariant(|con| read(con).map(|n| assert_eq!(n, 2))).run().unwrap_err()
+}
+
+/// Replays a file whose body was changed by somebody who can compute the checksum.
+fn forged(file: &str, from: &str, to: &str) -> Result<Replay> {
+    let (kind, body) = unseal(file.as_bytes())?;
+    assert!(body.contains(from), "{body}");
+    Replay::from_bytes(seal(kind, &body.replacen(from, to, 1)).as_bytes())
+}
+
+fn code<T>(result: Result<T>) -> String {
+    result.err().map_or("ok".to_owned(), |it| it.code().to_string())
+}
+
+#[test]
+fn a_failure_replays_with_each_step_open_to_queries() {
+    let failure = lost_update();
+    assert_eq!((failure.anomaly, failure.statements), (Some("lost update"), 8), "{failure}");
+    let replay = Replay::from_bytes(failure.file.replace('\n', "\r\n").as_bytes()).unwrap();
+    assert_eq!(replay.trace_hash, failure.trace_hash);
+    let step = 1 + replay.steps.iter().position(|it| it.contains("UPDATE")).unwrap();
+    let writer = replay.steps[step - 1].split_whitespace().nth(1);
+    assert_eq!(code(replay.query(0, None, "DROP TABLE t")), "ok");
+    let seen = [(0, None), (step, None), (step, writer), (8, None)];
+    let seen =
+        seen.map(|(step, client)| replay.query(step, client, "TABLE t").unwrap().rows[0][0].clone().unwrap());
+    assert_eq!(seen, ["0", "0", "1", "1"]);
+    assert_eq!(code(replay.query(step, None, "DELETE FROM t")), "55P03");
+    assert_eq!(
+        [replay.query(99, None, "TABLE t"), replay.query(1, Some("c"), "TABLE t")].map(code),
+        ["22023"; 2]
+    );
+}
+
+#[test]
+fn each_fault_has_all_its_outcomes_and_no_others() {
+    let unknown = "08007 0, 08007 1, ok 1";
+    for (fault, expected) in [
+        (Fault::Crash, unknown),
+        (Fault::Failover, unknown),
+        (Fault::UnknownCommit, unknown),
+        (Fault::Conflict, "40001 0, 40P01 0, ok 1"),
+        (Fault::DiskFull, "53100 0, ok 1"),
+    ] {
+        let (told, seen) = (Mutex::new(String::new()), Mutex::new(BTreeSet::new()));
+        let test = counter().faults(&[fault]).seeds(30).client("a", |con| {
+            *told.lock().unwrap() = code(con.run("UPDATE t SET n = 1"));
+            Ok(())
+        });
+        let test = test.invariant(|con| {
+            seen.lock().unwrap().insert(format!("{} {}", told.lock().unwrap(), read(con)?));
+            increment(con)
+        });
+        test.run().unwrap();
+        assert_eq!(Vec::from_iter(seen.lock().unwrap().clone()).join(", "), expected, "{fault:?}");
+    }
+}
+
+#[test]
+fn a_client_that_ignores_all_errors_is_stopped() {
+    let test = counter().max_statements(10).client("a", |con| {
+        while con.transaction(|tx| tx.run("SELECT 1 / 0")).is_err() {
+            orrerydb_testing::sleep(std::time::Duration::from_secs(3600));
+        }
+        Ok(())
+    });
+    assert_eq!(test.run().unwrap_err().anomaly, Some("no progress"));
+}
+
+#[test]
+fn a_damaged_file_is_refused() {
+    let file = lost_update().file;
+    for at in 0..file.len() - 1 {
+        let mut bytes = file.clone().into_bytes();
+        bytes[at] ^= 1;
+        assert!(Replay::from_bytes(&bytes).is_err() && Replay::from_bytes(&bytes[..at]).is_err(), "{at}");
+    }
+    let changed = [
+        ("UPDATE", "update"),
+        ("replay 1", "replay 2"),
+        (env!("CARGO_PKG_VERSION"), "0.0.1"),
+        ("orrery", ""),
+    ];
+    let codes = changed.map(|(from, to)| code(Replay::from_bytes(file.replacen(from, to, 1).as_bytes())));
+    assert_eq!(codes, ["XX001", "0A000", "0A000", "22023"]);
+    assert_eq!(code(forged(&file, r#""actor":1"#, r#""actor":9"#)), "XX001");
+    assert_eq!(code(Replay::from_bytes(seal("seed", "").as_bytes())), "XX001");
+    let other = forged(&file, "VALUES (0)", "VALUES (5)").unwrap();
+    assert_ne!(other.trace_hash, other.recorded_hash);
+}
+
+#[test]
+fn a_file_reaches_nothing_outside_and_ends() {
+    let (file, path) = (lost_update().file, concat!(env!("CARGO_TARGET_TMPDIR"), "/outside-the-replay"));
+    std::fs::write(path, "7\n").unwrap();
+    for direction in ["TO", "FROM"] {
+        let replay = forged(&file, "SELECT n FROM t", &format!("COPY t {direction} '{path}'")).unwrap();
+        assert!(replay.steps.iter().any(|it| it.contains("COPY") && it.contains("ERROR")), "{replay}");
+    }
+    assert_eq!(std::fs::read_to_string(path).unwrap(), "7\n");
+    assert_eq!(
+        code(forged(&file, "SELECT n FROM t", "DO 'BEGIN LOOP PERFORM pg_sleep(0.001); END LOOP; END'")),
+        "54000"
+    );
+}
+
+#[test]
+fn a_failing_seed_of_the_simulator_replays() {
+    let options = SeedOptions {
+        canary: true,
+        workload: Some(Workload::Sql),
+        op_count_max: Some(60),
+        ..SeedOptions::default()
+    };
+    let report = (0..20).map(|seed| run_seed(seed, &options)).find(|it| it.exit_code() != 0).unwrap();
+    let replay = Replay::from_bytes(SeedFile::text_of(&report).as_bytes()).unwrap();
+    assert_eq!((&replay.trace_hash, &replay.finding), (&replay.recorded_hash, &report.outcome.to_string()));
+    let tables = |step| {
+        replay.query(step, None, "SELECT tablename FROM pg_tables WHERE schemaname = 'public'").unwrap().rows
+    };
+    assert!(tables(0).is_empty() && !tables(replay.steps.len()).is_empty());
+}
