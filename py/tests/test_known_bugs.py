@@ -1,6 +1,6 @@
 """Known kinds of application bug. Each program has a wrong and a corrected form.
 
-The corrected forms run few seeds here; `cargo xtask test --full sim-applications` gives them 5,000.
+`cargo xtask test --full sim-applications` runs this file, and gives each corrected form 5,000 seeds.
 """
 
 import contextlib

@@ -64,6 +64,7 @@ def test_the_manual():
     assert report in output
     assert all(f"{name} at seed" in output for name in re.findall("The report names a `(.*?)`", MANUAL))
     report, command = re.search("(duplicate on retry at seed.*?)Repeat: ([^\n]*)", output, re.DOTALL).groups()
+    assert "1 client, 6 statements, 1 fault" in report
     assert report in python(*command.split(), "--orrery-seeds=1")
     (path,) = Path("orrery-failures").glob("test_bank*")
     assert python("orrerydb.testing", path, "--step", "7", "-c", "TABLE accounts") == "1\t90\n2\t110\n"
@@ -126,9 +127,20 @@ def test_shrinking_keeps_the_clients_that_the_invariant_counts_on():
     assert (found.anomaly, found.clients, Replay(found.path).query("TABLE t")) == ("lost update", 2, [("1",)])
 
 
+def test_commits_overtake_each_other_before_a_reader():
+    def publish(con):
+        con.executescript("INSERT INTO events DEFAULT VALUES; COMMIT")
+
+    def poll(con):
+        assert con.execute("TABLE events").fetchall() != [(2,)]
+
+    assert failure("CREATE TABLE events (id serial)", [publish, publish, poll]).clients == 3
+
+
 def test_an_ordinary_bug_gets_no_name():
     found = failure(COUNTER, [increment, lambda con: con.execute("SELEC")])
     assert found.anomaly is None and "one after another" in str(found) and found.__cause__.sqlstate == "42601"
+    assert (found.clients, found.statements) == (1, 1)
     assert "setup failed" in str(failure("TABLE missing", [increment]))
 
 
@@ -147,6 +159,7 @@ def test_other_names():
     def reads_twice(con):
         assert con.execute("TABLE t").fetchall() == con.execute("TABLE t").fetchall()
 
+    assert failure(COUNTER, [increment, lambda con: con.execute("SELECT FROM t FOR UPDATE NOWAIT")]).anomaly == "lock timeout"
     assert failure(COUNTER, [waits_for_itself]).anomaly == "endless wait"
     assert failure(COUNTER, [catches_all], max_statements=5).anomaly == "no progress"
     assert failure(COUNTER, [lambda con: con.execute("DELETE FROM t")]).anomaly == "uncommitted writes"
@@ -168,7 +181,8 @@ def test_a_session_keeps_its_level_through_faults():
                 session.rollback()
 
     sessions = sessionmaker(engine(isolation_level="SERIALIZABLE"))
-    assert simulate(COUNTER, [client] * 2, connect=sessions, faults=["crash", "unknown_commit"], seeds=15).faults > 3
+    # One by one, so that each seed runs twice: the engine must remember nothing of a lost connection.
+    assert sum(simulate(COUNTER, [client] * 2, connect=sessions, faults=["crash"], seed=it).faults for it in range(8)) > 3
 
 
 def test_misuse():
@@ -181,6 +195,7 @@ def test_misuse():
     async def later(con):
         pass
 
+    assert "it returned (False,)" in str(failure(COUNTER, [read], lambda con: con.execute("SELECT false").fetchone()))
     assert "not async" in str(failure("", [later]))
     event = threading.Event()
     with pytest.raises(TimeoutError, match="has sent no statement"):

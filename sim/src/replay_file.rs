@@ -22,6 +22,8 @@ pub fn seal(kind: &str, body: &str) -> String {
 
 /// Returns the kind and the body. Errors: 22023 for another sort of file, 0A000 for another version, XX001 for damage, 54000.
 pub fn unseal(bytes: &[u8]) -> Result<(&str, &str)> {
+    // Editors add a byte order mark, and blank lines at the end.
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
     if !bytes.starts_with(MAGIC.as_bytes()) {
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, "this is not an Orrery replay file"));
     }
@@ -30,7 +32,7 @@ pub fn unseal(bytes: &[u8]) -> Result<(&str, &str)> {
         return Err(Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, message));
     }
     let text = std::str::from_utf8(bytes).map_err(|_| damaged("it is not UTF-8"))?;
-    let (head, body) = text.split_once('\n').ok_or_else(|| damaged("it is cut short"))?;
+    let (head, body) = text.trim_end().split_once('\n').ok_or_else(|| damaged("it is cut short"))?;
     match head.trim_end().splitn(6, ' ').collect::<Vec<_>>()[..] {
         [MAGIC, FORMAT, VERSION, kind, sum] if sum == checksum(body) => Ok((kind, body)),
         [MAGIC, FORMAT, VERSION, _, _] => Err(damaged("its checksum does not match")),

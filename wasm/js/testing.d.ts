@@ -28,7 +28,7 @@ export interface Test {
   /** A SQL script or a function. */
   setup?: string | Client;
   clients: readonly Client[] | Record<string, Client>;
-  /** Fails by throwing, or by returning `false`. */
+  /** Fails by throwing, or by returning rows or a falsy value other than `undefined`. */
   invariant?: (db: SimulatedDatabase, results: ClientResult[]) => unknown;
   /** Default: none. */
   faults?: readonly Fault[];

@@ -45,7 +45,10 @@ async function run(simulator, { functions, timeout, classes }, seed) {
   const last = functions.length - 1;
   const check = async (db) => {
     const results = actors.flatMap(({ outcome }, at) => (at > 0 && outcome ? [{ name: functions[at][0], ...outcome }] : []));
-    if ((await functions[last][1](db, results)) === false) throw new Error("it returned false");
+    const value = await functions[last][1](db, results);
+    // Other objects pass, because the assertions of some libraries return one.
+    if (Array.isArray(value)) throw new Error("it returned rows, and must check them itself");
+    if (value !== undefined && !value) throw new Error(`it returned ${value}`);
   };
   let cause;
   for (let turn; (turn = simulator.call("turn")) !== null; ) {

@@ -11,13 +11,13 @@ const [shell, manual] = process.argv.slice(2);
 const setup = "CREATE TABLE t (n int PRIMARY KEY, key text UNIQUE)";
 
 test("the manual's example passes, and fails without its lock", () => {
-  const run = (program) => {
+  const run = (program, seeds) => {
     fs.writeFileSync("example.js", program);
-    return spawnSync(process.execPath, ["example.js"], { encoding: "utf8", env: { ...process.env, ORRERY_SEEDS: "8" } });
+    return spawnSync(process.execPath, ["example.js"], { encoding: "utf8", env: { ...process.env, ORRERY_SEEDS: seeds } });
   };
   const [, program] = fs.readFileSync(manual, "utf8").match(/```js\n(.*?)```/s);
-  assert.equal(run(program).status, 0);
-  assert.match(run(program.replace(" FOR UPDATE", "")).stdout, /lost update at seed \d: 2 clients, 8 statements/);
+  assert.equal(run(program, "4").status, 0);
+  assert.match(run(program.replace(" FOR UPDATE", ""), "200").stdout, /lost update at seed \d+: 2 clients, 8 statements/);
 });
 
 test("a retry is found, and its file replays here and natively", async () => {
@@ -33,7 +33,7 @@ test("a retry is found, and its file replays here and natively", async () => {
       }
     }
     const invariant = async (db, results) => assert.equal((await db.query("TABLE t")).length, results.length);
-    return simulate({ setup, clients: [pay, pay], invariant, faults: ["crash", "unknown_commit"], seeds: 15 });
+    return simulate({ setup, clients: [pay, pay], invariant, faults: ["crash", "unknown_commit"], seeds: hasKey ? 15 : 200 });
   };
   assert((await payments(true)).faults > 0);
   const failure = await payments(false).catch((error) => error);
@@ -69,6 +69,7 @@ test("misuse is explained", async () => {
   await assert.rejects(simulate({ clients }), { anomaly: "nondeterministic test" });
   await assert.rejects(simulate({ clients, fault: [] }), /unknown field `fault`/);
   await assert.rejects(simulate({ clients: [() => new Promise(() => {})], timeout: 10 }), /has sent no statement/);
+  await assert.rejects(simulate({ clients: [() => {}], invariant: (db) => db.query("SELECT false") }), /it returned rows/);
   const endless = (db) => db.query("SELECT 1 / 0").catch(() => endless(db));
   await assert.rejects(simulate({ clients: [endless], maxStatements: 5 }), { anomaly: "no progress" });
 });

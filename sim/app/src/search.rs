@@ -168,10 +168,12 @@ fn difference(first: &Record, second: &Record, actors: &[String]) -> Option<Stri
             (None, Some(finding)) => format!("{} failed: {}", actors[finding.actor], finding.problem.message),
             (None, None) => "the test passed".to_owned(),
         });
+    let note = if first == second { "  (on another connection, or in a part that is not shown)" } else { "" };
     Some(format!(
-        "The same seed ran twice, and the test's code did different things:\n  first   {first}\n  second  {second}\n\
+        "The same seed ran twice, and the test's code did different things:\n  first   {first}\n  second  {second}{note}\n\
          Fix: look for the real clock, unseeded random numbers, or state that outlives a run, and reset such state in the set-up. \
-         If the difference is harmless, turn the determinism check off; a seed may then not repeat, but its file will."
+         If the difference is harmless, as a row's creation time is, turn off the option check_determinism (JavaScript: checkDeterminism). \
+         A seed may then not repeat, but its file will."
     ))
 }
 

@@ -99,9 +99,16 @@ impl Shrinker<'_> {
     async fn drop_fault(&mut self) -> bool {
         for index in 0..self.best.choices.faults.len() {
             let mut choices = self.best.choices.clone();
-            choices.faults.remove(index);
-            if self.attempt(self.listed(choices)).await {
+            let (place, _) = choices.faults.remove(index);
+            if self.attempt(self.listed(choices.clone())).await {
                 return true;
+            }
+            // The client's next fault may have hit the retry, which is gone now. So it takes this one's place.
+            if let Some(next) = choices.faults[index..].iter_mut().find(|it| it.0.0 == place.0) {
+                next.0 = place;
+                if self.attempt(self.listed(choices)).await {
+                    return true;
+                }
             }
         }
         false
@@ -195,7 +202,7 @@ impl Shrinker<'_> {
     async fn try_levels(&self) -> Vec<(Level, bool)> {
         let is_race = matches!(
             self.best.signature(),
-            Some((Cause::Client | Cause::Invariant, _, code)) if !code.is_some_and(|it| it.starts_with("40"))
+            Some((Cause::Client | Cause::Invariant, _, code)) if !code.is_some_and(|it| it.starts_with("40") || it == "55P03")
         );
         let mut levels = Vec::new();
         if !is_race || self.fails_serially || !self.best.choices.faults.is_empty() {

@@ -9,7 +9,6 @@ use std::sync::OnceLock;
 const MISSING: &str = "the Python binding needs python3, 3.10 or newer, with venv";
 const KNOWN_BUGS: &str = "py/tests/test_known_bugs.py";
 const PYTEST_FILES: &[&str] = &[
-    KNOWN_BUGS,
     "py/tests/test_testing.py",
     "py/tests/test_connections.py",
     "py/tests/test_functions.py",

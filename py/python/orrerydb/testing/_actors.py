@@ -48,6 +48,8 @@ def engine(**options: Any) -> "sqlalchemy.Engine":
     made = sqlalchemy.create_engine(
         "orrery://", creator=lambda: first.pop() if first else connect(), poolclass=sqlalchemy.NullPool, **options
     )
+    # The pool would remember the time of a lost connection, and distrust those of later runs, whose clock starts anew.
+    sqlalchemy.event.listen(made, "handle_error", lambda context: setattr(context, "invalidate_pool_on_disconnect", False))
     made.connect().close()
     return made
 
@@ -104,8 +106,8 @@ class Run:
             if inspect.iscoroutine(value) or inspect.isgenerator(value):
                 value.close()
                 raise TypeError(f"{actor.name} must be an ordinary function, not async and not a generator")
-            if index == len(self.actors) - 1 and value is False:
-                raise AssertionError("it returned False")
+            if index == len(self.actors) - 1 and value is not None and value is not True:
+                raise AssertionError(f"it returned {value!r}" + ("" if value is False else ", and only None and True pass"))
             if index == 0 and hasattr(handle, "commit"):
                 handle.commit()
             elif getattr(handle, "is_active", False) and hasattr(handle, "flush"):

@@ -85,7 +85,7 @@ def simulate(
     committed. An invariant with a second parameter also gets the clients' `Result`s.
 
     `faults` are some of `FAULTS`. A client may end with a lost connection, a full disk, or one of the SQLSTATEs and exception classes
-    in `tolerate`. Any other exception raises `SimulationFailure`, and so does an invariant that returns False.
+    in `tolerate`. Any other exception raises `SimulationFailure`, and so does an invariant that returns neither None nor True.
     """
     __tracebackhide__ = True
     named = list(clients.items()) if isinstance(clients, Mapping) else [(_name(it), it) for it in clients]
@@ -138,7 +138,7 @@ def _name(function: Function) -> str:
 
 def _failure(found: dict[str, Any], client: str) -> SimulationFailure:
     seed, test = found["seed"], overrides.test
-    name = re.sub(r"\W+", "-", (test or client).replace(".py::", "-")).strip("-")[-100:]
+    name = re.sub(r"\W+", "-", (test or f"{client}-{found['trace_hash'][:6]}").replace(".py::", "-")).strip("-")[-100:]
     path, written = Path(overrides.get("failures", "orrery-failures"), f"{name}-{seed}.replay"), None
     try:
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -8,15 +8,27 @@ const IDEMPOTENCY_KEY: &str = "give the operation an idempotency key: insert it 
     transaction, do nothing if it is there, and retry until a commit is acknowledged.";
 
 impl Case<'_> {
-    /// A client ended with 40001 or 40P01.
+    /// A client ended with 40001, 40P01 or 55P03.
     pub(super) fn unhandled_conflict(&self) -> Option<Anomaly> {
-        let (event, code) = self.fatal_statement().filter(|it| it.1.starts_with("40"))?;
+        let (event, code) = self.fatal_statement().filter(|it| it.1.starts_with("40") || it.1 == "55P03")?;
         let (who, step) = (self.name(event), self.step(event));
         Some(match (code, self.events[event].request()?.fault) {
             ("40P01", None) => Anomaly {
                 name: "deadlock",
-                story: format!("at step {step} {who} waited for a transaction that waited for {who}."),
-                fix: "take locks in one order everywhere, such as by ascending key, or retry the transaction on 40P01.",
+                story: format!(
+                    "at step {step} {who} waited for a lock, in a cycle with {}.",
+                    self.waiting_beside(event)
+                ),
+                fix: "take locks in one order everywhere, such as by ascending key, or retry the transaction on 40P01. \
+                    Take a row's strongest lock first: a foreign key's check holds a shared lock on the parent row, \
+                    which blocks FOR UPDATE but not FOR NO KEY UPDATE.",
+            },
+            ("55P03", _) => Anomaly {
+                name: "lock timeout",
+                story: format!(
+                    "at step {step} another transaction held a lock for longer than {who} would wait."
+                ),
+                fix: "hold locks for less time, wait longer, or roll back and retry on 55P03.",
             },
             _ => Anomaly {
                 name: "missing retry",
@@ -26,6 +38,14 @@ impl Case<'_> {
                 fix: "on 40001 and 40P01, roll back and run the whole transaction again.",
             },
         })
+    }
+
+    /// The other statements that were under way when this one ended.
+    fn waiting_beside(&self, event: usize) -> String {
+        let end = |index: usize| self.events[index].outcome.as_ref().map_or(usize::MAX, |it| it.at);
+        let others = (0..self.events.len()).filter(|it| *it != event && self.events[*it].request().is_some());
+        let others = others.filter(|it| (*it..=end(*it)).contains(&end(event)));
+        Vec::from_iter(others.map(|it| format!("{} (step {})", self.name(it), self.step(it)))).join(" or ")
     }
 
     /// Looks at the statements that failed through no mistake of their own, from the last.

@@ -215,6 +215,7 @@ impl Run {
     /// Sends a text that the client could not parse, within the turn.
     pub fn reject(&mut self, connection: u32, sql: &str) {
         let index = self.world.events.len();
+        self.tallies[self.current].statement_count += 1;
         self.apply(self.current, Action::Send(Request::plain(connection, sql)));
         self.world.answers.retain(|it| it.0 != index);
     }
@@ -284,7 +285,11 @@ impl Run {
             return Some(first).filter(is_ready);
         }
         let ready = Vec::from_iter((first..self.states.len() - 1).filter(is_ready));
-        (!ready.is_empty()).then(|| self.chooser.client(&ready))
+        let is_at_commit = |actor: usize| match &self.states[actor] {
+            State::Ready(Action::Send(request)) => self.world.role(request).commits,
+            _ => false,
+        };
+        (!ready.is_empty()).then(|| self.chooser.client(&ready, is_at_commit))
     }
 
     /// Does what an actor is ready for. `None` for a statement, whose answer comes by way of the world.

@@ -40,6 +40,9 @@ pub(super) struct Chooser {
     /// Seeds differ in these, because some bugs need many switches and others one client that lags far behind.
     stay_percent: u64,
     weights: Vec<u64>,
+    /// Odd seeds run the first client of this queue that is ready, and now and then send it to the back. Whole transactions of others
+    /// then pass between two of its statements, which independent draws almost never give.
+    queue: Option<Vec<usize>>,
     fault_percent: u64,
     next_listed: usize,
     pub made: Choices,
@@ -49,7 +52,10 @@ impl Chooser {
     pub fn new(plan: &Plan) -> Chooser {
         let seed = if let Schedule::Drawn { seed, .. } = plan.schedule { seed } else { 0 };
         let mut rng = Rng::fork(seed, "clients");
+        let mut queue = Vec::from_iter(0..plan.commit_limits.len());
+        Rng::fork(seed, "queue").shuffle(&mut queue);
         Chooser {
+            queue: (seed % 2 == 1).then_some(queue),
             schedule: plan.schedule.clone(),
             stay_percent: *rng.pick(&[0, 0, 50, 85]),
             weights: plan.commit_limits.iter().map(|_| *rng.pick(&[1, 6, 6])).collect(),
@@ -61,8 +67,16 @@ impl Chooser {
     }
 
     /// Chooses among those that are ready, which are in ascending order.
-    pub fn client(&mut self, ready: &[usize]) -> usize {
+    pub fn client(&mut self, ready: &[usize], is_at_commit: impl Fn(usize) -> bool) -> usize {
         let last = self.made.order.last().copied().unwrap_or(0);
+        if let Some(queue) = &mut self.queue {
+            if self.rng.chance(1, if is_at_commit(last) { 2 } else { 10 }) {
+                queue.sort_by_key(|it| *it == last);
+            }
+            let chosen = *queue.iter().find(|it| ready.contains(it)).expect("the queue has every actor");
+            self.made.order.push(chosen);
+            return chosen;
+        }
         let chosen = match &self.schedule {
             Schedule::Drawn { .. } if ready.contains(&last) && self.rng.chance(self.stay_percent, 100) => {
                 last
