@@ -361,6 +361,22 @@ impl NameResolver<'_> {
         }
     }
 
+    /// `_vector` as `vector[]`, unless something else has that name.
+    pub(crate) fn underscored_array(&self, named: &NamedType) -> Option<NamedType> {
+        let text = match names::split_written(&named.name.text) {
+            Some((schema, own)) => names::written(schema, own.strip_prefix('_')?),
+            None => named.name.text.strip_prefix('_')?.to_owned(),
+        };
+        let is_meant = !named.is_array
+            && !self.catalog.is_taken(&self.stored(&named.name.text))
+            && self.catalog.user_type(&self.stored(&text)).is_some();
+        is_meant.then(|| NamedType {
+            name: Name { text, at: named.name.at },
+            is_array: true,
+            modifiers: named.modifiers.clone(),
+        })
+    }
+
     /// Errors: 42704; 0A000 for an array of a domain over an array.
     pub(crate) fn named_type(&self, named: &NamedType) -> Result<Meant> {
         let NamedType { name, is_array, modifiers } = named;
@@ -371,6 +387,9 @@ impl NameResolver<'_> {
             && let Some(ty) = domain_of_system(own).filter(|_| !is_array)
         {
             return Ok(Meant { ty, domain: None });
+        }
+        if let Some(array) = self.underscored_array(named) {
+            return self.named_type(&array);
         }
         let stored = self.stored(&name.text);
         let (ty, domain) = match self.catalog.user_type(&stored) {

@@ -9,6 +9,7 @@ use crate::bind::expressions::resolve::{Choice, choose, widen_real};
 use crate::bind::state::Parameters;
 use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
+use orrery_expr::functions::text_search::{CONFIGURATION, DICTIONARY};
 use orrery_expr::functions::{self, CastContext, Scalar};
 use orrery_plan::logical::ColumnId;
 use orrery_types::SqlType;
@@ -252,6 +253,9 @@ impl Binder<'_> {
         match self.shared.parameters.read.iter().find(|it| it.0 == *index) {
             Some(&(_, SqlType::Reg(kind))) => self.number_of_text(param, kind, false, at),
             Some(&(_, SqlType::Record(id))) => self.read_row(param, id, at),
+            Some(&(_, ty @ (CONFIGURATION | DICTIONARY))) => {
+                self.coerce(param, ty, CastContext::Explicit, at)
+            }
             Some(&(_, ty)) => read_text(self.catalog, param, ty, at),
             None => Ok(param),
         }

@@ -129,6 +129,9 @@ impl Binder<'_> {
             (_, None, Some(own))
                 if is_number(expr.ty()) || matches!(expr.ty().base(), Text | SqlType::Unknown) =>
             {
+                if let Some(index) = self.shared.parameters.untyped(expr) {
+                    self.shared.parameters.read.push((index, target));
+                }
                 let text = self.coerce(expr.clone(), Text, CastContext::Explicit, at)?;
                 self.looked_up_text_object(text, own, Answer::Name, target).map(Some)
             }

@@ -270,6 +270,9 @@ impl Rewriter<'_> {
     }
 
     fn named_type(&self, named: &mut NamedType) {
+        if let Some(array) = self.names.underscored_array(named) {
+            *named = array;
+        }
         let element = NamedType::new(named.name.clone(), false);
         let id = self.names.named_type(&element).ok().and_then(|meant| match (meant.domain, meant.ty) {
             (Some(domain), _) => Some(domain.id),
