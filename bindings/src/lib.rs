@@ -40,6 +40,7 @@ mod directory;
 pub mod disk;
 mod driver;
 mod frame;
+mod gpu;
 mod key_value;
 pub mod kv;
 #[cfg(unix)]
@@ -105,6 +106,9 @@ pub use orrery_store::{CheckFinding, CheckSummary};
 pub use orrery_types::columns::Batch;
 pub use orrery_types::datum::Interval;
 pub use orrery_types::numeric::Numeric;
+
+#[doc(hidden)]
+pub use gpu::shared_gpu;
 
 // For the bindings of other languages. No part of the interface.
 #[cfg(unix)]

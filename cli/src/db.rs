@@ -82,7 +82,7 @@ pub trait Session {
 /// # Errors
 /// Not a database, damaged, in use by another process, or not there.
 pub fn open(path: &str, create: bool) -> Result<Box<dyn Session>> {
-    open_with(path, &Options { create, ..Options::default() })
+    open_with(path, &Options { create, ..Options::default() }, false)
 }
 
 /// Opens the database at `path` as the words in `options` say, to read only if `read_only`, which goes beside whoever has
@@ -91,15 +91,18 @@ pub fn open(path: &str, create: bool) -> Result<Box<dyn Session>> {
 /// # Errors
 /// As [`open`]; 22023 for a word that is no option.
 pub fn open_as_told(path: &str, options: &[String], read_only: bool) -> Result<Box<dyn Session>> {
-    let options: Options = options.join(" ").parse().map_err(from_database)?;
+    let (options, uses_gpu) = Options::parse_with_gpu(&options.join(" ")).map_err(from_database)?;
     match read_only {
-        true => open_with(path, &Options { create: false, read_only, ..options }),
-        false => open_with(path, &options),
+        true => open_with(path, &Options { create: false, read_only, ..options }, uses_gpu),
+        false => open_with(path, &options, uses_gpu),
     }
 }
 
-fn open_with(path: &str, options: &Options) -> Result<Box<dyn Session>> {
+fn open_with(path: &str, options: &Options, uses_gpu: bool) -> Result<Box<dyn Session>> {
     let database = Database::open_with(path, options).map_err(from_database)?;
+    if uses_gpu {
+        database.use_gpu().map_err(from_database)?;
+    }
     let connection = database.connect();
     Ok(Box::new(Open { connection: Some(connection), database: Some(database) }))
 }

@@ -61,13 +61,13 @@ pub(crate) struct Open {
 ///
 /// `autocommit`: each statement commits by itself. Off, as DB-API wants it, the first statement begins a transaction, which
 /// `commit` or `rollback` ends. `memory`: bytes that the database may count on, or a text such as "512MB". `seed` and `now` (microseconds since 1970) make a run that comes out the same everywhere.
-/// `read_only`: nothing can be changed, and another process may have the file open.
+/// `read_only`: nothing can be changed, and another process may have the file open. `gpu`: vector search may use the GPU.
 ///
 /// A file that this process has open already is shared, with the options of its first connection.
 ///
 /// >>> con = orrerydb.connect("shop.orrery")    # doctest: +SKIP
 #[pyfunction]
-#[pyo3(signature = (database=None, *, autocommit=false, create=true, read_only=false, durability="full", memory=None, seed=None, now=None))]
+#[pyo3(signature = (database=None, *, autocommit=false, create=true, read_only=false, durability="full", memory=None, seed=None, now=None, gpu=false))]
 #[allow(clippy::too_many_arguments, reason = "they are named in Python")]
 pub(crate) fn connect(
     py: Python<'_>,
@@ -79,6 +79,7 @@ pub(crate) fn connect(
     memory: Option<&Bound<'_, PyAny>>,
     seed: Option<u64>,
     now: Option<u64>,
+    gpu: bool,
 ) -> PyResult<Connection> {
     let path = database.unwrap_or_else(|| PathBuf::from(":memory:"));
     let mut words = format!("durability={durability}");
@@ -91,7 +92,12 @@ pub(crate) fn connect(
     }
     let opened = py.detach(|| {
         let options: Options = words.parse()?;
-        orrerydb::Database::open_shared(path, &Options { create, read_only, seed, now, ..options })
+        let lease =
+            orrerydb::Database::open_shared(path, &Options { create, read_only, seed, now, ..options })?;
+        if gpu {
+            lease.database().use_gpu()?;
+        }
+        orrerydb::Result::Ok(lease)
     });
     let lease = opened.map_err(|error| error::raise(py, &error))?;
     Connection::new(py, Arc::new(lease), autocommit, true, read_only)

@@ -197,9 +197,18 @@ impl Config {
 
     /// Errors: 22023.
     pub(crate) fn database_options(&self) -> Result<orrerydb::Options> {
+        Ok(self.parsed_options()?.0)
+    }
+
+    /// The GPU, if the options ask for it. Errors: 0A000, 55000.
+    pub(crate) fn gpu(&self) -> Result<Option<std::sync::Arc<dyn orrery_engine::Accelerator>>> {
+        self.parsed_options()?.1.then(orrerydb::shared_gpu).transpose()
+    }
+
+    fn parsed_options(&self) -> Result<(orrerydb::Options, bool)> {
         // Released configurations of a cluster have this word, which changes nothing.
         let words = self.options.split_whitespace().filter(|it| *it != "format=preview");
-        words.collect::<Vec<_>>().join(" ").parse()
+        orrerydb::Options::parse_with_gpu(&words.collect::<Vec<_>>().join(" "))
     }
 
     pub(crate) fn session_settings(&self) -> Vec<(String, String)> {

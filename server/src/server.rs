@@ -83,6 +83,7 @@ impl Server {
             platform.clone(),
             storage.into(),
             config.database_options()?,
+            config.gpu()?,
             config.max_connections,
             cluster.clone(),
         )?;

@@ -69,6 +69,7 @@ def connect(
     memory: int | str | None = None,
     seed: int | None = None,
     now: int | None = None,
+    gpu: bool = False,
 ) -> Connection: ...
 def dict_row(cursor: Cursor, row: tuple[Any, ...]) -> dict[str, Any]: ...
 

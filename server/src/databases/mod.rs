@@ -31,6 +31,7 @@ pub(crate) struct Databases {
     platform: Arc<dyn Platform>,
     storage: Arc<dyn Storage>,
     options: orrerydb::Options,
+    gpu: Option<Arc<dyn orrery_engine::Accelerator>>,
     open: Mutex<BTreeMap<String, Arc<Database>>>,
     /// Held by whoever changes them; whether all were closed for good.
     changing: tokio::sync::Mutex<bool>,
@@ -82,6 +83,7 @@ impl Databases {
         platform: Arc<dyn Platform>,
         storage: Arc<dyn Storage>,
         options: orrerydb::Options,
+        gpu: Option<Arc<dyn orrery_engine::Accelerator>>,
         max_connections: usize,
         node: Option<Arc<ClusterNode>>,
     ) -> Result<Self> {
@@ -93,6 +95,7 @@ impl Databases {
             platform,
             storage,
             options,
+            gpu,
             max_connections,
             open,
             changing,
@@ -276,6 +279,9 @@ impl Databases {
             Database::open(self.platform.clone(), name, disk, StoreOptions { cluster, ..store }).await?;
         let platform = self.platform.clone();
         database.engine.set_clock(Arc::new(move || platform.now()));
+        if let Some(gpu) = &self.gpu {
+            database.engine.set_accelerator(gpu.clone());
+        }
         database.engine.set_served(Box::new(Hooks {
             node: self.replicated.as_ref().map(|it| Arc::downgrade(&it.records.node)).unwrap_or_default(),
             max_connections: self.max_connections,

@@ -88,7 +88,7 @@ fn gpu() -> Result<Outcome, Failure> {
     }
     cargo(&["clippy", "--locked", "-p", "orrery-gpu", "--all-targets", "--", "-D", "warnings"]).run()?;
     cargo(&["test", "--locked", "-p", "orrery-gpu", "--lib"]).run()?;
-    cargo(&["test", "--locked", "-p", "orrerydb", "--features", "full", "--test", "api", "gpu"]).run()
+    cargo(&["test", "--locked", "-p", "orrerydb", "--features", "full", "--lib", "gpu"]).run()
 }
 
 fn fuzz() -> Result<Outcome, Failure> {
