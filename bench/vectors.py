@@ -109,7 +109,11 @@ def compare(what: str, contenders: list[Contender], queries: Floats, truth: Ids,
             seconds[place] += contender.cpu_seconds() - begun
     for contender, total in zip(contenders, seconds, strict=True):
         share, fewest = recall(contender, queries, truth)
-        print(f"| {what} | {contender.name} | {total / len(rounds) / len(queries) * 1e6:,.0f} µs | recall {share:.3f}, at least {fewest} rows |", flush=True)
+        micros = total / len(rounds) / len(queries) * 1e6
+        print(
+            f"| {what} | {contender.name} | {micros:,.0f} µs | recall {share:.3f}, at least {fewest} rows |",
+            flush=True,
+        )
 
 
 def library(vectors: Floats, queries: Floats, truth: Ids) -> Contender:
@@ -196,7 +200,13 @@ def main() -> None:
             compare(f"filter, {kept / 10} %", filtered, queries[:100], ids[nearest(vectors[ids], queries[:100])], [[]])
         if "inserts" in args.parts:
             rows = list(enumerate(every[args.rows :], args.rows))
-            compare("insert and search", contenders, queries, nearest(every, queries), [rows[it:][:QUERY_COUNT] for it in range(0, INSERT_COUNT, QUERY_COUNT)])
+            compare(
+                "insert and search",
+                contenders,
+                queries,
+                nearest(every, queries),
+                [rows[it:][:QUERY_COUNT] for it in range(0, INSERT_COUNT, QUERY_COUNT)],
+            )
         for table in tables[: len(args.methods)] if "drift" in args.parts else ():
             drift(table, real)
 

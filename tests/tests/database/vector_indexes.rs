@@ -143,8 +143,22 @@ fn the_planner_takes_the_advised_index_unless_few_rows_pass() {
     for (query, index) in [
         (query("id", "where kind < 90"), "t_v_idx"),
         (query(&format!("rank() over (order by {distance})"), ""), "t_v_idx"),
+        (query("id", "").replace("limit 5", "limit least(5, 200)"), "t_v_idx"),
         (query("id", "where kind = 7"), "by_kind"),
     ] {
         assert!(plan(&mut connection, &query).contains(index), "{}", plan(&mut connection, &query));
     }
+}
+
+#[test]
+fn a_new_graph_answers_distant_queries_and_looks_past_removed_rows() {
+    let (_db, mut connection) = filled();
+    connection.run("create index by_v on t using hnsw (v vector_l2_ops); set enable_seqscan = off").unwrap();
+    check_recall(&mut connection, "t", "v <-> ?", 7);
+    // Every row near a query is gone, and the pending ones are far.
+    connection
+        .run("begin; set hnsw.ef_search = 40; delete from t where (id + 23 - 9000 % 23) % 23 < 10")
+        .unwrap();
+    insert(&mut connection, 2000..2040, 5);
+    check_recall(&mut connection, "t", "v <-> ?", 1);
 }

@@ -7,6 +7,7 @@ use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::state::settings::tuning::TuningSetting;
 use orrery_base::task::{Task, lock};
 use orrery_base::{Result, SimHooks};
+use orrery_exec::methods::vector::Accelerator;
 use orrery_store::{Store, StoreStats};
 use std::sync::Arc;
 
@@ -31,7 +32,7 @@ impl Database {
     }
 
     /// Gives it a GPU, for batches of exact vector searches and for k-means. No result depends on it. Only the first call counts.
-    pub fn set_accelerator(&self, accelerator: Arc<dyn crate::Accelerator>) {
+    pub fn set_accelerator(&self, accelerator: Arc<dyn Accelerator>) {
         self.0.vectors.accelerator.get_or_init(|| accelerator);
     }
 

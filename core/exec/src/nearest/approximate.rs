@@ -70,10 +70,14 @@ impl IndexRounds {
             self.vector_count = Some(vector_count);
             self.read_nearest(cx, spec, query, &candidates, count).await?;
             let needed = self.needed_depth(given_count, count);
-            if self.waiting.len() >= count && needed <= depth + depth / 4 {
+            let reach = self.read.len() - self.waiting.len() + count;
+            if self.waiting.len() >= count
+                && needed <= depth + depth / 4
+                && index.reaches(reach, depth, effort)
+            {
                 return Ok(Some(self.waiting.drain(..count).map(|it| it.1).collect()));
             }
-            depth = needed.max(2 * depth).min(32 * depth);
+            depth = (needed + needed / 4).max(2 * depth).min(32 * depth);
         }
         probe!(cx.hooks(), "vectors: an index scan goes on as an exact search");
         Ok(None)

@@ -97,7 +97,7 @@ impl Parameters {
     /// An upper limit on LIMIT plus OFFSET.
     pub(super) fn row_count(&self, limit: Option<&Expr>, offset: Option<&Expr>) -> Option<i64> {
         let parts: Vec<Expr> = [limit?].into_iter().chain(offset).cloned().collect();
-        if parts.iter().all(|it| matches!(it, Expr::Literal { .. })) {
+        if parts.iter().all(|it| is_exact(it, 0)) {
             return sum_of_counts(&parts, &[]);
         }
         parts.iter().all(|it| matches!(it, Expr::Literal { .. }) || self.decides(it)).then_some(())?;

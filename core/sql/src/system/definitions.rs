@@ -255,6 +255,21 @@ pub fn key_columns(index: &Index) -> &[IndexColumn] {
     &index.columns[..index.columns.len() - usize::from(index.predicate.is_some())]
 }
 
+/// What follows a key, with an extension's operator class qualified where `search_path` would not find it.
+fn key_words(catalog: &Catalog, index: &Index, place: usize) -> String {
+    let class = index.declared.keys.get(place).and_then(|it| it.class.as_deref()).unwrap_or_default();
+    let extension = match class {
+        "" => None,
+        "gin_trgm_ops" => Some("pg_trgm"),
+        "citext_pattern_ops" => Some("citext"),
+        _ => index.kind.is_vector().then_some("vector"),
+    };
+    match extension.and_then(|it| print::extensions::unsearched_schema(catalog, it)) {
+        Some(schema) => index.key_words(place).replace(class, &format!("{schema}.{class}")),
+        None => index.key_words(place),
+    }
+}
+
 /// The indexes of a table: numbers, stored names, texts.
 pub fn index_texts(catalog: &Catalog, table: &Table, style: Style) -> Vec<(i64, String, String)> {
     let text = |name: &str, unique: bool, definition: &str| {
@@ -275,8 +290,9 @@ pub fn index_texts(catalog: &Catalog, table: &Table, style: Style) -> Vec<(i64, 
     }
     for index in &table.indexes {
         let keys = key_columns(index).iter().enumerate();
-        let keys: Vec<String> =
-            keys.map(|(place, it)| key_text(catalog, table, it, style) + &index.key_words(place)).collect();
+        let keys: Vec<String> = keys
+            .map(|(place, it)| key_text(catalog, table, it, style) + &key_words(catalog, index, place))
+            .collect();
         let method = index.kind.name();
         let mut shown = text(&index.name, index.unique, &format!("USING {method} ({})", keys.join(", ")));
         if !index.include.is_empty() {

@@ -23,9 +23,9 @@ pub(super) async fn indexes(environment: &StatementEnvironment, cx: &Cx) -> Resu
             )
             .await?;
             let ([added, removed], directory) = (open.pending_counts().await?, &open.directory);
-            let measured = directory.effort_for(environment.settings.vectors.recall);
+            let measured = open.effort_for(environment.settings.vectors.recall);
             let mut row = vec![
-                text(&environment.catalog.shown_name(&table.name)),
+                text(environment.catalog.shown_name(&table.name)),
                 text(names::last(&index.name)),
                 text(index.kind.name()),
             ];

@@ -33,7 +33,7 @@ impl Builder<'_> {
     pub(super) async fn measure_recall(&mut self) -> Result<()> {
         let (mut trials, mut measurements) = (self.trials().await?, Vec::<Measurement>::new());
         let (mut effort, effort_max) = match self.index.definition.is_graph {
-            true => (MEASURED_DEPTH + 1, EF_MAX),
+            true => (MEASURED_DEPTH + 1, EF_MAX.min(self.index.directory.member_count())),
             false => (1, self.index.directory.segments.len()),
         };
         let stored_count = trials.partition_point(|it| it.own_row.is_some());
@@ -52,7 +52,12 @@ impl Builder<'_> {
 
     async fn trials(&self) -> Result<Vec<Trial>> {
         let (space, runtime) = (self.index.definition.space, self.index.runtime);
-        let stored = self.sample(SAMPLE_COUNT).await?.0.into_iter().map(|it| (Some(it.0.row), it.1));
+        let stored = self
+            .sample((self.index.directory.member_count() / 8).clamp(16, SAMPLE_COUNT))
+            .await?
+            .0
+            .into_iter()
+            .map(|it| (Some(it.0.row), it.1));
         let asked = runtime
             .take_queries(self.index.at.tree())
             .into_iter()
@@ -67,7 +72,7 @@ impl Builder<'_> {
             vectors.iter().for_each(|(member, vector)| exact.offer(Some(vector), || member.row.clone()));
             self.index.at.cx.charge(vectors[0].1.len() * vectors.len() * queries.len() / 32).await?;
         }
-        let trial = |((own_row, query), mut nearest): ((Option<RowKey>, Query), Vec<(Rank, RowKey)>)| {
+        let trial = |own_row: Option<RowKey>, query, mut nearest: Vec<(Rank, RowKey)>| {
             nearest.retain(|it| Some(&it.1) != own_row.as_ref());
             nearest.truncate(MEASURED_DEPTH);
             Some(Trial {
@@ -79,7 +84,12 @@ impl Builder<'_> {
                 checked: BTreeMap::new(),
             })
         };
-        Ok(own_rows.into_iter().zip(queries).zip(exact.finish()).filter_map(trial).collect())
+        Ok(own_rows
+            .into_iter()
+            .zip(queries)
+            .zip(exact.finish())
+            .filter_map(|((row, query), nearest)| trial(row, query, nearest))
+            .collect())
     }
 
     /// Those that found all their neighbours with less effort are not run again.

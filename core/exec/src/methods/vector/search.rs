@@ -34,6 +34,27 @@ impl<'q> Search<'q> {
 }
 
 impl VectorIndex<'_> {
+    /// The least effort that was measured to reach a recall, and the recall that it had. Questions are often much further from their
+    /// neighbours than stored vectors are, so it is multiplied until real queries were measured.
+    pub fn effort_for(&self, recall: f64) -> Option<(usize, f64)> {
+        let found = self
+            .directory
+            .measurements
+            .iter()
+            .find(|it| recall < 1.0 && f64::from(it.recall_min) / 1e4 >= recall)?;
+        let factor = match self.definition.is_graph {
+            _ if self.directory.was_measured_with_queries => 1,
+            true => 5,
+            false => 2,
+        };
+        Some((found.effort.saturating_mul(factor), f64::from(found.recall) / 1e4))
+    }
+
+    /// Whether a search proposes at least the `count` nearest members. Those beyond may be missing, while farther pending entries are not.
+    pub(crate) fn reaches(&self, count: usize, depth: usize, effort: usize) -> bool {
+        !self.definition.is_graph || self.directory.segments.is_empty() || count <= depth.max(effort)
+    }
+
     /// The effort for the `depth` nearest members, of a query that wants `row_count` rows. `None` if it takes an exact search.
     pub(crate) fn effort(
         &self,
@@ -47,7 +68,7 @@ impl VectorIndex<'_> {
             _ if !self.definition.accepts(query.bytes()) || settings.recall >= 1.0 => return None,
             _ if self.directory.segments.is_empty() => (1, depth),
             Some(given) => (given, row_count),
-            None => (self.directory.effort_for(settings.recall)?.0, MEASURED_DEPTH),
+            None => (self.effort_for(settings.recall)?.0, MEASURED_DEPTH),
         };
         let growth = (depth as f64 / for_depth as f64).max(1.0).sqrt();
         Some((effort as f64 * if is_graph { growth * growth.sqrt() } else { growth }) as usize)

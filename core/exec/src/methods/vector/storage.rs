@@ -102,13 +102,6 @@ impl Directory {
     pub fn segment_count(&self) -> usize {
         self.segments.len()
     }
-
-    /// The least effort that was measured to reach a recall, and the recall that it had.
-    pub fn effort_for(&self, recall: f64) -> Option<(usize, f64)> {
-        let found =
-            self.measurements.iter().find(|it| recall < 1.0 && f64::from(it.recall_min) / 1e4 >= recall)?;
-        Some((found.effort, f64::from(found.recall) / 1e4))
-    }
 }
 
 pub(crate) fn fingerprint(vector: &[u8]) -> u32 {

@@ -5,14 +5,14 @@ use crate::bind::stored::annotate::operator_extension;
 use orrery_expr::functions;
 use orrery_parse::ast::{Expr, ExprKind};
 use orrery_types::SqlType;
-use orrery_types::catalog::{Ref, UserTypeKind};
+use orrery_types::catalog::{Catalog, Ref, UserTypeKind};
 use orrery_types::names::quoted;
 
 impl Printer<'_> {
     pub(super) fn extension_schema(&mut self, function: &str) {
         let owner =
             functions::extensions::scalars(function).first().filter(|_| functions::is_of_extension(function));
-        if let Some(schema) = owner.and_then(|it| self.unsearched_schema(it.0)) {
+        if let Some(schema) = owner.and_then(|it| unsearched_schema(self.catalog, it.0)) {
             self.push(&format!("{schema}."));
         }
     }
@@ -27,7 +27,7 @@ impl Printer<'_> {
         // Bit strings are not marked, but only one extension has these.
         extension
             .or((is_symbol && matches!(op, "<~>" | "<%>")).then_some("vector"))
-            .and_then(|it| self.unsearched_schema(it))
+            .and_then(|it| unsearched_schema(self.catalog, it))
             .map_or_else(|| op.to_owned(), |schema| format!("OPERATOR({schema}.{op})"))
     }
 
@@ -47,12 +47,12 @@ impl Printer<'_> {
             _ => None,
         }
     }
+}
 
-    /// The extension's schema, unless it is in `search_path`.
-    fn unsearched_schema(&self, extension: &str) -> Option<String> {
-        let (catalog, schema) = (self.catalog, self.catalog.extensions.get(extension)?.schema);
-        let path = catalog.searched(catalog.viewer.current, catalog.path.as_ref())?;
-        (!path.contains(&schema))
-            .then(|| quoted(schema.and_then(|id| catalog.schemas.get(&id)).map_or("public", String::as_str)))
-    }
+/// The extension's schema, unless it is in `search_path`.
+pub(crate) fn unsearched_schema(catalog: &Catalog, extension: &str) -> Option<String> {
+    let schema = catalog.extensions.get(extension)?.schema;
+    let path = catalog.searched(catalog.viewer.current, catalog.path.as_ref())?;
+    (!path.contains(&schema))
+        .then(|| quoted(schema.and_then(|id| catalog.schemas.get(&id)).map_or("public", String::as_str)))
 }

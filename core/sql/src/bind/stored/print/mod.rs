@@ -5,7 +5,7 @@
 mod call;
 mod change;
 mod expr;
-mod extensions;
+pub(crate) mod extensions;
 mod from;
 mod query;
 mod whole_rows;
