@@ -193,6 +193,6 @@ fn write_bytes(into: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
     into.extend_from_slice(bytes);
 }
 
-fn owned(value: &ValueRef<'_>) -> Value {
+pub(crate) fn owned(value: &ValueRef<'_>) -> Value {
     Value::from(value.clone())
 }

@@ -96,12 +96,17 @@ impl Session {
         let Session { connection, buffer, params, .. } = self;
         buffer.clear();
         buffer.resize(HEADER_BYTES, 0);
-        let mut written = Ok(());
+        let (mut written, mut deferred) = (Ok(()), Vec::new());
         let count = connection.try_point(&statement.inner, params, &mut |row| {
             for column in 0..row.len() {
-                // A point row knows its values' types; text is all that the column's type would add to.
-                let value = row.get_ref(column);
-                written = value.and_then(|value| codec::write(buffer, &value, SqlType::Text));
+                // Only an array needs its column's type, which is known afterwards: it may be a vector.
+                written = row.get_ref(column).and_then(|value| {
+                    if deferred.is_empty() && !matches!(value, ValueRef::Array(_)) {
+                        return codec::write(buffer, &value, SqlType::Text);
+                    }
+                    deferred.push((column, codec::owned(&value)));
+                    Ok(())
+                });
                 if written.is_err() {
                     return;
                 }
@@ -112,6 +117,10 @@ impl Session {
         let changed = count as f64;
         if statement.inner.is_query() {
             let shape = statement.point_shape();
+            for (column, value) in &deferred {
+                let vector = statement.fields.get(*column).map(|it| it.ty).filter(SqlType::is_dense_vector);
+                codec::write(buffer, &value.into(), vector.unwrap_or(SqlType::Text))?;
+            }
             write_header(buffer, FRAME_ROWS, count as u32, changed, shape, false);
         } else {
             write_header(buffer, FRAME_DONE, 0, changed, 0, false);
