@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from typing import Any, TypeAlias
 
 import engines
 import faiss
@@ -21,8 +21,8 @@ import psycopg
 from numpy.typing import NDArray
 from pgvector.psycopg import register_vector
 
-Floats = NDArray[np.float32]
-Ids = NDArray[np.int64]
+Floats: TypeAlias = NDArray[np.float32]
+Ids: TypeAlias = NDArray[np.int64]
 QUERY_COUNT = 1000
 INSERT_COUNT = 4000
 

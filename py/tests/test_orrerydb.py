@@ -643,8 +643,11 @@ class Arrow(unittest.TestCase):
         time_of_day = datetime.time(10)
         row = ([1, None], [datetime.date(2024, 1, 1)], time_of_day, time_of_day)
         self.assertEqual(con.execute("select * from lists").fetchone(), row)
+        con.register("halves", pyarrow.table({"h": pyarrow.array([1.5, None]).cast(pyarrow.float16())}))
+        self.assertEqual(con.execute("select h from halves order by h").fetchall(), [(1.5,), (None,)])
+        union = pyarrow.UnionArray.from_sparse(pyarrow.array([0], pyarrow.int8()), [pyarrow.array([1])])
         with self.assertRaises(orrerydb.NotSupportedError):
-            con.register("halves", pyarrow.table({"h": pyarrow.nulls(1, pyarrow.float16())}))
+            con.register("unions", pyarrow.table({"u": union}))
 
     def test_results_come_back_as_they_were(self):
         con = orrerydb.connect(autocommit=True)
