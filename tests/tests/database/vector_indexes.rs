@@ -1,7 +1,7 @@
 //! Vector indexes against plain sorts, over enough rows to be approximate.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use orrery_tests::sessions::{database, number, value};
+use orrery_tests::sessions::{database, number, start, value};
 use orrerydb::{Connection, Database};
 
 const SCHEMA: &str = "create extension vector; create table t (id int primary key, kind int, v vector(64))";
@@ -161,4 +161,22 @@ fn a_new_graph_answers_distant_queries_and_looks_past_removed_rows() {
         .unwrap();
     insert(&mut connection, 2000..2040, 5);
     check_recall(&mut connection, "t", "v <-> ?", 1);
+}
+
+#[test]
+fn a_build_shows_its_progress() {
+    let (db, mut connection) = filled();
+    let builds = "select count(*) from pg_stat_progress_create_index where relid = 't'::regclass and tuples_total >= 1200";
+    // A build may end between two looks.
+    let was_seen = (0..20).any(|_| {
+        let build = start(db.connect(), "create index concurrently on t using hnsw (v vector_l2_ops)");
+        let mut was_seen = false;
+        while !was_seen && !build.is_finished() {
+            was_seen = number(&mut connection, builds) == 1;
+        }
+        build.join().unwrap().1.unwrap();
+        was_seen
+    });
+    assert!(was_seen);
+    assert_eq!(number(&mut connection, builds), 0);
 }

@@ -26,10 +26,6 @@ CREATE VIEW pg_catalog.pg_statio_all_sequences AS SELECT c.oid AS relid, nspname
 
 CREATE VIEW pg_catalog.pg_statio_user_sequences AS SELECT * FROM pg_catalog.pg_statio_all_sequences;
 
-CREATE TABLE pg_catalog.pg_stat_progress_create_index (pid integer, datid oid, datname name, relid oid, index_relid oid, command text,
-    phase text, lockers_total bigint, lockers_done bigint, current_locker_pid bigint, blocks_total bigint, blocks_done bigint,
-    tuples_total bigint, tuples_done bigint, partitions_total bigint, partitions_done bigint);
-
 CREATE TABLE pg_catalog.pg_stat_progress_vacuum (pid integer, datid oid, datname name, relid oid, phase text, heap_blks_total bigint,
     heap_blks_scanned bigint, heap_blks_vacuumed bigint, index_vacuum_count bigint, max_dead_tuples bigint, num_dead_tuples bigint);
 
