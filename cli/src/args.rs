@@ -85,6 +85,11 @@ pub enum Verb {
     },
     /// Load a CSV, TSV or JSON file into a table, in one transaction
     Import(ImportArguments),
+    /// Verify the audit log, or write it as JSON lines
+    Audit {
+        #[command(subcommand)]
+        verb: crate::audit::AuditVerb,
+    },
     /// Walk every page, index and free page, and say what is wrong where
     Check {
         /// Instead write what can be read of a damaged database into a new one, and say what is lost

@@ -3,6 +3,7 @@
 //! Exit status: 0 done, 1 an error (shown on standard error), 2 a command line that makes no sense. `sim` has its own.
 
 mod args;
+mod audit;
 #[cfg(unix)]
 mod cluster;
 mod command;
@@ -132,6 +133,7 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         Verb::Kv { database, verb } => run_key_value(&database, &verb),
+        Verb::Audit { verb } => audit::run(&verb).map(|()| ExitCode::SUCCESS),
         Verb::Workload(arguments) => workload::run(&arguments).map(|()| ExitCode::SUCCESS),
         Verb::Sim { seed, seeds, trace } => sim::run(seed, seeds, trace),
         Verb::Replay(arguments) => replay::run(&arguments),

@@ -28,6 +28,7 @@ pub use orrery_parse::{number_named_placeholders, number_percent_placeholders};
 pub use orrery_types::notice::Notice;
 pub use session::Session;
 pub use session::attached::Parser;
+pub use session::audit::{AuditBatch, AuditedLogin};
 pub use session::database::Database;
 pub use session::describe::{
     CheckDescription, ColumnDescription, IdentityDescription, IndexDescription, TableDescription,

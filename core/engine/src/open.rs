@@ -49,6 +49,7 @@ impl Database {
                 // A reader needs no locks, so damage must not keep it from the data.
                 None => drop(db.store.recover_prepared(&cx).await),
             }
+            crate::state::audit::open(&db, &cx).await;
             Ok(Database(db))
         })
     }

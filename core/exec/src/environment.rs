@@ -69,6 +69,11 @@ pub trait SystemViews: Send + Sync {
         Ok(false)
     }
 
+    /// The role and the transaction of the commit at this timestamp; NULL unless the audit log has it. Suspends.
+    fn author<'a>(&'a self, _cx: &'a Cx, _at: orrery_base::Timestamp) -> BoxFuture<'a, Result<[Datum; 2]>> {
+        Box::pin(async { Ok([Datum::Null, Datum::Null]) })
+    }
+
     /// Rows of a relation of the running database, part by part, from part 0 on; `None` after the last. Columns that are not
     /// `wanted` may be NULL. Suspends. Errors: those of whoever knows them.
     fn system_view_rows<'a>(

@@ -13,8 +13,9 @@ use orrery_expr::eval;
 use orrery_plan::virtual_table::TableVersions;
 use orrery_types::SqlType;
 use orrery_types::catalog::{Table, codec, trees};
-use orrery_types::columns::ColumnBuilder;
+use orrery_types::columns::{ColumnBuilder, array_of};
 use orrery_types::datum::Datum;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Where an output column comes from.
@@ -24,6 +25,8 @@ enum Origin {
     Row(usize),
     Since,
     Until,
+    /// The role or the transaction that began the version, or the same of its end.
+    Author(usize),
 }
 
 /// See the module.
@@ -46,7 +49,8 @@ impl VersionScan {
         let from = |&ordinal: &usize| match ordinal.checked_sub(own_count) {
             None => Origin::Row(next.next().expect("it is one of the row's own")),
             Some(0) => Origin::Since,
-            Some(_) => Origin::Until,
+            Some(1) => Origin::Until,
+            Some(added) => Origin::Author(added - 2),
         };
         VersionScan {
             columns: columns.iter().map(from).collect(),
@@ -75,10 +79,20 @@ impl VersionScan {
         let values: Vec<&[u8]> = rows.iter().map(|row| &*row.value).collect();
         self.decoder.push(&values, &|_, _| {}, &self.place.eval())?;
         let own = self.decoder.finish()?;
+        let mut authors = BTreeMap::new();
+        if self.of.has_authors {
+            for at in BTreeSet::from_iter(rows.iter().flat_map(|row| [row.since, row.until])) {
+                authors.insert(at, self.place.shared.context.environment.author(cx, at).await?);
+            }
+        }
         let column = |from: &Origin| match from {
             Origin::Row(column) => Ok(own.columns[*column].clone()),
             Origin::Since => timestamps(&rows, |row| row.since),
             Origin::Until => timestamps(&rows, |row| row.until),
+            Origin::Author(place) => {
+                let values = rows.iter().map(|row| &authors[&[row.since, row.until][place / 2]][place % 2]);
+                array_of(values, self.of.added_columns()[place + 2].1)
+            }
         };
         let columns = self.columns.iter().map(column).collect::<Result<_>>()?;
         Ok(Some(Batch { columns, row_count: rows.len() }))

@@ -61,7 +61,11 @@ impl Parser<'_> {
             return Ok(None);
         }
         if self.accept("all")? {
-            return Ok(Some(SystemTime { ends: None, is_open: false }));
+            return Ok(Some(SystemTime {
+                ends: None,
+                is_open: false,
+                has_authors: self.accept_all(&["with", "authors"])?,
+            }));
         }
         // As the bounds of BETWEEN everywhere: nothing looser than the other operators.
         let (from, to, is_open);
@@ -78,7 +82,11 @@ impl Parser<'_> {
             self.expect("and")?;
             (to, is_open) = (self.expr_above(power::BETWEEN)?, false);
         }
-        Ok(Some(SystemTime { ends: Some(Box::new((from, to))), is_open }))
+        Ok(Some(SystemTime {
+            ends: Some(Box::new((from, to))),
+            is_open,
+            has_authors: self.accept_all(&["with", "authors"])?,
+        }))
     }
 
     /// The alias of a table, if there is one.

@@ -5,6 +5,7 @@
 //! so no later stage can overlook a clause. Names are folded already.
 
 mod access;
+mod audit;
 mod changes;
 mod cursors;
 mod definitions;
@@ -18,6 +19,7 @@ mod tuning;
 mod types;
 
 pub use access::*;
+pub use audit::*;
 pub use changes::*;
 pub use cursors::*;
 pub use definitions::*;
@@ -77,6 +79,8 @@ pub enum Statement {
     },
     Schema(SchemaStatement),
     Access(Arc<AccessStatement>),
+    /// AUDIT, NOAUDIT, REVERT TRANSACTION
+    Audit(AuditCommand),
     Comment(Comment),
     CreateType(CreateType),
     AlterType(AlterType),
@@ -629,6 +633,8 @@ pub struct SystemTime {
     pub ends: Option<Box<(Expr, Expr)>>,
     /// FROM … TO: not those that begin at the second.
     pub is_open: bool,
+    /// WITH AUTHORS
+    pub has_authors: bool,
 }
 
 /// AS name (columns).

@@ -13,6 +13,7 @@ mod alter;
 mod array;
 mod as_of;
 pub mod ast;
+mod audit;
 mod called;
 mod comments;
 mod copy;

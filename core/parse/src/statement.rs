@@ -35,6 +35,9 @@ impl Parser<'_> {
         if let Some(statement) = self.server_statement(&word)? {
             return Ok(statement);
         }
+        if let Some(command) = self.audit_command(&word)? {
+            return Ok(Statement::Audit(command));
+        }
         if let Some(command) = self.tuning_command(&word)? {
             return Ok(Statement::Tuning(command));
         }

@@ -8,8 +8,15 @@ use std::fmt;
 use std::sync::Arc;
 
 /// The columns that a table through time has after its own: from when on the version was current, and until when (infinity: it still
-/// is).
-pub const PERIOD_COLUMNS: [&str; 2] = ["row_start", "row_end"];
+/// is). WITH AUTHORS adds who committed at those times.
+const VERSION_COLUMNS: [(&str, SqlType); 6] = [
+    ("row_start", SqlType::Timestamptz),
+    ("row_end", SqlType::Timestamptz),
+    ("row_start_role", SqlType::Text),
+    ("row_start_transaction", SqlType::Int8),
+    ("row_end_role", SqlType::Text),
+    ("row_end_transaction", SqlType::Int8),
+];
 
 /// A table through time.
 #[derive(Clone, Debug)]
@@ -19,6 +26,7 @@ pub struct TableVersions {
     pub ends: Option<(Expr, Expr)>,
     /// Not those that begin at the second.
     pub is_open: bool,
+    pub has_authors: bool,
 }
 
 /// Where the rows come from.
@@ -49,7 +57,7 @@ impl VirtualTable {
             VirtualTable::Catalog(rows) => rows.columns[ordinal].0,
             VirtualTable::Versions(versions) => match versions.table.columns.get(ordinal) {
                 Some(column) => &column.name,
-                None => PERIOD_COLUMNS[ordinal - versions.table.columns.len()],
+                None => VERSION_COLUMNS[ordinal - versions.table.columns.len()].0,
             },
         }
     }
@@ -59,7 +67,12 @@ impl TableVersions {
     /// The types of its columns, the period's included.
     pub fn types(&self) -> impl Iterator<Item = SqlType> {
         let own = self.table.columns.iter().map(|column| column.ty);
-        own.chain([SqlType::Timestamptz; PERIOD_COLUMNS.len()])
+        own.chain(self.added_columns().iter().map(|it| it.1))
+    }
+
+    /// The columns after the table's own.
+    pub fn added_columns(&self) -> &'static [(&'static str, SqlType)] {
+        if self.has_authors { &VERSION_COLUMNS } else { &VERSION_COLUMNS[..2] }
     }
 }
 
@@ -80,6 +93,10 @@ impl fmt::Display for VirtualTable {
 pub enum SystemViewKind {
     /// What sessions do, as PostgreSQL lists them.
     Activity,
+    /// The audit log's entries, the result of verifying them, and what it records.
+    Audit,
+    AuditChain,
+    AuditPolicy,
     /// Which session waits for which.
     Blockers,
     /// When the database was opened, and how far its log is.

@@ -36,6 +36,8 @@ pub(crate) enum Purpose {
     Command(Request),
     Session(Origin),
     Http(Origin),
+    /// A group, and a batch of entries for its audit log.
+    Audit(u64, Vec<u8>),
 }
 
 #[derive(Deserialize, Serialize)]
@@ -205,6 +207,9 @@ impl ClusterNode {
         };
         match hello.and_then(|it| self.check_callee(it.to).map(|()| it.purpose)) {
             Ok(Purpose::Link(caller)) => self.serve_link(caller, call).await,
+            Ok(Purpose::Audit(group, bytes)) => {
+                call.answer(self.store_audit_batch(group, bytes).await.as_ref()).await
+            }
             Ok(Purpose::Survey) => call.answer(Ok(self.survey())).await,
             Ok(Purpose::Command(request)) => call.answer(self.carry_out(request).await.as_ref()).await,
             Ok(Purpose::Session(origin)) => Box::pin(self.serve_forwarded(origin, call, false)).await,

@@ -6,6 +6,7 @@
 //! transactions ([`forward`]) and operators' commands ([`admin`]), and to form a cluster ([`founding`]).
 
 pub mod admin;
+mod audit;
 pub(crate) mod calls;
 mod events;
 mod formats;
@@ -96,11 +97,13 @@ impl ClusterNode {
         self.repeat(2 * TICK, |node, server| async move { node.found_if_due(&server).await });
         self.repeat(2 * TICK, |node, _| async move { node.place_leaders().await });
         self.repeat(TICK, |_, server| async move { server.databases.follow_registry().await });
+        self.repeat(audit::AUDIT_PAUSE, |node, _| async move { node.deliver_audit_entries().await });
         self.repeat(KEY_PAUSE, |node, server| async move { node.reload_keys(&server.config) });
     }
 
     /// Closes all databases. Errors: the first.
     pub(crate) async fn stop(&self) -> Result<()> {
+        self.deliver_last_audit_entries().await;
         let mut outcome = Ok(());
         for group in self.groups().into_iter().rev() {
             outcome = outcome.and(group.order(Command::Stop).await);

@@ -71,10 +71,15 @@ impl Database {
             let mut background_tasks = db.store.housekeeping(&cx);
             let mut tuning = db.tuning.run_in_background(&db, &cx);
             let mut vectors = Box::pin(crate::state::vector_upkeep::run_in_background(&db, &cx));
+            let mut audit = Box::pin(crate::state::audit::run_in_background(&db, &cx));
             std::future::poll_fn(|context| {
                 let end = background_tasks.as_mut().poll(context);
                 if end.is_pending() {
-                    let _never_ready = (tuning.as_mut().poll(context), vectors.as_mut().poll(context));
+                    let _never_ready = (
+                        tuning.as_mut().poll(context),
+                        vectors.as_mut().poll(context),
+                        audit.as_mut().poll(context),
+                    );
                 }
                 end
             })
@@ -126,11 +131,12 @@ impl Database {
                 true => Ok(()),
                 false => sequences::release_unused(&db, &cx).await,
             };
+            let audited = crate::state::audit::close(&db, &cx).await;
             // The store writes nothing when it closes after reads alone. What was learned is not worth an error.
             if db.tuning.has_unsaved_measurements() && db.store.stats().commit_count == 0 {
                 drop(db.store.checkpoint(&cx).await);
             }
-            db.store.close(&cx).await.and(released)
+            db.store.close(&cx).await.and(released).and(audited)
         })
     }
 

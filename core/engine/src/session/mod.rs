@@ -2,6 +2,7 @@
 //! every protocol uses. The methods here create tasks and leave the work to the statement layer.
 
 pub(crate) mod attached;
+pub(crate) mod audit;
 pub(crate) mod database;
 pub(crate) mod describe;
 pub(crate) mod login;
@@ -181,7 +182,12 @@ impl Session {
     pub fn describe_statement(&self, prepared: &Arc<Prepared>) -> Task<Result<StatementDescription>> {
         let prepared = prepared.clone();
         self.handle.task(move |session, cx| async move {
-            crate::statement::describe::described(&session, &cx, &prepared).await.map_err(shown_error)
+            crate::statement::describe::described(&session, &cx, &prepared)
+                .await
+                .inspect_err(|error| {
+                    crate::statement::audit::record_outside(&session, &prepared, Some(error), cx.now())
+                })
+                .map_err(shown_error)
         })
     }
 }

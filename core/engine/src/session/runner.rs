@@ -124,7 +124,9 @@ impl Session {
     pub async fn run(&self, host: &mut impl Host, request: Request<'_>) -> Result<Answer> {
         let Request { prepared, params, direct, is_cancelled } = request;
         if let Some(command) = self.database_command(prepared).inspect_err(|_| self.fail_transaction())? {
-            return Ok(Answer::Executed(Execution::Done(host.manage(self, command).await?)));
+            let done = host.manage(self, command).await;
+            crate::statement::audit::record_outside(&self.handle, prepared, done.as_ref().err(), host.now());
+            return Ok(Answer::Executed(Execution::Done(done?)));
         }
         let task = match direct {
             Some(mut direct) => match self.run_direct(host, prepared, &params, &mut direct).await? {

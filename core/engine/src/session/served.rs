@@ -149,7 +149,11 @@ impl Session {
     pub fn declare(&self, prepared: Option<Arc<Prepared>>, oids: Vec<u32>) -> Task<Result<Described>> {
         let offset = prepared.as_ref().map_or(0, |it| it.offset_chars());
         self.handle.task(move |session, cx| async move {
-            let described = crate::statement::describe::declared(&session, &cx, prepared, &oids).await;
+            let described =
+                crate::statement::describe::declared(&session, &cx, prepared.clone(), &oids).await;
+            if let (Err(error), Some(prepared)) = (&described, &prepared) {
+                crate::statement::audit::record_outside(&session, prepared, Some(error), cx.now());
+            }
             described.map_err(|error| orrery_parse::shift(shown_error(error), offset))
         })
     }

@@ -1,6 +1,7 @@
 //! The engine on a cluster node: cache invalidation when another node's writes are applied, and errors that
 //! name the leader.
 
+use crate::state::audit;
 use crate::state::database::DatabaseState;
 use orrery_base::{Error, SqlState, TreeId};
 use orrery_store::Observer;
@@ -15,10 +16,15 @@ pub(crate) struct Caches(pub(crate) Weak<DatabaseState>);
 
 impl Observer for Caches {
     fn install(&self, trees: &[TreeId], install: &mut dyn FnMut()) {
-        let is_of_schema = trees.iter().any(|tree| *tree < TreeId::FIRST_USER && *tree != SEQUENCE_VALUES);
+        let is_of_schema = trees.iter().any(|tree| {
+            *tree < TreeId::FIRST_USER && ![SEQUENCE_VALUES, audit::BLOCKS, audit::AUTHORS].contains(tree)
+        });
         let db = self.0.upgrade();
         let change = db.as_ref().filter(|_| is_of_schema).map(|db| db.schema.begin_change());
         install();
+        if let Some(db) = db.as_ref().filter(|_| trees.contains(&audit::POLICY)) {
+            db.audit.invalidate();
+        }
         if let Some(change) = change {
             change.done();
         }

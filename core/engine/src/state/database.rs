@@ -1,6 +1,7 @@
 //! What all sessions of an open database share: the store, the caches, the registries and the statistics.
 
 use crate::state::activity::Sessions;
+use crate::state::audit::AuditLog;
 use crate::state::catalog_cache::SchemaCache;
 use crate::state::catalog_view::CatalogViews;
 use crate::state::changed_rows::ChangedRows;
@@ -27,6 +28,7 @@ pub(crate) struct DatabaseState {
     /// See [`crate::DatabaseOptions::name`].
     pub(crate) name: Option<Arc<str>>,
     pub(crate) schema: Arc<SchemaCache>,
+    pub(crate) audit: AuditLog,
     pub(crate) sequences: Sequences,
     /// The catalog as each role and `search_path` sees it, each view with its plan cache.
     pub(crate) views: CatalogViews,
@@ -68,6 +70,7 @@ impl DatabaseState {
         opened: orrery_base::time::Micros,
     ) -> Self {
         DatabaseState {
+            audit: AuditLog::new(&store, opened),
             vectors: VectorRuntime::new(store.memory_bytes()),
             store,
             name,

@@ -3,6 +3,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod advisory_locks;
+pub(crate) mod audit;
 pub(crate) mod auto_parameters;
 pub(crate) mod calls;
 pub(crate) mod catalog_cache;

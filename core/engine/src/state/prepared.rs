@@ -47,6 +47,8 @@ pub struct Prepared {
     as_of_micros: Option<u64>,
     /// See [`Prepared::record_fields`].
     recorded_fields: Mutex<Option<Arc<[Field]>>>,
+    /// Its text in the audit log.
+    pub(crate) audited_text: OnceLock<Arc<str>>,
     may_write: OnceLock<bool>,
     only_reads: OnceLock<bool>,
 }
@@ -154,6 +156,7 @@ impl Prepared {
             counted_as,
             as_of_micros,
             recorded_fields,
+            audited_text: OnceLock::new(),
             may_write: OnceLock::new(),
             only_reads: OnceLock::new(),
         }
@@ -259,6 +262,7 @@ impl Prepared {
         matches!(
             *self.parsed.statement,
             Ast::Vacuum { .. }
+                | Ast::Audit(ast::AuditCommand::Choose { .. } | ast::AuditCommand::Retention(_))
                 | Ast::Database(_)
                 | Ast::AlterSystem { .. }
                 | Ast::Discard(_)
@@ -322,6 +326,7 @@ impl Prepared {
                 let of_block = ["transaction_isolation", "transaction_read_only", "transaction_deferrable"];
                 *local || of_block.iter().any(|it| name.text.eq_ignore_ascii_case(it))
             }
+            Ast::Audit(_) => !self.runs_alone(),
             _ => !self.is_control(),
         }
     }

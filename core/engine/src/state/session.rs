@@ -85,6 +85,7 @@ pub(crate) struct SessionState {
     pub(crate) activity: Arc<SessionActivity>,
     /// The statistics of the running statement.
     pub(crate) run: Option<Arc<StatementRun>>,
+    pub(crate) audit: super::audit::trail::SessionAudit,
     pub(crate) explicit: Option<TransactionBlock>,
     pub(crate) prepared: Arc<BTreeMap<String, Arc<Described>>>,
     pub(crate) channels: Arc<Channels>,
@@ -271,6 +272,11 @@ impl StateGuard {
     /// Moves the state to a nested call. This guard must not be used until [`StateGuard::take_back`].
     pub(crate) fn hand_over(&mut self) -> StateGuard {
         StateGuard { state: self.state.take(), slot: self.slot.clone(), has_succeeded: false }
+    }
+
+    /// Whether it has the state, and has not handed it over.
+    pub(crate) fn is_held(&self) -> bool {
+        self.state.is_some()
     }
 
     pub(crate) fn take_back(&mut self, mut other: StateGuard) {

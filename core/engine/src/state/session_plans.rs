@@ -53,6 +53,7 @@ pub(crate) struct Entry {
     pub(crate) locks: OnceLock<Vec<(TreeId, TableLock)>>,
     /// Whether its role cannot read all that it writes.
     pub(crate) hides_values: OnceLock<bool>,
+    pub(crate) audit: super::audit::trail::PlanAudit,
     pub(crate) counts: Counts,
     /// The calls since the last timed one.
     pub(crate) untimed_count: u64,
@@ -183,6 +184,7 @@ impl SessionPlans {
             planned,
             locks,
             hides_values,
+            audit: Default::default(),
             counts,
             untimed_count,
             unobserved_rows,

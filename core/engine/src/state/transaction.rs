@@ -1,5 +1,7 @@
 //! The session's transaction: explicit between BEGIN and COMMIT, implicit around a single statement.
 
+use crate::state::audit::event::Actor;
+use crate::state::audit::trail::{PendingCommit, Trail};
 use crate::state::catalog_cache::ChangeInFlight;
 use crate::state::catalog_view::CatalogView;
 use crate::state::database::DatabaseState;
@@ -226,14 +228,16 @@ pub(crate) async fn commit(
     txn: &Arc<Txn>,
     own: &OwnCatalog,
 ) -> Result<Timestamp> {
+    let entry = own.author.clone().map(|it| PendingCommit::new(it, txn, own.changed));
+    let record = |at: &Timestamp| entry.into_iter().for_each(|it| it.record(db, *at));
     if own.changed {
         Box::pin(orrery_sql::ddl::prepare_commit(cx, &**txn)).await.inspect_err(|_| txn.rollback())?;
         if let Some(commit) = db.commit_roles(txn, own).inspect_err(|_| txn.rollback())? {
-            return commit.await.inspect_err(|_| txn.rollback());
+            return commit.await.inspect(record).inspect_err(|_| txn.rollback());
         }
     }
     let change: Option<ChangeInFlight> = own.changed.then(|| db.schema.begin_change());
-    let outcome = txn.commit(cx).await;
+    let outcome = txn.commit(cx).await.inspect(record);
     let is_for_snapshot = |catalog: &Catalog| {
         own.snapshot.is_some()
             && catalog
@@ -306,6 +310,8 @@ pub(crate) struct Scope {
     pub(crate) guided: Option<Guided>,
     pub(crate) governor: Arc<orrery_base::Governor>,
     pub(crate) calls: super::calls::CallScope,
+    /// The client's statement, if the database audits anything.
+    pub(crate) audit: Option<Arc<Trail>>,
 }
 
 /// See [`Scope::own`].
@@ -322,9 +328,18 @@ pub(crate) struct OwnCatalog {
     pub(crate) changed: bool,
     /// The transaction writes tables that its role cannot fully read, so errors must not quote row values.
     pub(crate) hides_values: bool,
+    /// Who made the transaction's latest audited change.
+    pub(crate) author: Option<Arc<Actor>>,
 }
 
 impl Scope {
+    /// See [`Trail::end`].
+    pub(crate) fn end_audit(&self, outcome: Result<Option<u64>, &Error>) {
+        if let Some(trail) = &self.audit {
+            trail.end(outcome);
+        }
+    }
+
     /// Goes on in the transaction, and with the schema changes, that a call has left.
     pub(crate) fn follow_transaction(&mut self, other: Scope) {
         Scope {

@@ -8,7 +8,7 @@ use crate::state::prepared::{Planning, Prepared, Ready};
 use crate::state::session::{SessionHandle, StateGuard};
 use crate::state::transaction::{OwnCatalog, Scope};
 use crate::state::tuning_hooks::Steering;
-use crate::statement::{privileges, run};
+use crate::statement::{audit, privileges, run};
 use orrery_base::kv::{Isolation, TableLock, Transaction, Wait};
 use orrery_base::{Cx, Error, Result, SqlState, TreeId};
 use orrery_plan::{Plan, Relations, Statement, With};
@@ -27,6 +27,20 @@ const CACHED_CONSTANT_BYTES_MAX: usize = 16 << 10;
 /// those of binding; 40P01, 55P03, 25006; 40001 if a transaction above READ COMMITTED would write under a
 /// schema newer than its snapshot.
 pub(crate) async fn prepare_to_run(
+    db: &Arc<DatabaseState>,
+    cx: &Cx,
+    scope: &mut Scope,
+    prepared: &Prepared,
+    params: &Params,
+) -> Result<Ready> {
+    let ready = bind_and_lock(db, cx, scope, prepared, params).await;
+    if let Some(trail) = scope.audit.clone() {
+        audit::planned(&trail, cx, scope, prepared, &ready).await?;
+    }
+    ready
+}
+
+async fn bind_and_lock(
     db: &Arc<DatabaseState>,
     cx: &Cx,
     scope: &mut Scope,
@@ -128,7 +142,11 @@ pub(crate) async fn bind_unlocked(
     let mut settings = scope.settings;
     settings.format.now = Some(scope.start as i64);
     let planned = db.binding(prepared, &catalog, || prepared.bind(&catalog, settings, &scope.governor))?;
-    privileges::check_bound(scope, &catalog, &planned.bound).map(|()| planned)
+    let ready = privileges::check_bound(scope, &catalog, &planned.bound).map(|()| planned);
+    if let Some(trail) = scope.audit.clone() {
+        audit::planned(&trail, cx, scope, prepared, &ready).await?;
+    }
+    ready
 }
 
 /// Takes the session's state and returns it with a scope and its catalog, for callers that only read the
@@ -268,7 +286,7 @@ pub(crate) fn written_tables(bound: &Bound) -> Vec<&Arc<Table>> {
     tables_of(bound).0
 }
 
-fn own_tables_of(bound: &Bound) -> (Vec<&Arc<Table>>, Vec<&Arc<Table>>) {
+pub(super) fn own_tables_of(bound: &Bound) -> (Vec<&Arc<Table>>, Vec<&Arc<Table>>) {
     match bound {
         Bound::Dml(statement) => {
             let parts = statement.parts();
@@ -384,6 +402,7 @@ fn writing_command(bound: &Bound) -> Option<&'static str> {
         Bound::Dml(Statement::With(_)) => "a change in WITH",
         Bound::Ddl(ddl) => ddl.tag(),
         Bound::Control(Control::Copy(_)) => "COPY FROM",
+        Bound::Control(Control::Audit(command, _)) => command.tag(),
         Bound::Control(Control::Analyze(_)) => "ANALYZE",
         Bound::Control(Control::Vacuum { .. }) => "VACUUM",
         Bound::Control(Control::TableAs(create)) => match create.table.tag() {

@@ -5,11 +5,11 @@ use crate::state::prepared::{Prepared, Ready};
 use crate::state::session::{SessionHandle, StateGuard};
 use crate::state::statement_log::StatementRun;
 use crate::state::transaction::Scope;
-use crate::statement::bind;
 use crate::statement::errors::shown_error;
 use crate::statement::privileges::redacted;
 use crate::statement::result::{Execution, Rows, Tag};
 use crate::statement::run::{self, Running};
+use crate::statement::{audit, bind};
 use orrery_base::disk::{DiskOp, DiskReply, FileId};
 use orrery_base::kv::{Savepoint, Transaction};
 use orrery_base::task::Task;
@@ -238,11 +238,13 @@ impl CopyIn {
             return Err(error);
         }
         let is_implicit = state.explicit.is_none();
+        let _trail = audit::begin(session, cx, &mut state, prepared).await?;
         let run = session.db.statements.begin(prepared, cx.now());
         state.activity.begin(prepared, &run, cx.now());
         let mut scope = run::scope(session, cx, &mut state)?;
         let start = scope.txn.savepoint();
-        let ready = bind::prepare_to_run(&session.db, cx, &mut scope, prepared, &Params::NONE).await?;
+        let ready = bind::prepare_to_run(&session.db, cx, &mut scope, prepared, &Params::NONE).await;
+        let ready = ready.inspect_err(|error| scope.end_audit(Err(error)))?;
         let Bound::Control(Control::Copy(copy @ CopyFrom { file: None, .. })) = &*ready.bound else {
             return Err(not_a("COPY … FROM STDIN"));
         };
@@ -294,11 +296,12 @@ impl CopyIn {
                     let (session, state, scope) = (&self.session, &mut self.state, &mut self.scope);
                     let mut running =
                         Running { session, cx: &cx, state, scope, deadline: None, is_implicit: true };
-                    running.autocommit().await?;
+                    running.autocommit().await.inspect_err(|error| self.scope.end_audit(Err(error)))?;
                 }
             }
             self.state.mark_succeeded();
             self.run.rows(count);
+            self.scope.end_audit(Ok(Some(count)));
             Ok(Tag::rows("COPY", count))
         })
     }
@@ -316,7 +319,11 @@ impl CopyIn {
         let (session, state, scope) = (&self.session, &mut self.state, &mut self.scope);
         let mut running =
             Running { session, cx, state, scope, deadline: None, is_implicit: self.is_implicit };
-        running.serve_calls(&self.context, work).await.map_err(|error| self.shown(error))
+        running
+            .serve_calls(&self.context, work)
+            .await
+            .inspect_err(|error| self.scope.end_audit(Err(error)))
+            .map_err(|error| self.shown(error))
     }
 
     fn shown(&self, error: Error) -> Error {

@@ -53,6 +53,8 @@ pub(crate) struct StatementEnvironment {
     pub(crate) settings: Arc<Settings>,
     /// The statement's statistics.
     pub(crate) run: Option<Arc<StatementRun>>,
+    /// The audit log, once the statement has read it.
+    pub(crate) audit: std::sync::OnceLock<Box<crate::state::audit::chain::Reader>>,
 }
 
 impl StatementEnvironment {
@@ -163,6 +165,10 @@ impl SystemViews for StatementEnvironment {
             return Err(Error::denied("must be superuser to skip foreign keys by session_replication_role"));
         }
         Ok(self.settings.is_replica)
+    }
+
+    fn author<'a>(&'a self, cx: &'a Cx, at: orrery_base::Timestamp) -> BoxFuture<'a, Result<[Datum; 2]>> {
+        Box::pin(system_views::audit::author(self, cx, at))
     }
 
     fn system_view_rows<'a>(

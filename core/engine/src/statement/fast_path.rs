@@ -10,6 +10,7 @@
 //! An autocommit write must commit, which may wait for the disk, so the commit is a task
 //! ([`FastStep::Commit`]).
 
+use crate::state::audit::event::Actor;
 use crate::state::custom_plans::PlanCacheMode;
 use crate::state::database::DatabaseState;
 use crate::state::prepared::Planned;
@@ -20,9 +21,9 @@ use crate::state::session_plans::Entry;
 use crate::state::settings::Settings;
 use crate::state::transaction::TransactionBlock;
 use crate::state::transaction::{self, OwnCatalog};
-use crate::statement::bind;
 use crate::statement::privileges;
 use crate::statement::run::LOAD_COUNT_MAX;
+use crate::statement::{audit, bind};
 use orrery_base::kv::{Isolation, TableLock, Transaction};
 use orrery_base::task::Task;
 use orrery_base::time::Micros;
@@ -192,7 +193,7 @@ pub(crate) fn attempt(
             }
             match own_txn {
                 Some(txn) if !prepared.is_query() => {
-                    return FastStep::Commit(row_count, autocommit(session, txn));
+                    return FastStep::Commit(row_count, autocommit(session, txn, state.audit.author.take()));
                 }
                 Some(txn) => state.last_snapshot = Some(txn.snapshot_timestamp()),
                 None => {}
@@ -222,9 +223,10 @@ fn run(
     take: TakeRows<'_>,
 ) -> Option<(RowOutcome, Option<Arc<Txn>>)> {
     state.view(db);
-    let SessionState { settings, view, plans, explicit, activity, random, sequences, .. } = state;
+    let SessionState { settings, view, plans, explicit, activity, random, sequences, audit, .. } = state;
     let index = plans.find(db, prepared, settings, view)?;
     let entry = &mut *plans.entries[index].1;
+    audit::admit_fast(db, entry, prepared, (audit, &view.from.identity, activity))?;
     let params = fitting(entry.planned.statement()?.param_types(), given, &mut plans.params)?;
     let planned =
         plan_for(&entry.planned, params, settings).filter(|_| entry.unobserved_rows < UNOBSERVED_ROWS_MAX)?;
@@ -277,6 +279,9 @@ fn run(
             entry.counts.times.push(clock.now().saturating_sub(begun));
             entry.untimed_count = 0;
             db.statements.set_clock(begun);
+        }
+        if let Some(author) = audit::ran_fast(db, &mut entry.audit, txn.id().0, row_count, || clock.now()) {
+            *explicit.as_mut().map_or(&mut audit.author, |it| &mut it.own.author) = Some(author);
         }
     }
     Some((outcome, own_txn))
@@ -364,10 +369,11 @@ fn strongest(mut locks: Vec<(TreeId, TableLock)>) -> Vec<(TreeId, TableLock)> {
 }
 
 /// Commits what a statement outside a transaction block changed. Errors: 40001, the disk's.
-fn autocommit(session: &SessionHandle, txn: Arc<Txn>) -> Task<Result<()>> {
+fn autocommit(session: &SessionHandle, txn: Arc<Txn>, author: Option<Arc<Actor>>) -> Task<Result<()>> {
     session.task(move |session, cx| async move {
         let snapshot = txn.snapshot_timestamp();
-        let at = transaction::commit(&session.db, &cx, &txn, &OwnCatalog::default()).await?;
+        let at = transaction::commit(&session.db, &cx, &txn, &OwnCatalog { author, ..OwnCatalog::default() })
+            .await?;
         if let Some(mut state) = session.slot.borrow() {
             (state.last_snapshot, state.last_commit) = (Some(snapshot), Some(at));
         }

@@ -4,6 +4,7 @@
 //! tables, and starts the executor or the module of a utility statement. [`point`] is the fast path for one
 //! row by its key.
 
+pub(crate) mod audit;
 pub(crate) mod bind;
 pub(crate) mod control;
 pub(crate) mod copy;

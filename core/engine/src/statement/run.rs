@@ -15,7 +15,7 @@ use crate::statement::environment::StatementEnvironment;
 use crate::statement::errors::{shown_error, with_schema};
 use crate::statement::result::{Execution, Link, Rows, Tag};
 use crate::statement::{
-    bind, control, copy, cursors, execute_many, explain, on_commit, online_index, privileges, show,
+    audit, bind, control, copy, cursors, execute_many, explain, on_commit, online_index, privileges, show,
     temporary, tuning_commands,
 };
 
@@ -67,6 +67,7 @@ pub(crate) async fn statement(
         // A server goes on with a task that has given way where it holds up nobody.
         cx.yield_now().await;
     }
+    let trail = audit::begin(session, cx, &mut state, prepared).await?;
     state.plans.flush_counts();
     let run = session.db.statements.begin(prepared, cx.now());
     run.measure(cx);
@@ -92,6 +93,9 @@ pub(crate) async fn statement(
     let outcome = outcome.map_err(|error| run.placed(shown_error(error)));
     if outcome.is_ok() || state.explicit.as_ref().is_none_or(|explicit| explicit.failed) {
         state.mark_succeeded();
+    }
+    if trail.is_some_and(|it| audit::end(&it, &outcome)) {
+        Box::pin(audit::store_now(&session.db, cx)).await;
     }
     session.db.empty_temp_trash(cx);
     state.run = None;
@@ -260,6 +264,7 @@ fn scope_at(
             is_locking: false,
             calls: Default::default(),
             guided,
+            audit: state.audit.trail.upgrade(),
             governor,
         });
     }
@@ -280,6 +285,7 @@ fn scope_at(
         is_locking: false,
         calls: Default::default(),
         guided,
+        audit: state.audit.trail.upgrade(),
         governor,
     })
 }
@@ -441,6 +447,9 @@ impl Running<'_> {
             Bound::Control(Control::Explain { options, statement }) => {
                 explain::explain(self, *options, statement, prepared, params).await
             }
+            Bound::Control(Control::Audit(command, tables)) => {
+                Box::pin(audit::commands::run(self, prepared, command, tables, &ready.catalog)).await
+            }
             Bound::Control(Control::Declare(declare)) => {
                 cursors::declare(self, declare, prepared, params).await
             }
@@ -483,6 +492,7 @@ impl Running<'_> {
             is_time_travel: self.scope.is_time_travel,
             settings: self.state.settings.clone(),
             run: self.state.run.clone(),
+            audit: Default::default(),
         };
 
         let mut context = ExecContext {

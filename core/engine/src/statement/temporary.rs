@@ -66,6 +66,7 @@ pub(crate) async fn drop_orphans(
         is_locking: false,
         calls: Default::default(),
         guided: None,
+        audit: None,
         governor: Arc::default(),
     };
     scope.txn.begin_statement()?;

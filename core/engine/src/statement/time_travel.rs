@@ -105,6 +105,7 @@ impl Running<'_> {
             is_locking: false,
             calls: Default::default(),
             guided: None,
+            audit: self.scope.audit.clone(),
         })
     }
 }

@@ -79,7 +79,8 @@ impl Database {
     /// Begins a copy of what is committed now. Errors: 57P03 when the database is closed.
     pub fn backup_source(&self) -> Task<Result<BackupSource>> {
         let db = self.0.clone();
-        Task::new(self.0.hooks.clone(), move |_| async move {
+        Task::new(self.0.hooks.clone(), move |cx| async move {
+            db.audit.record_system("backup", cx.now());
             let options = TxnOptions { isolation: Isolation::RepeatableRead, read_only: true };
             let txn = db.store.begin(options)?;
             txn.begin_statement()?;

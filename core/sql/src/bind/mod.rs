@@ -192,6 +192,8 @@ pub enum Control {
         analyze: bool,
         tables: Vec<Arc<Table>>,
     },
+    /// AUDIT, NOAUDIT or REVERT TRANSACTION, with the tables that it names.
+    Audit(ast::AuditCommand, Vec<Arc<Table>>),
     /// CREATE TABLE AS, SELECT INTO
     TableAs(TableAs),
     /// CHECKPOINT

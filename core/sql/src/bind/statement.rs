@@ -283,6 +283,10 @@ fn bind_utility(binder: &mut Binder<'_>, parsed: &Parsed, statement: &ast::State
         ast::Statement::AlterSystem { name, value } => {
             control(Control::AlterSystem { name: setting(name), value: value.clone() })
         }
+        ast::Statement::Audit(command) => {
+            let tables = command.tables().iter().map(|it| binder.names().table(it)).collect::<Result<_>>()?;
+            control(Control::Audit(command.clone(), tables))
+        }
         ast::Statement::LockTable(lock) => {
             let tables = lock_table::tables(binder, &lock.names)?;
             control(Control::LockTable { tables, mode: lock.mode, nowait: lock.nowait })

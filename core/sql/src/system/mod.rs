@@ -7,6 +7,7 @@
 
 mod access;
 mod activity;
+mod audit;
 pub mod collations;
 mod comments;
 mod constraints;

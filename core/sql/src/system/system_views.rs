@@ -211,5 +211,8 @@ pub fn system_views() -> impl Iterator<Item = &'static SystemView> {
 
 /// The relation of this name.
 pub fn system_view(schema: &str, name: &str) -> Option<&'static SystemView> {
-    system_views().chain(super::activity::VIEWS).find(|it| it.schema == schema && it.name == name)
+    system_views()
+        .chain(super::activity::VIEWS)
+        .chain(super::audit::VIEWS)
+        .find(|it| it.schema == schema && it.name == name)
 }

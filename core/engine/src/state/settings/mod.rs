@@ -89,6 +89,8 @@ pub struct Settings {
     pub slow_statement_ms: Option<u64>,
     /// See [`Settings::MAX_STALENESS`].
     pub max_staleness_ms: u64,
+    /// `orrery.audit_after`
+    pub(crate) audit_after: u64,
     /// The values that RESET restores, where the connection's differ from the table's.
     defaults: Arc<[(String, String)]>,
     /// The values of the settings that have no field, as SHOW prints them, where they differ from the
@@ -130,6 +132,7 @@ impl Default for Settings {
             connection_check_ms: 0,
             slow_statement_ms: None,
             max_staleness_ms: 0,
+            audit_after: 0,
             defaults: Arc::default(),
             texts: BTreeMap::new(),
             custom: BTreeMap::new(),

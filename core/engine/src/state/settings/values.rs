@@ -206,6 +206,10 @@ pub(crate) fn date_style(format: &mut FormatSettings, given: &str) -> Result<()>
     Ok(())
 }
 
+pub(crate) fn entry_id(name: &str, value: &str) -> Result<u64> {
+    value.trim_blanks().parse().map_err(|_| invalid(name, value))
+}
+
 pub(crate) fn float_digits(name: &str, value: &str) -> Result<i8> {
     let digits: i8 = value.trim_blanks().parse().map_err(|_| invalid(name, value))?;
     if (-15..=3).contains(&digits) {

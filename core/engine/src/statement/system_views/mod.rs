@@ -2,6 +2,7 @@
 //! statement scans one. They show the current state, not the statement's snapshot.
 
 mod activity;
+pub(crate) mod audit;
 mod cluster;
 mod process;
 mod session;
@@ -72,6 +73,9 @@ pub(crate) async fn rows(
     }
     match what {
         SystemViewKind::TreeStatistics => return tree(environment, cx, wanted, part).await,
+        SystemViewKind::Audit | SystemViewKind::AuditChain | SystemViewKind::AuditPolicy => {
+            return Box::pin(audit::rows(environment, cx, what, part)).await;
+        }
         SystemViewKind::Locks => {
             return Ok(environment.db.store.locks(part).map(|locks| lock_rows(environment, &locks)));
         }

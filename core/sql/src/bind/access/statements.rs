@@ -63,6 +63,7 @@ impl Authorizer<'_> {
                 tables.retain(|it| catalog.access.owns(user, it.id.0) || catalog.access.owns(user, DATABASE));
                 Ok(())
             }
+            Control::Audit(command, _) => catalog.require_superuser(&format!("execute {}", command.tag())),
             Control::TableAs(create) => self.authorize_ddl(&create.table),
             Control::LockTable { tables, mode, .. } => {
                 let Statement::LockTable(lock) = statement else {

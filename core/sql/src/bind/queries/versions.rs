@@ -10,7 +10,7 @@ use orrery_base::{Error, Result, SqlState};
 use orrery_expr::Expr;
 use orrery_parse::ast::{self, Alias, Name, SystemTime};
 use orrery_plan::logical::{ColumnId, Logical};
-use orrery_plan::virtual_table::{PERIOD_COLUMNS, TableVersions, VirtualTable};
+use orrery_plan::virtual_table::{TableVersions, VirtualTable};
 use orrery_types::{CastContext, SqlType};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -43,11 +43,16 @@ impl FromBinder<'_, '_> {
         };
         // Read and locked as any table, but of its columns nothing is known: a key comes more than once.
         self.binder.shared.statement.tables.push(table.clone());
-        let versions = TableVersions { table: table.clone(), ends, is_open: time.is_open };
+        let versions = TableVersions {
+            table: table.clone(),
+            ends,
+            is_open: time.is_open,
+            has_authors: time.has_authors,
+        };
         let ids: Vec<ColumnId> = versions.types().map(|ty| self.binder.column(ty)).collect();
         let own = table.visible().map(|(ordinal, column)| (column.name.as_str(), ids[ordinal], column.ty));
-        let period = PERIOD_COLUMNS.into_iter().zip(&ids[table.columns.len()..]);
-        let period = period.map(|(name, id)| (name, *id, SqlType::Timestamptz));
+        let period = versions.added_columns().iter().zip(&ids[table.columns.len()..]);
+        let period = period.map(|(&(name, ty), id)| (name, *id, ty));
         let shown = &alias.map_or_else(|| name.own(), |alias| alias.name.clone());
         let scope = named(shown, own.chain(period), alias.map_or(&[], |alias| &alias.columns))?;
         let scope =

@@ -164,6 +164,7 @@ impl<'t> Printer<'t> {
                         self.push(")");
                     }
                 }
+                self.push_if(time.has_authors, " WITH AUTHORS");
                 self.alias(alias.as_ref(), Some(name), &[]);
             }
             TableExpr::Subquery { query, lateral, alias, at: _ } => {
