@@ -34,7 +34,7 @@ impl Server {
             );
             return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint(hint));
         }
-        let database = self.databases.find(&login.database).await?;
-        self.let_in(database, login, (peer, None)).await.inspect(|(session, _)| session.attach())
+        let database = self.find_database(&login.database).await?;
+        self.let_in(database, login, (peer, None), None).await.inspect(|(session, _)| session.attach())
     }
 }

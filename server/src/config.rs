@@ -22,6 +22,17 @@ pub struct Config {
     /// `HOST:PORT` for HTTP.
     pub http: Option<String>,
     pub tokens: Vec<Token>,
+    /// The issuers whose JSON Web Tokens are accepted.
+    pub jwt: Vec<crate::JwtIssuer>,
+    /// How long the tokens of `POST /api/v1/login` last.
+    pub access_token_seconds: u32,
+    pub refresh_token_seconds: u32,
+    /// The first delay after repeated failed logins; 0: none.
+    pub failed_login_delay_ms: u32,
+    /// A database without clients is closed after so long; 0: never.
+    pub idle_database_seconds: u64,
+    /// Beyond so many databases without clients, those that were used least recently are closed sooner.
+    pub max_idle_databases: usize,
     /// Whoever comes over loopback is who they say. No file can say so.
     #[serde(skip)]
     pub trusts_loopback: bool,
@@ -30,6 +41,9 @@ pub struct Config {
     /// PEM files.
     pub tls_certificate: Option<PathBuf>,
     pub tls_key: Option<PathBuf>,
+    /// The authorities of client certificates, and their revocation lists.
+    pub tls_client_ca: Option<PathBuf>,
+    pub tls_client_crl: Option<PathBuf>,
     pub max_connections: usize,
     /// Sessions that may be in a statement or a transaction at once; others wait their turn.
     pub max_active: usize,
@@ -91,10 +105,18 @@ impl Default for Config {
             socket: "/tmp".into(),
             http: None,
             tokens: Vec::new(),
+            jwt: Vec::new(),
+            access_token_seconds: 15 * 60,
+            refresh_token_seconds: 7 * 24 * 3600,
+            failed_login_delay_ms: 250,
+            idle_database_seconds: 300,
+            max_idle_databases: 64,
             trusts_loopback: false,
             rules: Rule::defaults(),
             tls_certificate: None,
             tls_key: None,
+            tls_client_ca: None,
+            tls_client_crl: None,
             max_connections: 10_000,
             max_active: 1_000,
             admission_timeout_seconds: 60,
@@ -149,6 +171,17 @@ impl Config {
         }
         if self.tls_certificate.is_some() != self.tls_key.is_some() {
             return Err(invalid("tls_certificate and tls_key go together"));
+        }
+        if self.tls_client_ca.is_some() && self.tls_key.is_none() {
+            return Err(invalid("tls_client_ca needs tls_certificate and tls_key"));
+        }
+        if self.tls_client_ca.is_none()
+            && (self.tls_client_crl.is_some() || self.rules.iter().any(|it| it.needs_certificate))
+        {
+            return Err(invalid("tls_client_crl, and rules for client certificates, need tls_client_ca"));
+        }
+        if self.access_token_seconds == 0 || self.refresh_token_seconds == 0 {
+            return Err(invalid("access_token_seconds and refresh_token_seconds must be at least 1"));
         }
         let is_hash =
             |it: &Token| it.sha256.len() == 64 && it.sha256.bytes().all(|it| it.is_ascii_hexdigit());
@@ -232,6 +265,9 @@ mod tests {
             ("\nmax_conections = 5", "line 2: unknown field `max_conections`"),
             ("trusts_loopback = true", "unknown field"),
             ("rules = ['host all all all trust']", "--trust"),
+            ("rules = ['host all all all token']", "hostssl"),
+            ("rules = ['host all all all scram-sha-256 clientcert=verify-full']", "hostssl"),
+            ("rules = ['hostssl all all all cert']", "need tls_client_ca"),
             ("max_active = 0", "from 1 to"),
             ("tls_key = 'k'", "go together"),
             ("options = 'memory=much'", "memory=much"),

@@ -1,16 +1,16 @@
 //! One connection from its first byte to its last: TLS, the login, and the protocol.
 
+use crate::auth::outcome::Attempt;
 use crate::clients::too_many_clients;
 use crate::descriptors::Place;
 use crate::host::Client;
 use crate::platform::{Peer, Stream};
-use crate::rules::Visitor;
 use crate::server::Server;
 use crate::socket::{Socket, Watch, lost};
-use crate::tls::Tls;
+use crate::tls::{Secured, Tls};
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Encryption, Mailbox, Session};
-use orrery_wire::startup::{self, Login, Opening};
+use orrery_engine::{Mailbox, Session};
+use orrery_wire::startup::{self, Opening};
 use orrery_wire::{Backend, Channel};
 use std::io;
 use std::sync::Arc;
@@ -59,7 +59,7 @@ fn log_end(peer: &Peer, error: &Error) {
     }
 }
 
-/// `None`: it came to cancel a statement.
+/// `None`: it came to cancel a statement, or was refused.
 async fn enter(
     server: &Arc<Server>,
     stream: Box<dyn Stream>,
@@ -72,6 +72,7 @@ async fn enter(
         None => (stream, None),
     };
     let mut channel = Channel::new(Socket::new(stream));
+    let mut attempt = Attempt::new(peer, "postgres", "");
     let entered = loop {
         match startup::opening(&mut channel, tls.is_some() && encryption.is_none()).await {
             Ok(Opening::Tls) => {
@@ -87,37 +88,32 @@ async fn enter(
                 return channel.into_transport().into_stream().shutdown().await.map(|()| None).map_err(lost);
             }
             Ok(Opening::Login(login)) => {
-                break log_in(server, &mut channel, (peer, tls.zip(encryption)), login).await;
+                attempt.name(&login.user, &login.database);
+                break server.log_in(&mut channel, login, tls.zip(encryption), &mut attempt).await;
             }
-            Ok(Opening::Join(login, option)) => break server.let_join(peer, &option, login).await,
+            Ok(Opening::Join(login, option)) => {
+                attempt = Attempt::new(peer, "attach", "peer");
+                attempt.name(&login.user, &login.database);
+                break server.let_join(peer, &option, login).await;
+            }
             Err(error) => break Err(error),
         }
     };
+    server.record_login(&attempt, entered.as_ref().map(drop));
     if let Some(error) = entered.as_ref().err().filter(|it| it.code() != SqlState::CONNECTION_FAILURE) {
         server.metrics.refused_logins.inc();
         channel.send_fatal(error).await;
+        return Ok(None);
     }
     entered.map(|(session, client)| Some((channel, session, client)))
 }
 
 /// Completes the handshake of a client that begins with it (`sslnegotiation=direct`).
-async fn direct_tls(tls: &Tls, stream: Box<dyn Stream>) -> io::Result<(Box<dyn Stream>, Option<Encryption>)> {
+async fn direct_tls(tls: &Tls, stream: Box<dyn Stream>) -> io::Result<(Box<dyn Stream>, Option<Secured>)> {
     // Later reads are larger than this buffer, and pass it by.
     let mut stream = Box::new(BufReader::with_capacity(1, stream));
     match stream.fill_buf().await? {
         [TLS_HANDSHAKE] => tls.accept(stream, true).await.map(|(stream, it)| (stream, Some(it))),
         _ => Ok((stream, None)),
     }
-}
-
-async fn log_in(
-    server: &Arc<Server>,
-    channel: &mut Channel<Socket>,
-    (peer, tls): (&Peer, Option<(&Tls, Encryption)>),
-    login: Login,
-) -> Result<(Session, Client)> {
-    let visitor = Visitor { peer, has_tls: tls.is_some(), database: &login.database, user: &login.user };
-    let database =
-        server.authenticate(channel, visitor, tls.as_ref().and_then(|it| it.0.end_point.as_deref())).await?;
-    server.let_in(database, login, (peer, tls.map(|it| it.1))).await
 }

@@ -17,6 +17,10 @@ pub(crate) struct Database {
     pub(crate) current_at: std::sync::atomic::AtomicU64,
     /// On a node: what a planned change of the leader waits for.
     pub(crate) transactions: Arc<crate::cluster::OpenTransactions>,
+    /// When its last client left.
+    pub(crate) used_at: std::sync::atomic::AtomicU64,
+    /// See [`crate::databases::Databases::meter`].
+    pub(crate) meter: std::sync::OnceLock<Arc<crate::tenants::usage::Meter>>,
     platform: Arc<dyn Platform>,
     disk: Arc<dyn Driver>,
     /// Nobody comes in. Set before its clients are counted, and read by a client after it is one of them.
@@ -54,6 +58,8 @@ impl Database {
             name,
             engine,
             current_at: 0.into(),
+            used_at: platform.now().into(),
+            meter: Default::default(),
             transactions: Arc::default(),
             platform,
             disk,
@@ -77,6 +83,11 @@ impl Database {
     pub(crate) fn is_writable(&self) -> bool {
         let store = self.engine.store();
         !store.is_poisoned() && !store.is_following() && store.refuse_if_read_only().is_ok()
+    }
+
+    /// Restarts the time after which it counts as idle.
+    pub(crate) fn touch(&self) {
+        self.used_at.store(self.platform.now(), Ordering::Relaxed);
     }
 
     pub(crate) fn runner(&self) -> Runner {

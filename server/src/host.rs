@@ -31,6 +31,7 @@ pub(crate) struct Client {
     /// On a node, unless the protocol has taken it and catches up by itself.
     pub(crate) route: Option<Box<Route>>,
     pub(crate) is_superuser: bool,
+    pub(crate) limits: crate::tenants::Limits,
     /// Its role's VALID UNTIL had passed when it came in.
     pub(crate) has_expired: bool,
     /// As its session's last statement left it.
@@ -44,6 +45,15 @@ pub(crate) struct Client {
 }
 
 impl Client {
+    /// A token stands in for the password, and expires with it. Errors: 28P01.
+    pub(crate) fn refuse_if_expired(&self) -> Result<()> {
+        if !self.has_expired || self.user == self.server.owner {
+            return Ok(());
+        }
+        let message = format!("role \"{}\" is past its VALID UNTIL", self.user);
+        Err(Error::new(orrery_base::SqlState::INVALID_PASSWORD, message))
+    }
+
     /// Errors: 42501; 55000 without a cluster; those of the command.
     async fn alter_cluster(
         &mut self,
@@ -99,6 +109,7 @@ impl Client {
 
 impl Drop for Client {
     fn drop(&mut self) {
+        self.database.touch();
         // Its session has ended. The temporary files of its cursors would stay until the database's next statement.
         if let Some(task) = self.database.engine.tidy() {
             let mut runner = self.database.runner();
@@ -148,6 +159,15 @@ impl Host for Client {
         }
     }
 
+    async fn pace(&mut self, session: &Session, statement: &Prepared) -> Result<()> {
+        let now = self.now();
+        // A transaction can always end, and so release its locks.
+        if self.limits.are_idle(now) || statement.ends_block() && session.transaction_status().is_some() {
+            return Ok(());
+        }
+        Box::pin(self.enforce_limits(session, now)).await
+    }
+
     fn release(&mut self) {
         (self.permit, self.ticket) = (None, None);
     }
@@ -188,6 +208,7 @@ impl Host for Client {
         let (user, database) = (&self.user, &self.database.name);
         let micros = self.now().saturating_sub(begun);
         self.server.metrics.observe(statement, micros, error.is_some());
+        self.limits.count_statement(micros, error.is_some());
         let duration_ms = micros / 1000;
         if settings.slow_statement_ms.is_some_and(|least| duration_ms >= least) {
             tracing::info!(

@@ -2,12 +2,13 @@
 //! protocol is `orrery_wire`'s.
 //!
 //! [`Server`] knows its environment through the traits of [`platform`] alone, so that it runs in a simulation as it does on a machine
-//! ([`system`]). Outside `system` and `archive`: every `select!` is biased, no map is ordered by a hash, and time, threads and randomness come from
+//! ([`system`]). Outside `system`, `archive` and the reading of JWT keys: every `select!` is biased, no map is ordered by a hash, and time, threads and randomness come from
 //! the platform.
 
 mod admission;
 pub mod archive;
 mod attach;
+mod auth;
 mod clients;
 pub mod cluster;
 mod config;
@@ -27,8 +28,10 @@ mod server;
 mod socket;
 #[cfg(unix)]
 pub mod system;
+mod tenants;
 mod tls;
 
+pub use auth::jwt::JwtIssuer;
 pub use config::{Config, LogFormat};
 pub use http::Token;
 pub use server::{Protocol, Server};

@@ -1,5 +1,7 @@
 //! From who a client says it is to its session. Until it has proved that, it learns nothing of which roles and databases there are.
 
+use crate::auth::outcome::Attempt;
+use crate::auth::{Grant, no_valid_token};
 use crate::clients::Entry;
 use crate::database::{Database, no_database, shutting_down};
 use crate::databases::MAINTENANCE;
@@ -7,60 +9,81 @@ use crate::host::Client;
 use crate::platform::Peer;
 use crate::rules::{Method, Visitor};
 use crate::server::Server;
+use crate::tenants::Limits;
+use crate::tls::{Secured, Tls};
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::{Connection, Credentials, Encryption, Session, Settings};
 use orrery_types::catalog::access::SUPERUSER_SETTINGS;
 use orrery_wire::scram::{self, Challenge};
-use orrery_wire::startup::Login;
+use orrery_wire::startup::{self, Login};
 use orrery_wire::{CancelKey, Channel, Transport};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 impl Server {
-    /// Has the client prove who it is, as the rules ask; answers the database that it has proved it to. Errors: 28000, 28P01, 08P01,
-    /// 08006; after the proof, 3D000.
-    pub(crate) async fn authenticate(
-        &self,
+    /// Has the client prove who it is, as the rules ask, and starts its session. Errors: 28000, 28P01, 53400, 08P01, 08006; after the
+    /// proof, those of [`Server::let_in`].
+    pub(crate) async fn log_in(
+        self: &Arc<Self>,
         channel: &mut Channel<impl Transport>,
-        visitor: Visitor<'_>,
-        end_point: Option<&[u8]>,
-    ) -> Result<Arc<Database>> {
-        let Visitor { peer, has_tls, database, user } = visitor;
-        match self.method_for(visitor) {
-            Method::Trust => self.databases.find(database).await,
-            Method::Peer if matches!(peer, Peer::Local(Some(name)) if name == user) => {
-                self.databases.find(database).await
+        login: Login,
+        tls: Option<(&Tls, Secured)>,
+        attempt: &mut Attempt,
+    ) -> Result<(Session, Client)> {
+        let ((tls, secured), peer) = (tls.unzip(), &attempt.peer.clone());
+        let (user, database) = (login.user.as_str(), login.database.as_str());
+        let method = self.method_for(peer, secured.as_ref(), user, database)?;
+        attempt.method = method.name();
+        let (found, grant) = match method {
+            Method::Peer if !matches!(peer, Peer::Local(Some(name)) if name == user) => {
+                return Err(unauthorized(format!("Peer authentication failed for user \"{user}\"")));
             }
-            Method::Peer => Err(unauthorized(format!("Peer authentication failed for user \"{user}\""))),
+            Method::Trust | Method::Peer | Method::Certificate => (self.find_database(database).await?, None),
             Method::Reject => {
-                let how = if has_tls { "with" } else { "without" };
-                Err(unauthorized(format!(
+                let how = if tls.is_some() { "with" } else { "without" };
+                return Err(unauthorized(format!(
                     "no rule lets user \"{user}\" into database \"{database}\" from {peer} {how} TLS"
-                )))
+                )));
+            }
+            Method::Token => {
+                let bearer = self.bearer(&startup::token(channel).await?, attempt).await?;
+                if bearer.user.as_deref() != Some(user) || !bearer.is_for(database) {
+                    return Err(no_valid_token().with_detail("It is for another role or database."));
+                }
+                (self.find_database(database).await?, bearer.grant)
             }
             Method::Scram => {
-                let found = self.databases.find(database).await;
-                // A node without its database knows no password. Clients try their next host on this code only.
-                if let Some(error) = found
-                    .as_ref()
-                    .err()
-                    .filter(|it| self.cluster.is_some() && it.code() == SqlState::CANNOT_CONNECT_NOW)
-                {
-                    return Err(Error::new(error.code(), "the database system is starting up"));
-                }
-                // Nor does one that lags know a new one.
-                if let Ok(database) = &found
-                    && self.cluster.as_ref().is_some_and(|it| !it.is_cut_off())
-                {
-                    self.databases.catch_up(database, 0).await?;
-                }
+                let found = self.database_for_login(database).await?;
                 let verifier = self.verifier_of(found.clone().ok(), user).await?;
                 let (nonce, decoy_key) = (self.platform.random(), &self.databases.secret());
+                let end_point = tls.and_then(|it| it.end_point.as_deref());
                 let challenge =
                     Challenge { user, verifier: verifier.as_deref(), nonce, decoy_key, end_point };
-                scram::authenticate(channel, &challenge).await.and(found)
+                self.in_turn(peer, user, scram::prove(channel, &challenge).await).await?.confirm(channel);
+                (found?, None)
             }
+        };
+        let (session, client) =
+            self.let_in(found, login, (peer, secured.map(|it| it.encryption)), grant).await?;
+        if method == Method::Token {
+            client.refuse_if_expired()?;
         }
+        Ok((session, client))
+    }
+
+    /// The database whose credentials count. The inner error is only for a client that has proved who it is. Errors: 57P03.
+    pub(crate) async fn database_for_login(self: &Arc<Self>, name: &str) -> Result<Result<Arc<Database>>> {
+        let found = self.find_database(name).await;
+        match (&found, &self.cluster) {
+            // A node without its database knows no password. Clients try their next host on this code only.
+            (Err(error), Some(_)) if error.code() == SqlState::CANNOT_CONNECT_NOW => {
+                return Err(Error::new(error.code(), "the database system is starting up"));
+            }
+            // Nor does one that lags know a new one.
+            (Ok(database), Some(node)) if !node.is_cut_off() => self.databases.catch_up(database, 0).await?,
+            _ => {}
+        }
+        Ok(found)
     }
 
     /// The session of a client that has proved who it is. Errors: 3D000, 28000, 42501, 53300, 57P03, those of its settings.
@@ -69,8 +92,9 @@ impl Server {
         database: Arc<Database>,
         login: Login,
         from: (&Peer, Option<Encryption>),
+        grant: Option<Grant>,
     ) -> Result<(Session, Client)> {
-        self.start_session(database, login, from, None).await
+        self.start_session(database, login, from, grant, None).await
     }
 
     /// [`Server::let_in`]. The client of another node brings its cancel key, and keeps its process id if that is free.
@@ -79,19 +103,19 @@ impl Server {
         database: Arc<Database>,
         login: Login,
         (peer, encryption): (&Peer, Option<Encryption>),
+        grant: Option<Grant>,
         key: Option<CancelKey>,
     ) -> Result<(Session, Client)> {
         let Login { user, settings, secret_bytes, .. } = login.clone();
         let (reload_count, loaded) = (self.reload_count.load(Ordering::Acquire), self.loaded());
         if self.cluster.is_some() {
-            // So a client that looks for the leader waits for an election, and one that takes old rows gets in without a quorum.
-            let mut asked = Settings::default();
-            let all = [loaded.config.session_settings(), settings.clone()].concat();
-            let staleness = all.iter().rfind(|it| it.0.eq_ignore_ascii_case(Settings::MAX_STALENESS));
-            asked.set(Settings::MAX_STALENESS, staleness.map(|it| it.1.as_str()))?;
-            self.databases.catch_up(&database, asked.max_staleness_ms).await?;
+            self.catch_up_for(&database, &settings).await?;
         }
-        let role = self.role_to_enter(&database, &user, key.is_some()).await?;
+        let mut role = self.role_to_enter(&database, &user, key.is_some()).await?;
+        let (mut runner, meter) = (database.runner(), self.databases.meter(&database));
+        let (quotas, is_own) = (runner.run(database.engine.refresh_quotas(role.key)).await?, key.is_none());
+        let connections = quotas.connections.filter(|_| is_own).and_then(|it| u32::try_from(it).ok());
+        role.database.connection_limit = role.database.connection_limit.into_iter().chain(connections).min();
         refuse_superuser_settings(&role, &settings)?;
         let shown = |it: &std::net::SocketAddr| Some((it.ip().to_canonical().to_string(), it.port()));
         let (address, server_address) =
@@ -124,16 +148,26 @@ impl Server {
             return Err(self.cluster.as_ref().map_or_else(dropped, |_| shutting_down()));
         }
         let own_settings = [role.settings, settings].concat();
+        let memory = quotas.memory_bytes.map(|it| Arc::new(seat.quota.in_database(it, meter.memory.clone())));
         session.serve(
             &[loaded.config.session_settings(), own_settings.clone()].concat(),
-            Some(seat.quota.clone()),
+            memory.or_else(|| Some(seat.quota.clone())),
         )?;
         session.limit_temp_files(seat.files.clone());
-        let mut runner = database.runner();
+        grant.iter().for_each(|it| session.set_claims(&it.claims));
         runner.run(session.authorization()).await?;
         self.metrics.logins.inc();
+        meter.sessions.fetch_add(is_own.into(), Ordering::Relaxed);
         let client = Client {
-            route: crate::cluster::forward::Route::new(self, &database, login, &key, (peer, encryption)),
+            route: crate::cluster::forward::Route::new(
+                self,
+                &database,
+                login,
+                &key,
+                (peer, encryption),
+                grant.clone(),
+            ),
+            limits: Limits::new(role.key, grant, meter),
             ticket: None,
             server: self.clone(),
             database,
@@ -151,26 +185,46 @@ impl Server {
         Ok((session, client))
     }
 
-    pub(crate) fn method_for(&self, visitor: Visitor<'_>) -> Method {
-        match visitor.peer {
-            Peer::Owner => Method::Trust,
-            Peer::Remote(from, _)
-                if self.config.trusts_loopback && from.ip().to_canonical().is_loopback() =>
+    /// Errors: 28000 if the rule asks for a certificate that the client has not shown.
+    pub(crate) fn method_for(
+        &self,
+        peer: &Peer,
+        secured: Option<&Secured>,
+        user: &str,
+        database: &str,
+    ) -> Result<Method> {
+        let is_loopback = matches!(peer, Peer::Remote(from, _) if from.ip().to_canonical().is_loopback());
+        if *peer == Peer::Owner || is_loopback && self.config.trusts_loopback {
+            return Ok(Method::Trust);
+        }
+        let visitor = Visitor { peer, has_tls: secured.is_some(), database, user };
+        match self.loaded().config.rules.iter().find(|rule| rule.fits(visitor)) {
+            Some(rule)
+                if rule.needs_certificate
+                    && secured.and_then(|it| it.client_name.as_deref()) != Some(user) =>
             {
-                Method::Trust
+                Err(unauthorized(format!("certificate authentication failed for user \"{user}\"")))
             }
-            _ => self
-                .loaded()
-                .config
-                .rules
-                .iter()
-                .find(|rule| rule.fits(visitor))
-                .map_or(Method::Reject, |rule| rule.method),
+            rule => Ok(rule.map_or(Method::Reject, |it| it.method)),
         }
     }
 
+    /// Waits until a node is as current as the client asks. So one that looks for the leader waits for an election, and one that takes old
+    /// rows gets in without a quorum.
+    async fn catch_up_for(&self, database: &Database, settings: &[(String, String)]) -> Result<()> {
+        let mut asked = Settings::default();
+        let all = [&self.loaded().config.session_settings()[..], settings].concat();
+        let staleness = all.iter().rfind(|it| it.0.eq_ignore_ascii_case(Settings::MAX_STALENESS));
+        asked.set(Settings::MAX_STALENESS, staleness.map(|it| it.1.as_str()))?;
+        self.databases.catch_up(database, asked.max_staleness_ms).await
+    }
+
     /// For a database that does not open, the maintenance database says who may be told so.
-    async fn verifier_of(&self, mut database: Option<Arc<Database>>, user: &str) -> Result<Option<String>> {
+    pub(crate) async fn verifier_of(
+        &self,
+        mut database: Option<Arc<Database>>,
+        user: &str,
+    ) -> Result<Option<String>> {
         if database.is_none() {
             database = self
                 .databases
@@ -182,7 +236,7 @@ impl Server {
         Ok(database.runner().run(database.engine.credentials(user)).await?.and_then(|it| it.verifier))
     }
 
-    async fn role_to_enter(
+    pub(crate) async fn role_to_enter(
         &self,
         database: &Database,
         user: &str,
@@ -226,6 +280,7 @@ fn refuse_superuser_settings(role: &Credentials, settings: &[(String, String)]) 
     }
 }
 
-fn unauthorized(message: String) -> Error {
+/// 28000
+pub(crate) fn unauthorized(message: String) -> Error {
     Error::new(SqlState::INVALID_AUTHORIZATION_SPECIFICATION, message)
 }

@@ -171,6 +171,20 @@ pub trait Storage: Send + Sync {
         None
     }
 
+    /// The hours, counted from 1970, that it has records of usage for.
+    fn usage_hours(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
+    fn read_usage(&self, _hour: u64) -> Result<Option<Vec<u8>>> {
+        Ok(None)
+    }
+
+    /// Replaces an hour's record atomically, or removes it.
+    fn write_usage(&self, _hour: u64, _bytes: Option<&[u8]>) -> Result<()> {
+        Ok(())
+    }
+
     /// The server's list of roles. Without one, it is made from the databases' copies.
     fn read_roles(&self) -> Result<Option<Vec<u8>>> {
         Ok(None)

@@ -3,7 +3,7 @@
 //! ```text
 //! local   DATABASES USERS         METHOD
 //! host    DATABASES USERS NETWORK METHOD
-//! hostssl DATABASES USERS NETWORK METHOD
+//! hostssl DATABASES USERS NETWORK METHOD [clientcert=verify-full]
 //! ```
 
 use crate::platform::Peer;
@@ -18,6 +18,8 @@ pub struct Rule {
     databases: String,
     users: String,
     pub(crate) method: Method,
+    /// The client must show a certificate with the role's name.
+    pub(crate) needs_certificate: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -31,8 +33,25 @@ pub(crate) enum Method {
     Scram,
     /// The system user must have the role's name.
     Peer,
+    /// A token in place of the password.
+    Token,
+    /// The client certificate alone.
+    Certificate,
     Trust,
     Reject,
+}
+
+impl Method {
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Method::Scram => "scram-sha-256",
+            Method::Peer => "peer",
+            Method::Token => "token",
+            Method::Certificate => "cert",
+            Method::Trust => "trust",
+            Method::Reject => "reject",
+        }
+    }
 }
 
 /// Who asks for what.
@@ -47,7 +66,13 @@ pub(crate) struct Visitor<'a> {
 impl Rule {
     /// Passwords for all.
     pub(crate) fn defaults() -> Vec<Rule> {
-        let rule = |way| Rule { way, databases: "all".into(), users: "all".into(), method: Method::Scram };
+        let rule = |way| Rule {
+            way,
+            databases: "all".into(),
+            users: "all".into(),
+            method: Method::Scram,
+            needs_certificate: false,
+        };
         vec![rule(Way::Local), rule(Way::Host { network: None, needs_tls: false })]
     }
 
@@ -69,7 +94,9 @@ impl TryFrom<String> for Rule {
     type Error = String;
 
     fn try_from(line: String) -> Result<Rule, String> {
-        let (way, databases, users, method) = match line.split_whitespace().collect::<Vec<_>>()[..] {
+        let mut words = Vec::from_iter(line.split_whitespace());
+        let has_option = words.pop_if(|it| *it == "clientcert=verify-full").is_some();
+        let (way, databases, users, method) = match words[..] {
             ["local", databases, users, method] => (Way::Local, databases, users, method),
             [kind @ ("host" | "hostssl"), databases, users, network, method] => {
                 let parsed = (network != "all").then(|| network.parse()).transpose();
@@ -90,17 +117,31 @@ impl TryFrom<String> for Rule {
             return Err(format!("a rule takes plain names and `all`, not {name}"));
         }
         let method = match (method, &way) {
+            (_, Way::Local | Way::Host { needs_tls: false, .. }) if has_option || method == "cert" => {
+                return Err("client certificates are for hostssl rules".into());
+            }
+            ("token", Way::Host { needs_tls: false, .. }) => {
+                return Err("a token is sent in clear, so its rule must be hostssl or local".into());
+            }
+            ("token", _) => Method::Token,
+            ("cert", _) => Method::Certificate,
             ("scram-sha-256", _) => Method::Scram,
             ("reject", _) => Method::Reject,
             ("peer", Way::Local) => Method::Peer,
             ("trust", _) => return Err("no rule can trust: the flag --trust does, on loopback".into()),
             _ => {
                 return Err(format!(
-                    "\"{method}\" is no method here: scram-sha-256, reject, or for local rules peer"
+                    "\"{method}\" is no method here: scram-sha-256, token, cert, reject, or for local rules peer"
                 ));
             }
         };
-        Ok(Rule { way, databases: databases.to_owned(), users: users.to_owned(), method })
+        Ok(Rule {
+            way,
+            databases: databases.to_owned(),
+            users: users.to_owned(),
+            method,
+            needs_certificate: has_option || method == Method::Certificate,
+        })
     }
 }
 

@@ -1,6 +1,8 @@
 //! The server's life: start, accept, reload, drain, close.
 
 use crate::admission::Admission;
+use crate::auth::jwt::Issuer;
+use crate::auth::throttle::Throttle;
 use crate::clients::Clients;
 use crate::cluster::ClusterNode;
 use crate::config::Config;
@@ -8,6 +10,7 @@ use crate::databases::Databases;
 use crate::descriptors::Descriptors;
 use crate::metrics::Metrics;
 use crate::platform::{Listener, Peer, Platform, Storage, Stream};
+use crate::tenants::rates::Rates;
 use crate::tls::Tls;
 use crate::{connection, http};
 use orrery_base::Result;
@@ -45,6 +48,7 @@ pub enum Protocol {
 pub(crate) struct Loaded {
     pub(crate) config: Config,
     pub(crate) tls: Option<Tls>,
+    pub(crate) issuers: Vec<Arc<Issuer>>,
 }
 
 /// See the crate.
@@ -59,6 +63,8 @@ pub struct Server {
     pub(crate) databases: Databases,
     pub(crate) clients: Arc<Clients>,
     pub(crate) admission: Admission,
+    pub(crate) throttle: Mutex<Throttle>,
+    pub(crate) rates: Mutex<Rates>,
     pub(crate) descriptors: Arc<Descriptors>,
     pub(crate) metrics: Metrics,
     pub(crate) archive: std::sync::OnceLock<Arc<crate::archive::Archive>>,
@@ -88,7 +94,7 @@ impl Server {
             cluster.clone(),
         )?;
         if cluster.is_none() {
-            databases.start(owner).await?;
+            databases.start(owner, &config).await?;
         }
         let server = Arc::new(Server {
             cluster,
@@ -97,6 +103,8 @@ impl Server {
             clients: Arc::new(Clients::new(orrerydb::Options::default().memory_bytes)),
             admission: Admission::new(config.max_active),
             descriptors: Descriptors::new(config.max_connections + LOBBY_COUNT, platform.descriptor_limit()),
+            throttle: Mutex::default(),
+            rates: Mutex::default(),
             metrics: Metrics::default(),
             archive: Default::default(),
             started: platform.now(),
@@ -113,6 +121,9 @@ impl Server {
         }
         let own = server.clone();
         server.spawn_until_stop(async move { own.databases.divide_memory(&own.config.options).await });
+        let own = server.clone();
+        server.spawn_until_stop(async move { own.databases.ledger.keep_saving(&*own.platform).await });
+        server.spawn_until_stop(server.clone().keep_closing_idle_databases());
         Ok(server)
     }
 
@@ -180,6 +191,7 @@ impl Server {
         }
         self.clients.signal(|_| true, Mailbox::terminate);
         all_gone().await;
+        self.platform.blocking(|| self.databases.ledger.save(self.platform.now()));
         self.databases.close().await
     }
 
@@ -251,7 +263,8 @@ impl Loaded {
     fn new(config: Config) -> Result<Arc<Loaded>> {
         config.check()?;
         let files = config.tls_certificate.as_ref().zip(config.tls_key.as_ref());
-        let tls = files.map(|(chain, key)| Tls::load(chain, key)).transpose()?;
-        Ok(Arc::new(Loaded { config, tls }))
+        let tls = files.map(|(chain, key)| Tls::load(chain, key, &config)).transpose()?;
+        let issuers = config.jwt.iter().map(|it| Issuer::new(it).map(Arc::new)).collect::<Result<_>>()?;
+        Ok(Arc::new(Loaded { config, tls, issuers }))
     }
 }

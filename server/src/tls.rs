@@ -1,6 +1,6 @@
-//! The server's certificate.
+//! The server's certificate, and those of clients.
 
-use crate::config::invalid;
+use crate::config::{Config, invalid};
 use crate::platform::Stream;
 use orrery_base::Result;
 use orrery_engine::Encryption;
@@ -10,9 +10,11 @@ use std::path::Path;
 use std::sync::Arc;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
-use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, alg_id};
+use tokio_rustls::rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, alg_id};
+use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
-use tokio_rustls::rustls::{ProtocolVersion, ServerConfig, ServerConnection, crypto};
+use tokio_rustls::rustls::{ProtocolVersion, RootCertStore, ServerConfig, ServerConnection, crypto};
 
 /// The name of PostgreSQL's protocol in ALPN.
 const PROTOCOL: &[u8] = b"postgresql";
@@ -24,16 +26,19 @@ pub(crate) struct Tls {
     pub(crate) end_point: Option<Vec<u8>>,
 }
 
+/// What a handshake has established.
+#[derive(Clone)]
+pub(crate) struct Secured {
+    pub(crate) encryption: Encryption,
+    /// The common name in the client's verified certificate.
+    pub(crate) client_name: Option<String>,
+}
+
 impl Tls {
     /// Reads a chain of certificates, the server's first, and its key. Errors: F0000.
-    pub(crate) fn load(chain: &Path, key: &Path) -> Result<Tls> {
-        let unusable = |path: &Path, why: &dyn std::fmt::Display| {
-            invalid(format!("could not use {}: {why}", path.display()))
-        };
-        let certificates =
-            CertificateDer::pem_file_iter(chain).and_then(Iterator::collect::<Result<Vec<_>, _>>);
-        let certificates = certificates.map_err(|error| unusable(chain, &error))?;
-        let own = certificates.first().ok_or_else(|| unusable(chain, &"it has no certificate"))?;
+    pub(crate) fn load(chain: &Path, key: &Path, config: &Config) -> Result<Tls> {
+        let certificates = read_pem::<CertificateDer<'_>>(chain, "certificate")?;
+        let own = &certificates[0];
         let end_point = end_point(own);
         let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| unusable(key, &error))?;
         #[expect(
@@ -51,10 +56,11 @@ impl Tls {
             ));
         }
         let resolver = Arc::new(SingleCertAndKey::from(CertifiedKey::new(certificates, signer)));
+        let verifier = client_verifier(config, provider.clone())?;
         let versions = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let for_http = versions
             .map_err(|error| unusable(chain, &error))?
-            .with_no_client_auth()
+            .with_client_cert_verifier(verifier)
             .with_cert_resolver(resolver);
         let mut for_postgres = for_http.clone();
         for_postgres.alpn_protocols = vec![PROTOCOL.to_vec()];
@@ -71,19 +77,50 @@ impl Tls {
         &self,
         stream: Box<dyn Stream>,
         is_direct: bool,
-    ) -> io::Result<(Box<dyn Stream>, Encryption)> {
+    ) -> io::Result<(Box<dyn Stream>, Secured)> {
         let stream = self.for_postgres.accept(stream).await?;
         if is_direct && stream.get_ref().1.alpn_protocol().is_none() {
             return Err(io::Error::other("a direct TLS connection without ALPN"));
         }
-        let encryption = negotiated(stream.get_ref().1);
-        Ok((Box::new(stream), encryption))
+        let secured = negotiated(stream.get_ref().1);
+        Ok((Box::new(stream), secured))
     }
 }
 
-pub(crate) fn negotiated(connection: &ServerConnection) -> Encryption {
+/// A client may show no certificate: the rules say who needs one.
+fn client_verifier(
+    config: &Config,
+    provider: Arc<crypto::CryptoProvider>,
+) -> Result<Arc<dyn ClientCertVerifier>> {
+    let Some(path) = &config.tls_client_ca else { return Ok(WebPkiClientVerifier::no_client_auth()) };
+    let mut roots = RootCertStore::empty();
+    for authority in read_pem::<CertificateDer<'_>>(path, "certificate")? {
+        roots.add(authority).map_err(|error| unusable(path, &error))?;
+    }
+    let list_path = config.tls_client_crl.as_ref();
+    let lists = list_path
+        .map(|it| read_pem::<CertificateRevocationListDer<'_>>(it, "revocation list"))
+        .transpose()?;
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider)
+        .with_crls(lists.unwrap_or_default());
+    verifier.allow_unauthenticated().build().map_err(|error| unusable(list_path.unwrap_or(path), &error))
+}
+
+/// At least one.
+fn read_pem<T: PemObject>(path: &Path, what: &str) -> Result<Vec<T>> {
+    match T::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
+        Ok(all) if all.is_empty() => Err(unusable(path, &format!("it has no {what}"))),
+        read => read.map_err(|error| unusable(path, &error)),
+    }
+}
+
+fn unusable(path: &Path, why: &dyn std::fmt::Display) -> orrery_base::Error {
+    invalid(format!("could not use {}: {why}", path.display()))
+}
+
+pub(crate) fn negotiated(connection: &ServerConnection) -> Secured {
     let cipher = connection.negotiated_cipher_suite().and_then(|it| it.suite().as_str()).unwrap_or_default();
-    Encryption {
+    let encryption = Encryption {
         version: if connection.protocol_version() == Some(ProtocolVersion::TLSv1_3) {
             "TLSv1.3"
         } else {
@@ -91,7 +128,10 @@ pub(crate) fn negotiated(connection: &ServerConnection) -> Encryption {
         },
         cipher: cipher.replace("TLS13_", "TLS_"),
         key_bits: if cipher.contains("AES_128") { 128 } else { 256 },
-    }
+    };
+    let client_name =
+        connection.peer_certificates().and_then(|it| crate::auth::der::common_name(it.first()?));
+    Secured { encryption, client_name }
 }
 
 /// Whether a certificate is for a public key, which is given as its SubjectPublicKeyInfo.

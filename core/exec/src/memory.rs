@@ -29,34 +29,49 @@ pub fn statement_limit_bytes(budget_bytes: usize, memory_bytes: usize) -> usize 
 #[derive(Debug)]
 pub struct MemoryQuota {
     limit_bytes: u64,
-    held: Gauge,
+    held: Arc<Gauge>,
+    /// Whose it is, for messages.
+    owner: &'static str,
     /// The server's quota, of which a user's is a part.
     parent: Option<Arc<MemoryQuota>>,
 }
 
 impl MemoryQuota {
     pub fn new(limit_bytes: u64) -> Self {
-        MemoryQuota { limit_bytes, held: Gauge::default(), parent: None }
+        MemoryQuota { limit_bytes, held: Arc::default(), owner: "server", parent: None }
     }
 
     /// A user's part of a server's quota.
     pub fn part(self: &Arc<Self>, limit_bytes: u64) -> Self {
-        MemoryQuota { parent: Some(self.clone()), ..MemoryQuota::new(limit_bytes.min(self.limit_bytes)) }
+        MemoryQuota {
+            owner: "user",
+            parent: Some(self.clone()),
+            ..MemoryQuota::new(limit_bytes.min(self.limit_bytes))
+        }
     }
 
-    /// The limit, if this is a user's quota.
+    /// This quota, and also that of a database, whose sessions share `held`.
+    pub fn in_database(self: &Arc<Self>, limit_bytes: u64, held: Arc<Gauge>) -> Self {
+        MemoryQuota { limit_bytes, held, owner: "database", parent: Some(self.clone()) }
+    }
+
+    fn least_bytes(&self) -> u64 {
+        self.levels().fold(u64::MAX, |least, it| least.min(it.limit_bytes))
+    }
+
+    /// The limit, if a user or a database has one.
     pub fn user_limit_bytes(&self) -> Option<usize> {
-        self.parent.as_ref().map(|_| usize::try_from(self.limit_bytes).unwrap_or(usize::MAX))
+        self.parent.as_ref().map(|_| usize::try_from(self.least_bytes()).unwrap_or(usize::MAX))
     }
 
-    /// It and its parent.
+    /// It and those that it is a part of.
     fn levels(&self) -> impl Iterator<Item = &MemoryQuota> {
         std::iter::successors(Some(self), |it| it.parent.as_deref())
     }
 
     /// The budget of a statement that asks for this one.
     pub fn budget_bytes(&self, wanted_bytes: usize) -> usize {
-        (self.limit_bytes / 2).min(wanted_bytes as u64) as usize
+        (self.least_bytes() / 2).min(wanted_bytes as u64) as usize
     }
 }
 
@@ -161,7 +176,7 @@ impl Reservation {
         if let Some(quota) =
             pool.quota.iter().flat_map(|it| it.levels()).find(|it| is_over && it.held.used() > it.limit_bytes)
         {
-            let owner = if quota.parent.is_some() { "user" } else { "server" };
+            let owner = quota.owner;
             let limit = quota.limit_bytes >> 20;
             return Err(Error::new(SqlState::OUT_OF_MEMORY, "out of memory").with_detail(format!(
                 "The statements of this {owner} would hold more than {limit} MiB at once."

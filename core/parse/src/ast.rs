@@ -227,6 +227,7 @@ pub enum Statement {
     Discard(Discard),
     Channel(ChannelCommand),
     Database(DatabaseCommand),
+    ApiKey(ApiKeyCommand),
     /// ALTER SYSTEM SET, RESET
     AlterSystem {
         name: Name,

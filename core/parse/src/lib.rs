@@ -10,6 +10,7 @@
 mod access;
 mod aggregates;
 mod alter;
+mod api_keys;
 mod array;
 mod as_of;
 pub mod ast;

@@ -19,6 +19,8 @@ impl Parser<'_> {
                 let payload = if self.accept_punct(b',')? { self.string()? } else { String::new() };
                 Statement::Channel(ChannelCommand::Notify { channel, payload })
             }
+            "create" if self.accept_all(&["api", "key"])? => Statement::ApiKey(self.create_api_key()?),
+            "drop" if self.accept_all(&["api", "key"])? => Statement::ApiKey(self.drop_api_key()?),
             "create" if self.accept("database")? => Statement::Database(self.create_database()?),
             "drop" if self.accept("database")? => Statement::Database(self.drop_database()?),
             "alter" if self.accept("database")? => self.alter_database()?,

@@ -122,6 +122,9 @@ pub enum SystemViewKind {
     /// Indexes' figures, as PostgreSQL lists them.
     IndexActivity,
     IndexBuilds,
+    ApiKeys,
+    Quotas,
+    Usage,
     /// Locks held and waited for.
     Locks,
     /// Budgets of memory.

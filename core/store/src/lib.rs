@@ -25,6 +25,7 @@ mod mem;
 mod observe;
 mod options;
 pub mod pages;
+mod quota;
 mod recovery;
 mod replica;
 mod salvage;

@@ -102,6 +102,7 @@ pub struct Store {
     pub(crate) memtable_budget_bytes: AtomicU64,
     /// See [`Store::share_memtable_budget`] and [`Store::share_pool_budget`].
     pub(crate) memtable_share_bytes: AtomicU64,
+    pub(crate) quota: crate::quota::Quota,
     pub(crate) has_own_pool_budget: std::sync::atomic::AtomicBool,
     readers: Mutex<Vec<Reader>>,
 }
@@ -250,6 +251,7 @@ impl Store {
             history_from: AtomicU64::new(0),
             memtable_budget_bytes: AtomicU64::new(options.memtable_budget_bytes),
             memtable_share_bytes: AtomicU64::new(u64::MAX),
+            quota: Default::default(),
             has_own_pool_budget: false.into(),
             readers: Mutex::default(),
             options,

@@ -45,6 +45,7 @@ pub(crate) enum Signal {
 #[repr(u32)]
 pub(crate) enum Authentication {
     Ok = 0,
+    CleartextPassword = 3,
     Sasl = 10,
     SaslContinue = 11,
     SaslFinal = 12,

@@ -36,6 +36,20 @@ pub struct Challenge<'a> {
 
 /// Has the client prove that it knows the password. Errors: 28P01; 08P01, 08006.
 pub async fn authenticate(channel: &mut Channel<impl Transport>, challenge: &Challenge<'_>) -> Result<()> {
+    prove(channel, challenge).await.map(|proof| proof.confirm(channel))
+}
+
+/// A right proof. The client does not know yet that it was right.
+pub struct Proof(String);
+
+impl Proof {
+    pub fn confirm(self, channel: &mut Channel<impl Transport>) {
+        channel.output.authentication(Authentication::SaslFinal, self.0.as_bytes());
+    }
+}
+
+/// [`authenticate`] without its last message, so that a server can delay or withhold the verdict.
+pub async fn prove(channel: &mut Channel<impl Transport>, challenge: &Challenge<'_>) -> Result<Proof> {
     let offer =
         if challenge.end_point.is_some() { format!("{BOUND}\0{PLAIN}\0\0") } else { format!("{PLAIN}\0\0") };
     channel.output.authentication(Authentication::Sasl, offer.as_bytes());
@@ -51,20 +65,20 @@ pub async fn authenticate(channel: &mut Channel<impl Transport>, challenge: &Cha
         let message = format!("password authentication failed for user \"{}\"", challenge.user);
         Error::new(SqlState::INVALID_PASSWORD, message)
     })?;
-    channel.output.authentication(Authentication::SaslFinal, signature.as_bytes());
-    Ok(())
+    Ok(Proof(signature))
 }
 
-struct Verifier {
-    iteration_count: u32,
+/// The parts of a stored password.
+pub struct Verifier {
+    pub iteration_count: u32,
     /// In base 64.
-    salt: String,
-    stored_key: Vec<u8>,
+    pub salt: String,
+    pub stored_key: Vec<u8>,
     server_key: Vec<u8>,
 }
 
 impl Verifier {
-    fn parse(text: &str) -> Option<Verifier> {
+    pub fn parse(text: &str) -> Option<Verifier> {
         let [PLAIN, count, salt, stored, server] = text.split(['$', ':']).collect::<Vec<_>>()[..] else {
             return None;
         };

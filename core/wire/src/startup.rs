@@ -36,6 +36,17 @@ pub struct Login {
     pub secret_bytes: usize,
 }
 
+/// The longest token, as in PostgreSQL.
+pub const TOKEN_BYTES_MAX: usize = 65_535;
+
+/// Asks for a password in clear, which is how any driver can send a token. Errors: 08P01, 08006.
+pub async fn token(channel: &mut Channel<impl Transport>) -> Result<String> {
+    channel.output.authentication(crate::output::Authentication::CleartextPassword, &[]);
+    let mut body = Vec::new();
+    channel.message(&mut body, |tag| (tag == b'p').then_some(TOKEN_BYTES_MAX + 1)).await?;
+    Ok(String::from_utf8_lossy(Reader(&body).string()?).into_owned())
+}
+
 /// Reads up to the packet that says what the client wants. Errors: 08P01, 08006; 0A000 for another protocol;
 /// 28000 without a user.
 pub async fn opening(channel: &mut Channel<impl Transport>, offers_tls: bool) -> Result<Opening> {

@@ -24,6 +24,7 @@ mod stream;
 mod trial;
 mod writer;
 
+pub(crate) use objects::http::Client as HttpClient;
 pub use restore::{Restored, Selection, describe, is_archive, restore};
 pub(crate) use stream::Attachment;
 

@@ -3,6 +3,7 @@
 
 use super::calls::{Call, Purpose, broken};
 use super::{ClusterNode, TICK};
+use crate::auth::Grant;
 use crate::database::Database;
 use crate::host::Client;
 use crate::platform::Peer;
@@ -40,6 +41,7 @@ pub(crate) struct Origin {
     /// The version, the cipher and the bits of its key.
     encryption: Option<(String, String, i32)>,
     cancel_key: (u32, Vec<u8>),
+    grant: Option<Grant>,
 }
 
 /// A client's way to the leader.
@@ -68,6 +70,7 @@ impl Route {
         login: Login,
         key: &CancelKey,
         (peer, encryption): (&Peer, Option<Encryption>),
+        grant: Option<Grant>,
     ) -> Option<Box<Route>> {
         let node = server.cluster.clone()?;
         let origin = Origin {
@@ -79,6 +82,7 @@ impl Route {
             addresses: if let Peer::Remote(from, to) = peer { Some((*from, *to)) } else { None },
             encryption: encryption.map(|it| (it.version.to_owned(), it.cipher, it.key_bits)),
             cancel_key: (key.process, key.secret.clone()),
+            grant,
         };
         Some(Box::new(Route { server: server.clone(), node, database: database.clone(), origin }))
     }
@@ -235,6 +239,6 @@ impl ClusterNode {
             settings: origin.settings,
             secret_bytes: 0,
         };
-        server.start_session(database, login, (&peer, encryption), Some(key)).await
+        server.start_session(database, login, (&peer, encryption), origin.grant, Some(key)).await
     }
 }

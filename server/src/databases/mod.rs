@@ -1,18 +1,21 @@
 //! The databases of the server: opened and closed, one change at a time. Each has its own file and log.
 
 mod commands;
+mod idle;
 mod memory;
 pub(crate) mod registry;
 mod replicated;
 
 use crate::clients::Clients;
 use crate::cluster::ClusterNode;
+use crate::config::Config;
 use crate::database::{Database, no_database, shutting_down};
 use crate::platform::{Platform, Storage};
 use crate::roles::Roles;
+use crate::tenants::usage::{Ledger, Meter, TenantId};
 use orrery_base::Result;
 use orrery_base::task::lock;
-use orrery_engine::{Mailbox, ServerHooks};
+use orrery_engine::{HourOfUsage, Mailbox, ServerHooks};
 use orrery_store::{Cluster, StoreOptions};
 use orrery_types::catalog::access::server::RoleList;
 use orrery_types::names::quoted;
@@ -33,6 +36,9 @@ pub(crate) struct Databases {
     options: orrerydb::Options,
     gpu: Option<Arc<dyn orrery_engine::Accelerator>>,
     open: Mutex<BTreeMap<String, Arc<Database>>>,
+    /// The locked files of those that were closed for being idle.
+    idle: Mutex<BTreeMap<String, Arc<dyn orrery_drivers::Driver>>>,
+    pub(crate) ledger: Arc<Ledger>,
     /// Held by whoever changes them; whether all were closed for good.
     changing: tokio::sync::Mutex<bool>,
     roles: Arc<Roles>,
@@ -44,6 +50,8 @@ pub(crate) struct Databases {
 
 /// What each engine may ask of the server.
 struct Hooks {
+    ledger: Arc<Ledger>,
+    roles: std::sync::Weak<Roles>,
     node: std::sync::Weak<ClusterNode>,
     max_connections: usize,
     platform: Arc<dyn Platform>,
@@ -66,6 +74,15 @@ impl ServerHooks for Hooks {
         {
             node.cancel_elsewhere(&key);
         }
+    }
+
+    fn new_api_key(&self, database: &str, name: &str) -> (String, String) {
+        crate::auth::api_keys::generate(&*self.platform, database, name)
+    }
+
+    fn usage(&self, place: u64, only: Option<&str>) -> Result<Option<HourOfUsage>> {
+        let roles = self.roles.upgrade().ok_or_else(shutting_down)?;
+        self.platform.blocking(|| self.ledger.hour(place, only.map(|it| tenant_id(&roles, it))))
     }
 
     fn reload(&self) {
@@ -92,6 +109,8 @@ impl Databases {
         let replicated = records.map(replicated::Replicated::new);
         let (open, changing, reload_requests) = Default::default();
         Ok(Databases {
+            idle: Mutex::default(),
+            ledger: Arc::new(platform.blocking(|| Ledger::open(storage.clone(), platform.now()))),
             platform,
             storage,
             options,
@@ -151,10 +170,17 @@ impl Databases {
 
     /// Opens and recovers all, and makes those that clients expect. One that does not open keeps no other from being served: its
     /// clients hear why.
-    pub(crate) async fn start(&self, owner: &str) -> Result<()> {
+    pub(crate) async fn start(&self, owner: &str, config: &Config) -> Result<()> {
         let (roles, names, mut opened) = (&self.roles, self.names()?, Vec::new());
         for name in &names {
             match self.open_file(name, Cluster::None).await {
+                Ok(database)
+                    if opened.len() >= self.open_count_at_start(config) && self.release(&database).await =>
+                {
+                    if let Err(error) = self.close_and_lock(database).await {
+                        tracing::warn!(database = name, %error, "could not close an idle database");
+                    }
+                }
                 Ok(database) => opened.push(database),
                 Err(error) => tracing::error!(database = name, %error, "could not open a database"),
             }
@@ -178,6 +204,10 @@ impl Databases {
             }
         }
         Ok(())
+    }
+
+    pub(crate) fn meter(&self, database: &Database) -> Arc<Meter> {
+        database.meter.get_or_init(|| self.ledger.meter(tenant_id(&self.roles, &database.name))).clone()
     }
 
     /// Those that are open.
@@ -239,6 +269,7 @@ impl Databases {
         roles.try_to_copy().await;
         let mut outcome = roles.save_now().await;
         lock(&self.open).clear();
+        lock(&self.idle).clear();
         for database in all {
             roles.disconnect(&database.name);
             outcome = outcome.and(database.checkpoint_and_close().await);
@@ -258,6 +289,8 @@ impl Databases {
         if let Some(database) = lock(&self.open).get(name) {
             return Ok(database.clone());
         }
+        // This unlocks its file.
+        lock(&self.idle).remove(name);
         let names = self.names()?;
         if !names.iter().any(|it| it == name) {
             return Err(no_database(name));
@@ -283,6 +316,8 @@ impl Databases {
             database.engine.set_accelerator(gpu.clone());
         }
         database.engine.set_served(Box::new(Hooks {
+            ledger: self.ledger.clone(),
+            roles: Arc::downgrade(&self.roles),
             node: self.replicated.as_ref().map(|it| Arc::downgrade(&it.records.node)).unwrap_or_default(),
             max_connections: self.max_connections,
             platform: self.platform.clone(),
@@ -317,4 +352,8 @@ impl Databases {
     pub(crate) fn remove(&self, name: &str) -> Result<()> {
         self.platform.blocking(|| self.storage.remove(name))
     }
+}
+
+fn tenant_id(roles: &Roles, name: &str) -> TenantId {
+    (name.to_owned(), roles.list().database_named(name).map_or(0, |it| it.1.token))
 }

@@ -2,13 +2,14 @@
 
 use super::JSON;
 use super::request::{Framing, NDJSON, RowForm};
+use crate::auth::{SECOND, throttle};
 use axum::body::{Body, Bytes, HttpBody};
-use axum::http::header::{CONTENT_TYPE, WWW_AUTHENTICATE};
+use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use hyper::body::Frame;
 use orrery_base::{Error, Result, SqlState, Subject};
-use orrery_engine::{Field, Rows, Tag};
+use orrery_engine::{Field, Quotas, Rows, Tag};
 use orrery_expr::functions::write_json;
 use orrery_types::columns::{Batch, datum_at};
 use orrery_types::json::quote;
@@ -61,7 +62,19 @@ impl Failure {
 
 impl IntoResponse for Failure {
     fn into_response(self) -> Response {
+        let limit = self
+            .error
+            .subject(Subject::Constraint)
+            .filter(|_| self.error.code() == SqlState::CONFIGURATION_LIMIT_EXCEEDED);
+        let retry_seconds = match limit {
+            // No rate is below one a second.
+            Some(crate::tenants::RATE_LIMIT) => Some(1),
+            Some(throttle::FAILED_LOGINS) => Some(throttle::WAIT_MAX / SECOND),
+            _ => None,
+        };
         let status = match &self.error.code().0 {
+            _ if retry_seconds.is_some() => StatusCode::TOO_MANY_REQUESTS,
+            _ if limit == Some(Quotas::BYTES) => StatusCode::INSUFFICIENT_STORAGE,
             b"28P01" => StatusCode::UNAUTHORIZED,
             b"28000" | b"42501" => StatusCode::FORBIDDEN,
             b"3D000" => StatusCode::NOT_FOUND,
@@ -72,6 +85,7 @@ impl IntoResponse for Failure {
             _ => StatusCode::BAD_REQUEST,
         };
         let mut response = (status, [(CONTENT_TYPE, JSON)], self.line()).into_response();
+        response.headers_mut().extend(retry_seconds.map(|it| (RETRY_AFTER, HeaderValue::from(it))));
         if status == StatusCode::UNAUTHORIZED {
             response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }

@@ -1,10 +1,11 @@
 //! SQL, status and metrics over HTTP, and a page for people. `docs/http.md` has the requests and their answers.
 //!
-//! Everything under `/api` but the health check takes a bearer token, also from loopback: any page that a user's browser shows can reach that address.
+//! Everything under `/api` but the health check and the login takes a bearer token, also from loopback: any page that a user's browser shows can reach that address.
 
 mod answer;
 mod forward;
 mod health;
+mod login;
 mod request;
 mod statements;
 mod tokens;
@@ -13,6 +14,7 @@ use crate::descriptors::Place;
 use crate::metrics::{self, Exposition};
 use crate::platform::{Peer, Stream};
 use crate::server::Server;
+use crate::tls::Secured;
 use answer::Failure;
 use axum::Router;
 use axum::extract::{Request, State};
@@ -22,7 +24,6 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use orrery_engine::Encryption;
 use serde_json::json;
 pub(crate) use statements::answer_forwarded;
 use std::sync::Arc;
@@ -38,24 +39,24 @@ const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
 struct Visit {
     server: Arc<Server>,
     peer: Peer,
-    encryption: Option<Encryption>,
+    secured: Option<Secured>,
     place: Arc<Place>,
 }
 
 /// Answers the requests of one connection; under TLS if the server has a certificate.
 pub(crate) async fn serve(server: Arc<Server>, mut stream: Box<dyn Stream>, peer: Peer, place: Place) {
-    let (loaded, mut encryption) = (server.loaded(), None);
+    let (loaded, mut secured) = (server.loaded(), None);
     let login_timeout = Duration::from_secs(loaded.config.login_timeout_seconds);
     if let Some(tls) = &loaded.tls {
         match server.platform.within(login_timeout, tls.for_http.accept(stream)).await {
-            Some(Ok(secured)) => {
-                encryption = Some(crate::tls::negotiated(secured.get_ref().1));
-                stream = Box::new(secured);
+            Some(Ok(accepted)) => {
+                secured = Some(crate::tls::negotiated(accepted.get_ref().1));
+                stream = Box::new(accepted);
             }
             _ => return tracing::debug!(%peer, "no TLS handshake"),
         }
     }
-    let visit = Visit { server: server.clone(), peer, encryption, place: Arc::new(place) };
+    let visit = Visit { server: server.clone(), peer, secured, place: Arc::new(place) };
     let service = TowerToHyperService::new(routes().with_state(visit));
     let mut http = hyper::server::conn::http1::Builder::new();
     let connection = http
@@ -81,6 +82,7 @@ fn routes() -> Router<Visit> {
         .route("/", file("text/html; charset=utf-8", include_str!("../../page/index.html")))
         .route("/page.css", file("text/css", include_str!("../../page/page.css")))
         .route("/page.js", file("text/javascript", include_str!("../../page/page.js")))
+        .route("/api/v1/login", post(login::answer))
         .route("/api/v1/query", post(query))
         .route("/api/v1/transaction", post(transaction))
         .nest("/health", health::routes())
@@ -98,21 +100,24 @@ fn file(kind: &'static str, text: &'static str) -> MethodRouter<Visit> {
 }
 
 async fn query(State(visit): State<Visit>, request: Request) -> Result<Response, Failure> {
-    let token = visit.token(request.headers())?;
-    statements::answer(&visit, &token, request::query(&visit.server, request).await?).await
+    let bearer = visit.bearer(request.headers()).await?;
+    statements::answer(&visit, bearer, request::query(&visit.server, request).await?).await
 }
 
 async fn transaction(State(visit): State<Visit>, request: Request) -> Result<Response, Failure> {
-    let token = visit.token(request.headers())?;
-    statements::answer(&visit, &token, request::transaction(&visit.server, request).await?).await
+    let bearer = visit.bearer(request.headers()).await?;
+    statements::answer(&visit, bearer, request::transaction(&visit.server, request).await?).await
 }
 
 async fn status(State(visit): State<Visit>, headers: HeaderMap) -> Result<Response, Failure> {
-    let (token, server) = (visit.token(&headers)?, &visit.server);
+    let (token, server) = (visit.operator(&headers).await?, &visit.server);
     let databases = server.databases.all().into_iter().filter(|it| token.is_for(&it.name)).map(|it| {
         let connections = server.clients.count(|entry| entry.database == it.name);
         json!({ "name": it.name, "connections": connections, "writable": it.is_writable() })
     });
+    let idle = server.databases.idle_names().into_iter().filter(|it| token.is_for(it));
+    let databases = databases
+        .chain(idle.map(|it| json!({ "name": it, "connections": 0, "writable": true, "closed": true })));
     let status = json!({
         "version": env!("CARGO_PKG_VERSION"),
         "uptime_seconds": server.platform.now().saturating_sub(server.started) / 1_000_000,
@@ -126,7 +131,7 @@ async fn status(State(visit): State<Visit>, headers: HeaderMap) -> Result<Respon
 }
 
 async fn all_metrics(State(visit): State<Visit>, headers: HeaderMap) -> Result<Response, Failure> {
-    let token = visit.token(&headers)?;
+    let token = visit.operator(&headers).await?;
     let accepted = headers.get(ACCEPT).and_then(|it| it.to_str().ok()).unwrap_or_default();
     let (kind, format) = match accepted.contains("application/openmetrics-text") {
         true => (OPEN_METRICS, Exposition::OpenMetrics),

@@ -85,13 +85,14 @@ struct Transaction {
 pub(super) async fn query(server: &Server, request: Request) -> Result<Work> {
     let accepted = request.headers().get(ACCEPT).and_then(|value| value.to_str().ok());
     let framing = if accepted.is_some_and(|it| it.contains(NDJSON)) { Framing::Lines } else { Framing::One };
-    let Query { sql, params, database, rows } = body(server, request).await?;
+    let Query { sql, params, database, rows } = body(server, request, BODY_BYTES_MAX).await?;
     Ok(Work { database, settings: Vec::new(), statements: vec![Statement { sql, params }], rows, framing })
 }
 
 /// Errors: 08P01, 54000.
 pub(super) async fn transaction(server: &Server, request: Request) -> Result<Work> {
-    let Transaction { statements, database, rows, isolation, read_only } = body(server, request).await?;
+    let Transaction { statements, database, rows, isolation, read_only } =
+        body(server, request, BODY_BYTES_MAX).await?;
     let modes = [("isolation", isolation), ("read_only", read_only.map(|it| it.to_string()))];
     let settings =
         modes.into_iter().filter_map(|(mode, value)| Some((format!("default_transaction_{mode}"), value?)));
@@ -99,9 +100,14 @@ pub(super) async fn transaction(server: &Server, request: Request) -> Result<Wor
 }
 
 /// A client that pauses for `login_timeout_seconds` in the middle of it is given up.
-async fn body<T: DeserializeOwned>(server: &Server, request: Request) -> Result<T> {
+pub(super) async fn body<T: DeserializeOwned>(
+    server: &Server,
+    request: Request,
+    bytes_max: usize,
+) -> Result<T> {
     let too_large = || {
-        Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("a body may have {} MiB", BODY_BYTES_MAX >> 20))
+        let (shift, unit) = if bytes_max < 1 << 20 { (10, "KiB") } else { (20, "MiB") };
+        Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("a body may have {} {unit}", bytes_max >> shift))
     };
     let broken = |why: &dyn std::fmt::Display| {
         Error::new(SqlState::PROTOCOL_VIOLATION, format!("could not read the body: {why}"))
@@ -110,7 +116,7 @@ async fn body<T: DeserializeOwned>(server: &Server, request: Request) -> Result<
     let pause_max = Duration::from_secs(server.loaded().config.login_timeout_seconds);
     loop {
         // The hint is what is left of a declared length.
-        if (bytes.len() as u64).saturating_add(body.size_hint().lower()) > BODY_BYTES_MAX as u64 {
+        if (bytes.len() as u64).saturating_add(body.size_hint().lower()) > bytes_max as u64 {
             return Err(too_large());
         }
         let next = server

@@ -4,10 +4,11 @@ use super::Visit;
 use super::answer::{self, Chunk, Failure, Writer};
 use super::forward;
 use super::request::{self, Framing, Statement, Work};
-use super::tokens::Token;
+use crate::auth::Bearer;
+use crate::auth::outcome::Attempt;
 use crate::cluster::calls::{Call, Purpose};
 use crate::host::Client;
-use crate::rules::{Method, Visitor};
+use crate::rules::Method;
 use axum::response::Response;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::Need;
@@ -24,9 +25,14 @@ use tokio::sync::mpsc;
 /// The length of the request's cancellation secret. It is never sent, but must not be guessable.
 const SECRET_BYTES: usize = 32;
 
-pub(super) async fn answer(visit: &Visit, token: &Token, work: Work) -> Result<Response, Failure> {
-    let (request_session, framing) = (log_in(visit, token, &work).await?, work.framing);
-    answer::response(start(request_session, work), framing).await
+pub(super) async fn answer(
+    visit: &Visit,
+    (bearer, mut attempt): (Bearer, Attempt),
+    work: Work,
+) -> Result<Response, Failure> {
+    let (entered, framing) = (log_in(visit, bearer, &work, &mut attempt).await, work.framing);
+    visit.server.record_login(&attempt, entered.as_ref().map(drop));
+    answer::response(start(entered?, work), framing).await
 }
 
 /// Answers the request that a cluster's follower has forwarded.
@@ -59,28 +65,20 @@ fn start(mut request_session: RequestSession, work: Work) -> mpsc::Receiver<Chun
     chunks
 }
 
-async fn log_in(
-    Visit { server, peer, encryption, .. }: &Visit,
-    token: &Token,
-    work: &Work,
-) -> Result<RequestSession> {
-    let user = token.user.clone().ok_or_else(|| Error::denied("this token is for status and metrics"))?;
-    let database = work.database.as_ref().or(token.database.as_ref()).unwrap_or(&user).clone();
-    let visitor = Visitor { peer, has_tls: encryption.is_some(), database: &database, user: &user };
-    if !token.is_for(&database) || server.method_for(visitor) == Method::Reject {
+async fn log_in(visit: &Visit, bearer: Bearer, work: &Work, attempt: &mut Attempt) -> Result<RequestSession> {
+    let Visit { server, peer, secured, .. } = visit;
+    let user = bearer.user.clone().ok_or_else(|| Error::denied("this token is for status and metrics"))?;
+    let database = work.database.as_ref().or(bearer.database.as_ref()).unwrap_or(&user).clone();
+    attempt.name(&user, &database);
+    if !bearer.is_for(&database) || visit.method_for(&user, &database)? == Method::Reject {
         return Err(Error::denied(format!("permission denied for database \"{database}\"")));
     }
-    let found = server.databases.find(&database).await?;
+    let found = server.find_database(&database).await?;
     let settings = [&[("application_name".to_owned(), "http".to_owned())], &work.settings[..]].concat();
     let login = Login { user, database, settings, secret_bytes: SECRET_BYTES };
-    let (session, client) = server.let_in(found, login, (peer, encryption.clone())).await?;
-    // A token stands in for the password, and expires with it.
-    if client.has_expired && client.user != server.owner {
-        return Err(Error::new(
-            SqlState::INVALID_PASSWORD,
-            format!("role \"{}\" is past its VALID UNTIL", client.user),
-        ));
-    }
+    let encryption = secured.as_ref().map(|it| it.encryption.clone());
+    let (session, client) = server.let_in(found, login, (peer, encryption), bearer.grant).await?;
+    client.refuse_if_expired()?;
     Ok(RequestSession { session, client, is_forwarded: false })
 }
 

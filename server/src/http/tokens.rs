@@ -1,9 +1,12 @@
 //! Bearer tokens. The configuration has their hashes only.
 
 use super::Visit;
+use crate::auth::outcome::Attempt;
+use crate::auth::{Bearer, no_valid_token};
+use crate::rules::Method;
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;
-use orrery_base::{Error, Result, SqlState};
+use orrery_base::{Error, Result};
 use serde::Deserialize;
 
 /// The rights of a client that presents a token's secret.
@@ -27,33 +30,33 @@ impl Token {
             .map(|byte| format!("{byte:02x}"))
             .collect()
     }
-
-    pub(super) fn is_for(&self, database: &str) -> bool {
-        self.database.as_ref().is_none_or(|only| only == database)
-    }
 }
 
 impl Visit {
-    /// The token that a request shows. Errors: 28P01.
-    pub(super) fn token(&self, headers: &HeaderMap) -> Result<Token> {
+    /// Verifies the token that a request shows. Errors: 28P01, 57P03.
+    pub(super) async fn bearer(&self, headers: &HeaderMap) -> Result<(Bearer, Attempt)> {
         let shown = headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok()?.split_once(' '));
-        let hash = shown
-            .filter(|it| it.0.eq_ignore_ascii_case("bearer"))
-            .map(|it| Token::hash(it.1.trim().as_bytes()));
-        let known = hash.and_then(|hash| {
-            self.server
-                .loaded()
-                .config
-                .tokens
-                .iter()
-                .find(|it| it.sha256.eq_ignore_ascii_case(&hash))
-                .cloned()
-        });
-        known.inspect(|_| self.place.keep()).ok_or_else(|| {
+        let mut attempt = Attempt::new(&self.peer, "http", "token");
+        let verified = match shown.filter(|it| it.0.eq_ignore_ascii_case("bearer")) {
+            Some((_, token)) => self.server.bearer(token.trim(), &mut attempt).await,
+            None => Err(no_valid_token().with_hint("Send the header `Authorization: Bearer TOKEN`.")),
+        };
+        let bearer = verified.inspect_err(|error| {
             self.server.metrics.refused_logins.inc();
-            tracing::warn!(peer = %self.peer, "a request without a valid token");
-            Error::new(SqlState::INVALID_PASSWORD, "no valid token")
-                .with_hint("Send the header `Authorization: Bearer TOKEN`.")
-        })
+            self.server.record_login(&attempt, Err(error));
+        })?;
+        self.place.keep();
+        Ok((bearer, attempt))
+    }
+
+    /// The same for status and metrics, which tell of all tenants. Errors: also 42501.
+    pub(super) async fn operator(&self, headers: &HeaderMap) -> Result<Bearer> {
+        let bearer = Some(self.bearer(headers).await?.0).filter(|it| it.grant.is_none());
+        bearer.ok_or_else(|| Error::denied("status and metrics take a token of the server's configuration"))
+    }
+
+    /// See [`crate::Server::method_for`].
+    pub(super) fn method_for(&self, user: &str, database: &str) -> Result<Method> {
+        self.server.method_for(&self.peer, self.secured.as_ref(), user, database)
     }
 }

@@ -9,6 +9,7 @@
 mod adopt;
 mod check;
 mod codec;
+mod idle;
 mod replicated;
 
 use crate::database::Database;
@@ -21,7 +22,7 @@ use orrery_base::{Error, Result, SqlState, Timestamp};
 use orrery_engine::{RoleCommit, RoleKeeper};
 use orrery_types::catalog::access::Attribute::{CreateDb, CreateRole, Login, Superuser};
 use orrery_types::catalog::access::server::{ListChange, ListedDatabase, ListedRole, RoleList, RoleServer};
-use orrery_types::catalog::access::{ObjectKind, Role, RoleId, has_dependents};
+use orrery_types::catalog::access::{Role, RoleId, has_dependents};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, Weak};
@@ -44,6 +45,8 @@ pub(crate) struct Roles {
     progress: tokio::sync::Mutex<Progress>,
     /// The open databases, by their keys.
     open: Mutex<BTreeMap<u32, Weak<Database>>>,
+    /// For each that is closed for being idle: how many of its objects name each role.
+    idle: Mutex<BTreeMap<u32, BTreeMap<RoleId, usize>>>,
     /// Those whose files lack their marks.
     unmarked: Mutex<BTreeSet<u32>>,
     is_retrying: AtomicBool,
@@ -86,6 +89,7 @@ impl Roles {
             secret: saved.secret,
             progress: Progress { version: saved.version, is_saved: true }.into(),
             open: Mutex::default(),
+            idle: Mutex::default(),
             unmarked: Mutex::default(),
             is_retrying: AtomicBool::new(false),
         }))
@@ -273,6 +277,7 @@ impl Roles {
 
     fn connect(self: &Arc<Self>, database: &Arc<Database>, key: u32, lacks_mark: bool) {
         lock(&self.open).insert(key, Arc::downgrade(database));
+        lock(&self.idle).remove(&key);
         lock(&self.unmarked).extend(lacks_mark.then_some(key));
         database.engine.set_role_keeper(Arc::new(Keeper { roles: self.clone(), database: key }));
     }
@@ -323,15 +328,13 @@ impl Roles {
         let after = list.with(change);
         for dropped in change.dropped() {
             let mut lines = Vec::new();
-            for (key, database) in self.open_databases().into_iter().filter(|it| it.0 != own) {
-                let id = list.databases.get(&key).map_or(dropped.role.id, |it| it.ids.id(dropped.role.id));
+            for (&key, database) in Vec::from_iter(list.databases.iter().filter(|it| *it.0 != own)) {
+                let id = database.ids.id(dropped.role.id);
                 // MERGE has given its id to another role.
                 if after.databases.get(&key).is_none_or(|it| after.role(it.ids.key(id)).is_some()) {
                     continue;
                 }
-                let dependents =
-                    database.runner().run(database.engine.committed_catalog()).await?.dependents_of(id);
-                let count = dependents.iter().filter(|it| it.0 != Some(ObjectKind::Database)).count();
+                let count = self.dependent_count_in(key, id).await?;
                 let word = if count == 1 { "object" } else { "objects" };
                 lines.extend((count > 0).then(|| format!("{count} {word} in database {}", database.name)));
             }

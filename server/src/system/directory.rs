@@ -160,6 +160,18 @@ impl Storage for Directory {
         Ok(())
     }
 
+    fn usage_hours(&self) -> Vec<u64> {
+        super::usage_files::hours(&self.path)
+    }
+
+    fn read_usage(&self, hour: u64) -> Result<Option<Vec<u8>>> {
+        super::usage_files::read(&self.path, hour).map_err(failed("read a file of usage"))
+    }
+
+    fn write_usage(&self, hour: u64, bytes: Option<&[u8]>) -> Result<()> {
+        super::usage_files::write(&self.path, hour, bytes).map_err(failed("write a file of usage"))
+    }
+
     fn is_archived(&self) -> bool {
         self.archive.is_some()
     }

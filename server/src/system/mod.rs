@@ -3,6 +3,7 @@
 mod directory;
 mod log;
 mod sockets;
+mod usage_files;
 
 use crate::cluster::admin;
 use crate::config::{Config, invalid};

@@ -5,6 +5,7 @@ use crate::session::database::Database;
 use crate::state::activity::Connection;
 use crate::state::catalog_cache;
 use crate::state::identity::Login;
+use crate::state::quotas::Quotas;
 use crate::statement::privileges;
 use orrery_base::Result;
 use orrery_base::task::Task;
@@ -56,7 +57,7 @@ impl Credentials {
             owns_database: access.owns(role.id, DATABASE),
             connection_limit: role.connection_limit,
             verifier: role.verifier.clone().filter(|it| is_valid && it.starts_with(scram::PREFIX)),
-            settings: settings.into_iter().flatten().cloned().collect(),
+            settings: settings.into_iter().flatten().filter(|it| !Quotas::is_name(&it.0)).cloned().collect(),
         }
     }
 }

@@ -11,6 +11,7 @@ pub(crate) mod portals;
 pub(crate) mod routing;
 pub(crate) mod runner;
 pub(crate) mod served;
+mod tenants;
 
 use crate::session::describe::TableDescription;
 use crate::state::auto_parameters::{ForText, Places};

@@ -60,6 +60,11 @@ pub trait Host: TaskRunner + Send {
 
     fn release(&mut self);
 
+    /// Called before each statement, which it may delay or refuse. Errors: 53400 beyond a rate limit; 28P01 once the session's token has ended.
+    fn pace(&mut self, _session: &Session, _statement: &Prepared) -> impl Future<Output = Result<()>> + Send {
+        std::future::ready(Ok(()))
+    }
+
     /// Creates, drops or renames a database, if the session has the privilege.
     fn manage<'a>(
         &'a mut self,
@@ -123,6 +128,7 @@ impl Session {
     /// block.
     pub async fn run(&self, host: &mut impl Host, request: Request<'_>) -> Result<Answer> {
         let Request { prepared, params, direct, is_cancelled } = request;
+        host.pace(self, prepared).await.inspect_err(|_| self.fail_transaction())?;
         if let Some(command) = self.database_command(prepared).inspect_err(|_| self.fail_transaction())? {
             let done = host.manage(self, command).await;
             crate::statement::audit::record_outside(&self.handle, prepared, done.as_ref().err(), host.now());

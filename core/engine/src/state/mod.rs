@@ -3,6 +3,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod advisory_locks;
+pub(crate) mod api_keys;
 pub(crate) mod audit;
 pub(crate) mod auto_parameters;
 pub(crate) mod calls;
@@ -24,6 +25,7 @@ pub(crate) mod notifications;
 pub(crate) mod params;
 pub(crate) mod plan_cache;
 pub(crate) mod prepared;
+pub(crate) mod quotas;
 pub(crate) mod sequences;
 pub(crate) mod server;
 pub(crate) mod session;

@@ -346,6 +346,7 @@ impl Prepared {
                 | Ast::CopyTo(_)
                 | Ast::Prepare { .. }
                 | Ast::Execute { .. }
+                | Ast::ApiKey(_)
                 | Ast::Declare(_)
         );
         !is_of_rows && !self.is_control()

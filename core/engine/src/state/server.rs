@@ -23,6 +23,12 @@ pub trait ServerHooks: Send + Sync {
     /// The size of the files of one of its databases.
     fn database_bytes(&self, name: &str) -> Option<u64>;
 
+    /// A new secret for an API key, and its hash.
+    fn new_api_key(&self, database: &str, name: &str) -> (String, String);
+
+    /// The usage in one of the hours that it has records of, counted from the oldest: of all databases, or `only` one.
+    fn usage(&self, place: u64, only: Option<&str>) -> Result<Option<super::quotas::HourOfUsage>>;
+
     /// Cancels what a cluster's other nodes run for the session of this id.
     fn cancel_elsewhere(&self, _session: u64) {}
     /// Asks it to read its configuration again.

@@ -468,6 +468,7 @@ pub(crate) async fn in_transaction(
         Control::SetConstraints { constraints, deferred } => {
             set_constraints(running, constraints.as_deref(), *deferred, ready).await
         }
+        Control::ApiKey(command) => Box::pin(running.api_key_command(command, &ready.catalog)).await,
         Control::Reindex => Ok(Execution::Done(Tag::command("REINDEX"))),
         // `bind::prepare_to_run` has already taken the locks.
         Control::LockTable { .. } => Ok(Execution::Done(Tag::command("LOCK TABLE"))),

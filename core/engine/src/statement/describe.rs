@@ -71,7 +71,9 @@ pub(crate) fn description(
             (parameters_of(statement)?, Some(vec![Field { name: "QUERY PLAN".to_owned(), ty }]))
         }
         Bound::Control(Control::Declare(declare)) => (parameters_of(&declare.statement)?, None),
-
+        Bound::Control(Control::ApiKey(ast::ApiKeyCommand::Create { .. })) => {
+            (Vec::new(), Some(super::tenants::key_fields()))
+        }
         Bound::Control(_) | Bound::Ddl(_) => (Vec::new(), None),
     };
     for (index, ty) in parameters.iter_mut().enumerate() {

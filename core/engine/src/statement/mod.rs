@@ -28,6 +28,7 @@ pub(crate) mod show;
 pub(crate) mod spool;
 pub(crate) mod system_views;
 pub(crate) mod temporary;
+mod tenants;
 pub(crate) mod time_travel;
 pub(crate) mod tuning_commands;
 mod two_phase;

@@ -93,6 +93,7 @@ fn has_traded_names(then: &Table, now: &Catalog) -> bool {
 pub(crate) fn check_bound(scope: &mut Scope, catalog: &Catalog, bound: &Bound) -> Result<()> {
     if let Bound::Ddl(Ddl::Access { statement, .. }) = bound
         && let AccessStatement::Set(StoredSetting { name: Some(name), value, .. }) = &**statement
+        && !crate::state::quotas::Quotas::is_name(name)
     {
         Settings::of_client().set(name, value.as_deref())?;
     }

@@ -698,6 +698,7 @@ impl Running<'_> {
             tag.notice = Some(orrery_types::names::shown(notice).into_owned());
             return Ok(Execution::Done(tag));
         }
+        self.check_tenant_rights(ddl, &ready.catalog)?;
         for table in bind::written_tables(&ready.bound) {
             self.scope.txn.redefine(table.tree);
         }

@@ -1,4 +1,4 @@
-//! Statements that reach beyond one session: notifications, and the databases of a server.
+//! Statements that reach beyond one session: notifications, API keys, and the databases of a server.
 
 use orrery_types::catalog::access::DatabaseFlags;
 
@@ -24,6 +24,23 @@ impl ChannelCommand {
             ChannelCommand::Listen(_) => "LISTEN",
             ChannelCommand::Unlisten(_) => "UNLISTEN",
             ChannelCommand::Notify { .. } => "NOTIFY",
+        }
+    }
+}
+
+/// CREATE API KEY, DROP API KEY.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ApiKeyCommand {
+    Create { name: String, role: Option<String>, valid_until: Option<String>, rate_limit: Option<u64> },
+    Drop { name: String, if_exists: bool },
+}
+
+impl ApiKeyCommand {
+    /// Its command tag.
+    pub fn tag(&self) -> &'static str {
+        match self {
+            ApiKeyCommand::Create { .. } => "CREATE API KEY",
+            ApiKeyCommand::Drop { .. } => "DROP API KEY",
         }
     }
 }

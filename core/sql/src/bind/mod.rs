@@ -127,6 +127,8 @@ pub enum Control {
     Fetch(ast::Fetch),
     /// CLOSE name, or ALL
     Close(Option<String>),
+    /// CREATE API KEY, DROP API KEY
+    ApiKey(ast::ApiKeyCommand),
     /// REINDEX: there is nothing to do.
     Reindex,
     /// SAVEPOINT

@@ -217,6 +217,9 @@ pub(super) static VIEWS: &[SystemView] = &[
         schema: super::system_views::SYSTEM_VIEW_SCHEMA,
         ..view(SystemViewKind::VectorIndexes, "vector_indexes", VECTOR_INDEXES)
     },
+    super::tenants::API_KEYS,
+    super::tenants::QUOTAS,
+    super::tenants::USAGE,
     view(SystemViewKind::Cursors, "pg_cursors", CURSORS),
     view(SystemViewKind::PreparedTransactions, "pg_prepared_xacts", PREPARED_TRANSACTIONS),
     view(SystemViewKind::Channels, "pg_listening_channels", &[("name", TEXT)]),

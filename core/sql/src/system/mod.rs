@@ -30,6 +30,7 @@ mod routines;
 mod statistics;
 mod support_functions;
 mod system_views;
+mod tenants;
 pub mod text_search;
 mod texts;
 pub mod triggers;

@@ -51,7 +51,7 @@ enum Sequenced {
 }
 
 /// Returns the operations of a sealed write set in log order: dropped trees, then rows by tree and key.
-fn operations(writes: &SealedWrites) -> impl Iterator<Item = Operation<'_>> {
+pub(crate) fn operations(writes: &SealedWrites) -> impl Iterator<Item = Operation<'_>> {
     let dropped = writes.dropped().iter().map(|&tree| Operation::DropTree { tree });
     let changed = writes.trees().iter().flat_map(|(&tree, sealed)| {
         (0..sealed.len()).map(move |index| match sealed.pair(index) {

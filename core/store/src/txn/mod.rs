@@ -321,6 +321,9 @@ impl Txn {
             sealed.reverse_pieces();
         }
         let writes = Arc::new(sealed);
+        if let Some(limit_bytes) = self.store.quota.limit_bytes() {
+            Box::pin(self.store.check_quota(cx, &writes, limit_bytes)).await?;
+        }
         let frame = self.store.encode(cx, self.id, &writes).await?;
         let durability = lock(&self.durability).unwrap_or_else(|| self.store.durability());
         let needs_sync = durability == Durability::Full;
@@ -342,6 +345,8 @@ impl Txn {
     /// where they are.
     fn spill<'a>(&'a self, cx: &'a Cx) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
+            let spilled = SpilledPiece::footprint_of(lock(&self.writes).pieces().0);
+            self.store.check_spill_quota(spilled.bytes)?;
             let Some(frozen) = lock(&self.writes).freeze() else { return Ok(false) };
             probe!(self.store.hooks, "spill: a piece of a write set");
             let filter_bytes_max = self.store.piece_filter_bytes_max(lock(&self.writes).piece_bytes());

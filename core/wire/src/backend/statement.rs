@@ -81,9 +81,11 @@ impl<T: Transport, H: Host> Backend<T, H> {
         }
         self.set_results_aside().await;
         if prepared.is_copy_in() {
+            self.host.pace(&self.session, prepared).await?;
             return Box::pin(self.copy_in(prepared)).await.map(|()| None);
         }
         if prepared.is_copy_out() {
+            self.host.pace(&self.session, prepared).await?;
             return Box::pin(self.copy_out(prepared)).await.map(|()| None);
         }
         let answer = match bound {

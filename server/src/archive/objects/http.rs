@@ -36,9 +36,10 @@ const CA_BUNDLES: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
-pub(super) struct Client {
+pub(crate) struct Client {
     /// For the `Host` header.
     pub authority: String,
+    pub response_bytes_max: usize,
     host: String,
     port: u16,
     tls: Option<TlsConnector>,
@@ -68,6 +69,7 @@ impl Client {
             host: authority.host().trim_matches(['[', ']']).to_owned(),
             port: authority.port_u16().unwrap_or(default_port),
             tls,
+            response_bytes_max: RESPONSE_BYTES_MAX,
             idle: Mutex::default(),
         })
     }
@@ -86,7 +88,7 @@ impl Client {
             timeout(TIMEOUT, std::future::poll_fn(|it| Pin::new(&mut body).poll_frame(it))).await?
         {
             bytes.extend_from_slice(&frame.map_err(io::Error::other)?.into_data().unwrap_or_default());
-            if bytes.len() > RESPONSE_BYTES_MAX {
+            if bytes.len() > self.response_bytes_max {
                 return Err(io::Error::other("the response is too large"));
             }
         }
@@ -120,7 +122,9 @@ impl Client {
 
 fn connector(ca_bundle: Option<String>) -> Result<TlsConnector> {
     let path = ca_bundle.as_deref().or_else(|| CA_BUNDLES.into_iter().find(|it| Path::new(it).exists()));
-    let path = path.ok_or_else(|| invalid("no certificate authorities were found: set AWS_CA_BUNDLE"))?;
+    let path = path.ok_or_else(|| {
+        invalid("no certificate authorities were found: set AWS_CA_BUNDLE, or an issuer's ca_file")
+    })?;
     let unusable = |why: &dyn std::fmt::Display| invalid(format!("could not use {path}: {why}"));
     let certificates = CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
     let mut roots = RootCertStore::empty();

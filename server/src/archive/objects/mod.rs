@@ -1,7 +1,7 @@
 //! Where an archive is stored: named objects in a [`directory`] or an [`s3`] bucket.
 
 mod directory;
-mod http;
+pub(super) mod http;
 mod s3;
 mod signature;
 

@@ -70,6 +70,8 @@ pub struct Settings {
     pub path: Option<SearchPath>,
     /// `check_function_bodies` is off.
     pub trusts_bodies: bool,
+    /// `orrery.claims`, if the session logged in with a token.
+    pub(crate) claims: Option<Arc<str>>,
     /// The roles that the session has asked for.
     pub(crate) assumed: Assumed,
     /// The session belongs to a server's client. Only then do `charset`, the idle timeouts and
@@ -123,6 +125,7 @@ impl Default for Settings {
             search_path: table::SEARCH_PATH.to_owned(),
             path: None,
             trusts_bodies: false,
+            claims: None,
             assumed: Default::default(),
             is_served: false,
             is_attached: false,
@@ -291,6 +294,7 @@ impl Settings {
     pub(crate) fn discard_all(&mut self) -> Result<()> {
         let defaults = self.defaults.clone();
         *self = Settings {
+            claims: self.claims.take(),
             is_served: self.is_served,
             is_attached: self.is_attached,
             read_only: self.stays_read_only,

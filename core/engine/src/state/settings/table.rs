@@ -89,6 +89,10 @@ pub(super) static TABLE: &[Setting] = &[
         .about(LOCKS, "In a deadlock, the transaction with the lowest value is the victim.")
         .set(|s, to| to.parse(milliseconds).map(|ms| s.deadlock_timeout_ms = ms))
         .show(|it| Some(Value::Milliseconds(it.session.deadlock_timeout_ms))),
+    Setting::preset("orrery.claims", "{}")
+        .about(CLIENT, "The claims of the token that the session logged in with, as JSON.")
+        .set(|_, to| Err(super::setting::unchangeable(to)))
+        .show(|it| text(it.session.claims.as_deref().unwrap_or(it.setting.default))),
     Setting::new(Settings::MAX_STALENESS, "0", Milliseconds)
         .about(CLIENT, "How far a transaction's snapshot may lag the cluster's leader.")
         .set(|s, to| to.parse(milliseconds).map(|ms| s.max_staleness_ms = ms))

@@ -9,6 +9,7 @@ mod session;
 pub(crate) mod sessions;
 mod settings;
 mod statements;
+mod tenants;
 mod vectors;
 
 use crate::state::database::DatabaseState;
@@ -76,6 +77,7 @@ pub(crate) async fn rows(
         SystemViewKind::Audit | SystemViewKind::AuditChain | SystemViewKind::AuditPolicy => {
             return Box::pin(audit::rows(environment, cx, what, part)).await;
         }
+        SystemViewKind::Usage => return tenants::usage(environment, part),
         SystemViewKind::Locks => {
             return Ok(environment.db.store.locks(part).map(|locks| lock_rows(environment, &locks)));
         }
@@ -105,6 +107,8 @@ pub(crate) async fn rows(
         SystemViewKind::DatabaseActivity => sessions::databases(environment),
         SystemViewKind::IndexBuilds => vectors::builds(environment),
         SystemViewKind::VectorIndexes => Box::pin(vectors::indexes(environment, cx)).await?,
+        SystemViewKind::ApiKeys => Box::pin(tenants::api_keys(environment, cx)).await?,
+        SystemViewKind::Quotas => tenants::quotas(environment),
         SystemViewKind::Blockers => process::blockers(environment),
         SystemViewKind::DatabaseSizes => database_sizes(environment),
         SystemViewKind::Process => process::rows(environment),

@@ -86,6 +86,8 @@ impl Authorizer<'_> {
             Control::Checkpoint | Control::AlterSystem { .. } | Control::Tuning(_) => {
                 catalog.require_superuser("run this statement")
             }
+            // Only the engine knows whose key it is.
+            Control::ApiKey(_) => Ok(()),
             // The statements in them are bound by themselves.
             Control::Declare(_)
             | Control::Prepare { .. }

@@ -1,0 +1,45 @@
+//! What a server asks of a database for its tokens and quotas.
+
+use crate::session::Session;
+use crate::session::database::Database;
+use crate::state::api_keys::ApiKey;
+use crate::state::catalog_cache;
+use crate::state::quotas::{COUNTED_TREES, Quotas};
+use orrery_base::Result;
+use orrery_base::kv::{Isolation, ReadMode, Transaction};
+use orrery_base::task::Task;
+use orrery_store::TxnOptions;
+use orrery_types::catalog::access::RoleId;
+use std::sync::Arc;
+
+impl Database {
+    /// The API key of this name, if it is valid now.
+    pub fn api_key(&self, name: &str) -> Task<Result<Option<ApiKey>>> {
+        let (db, name) = (self.0.clone(), name.to_owned());
+        Task::new(self.hooks().clone(), move |cx| async move {
+            let txn = db.store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: true })?;
+            txn.begin_statement()?;
+            let key = ApiKey::read(&cx, &*txn, &name, ReadMode::Snapshot).await?;
+            let catalog = catalog_cache::newest(&db, &cx).await?;
+            Ok(key.filter(|it| it.is_valid(&catalog, db.name.as_deref(), cx.now())))
+        })
+    }
+
+    /// Puts the newest quota of bytes in force, and returns what limits the role that has this [`crate::Credentials::key`].
+    pub fn refresh_quotas(&self, role: RoleId) -> Task<Result<Quotas>> {
+        let db = self.0.clone();
+        Task::new(self.hooks().clone(), move |cx| async move {
+            let access = &catalog_cache::newest(&db, &cx).await?.access;
+            let quotas = Quotas::for_session(access, access.id_of(role));
+            db.store.set_quota(quotas.bytes, COUNTED_TREES);
+            Ok(quotas)
+        })
+    }
+}
+
+impl Session {
+    /// Sets `orrery.claims` to the JSON object of a token that the caller has verified.
+    pub fn set_claims(&self, claims: &str) {
+        self.handle.slot.with(|state| Arc::make_mut(&mut state.settings).claims = Some(claims.into()));
+    }
+}

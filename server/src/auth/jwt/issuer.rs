@@ -1,0 +1,204 @@
+//! An issuer that the server trusts, and the cache of its keys. They come from a file or by OpenID Connect Discovery, and are read again
+//! when they are old or none fits a token. Like `archive`, this uses files and sockets directly.
+
+use super::Jwt;
+use super::keys::{Algorithm, Key};
+use crate::archive::HttpClient;
+use crate::auth::{SECOND, no_valid_token};
+use crate::config::invalid;
+use crate::platform::Platform;
+use hyper::header::{ACCEPT, HOST, USER_AGENT};
+use hyper::{Request, Uri};
+use orrery_base::task::lock;
+use orrery_base::time::Micros;
+use orrery_base::{Error, Result, SqlState};
+use serde::Deserialize;
+use serde_json::Value;
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+/// The least time between two readings, so that forged tokens cannot make the server flood the issuer.
+const READ_PAUSE: Micros = SECOND;
+const READ_TIME: Duration = Duration::from_secs(5);
+/// How long old keys stay in use while new ones cannot be read.
+const OUTAGE_MAX: Micros = 24 * 3600 * SECOND;
+const DOCUMENT_BYTES_MAX: usize = 256 << 10;
+
+/// A `[[jwt]]` entry of the configuration. See `docs/tokens.md`.
+#[derive(Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct JwtIssuer {
+    pub(super) issuer: String,
+    pub(super) audience: String,
+    pub(super) roles: Vec<String>,
+    pub(super) role_claim: Option<String>,
+    pub(super) database: Option<String>,
+    pub(super) database_claim: Option<String>,
+    key_file: Option<PathBuf>,
+    secret_file: Option<PathBuf>,
+    ca_file: Option<String>,
+    algorithms: Option<Vec<Algorithm>>,
+    #[serde(default = "seconds::<30>")]
+    pub(super) leeway_seconds: u32,
+    #[serde(default = "seconds::<300>")]
+    refresh_seconds: u32,
+}
+
+fn seconds<const COUNT: u32>() -> u32 {
+    COUNT
+}
+
+pub(crate) struct Issuer {
+    pub(super) config: JwtIssuer,
+    cache: Mutex<Cache>,
+    /// Held by whoever reads the keys: when that was last tried.
+    reading: tokio::sync::Mutex<Micros>,
+}
+
+#[derive(Clone, Default)]
+struct Cache {
+    keys: Option<Arc<[Key]>>,
+    read_at: Micros,
+    /// When the last reading failed, if it did.
+    failed_at: Option<Micros>,
+}
+
+impl Issuer {
+    /// Makes no request, so a server starts while its issuer is down. Errors: F0000.
+    pub(crate) fn new(config: &JwtIssuer) -> Result<Issuer> {
+        config.check().map_err(|why| invalid(format!("jwt issuer \"{}\": {why}", config.issuer)))?;
+        Ok(Issuer { config: config.clone(), cache: Mutex::default(), reading: Default::default() })
+    }
+
+    /// Errors: 28P01, 57P03.
+    pub(super) async fn check_signature(
+        self: &Arc<Self>,
+        token: &Jwt<'_>,
+        platform: &Arc<dyn Platform>,
+    ) -> Result<()> {
+        if self.config.algorithms.as_ref().is_some_and(|it| !it.contains(&token.header.alg)) {
+            return Err(no_valid_token());
+        }
+        let (cache, now) = (lock(&self.cache).clone(), platform.now());
+        // While the issuer is down, tokens of known keys wait for it only once in each period.
+        let age = cache.failed_at.unwrap_or(cache.read_at).abs_diff(now);
+        if age < u64::from(self.config.refresh_seconds) * SECOND && cache.check(token, now).is_ok() {
+            return Ok(());
+        }
+        // A client that hangs up must not end the reading that others wait for.
+        let (issuer, own) = (self.clone(), platform.clone());
+        platform
+            .to_its_end(async move {
+                issuer.refresh(&*own).await;
+                Ok(())
+            })
+            .await?;
+        let cache = lock(&self.cache).clone();
+        cache.check(token, now)
+    }
+
+    async fn refresh(&self, platform: &dyn Platform) {
+        let mut tried_at = self.reading.lock().await;
+        if tried_at.abs_diff(platform.now()) < READ_PAUSE {
+            return;
+        }
+        let read = match platform.blocking(|| self.config.keys_of_file()) {
+            Some(read) => Some(read),
+            None => platform.within(READ_TIME, self.config.discover()).await,
+        };
+        *tried_at = platform.now();
+        match read.unwrap_or_else(|| Err("it does not answer".to_owned())) {
+            Ok(keys) => {
+                *lock(&self.cache) = Cache { keys: Some(keys.into()), read_at: *tried_at, failed_at: None }
+            }
+            Err(reason) => {
+                tracing::warn!(issuer = self.config.issuer, reason, "could not read an issuer's keys");
+                lock(&self.cache).failed_at = Some(*tried_at);
+            }
+        }
+    }
+}
+
+impl Cache {
+    fn check(&self, token: &Jwt<'_>, now: Micros) -> Result<()> {
+        match self.keys.as_ref().filter(|_| self.read_at.abs_diff(now) < OUTAGE_MAX) {
+            Some(keys) if keys.iter().any(|it| it.has_signed(token)) => Ok(()),
+            Some(_) => Err(no_valid_token()),
+            None => {
+                Err(Error::new(SqlState::CANNOT_CONNECT_NOW, "could not read the keys of the token's issuer"))
+            }
+        }
+    }
+}
+
+impl JwtIssuer {
+    fn check(&self) -> Result<(), String> {
+        let mistakes = [
+            (self.roles.is_empty(), "roles is empty"),
+            (self.roles.len() > 1 && self.role_claim.is_none(), "several roles need a role_claim"),
+            (self.key_file.is_some() && self.secret_file.is_some(), "give key_file or secret_file, not both"),
+            (
+                self.database.is_some() && self.database_claim.is_some(),
+                "give database or database_claim, not both",
+            ),
+        ];
+        if let Some((_, mistake)) = mistakes.into_iter().find(|it| it.0) {
+            return Err(mistake.to_owned());
+        }
+        match self.keys_of_file().transpose()? {
+            Some(keys) if keys.is_empty() => Err("its file has no key that can be used".to_owned()),
+            Some(_) => Ok(()),
+            None => self.client(&self.issuer).map(drop),
+        }
+    }
+
+    fn keys_of_file(&self) -> Option<Result<Vec<Key>, String>> {
+        let path = self.key_file.as_ref().or(self.secret_file.as_ref())?;
+        let parse = if self.key_file.is_some() { Key::public } else { Key::secrets };
+        let keys = std::fs::read(path).map_err(|error| error.to_string()).and_then(|it| parse(&it));
+        Some(keys.map_err(|why| format!("could not use {}: {why}", path.display())))
+    }
+
+    async fn discover(&self) -> Result<Vec<Key>, String> {
+        let url = format!("{}/.well-known/openid-configuration", self.issuer.trim_end_matches('/'));
+        let document: Value = serde_json::from_slice(&self.get(&url).await?).unwrap_or_default();
+        let keys_url = document["jwks_uri"].as_str().filter(|_| document["issuer"] == self.issuer);
+        Key::public(
+            &self.get(keys_url.ok_or_else(|| format!("{url} names another issuer, or no jwks_uri"))?).await?,
+        )
+    }
+
+    async fn get(&self, url: &str) -> Result<Vec<u8>, String> {
+        let (client, uri) = self.client(url)?;
+        let request = Request::get(uri.path_and_query().map_or("/", |it| it.as_str()))
+            .header(HOST, &client.authority)
+            .header(ACCEPT, "application/json, application/jwk-set+json")
+            .header(USER_AGENT, "orrery")
+            .body(Default::default());
+        match client.send(request.map_err(|error| error.to_string())?).await {
+            Ok(response) if response.status().is_success() => Ok(response.into_body()),
+            Ok(response) => Err(format!("{url}: {}", response.status())),
+            Err(error) => Err(format!("{url}: {error}")),
+        }
+    }
+
+    /// Keys travel under TLS, unless the issuer itself is on loopback without it.
+    fn client(&self, url: &str) -> Result<(HttpClient, Uri), String> {
+        let uri = url.parse::<Uri>().unwrap_or_default();
+        let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
+        let is_loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|it| it.is_loopback());
+        let origin = match (uri.scheme_str(), uri.authority()) {
+            (Some("https"), Some(authority)) => format!("https://{authority}"),
+            (Some("http"), Some(authority)) if is_loopback && self.issuer.starts_with("http:") => {
+                format!("http://{authority}")
+            }
+            _ => return Err(format!("keys are fetched over https only, not from {url}")),
+        };
+        let mut client =
+            HttpClient::new(&origin, self.ca_file.clone()).map_err(|it| it.message().to_owned())?;
+        client.response_bytes_max = DOCUMENT_BYTES_MAX;
+        Ok((client, uri))
+    }
+}

@@ -1,0 +1,80 @@
+//! Credentials other than a password on the wire: tokens of the configuration, API keys, JSON Web Tokens, the tokens of
+//! `POST /api/v1/login`, and client certificates. `docs/tokens.md` describes them for users.
+
+pub(crate) mod api_keys;
+pub(crate) mod der;
+pub(crate) mod jwt;
+pub(crate) mod login_tokens;
+pub(crate) mod outcome;
+pub(crate) mod throttle;
+
+use crate::http::Token;
+use crate::server::Server;
+use orrery_base::time::Micros;
+use orrery_base::{Error, Result, SqlState};
+use orrery_wire::startup::TOKEN_BYTES_MAX;
+use outcome::Attempt;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+pub(crate) const SECOND: Micros = 1_000_000;
+
+/// Whom a valid token stands for.
+pub(crate) struct Bearer {
+    /// `None`: the token is for status and metrics.
+    pub(crate) user: Option<String>,
+    /// The only database that it is for.
+    pub(crate) database: Option<String>,
+    /// `None` for a token of the configuration, which is as good as the password.
+    pub(crate) grant: Option<Grant>,
+}
+
+/// What a session keeps of its token. A follower sends it to the leader.
+#[derive(Clone, Deserialize, Serialize)]
+pub(crate) struct Grant {
+    /// `orrery.claims`
+    pub(crate) claims: String,
+    pub(crate) expires: Option<Micros>,
+    pub(crate) api_key: Option<api_keys::KeyInUse>,
+}
+
+impl Bearer {
+    pub(crate) fn is_for(&self, database: &str) -> bool {
+        self.database.as_ref().is_none_or(|only| only == database)
+    }
+}
+
+impl Server {
+    /// Verifies a token of any kind, and notes its kind in the attempt. Errors: 28P01; 57P03 if it cannot be verified now.
+    pub(crate) async fn bearer(self: &Arc<Self>, token: &str, attempt: &mut Attempt) -> Result<Bearer> {
+        let (loaded, hash) = (self.loaded(), Token::hash(token.as_bytes()));
+        let configured = loaded.config.tokens.iter().find(|it| it.sha256.eq_ignore_ascii_case(&hash));
+        let verified;
+        (attempt.method, verified) = match configured.cloned() {
+            Some(Token { user, database, .. }) => ("token", Ok(Bearer { user, database, grant: None })),
+            None if token.len() > TOKEN_BYTES_MAX => ("token", Err(no_valid_token())),
+            None if token.starts_with(api_keys::PREFIX) => {
+                ("api key", self.verify_api_key(token, hash).await)
+            }
+            None if token.starts_with(login_tokens::ACCESS) => {
+                ("access token", self.verify_access_token(token).await)
+            }
+            None if token.contains('.') => ("jwt", jwt::verify(&loaded.issuers, token, &self.platform).await),
+            None => ("token", Err(no_valid_token())),
+        };
+        if verified.as_ref().is_err_and(|it| it.code() == SqlState::INVALID_PASSWORD) {
+            self.pause_after_bad_token(&attempt.peer).await;
+        }
+        verified
+    }
+}
+
+/// 28P01
+pub(crate) fn no_valid_token() -> Error {
+    Error::new(SqlState::INVALID_PASSWORD, "no valid token")
+}
+
+/// 28P01
+pub(crate) fn expired() -> Error {
+    no_valid_token().with_detail("It has expired.")
+}

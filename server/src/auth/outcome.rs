@@ -1,0 +1,43 @@
+//! The one place through which the outcome of every login passes. Each HTTP request that runs statements is a login.
+
+use crate::platform::Peer;
+use crate::server::Server;
+use orrery_base::{Error, SqlState};
+
+/// A login, as far as it is known. A name that is not known is empty.
+pub(crate) struct Attempt {
+    pub(crate) peer: Peer,
+    /// `postgres`, `attach` or `http`.
+    pub(crate) protocol: &'static str,
+    /// A rule's method, or the kind of a token.
+    pub(crate) method: &'static str,
+    pub(crate) user: String,
+    pub(crate) database: String,
+}
+
+impl Attempt {
+    pub(crate) fn new(peer: &Peer, protocol: &'static str, method: &'static str) -> Attempt {
+        Attempt { peer: peer.clone(), protocol, method, user: String::new(), database: String::new() }
+    }
+
+    pub(crate) fn name(&mut self, user: &str, database: &str) {
+        // They go into logs, and a stranger chooses them.
+        let shortened = |name: &str| name.chars().take(256).collect();
+        (self.user, self.database) = (shortened(user), shortened(database));
+    }
+}
+
+impl Server {
+    pub(crate) fn record_login(&self, attempt: &Attempt, outcome: Result<(), &Error>) {
+        let Attempt { peer, protocol, method, user, database } = attempt;
+        match outcome {
+            Ok(()) => tracing::debug!(%peer, protocol, method, user, database, "logged in"),
+            // psql hangs up to ask its user for the password.
+            Err(error) if error.code() == SqlState::CONNECTION_FAILURE => {}
+            Err(error) => {
+                let (code, reason, detail) = (error.code(), error.message(), error.detail());
+                tracing::warn!(%peer, protocol, method, user, database, %code, reason, detail, "login refused");
+            }
+        }
+    }
+}
