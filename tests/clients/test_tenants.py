@@ -145,3 +145,16 @@ def test_idle_databases_are_closed_and_behave_as_before(site):
         "ALTER DATABASE bob RENAME TO other", "CREATE DATABASE new", f'DROP DATABASE "{site.owner}"', "DROP DATABASE ann", "DROP ROLE kim"
     )
     assert not closed(site) & {"ann", "bob", site.owner}
+
+
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_a_closed_file_gets_changes_of_roles(site, is_killed):
+    site.reload("idle_database_seconds = 1\nmax_idle_databases = 0")
+    until(lambda: "bob" in closed(site))
+    site.sql("ALTER ROLE bob CONNECTION LIMIT 4321")
+    if is_killed:
+        site.process.kill()
+        site.process.wait()
+        site.start()
+    site.stop()
+    assert "4321" in run(os.environ["ORRERY"], site.home / "data/bob.db", given="SELECT rolconnlimit FROM pg_roles;")

@@ -111,6 +111,21 @@ impl Databases {
         self.close_and_lock(database).await
     }
 
+    /// At a stop: a backup of the stopped directory takes its roles from the files' copies, and must not get old passwords.
+    pub(super) async fn update_idle_copies(&self) {
+        for name in self.roles.idle_with_stale_copies() {
+            let update = async {
+                let database = self.find_while_changing(&name).await?;
+                self.publish(&name, None);
+                self.roles.disconnect(&name);
+                database.close().await
+            };
+            if let Err(error) = update.await {
+                tracing::warn!(database = name, %error, "could not update an idle database's copies of roles");
+            }
+        }
+    }
+
     /// Whether a database without clients may be closed. If so, it no longer follows the list of roles.
     pub(super) async fn release(&self, database: &Database) -> bool {
         database.name != MAINTENANCE

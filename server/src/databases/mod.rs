@@ -269,11 +269,12 @@ impl Databases {
         roles.try_to_copy().await;
         let mut outcome = roles.save_now().await;
         lock(&self.open).clear();
-        lock(&self.idle).clear();
         for database in all {
             roles.disconnect(&database.name);
             outcome = outcome.and(database.checkpoint_and_close().await);
         }
+        self.update_idle_copies().await;
+        lock(&self.idle).clear();
         outcome
     }
 

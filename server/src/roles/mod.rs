@@ -45,8 +45,8 @@ pub(crate) struct Roles {
     progress: tokio::sync::Mutex<Progress>,
     /// The open databases, by their keys.
     open: Mutex<BTreeMap<u32, Weak<Database>>>,
-    /// For each that is closed for being idle: how many of its objects name each role.
-    idle: Mutex<BTreeMap<u32, BTreeMap<RoleId, usize>>>,
+    /// Those that are closed for being idle.
+    idle: Mutex<BTreeMap<u32, idle::IdleDatabase>>,
     /// Those whose files lack their marks.
     unmarked: Mutex<BTreeSet<u32>>,
     is_retrying: AtomicBool,
@@ -288,6 +288,7 @@ impl Roles {
 
     fn put_in_force(&self, progress: &mut Progress, change: &ListChange) {
         let changed = Arc::new(self.list().with(change));
+        self.note_stale_copies(&changed, change);
         *lock(&self.list) = changed;
         *progress = Progress { version: progress.version + 1, is_saved: false };
         self.open_databases().iter().for_each(|(_, database)| database.engine.follow_roles());
