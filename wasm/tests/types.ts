@@ -1,6 +1,7 @@
 // That the types say what the package does: compiled, never run.
 
 import { OrreryError, open, type Database, type Row } from "orrerydb";
+import { Keyring, generateKey } from "orrerydb/encryption";
 import { FAULTS, replay, simulate } from "orrerydb/testing";
 
 const db: Database = await open("opfs:shop.orrery", { seed: 7, durability: "interval:10" });
@@ -22,6 +23,10 @@ try {
 const client = (db: Database) => db.execute("select 1");
 await simulate({ clients: [client, (db) => db.sleep(db.random())], faults: FAULTS, tolerate: ["40001", RangeError] });
 console.log((await (await replay(bytes)).query("select 1", { step: 0 })).rows[0][0]?.length);
+const email = new Keyring({ 1: generateKey() }).column("t.email", { searchable: true });
+await db.query("select $1, $2", [await email.encrypt("a"), await email.searchTokens("a")]);
+// @ts-expect-error: a number is no plaintext.
+await email.encrypt(5);
 // @ts-expect-error: there is no such fault.
 await simulate({ clients: [client], faults: ["flood"] });
 // @ts-expect-error: an object is no parameter.

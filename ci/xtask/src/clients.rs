@@ -17,6 +17,7 @@ const MODULE_SOURCES: &[&str] = &[
     "py/python/orrerydb/_frames.py",
     "py/python/orrerydb/_json.py",
     "py/python/orrerydb/_row.py",
+    "py/python/orrerydb/encryption.py",
     "py/python/orrerydb/sqlalchemy",
     "py/python/orrerydb/testing",
 ];
@@ -24,6 +25,7 @@ const MODULE_TESTS: &[&str] = &[
     "py/tests/test_vectors.py",
     "tests/definitions_on_postgres.py",
     "py/tests/test_connections.py",
+    "py/tests/test_encryption.py",
     "py/tests/test_functions.py",
     "py/tests/test_frames.py",
     "py/tests/test_known_bugs.py",
@@ -44,6 +46,7 @@ const COMPARISONS: &[&str] = &[
     "bench/vectors.py",
     "bench/statements.py",
     "bench/online_index.py",
+    "bench/audit.py",
     "bench/routines.py",
     "bench/tpcc.py",
     "bench/tpcc_schema.py",

@@ -103,6 +103,8 @@ fn walk_node(built: &Path) -> Result<Outcome, Failure> {
     run_node(&project, &["tests/node.js".into(), text(&native)])?;
     let manual = text(root.join("docs/testing-your-application.md"));
     run_node(&project, &["tests/testing.js".into(), text(&native), manual])?;
+    let vectors = text(root.join("tests/conformance/encrypted_columns.json"));
+    run_node(&project, &["tests/encryption.js".into(), vectors])?;
     let types = ["node_modules/typescript/bin/tsc", "--noEmit", "--strict", "--target", "es2022", "--lib"];
     let types = types.into_iter().chain(["es2022,dom", "--module", "nodenext", "tests/types.ts"]);
     program("node").args(types).folder(&project).run()?;
