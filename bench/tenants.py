@@ -81,9 +81,9 @@ def measure(server: Server, seconds: int, sql: str | None) -> tuple[float, float
     for flooder in flooders:
         flooder.start()
     time.sleep(1.5)
-    (server.home / "read.sql").write_text("\\set id random(1, 100000)\nSELECT body FROM t WHERE id = :id")
+    (server.home / "read.sql").write_text("\\set id random(1, 100000)\nSELECT body FROM t WHERE id = :id;\n")
     command = [*f"pgbench -n -M prepared -f read.sql -R 500 -T {seconds} -l".split(), server.address("quiet", "quiet")]
-    subprocess.run(command, cwd=server.home, check=True, capture_output=True)
+    subprocess.run(command, cwd=server.home, check=True, stdout=subprocess.DEVNULL)
     for flooder in flooders:
         assert flooder.is_alive()
         flooder.kill()

@@ -110,7 +110,7 @@ impl Default for Config {
             refresh_token_seconds: 7 * 24 * 3600,
             failed_login_delay_ms: 250,
             idle_database_seconds: 300,
-            max_idle_databases: 64,
+            max_idle_databases: 32,
             trusts_loopback: false,
             rules: Rule::defaults(),
             tls_certificate: None,
