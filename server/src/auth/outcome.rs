@@ -3,6 +3,7 @@
 use crate::platform::Peer;
 use crate::server::Server;
 use orrery_base::{Error, SqlState};
+use orrery_engine::AuditedLogin;
 
 /// A login, as far as it is known. A name that is not known is empty.
 pub(crate) struct Attempt {
@@ -33,11 +34,29 @@ impl Server {
         match outcome {
             Ok(()) => tracing::debug!(%peer, protocol, method, user, database, "logged in"),
             // psql hangs up to ask its user for the password.
-            Err(error) if error.code() == SqlState::CONNECTION_FAILURE => {}
+            Err(error) if error.code() == SqlState::CONNECTION_FAILURE => return,
             Err(error) => {
                 let (code, reason, detail) = (error.code(), error.message(), error.detail());
                 tracing::warn!(%peer, protocol, method, user, database, %code, reason, detail, "login refused");
             }
         }
+        self.audit_login(attempt, outcome.err().map(Error::code));
+    }
+
+    /// A refusal opens no database. If its own is not open, the server's default database records it.
+    fn audit_login(
+        &self,
+        Attempt { peer, protocol, method, user, database }: &Attempt,
+        refusal: Option<SqlState>,
+    ) {
+        let own = self.databases.if_open(database);
+        let Some(log) = own.or_else(|| self.databases.if_open(&self.config.database)) else { return };
+        let address = &if let Peer::Remote(from, _) = peer {
+            from.ip().to_canonical().to_string()
+        } else {
+            "local".to_owned()
+        };
+        let detail = &format!("protocol={protocol} method={method} database={database}");
+        log.engine.audit_login(&AuditedLogin { user, address, detail, refusal, time: self.platform.now() });
     }
 }

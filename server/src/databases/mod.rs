@@ -215,6 +215,11 @@ impl Databases {
         lock(&self.open).values().cloned().collect()
     }
 
+    /// The database of this name, if it is open.
+    pub(crate) fn if_open(&self, name: &str) -> Option<Arc<Database>> {
+        lock(&self.open).get(name).cloned()
+    }
+
     /// The database of this name, also one whose file has just been put there. Errors: 3D000, 57P03, those of opening.
     pub(crate) async fn find(&self, name: &str) -> Result<Arc<Database>> {
         if self.replicated.is_some() {

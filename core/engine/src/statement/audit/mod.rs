@@ -36,6 +36,7 @@ fn kind_of(prepared: &Prepared) -> Kind {
         Ast::PrepareTransaction(_) | Ast::FinishPrepared { .. } => Kind::Write,
         Ast::Audit(_) => Kind::Audit,
         Ast::Access(it) if !matches!(**it, AccessStatement::Trigger { .. }) => Kind::Role,
+        Ast::ApiKey(_) => Kind::Role,
         Ast::AlterSystem { .. } => Kind::Ddl,
         Ast::Call(_) | Ast::Do { .. } | Ast::Execute { .. } | Ast::Prepare { .. } | Ast::Explain { .. } => {
             Kind::Other
