@@ -43,14 +43,14 @@ impl Server {
         self.audit_login(attempt, outcome.err().map(Error::code));
     }
 
-    /// A refusal opens no database. If its own is not open, the server's default database records it.
+    /// A refusal opens no database. If its own is not open, one that is never closed as idle records it.
     fn audit_login(
         &self,
         Attempt { peer, protocol, method, user, database }: &Attempt,
         refusal: Option<SqlState>,
     ) {
-        let own = self.databases.if_open(database);
-        let Some(log) = own.or_else(|| self.databases.if_open(&self.config.database)) else { return };
+        let names = [database.as_str(), crate::databases::MAINTENANCE, &self.config.database];
+        let Some(log) = names.into_iter().find_map(|it| self.databases.if_open(it)) else { return };
         let address = &if let Peer::Remote(from, _) = peer {
             from.ip().to_canonical().to_string()
         } else {
