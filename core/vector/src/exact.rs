@@ -1,6 +1,7 @@
 //! Exact search for one query or many, over vectors that come one by one.
 
 use crate::{Accelerator, Best, Prefilter, Query, Rank, Space};
+use orrery_base::prefetch::Ahead;
 use std::sync::Arc;
 
 /// With fewer queries, a matrix product costs more than it saves.
@@ -41,7 +42,7 @@ impl<T: Ord + Clone> ExactSearch<T> {
 
     /// `None` is NULL.
     #[inline]
-    pub fn offer(&mut self, vector: Option<&[u8]>, item: impl Fn() -> T) {
+    pub fn offer(&mut self, vector: Option<&[u8]>, ahead: Ahead, item: impl Fn() -> T) {
         if let Some(vector) = vector.filter(|_| self.prefilter.is_some()) {
             self.block.push((vector.to_vec(), item()));
             if self.block.len() >= self.block_count {
@@ -50,7 +51,7 @@ impl<T: Ord + Clone> ExactSearch<T> {
             return;
         }
         for (query, best) in &mut self.queries {
-            best.offer(vector.map_or(Rank::NULL, |it| rank(query, it)), &item);
+            best.offer(vector.map_or(Rank::NULL, |it| rank(query, it, ahead)), &item);
         }
     }
 
@@ -67,7 +68,7 @@ impl<T: Ord + Clone> ExactSearch<T> {
             self.queries.iter().map(|it| self.space.score(it.1.limit().distance())).collect();
         for (vector, query) in prefilter.pairs(&vectors, &limits, self.accelerator.as_deref()) {
             let ((vector, item), (query, best)) = (&self.block[vector], &mut self.queries[query]);
-            best.offer(rank(query, vector), || item.clone());
+            best.offer(rank(query, vector, Ahead::default()), || item.clone());
         }
         self.block.clear();
         if self.accelerator.is_some() {
@@ -76,6 +77,6 @@ impl<T: Ord + Clone> ExactSearch<T> {
     }
 }
 
-fn rank(query: &Query, vector: &[u8]) -> Rank {
-    query.distance(vector).map_or(Rank::FIRST, Rank::of)
+fn rank(query: &Query, vector: &[u8], ahead: Ahead) -> Rank {
+    query.distance_prefetching(vector, ahead).map_or(Rank::FIRST, Rank::of)
 }

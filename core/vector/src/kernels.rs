@@ -1,6 +1,7 @@
 //! Sums over pairs of vectors. Element `i` goes to lane `i % 16`, and the lanes are added as a balanced tree.
 
 use crate::dispatch::simd;
+use orrery_base::prefetch::Ahead;
 
 pub(crate) const LANE_COUNT: usize = 16;
 
@@ -39,9 +40,21 @@ impl Element for [u8; 2] {
 /// The sum of `term` over the pairs of elements.
 #[inline(always)]
 pub(crate) fn sum<A: Element, B: Element>(a: &[A], b: &[B], term: impl Fn(f32, f32) -> f32) -> f32 {
+    sum_prefetching(a, b, Ahead::default(), term)
+}
+
+/// [`sum`], which asks for a part of `ahead` in each round, so that a scan computes while it waits for memory.
+#[inline(always)]
+pub(crate) fn sum_prefetching<A: Element, B: Element>(
+    a: &[A],
+    b: &[B],
+    ahead: Ahead,
+    term: impl Fn(f32, f32) -> f32,
+) -> f32 {
     let ((a, a_rest), (b, b_rest)) = (a.as_chunks::<LANE_COUNT>(), b.as_chunks::<LANE_COUNT>());
     let mut lanes = [0.0; LANE_COUNT];
-    for (a, b) in a.iter().zip(b) {
+    for (round, (a, b)) in a.iter().zip(b).enumerate() {
+        ahead.ask_at(round * size_of_val(a));
         for lane in 0..LANE_COUNT {
             lanes[lane] += term(a[lane].value(), b[lane].value());
         }

@@ -1,7 +1,8 @@
 //! The distances of pgvector's operators, between stored values.
 
 use crate::dispatch::simd;
-use crate::kernels::{Element, count_bits, dot, normalize, sum};
+use crate::kernels::{Element, count_bits, dot, normalize, sum, sum_prefetching};
+use orrery_base::prefetch::Ahead;
 
 /// How a vector is stored. All numbers are little-endian.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,8 +36,8 @@ impl Space {
     /// Both have the same dimensions. NaN for the cosine distance of a zero vector.
     pub fn distance(self, a: &[u8], b: &[u8]) -> f64 {
         match self.encoding {
-            Encoding::F32 => dense(self.metric, a.as_chunks::<4>().0, b.as_chunks().0),
-            Encoding::F16 => dense(self.metric, a.as_chunks::<2>().0, b.as_chunks().0),
+            Encoding::F32 => dense(self.metric, a.as_chunks::<4>().0, b.as_chunks().0, Ahead::default()),
+            Encoding::F16 => dense(self.metric, a.as_chunks::<2>().0, b.as_chunks().0, Ahead::default()),
             Encoding::Sparse => sparse(self.metric, a, b),
             Encoding::Bits => bits(self.metric, a, b),
         }
@@ -114,23 +115,34 @@ impl Query {
 
     /// As [`Space::distance`]; `None` for a vector of other dimensions.
     pub fn distance(&self, vector: &[u8]) -> Option<f64> {
+        self.distance_prefetching(vector, Ahead::default())
+    }
+
+    /// [`Query::distance`] in a scan, whose later vector is in `ahead`.
+    pub fn distance_prefetching(&self, vector: &[u8], ahead: Ahead) -> Option<f64> {
         let fits = match self.space.encoding {
             Encoding::Sparse => vector.get(..4) == self.bytes.get(..4),
             _ => vector.len() == self.bytes.len(),
         };
         fits.then(|| match (self.space.metric, self.space.encoding) {
-            (Metric::Cosine, Encoding::F32) => self.cosine(vector.as_chunks::<4>().0),
-            (Metric::Cosine, Encoding::F16) => self.cosine(vector.as_chunks::<2>().0),
+            (Metric::Cosine, Encoding::F32) => self.cosine(vector.as_chunks::<4>().0, ahead),
+            (Metric::Cosine, Encoding::F16) => self.cosine(vector.as_chunks::<2>().0, ahead),
+            (metric, Encoding::F32) => {
+                dense(metric, vector.as_chunks::<4>().0, self.bytes.as_chunks().0, ahead)
+            }
+            (metric, Encoding::F16) => {
+                dense(metric, vector.as_chunks::<2>().0, self.bytes.as_chunks().0, ahead)
+            }
             _ => self.space.distance(vector, &self.bytes),
         })
     }
 
-    fn cosine<T: Element>(&self, vector: &[T]) -> f64 {
+    fn cosine<T: Element>(&self, vector: &[T], ahead: Ahead) -> f64 {
         simd(
             #[inline(always)]
             || {
                 cosine(
-                    sum(vector, &self.floats, |a, b| a * b),
+                    sum_prefetching(vector, &self.floats, ahead, |a, b| a * b),
                     sum(vector, vector, |a, b| a * b),
                     self.squared,
                 )
@@ -139,16 +151,18 @@ impl Query {
     }
 }
 
-fn dense<T: Element>(metric: Metric, a: &[T], b: &[T]) -> f64 {
+fn dense<T: Element>(metric: Metric, a: &[T], b: &[T], ahead: Ahead) -> f64 {
     simd(
         #[inline(always)]
         || match metric {
-            Metric::L2 => f64::from(sum(a, b, |a, b| (a - b) * (a - b))).sqrt(),
-            Metric::InnerProduct => -f64::from(sum(a, b, |a, b| a * b)),
+            Metric::L2 => f64::from(sum_prefetching(a, b, ahead, |a, b| (a - b) * (a - b))).sqrt(),
+            Metric::InnerProduct => -f64::from(sum_prefetching(a, b, ahead, |a, b| a * b)),
             Metric::Cosine => {
                 cosine(sum(a, b, |a, b| a * b), sum(a, a, |a, b| a * b), sum(b, b, |a, b| a * b))
             }
-            Metric::L1 | Metric::Hamming | Metric::Jaccard => f64::from(sum(a, b, |a, b| (a - b).abs())),
+            Metric::L1 | Metric::Hamming | Metric::Jaccard => {
+                f64::from(sum_prefetching(a, b, ahead, |a, b| (a - b).abs()))
+            }
         },
     )
 }

@@ -150,11 +150,11 @@ impl IndexRounds {
         self.vectors.each(
             &Vec::from_iter(found.iter().enumerate().map(row)),
             &spec.place.eval(),
-            |row, vector| {
+            |row, vector, ahead| {
                 let member = members[found[row]];
                 let distance = vector
                     .filter(|it| fingerprint(it) == member.fingerprint)
-                    .and_then(|it| query.distance(it));
+                    .and_then(|it| query.distance_prefetching(it, ahead));
                 self.waiting.extend(distance.map(|it| (Rank::of(it), member.row.clone())));
             },
         )

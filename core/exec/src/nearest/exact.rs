@@ -89,7 +89,8 @@ struct Sink<'a> {
 impl RowSink for Sink<'_> {
     fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
         let key = |row: usize| RowKey::new(&[rows[row].key_prefix, rows[row].key_suffix].concat());
-        self.vectors.each(rows, &self.context, |row, vector| self.search.offer(vector, || key(row)))?;
+        self.vectors
+            .each(rows, &self.context, |row, vector, ahead| self.search.offer(vector, ahead, || key(row)))?;
         self.row_count += rows.len();
         Ok(if self.row_count * self.query_count < 8192 { Flow::More } else { Flow::Full })
     }

@@ -5,6 +5,7 @@ use crate::methods::vector::vector_of;
 use crate::scan::RowDecoder;
 use orrery_base::Result;
 use orrery_base::kv::RowRef;
+use orrery_base::prefetch::Ahead;
 use orrery_expr::functions::EvalContext;
 use orrery_expr::{Expr, eval};
 use orrery_types::catalog::Table;
@@ -37,7 +38,7 @@ impl RowVectors {
         &mut self,
         rows: &[RowRef<'_>],
         context: &EvalContext<'_>,
-        mut visit: impl FnMut(usize, Option<&[u8]>),
+        mut visit: impl FnMut(usize, Option<&[u8]>, Ahead),
     ) -> Result<()> {
         let mut passed = None;
         if let Some(filter) = &mut self.filter {
@@ -51,11 +52,9 @@ impl RowVectors {
                 others.push(row);
                 continue;
             };
-            if let Some(&ahead) = passed.get(place + 2) {
-                orrery_base::prefetch::prefetch_bytes(rows[ahead].value, 2048);
-            }
+            let ahead = passed.get(place + 2).map(|it| Ahead::of(rows[*it].value)).unwrap_or_default();
             let view = RowView::new(layout, rows[row].value)?;
-            visit(row, if view.is_null(*ordinal) { None } else { Some(view.bytes(*ordinal)?) });
+            visit(row, if view.is_null(*ordinal) { None } else { Some(view.bytes(*ordinal)?) }, ahead);
         }
         if others.is_empty() {
             return Ok(());
@@ -68,7 +67,7 @@ impl RowVectors {
         )?;
         let values = eval::evaluate_array(key, &decoder.finish()?.columns, others.len(), context)?;
         for (place, &row) in others.iter().enumerate() {
-            visit(row, vector_of(&datum_at(&*values, key.ty(), place)?).as_deref());
+            visit(row, vector_of(&datum_at(&*values, key.ty(), place)?).as_deref(), Ahead::default());
         }
         Ok(())
     }

@@ -69,7 +69,9 @@ impl Builder<'_> {
             self.scan()?,
         );
         while let Some(vectors) = self.next_vectors(&mut scan, 64).await? {
-            vectors.iter().for_each(|(member, vector)| exact.offer(Some(vector), || member.row.clone()));
+            vectors.iter().for_each(|(member, vector)| {
+                exact.offer(Some(vector), Default::default(), || member.row.clone())
+            });
             self.index.at.cx.charge(vectors[0].1.len() * vectors.len() * queries.len() / 32).await?;
         }
         let trial = |own_row: Option<RowKey>, query, mut nearest: Vec<(Rank, RowKey)>| {
