@@ -221,7 +221,7 @@ impl Binder<'_> {
         let args =
             args.into_iter().map(|(arg, at)| Ok((self.settled(arg, at)?, at))).collect::<Result<Vec<_>>>()?;
         let args = if is_comparison(op) { self.beside_oid(args)? } else { args };
-        let args = self.beside_names(args)?;
+        let args = self.beside_names(op, args)?;
         // Rows have the same image if they have the same text: 1.0 differs from 1.00, and fields need no equality.
         if matches!(op, "*=" | "*<>") && args.iter().all(|it| matches!(it.0.ty(), SqlType::Record(_))) {
             let texts = args
@@ -288,15 +288,19 @@ impl Binder<'_> {
         }
     }
 
-    /// A literal beside a `name` is one, too: cut to 63 bytes; one beside `ctid` is a row's place.
-    fn beside_names(&mut self, mut args: Vec<(Expr, u32)>) -> Result<Vec<(Expr, u32)>> {
+    /// A literal that is compared with a `name` is one, too: cut to 63 bytes; one beside `ctid` is a row's place.
+    fn beside_names(&mut self, op: &str, mut args: Vec<(Expr, u32)>) -> Result<Vec<(Expr, u32)>> {
         if let ([left, right], false) = (args.as_mut_slice(), self.shared.keys.ctids.is_empty()) {
             right.0 = self.shared.keys.beside_ctid(&left.0, right.clone())?;
             left.0 = self.shared.keys.beside_ctid(&right.0, left.clone())?;
         }
-        let is_literal = |arg: &Expr| matches!(arg, Expr::Literal { value: Datum::Text(text), ty: SqlType::Unknown } if text.len() > 63);
-        if args.len() == 2 && args.iter().any(|it| it.0.ty() == SqlType::Name) {
-            for (arg, at) in args.iter_mut().filter(|it| is_literal(&it.0)) {
+        // A name has 63 bytes at most, and so has what takes its type.
+        let may_be_longer = |arg: &Expr| match arg {
+            Expr::Literal { value: Datum::Text(text), ty: SqlType::Unknown } => text.len() > 63,
+            _ => matches!(arg, Expr::Param { ty: SqlType::Unknown, .. }),
+        };
+        if is_comparison(op) && args.iter().any(|it| it.0.ty() == SqlType::Name) {
+            for (arg, at) in args.iter_mut().filter(|it| may_be_longer(&it.0)) {
                 *arg = self.coerce(arg.clone(), SqlType::Name, CastContext::Implicit, *at)?;
             }
         }
