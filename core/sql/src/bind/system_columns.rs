@@ -108,7 +108,8 @@ impl ExprBinder<'_, '_> {
             return Err(Error::new(SqlState::AMBIGUOUS_COLUMN, message).at(name.at));
         }
         // No privilege can be granted on a system column alone, and `ctid` is the primary key in another form.
-        if key.is_some() || !self.binder.is_in_definition() {
+        // The relations of the system catalog have the id 0, and were checked when they were opened.
+        if found.id != 0 && (key.is_some() || !self.binder.is_in_definition()) {
             self.binder.access().require_read(found.id)?;
         }
         if let Some(key) = key {
