@@ -48,8 +48,10 @@ def test_bytes(site):
         ann.execute("DELETE FROM t WHERE n > 200")
         for _ in range(6):
             ann.execute("UPDATE t SET body = reverse(body)")
+        ann.execute("CREATE INDEX ON t USING gin ((ARRAY[n]))")
         site.sql("ALTER DATABASE ann SET orrery.quota_bytes = '128kB'")
         assert until(lambda: code(ann, "UPDATE t SET body = 'x' WHERE n = 1")) == "53400"
+        ann.execute("DELETE FROM t WHERE n = 1")
         ann.execute("TRUNCATE t")
         ann.execute(FILL.format(1, 10))
 

@@ -9,9 +9,11 @@ use crate::mem::sealed::SealedWrites;
 use crate::mem::view::Layer;
 use crate::pages::{RunCursor, RunEntry};
 use crate::{PREPARED_TREE, Store};
+use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, SqlState, Subject, Timestamp, TreeId};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 /// A write set that deletes every row takes several times the bytes of those rows' pages.
 const SPILL_FACTOR: u64 = 8;
@@ -21,12 +23,16 @@ pub(crate) struct Quota {
     /// 0: there is none.
     limit_bytes: AtomicU64,
     system_trees: OnceLock<&'static [TreeId]>,
+    /// A deletion may write to an index, such as to its list of pending changes.
+    index_trees: Mutex<BTreeSet<TreeId>>,
 }
 
 /// What a commit does to the trees that count.
 #[derive(Default)]
 struct Effect {
     put_bytes: u64,
+    /// Some of the puts are not to indexes.
+    puts_rows: bool,
     deletes: bool,
     /// COMMIT PREPARED must not fail.
     finishes_prepared: bool,
@@ -49,7 +55,13 @@ impl Store {
     pub const QUOTA_NAME: &str = "orrery.quota_bytes";
 
     /// Limits the bytes of the users' trees and of `system_trees`, which must be the same in each call. It is not stored.
-    pub fn set_quota(&self, limit_bytes: Option<u64>, system_trees: &'static [TreeId]) {
+    pub fn set_quota(
+        &self,
+        limit_bytes: Option<u64>,
+        system_trees: &'static [TreeId],
+        index_trees: BTreeSet<TreeId>,
+    ) {
+        *lock(&self.quota.index_trees) = index_trees;
         self.quota.system_trees.get_or_init(|| system_trees);
         self.quota.limit_bytes.store(limit_bytes.unwrap_or(0), Ordering::Relaxed);
     }
@@ -73,11 +85,15 @@ impl Store {
         if estimate + writes.footprint().bytes <= limit_bytes {
             return Ok(());
         }
-        let Effect { put_bytes, deletes, finishes_prepared } = self.effect_of(cx, writes).await?;
-        // TRUNCATE and DROP also write catalog rows, and a DELETE may write to an index's list of pending changes.
+        let Effect { put_bytes, puts_rows, deletes, finishes_prepared } = self.effect_of(cx, writes).await?;
+        // TRUNCATE and DROP also write catalog rows.
         let free_bytes = if writes.dropped().is_empty() { 0 } else { EMERGENCY_BYTES_MAX };
         let allowed = limit_bytes.saturating_add(if deletes { limit_bytes / 8 } else { 0 });
-        if put_bytes <= free_bytes || finishes_prepared || estimate + put_bytes <= allowed {
+        if put_bytes <= free_bytes
+            || deletes && !puts_rows
+            || finishes_prepared
+            || estimate + put_bytes <= allowed
+        {
             return Ok(());
         }
         // The memtable may hold replaced and deleted rows. Only the trees tell the true size.
@@ -97,10 +113,13 @@ impl Store {
     }
 
     async fn effect_of(&self, cx: &Cx, writes: &Arc<SealedWrites>) -> Result<Effect> {
-        let mut effect = Effect::default();
+        let (mut effect, indexes) = (Effect::default(), lock(&self.quota.index_trees).clone());
         let mut add = |tree, key: &[u8], value: Option<&[u8]>| match value {
             _ if !self.quota.counts(tree) => {}
-            Some(value) => effect.put_bytes += (key.len() + value.len()) as u64,
+            Some(value) => {
+                effect.put_bytes += (key.len() + value.len()) as u64;
+                effect.puts_rows |= !indexes.contains(&tree);
+            }
             None if tree == PREPARED_TREE => effect.finishes_prepared = true,
             None => effect.deletes = true,
         };

@@ -29,9 +29,11 @@ impl Database {
     pub fn refresh_quotas(&self, role: RoleId) -> Task<Result<Quotas>> {
         let db = self.0.clone();
         Task::new(self.hooks().clone(), move |cx| async move {
-            let access = &catalog_cache::newest(&db, &cx).await?.access;
-            let quotas = Quotas::for_session(access, access.id_of(role));
-            db.store.set_quota(quotas.bytes, COUNTED_TREES);
+            let catalog = catalog_cache::newest(&db, &cx).await?;
+            let quotas = Quotas::for_session(&catalog.access, catalog.access.id_of(role));
+            let indexes =
+                quotas.bytes.iter().flat_map(|_| catalog.tables.values()).flat_map(|it| &it.indexes);
+            db.store.set_quota(quotas.bytes, COUNTED_TREES, indexes.map(|it| it.tree).collect());
             Ok(quotas)
         })
     }
