@@ -4,11 +4,13 @@
 //!   TARGET is whole. A crash leaves at most the other name, which the next backup to the same place clears away.
 //! - B2: it is one snapshot: all of each transaction that was committed when it began, nothing of the others.
 
+use crate::Key;
 use crate::database::{Database, Engine, Options, attach, open_file};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::run;
 use orrery_engine::BackupChunk;
 use orrery_store::Durability;
+use orrery_store::Encryption;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -45,34 +47,34 @@ impl Database {
     /// process, what it has committed is copied as it stands in the file. Errors: as [`Database::backup`]; 58P01 when it is not there;
     /// 72000 when that other process replaces what is to be read faster than it is read.
     pub fn backup_file(source: impl AsRef<Path>, target: impl AsRef<Path>) -> Result<BackupSummary> {
-        let (source, target) = (source.as_ref(), target.as_ref());
-        let options = Options { create: false, pool_bytes: BUFFER_BYTES, ..Options::default() };
-        match open_file(source, &options) {
-            Ok(database) => {
-                let summary = database.backup(target)?;
-                database.close()?;
-                return Ok(summary);
-            }
-            Err(error) if error.code() == SqlState::OBJECT_IN_USE => {}
-            Err(error) => return Err(error),
-        }
-        // Whoever the server refuses may still be able to read the file.
-        if let Ok(Some(database)) = attach(source, &options) {
-            return database.backup(target);
-        }
-        let options = Options { read_only: true, ..options };
-        let mut attempt = 1;
-        loop {
-            let copied = Database::open_with(source, &options).and_then(|database| database.backup(target));
-            match copied {
-                // The writer went on while it was read.
-                Err(error) if is_stale(&error) && attempt < ATTEMPT_COUNT_MAX => attempt += 1,
-                copied => return copied,
-            }
-        }
+        Database::backup_file_with_key(source, target, None)
+    }
+
+    /// [`Database::backup_file`] with the database's key. All keys that open it open the backup.
+    pub fn backup_file_with_key(
+        source: impl AsRef<Path>,
+        target: impl AsRef<Path>,
+        key: Option<&Key>,
+    ) -> Result<BackupSummary> {
+        backup_file(source.as_ref(), target.as_ref(), key.map(Key::encryption))
     }
 
     pub(crate) fn copy_to(&self, part: &Part) -> Result<BackupSummary> {
+        let keyring = match &self.0.engine {
+            Engine::Embedded(engine) => engine.store().keyring(),
+            Engine::Attached(server) => server.keyring()?,
+            Engine::Simulated(_) => None,
+        };
+        self.copy_under(part, keyring.map(Encryption::from), false)
+    }
+
+    /// `replaces`: the copy will take this database's place.
+    pub(crate) fn copy_under(
+        &self,
+        part: &Part,
+        encryption: Option<Encryption>,
+        replaces: bool,
+    ) -> Result<BackupSummary> {
         let options = Options {
             durability: Durability::None,
             create: true,
@@ -89,9 +91,9 @@ impl Database {
         };
         // The copy of a write-protected file has to be written, too.
         part.make_file(permissions.map(|mode| mode | 0o600))?;
-        let copy = Database::open_with(&part.path, &options)?;
+        let copy = open_file(&part.path, &options, encryption)?;
         let mut summary = BackupSummary::default();
-        self.each_piece(|piece| {
+        self.each_piece(replaces, |piece| {
             summary.row_count += piece.row_count() as u64;
             summary.row_bytes += piece.byte_count() as u64;
             run(&*copy.0.driver, copy.0.engine("taking in a copy")?.take_in(piece))
@@ -108,11 +110,14 @@ impl Database {
     }
 
     /// Hands over all that one snapshot sees.
-    fn each_piece(&self, mut take: impl FnMut(BackupChunk) -> Result<()>) -> Result<()> {
+    fn each_piece(&self, takes_all: bool, mut take: impl FnMut(BackupChunk) -> Result<()>) -> Result<()> {
         self.0.check_process()?;
         match &self.0.engine {
             Engine::Embedded(engine) => {
                 let mut rest = run(&*self.0.driver, engine.backup_source())?;
+                if takes_all {
+                    rest = rest.with_all_trees();
+                }
                 while let Some((piece, further)) = self.0.explain(run(&*self.0.driver, rest.next()))? {
                     take(piece)?;
                     rest = further;
@@ -127,6 +132,38 @@ impl Database {
             }
         }
         Ok(())
+    }
+}
+
+pub(crate) fn backup_file(
+    source: &Path,
+    target: &Path,
+    encryption: Option<Encryption>,
+) -> Result<BackupSummary> {
+    let options = Options { create: false, pool_bytes: BUFFER_BYTES, ..Options::default() };
+    match open_file(source, &options, encryption.clone()) {
+        Ok(database) => {
+            let summary = database.backup(target)?;
+            database.close()?;
+            return Ok(summary);
+        }
+        Err(error) if error.code() == SqlState::OBJECT_IN_USE => {}
+        Err(error) => return Err(error),
+    }
+    // Whoever the server refuses may still be able to read the file.
+    if let Ok(Some(database)) = attach(source, &options, encryption.clone()) {
+        return database.backup(target);
+    }
+    let options = Options { read_only: true, ..options };
+    let mut attempt = 1;
+    loop {
+        let copied =
+            open_file(source, &options, encryption.clone()).and_then(|database| database.backup(target));
+        match copied {
+            // The writer went on while it was read.
+            Err(error) if is_stale(&error) && attempt < ATTEMPT_COUNT_MAX => attempt += 1,
+            copied => return copied,
+        }
     }
 }
 

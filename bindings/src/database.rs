@@ -1,5 +1,6 @@
 //! Opening and closing.
 
+use crate::Key;
 #[cfg(unix)]
 use crate::attached::Server;
 use crate::clock::FixedClock;
@@ -17,7 +18,7 @@ use orrery_base::{Cx, Error, Result, SqlState};
 use orrery_drivers::{Birth, FileDriver, FileOptions};
 use orrery_drivers::{CooperativeDriver, Driver, MemoryDriver};
 use orrery_engine::{DatabaseOptions, Task};
-use orrery_store::{CheckFinding, CheckSummary, StoreOptions, StoreStats};
+use orrery_store::{CheckFinding, CheckSummary, Encryption, StoreOptions, StoreStats};
 use std::path::Path;
 use std::str::FromStr;
 #[cfg(unix)]
@@ -227,24 +228,47 @@ impl Database {
 
     /// As [`Database::open`], with options.
     pub fn open_with(path: impl AsRef<Path>, options: &Options) -> Result<Database> {
+        Database::open_with_key(path, options, None)
+    }
+
+    /// [`Database::open_with`] and a key. With one, a new database is encrypted, and an existing one must be.
+    ///
+    /// Errors: 28K01 if a key is needed, 28K02 if it is wrong, 55000 if the database is not encrypted.
+    pub fn open_with_key(path: impl AsRef<Path>, options: &Options, key: Option<&Key>) -> Result<Database> {
         let path = path.as_ref();
         if path == Path::new(":memory:") {
-            return Database::start_in_memory(Arc::new(MemoryDriver::spilling()), options);
+            return Database::start_in_memory(Arc::new(MemoryDriver::spilling()), options, key);
         }
-        match open_file(path, options) {
+        match open_file(path, options, key.map(Key::encryption)) {
             #[cfg(unix)]
-            Err(error) if error.code() == SqlState::OBJECT_IN_USE => attach(path, options)?.ok_or(error),
+            Err(error) if error.code() == SqlState::OBJECT_IN_USE => {
+                attach(path, options, key.map(Key::encryption))?.ok_or(error)
+            }
             opened => opened,
         }
     }
 
     /// As [`Database::with_driver`], over a disk that loses everything with this value: no commit waits for it.
     pub fn in_memory_with(driver: Arc<dyn crate::Driver>, options: &Options) -> Result<Database> {
-        Database::start_in_memory(Arc::new(Adapter(driver)), options)
+        Database::in_memory_with_key(driver, options, None)
     }
 
-    fn start_in_memory(driver: Arc<dyn Driver>, options: &Options) -> Result<Database> {
-        Database::start(driver, &Options { durability: Durability::None, ..options.clone() }, true)
+    /// [`Database::in_memory_with`] and a key: see [`Database::open_with_key`].
+    pub fn in_memory_with_key(
+        driver: Arc<dyn crate::Driver>,
+        options: &Options,
+        key: Option<&Key>,
+    ) -> Result<Database> {
+        Database::start_in_memory(Arc::new(Adapter(driver)), options, key)
+    }
+
+    fn start_in_memory(driver: Arc<dyn Driver>, options: &Options, key: Option<&Key>) -> Result<Database> {
+        Database::start(
+            driver,
+            &Options { durability: Durability::None, ..options.clone() },
+            true,
+            key.map(Key::encryption),
+        )
     }
 
     /// A database in memory.
@@ -254,7 +278,16 @@ impl Database {
 
     /// A database over a driver of your own.
     pub fn with_driver(driver: Arc<dyn crate::Driver>, options: &Options) -> Result<Database> {
-        Database::start(Arc::new(Adapter(driver)), options, false)
+        Database::with_driver_and_key(driver, options, None)
+    }
+
+    /// [`Database::with_driver`] and a key: see [`Database::open_with_key`].
+    pub fn with_driver_and_key(
+        driver: Arc<dyn crate::Driver>,
+        options: &Options,
+        key: Option<&Key>,
+    ) -> Result<Database> {
+        Database::start(Arc::new(Adapter(driver)), options, false, key.map(Key::encryption))
     }
 
     /// A database whose statements run in a simulation. No part of the interface.
@@ -264,14 +297,19 @@ impl Database {
         elsewhere(Engine::Simulated(simulation))
     }
 
-    fn start(driver: Arc<dyn Driver>, options: &Options, in_memory: bool) -> Result<Database> {
+    fn start(
+        driver: Arc<dyn Driver>,
+        options: &Options,
+        in_memory: bool,
+        encryption: Option<Encryption>,
+    ) -> Result<Database> {
         let driver: Arc<dyn Driver> = match options.now {
             Some(now) => Arc::new(FixedClock { inner: driver, now }),
             None => driver,
         };
         let cooperative = (!options.threads).then(|| Arc::new(CooperativeDriver::new(driver.clone())));
         let driver: Arc<dyn Driver> = cooperative.clone().map_or(driver, |cooperative| cooperative);
-        let store = StoreOptions { in_memory, ..options.for_store(|| driver.entropy()) };
+        let store = StoreOptions { in_memory, encryption, ..options.for_store(|| driver.entropy()) };
         let open = orrery_engine::Database::open(driver.hooks(), DatabaseOptions { store, name: None });
         let engine = orrery_drivers::run(&*driver, open)?;
         // A cooperative driver holds the housekeeping task, which holds the engine.
@@ -463,12 +501,16 @@ fn not_through_server(what: &str) -> Error {
 
 /// The database of a file that a server has open; `None` when none has. Errors: the server's refusal, 0A000.
 #[cfg(unix)]
-pub(crate) fn attach(path: &Path, options: &Options) -> Result<Option<Database>> {
+pub(crate) fn attach(
+    path: &Path,
+    options: &Options,
+    encryption: Option<Encryption>,
+) -> Result<Option<Database>> {
     let Some(server) = Server::find(path)? else { return Ok(None) };
     if options.seed.is_some() || options.now.is_some() {
         return Err(not_through_server("a fixed seed or clock"));
     }
-    Ok(Some(elsewhere(Engine::Attached(server))))
+    Ok(Some(elsewhere(Engine::Attached(server.with_credentials(encryption.map(|it| it.credentials))?))))
 }
 
 /// A database whose files and housekeeping are somebody else's.
@@ -487,9 +529,9 @@ fn elsewhere(engine: Engine) -> Database {
 }
 
 #[cfg(unix)]
-pub(crate) fn open_file(path: &Path, options: &Options) -> Result<Database> {
+pub(crate) fn open_file(path: &Path, options: &Options, encryption: Option<Encryption>) -> Result<Database> {
     let files = Arc::new(FileSlot::new(files(path, options)?));
-    let database = Database::start(files.clone(), options, false)?;
+    let database = Database::start(files.clone(), options, false, encryption)?;
     database.0.files.get_or_init(|| files);
     Ok(database)
 }
@@ -509,7 +551,7 @@ fn files(path: &Path, options: &Options) -> Result<FileDriver> {
 }
 
 #[cfg(not(unix))]
-fn open_file(path: &Path, _options: &Options) -> Result<Database> {
+fn open_file(path: &Path, _options: &Options, _encryption: Option<Encryption>) -> Result<Database> {
     Err(Error::unsupported(format!("opening {} without a driver for files", path.display())))
 }
 

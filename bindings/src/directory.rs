@@ -3,6 +3,7 @@
 //! - D1: a directory is copied under another name (`TARGET.part`) and then renamed: what is at TARGET is whole.
 //! - D2: a restore only reads the backup, and replaces nothing. No database gets its name before all are checked and copied.
 
+use crate::Key;
 use crate::attached::Server;
 use crate::backup::{BackupSummary, Part, parent_of, refuse_existing, refused, with_suffix};
 use crate::database::{Database, Options};
@@ -21,6 +22,15 @@ impl Database {
     /// *Preview.* Copies every database of a data directory, served or not, into a new directory, each from a snapshot of its own. Answers
     /// the files that it made. Errors: as [`Database::backup_file`]; 58P01 when there is no database; nothing is at `target` then.
     pub fn backup_directory(source: impl AsRef<Path>, target: impl AsRef<Path>) -> Result<Made> {
+        Database::backup_directory_with_key(source, target, None)
+    }
+
+    /// [`Database::backup_directory`] with the directory's key.
+    pub fn backup_directory_with_key(
+        source: impl AsRef<Path>,
+        target: impl AsRef<Path>,
+        key: Option<&Key>,
+    ) -> Result<Made> {
         // Without a slash at its end.
         let (source, target) = (source.as_ref(), target.as_ref().components().as_path());
         let names = database_names(source)?;
@@ -29,7 +39,7 @@ impl Database {
         let mut made = Made::new();
         for name in names {
             let file = served::file_name(&name);
-            match Database::backup_file(source.join(&file), part.path.join(&file)) {
+            match Database::backup_file_with_key(source.join(&file), part.path.join(&file), key) {
                 Ok(summary) => made.push((target.join(file), summary)),
                 // It was dropped meanwhile.
                 Err(_) if !database_names(source)?.contains(&name) => {}
@@ -43,9 +53,23 @@ impl Database {
     /// server that runs there serves it at once. `name`: what the database of a single file is called, if not as the file is. Answers the
     /// files that it made. Errors: 58030 when a database or a log of the name is there, XX001 for damage, 22023 for the name, the disk's.
     pub fn restore(backup: impl AsRef<Path>, data: impl AsRef<Path>, name: Option<&str>) -> Result<Made> {
+        Database::restore_with_key(backup, data, name, None)
+    }
+
+    /// [`Database::restore`] with the backup's key.
+    pub fn restore_with_key(
+        backup: impl AsRef<Path>,
+        data: impl AsRef<Path>,
+        name: Option<&str>,
+        key: Option<&Key>,
+    ) -> Result<Made> {
         let (files, data) = (files_of(backup.as_ref(), name)?, data.as_ref());
         if !data.is_dir() {
             make_directory(data).map_err(|error| refused(data, &error))?;
+        }
+        // Its server could not open a database with other keys.
+        if database_names(data).is_ok() {
+            crate::DirectoryKeys::open(data, key).map_err(|error| about(data, error))?;
         }
         let mut parts = Vec::new();
         for (source, name) in files {
@@ -55,7 +79,10 @@ impl Database {
         }
         let mut made = Made::new();
         for (source, part, target) in &parts {
-            made.push((target.clone(), check_and_copy(source, part).map_err(|error| about(source, error))?));
+            made.push((
+                target.clone(),
+                check_and_copy(source, part, key).map_err(|error| about(source, error))?,
+            ));
         }
         for (_, part, target) in parts {
             // A server's files are private to its user, whoever may read the backup.
@@ -69,11 +96,11 @@ impl Database {
     }
 }
 
-fn check_and_copy(source: &Path, part: &Part) -> Result<BackupSummary> {
+fn check_and_copy(source: &Path, part: &Part, key: Option<&Key>) -> Result<BackupSummary> {
     if fs::metadata(source).is_ok_and(|found| found.len() == 0) {
         return Err(Error::corrupt("the backup is an empty file"));
     }
-    let backup = Database::open_with(source, &Options { read_only: true, ..Options::default() })?;
+    let backup = Database::open_with_key(source, &Options { read_only: true, ..Options::default() }, key)?;
     match backup.check()?.1.first() {
         Some(finding) => Err(Error::corrupt(format!("the backup is damaged: {finding}"))),
         None => backup.copy_to(part),
@@ -104,7 +131,7 @@ fn files_of(backup: &Path, name: Option<&str>) -> Result<Vec<(PathBuf, String)>>
 }
 
 /// Errors: 58P01 when there is none.
-fn database_names(directory: &Path) -> Result<Vec<String>> {
+pub(crate) fn database_names(directory: &Path) -> Result<Vec<String>> {
     let names = served::database_names(directory).map_err(|error| refused(directory, &error))?;
     if names.is_empty() {
         let message = format!("there is no database (NAME.db) in {}", directory.display());
@@ -180,6 +207,6 @@ fn make_directory(path: &Path) -> io::Result<()> {
     sync_dir(parent_of(path))
 }
 
-fn about(file: &Path, error: Error) -> Error {
+pub(crate) fn about(file: &Path, error: Error) -> Error {
     error.reworded(|why| format!("{}: {why}", file.display()))
 }

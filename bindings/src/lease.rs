@@ -1,5 +1,6 @@
 //! One database for all who open the same file in a process.
 
+use crate::Key;
 use crate::database::{Database, Durability, Options, Shared};
 use crate::slot::FileSlot;
 use orrery_base::task::lock;
@@ -34,6 +35,15 @@ impl Database {
     /// keeps the options of the first call, `read_only` being off among them. Errors: also 55006 for a stronger durability, another
     /// seed or another clock than it has.
     pub fn open_shared(path: impl AsRef<Path>, options: &Options) -> Result<Lease> {
+        Database::open_shared_with_key(path, options, None)
+    }
+
+    /// [`Database::open_shared`] with a key, which is checked even if the file is open already.
+    pub fn open_shared_with_key(
+        path: impl AsRef<Path>,
+        options: &Options,
+        key: Option<&Key>,
+    ) -> Result<Lease> {
         let (path, mut open) = (path.as_ref(), lock(OPEN.get()));
         let identity = || served::identity(path).ok().filter(|_| path != Path::new(":memory:"));
         let wanted = identity();
@@ -42,6 +52,16 @@ impl Database {
         {
             if let Some(shared) = entry.shared.upgrade().filter(|it| !it.is_closed.load(Ordering::Acquire)) {
                 check_options(path, &entry.options, options)?;
+                let keyring = shared.embedded().and_then(|it| it.store().keyring());
+                let credentials = key.map(|key| {
+                    keyring
+                        .as_ref()
+                        .map_or_else(|| key.credentials(), |it| key.credentials_beside(&it.credentials))
+                });
+                crate::encryption::files::unlock(
+                    keyring.as_ref().map(|it| &**it.bytes()),
+                    credentials.as_ref(),
+                )?;
                 return Ok(Lease::new(Database(shared), entry.lease_count.clone()));
             }
             // Another thread has dropped the last handle, and is closing it.
@@ -50,7 +70,7 @@ impl Database {
             }
         }
         open.retain(|it| !it.files.is_closed());
-        let lease = Lease::new(Database::open_with(path, options)?, Arc::default());
+        let lease = Lease::new(Database::open_with_key(path, options, key)?, Arc::default());
         // A reader sees the file as it was when it opened it, which is of no use to a later caller.
         if let (Some(identity), Some(files), false) =
             (identity(), lease.database.0.files.get(), options.read_only)

@@ -39,6 +39,7 @@ mod database;
 mod directory;
 pub mod disk;
 mod driver;
+mod encryption;
 mod frame;
 mod gpu;
 mod key_value;
@@ -72,6 +73,10 @@ pub use connection::{
     Answer, Connection, CopyIn, CopyOut, Interrupt, Outcome, Progress, Statement, Transaction,
 };
 pub use database::{Database, Durability, Options};
+#[cfg(unix)]
+#[doc(hidden)]
+pub use encryption::DirectoryKeys;
+pub use encryption::{Key, KeyChange, KeySource};
 pub use frame::MonthIntervals;
 pub use key_value::{KeyValue, Reader, ValueVersion};
 #[cfg(unix)]

@@ -3,6 +3,7 @@
 //! The damaged file is only read, and nobody is asked who has it open. The new one gets its name when it is whole: as a backup's
 //! ([`crate::backup`]).
 
+use crate::Key;
 use crate::backup::Part;
 use crate::database::{Database, Options, file_driver};
 use orrery_base::{Error, Result, TreeId};
@@ -54,14 +55,23 @@ impl Database {
     /// there is a file at `target`; XX001 when no superblock is whole or the catalogue cannot be understood; nothing is at `target`
     /// then.
     pub fn salvage(source: impl AsRef<Path>, target: impl AsRef<Path>) -> Result<SalvageReport> {
+        Database::salvage_with_key(source, target, None)
+    }
+
+    /// [`Database::salvage`] with the database's key. The new file has the same keys.
+    pub fn salvage_with_key(
+        source: impl AsRef<Path>,
+        target: impl AsRef<Path>,
+        key: Option<&Key>,
+    ) -> Result<SalvageReport> {
         let target = target.as_ref();
         let options = Options { create: false, read_only: true, threads: false, ..Options::default() };
         let driver = file_driver(source.as_ref(), &options)?;
-        let salvage = run(&*driver, Salvage::open(driver.hooks()))?;
+        let salvage = run(&*driver, Salvage::open(driver.hooks(), key.map(Key::encryption)))?;
         let part = Part::new(target)?;
         let options =
             Options { durability: Durability::None, create: true, history_seconds: 0, ..Options::default() };
-        let copy = Database::open_with(&part.path, &options)?;
+        let copy = crate::database::open_file(&part.path, &options, salvage.keyring().map(Into::into))?;
         let report = fill(&*driver, salvage, &copy)?;
         copy.checkpoint()?;
         let (_, findings) = copy.check()?;

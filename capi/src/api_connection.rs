@@ -6,6 +6,7 @@ use crate::error::{Outcome, Stop, guard, last, last_text, orrery_status};
 use crate::handle::Table;
 use crate::raw;
 use orrerydb::{Database, Options, SqlState};
+use orrerydb::{Key, KeySource};
 use std::ffi::{c_char, c_int, c_void};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -81,7 +82,8 @@ pub extern "C" fn orrery_version() -> *const c_char {
 }
 
 /// Opens the database at `path`, making it when it is absent; ":memory:" is one without a file. `options` is NULL or words
-/// like "create=off durability=interval seed=7 now=1700000000000000".
+/// like "create=off durability=interval seed=7 now=1700000000000000". With key_file=PATH or
+/// key_command='COMMAND' the database is encrypted.
 ///
 /// # Safety
 /// `path` and `options` are NULL or texts that end with a NUL byte; `out` is NULL or a place for a pointer.
@@ -91,16 +93,36 @@ pub unsafe extern "C" fn orrery_open(
     options: *const c_char,
     out: *mut *mut orrery_database,
 ) -> orrery_status {
+    // SAFETY: the same contract, and no key.
+    unsafe { orrery_open_with_key(path, options, std::ptr::null(), 0, out) }
+}
+
+/// Opens an encrypted database, or makes one. `key` is what a key file would hold: 32 random bytes, or a passphrase.
+///
+/// # Safety
+/// As for `orrery_open`; `key` is NULL or points to `key_length` bytes.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn orrery_open_with_key(
+    path: *const c_char,
+    options: *const c_char,
+    key: *const u8,
+    key_length: usize,
+    out: *mut *mut orrery_database,
+) -> orrery_status {
     guard(|| {
         raw::check_place(out)?;
         // SAFETY: this function's contract, here and below.
         let path = unsafe { raw::text(path)? };
-        let options: Options = match options.is_null() {
-            true => Options::default(),
+        // SAFETY: as above.
+        let (source, options) =
+            KeySource::split(if options.is_null() { "" } else { unsafe { raw::text(options)? } })?;
+        let options: Options = options.parse()?;
+        let mut keys = Vec::from_iter(source.map(|it| it.read()).transpose()?);
+        if !key.is_null() || key_length > 0 {
             // SAFETY: as above.
-            false => unsafe { raw::text(options)? }.parse()?,
-        };
-        let database = Database::open_with(Path::new(path), &options)?;
+            keys.push(Key::from_content(unsafe { raw::bytes(key, key_length)? })?);
+        }
+        let database = Database::open_with_key(Path::new(path), &options, KeySource::only(keys)?.as_ref())?;
         // SAFETY: as above.
         unsafe { raw::give(out, as_pointer(DATABASES.insert(database))?)? };
         Ok(orrery_status::ORRERY_OK)

@@ -127,6 +127,26 @@ pub enum Verb {
         /// Of an archive: what was committed until then, as "2026-03-01 14:05:00+01"; without a zone, UTC [default: all]
         #[arg(long, value_name = "TIME")]
         to: Option<String>,
+        /// Of an archive: a key that was removed since the time to restore
+        #[arg(long, value_name = "FILE")]
+        old_key_file: Vec<std::path::PathBuf>,
+    },
+    /// Encrypt a database that nobody has open
+    Encrypt {
+        /// A database file or a data directory
+        #[arg(value_name = "DB")]
+        database: std::path::PathBuf,
+    },
+    /// Decrypt a database that nobody has open
+    Decrypt {
+        /// A database file or a data directory
+        #[arg(value_name = "DB")]
+        database: std::path::PathBuf,
+    },
+    /// List, add, remove or rotate the keys of an encrypted database, also while it is served
+    Key {
+        #[command(subcommand)]
+        verb: crate::keys::KeyVerb,
     },
     /// Write the database as a script of SQL that makes it anew, from one snapshot
     Export {
@@ -248,7 +268,8 @@ pub enum Script {
 pub fn parse(
     arguments: impl IntoIterator<Item = impl Into<OsString> + Clone>,
 ) -> Result<(Arguments, Vec<Script>), clap::Error> {
-    let matches = Arguments::command().try_get_matches_from(arguments)?;
+    let matches = crate::keys::with_arguments(Arguments::command()).try_get_matches_from(arguments)?;
+    crate::keys::remember(&matches);
     let parsed = Arguments::from_arg_matches(&matches)?;
     let scripts = scripts(&matches, &parsed.shell);
     Ok((parsed, scripts))

@@ -86,7 +86,7 @@ impl Target {
 pub fn run(verb: &ClusterVerb) -> Result<String> {
     let (at, request) = match verb {
         ClusterVerb::Leave { database } => {
-            orrery_server::system::leave_cluster(database)?;
+            orrery_server::system::leave_cluster(database, crate::keys::key_for(database)?)?;
             return Ok(format!("{} is a plain database now\n", database.display()));
         }
         ClusterVerb::Init(at) => (at, Request::Init),

@@ -91,15 +91,20 @@ pub fn open(path: &str, create: bool) -> Result<Box<dyn Session>> {
 /// # Errors
 /// As [`open`]; 22023 for a word that is no option.
 pub fn open_as_told(path: &str, options: &[String], read_only: bool) -> Result<Box<dyn Session>> {
-    let (options, uses_gpu) = Options::parse_with_gpu(&options.join(" ")).map_err(from_database)?;
+    let (options, uses_gpu) =
+        Options::parse_with_gpu(&crate::keys::other_options(options)).map_err(from_database)?;
     match read_only {
         true => open_with(path, &Options { create: false, read_only, ..options }, uses_gpu),
         false => open_with(path, &options, uses_gpu),
     }
 }
 
+fn key_for(path: &str) -> Result<Option<&'static orrerydb::Key>> {
+    crate::keys::key_for(path).map_err(from_database)
+}
+
 fn open_with(path: &str, options: &Options, uses_gpu: bool) -> Result<Box<dyn Session>> {
-    let database = Database::open_with(path, options).map_err(from_database)?;
+    let database = Database::open_with_key(path, options, key_for(path)?).map_err(from_database)?;
     if uses_gpu {
         database.use_gpu().map_err(from_database)?;
     }
@@ -293,7 +298,7 @@ pub fn from_database(error: Error) -> ShellError {
 /// When it cannot be opened at all.
 pub fn check(path: &str) -> Result<(CheckSummary, Vec<String>)> {
     let options = Options { create: false, ..Options::default() };
-    let database = Database::open_with(path, &options).map_err(from_database)?;
+    let database = Database::open_with_key(path, &options, key_for(path)?).map_err(from_database)?;
     let (summary, findings) = database.check().map_err(from_database)?;
     database.close().map_err(from_database)?;
     Ok((summary, findings.iter().map(ToString::to_string).collect()))
@@ -333,9 +338,12 @@ pub type Copies = Vec<(PathBuf, BackupSummary)>;
 /// Not a database, damaged, not there; a file at `target`.
 pub fn backup(path: &str, target: &str) -> Result<Copies> {
     if Path::new(path).is_dir() {
-        return Database::backup_directory(path, target).map_err(from_database);
+        return Database::backup_directory_with_key(path, target, key_for(path)?).map_err(from_database);
     }
-    Ok(vec![(target.into(), Database::backup_file(path, target).map_err(from_database)?)])
+    Ok(vec![(
+        target.into(),
+        Database::backup_file_with_key(path, target, key_for(path)?).map_err(from_database)?,
+    )])
 }
 
 /// Copies a backup into the data directory `data`.
@@ -343,7 +351,7 @@ pub fn backup(path: &str, target: &str) -> Result<Copies> {
 /// # Errors
 /// Not a database, damaged, not there; a database of the name in `data`.
 pub fn restore(backup: &str, data: &str, name: Option<&str>) -> Result<Copies> {
-    Database::restore(backup, data, name).map_err(from_database)
+    Database::restore_with_key(backup, data, name, key_for(backup)?).map_err(from_database)
 }
 
 /// Writes what can be read of the damaged database at `path` into a new file at `target`.
@@ -351,7 +359,7 @@ pub fn restore(backup: &str, data: &str, name: Option<&str>) -> Result<Copies> {
 /// # Errors
 /// Not a database, nothing of it can be read, not there; a file at `target`.
 pub fn salvage(path: &str, target: &str) -> Result<SalvageReport> {
-    Database::salvage(path, target).map_err(from_database)
+    Database::salvage_with_key(path, target, key_for(path)?).map_err(from_database)
 }
 
 /// A key-value verb with its arguments.
@@ -410,7 +418,7 @@ pub enum KeyValueAnswer {
 pub fn key_value(path: &str, verb: &KeyValueVerb) -> Result<KeyValueAnswer> {
     let create = matches!(verb, KeyValueVerb::Set { .. });
     let options = Options { create, ..Options::default() };
-    let database = Database::open_with(path, &options).map_err(from_database)?;
+    let database = Database::open_with_key(path, &options, key_for(path)?).map_err(from_database)?;
     let answer = run_verb(&database.key_value(), verb).map_err(from_database)?;
     database.close().map_err(from_database)?;
     Ok(answer)

@@ -17,6 +17,7 @@ mod export;
 mod format;
 mod import;
 mod interrupt;
+mod keys;
 mod lists;
 mod output;
 mod replay;
@@ -94,18 +95,21 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
             Err(db::from_database(restore::refused_by_node(&data)))
         }
         #[cfg(unix)]
-        Verb::Restore { backup, data, database, name, to, .. }
+        Verb::Restore { backup, data, database, name, to, old_key_file, .. }
             if orrery_server::archive::is_archive(backup.as_ref()) =>
         {
             let lines = match data {
-                Some(data) => {
-                    restore::of_archive(&backup, &data, database.as_deref(), name.as_deref(), to.as_deref())
-                }
+                Some(data) => restore::of_archive(
+                    &backup,
+                    &data,
+                    database.as_deref(),
+                    name.as_deref(),
+                    to.as_deref(),
+                    &old_key_file,
+                ),
                 None => orrery_server::archive::describe(backup.as_ref()),
             };
-            let text = lines.map_err(db::from_database)?.join("\n");
-            writeln!(io::stdout(), "{text}").map_err(ShellError::io("could not write the output"))?;
-            Ok(ExitCode::SUCCESS)
+            print_lines(lines)
         }
         Verb::Restore { backup, data: Some(data), name, to: None, database: None, .. } => {
             Ok(list_copies(&db::restore(&backup, &data, name.as_deref())?))
@@ -132,6 +136,9 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
             io::stdout().write_all(said.as_bytes()).map_err(ShellError::io("could not write the output"))?;
             Ok(ExitCode::SUCCESS)
         }
+        Verb::Encrypt { database } => print_lines(keys::encrypt(&database)),
+        Verb::Decrypt { database } => print_lines(keys::decrypt(&database)),
+        Verb::Key { verb } => print_lines(keys::run(verb)),
         Verb::Kv { database, verb } => run_key_value(&database, &verb),
         Verb::Audit { verb } => audit::run(&verb).map(|()| ExitCode::SUCCESS),
         Verb::Workload(arguments) => workload::run(&arguments).map(|()| ExitCode::SUCCESS),
@@ -139,6 +146,12 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         Verb::Replay(arguments) => replay::run(&arguments),
         Verb::Demo { database } => demo::run(database.as_deref()),
     }
+}
+
+fn print_lines(lines: orrerydb::Result<Vec<String>>) -> Result<ExitCode> {
+    let text = lines.map_err(db::from_database)?.join("\n");
+    writeln!(io::stdout(), "{text}").map_err(ShellError::io("could not write the output"))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn list_copies(copies: &db::Copies) -> ExitCode {

@@ -2,8 +2,10 @@
 //! becomes a new data directory as it is; anything else is added as a backup is.
 
 use orrery_server::archive::{self, Selection};
+use orrerydb::Key;
 use orrerydb::{Database, Error, Options, Result, SqlState, Value};
 use std::path::Path;
+use std::path::PathBuf;
 
 /// Returns the lines to print: the time of the last commit, and the files that were made.
 pub fn of_archive(
@@ -12,7 +14,14 @@ pub fn of_archive(
     database: Option<&str>,
     name: Option<&str>,
     to: Option<&str>,
+    old_key_files: &[PathBuf],
 ) -> Result<Vec<String>> {
+    let keys = crate::keys::key_for(location)?
+        .cloned()
+        .map(Ok)
+        .into_iter()
+        .chain(old_key_files.iter().map(Key::from_file));
+    let keys = keys.collect::<Result<Vec<Key>>>()?;
     let data = Path::new(data);
     let mut clock = Database::open(":memory:")?.connect();
     let mut value = |sql: &str, of: String| -> Result<String> {
@@ -31,24 +40,31 @@ pub fn of_archive(
         Error::new(SqlState::IO_ERROR, format!("could not write to {}: {error}", beside.display()))
     })?;
     let selection = database.map_or(name.map_or(Selection::All, |_| Selection::Default), Selection::Named);
-    let restored = archive::restore(Path::new(location), until, selection, scratch.path())?;
+    let restored = archive::restore(Path::new(location), until, selection, scratch.path(), &keys)?;
     let last = value(
         "SELECT timestamptz 'epoch' + ($1 || ' microseconds')::interval",
         restored.last_commit.to_string(),
     )?;
     let mut lines = vec![format!("the last commit in it is of {last}")];
+    if restored.erased_row_count > 0 {
+        lines.push(format!("{} rows that were erased later are left out", restored.erased_row_count));
+    }
     let mut list = |file: &Path, rows: u64, bytes: u64| {
         lines.push(format!("{}: {rows} rows, {bytes} bytes", file.display()))
     };
     if restored.can_become(data) {
         for file in &restored.files {
             let bytes = file.metadata().map_or(0, |it| it.len());
-            list(&data.join(file.file_name().unwrap_or_default()), checked_row_count(file)?, bytes);
+            list(
+                &data.join(file.file_name().unwrap_or_default()),
+                checked_row_count(file, keys.first())?,
+                bytes,
+            );
         }
         restored.move_into(data)?;
     } else {
         let source = if let [only] = &restored.files[..] { only } else { scratch.path() };
-        for (file, summary) in Database::restore(source, data, name)? {
+        for (file, summary) in Database::restore_with_key(source, data, name, keys.first())? {
             list(&file, summary.row_count, summary.file_bytes);
         }
     }
@@ -71,9 +87,9 @@ pub fn refused_by_node(data: &str) -> Error {
 }
 
 /// Errors: XX001.
-fn checked_row_count(file: &Path) -> Result<u64> {
+fn checked_row_count(file: &Path, key: Option<&Key>) -> Result<u64> {
     let (summary, findings) =
-        Database::open_with(file, &Options { read_only: true, ..Options::default() })?.check()?;
+        Database::open_with_key(file, &Options { read_only: true, ..Options::default() }, key)?.check()?;
     match findings.first() {
         Some(finding) => Err(Error::corrupt(format!("a restored database is damaged: {finding}"))),
         None => Ok(summary.entry_count),

@@ -1,5 +1,6 @@
 //! `orrery serve`: the command line over the server's configuration file.
 
+use crate::keys;
 use clap::Args;
 use orrery_server::Config;
 use orrerydb::{Error, Result, SqlState};
@@ -72,7 +73,10 @@ pub struct ServeArguments {
 
 /// Serves until it is told to stop.
 pub fn run(arguments: ServeArguments) -> Result<()> {
-    orrery_server::system::run_from(&|| configured(arguments.clone()))
+    let config = configured(arguments.clone())?;
+    let is_configured = orrerydb::KeySource::split(&config.options)?.0.is_some() && !keys::is_given();
+    let key = config.data.filter(|_| !is_configured).map(keys::key_for).transpose()?.flatten();
+    orrery_server::system::run_from(&|| configured(arguments.clone()), key.cloned())
 }
 
 /// The file as it is now, under the flags.
@@ -99,7 +103,7 @@ fn configured(arguments: ServeArguments) -> Result<Config> {
     config.archive_base_interval = arguments.archive_base_interval.or(config.archive_base_interval);
     config.archive_verify_interval = arguments.archive_verify_interval.or(config.archive_verify_interval);
     config.trusts_loopback = trust;
-    config.options = format!("{} {}", config.options, options.join(" "));
+    config.options = format!("{} {}", config.options, keys::other_options(&options));
     Ok(config)
 }
 

@@ -7,6 +7,7 @@ use crate::params::{Placeholders, Prepared};
 use crate::routines;
 use crate::{arrow, copy};
 use orrerydb::{Birth, Lease, Options, SqlState, Value};
+use orrerydb::{Key, KeyChange, KeySource};
 use pyo3::prelude::*;
 use pyo3::sync::MutexExt;
 use pyo3::types::{PyDict, PyString};
@@ -67,7 +68,7 @@ pub(crate) struct Open {
 ///
 /// >>> con = orrerydb.connect("shop.orrery")    # doctest: +SKIP
 #[pyfunction]
-#[pyo3(signature = (database=None, *, autocommit=false, create=true, read_only=false, durability="full", memory=None, seed=None, now=None, gpu=false))]
+#[pyo3(signature = (database=None, *, autocommit=false, create=true, read_only=false, durability="full", memory=None, seed=None, now=None, gpu=false, key=None, key_file=None, key_command=None, passphrase=None))]
 #[allow(clippy::too_many_arguments, reason = "they are named in Python")]
 pub(crate) fn connect(
     py: Python<'_>,
@@ -80,6 +81,10 @@ pub(crate) fn connect(
     seed: Option<u64>,
     now: Option<u64>,
     gpu: bool,
+    key: Option<&[u8]>,
+    key_file: Option<PathBuf>,
+    key_command: Option<&str>,
+    passphrase: Option<&str>,
 ) -> PyResult<Connection> {
     let path = database.unwrap_or_else(|| PathBuf::from(":memory:"));
     let mut words = format!("durability={durability}");
@@ -92,8 +97,9 @@ pub(crate) fn connect(
     }
     let opened = py.detach(|| {
         let options: Options = words.parse()?;
-        let lease =
-            orrerydb::Database::open_shared(path, &Options { create, read_only, seed, now, ..options })?;
+        let key = given_key(key, key_file, key_command, passphrase)?;
+        let options = Options { create, read_only, seed, now, ..options };
+        let lease = orrerydb::Database::open_shared_with_key(path, &options, key.as_ref())?;
         if gpu {
             lease.database().use_gpu()?;
         }
@@ -103,7 +109,27 @@ pub(crate) fn connect(
     Connection::new(py, Arc::new(lease), autocommit, true, read_only)
 }
 
+fn given_key(
+    key: Option<&[u8]>,
+    file: Option<PathBuf>,
+    command: Option<&str>,
+    passphrase: Option<&str>,
+) -> orrerydb::Result<Option<Key>> {
+    let given = [
+        key.map(Key::from_bytes),
+        file.map(Key::from_file),
+        command.map(Key::from_command),
+        passphrase.map(Key::from_passphrase),
+    ];
+    KeySource::only(given.into_iter().flatten().collect())?.transpose()
+}
+
 impl Connection {
+    fn change_keys(&self, py: Python<'_>, change: &KeyChange) -> PyResult<()> {
+        let database = self.lock(py)?.open(py)?.lease.database().clone();
+        py.detach(|| database.change_keys(change).map(drop)).map_err(|error| self.raise(py, &error))
+    }
+
     pub(crate) fn new(
         py: Python<'_>,
         lease: Arc<Lease>,
@@ -487,6 +513,35 @@ impl Connection {
     /// Folds what is in memory into the file.
     fn checkpoint(&self, py: Python<'_>) -> PyResult<()> {
         self.run(py, |connection| connection.execute("checkpoint", &[]).map(drop))
+    }
+
+    /// Lets another key or passphrase open the encrypted database.
+    #[pyo3(signature = (name, *, key=None, key_file=None, key_command=None, passphrase=None))]
+    fn add_key(
+        &self,
+        py: Python<'_>,
+        name: &str,
+        key: Option<&[u8]>,
+        key_file: Option<PathBuf>,
+        key_command: Option<&str>,
+        passphrase: Option<&str>,
+    ) -> PyResult<()> {
+        let key = py
+            .detach(|| given_key(key, key_file, key_command, passphrase))
+            .map_err(|error| self.raise(py, &error))?;
+        let key =
+            key.ok_or_else(|| error::misuse(py, SqlState::INVALID_PARAMETER_VALUE, "give the key to add"))?;
+        self.change_keys(py, &KeyChange::add(name, &key))
+    }
+
+    /// Removes a key. The first one is named "default".
+    fn remove_key(&self, py: Python<'_>, name: &str) -> PyResult<()> {
+        self.change_keys(py, &KeyChange::remove(name))
+    }
+
+    /// Encrypts everything again under a new data key.
+    fn rotate_key(&self, py: Python<'_>) -> PyResult<()> {
+        self.change_keys(py, &KeyChange::rotate())
     }
 
     /// A hash of the database's logical state: keys and values in order. Reads everything.

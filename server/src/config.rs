@@ -240,7 +240,8 @@ impl Config {
 
     fn parsed_options(&self) -> Result<(orrerydb::Options, bool)> {
         // Released configurations of a cluster have this word, which changes nothing.
-        let words = self.options.split_whitespace().filter(|it| *it != "format=preview");
+        let (_, options) = orrerydb::KeySource::split(&self.options)?;
+        let words = options.split_whitespace().filter(|it| *it != "format=preview");
         orrerydb::Options::parse_with_gpu(&words.collect::<Vec<_>>().join(" "))
     }
 

@@ -140,6 +140,11 @@ pub trait Storage: Send + Sync {
     /// The disk of a database; an empty one where there is none.
     fn open(&self, name: &str) -> Result<Arc<dyn Driver>>;
 
+    /// What unlocks the databases and encrypts new ones.
+    fn encryption(&self) -> Result<Option<orrery_store::Encryption>> {
+        Ok(None)
+    }
+
     /// Makes a database with what is committed in another, which may be open.
     fn copy(&self, from: &str, to: &str) -> Result<()>;
 

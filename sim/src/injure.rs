@@ -126,6 +126,8 @@ fn superblocks(disk: &Disk) -> [Option<Superblock>; 2] {
         let half = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"));
         let (checksum, parent_checksum) = (half(4092), half(40));
         let whole = bytes.starts_with(b"ORRERYDB") && orrery_base::hash::checksum(&bytes[..4092]) == checksum;
+        let key_block = data.get(at as usize + SUPERBLOCK_BYTES..)?.get(..SUPERBLOCK_BYTES)?;
+        let whole = whole && (half(124) == 0 || orrery_base::hash::checksum(key_block) == half(188));
         let (log_segment, log_salt) = (word(152), word(160));
         whole.then(|| Superblock { sequence: word(32), checksum, parent_checksum, log_segment, log_salt })
     };

@@ -61,6 +61,8 @@ pub enum Workload {
     Bookings,
     /// Vector indexes, likewise.
     Vectors,
+    /// ERASE, after which the disk is searched.
+    Erasure,
     /// The consensus alone, in a run of its own. No seed draws it.
     Raft,
     /// Stores as the nodes of a cluster, likewise.
@@ -75,6 +77,7 @@ impl Workload {
         (Workload::Tuning, "tuning"),
         (Workload::Bookings, "bookings"),
         (Workload::Vectors, "vectors"),
+        (Workload::Erasure, "erasure"),
         (Workload::Raft, "raft"),
         (Workload::Cluster, "cluster"),
     ];
@@ -194,6 +197,7 @@ impl Knobs {
         }
         knobs.mix.truncate_per_mille = *rng.pick(&[0, 0, 5, 50]);
         knobs.mix.join_per_mille = *rng.pick(&[0, 0, 20, 100]);
+        knobs.store.encryption = crate::entropy::draw_encryption(seed);
         knobs
     }
 

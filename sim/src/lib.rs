@@ -10,6 +10,7 @@ pub mod cluster;
 #[cfg(test)]
 mod creation_tests;
 pub mod disk;
+mod entropy;
 pub mod history;
 pub mod injure;
 pub mod knobs;

@@ -5,6 +5,7 @@
 
 mod archive;
 mod end;
+mod erasure;
 mod trouble;
 mod tuning;
 
@@ -25,6 +26,7 @@ use orrery_base::rng::Rng;
 use orrery_base::sim_hooks::InjectedBug;
 use orrery_base::task::{Task, lock};
 use orrery_base::{Cx, Error, Result, SimHooks, Timestamp};
+use orrery_cipher::KeyChange;
 use orrery_engine::{Database, DatabaseOptions};
 use orrery_store::{Durability, Store, StoreOptions, TxnOptions};
 use std::collections::BTreeMap;
@@ -139,7 +141,10 @@ impl Run {
         let mut knobs = Knobs::draw(seed);
         trouble::turn_off(&mut knobs, &options.without);
         knobs.workload = options.workload.unwrap_or(knobs.workload);
-        if matches!(knobs.workload, Workload::Tuning | Workload::Bookings | Workload::Vectors) {
+        if matches!(
+            knobs.workload,
+            Workload::Tuning | Workload::Bookings | Workload::Vectors | Workload::Erasure
+        ) {
             knobs.enlarge_for_tuning();
         } else {
             knobs.store.is_archived = is_archived(seed);
@@ -169,7 +174,10 @@ impl Run {
     }
 
     fn run(&mut self) -> Result<(), Stop> {
-        if matches!(self.knobs.workload, Workload::Tuning | Workload::Bookings | Workload::Vectors) {
+        if matches!(
+            self.knobs.workload,
+            Workload::Tuning | Workload::Bookings | Workload::Vectors | Workload::Erasure
+        ) {
             return self.run_tuning();
         }
         loop {
@@ -438,6 +446,13 @@ impl Run {
                 match shared.store.checkpoint(&cx).await {
                     Ok(_) => kv::record_durable(&shared, acked),
                     Err(error) => kv::record_error(&shared, "checkpoint", &error),
+                }
+                // The background task finishes the rotation.
+                if shared.store.keyring().is_some_and(|it| !it.has_older_keys())
+                    && rng.chance(1, 4)
+                    && let Err(error) = shared.store.change_keys(&cx, &KeyChange::Rotate).await
+                {
+                    kv::record_error(&shared, "key rotation", &error);
                 }
             }
         });

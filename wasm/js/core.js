@@ -2,6 +2,7 @@
 
 import { FRAME_DONE, FRAME_ROWS, readArguments, readFrame, readRows, writeManyParams, writeParams } from "./codec.js";
 import { OrreryError } from "./error.js";
+import { KEY_OPTIONS, keyOf } from "./keys.js";
 import * as host from "./host.js";
 import init, { Database as WasmDatabase, initSync, resultRoom } from "./orrerydb_wasm.js";
 
@@ -31,7 +32,7 @@ function load() {
 function optionWords(options) {
   const words = [];
   for (const [name, value] of Object.entries(options)) {
-    if (value === undefined || name === "import" || name === "worker") continue;
+    if (value === undefined || name === "import" || name === "worker" || KEY_OPTIONS.includes(name)) continue;
     words.push(`${name}=${typeof value === "boolean" ? (value ? "on" : "off") : value}`);
   }
   if (options.memory === undefined) words.push(`memory=${DEFAULT_MEMORY}`);
@@ -88,6 +89,7 @@ export class Core {
 
   static async open(target, options = {}) {
     const core = new Core();
+    const key = await keyOf(options);
     const [{ memory }, disk] = await Promise.all([load(), openDisk(target, options)]);
     core.#memory = memory;
     core.#disk = disk;
@@ -95,6 +97,7 @@ export class Core {
     let isImport = false;
     try {
       core.#database = new WasmDatabase(core.#diskNumber, optionWords(options));
+      if (key !== null) core.#database.setKey(...key);
       if (options.import !== undefined) {
         if (core.#database.fileLength() > 0) {
           throw new OrreryError("42P04", "there is a database already: import needs a new name");
@@ -362,6 +365,18 @@ export class Core {
 
   checkpoint() {
     this.#database.checkpoint();
+  }
+
+  addKey(name, kind, bytes) {
+    this.#database.addKey(name, kind, bytes);
+  }
+
+  removeKey(name) {
+    this.#database.removeKey(name);
+  }
+
+  rotateKey() {
+    this.#database.rotateKey();
   }
 
   check() {

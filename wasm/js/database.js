@@ -1,6 +1,7 @@
 // The classes that programs use. They pass each call to a function, behind which is this thread, a worker or a simulation.
 
 import { OrreryError } from "./error.js";
+import { keyOf } from "./keys.js";
 
 const FETCH_ROWS = 1024;
 
@@ -155,6 +156,23 @@ export class Database extends Session {
   /** Folds what is in the log into the file. */
   async checkpoint() {
     return this.#call("checkpoint");
+  }
+
+  /** Lets another key or passphrase open the encrypted database. */
+  async addKey(name, options) {
+    const key = await keyOf(options ?? {});
+    if (key === null) throw new OrreryError("22023", "give the key to add");
+    return this.#call("addKey", String(name), ...key);
+  }
+
+  /** Removes a key. The first one is named "default". */
+  async removeKey(name) {
+    return this.#call("removeKey", String(name));
+  }
+
+  /** Encrypts everything again under a new data key. */
+  async rotateKey() {
+    return this.#call("rotateKey");
   }
 
   /** Walks everything; what is wrong, a line each. */

@@ -102,6 +102,7 @@ export function callFunction(number, address, count) {
 }
 
 export const entropy = () => crypto.getRandomValues(new Uint32Array(1))[0];
+export const fillRandom = (into) => crypto.getRandomValues(into);
 
 export function panicked(words) {
   panic = words;

@@ -33,7 +33,7 @@ export interface Result<R> {
   changed: number | null;
 }
 
-export interface OpenOptions {
+export interface OpenOptions extends KeyOptions {
   /** Seed of all that is drawn. */
   seed?: number;
   /** A clock that stands still, in microseconds since 1970. */
@@ -52,6 +52,17 @@ export interface OpenOptions {
   import?: Uint8Array;
   /** `false`: no worker where a page would start one. For databases in memory. */
   worker?: boolean;
+}
+
+/** At most one of these. With one, a new database is encrypted, and an existing one must be. */
+export interface KeyOptions {
+  /** At least 32 random bytes. */
+  key?: Uint8Array;
+  passphrase?: string;
+  /** In Node: a file that holds the key. */
+  key_file?: string;
+  /** In Node: a shell command that prints the key. */
+  key_command?: string;
 }
 
 /** A message of `RAISE` below the level of an exception. */
@@ -106,6 +117,9 @@ export interface Database extends Session {
   takeNotices(): Promise<Notice[]>;
   stateHash(): Promise<string>;
   checkpoint(): Promise<void>;
+  addKey(name: string, key: KeyOptions): Promise<void>;
+  removeKey(name: string): Promise<void>;
+  rotateKey(): Promise<void>;
   check(): Promise<string[]>;
   export(): Promise<Uint8Array>;
   close(): Promise<void>;

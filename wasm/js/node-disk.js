@@ -1,7 +1,7 @@
 // Files of Node, under the names and rules of the native driver (`drivers/src/files.rs`), so that a database moves freely
 // between Node and the other languages: `NAME`, and while it is open or after a crash, `NAME-log/` beside it.
 
-import { spawn } from "node:child_process";
+import { execSync, spawn } from "node:child_process";
 import fs from "node:fs";
 import { hostname } from "node:os";
 import path from "node:path";
@@ -293,4 +293,9 @@ class NodeDisk {
       this.#held.stdin.destroy();
     });
   }
+}
+
+/** The content of a key file, or what a key command prints. */
+export function readKey(option, value) {
+  return option === "key_file" ? fs.readFileSync(value) : execSync(value, { stdio: ["ignore", "pipe", "inherit"] });
 }

@@ -5,6 +5,7 @@ use crate::host::thrown;
 use crate::session::Session;
 use orrerydb::disk::{AlignedBuf, DiskOp, DiskReply, FileId};
 use orrerydb::{Driver, Error, MemoryDriver, Options, Result, SqlState};
+use orrerydb::{Key, KeyChange};
 use std::sync::Arc;
 use wasm_bindgen::prelude::*;
 
@@ -13,6 +14,9 @@ use wasm_bindgen::prelude::*;
 pub struct Database {
     driver: Arc<HostDriver>,
     options: Options,
+    key: Option<Key>,
+    /// An export opens the database again, and its first key may have been removed by then.
+    added_keys: Vec<Key>,
     open: Option<orrerydb::Database>,
 }
 
@@ -26,16 +30,51 @@ impl Database {
             disk => HostDriver::Disk(disk),
         };
         let options = options.parse().map_err(thrown)?;
-        Ok(Database { driver: Arc::new(driver), options, open: None })
+        Ok(Database { driver: Arc::new(driver), options, key: None, added_keys: Vec::new(), open: None })
+    }
+
+    /// Sets the key with which it is opened. `kind` is the name of the option that gave the bytes.
+    #[wasm_bindgen(js_name = setKey)]
+    pub fn set_key(&mut self, kind: &str, bytes: &[u8]) -> Result<(), JsValue> {
+        self.key = Some(key_of(kind, bytes)?);
+        Ok(())
+    }
+
+    #[wasm_bindgen(js_name = addKey)]
+    pub fn add_key(&mut self, name: &str, kind: &str, bytes: &[u8]) -> Result<(), JsValue> {
+        let key = key_of(kind, bytes)?;
+        self.database()?.change_keys(&KeyChange::add(name, &key)).map_err(thrown)?;
+        self.added_keys.push(key);
+        Ok(())
+    }
+
+    #[wasm_bindgen(js_name = removeKey)]
+    pub fn remove_key(&self, name: &str) -> Result<(), JsValue> {
+        self.database()?.change_keys(&KeyChange::remove(name)).map(drop).map_err(thrown)
+    }
+
+    #[wasm_bindgen(js_name = rotateKey)]
+    pub fn rotate_key(&self) -> Result<(), JsValue> {
+        self.database()?.change_keys(&KeyChange::rotate()).map(drop).map_err(thrown)
     }
 
     /// Opens, makes or recovers it.
     pub fn open(&mut self) -> Result<(), JsValue> {
         let (driver, options) = (self.driver.clone(), &self.options);
         let opened = match *driver {
-            HostDriver::Memory(_) => orrerydb::Database::in_memory_with(driver, options),
-            HostDriver::Disk(_) => orrerydb::Database::with_driver(driver, options),
+            HostDriver::Memory(_) => {
+                orrerydb::Database::in_memory_with_key(driver, options, self.key.as_ref())
+            }
+            HostDriver::Disk(_) => {
+                orrerydb::Database::with_driver_and_key(driver, options, self.key.as_ref())
+            }
         };
+        if opened.as_ref().is_err_and(|it| it.code() == SqlState::ENCRYPTION_KEY_WRONG)
+            && let Some(key) = self.added_keys.pop()
+        {
+            self.key = Some(key);
+            return self.open();
+        }
         self.open = Some(opened.map_err(thrown)?);
         Ok(())
     }
@@ -136,4 +175,13 @@ impl Database {
         }
         Ok(packed)
     }
+}
+
+fn key_of(kind: &str, bytes: &[u8]) -> Result<Key, JsValue> {
+    let key = match kind {
+        "key" => Key::from_bytes(bytes),
+        "passphrase" => Key::from_passphrase(&String::from_utf8_lossy(bytes)),
+        _ => Key::from_content(bytes),
+    };
+    Ok(key.map_err(thrown)?.with_random(crate::host::fill_random))
 }

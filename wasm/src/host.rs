@@ -34,6 +34,8 @@ extern "C" {
     pub(crate) fn sleep_micros(micros: f64);
     /// 32 bits that nobody can guess.
     pub(crate) fn entropy() -> u32;
+    #[wasm_bindgen(js_name = fillRandom)]
+    pub(crate) fn fill_random(into: &mut [u8]);
     /// Returns the message of what the function threw.
     #[wasm_bindgen(js_name = callFunction)]
     pub(crate) fn call_function(number: u32, args: usize, count: usize) -> Option<String>;

@@ -11,7 +11,7 @@ import { OrreryError, open } from "orrerydb";
 const shell = process.argv[2];
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), "orrery-"));
 const fileOf = (name) => path.join(folder, name);
-const native = (file, sql) => execFileSync(shell, [file, "--format", "csv", "-c", sql], { encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] });
+const native = (file, sql, ...more) => execFileSync(shell, [file, "--format", "csv", "-c", sql, ...more], { encoding: "utf8", stdio: ["ignore", "pipe", "pipe"] });
 const code = (expected) => (error) => {
   assert.ok(error instanceof OrreryError, String(error));
   assert.strictEqual(error.code, expected, error.message);
@@ -341,6 +341,23 @@ const tests = {
     assert.ok(row.rows === 80000 && sorted.length === 1 && size > 80e6, `${row.rows} rows, ${size} bytes`);
     const used = process.memoryUsage().arrayBuffers + process.memoryUsage().external;
     console.log(`  file ${(size / 1e6).toFixed(0)} MB, memory of all databases of this run ${(used / 1e6).toFixed(0)} MB, resident ${(before.rss / 1e6).toFixed(0)} MB`);
+  },
+
+  async "an encrypted file needs a key, and the native program reads it"() {
+    const [file, key] = [fileOf("encrypted.orrery"), new Uint8Array(32).fill(200)];
+    const db = await open(file, { passphrase: "correct horse" });
+    await db.exec("create table t as select 'a marker' as a");
+    await db.addKey("raw", { key });
+    await db.removeKey("default");
+    await db.rotateKey();
+    assert.ok(!Buffer.from(await db.export()).includes("a marker"));
+    await db.close();
+    await assert.rejects(open(file), { code: "28K01" });
+    await assert.rejects(open(file, { passphrase: "correct horse" }), { code: "28K02" });
+    await assert.rejects(open(file, { passphrase: undefined }), { code: "22023" });
+    fs.writeFileSync(fileOf("key"), key);
+    await (await open(file, { key_file: fileOf("key") })).close();
+    assert.strictEqual(native(file, "table t", "--key-file", fileOf("key")).trim(), "a\na marker");
   },
 
   async "durability by interval syncs without another statement"() {

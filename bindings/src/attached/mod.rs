@@ -7,9 +7,11 @@ mod session;
 pub(crate) use line::Handle;
 pub(crate) use session::Session;
 
+use crate::encryption::files::{stored_keyring, unlock};
 use line::Line;
 use orrery_base::task::lock;
 use orrery_base::{Error, Result, SqlState};
+use orrery_cipher::{Credentials, KeyChange, Keyring};
 use orrery_drivers::served;
 use orrery_wire::attach::{Call, client};
 use std::os::unix::fs::MetadataExt;
@@ -21,6 +23,8 @@ use std::{fs, io};
 pub(crate) struct Server {
     /// Without symbolic links.
     file: PathBuf,
+    /// Only a backup needs them: the server's system user may connect without a key.
+    credentials: Option<Credentials>,
     /// `None` once the database is closed.
     lines: Mutex<Option<Vec<Weak<Line>>>>,
 }
@@ -29,7 +33,7 @@ impl Server {
     /// The server that has this file; `None` when none does. Errors: its refusal.
     pub(crate) fn find(file: &Path) -> Result<Option<Server>> {
         let Ok(file) = file.canonicalize() else { return Ok(None) };
-        let server = Server { file, lines: Mutex::new(Some(Vec::new())) };
+        let server = Server { file, credentials: None, lines: Mutex::new(Some(Vec::new())) };
         match server.connect() {
             Ok(_) => Ok(Some(server)),
             Err(error) if error.code() == SqlState::CONNECTION_FAILURE => Ok(None),
@@ -46,6 +50,33 @@ impl Server {
     pub(crate) fn begin_backup(&self) -> Result<Handle> {
         let line = self.connect()?;
         Ok(line.handle(line.call(&Call::Backup, None)?))
+    }
+
+    /// Errors: 28K02, 55000.
+    pub(crate) fn with_credentials(mut self, credentials: Option<Credentials>) -> Result<Server> {
+        self.credentials = credentials;
+        if self.credentials.is_some() {
+            self.keyring()?;
+        }
+        Ok(self)
+    }
+
+    pub(crate) fn keyring(&self) -> Result<Option<Arc<Keyring>>> {
+        unlock(stored_keyring(&self.file)?.as_deref(), self.credentials.as_ref())
+    }
+
+    pub(crate) fn change_keys(&self, change: &KeyChange) -> Result<Option<String>> {
+        let call = match change.clone() {
+            KeyChange::Add { name, secret, salt } => Call::AddKey {
+                name,
+                secret: secret.expose().to_vec(),
+                is_passphrase: secret.is_passphrase(),
+                salt,
+            },
+            KeyChange::Remove { name } => Call::RemoveKey { name },
+            KeyChange::Rotate => Call::RotateKey,
+        };
+        self.connect()?.call(&call, None)
     }
 
     /// Ends all sessions.

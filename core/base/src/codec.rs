@@ -136,6 +136,16 @@ macro_rules! narrow {
 }
 narrow!(u8 as u64, u32 as u64, usize as u64, i8 as i64, i32 as i64);
 
+impl<const N: usize> Stored for [u8; N] {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(self);
+    }
+
+    fn take(input: &mut &[u8]) -> Option<Self> {
+        input.split_off(..N)?.try_into().ok()
+    }
+}
+
 impl Stored for bool {
     fn put(&self, out: &mut Vec<u8>) {
         out.push(u8::from(*self));

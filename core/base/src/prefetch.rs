@@ -97,7 +97,12 @@ impl Ahead {
     /// Asks for the line of item number `item`; nothing where there is none for it.
     #[inline]
     pub fn ask(&self, item: usize) {
-        let at = item * ITEM_BYTES;
+        self.ask_at(item * ITEM_BYTES);
+    }
+
+    /// Asks for the line at this offset, if there is one.
+    #[inline]
+    pub fn ask_at(&self, at: usize) {
         if HAS_HINT && at < self.len {
             prefetch_line(std::ptr::without_provenance(self.start + at));
         }

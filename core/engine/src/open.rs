@@ -37,6 +37,8 @@ impl Database {
                 Arc::new(DatabaseState::new(store, name, seed, statements, tuner.clone(), hooks, cx.now()));
             // Damage to them must not keep anybody from the data; `check` reports it.
             drop(tuner.load_directives(&db, &cx).await);
+            // Before the first checkpoint, which would apply the database's retention to all tables.
+            crate::state::retention::expire(&db, &cx).await;
             match db.store.member() {
                 Some(member) => member.set_observer(Arc::new(Caches(Arc::downgrade(&db)))),
                 None if db.store.refuse_if_read_only().is_ok() => {

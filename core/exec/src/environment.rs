@@ -121,6 +121,9 @@ pub trait WorkSpace: Send + Sync {
     /// A number for `FileId::Temp` that no other statement uses while this one runs. No I/O.
     fn temp_file(&self) -> u64;
 
+    /// What encrypts one temporary file, if the database is encrypted.
+    fn temp_sealer(&self) -> Option<orrery_cipher::Sealer>;
+
     /// A temporary file is not used any more: whoever owns the environment removes it. Called while dropping, when no
     /// request can be made; possibly for a file that was never written.
     fn discard_temp(&self, file: u64);

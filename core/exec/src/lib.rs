@@ -59,7 +59,7 @@ mod window;
 pub use build::{CopiedRows, build_index, duplicated, refuse_newer_rows};
 pub use calls::{CallChannel, CallRequest, CallResult};
 pub use dml::{ConstraintModes, Deferred, Parts, change, check_foreign_key, insert_many, repeated};
-pub use dml::{fire_truncate_triggers, violated_domain};
+pub use dml::{fire_truncate_triggers, past_referrers, violated_domain};
 pub use environment::{
     AdvisoryLocks, Environment, Routines, SequenceSource, Signals, SystemViews, Vectors, WorkSpace,
 };
@@ -77,6 +77,7 @@ pub use params::{cast_param_columns, cast_params, check_exact, constant_in, valu
 pub use query::{Operator, Query, Shared};
 pub use scan::get;
 use std::sync::Arc;
+pub use versions::VersionId;
 pub use virtual_columns::VirtualColumns;
 
 /// What a statement runs in.

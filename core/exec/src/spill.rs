@@ -10,7 +10,7 @@
 //! | per column | 1 byte: 0 no NULL, 1 a validity bitmap follows, 2 nothing follows (all NULL); bitmap; values |
 //!
 //! Values: bitmaps as they are; fixed-width values as they are; strings as row count × u32 lengths, u32 total, bytes.
-//! The types are known to the reader, not written.
+//! The types are known to the reader, not written. In an encrypted database, all of a block but its length is sealed.
 //!
 //! Invariant TMP1: a file is given back to the [`Environment`](super::Environment) when its [`SpillFile`] is dropped,
 //! whatever ends the statement: its end, an error, or its owner dropping it half-way.
@@ -30,6 +30,7 @@ use orrery_base::disk::FileId;
 use orrery_base::hash::checksum;
 use orrery_base::limits::BATCH_ROW_COUNT;
 use orrery_base::{AlignedBuf, Cx, Error, Result};
+use orrery_cipher::{Sealer, TRAILER_BYTES};
 use std::sync::Arc;
 
 /// Bytes gathered before a write, and read at once: a small share of the budget, between these.
@@ -50,6 +51,7 @@ pub struct SpillFile {
     row_count: u64,
     data_bytes: u64,
     counters: Option<Arc<Counters>>,
+    sealer: Option<Box<Sealer>>,
 }
 
 impl SpillFile {
@@ -60,6 +62,7 @@ impl SpillFile {
         cx.hooks().probe("exec: spill file made");
         SpillFile {
             file,
+            sealer: environment.temp_sealer().map(Box::new),
             environment,
             written_bytes: 0,
             pending: AlignedBuf::default(),
@@ -95,6 +98,10 @@ impl SpillFile {
                 batch.columns.iter().map(|column| column.slice(start, row_count)).collect();
             let before = self.pending.len();
             write_block(&mut self.pending, &columns, row_count)?;
+            if let Some(sealer) = &mut self.sealer {
+                self.pending.extend_from_slice(&[0; TRAILER_BYTES]);
+                sealer.seal(&self.data_bytes.to_le_bytes(), &mut self.pending[before + 4..]);
+            }
             let added = self.pending.len() - before;
             self.data_bytes += added as u64;
             if let Some(counters) = &self.counters {
@@ -181,7 +188,12 @@ impl SpillReader {
         }
         self.fill(cx, 8).await?;
         let len = take_word(&mut &self.buffer[self.buffer_at..])? as usize;
+        let len = len + self.file.sealer.as_ref().map_or(0, |_| TRAILER_BYTES);
         self.fill(cx, 8 + len).await?;
+        if let Some(sealer) = &self.file.sealer {
+            let (offset, block) = (self.at + self.buffer_at as u64, &mut self.buffer[self.buffer_at..]);
+            sealer.open(&offset.to_le_bytes(), &mut block[4..8 + len]).ok_or_else(damaged)?;
+        }
         let batch = take_block(&mut &self.buffer[self.buffer_at..], &self.file.types)?;
         self.buffer_at += 8 + len;
         cx.charge(8 + len).await?;

@@ -9,6 +9,7 @@ use arrow_schema::DataType;
 use orrery_base::disk::FileId;
 use orrery_base::task::lock;
 use orrery_base::{AlignedBuf, Cx, Result};
+use orrery_cipher::{Sealer, TRAILER_BYTES};
 use std::sync::{Arc, Mutex};
 
 /// Stays in memory however large the budget is: a session may have many spools, for long.
@@ -32,6 +33,7 @@ pub struct Spool {
     held: Stretch,
     /// Its number, once there is one.
     file: Option<u64>,
+    sealer: Option<Sealer>,
     types: Vec<DataType>,
     segments: Vec<Segment>,
     /// The segment that was read last.
@@ -53,7 +55,17 @@ impl SpoolWriter {
     pub fn new(space: Arc<dyn WorkSpace>, budget_bytes: usize) -> Self {
         let memory = Memory::new(budget_bytes.min(HELD_BYTES_MAX), 0, space.work_gauge(), space.quota());
         let (reservation, (held, types, segments, recent)) = (memory.reserve(None), Default::default());
-        let spool = Spool { space, reservation, row_count: 0, held, file: None, types, segments, recent };
+        let spool = Spool {
+            space,
+            reservation,
+            row_count: 0,
+            held,
+            file: None,
+            sealer: None,
+            types,
+            segments,
+            recent,
+        };
         SpoolWriter { spool, pending: AlignedBuf::default(), pending_row: 0 }
     }
 
@@ -74,6 +86,7 @@ impl SpoolWriter {
             }
             spool.reservation.set(before);
             spool.file = Some(spool.space.temp_file());
+            spool.sealer = spool.space.temp_sealer();
             spool.types = vec![DataType::Null; batch.columns.len()];
             self.pending_row = first_row;
         }
@@ -92,9 +105,14 @@ impl SpoolWriter {
     }
 
     async fn end_segment(&mut self, cx: &Cx) -> Result<()> {
-        let (spool, data) = (&mut self.spool, std::mem::take(&mut self.pending));
-        let (Some(file), len @ 1..) = (spool.file, data.len()) else { return Ok(()) };
+        let (spool, mut data) = (&mut self.spool, std::mem::take(&mut self.pending));
+        let Some(file) = spool.file.filter(|_| !data.is_empty()) else { return Ok(()) };
         let offset = spool.segments.last().map_or(0, |last| last.offset + last.len as u64);
+        if let Some(sealer) = &mut spool.sealer {
+            data.extend_from_slice(&[0; TRAILER_BYTES]);
+            sealer.seal(&offset.to_le_bytes(), &mut data);
+        }
+        let len = data.len();
         spool.space.grow_temp(file, len as u64)?;
         cx.write(FileId::Temp(file), offset, data).await?;
         spool.space.spilled(len as u64);
@@ -130,8 +148,12 @@ impl Spool {
 
     async fn read(&self, cx: &Cx, segment: &Segment) -> Result<Stretch> {
         let file = FileId::Temp(self.file.ok_or_else(damaged)?);
-        let data = cx.read(file, segment.offset, segment.len).await?;
-        let (mut bytes, mut row, mut batches) = (&data[..], segment.first_row, Vec::new());
+        let mut data = cx.read(file, segment.offset, segment.len).await?;
+        let mut bytes = match &self.sealer {
+            Some(sealer) => sealer.open(&segment.offset.to_le_bytes(), &mut data).ok_or_else(damaged)?,
+            None => &data[..],
+        };
+        let (mut row, mut batches) = (segment.first_row, Vec::new());
         while !bytes.is_empty() {
             let batch = take_block(&mut bytes, &self.types)?;
             let next_row = row + batch.row_count as u64;

@@ -153,6 +153,10 @@ impl crate::Vectors for Counting {
 }
 
 impl WorkSpace for Counting {
+    fn temp_sealer(&self) -> Option<orrery_cipher::Sealer> {
+        None
+    }
+
     fn temp_file(&self) -> u64 {
         self.0.fetch_add(1, Atomic::Relaxed)
     }

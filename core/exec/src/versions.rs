@@ -4,6 +4,8 @@ use super::Batch;
 use super::query::{Operator, Place};
 use super::scan::RowDecoder;
 use arrow_array::ArrayRef;
+use orrery_base::codec::{Bytes, Stored};
+use orrery_base::hash::hash64;
 use orrery_base::kv::Transaction;
 use orrery_base::kv::{KeyRange, Period, RowVersion, Versions};
 use orrery_base::limits::BATCH_ROW_COUNT;
@@ -18,9 +20,19 @@ use orrery_types::datum::Datum;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// What ERASE needs to know of a version.
+pub struct VersionId {
+    pub key: Bytes,
+    pub until: u64,
+    pub value_hash: u64,
+}
+
+orrery_base::stored!(VersionId { key, until, value_hash });
+
 /// Where an output column comes from.
 #[derive(Clone, Copy)]
 enum Origin {
+    Id,
     /// This column of the decoder.
     Row(usize),
     Since,
@@ -48,6 +60,7 @@ impl VersionScan {
         let mut next = 0..own.len();
         let from = |&ordinal: &usize| match ordinal.checked_sub(own_count) {
             None => Origin::Row(next.next().expect("it is one of the row's own")),
+            Some(_) if of.has_ids => Origin::Id,
             Some(0) => Origin::Since,
             Some(1) => Origin::Until,
             Some(added) => Origin::Author(added - 2),
@@ -87,6 +100,7 @@ impl VersionScan {
         }
         let column = |from: &Origin| match from {
             Origin::Row(column) => Ok(own.columns[*column].clone()),
+            Origin::Id => ids(&rows),
             Origin::Since => timestamps(&rows, |row| row.since),
             Origin::Until => timestamps(&rows, |row| row.until),
             Origin::Author(place) => {
@@ -105,6 +119,8 @@ async fn open(cx: &Cx, of: &TableVersions, place: &Place) -> Result<Option<Box<d
     let txn = &place.shared.context.txn;
     let since = versions_since(cx, &**txn, &of.table).await?;
     let period = match &of.ends {
+        // This transaction has truncated or rewritten the table, and its own changes have no time yet.
+        None if since == Timestamp::MAX => return Ok(None),
         None => Period { from: since, to: Timestamp::MAX },
         Some((from, to)) => {
             let (from, to) = (micros(from, place)?, micros(to, place)?);
@@ -152,6 +168,19 @@ fn timestamps(rows: &[RowVersion], of: fn(&RowVersion) -> Timestamp) -> Result<A
             at => at.micros() as i64,
         };
         column.push(&Datum::Timestamptz(micros))?;
+    }
+    column.finish()
+}
+
+fn ids(rows: &[RowVersion]) -> Result<ArrayRef> {
+    let mut column = ColumnBuilder::new(SqlType::Bytea, rows.len());
+    for row in rows {
+        let id = VersionId {
+            key: Bytes(row.key[..].into()),
+            until: row.until.0,
+            value_hash: hash64(0, &row.value),
+        };
+        column.push(&Datum::Bytea(id.to_bytes().into()))?;
     }
     column.finish()
 }

@@ -62,6 +62,7 @@ impl Parser<'_> {
         }
         if self.accept("all")? {
             return Ok(Some(SystemTime {
+                erased_table: None,
                 ends: None,
                 is_open: false,
                 has_authors: self.accept_all(&["with", "authors"])?,
@@ -83,6 +84,7 @@ impl Parser<'_> {
             (to, is_open) = (self.expr_above(power::BETWEEN)?, false);
         }
         Ok(Some(SystemTime {
+            erased_table: None,
             ends: Some(Box::new((from, to))),
             is_open,
             has_authors: self.accept_all(&["with", "authors"])?,

@@ -63,6 +63,8 @@ pub enum Statement {
     Insert(Insert),
     Update(Update),
     Delete(Delete),
+    /// ERASE FROM, which has neither WITH nor RETURNING.
+    Erase(Delete),
     Merge(Merge),
     CreateTable(CreateTable),
     DropTable {
@@ -628,8 +630,10 @@ pub struct Sample {
 }
 
 /// FOR SYSTEM_TIME: which versions of rows.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct SystemTime {
+    /// For ERASE: the id of the table to read. In place of their periods, the versions have [`crate::VERSION_ID`].
+    pub erased_table: Option<u32>,
     /// Those that were current at some time between these; `None`: ALL.
     pub ends: Option<Box<(Expr, Expr)>>,
     /// FROM … TO: not those that begin at the second.

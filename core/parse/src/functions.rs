@@ -225,15 +225,24 @@ impl Parser<'_> {
             return Ok(None);
         }
         let (start, at) = (self.peek()?.start, self.at()?);
-        let mut end = start;
+        let (mut end, mut is_standard) = (start, true);
         while !self.is_word("end")? {
-            self.nested(|parser| parser.statement())?;
+            // Only these have a resolved form. A body with any other statement is kept as a text.
+            is_standard &= matches!(
+                self.nested(|parser| parser.statement())?,
+                Statement::Query(_)
+                    | Statement::Insert(_)
+                    | Statement::Update(_)
+                    | Statement::Delete(_)
+                    | Statement::Merge(_)
+                    | Statement::Erase(_)
+            );
             self.expect_punct(b';')?;
             end = self.last_end;
         }
         self.take()?;
         let text = self.text[start..end].to_owned();
-        Ok(Some(FunctionBody { text, offset: Some(at - 1), is_standard: true }))
+        Ok(Some(FunctionBody { text, offset: Some(at - 1), is_standard }))
     }
 
     /// Takes an option of a function; whether there was one. Some say nothing here: what it costs, for one.

@@ -21,6 +21,7 @@ mod copy;
 mod create_as;
 mod cursor;
 mod ddl;
+mod erase;
 mod expr;
 mod extensions;
 mod functions;
@@ -67,6 +68,7 @@ mod tests;
 pub use access::without_password;
 pub use as_of::AsOf;
 pub use called::{Called, Evaluation, Target};
+pub use erase::VERSION_ID;
 pub use expr::plain_call as call;
 pub use generic::generic_text;
 pub use normal::normal_text;
@@ -77,6 +79,7 @@ pub use placeholders::{has_arithmetic, number_named_placeholders, number_percent
 pub use query::unnamed_subquery;
 pub use shape::{Plain, Shape, place_with_literals, shape};
 use std::sync::Arc;
+pub use storage::history_micros;
 pub use tags::written_tag;
 
 /// About what a statement takes beside its tokens.

@@ -45,6 +45,7 @@ impl Parser<'_> {
             "insert" => self.insert(Vec::new()).map(Statement::Insert),
             "update" => self.update(Vec::new()).map(Statement::Update),
             "delete" => self.delete(Vec::new()).map(Statement::Delete),
+            "erase" => self.erase(),
             "merge" => self.merge(Vec::new()).map(Statement::Merge),
             "create" => self.create(token.at),
             "drop" => self.drop(token.at),
@@ -633,7 +634,7 @@ fn assigned_by(query: Query, columns: Vec<(Name, Vec<PartStep>)>, at: u32) -> Ve
 }
 
 /// A value of a row as a query gives it: `t.*` is several.
-fn item_of(value: Expr) -> SelectItem {
+pub(super) fn item_of(value: Expr) -> SelectItem {
     if let ExprKind::AllFields(of) = &value.kind
         && let ExprKind::Column { table: None, name } = &of.kind
     {

@@ -276,6 +276,13 @@ fn check(name: &Name, value: Option<&str>) -> Result<()> {
         let message = format!("value {shown} out of bounds for option \"{name}\"");
         return Err(Error::new(SqlState::INVALID_PARAMETER_VALUE, message).with_detail(detail));
     }
+    if name == "history" {
+        return match value.and_then(history_micros) {
+            Some(_) => Ok(()),
+            None => invalid(format!("invalid value for option \"{name}\": {}", value.unwrap_or("true")))
+                .map_err(|it| it.with_hint("Give seconds, or a duration such as '15min', '12h' or '30d'.")),
+        };
+    }
     if name == "quantizer" {
         return match value.unwrap_or("true") {
             "rabitq" | "pq" => Ok(()),
@@ -299,4 +306,17 @@ fn check(name: &Name, value: Option<&str>) -> Result<()> {
         return Ok(());
     }
     invalid(format!("invalid value for boolean option \"{name}\": {value}"))
+}
+
+/// The value of a table's option `history`.
+pub fn history_micros(value: &str) -> Option<u64> {
+    let (number, unit) = value.split_at(value.find(|it: char| !it.is_ascii_digit()).unwrap_or(value.len()));
+    let seconds = match unit.trim() {
+        "" | "s" | "second" | "seconds" => 1,
+        "min" | "minute" | "minutes" => 60,
+        "h" | "hour" | "hours" => 3600,
+        "d" | "day" | "days" => 86_400,
+        _ => return None,
+    };
+    number.parse::<u64>().ok()?.checked_mul(seconds * 1_000_000)
 }

@@ -52,6 +52,7 @@ impl Statement {
             Statement::Insert(it) => Statement::Insert(it.clone()),
             Statement::Update(it) => Statement::Update(it.clone()),
             Statement::Delete(it) => Statement::Delete(it.clone()),
+            Statement::Erase(it) => Statement::Erase(it.clone()),
             Statement::Merge(it) => Statement::Merge(it.clone()),
             _ => return None,
         })
@@ -140,7 +141,7 @@ impl<'a> Children<'a> {
                 self.exprs(&mut update.filter);
                 self.items(update.returning.iter_mut().flatten());
             }
-            Statement::Delete(delete) => {
+            Statement::Delete(delete) | Statement::Erase(delete) => {
                 self.with(&mut delete.with);
                 self.0.extend(delete.using.iter_mut().map(Node::From));
                 self.exprs(&mut delete.filter);

@@ -138,7 +138,7 @@ impl Call<'_> {
             None => self.run_source(source).await?,
         };
         let is_static = matches!(source, Source::Static(_));
-        let is_change = matches!(output.command, "INSERT" | "UPDATE" | "DELETE" | "MERGE");
+        let is_change = matches!(output.command, "INSERT" | "UPDATE" | "DELETE" | "ERASE" | "MERGE");
         self.row_count = output.row_count;
         if is_static && (is_change || output.rows.is_some()) {
             self.set_found(output.row_count > 0);

@@ -22,6 +22,8 @@ const VERSION_COLUMNS: [(&str, SqlType); 6] = [
 #[derive(Clone, Debug)]
 pub struct TableVersions {
     pub table: Arc<Table>,
+    /// For ERASE: the only added column identifies the version.
+    pub has_ids: bool,
     /// Versions that were current at some time between these; `None`: all that are known. Without columns.
     pub ends: Option<(Expr, Expr)>,
     /// Not those that begin at the second.
@@ -72,6 +74,9 @@ impl TableVersions {
 
     /// The columns after the table's own.
     pub fn added_columns(&self) -> &'static [(&'static str, SqlType)] {
+        if self.has_ids {
+            return &[("version", SqlType::Bytea)];
+        }
         if self.has_authors { &VERSION_COLUMNS } else { &VERSION_COLUMNS[..2] }
     }
 }
@@ -152,6 +157,8 @@ pub enum SystemViewKind {
     /// What self-tuning tells.
     Tuning(TuningView),
     VectorIndexes,
+    Erasures,
+    EncryptionKeys,
 }
 
 /// The relations of self-tuning: each is `orrery.` and its name.

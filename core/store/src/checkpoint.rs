@@ -39,6 +39,7 @@ enum BackgroundTask {
     Checkpoint(CheckpointReason),
     Sync(u64),
     Grow,
+    Scrub,
     Stop,
 }
 
@@ -496,12 +497,17 @@ impl Store {
                 let background_task = std::future::poll_fn(|context| {
                     *lock(&self.housekeeping_waker) = Some(context.waker().clone());
                     self.drive_if_orphaned(cx, context.waker());
-                    self.next_background_task(cx, &mut sync_due).map_or(Poll::Pending, Poll::Ready)
+                    let may_scrub =
+                        || !self.options.read_only && self.is_scrub_due(cx) && !self.is_poisoned();
+                    self.next_background_task(cx, &mut sync_due)
+                        .or_else(|| may_scrub().then_some(BackgroundTask::Scrub))
+                        .map_or(Poll::Pending, Poll::Ready)
                 })
                 .await;
                 self.has_sync_timer.store(false, Ordering::Relaxed);
                 match background_task {
                     BackgroundTask::Stop => return Ok(()),
+                    BackgroundTask::Scrub => drop(self.scrub_step(cx).await),
                     BackgroundTask::Checkpoint(reason) => {
                         if self.checkpoint_for(cx, reason).await.is_err() {
                             self.retry_not_before.store(cx.now() + RETRY_MICROS, Ordering::Relaxed);

@@ -224,7 +224,12 @@ impl Store {
     }
 
     /// Allocates a segment; on a nearly full disk just as much as is needed. Errors: 53100, disk errors.
-    async fn allocate_segment(&self, cx: &Cx, mut segment: Segment, growth: Growth) -> Result<Segment> {
+    pub(crate) async fn allocate_segment(
+        &self,
+        cx: &Cx,
+        mut segment: Segment,
+        growth: Growth,
+    ) -> Result<Segment> {
         assert!(!self.options.read_only, "a read-only store creates no log");
         assert!(segment.len >= growth.bytes, "a batch never spans segments");
         let (file, fill) = (FileId::Log(segment.file), !growth.is_bulk);

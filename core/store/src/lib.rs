@@ -16,6 +16,7 @@
 mod archive;
 mod checkpoint;
 mod checkpoint_metadata;
+mod cipher;
 mod commit;
 mod full_disk;
 pub mod kv;
@@ -29,12 +30,14 @@ mod quota;
 mod recovery;
 mod replica;
 mod salvage;
+mod scrub;
 mod store;
 mod sync;
 mod txn;
 
 pub use archive::{Base, Block, Restorer};
 pub use checkpoint_metadata::CheckpointMetadata;
+pub use cipher::Encryption;
 pub use commit::async_mutex::AsyncMutex;
 pub use commit::commit_log::{Tail, TailPosition};
 pub use lock::list::{LockInfo, LockMode};
@@ -47,6 +50,8 @@ pub use replica::{
     NodeOptions, Observer, Placement,
 };
 pub use salvage::{LogSalvage, SalvagedChange, salvage_log};
+pub use scrub::ScrubState;
+pub use scrub::erasure::{DeleteLog, ERASURES_TREE, ErasedRows, Erasure};
 pub use store::Store;
 pub use txn::Txn;
 pub use txn::nested::SuspendedStatement;

@@ -77,6 +77,8 @@ pub struct StoreOptions {
     pub is_archived: bool,
     /// A node's `seed` must be another at each opening.
     pub cluster: crate::Cluster,
+    /// With it a new database is encrypted, and an existing one must be.
+    pub encryption: Option<crate::Encryption>,
 }
 
 impl StoreOptions {
@@ -114,6 +116,7 @@ impl Default for StoreOptions {
             create: true,
             is_archived: false,
             cluster: crate::Cluster::None,
+            encryption: None,
         }
     }
 }

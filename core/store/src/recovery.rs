@@ -68,12 +68,13 @@ impl Store {
                 }
             };
         }
-        let database = lock(&store.sequencer).log.as_ref().expect("it has a log").database;
+
         let keep_from = lock(&store.generations).older.min(store.local_log.needed_from());
         let doubtful = Doubtful::default();
         let mut replay =
             LogReplay { store: &store, cx, chunks: BTreeMap::new(), txn_id_max: TxnId(0), doubtful, group };
-        let end = read_log(cx, state.log_position, database, state.clean, keep_from, &mut replay).await?;
+        let end =
+            read_log(cx, state.log_position, store.log_owner(), state.clean, keep_from, &mut replay).await?;
         if !replay.chunks.is_empty() {
             probe!(store.hooks, "recovery: unsealed chunks are dead");
         }
@@ -187,7 +188,8 @@ impl Doubtful {
     }
 
     async fn write_first(&mut self, cx: &Cx) -> Result<()> {
-        let Some(ReadBatch { file, header, mut bytes }) = self.take_first() else { return Ok(()) };
+        let Some(ReadBatch { file, header, bytes, encrypted }) = self.take_first() else { return Ok(()) };
+        let mut bytes = encrypted.unwrap_or(bytes);
         bytes.resize(round_up_to_sector(bytes.len() as u64) as usize);
         Ok(cx.write(FileId::Log(file), header.offset, bytes).await?)
     }

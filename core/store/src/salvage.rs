@@ -9,7 +9,7 @@
 //! never were (I2).
 
 use crate::log::format::{BatchHeader, ChunkHeader, CommitHeader, FrameKind, Operation, frames, operations};
-use crate::log::read::{ReadBatch, Replay, read_log};
+use crate::log::read::{LogOwner, ReadBatch, Replay, read_log};
 use crate::pages::{FileSalvage, StoreState};
 use crate::store::database_hash;
 use orrery_base::hash::checksum_chain;
@@ -120,9 +120,9 @@ impl Collect {
 }
 
 /// Why the log does not connect to this state, if it does not.
-async fn connection_fault(cx: &Cx, state: &StoreState, database: u64) -> Result<Option<String>> {
+async fn connection_fault(cx: &Cx, state: &StoreState, owner: LogOwner<'_>) -> Result<Option<String>> {
     let position = state.log_position;
-    match read_log(cx, position, database, state.clean, position.batch_no, &mut Collect::default()).await {
+    match read_log(cx, position, owner, state.clean, position.batch_no, &mut Collect::default()).await {
         Err(error) if error.code() == SqlState::DATA_CORRUPTED => Ok(Some(error.message().to_owned())),
         Err(error) => Err(error),
         Ok(_) => Ok(None),
@@ -138,8 +138,9 @@ pub async fn salvage_log(cx: &Cx, file: &FileSalvage) -> Result<LogSalvage> {
     let mut losses = Vec::new();
     for (number, state) in states.iter().enumerate().rev() {
         let mut collect = Collect { next_batch: state.log_position.batch_no, ..Collect::default() };
-        let (database, position) = (database_hash(&file.database_id), state.log_position);
-        let read = read_log(cx, position, database, state.clean, position.batch_no, &mut collect).await;
+        let owner = LogOwner { database: database_hash(&file.database_id), cipher: file.cipher() };
+        let position = state.log_position;
+        let read = read_log(cx, position, owner, state.clean, position.batch_no, &mut collect).await;
         let error = match read {
             Ok(_) => None,
             Err(error) if error.code() == SqlState::QUERY_CANCELED => return Err(error),
@@ -149,7 +150,7 @@ pub async fn salvage_log(cx: &Cx, file: &FileSalvage) -> Result<LogSalvage> {
         if number == 0 || collect.next_batch >= newest.log_position.batch_no {
             if number > 0 && error.is_none() {
                 // The older state needed no log; whether the newer one's is there shows from its own position.
-                losses.extend(connection_fault(cx, newest, database).await?);
+                losses.extend(connection_fault(cx, newest, owner).await?);
             }
             losses.append(&mut found.losses);
             losses.extend(error.iter().map(|error| error.message().to_owned()));

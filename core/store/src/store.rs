@@ -3,12 +3,14 @@
 //!
 //! Lock order: `install`, then `sequencer`, then `conflicts`, then the views' and the lock table's own. None is held across an await.
 
+use crate::cipher::Cipher;
 use crate::commit::async_mutex::AsyncMutex;
 use crate::commit::conflict::Conflicts;
 use crate::commit::local_log::LocalLog;
 use crate::commit::queue::{LogState, Sequencer};
 use crate::commit::schema::Definitions;
 use crate::lock::LockTable;
+use crate::log::read::LogOwner;
 use crate::log::space::LogSpace;
 use crate::mem::memtable::Memtable;
 use crate::mem::view::{Layer, View, Views};
@@ -93,6 +95,7 @@ pub struct Store {
     pub(crate) counters: Counters,
     pub(crate) checkpoint_log: CheckpointLog,
     pub(crate) gauges: Gauges,
+    pub(crate) scrub: crate::scrub::Scrub,
     pub(crate) checkpoint_metadata: std::sync::OnceLock<Arc<dyn crate::CheckpointMetadata>>,
     /// Of a cluster's node, from the end of its opening on.
     pub(crate) replica: std::sync::OnceLock<Replica>,
@@ -121,6 +124,7 @@ impl Store {
                 false => Store::open_alone(cx, options).await?,
             };
             store.enter_group(cx).await?;
+            store.resume_scrub(cx).await;
             Ok(store)
         })
     }
@@ -246,6 +250,7 @@ impl Store {
             counters: Counters::default(),
             checkpoint_log: CheckpointLog::default(),
             gauges: Gauges::default(),
+            scrub: Default::default(),
             checkpoint_metadata: Default::default(),
             replica: Default::default(),
             history_from: AtomicU64::new(0),
@@ -333,6 +338,14 @@ impl Store {
         } else {
             is_early.then_some(CheckpointReason::Early)
         }
+    }
+
+    pub(crate) fn cipher(&self) -> Option<&Cipher> {
+        self.pages.cipher().map(|it| &**it)
+    }
+
+    pub(crate) fn log_owner(&self) -> LogOwner<'_> {
+        LogOwner { database: database_hash(&self.pages.superblock_info().database_id), cipher: self.cipher() }
     }
 
     /// The page store: for tools that walk it.
@@ -455,7 +468,7 @@ impl Store {
     /// What a checkpoint up to `to` does with replaced versions.
     pub(crate) fn history_plan(&self, now: Micros, to: Timestamp) -> HistoryPlan {
         let bytes_max = self.history_budget();
-        let expire_before = Timestamp::from_micros(now.saturating_sub(self.options.history_micros));
+        let expire_before = Timestamp::from_micros(now.saturating_sub(self.longest_retention()));
         let hides_expiry = orrery_base::injected_bug!(self.hooks, HistoryHidesExpiry);
         HistoryPlan {
             is_kept: self.keeps_history(),
@@ -498,6 +511,7 @@ pub(crate) fn page_options(options: &StoreOptions) -> PageStoreOptions {
         pool_budget_bytes: options.pool_budget_bytes,
         huge_pages: options.huge_pages,
         database_id,
+        encryption: options.encryption.clone(),
     }
 }
 

@@ -96,7 +96,7 @@ pub(super) async fn restore(folder: &Path, until: Timestamp, target: &Path) -> R
     let generations = list(folder).map_err(unreadable)?;
     let (generation, parts) =
         generations.range(..=until.0).next_back().ok_or_else(|| lacks("begins after that time"))?;
-    let target = DrivenStore::create(target).await?;
+    let target = DrivenStore::create(target, None).await?;
     let (mut restorer, mut has_base) = (Restorer::new(target.store.clone(), until), false);
     'parts: for path in parts.values() {
         for block in blocks(path).map_err(unreadable)? {

@@ -32,6 +32,8 @@ pub(super) struct Manifest {
     /// Databases that have no base yet, and since when.
     pub waiting: BTreeMap<String, Micros>,
     pub roles: Vec<RoleUpload>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub erasures: Vec<ErasureUpload>,
 }
 
 #[derive(Clone, Default, Deserialize, Serialize)]
@@ -82,6 +84,17 @@ pub(super) struct RoleUpload {
     /// The time of its first version, and the hash of its last.
     pub from: Micros,
     pub hash: u64,
+}
+
+/// One object with erasures of a database, which a restore to an earlier time applies again.
+#[derive(Clone, Deserialize, Serialize)]
+pub(super) struct ErasureUpload {
+    pub id: String,
+    /// The id of the database's log, and the number of the last erasure in it.
+    pub log: u64,
+    pub through: u64,
+    /// The generations that may have the erased rows.
+    pub generations: BTreeSet<String>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -171,6 +184,8 @@ impl Manifest {
             }
         }
         self.databases.retain(|_, all| !all.is_empty());
+        self.erasures
+            .retain(|upload| self.databases.values().flatten().any(|it| upload.generations.contains(&it.id)));
         while self.roles.get(1).is_some_and(|it| it.from <= self.retained_from) {
             self.roles.remove(0);
         }
@@ -179,7 +194,11 @@ impl Manifest {
     /// The folders below [`OBJECTS`] that it needs.
     pub fn folders(&self) -> BTreeSet<String> {
         let generations = self.databases.values().flatten().map(|it| &it.id);
-        generations.chain(self.roles.iter().map(|it| &it.id)).cloned().collect()
+        generations
+            .chain(self.roles.iter().map(|it| &it.id))
+            .chain(self.erasures.iter().map(|it| &it.id))
+            .cloned()
+            .collect()
     }
 }
 

@@ -12,6 +12,7 @@
 //!
 //! Like `system`, this module uses tokio and files directly.
 
+mod erasures;
 mod health;
 mod lease;
 mod legacy;
@@ -40,6 +41,7 @@ use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_drivers::wall_clock as now;
 use orrery_types::civil::{Civil, civil_from_days, days_from_civil};
+use orrerydb::DirectoryKeys;
 use settings::Settings;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
@@ -57,6 +59,7 @@ pub(crate) struct Archive {
     objects: Arc<dyn Objects>,
     /// The server's data directory.
     data: PathBuf,
+    keys: DirectoryKeys,
     health: Mutex<Health>,
     /// The versions of the roles' file that are not uploaded yet. An empty one means that there is no such file.
     role_versions: Mutex<Vec<(Micros, Bytes)>>,
@@ -65,10 +68,15 @@ pub(crate) struct Archive {
 
 impl Archive {
     /// Makes no request, so a server starts while its bucket is down. Errors: F0000.
-    pub(crate) fn new(config: &Config, data: &Path) -> Result<Option<Arc<Archive>>> {
+    pub(crate) fn new(config: &Config, data: &Path, keys: &DirectoryKeys) -> Result<Option<Arc<Archive>>> {
         let Some(settings) = Settings::of(config)? else { return Ok(None) };
         Ok(Some(Arc::new(Archive {
-            objects: objects::open(&settings.location)?,
+            objects: Arc::new(objects::Encrypted {
+                inner: objects::open(&settings.location)?,
+                credentials: keys.credentials.clone(),
+                keys: Some(keys.clone()),
+            }),
+            keys: keys.clone(),
             settings,
             data: data.to_owned(),
             health: Mutex::new(Health::new()),
@@ -114,6 +122,12 @@ impl Archive {
         let mut versions = lock(&self.role_versions);
         versions.truncate(ROLE_VERSION_COUNT_MAX - 1);
         versions.push((now(), Bytes(bytes.into())));
+    }
+
+    /// When the keys last changed. What is older is uploaded again, so that the current keys restore the newest state.
+    fn keys_changed_at(&self) -> Micros {
+        let time = self.keys.changed_at().and_then(|it| it.duration_since(std::time::UNIX_EPOCH).ok());
+        time.map(|it| it.as_micros() as Micros).filter(|it| *it <= now()).unwrap_or(0)
     }
 }
 

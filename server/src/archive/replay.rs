@@ -8,6 +8,7 @@ use crate::system::{Tokio, failed};
 use orrery_base::task::Task;
 use orrery_base::{Cx, Error, Result, Timestamp};
 use orrery_drivers::{Driver, FileDriver, FileOptions};
+use orrery_store::Encryption;
 use orrery_store::{Block, Restorer, Store, StoreOptions};
 use std::collections::VecDeque;
 use std::path::Path;
@@ -27,18 +28,23 @@ pub(super) struct DrivenStore {
 
 impl DrivenStore {
     /// Makes an empty store in a private file.
-    pub async fn create(file: &Path) -> Result<DrivenStore> {
+    pub async fn create(file: &Path, encryption: Option<Encryption>) -> Result<DrivenStore> {
         write_file(file, &[]).map_err(failed(format!("make {}", file.display())))?;
         let disk: Arc<dyn Driver> = Arc::new(FileDriver::open(file, &FileOptions::default())?);
-        let options = StoreOptions {
-            history_micros: 0,
-            memory_bytes: MEMORY_BYTES,
-            pool_budget_bytes: MEMORY_BYTES / 4,
-            ..orrerydb::Options::default().for_store(random)
-        };
+        let options = DrivenStore::options(encryption);
         let task = Task::new(disk.hooks(), |cx| async move { Store::open(&cx, options).await });
         let store = Runner::new(Arc::new(Tokio), disk.clone()).run(task).await?;
         Ok(DrivenStore { store, disk })
+    }
+
+    pub fn options(encryption: Option<Encryption>) -> StoreOptions {
+        StoreOptions {
+            history_micros: 0,
+            memory_bytes: MEMORY_BYTES,
+            pool_budget_bytes: MEMORY_BYTES / 4,
+            encryption,
+            ..orrerydb::Options::default().for_store(random)
+        }
     }
 
     pub async fn run<T: Send + 'static, F: Future<Output = T> + Send + 'static>(

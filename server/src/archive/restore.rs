@@ -1,5 +1,6 @@
 //! Point-in-time recovery of a server's databases and roles. It only reads the archive.
 
+use super::erasures;
 use super::lease::{ID_FILE, LEASE_TIME};
 use super::manifest::{MANIFEST, MANIFEST_COPY, Manifest, OBJECTS, lacks, unusable_manifest};
 use super::objects::{self, Objects, is_bucket, make_folder, write_file};
@@ -12,11 +13,14 @@ use orrery_base::codec::Bytes;
 use orrery_base::kv::{self, ReadMode, Transaction};
 use orrery_base::time::Micros;
 use orrery_base::{Result, Timestamp};
+use orrery_cipher::Keyring;
 use orrery_drivers::files::sync_dir;
 use orrery_drivers::served;
 use orrery_store::TxnOptions;
 use orrery_types::catalog::trees::SERVER_MARK;
+use orrerydb::Key;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Databases that were restored into a scratch directory.
@@ -27,6 +31,8 @@ pub struct Restored {
     pub last_commit: Micros,
     /// Databases that existed, and had no base yet.
     pub left_out: Vec<String>,
+    /// Rows of that time that were erased later.
+    pub erased_row_count: u64,
     /// The other files of a data directory, if the whole server was restored.
     server_files: Vec<(&'static str, Vec<u8>)>,
 }
@@ -53,9 +59,13 @@ pub fn restore(
     until: Option<Micros>,
     selection: Selection<'_>,
     scratch: &Path,
+    keys: &[Key],
 ) -> Result<Restored> {
     block_on(async {
-        let objects = objects::open(location)?;
+        let credentials = Key::credentials_of_all(keys);
+        let keyring = credentials.as_ref().map(|it| Arc::new(Keyring::create(it)));
+        let objects: Arc<dyn Objects> =
+            Arc::new(objects::Encrypted { inner: objects::open(location)?, credentials, keys: None });
         let manifest = manifest_through(&*objects, until).await?;
         let end = until.map_or(Timestamp::MAX, |it| {
             Timestamp(Timestamp::from_micros(it.min(Timestamp::LATEST.micros()) + 1).0 - 1)
@@ -63,6 +73,9 @@ pub fn restore(
         match manifest.begin() {
             Some(begin) if until.is_none_or(|it| it >= begin) => {}
             _ if legacy::is_archive(location) => {
+                if !keys.is_empty() {
+                    return Err(orrery_cipher::not_encrypted("the archive"));
+                }
                 let name = if let Selection::Named(name) = selection { name } else { MAINTENANCE };
                 let file = scratch.join(served::file_name(name));
                 let last_commit = legacy::restore(location, end, &file).await?;
@@ -100,15 +113,19 @@ pub fn restore(
         }
         for (name, generation) in generations {
             let file = scratch.join(served::file_name(name));
-            let target = DrivenStore::create(&file).await?;
-            restored.last_commit =
-                restored.last_commit.max(target.replay(&objects, generation, end).await?.micros());
+            let target = DrivenStore::create(&file, keyring.clone().map(Into::into)).await?;
+            let last_commit = target.replay(&objects, generation, end).await?;
+            restored.last_commit = restored.last_commit.max(last_commit.micros());
             if selection == Selection::All {
                 let roles = roles_of_cluster(&target, generation.end.log).await?;
                 restored.server_files.extend(roles.map(|it| (served::ROLES_FILE, it)));
             }
-            target.close().await?;
+            let erased = erasures::of_generation(&*objects, &manifest, generation).await?;
+            restored.erased_row_count += erasures::apply_and_close(target, erased, last_commit).await?;
             restored.files.push(file);
+        }
+        for (name, bytes) in restored.server_files.iter_mut().filter(|it| it.0 == served::ROLES_FILE) {
+            keyring.iter().for_each(|it| *bytes = it.envelope(name, bytes));
         }
         Ok(restored)
     })

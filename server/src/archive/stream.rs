@@ -63,6 +63,7 @@ struct Stream {
     /// Generations from before this time have failed a trial restore.
     suspect_before: Micros,
     trial_not_before: Micros,
+    erasures: super::erasures::Uploader,
 }
 
 enum Finished {
@@ -132,6 +133,7 @@ impl Stream {
             job: JoinSet::new(),
             suspect_before: 0,
             trial_not_before: 0,
+            erasures: Default::default(),
         }
     }
 
@@ -187,6 +189,9 @@ impl Stream {
             None => durable.await.ok(),
         };
         let goal = durable.map(|index| (index, time));
+        self.erasures
+            .upload(&self.writer, &self.name, &self.source, self.next.as_ref().map(|it| &it.generation))
+            .await?;
         while let Some(current) = &mut self.current {
             let before = current.generation.end;
             let shipped = current.ship(&self.writer, &self.source, goal).await?;
@@ -272,6 +277,9 @@ impl Stream {
         let is_due = |since: Micros, interval: Option<Micros>| {
             interval.is_some_and(|it| time.saturating_sub(since) >= it)
         };
+        if generation.from < archive.keys_changed_at() {
+            return self.start_base();
+        }
         if is_due(generation.verified.unwrap_or(generation.trials_from), archive.settings.verify_interval)
             && time >= self.trial_not_before
             && generation.from >= self.suspect_before

@@ -47,7 +47,11 @@ pub(super) async fn run(
     roles_at(&*archive.objects, &manifest, None).await?;
     check_space(&archive.data, 2 * (generation.base.bytes + generation.log_bytes()))?;
     let _scratch = Scratch(&archive.data);
-    let copy = DrivenStore::create(&archive.data.join(SCRATCH).join("trial")).await?;
+    let copy = DrivenStore::create(
+        &archive.data.join(SCRATCH).join("trial"),
+        source.store.keyring().map(Into::into),
+    )
+    .await?;
     copy.replay(&archive.objects, generation, timestamp).await?;
     match copy.run(hash).await?.0 {
         found if found == expected => Ok(()),

@@ -137,8 +137,11 @@ impl Writer {
     async fn upload_roles(&self) -> Result<()> {
         let versions = lock(&self.archive.role_versions).clone();
         let (Some(first), Some(last)) = (versions.first(), versions.last()) else { return Ok(()) };
-        let (hash, newest, suspect_before) =
-            (hash64(0, &last.1.0), last.0, self.suspect_before.load(Ordering::SeqCst));
+        let (hash, newest, suspect_before) = (
+            hash64(self.archive.keys_changed_at(), &last.1.0),
+            last.0,
+            self.suspect_before.load(Ordering::SeqCst),
+        );
         let known = lock(&self.draft).roles.last().cloned();
         if versions.len() == 1
             && known.as_ref().is_some_and(|it| it.hash == hash && it.from >= suspect_before)

@@ -313,7 +313,8 @@ impl Databases {
     async fn open_file(&self, name: &str, cluster: Cluster) -> Result<Arc<Database>> {
         let disk = self.platform.blocking(|| self.storage.open(name))?;
         let store = self.options.for_store(|| u64::from_le_bytes(self.platform.random()));
-        let store = StoreOptions { is_archived: self.storage.is_archived(), ..store };
+        let encryption = self.platform.blocking(|| self.storage.encryption())?;
+        let store = StoreOptions { is_archived: self.storage.is_archived(), encryption, ..store };
         let database =
             Database::open(self.platform.clone(), name, disk, StoreOptions { cluster, ..store }).await?;
         let platform = self.platform.clone();

@@ -7,6 +7,7 @@ use crate::platform::{Platform, Storage};
 use crate::{Config, Server};
 use orrery_base::{Error, Result, SqlState};
 use orrery_drivers::{Driver, FileDriver, FileOptions, served};
+use orrerydb::{DirectoryKeys, Key};
 use std::fs::{DirBuilder, File, Permissions, TryLockError};
 use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
@@ -22,11 +23,12 @@ pub(super) struct Directory {
     /// The directory itself, locked for as long as the process lives.
     _lock: Arc<File>,
     archive: Option<Arc<Archive>>,
+    keys: DirectoryKeys,
 }
 
 impl Directory {
     /// Makes it, for its owner alone, where it is not there. Errors: 55006 when another server has it.
-    pub(super) fn lock(path: &Path) -> Result<Directory> {
+    pub(super) fn lock(path: &Path, key: Option<&Key>) -> Result<Directory> {
         let unusable = failed(format!("use the directory {}", path.display()));
         let is_new = !path.exists();
         DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(&unusable)?;
@@ -36,7 +38,12 @@ impl Directory {
         }
         let handle = File::open(&path).map_err(&unusable)?;
         match handle.try_lock() {
-            Ok(()) => Ok(Directory { path, _lock: Arc::new(handle), archive: None }),
+            Ok(()) => Ok(Directory {
+                keys: DirectoryKeys::open(&path, key)?,
+                path,
+                _lock: Arc::new(handle),
+                archive: None,
+            }),
             Err(TryLockError::WouldBlock) => Err(Error::new(
                 SqlState::OBJECT_IN_USE,
                 format!("another server has the directory {}", path.display()),
@@ -47,7 +54,7 @@ impl Directory {
 
     /// Errors: F0000.
     pub(super) fn with_archive(self, config: &Config) -> Result<Directory> {
-        Ok(Directory { archive: Archive::new(config, &self.path)?, ..self })
+        Ok(Directory { archive: Archive::new(config, &self.path, &self.keys)?, ..self })
     }
 
     pub(super) fn start_archive(&self, server: &Arc<Server>) -> Result<()> {
@@ -107,7 +114,7 @@ impl Storage for Directory {
     fn copy(&self, from: &str, to: &str) -> Result<()> {
         // It joins this server, which lets it into an open database without waiting for a change or a turn.
         let copy = self.file_of(to);
-        orrerydb::Database::backup_file(self.file_of(from), &copy)?;
+        self.keys.copy_database(&self.file_of(from), &copy)?;
         std::fs::set_permissions(&copy, Permissions::from_mode(PRIVATE))
             .map_err(failed(format!("protect {}", copy.display())))
     }
@@ -138,24 +145,16 @@ impl Storage for Directory {
         Some(file.metadata().ok()?.len() + log.filter_map(|it| Some(it.metadata().ok()?.len())).sum::<u64>())
     }
 
+    fn encryption(&self) -> Result<Option<orrery_store::Encryption>> {
+        Ok(self.keys.keyring()?.map(Into::into))
+    }
+
     fn read_roles(&self) -> Result<Option<Vec<u8>>> {
-        let path = self.path.join(served::ROLES_FILE);
-        match std::fs::read(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            read => read.map(Some).map_err(failed(format!("read {}", path.display()))),
-        }
+        self.keys.read_roles()
     }
 
     fn write_roles(&self, bytes: &[u8]) -> Result<()> {
-        let path = self.path.join(served::ROLES_FILE);
-        let part = path.with_extension("part");
-        let write = || {
-            let mut file =
-                File::options().write(true).create(true).truncate(true).mode(PRIVATE).open(&part)?;
-            file.write_all(bytes).and_then(|()| file.sync_all())?;
-            std::fs::rename(&part, &path).and_then(|()| orrery_drivers::files::sync_dir(&self.path))
-        };
-        write().map_err(failed(format!("write {}", path.display())))?;
+        self.keys.write_roles(bytes)?;
         self.archive.iter().for_each(|it| it.record_roles(bytes));
         Ok(())
     }

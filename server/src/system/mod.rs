@@ -16,6 +16,7 @@ use orrery_base::task::BoxFuture;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result};
 use orrery_drivers::Driver;
+use orrerydb::{Key, KeySource};
 use ring::rand::{SecureRandom, SystemRandom};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use sockets::{Tcp, Unix};
@@ -37,13 +38,17 @@ const SPARE_DESCRIPTOR_COUNT: u64 = 768;
 /// Serves until SIGINT or SIGTERM; a second one ends the draining. Takes over the process's log, panics and limit on descriptors.
 /// Errors: what kept it from starting, or from closing cleanly.
 pub fn run(config: Config) -> Result<()> {
-    run_from(&|| Ok(config.clone()))
+    run_from(&|| Ok(config.clone()), None)
 }
 
 /// Like [`run`]. `read` gives the configuration at the start, and again after each SIGHUP and `pg_reload_conf()`.
-pub fn run_from(read: &dyn Fn() -> Result<Config>) -> Result<()> {
+///
+/// `key` overrides the configuration's `key_file` or `key_command`.
+pub fn run_from(read: &dyn Fn() -> Result<Config>, key: Option<Key>) -> Result<()> {
     let config = read()?;
     config.check()?;
+    let source = KeySource::split(&config.options)?.0.filter(|_| key.is_none());
+    let key = source.map(|it| it.read()).transpose()?.or(key);
     let log = Log::start(&config)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -51,10 +56,10 @@ pub fn run_from(read: &dyn Fn() -> Result<Config>) -> Result<()> {
         .thread_stack_size(STACK_BYTES)
         .max_blocking_threads(config.max_active + SPARE_THREAD_COUNT)
         .build();
-    runtime.map_err(failed("start the runtime"))?.block_on(serve(config, read, &log))
+    runtime.map_err(failed("start the runtime"))?.block_on(serve(config, key, read, &log))
 }
 
-async fn serve(config: Config, read: &dyn Fn() -> Result<Config>, log: &Log) -> Result<()> {
+async fn serve(config: Config, key: Option<Key>, read: &dyn Fn() -> Result<Config>, log: &Log) -> Result<()> {
     let listen_for = |kind| signal(kind).map_err(failed("listen for signals"));
     let (mut interrupt, mut terminate) =
         (listen_for(SignalKind::interrupt())?, listen_for(SignalKind::terminate())?);
@@ -67,7 +72,7 @@ async fn serve(config: Config, read: &dyn Fn() -> Result<Config>, log: &Log) -> 
     };
     let data =
         config.data.as_ref().ok_or_else(|| invalid("no directory for the databases: give --data DIR"))?;
-    let directory = Directory::lock(data)?.with_archive(&config)?;
+    let directory = Directory::lock(data, key.as_ref())?.with_archive(&config)?;
     let name = sockets::user_name(rustix::process::geteuid().as_raw());
     let owner = name.as_deref().unwrap_or(orrery_types::names::ROLE_NAME);
     let listeners = Listeners::bind(&config, &directory)?;
@@ -191,12 +196,17 @@ impl Listeners {
 }
 
 /// Makes the file of a node that does not run a plain database, with all that its log has. Errors: 55006 while it is open, the disk's.
-pub fn leave_cluster(file: &std::path::Path) -> Result<()> {
+pub fn leave_cluster(file: &std::path::Path, key: Option<&Key>) -> Result<()> {
     let options = orrery_drivers::FileOptions { create: false, ..Default::default() };
     let disk = orrery_drivers::FileDriver::open(file, &options)?;
     let store =
         orrerydb::Options::default().for_store(|| u64::from_le_bytes((&Tokio as &dyn Platform).random()));
-    let store = orrery_store::StoreOptions { cluster: orrery_store::Cluster::Leave, create: false, ..store };
+    let store = orrery_store::StoreOptions {
+        cluster: orrery_store::Cluster::Leave,
+        create: false,
+        encryption: key.map(Key::encryption),
+        ..store
+    };
     let opening =
         orrery_engine::Database::open(disk.hooks(), orrery_engine::DatabaseOptions { store, name: None });
     orrery_drivers::run(&disk, orrery_drivers::run(&disk, opening)?.close())

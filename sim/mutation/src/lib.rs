@@ -31,6 +31,7 @@ pub const QUICK: &[InjectedBug] = &[
     InjectedBug::RollbackKeepsWrites,
     InjectedBug::ReleaseLocksBeforeInstall,
     InjectedBug::StaleFilter,
+    InjectedBug::NonceFromPageAndVersion,
     InjectedBug::HistoryForgetsDeletes,
     InjectedBug::HistoryForgetsChains,
     InjectedBug::RaftLeaderCountsUnwritten,
@@ -57,6 +58,9 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
         ("Trigger", Workload::Bookings),
         ("Prepared", Workload::Bookings),
         ("Vector", Workload::Vectors),
+        ("Erasure", Workload::Erasure),
+        ("Nonce", Workload::KeyValue),
+        ("Rotation", Workload::Erasure),
     ];
     let workload = workloads.into_iter().find(|it| name.starts_with(it.0)).map(|it| it.1);
     let options = SeedOptions { bug: Some(bug), workload, ..SeedOptions::default() };

@@ -17,6 +17,8 @@ use orrery_base::rng::Rng;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Duty, SimHooks};
+use orrery_cipher::KeyChange;
+use orrery_store::ScrubState;
 use orrery_store::StoreOptions;
 use std::sync::{Arc, Mutex};
 
@@ -116,6 +118,7 @@ impl Cluster {
         let last = statuses.iter().map(|it| it.last_index).max();
         statuses.iter().all(|it| Some(it.applied_index) == last && !it.is_repairing)
             && self.machines.iter().all(|it| !it.sim.has_task("client"))
+            && self.machines.iter().filter_map(|it| it.store()).all(|it| it.scrub_state() == ScrubState::Done)
     }
 
     /// `None` where a damaged node has to be repaired first, or to begin anew.
@@ -228,7 +231,12 @@ impl Cluster {
             }
             Trouble::Checkpoint => {
                 if let Some(store) = self.machines[victim].store().cloned() {
-                    self.spawn(victim, "checkpoint", |cx| async move { drop(store.checkpoint(&cx).await) });
+                    self.spawn(victim, "checkpoint", |cx| async move {
+                        drop(store.checkpoint(&cx).await);
+                        if store.keyring().is_some() {
+                            drop(store.change_keys(&cx, &KeyChange::Rotate).await);
+                        }
+                    });
                 }
             }
             Trouble::ReplaceDisk if can_lose_files => {

@@ -74,7 +74,8 @@ impl Run {
         let found = Arc::new(Mutex::new(Ok(0)));
         let (store, into) = (shared.store.clone(), found.clone());
         let task = Task::new(self.hooks.clone(), |cx| async move {
-            let answer = check::leaks::unit_count(&cx, &store).await;
+            // A scrub holds the units that it wipes.
+            let answer = store.scrub(&cx).await.and(check::leaks::unit_count(&cx, &store).await);
             *lock(&into) = answer;
         });
         let id = self.sim.spawn("leaks", task);

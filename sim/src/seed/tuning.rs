@@ -4,6 +4,7 @@
 use super::{Run, Slot, Stop};
 use crate::knobs::Workload;
 use crate::simulator::Step;
+use crate::workload::erasure;
 use crate::workload::tuning::{self, Findings, Shared};
 use crate::workload::{bookings, vectors};
 use orrery_base::rng::Rng;
@@ -41,6 +42,9 @@ impl Run {
                 let probes = PROBES.iter().filter(|it| it.0 == kind || it.0 == state);
                 probes.for_each(|it| self.count(it.1, u64::from(self.epoch == EPOCH_COUNT)));
             }
+            if self.knobs.workload == Workload::Erasure {
+                self.judge_erasures(&shared.db)?;
+            }
             self.count("sim: recoveries checked", u64::from(self.epoch > 0));
             if self.epoch == EPOCH_COUNT {
                 return Ok(());
@@ -63,6 +67,7 @@ impl Run {
             match (is_new, workload) {
                 (true, Workload::Bookings) => bookings::prepare(cx, &shared.db).await?,
                 (true, Workload::Vectors) => vectors::prepare(cx, &shared.db).await?,
+                (true, Workload::Erasure) => erasure::prepare(cx, &shared.db).await?,
                 (true, _) => tuning::prepare(cx, &shared.db).await?,
                 (false, Workload::Bookings) => bookings::inspect(cx, &shared).await?,
                 (false, _) => {}
@@ -89,6 +94,7 @@ impl Run {
             let task = match self.knobs.workload {
                 Workload::Bookings => Task::new(self.hooks.clone(), |cx| bookings::user(cx, shared, rng)),
                 Workload::Vectors => Task::new(self.hooks.clone(), |cx| vectors::user(cx, shared, rng)),
+                Workload::Erasure => Task::new(self.hooks.clone(), |cx| erasure::user(cx, shared, rng)),
                 _ => Task::new(self.hooks.clone(), move |cx| tuning::user(cx, shared, (place, count), rng)),
             };
             self.sim.spawn(name, task);
@@ -97,6 +103,7 @@ impl Run {
         let task = match self.knobs.workload {
             Workload::Bookings => Task::new(self.hooks.clone(), |cx| bookings::operator(cx, own, rng)),
             Workload::Vectors => Task::new(self.hooks.clone(), |cx| vectors::operator(cx, own, rng)),
+            Workload::Erasure => Task::new(self.hooks.clone(), |cx| erasure::operator(cx, own, rng)),
             _ => Task::new(self.hooks.clone(), |cx| tuning::operator(cx, own, rng)),
         };
         self.sim.spawn("operator", task);

@@ -3,6 +3,7 @@
 
 pub mod advisory;
 pub mod bookings;
+pub mod erasure;
 pub mod interval;
 pub mod kv;
 pub mod rows;

@@ -13,6 +13,7 @@ const PYTEST_FILES: &[&str] = &[
     "py/tests/test_connections.py",
     "py/tests/test_functions.py",
     "py/tests/test_vectors.py",
+    "py/tests/test_encrypted_files.py",
     "py/tests/test_encryption.py",
     "py/tests/test_frames.py",
     "py/tests/test_sqlalchemy.py",

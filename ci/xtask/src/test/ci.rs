@@ -49,10 +49,11 @@ fn clippy() -> Result<Outcome, Failure> {
 
 /// The first seeds of each workload run twice, and the two traces must be equal.
 fn simulate() -> Result<Outcome, Failure> {
-    let workloads: [(&[&str], u32, u32); 6] = [
+    let workloads: [(&[&str], u32, u32); 7] = [
         (&["--workload", "tuning"], 3, 5),
         (&["--workload", "bookings"], 3, 10),
         (&["--workload", "vectors"], 1, 2),
+        (&["--workload", "erasure"], 1, 3),
         (&["--workload", "raft"], 100, 200),
         (&["--workload", "cluster"], 10, 30),
         (&[], 30, 150),

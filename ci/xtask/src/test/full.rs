@@ -17,6 +17,7 @@ pub const SLICES: &[Step] = &[
     Step::required("sim-tuning", || simulate("tuning", 0, 200, "tuning-probes")),
     Step::required("sim-bookings", || simulate("bookings", 0, 500, "bookings-probes")),
     Step::required("sim-vectors", || simulate("vectors", 0, 100, "vectors-probes")),
+    Step::required("sim-erasure", || simulate("erasure", 0, 400, "erasure-probes")),
     Step::required("sim-raft", || simulate("raft", 0, 20_000, "raft-probes")),
     Step::required("sim-cluster-1", || simulate("cluster", 0, 2500, "cluster-probes")),
     Step::required("sim-cluster-2", || simulate("cluster", 2500, 2500, "cluster-probes")),

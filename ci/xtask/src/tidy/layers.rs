@@ -8,7 +8,8 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-features", &[]),
     ("orrery-base", &["orrery-features"]),
     ("orrery-raft", &["orrery-base"]),
-    ("orrery-store", &["orrery-base", "orrery-raft"]),
+    ("orrery-cipher", &["orrery-base"]),
+    ("orrery-store", &["orrery-base", "orrery-cipher", "orrery-raft"]),
     ("orrery-learn", &["orrery-base"]),
     ("orrery-types", &["orrery-base"]),
     ("orrery-parse", &["orrery-base", "orrery-types"]),
@@ -18,7 +19,10 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-expr", &["orrery-base", "orrery-crypto", "orrery-text", "orrery-types", "orrery-vector"]),
     ("orrery-pl", &["orrery-base", "orrery-types", "orrery-parse", "orrery-expr"]),
     ("orrery-plan", &["orrery-base", "orrery-learn", "orrery-types", "orrery-expr"]),
-    ("orrery-exec", &["orrery-base", "orrery-types", "orrery-expr", "orrery-plan", "orrery-vector"]),
+    (
+        "orrery-exec",
+        &["orrery-base", "orrery-cipher", "orrery-types", "orrery-expr", "orrery-plan", "orrery-vector"],
+    ),
     (
         "orrery-sql",
         &[
@@ -36,6 +40,7 @@ const MAP: &[(&str, &[&str])] = &[
         "orrery-engine",
         &[
             "orrery-base",
+            "orrery-cipher",
             "orrery-learn",
             "orrery-store",
             "orrery-types",
@@ -47,11 +52,15 @@ const MAP: &[(&str, &[&str])] = &[
             "orrery-sql",
         ],
     ),
-    ("orrery-wire", &["orrery-base", "orrery-types", "orrery-expr", "orrery-sql", "orrery-engine"]),
+    (
+        "orrery-wire",
+        &["orrery-base", "orrery-cipher", "orrery-types", "orrery-expr", "orrery-sql", "orrery-engine"],
+    ),
     (
         "orrery-server",
         &[
             "orrery-base",
+            "orrery-cipher",
             "orrery-store",
             "orrery-types",
             "orrery-expr",
@@ -65,7 +74,15 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-gpu", &["orrery-base", "orrery-vector"]),
     (
         "orrery-sim",
-        &["orrery-base", "orrery-raft", "orrery-store", "orrery-types", "orrery-sql", "orrery-engine"],
+        &[
+            "orrery-base",
+            "orrery-cipher",
+            "orrery-raft",
+            "orrery-store",
+            "orrery-types",
+            "orrery-sql",
+            "orrery-engine",
+        ],
     ),
     ("orrery-mutation", &["orrery-base", "orrery-sim"]),
     ("orrery-threads", &["orrery-base"]),
@@ -73,6 +90,7 @@ const MAP: &[(&str, &[&str])] = &[
         "orrerydb",
         &[
             "orrery-base",
+            "orrery-cipher",
             "orrery-store",
             "orrery-types",
             "orrery-engine",
@@ -110,6 +128,7 @@ const MAP: &[(&str, &[&str])] = &[
 /// The packages under `core/`.
 const CORE: &[&str] = &[
     "orrery-base",
+    "orrery-cipher",
     "orrery-raft",
     "orrery-store",
     "orrery-learn",

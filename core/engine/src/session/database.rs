@@ -136,6 +136,10 @@ impl Database {
             if db.tuning.has_unsaved_measurements() && db.store.stats().commit_count == 0 {
                 drop(db.store.checkpoint(&cx).await);
             }
+            // A program that runs briefly would never finish an erasure otherwise.
+            if db.store.member().is_none() && !db.is_served() {
+                drop(Box::pin(db.store.scrub(&cx)).await);
+            }
             db.store.close(&cx).await.and(released).and(audited)
         })
     }

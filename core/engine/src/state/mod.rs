@@ -26,6 +26,7 @@ pub(crate) mod params;
 pub(crate) mod plan_cache;
 pub(crate) mod prepared;
 pub(crate) mod quotas;
+pub(crate) mod retention;
 pub(crate) mod sequences;
 pub(crate) mod server;
 pub(crate) mod session;

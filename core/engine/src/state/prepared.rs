@@ -359,6 +359,7 @@ impl Prepared {
             ast::Statement::Insert(_) => "INSERT",
             ast::Statement::Update(_) => "UPDATE",
             ast::Statement::Delete(_) => "DELETE",
+            ast::Statement::Erase(_) => "ERASE",
             ast::Statement::Merge(_) => "MERGE",
             _ => return None,
         })
@@ -695,9 +696,11 @@ impl Prepared {
         }
         let bound = Arc::new(bound);
         let statement = if let Bound::Dml(statement) = &*bound { Some(statement) } else { None };
-        // The row executor reads only the current snapshot.
+        // The row executor reads only the current snapshot, and would run ERASE as a DELETE.
         let rows = statement
-            .filter(|_| self.parsed.as_of.is_none())
+            .filter(|_| {
+                self.parsed.as_of.is_none() && !matches!(*self.parsed.statement, ast::Statement::Erase(_))
+            })
             .and_then(|it| RowPlan::new(it, settings.executor))
             .map(Arc::new);
         let custom = statement.filter(|it| !it.source().guards.is_empty()).map(|_| Arc::default());

@@ -253,6 +253,13 @@ pub(crate) async fn commit(
         }
         (Some(change), ..) => change.done(),
     }
+    if let Some(catalog) = own.catalog.as_ref().filter(|_| own.changed && outcome.is_ok()) {
+        super::retention::apply(db, catalog);
+    }
+    if txn.has_erased() && outcome.is_ok() {
+        // The commit stands whatever happens here. The background task does the rest, and `orrery.erasures` shows it.
+        drop(Box::pin(db.store.scrub(cx)).await);
+    }
     outcome
 }
 

@@ -620,10 +620,19 @@ async fn analyze_tables(
     tables: &[Arc<Table>],
     ready: &Ready,
 ) -> Result<Execution> {
-    let context = running.context(&ready.catalog, &[], &[])?;
-    let mut catalog = (*ready.catalog).clone();
+    renew_statistics(running, tables, &ready.catalog).await?;
+    Ok(Execution::Done(Tag::command("ANALYZE")))
+}
+
+pub(super) async fn renew_statistics(
+    running: &mut Running<'_>,
+    tables: &[Arc<Table>],
+    before: &Arc<Catalog>,
+) -> Result<()> {
+    let context = running.context(before, &[], &[])?;
+    let mut catalog = (**before).clone();
     for table in tables {
-        let statistics = analyze::analyze(running.cx, &context, &ready.catalog, table).await?;
+        let statistics = analyze::analyze(running.cx, &context, before, table).await?;
         catalog = ddl::set_statistics(
             running.cx,
             &context,
@@ -636,5 +645,5 @@ async fn analyze_tables(
     }
     running.scope.own.catalog = Some(Arc::new(catalog));
     running.scope.own.changed = true;
-    Ok(Execution::Done(Tag::command("ANALYZE")))
+    Ok(())
 }

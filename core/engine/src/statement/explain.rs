@@ -46,6 +46,9 @@ pub(crate) async fn explain(
     let Bound::Dml(planned) = &*ready.bound else {
         return Err(Error::unsupported("EXPLAIN of this kind of statement"));
     };
+    if options.analyze && matches!(*prepared.parsed.statement, orrery_parse::ast::Statement::Erase(_)) {
+        return Err(Error::unsupported("EXPLAIN ANALYZE of ERASE"));
+    }
     if options.analyze && matches!(planned, Statement::With(_)) {
         return Err(Error::unsupported("EXPLAIN ANALYZE of a change in WITH"));
     }

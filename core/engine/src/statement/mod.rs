@@ -11,6 +11,7 @@ pub(crate) mod copy;
 pub(crate) mod cursors;
 pub(crate) mod describe;
 pub(crate) mod environment;
+pub(crate) mod erase;
 pub(crate) mod errors;
 pub(crate) mod execute_many;
 pub(crate) mod explain;

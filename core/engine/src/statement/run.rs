@@ -416,6 +416,9 @@ impl Running<'_> {
             params.check_exact(&context, param_types(statement))?;
         }
         self.prepare_for_triggers(&ready.bound);
+        if let Ast::Erase(erase) = &*prepared.parsed.statement {
+            return Box::pin(super::erase::run(self, prepared, erase, ready, params)).await;
+        }
         if let Bound::Control(Control::CopyTo(copy)) = &*ready.bound {
             return copy::to(self, copy, ready, matches!(params, Params::TakesCopy)).await;
         }

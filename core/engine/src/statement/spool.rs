@@ -119,6 +119,10 @@ impl WorkSpace for SessionSpace {
         }
     }
 
+    fn temp_sealer(&self) -> Option<orrery_cipher::Sealer> {
+        self.db.store.temp_sealer()
+    }
+
     fn temp_file(&self) -> u64 {
         self.db.next_temp_file()
     }

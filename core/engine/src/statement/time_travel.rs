@@ -8,12 +8,14 @@ use crate::state::transaction::{OwnCatalog, Scope};
 use crate::statement::result::Execution;
 use crate::statement::run::Running;
 use orrery_base::kv::Isolation;
+use orrery_base::kv::Transaction;
 use orrery_base::{Error, Result, SqlState, Timestamp};
 use orrery_exec::Query;
 use orrery_parse as parse;
 use orrery_parse::AsOf;
 use orrery_plan::Statement;
 use orrery_sql::bind::{self, Bound};
+use orrery_types::catalog::{Entries, Index, Table};
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
 use std::sync::Arc;
@@ -91,7 +93,7 @@ impl Running<'_> {
     pub(crate) async fn scope_as_of(&mut self, as_of: &AsOf) -> Result<Scope> {
         let at = self.time_of(as_of).await.map_err(|error| error.at(as_of.at))?;
         let txn = self.session.db.store.begin_at(self.cx, at).await.map_err(|error| error.at(as_of.at))?;
-        Ok(Scope {
+        let mut scope = Scope {
             governor: self.scope.governor.clone(),
             txn,
             isolation: Isolation::RepeatableRead,
@@ -106,6 +108,25 @@ impl Running<'_> {
             calls: Default::default(),
             guided: None,
             audit: self.scope.audit.clone(),
-        })
+        };
+        self.avoid_purged_indexes(&mut scope).await?;
+        Ok(scope)
+    }
+
+    /// An erasure takes all history of a table's indexes, so earlier times are read without them.
+    async fn avoid_purged_indexes(&self, scope: &mut Scope) -> Result<()> {
+        let mut catalog = crate::statement::bind::catalog(&self.session.db, self.cx, scope).await?;
+        let is_purged = |index: &Index| scope.txn.versions_since(index.tree).is_err();
+        for table in catalog.clone().tables.values().filter(|it| it.indexes.iter().any(is_purged)) {
+            let mut table = Table::clone(table);
+            table
+                .indexes
+                .iter_mut()
+                .filter(|it| is_purged(it))
+                .for_each(|it| it.entries = Entries::AfterSnapshot);
+            Arc::make_mut(&mut catalog).insert_table(table);
+        }
+        scope.own.catalog = Some(catalog);
+        Ok(())
     }
 }

@@ -113,6 +113,12 @@ impl Database {
 }
 
 impl BackupSource {
+    /// Leaves out no tree, for a copy that takes the place of its source. Call it before the first chunk.
+    #[must_use]
+    pub fn with_all_trees(self) -> BackupSource {
+        BackupSource { trees: self.txn.trees().into_iter().rev().collect(), ..self }
+    }
+
     /// The next chunk, and the copy to go on with; `None` at its end. Errors: XX001, the disk's.
     pub fn next(mut self) -> Task<Result<Option<(BackupChunk, BackupSource)>>> {
         Task::new(self.db.hooks.clone(), move |cx| async move {

@@ -70,7 +70,7 @@ async fn rebuild(db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
         scope.txn.rollback();
         return Ok(());
     }
-    let rebuild = Ddl::Reindex { indexes, keeps_repeated: true };
+    let rebuild = Ddl::Reindex { indexes, is_forced: true };
     let mut running = Running {
         session: &session,
         cx,

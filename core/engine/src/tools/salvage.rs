@@ -39,8 +39,16 @@ pub struct RepairedTable {
 
 impl Salvage {
     /// Opens the damaged file. Errors: as [`FileSalvage::open`].
-    pub fn open(hooks: Arc<orrery_base::SimHooks>) -> Task<Result<Salvage>> {
-        Task::new(hooks, |cx| async move { FileSalvage::open(&cx).await.map(Salvage) })
+    pub fn open(
+        hooks: Arc<orrery_base::SimHooks>,
+        encryption: Option<orrery_store::Encryption>,
+    ) -> Task<Result<Salvage>> {
+        Task::new(hooks, |cx| async move { FileSalvage::open(&cx, encryption.as_ref()).await.map(Salvage) })
+    }
+
+    /// The keys of the damaged file, if it is encrypted.
+    pub fn keyring(&self) -> Option<Arc<orrery_cipher::Keyring>> {
+        self.0.keyring()
     }
 
     /// The next rows, and the salvage to go on with; `None` at the end. Errors: the disk's.

@@ -51,6 +51,7 @@ pub(crate) async fn run_in_background(db: &Arc<DatabaseState>, cx: &Cx) {
 pub(crate) async fn refresh(db: &Arc<DatabaseState>, cx: &Cx) {
     crate::statement::online_index::drop_abandoned(db, cx).await;
     crate::state::gin_upkeep::merge_all(db, cx).await;
+    crate::state::retention::expire(db, cx).await;
     crate::state::vector_upkeep::request_all(db, cx).await;
     let session = Session::new(db.clone(), INTERNAL_SESSION_ID);
     let Ok(stale) = stale(&session.handle, cx).await else { return };

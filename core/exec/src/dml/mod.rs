@@ -19,6 +19,7 @@ mod insert;
 mod merge;
 mod partitioned;
 mod parts;
+mod past_cascade;
 mod tables;
 mod target;
 mod triggers;
@@ -34,6 +35,7 @@ pub use check::violated_domain;
 pub use deferred::{ConstraintModes, Deferred};
 pub use foreign::check_foreign_key;
 pub use parts::Parts;
+pub use past_cascade::past_referrers;
 pub use triggers::fire_truncate_triggers;
 pub use unique::repeated;
 

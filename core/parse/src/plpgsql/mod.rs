@@ -106,12 +106,20 @@ pub fn limit_rows(parsed: &mut Parsed, row_count: u32) {
 
 /// Whether variables and parameters may stand in a statement of this kind.
 pub fn takes_variables(statement: &Statement) -> bool {
-    use Statement::{Call, CreateTableAs, Declare, Delete, Explain, Insert, Merge, Query, Update};
+    use Statement::{Call, CreateTableAs, Declare, Delete, Erase, Explain, Insert, Merge, Query, Update};
     match statement {
         CreateTableAs(create) => create.materialized.is_none(),
         _ => matches!(
             statement,
-            Query(_) | Insert(_) | Update(_) | Delete(_) | Merge(_) | Call(_) | Explain { .. } | Declare(_)
+            Query(_)
+                | Insert(_)
+                | Update(_)
+                | Delete(_)
+                | Erase(_)
+                | Merge(_)
+                | Call(_)
+                | Explain { .. }
+                | Declare(_)
         ),
     }
 }

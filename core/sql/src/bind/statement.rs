@@ -179,7 +179,9 @@ fn bind_once(parsed: &Parsed, mut context: BindContext<'_>) -> Result<Unoptimize
             .and_then(|query| with_result(binder, query, parsed.is_cursor)),
         ast::Statement::Insert(insert) => DmlBinder::new(binder).insert(insert),
         ast::Statement::Update(update) => DmlBinder::new(binder).update(update),
-        ast::Statement::Delete(delete) => DmlBinder::new(binder).delete(delete),
+        ast::Statement::Delete(delete) | ast::Statement::Erase(delete) => {
+            DmlBinder::new(binder).delete(delete)
+        }
         ast::Statement::Merge(merge) => DmlBinder::new(binder).merge(merge),
         _ => return bind_command(binder, parsed).map(Unoptimized::Other),
     };
@@ -211,7 +213,7 @@ fn bind_command(binder: &mut Binder<'_>, parsed: &Parsed) -> Result<Bound> {
             let indexes = DdlBinder::new(binder).reindexed(*kind, name);
             match indexes.is_empty() {
                 true => control(Control::Reindex),
-                false => Ok(Bound::Ddl(Ddl::Reindex { indexes, keeps_repeated: false })),
+                false => Ok(Bound::Ddl(Ddl::Reindex { indexes, is_forced: false })),
             }
         }
         ast::Statement::Savepoint(name) => control(Control::Savepoint(name.text.clone())),

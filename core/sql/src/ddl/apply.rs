@@ -100,9 +100,9 @@ async fn apply(change: &mut Change, cx: &Cx, ctx: &ExecContext, ddl: Ddl) -> Res
                 change.txn.begin_statement()?;
             }
         }
-        Ddl::Reindex { indexes, keeps_repeated } => {
+        Ddl::Reindex { indexes, is_forced } => {
             for (table, name) in indexes {
-                change.rebuild_index(at, &table, &name, keeps_repeated).await?;
+                change.rebuild_index(at, &table, &name, is_forced).await?;
             }
         }
         Ddl::DropIndex(indexes) => change.drop_indexes(&indexes, false)?,

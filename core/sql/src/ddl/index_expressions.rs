@@ -36,31 +36,35 @@ impl Change {
         Ok((self.newest(table.id.0)?, gone))
     }
 
-    /// Fills an index anew, in another tree. Errors: 23505 where rows are equal, unless those are kept.
+    /// Fills an index anew, in another tree. Errors: 23505 where rows are equal, unless it is forced.
     pub(super) async fn rebuild_index(
         &mut self,
         at: At<'_>,
         table: &Table,
         name: &str,
-        keeps_repeated: bool,
+        is_forced: bool,
     ) -> Result<()> {
         let mut table = self.current(table)?;
         let position =
             table.indexes.iter().position(|index| index.name == name).ok_or_else(|| no_index(name))?;
         // A rewrite would cost the table its history, which routine maintenance must not.
-        if table.indexes[position].entries == Entries::Sound && self.is_current(at, &table, position).await? {
+        let is_current = table.indexes[position].entries == Entries::Sound
+            && self.is_current(at, &table, position).await?;
+        if is_current && !is_forced {
             return Ok(());
         }
         let mut index = table.indexes.remove(position);
         self.txn.drop_tree(index.tree)?;
-        if index.columns.iter().map(|it| &table.columns[it.ordinal]).any(|it| it.hidden && !it.is_virtual) {
+        if !is_current
+            && index.columns.iter().map(|it| &table.columns[it.ordinal]).any(|it| it.hidden && !it.is_virtual)
+        {
             table = self.with_expressions_computed(at, table, &index).await?;
             self.txn.begin_statement()?;
         }
         index.timing.0 &= index.is_constraint;
         (index.tree, index.entries) = (TreeId(self.next_id()?), Entries::Sound);
         match self.build_index(at, &table, &index).await {
-            Err(error) if keeps_repeated && error.code() == SqlState::UNIQUE_VIOLATION => {
+            Err(error) if is_forced && error.code() == SqlState::UNIQUE_VIOLATION => {
                 self.txn.drop_tree(index.tree)?;
                 (index.tree, index.entries) = (TreeId(self.next_id()?), Entries::Repeated);
                 // The entries of a deferrable index may be equal, and new ones are checked all the same.

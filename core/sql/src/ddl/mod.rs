@@ -200,8 +200,8 @@ pub enum Ddl {
     /// REINDEX of indexes that need it: tables and index names.
     Reindex {
         indexes: Vec<(Arc<Table>, String)>,
-        /// Where rows are equal that should not be, they stay, and the index is [`orrery_types::catalog::Entries::Repeated`].
-        keeps_repeated: bool,
+        /// Sound indexes are built again too. Where rows are equal that should not be, they stay, and the index is [`orrery_types::catalog::Entries::Repeated`].
+        is_forced: bool,
     },
     /// DROP INDEX: tables and index names.
     DropIndex(Vec<(Arc<Table>, String)>),

@@ -194,6 +194,19 @@ const VECTOR_INDEXES: &[(&str, SqlType)] = &[
     ("cached_bytes", INT8),
 ];
 
+const ERASURES: &[(&str, SqlType)] = &[
+    ("id", INT8),
+    ("erased_at", SqlType::Timestamptz),
+    ("table_name", TEXT),
+    ("role_name", TEXT),
+    ("row_count", INT8),
+    ("state", TEXT),
+    ("waiting_for", TEXT),
+];
+
+const ENCRYPTION_KEYS: &[(&str, SqlType)] =
+    &[("name", TEXT), ("kind", TEXT), ("epoch", INT8), ("is_rotating", SqlType::Bool)];
+
 const fn view(
     what: SystemViewKind,
     name: &'static str,
@@ -220,6 +233,14 @@ pub(super) static VIEWS: &[SystemView] = &[
     super::tenants::API_KEYS,
     super::tenants::QUOTAS,
     super::tenants::USAGE,
+    SystemView {
+        schema: super::system_views::SYSTEM_VIEW_SCHEMA,
+        ..view(SystemViewKind::Erasures, "erasures", ERASURES)
+    },
+    SystemView {
+        schema: super::system_views::SYSTEM_VIEW_SCHEMA,
+        ..view(SystemViewKind::EncryptionKeys, "encryption_keys", ENCRYPTION_KEYS)
+    },
     view(SystemViewKind::Cursors, "pg_cursors", CURSORS),
     view(SystemViewKind::PreparedTransactions, "pg_prepared_xacts", PREPARED_TRANSACTIONS),
     view(SystemViewKind::Channels, "pg_listening_channels", &[("name", TEXT)]),

@@ -96,6 +96,7 @@ impl Store {
             "no snapshot sees a commit before it is installed (I2)"
         );
         self.watches.record(&commit.writes, commit.timestamp);
+        self.notice_erasure(commit);
         let has_pieces = !commit.writes.pieces().0.is_empty();
         if has_pieces || (commit.is_adopted && view.layers.len() < LAYER_COUNT_MAX) {
             self.adopt(commit.writes.clone(), commit.timestamp);

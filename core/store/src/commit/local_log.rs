@@ -123,7 +123,7 @@ impl CommitLog for LocalLog {
             if batch_no > last {
                 return Ok(Tail::End);
             }
-            let (batches, end) = read_batches(cx, start, after.log, last).await?;
+            let (batches, end) = read_batches(cx, start, store.log_owner(), last).await?;
             if batches.is_empty() {
                 return Ok(Tail::Gone);
             }

@@ -231,7 +231,8 @@ impl Store {
     ) -> Result<()> {
         let slot = CommitSlot::new();
         // More large writes follow at once, so filling a new segment with zeros would write everything twice.
-        let growth = Growth { bytes: frame.log_bytes(), is_bulk: true, unfolded, frees_space: false };
+        let growth =
+            Growth { bytes: frame.log_bytes(self.cipher()), is_bulk: true, unfolded, frees_space: false };
         let item = Item { txn, frame, commit: None, slot: slot.clone(), needs_sync: false };
         self.queue_item(cx, item, growth, self.commit_log()).await?;
         self.wait_for_commit(cx, slot).await.map(drop)
@@ -246,7 +247,7 @@ impl Store {
         frees_space: bool,
     ) -> Result<Arc<CommitSlot>> {
         assert!(self.replica.get().is_some(), "only a cluster node logs frames that it has not sequenced");
-        let (slot, bytes) = (CommitSlot::new(), frame.log_bytes());
+        let (slot, bytes) = (CommitSlot::new(), frame.log_bytes(self.cipher()));
         let growth = Growth { frees_space, is_bulk: bytes >= CHUNK_ITEM_BYTES as u64, ..Growth::of(bytes) };
         let item = Item { txn: NO_TXN, frame, commit: None, slot: slot.clone(), needs_sync };
         self.queue_item(cx, item, growth, &self.local_log).await.map(|()| slot)
@@ -254,7 +255,7 @@ impl Store {
 
     /// Queues an item that is not a commit, for the group or for the local log, growing the log first if
     /// needed.
-    async fn queue_item(
+    pub(crate) async fn queue_item(
         self: &Arc<Self>,
         cx: &Cx,
         item: Item,
@@ -345,7 +346,7 @@ impl Store {
         if let Some(prepared) = &prepared {
             sequencer.definitions.check(&prepared.schema, prepared.writes.trees().keys().copied())?;
         }
-        let bytes = prepared.as_ref().map_or(0, |it| it.frame.log_bytes());
+        let bytes = prepared.as_ref().map_or(0, |it| it.frame.log_bytes(self.cipher()));
         let now = appender.checked_time(cx.now());
         let timestamp = sequencer.last_timestamp.tick(now);
         // Reserved log space cannot be returned (I6), so every check that can refuse the commit comes first.

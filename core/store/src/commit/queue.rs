@@ -14,8 +14,9 @@
 use super::commit_log::CommitLog;
 use super::schema::Definitions;
 use super::slot::CommitSlot;
+use crate::cipher::Cipher;
 use crate::lock::held::HeldLocks;
-use crate::log::format::{BATCH_HEADER_BYTES, BatchHeader, EncodedFrame, round_up_to_sector};
+use crate::log::format::{BATCH_HEADER_BYTES, BatchHeader, EncodedFrame, round_up_to_sector, stored_bytes};
 use crate::log::space::LogSpace;
 use crate::mem::Footprint;
 use crate::mem::sealed::SealedWrites;
@@ -196,7 +197,7 @@ impl Sequencer {
     }
 
     /// Forms the next batch. Returns `false` if there is nothing to write or sync.
-    fn start_batch(&mut self, leader: &Arc<CommitSlot>, hooks: &SimHooks) -> bool {
+    fn start_batch(&mut self, leader: &Arc<CommitSlot>, hooks: &SimHooks, cipher: Option<&Cipher>) -> bool {
         assert!(self.in_flight.is_none(), "one batch is in flight at a time");
         let Some(log) = &mut self.log else { return false };
         let needs_sync = log.sync_wanted > log.synced_through;
@@ -219,14 +220,14 @@ impl Sequencer {
             return true;
         };
         assert!(!log.is_superblock_clean, "the superblock declares a log before anything is logged");
-        let place = log.space.place(first.frame.log_bytes(), log.end.batch_no);
+        let place = log.space.place(first.frame.log_bytes(cipher), log.end.batch_no);
         let start = LogPosition { segment: place.file, salt: place.salt, offset: place.offset, ..log.end };
         let space = place.space.min(BATCH_BYTES_MAX);
         let mut items = vec![first];
         let mut data = std::mem::take(&mut items[0].frame.bytes);
         while let Some(next) = self.pending.front() {
-            let joined = data.len() as u64 + next.frame.bytes.len() as u64 - BATCH_HEADER_BYTES as u64;
-            if round_up_to_sector(joined) > space || buggify!(hooks, "log: tiny batch") {
+            let joined = data.len() + next.frame.bytes.len() - BATCH_HEADER_BYTES;
+            if stored_bytes(joined, cipher) > space || buggify!(hooks, "log: tiny batch") {
                 break;
             }
             let next = self.pending.pop_front().expect("it was just seen");
@@ -255,7 +256,7 @@ impl Sequencer {
             previous: start.chain_checksum,
             checksum: 0,
         };
-        let chain_checksum = header.seal(&mut data);
+        let chain_checksum = header.seal(&mut data, cipher);
         let batch_bytes = data.len();
         data.resize(round_up_to_sector(data.len() as u64) as usize);
         assert!(data.len() as u64 <= place.space, "a batch fits the space that was planned for it (I6)");
@@ -487,7 +488,7 @@ impl Store {
             if sequencer.poisoned.is_some() {
                 return;
             }
-            if sequencer.in_flight.is_none() && !sequencer.start_batch(me, &self.hooks) {
+            if sequencer.in_flight.is_none() && !sequencer.start_batch(me, &self.hooks, self.cipher()) {
                 return;
             }
             let batch = sequencer.in_flight.as_mut().expect("it was just made");

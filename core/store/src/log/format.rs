@@ -7,8 +7,10 @@
 //! A change is a run of *operations*. A small transaction carries them in its commit frame; a large one writes them
 //! ahead in chunk frames, and its commit frame seals these by count, length and checksum. Unsealed chunks are dead.
 
+use crate::cipher::Cipher;
 use orrery_base::hash::{checksum, checksum_chain};
 use orrery_base::{AlignedBuf, Error, Result, Timestamp, TreeId, TxnId};
+use orrery_cipher::TRAILER_BYTES;
 
 /// Batches start at multiples of this.
 pub const SECTOR_BYTES: usize = 512;
@@ -29,6 +31,8 @@ pub const FORMAT_VERSION: u16 = 0;
 
 /// The consensus group of the whole database.
 const FIRST_GROUP: u32 = 1;
+/// The part of a batch's header that encryption authenticates: all but the checksums.
+const AUTHENTICATED_BYTES: usize = 56;
 
 /// What a frame is. All kinds are numbered from the start; those that nothing writes yet are reserved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,13 +115,16 @@ pub struct BatchHeader {
 impl BatchHeader {
     /// Fills the header of `batch` (whose frames are in place) and gives the batch's checksum. `length` and `checksum`
     /// are computed here.
-    pub fn seal(mut self, batch: &mut [u8]) -> u32 {
+    pub fn seal(mut self, batch: &mut AlignedBuf, cipher: Option<&Cipher>) -> u32 {
         assert!(batch.len() >= BATCH_HEADER_BYTES + FRAME_HEADER_BYTES, "a batch has a header and a frame");
         debug_assert!(frames(batch).all(|it| it.is_ok()), "recovery can split the batch into frames");
+        if cipher.is_some() {
+            batch.extend_from_slice(&[0; TRAILER_BYTES]);
+        }
         self.length = u32::try_from(batch.len()).expect("a batch fits a segment");
         batch[0..4].copy_from_slice(&BATCH_MAGIC);
         batch[4..6].copy_from_slice(&FORMAT_VERSION.to_le_bytes());
-        batch[6..8].fill(0);
+        batch[6..8].copy_from_slice(&u16::from(cipher.is_some()).to_le_bytes());
         batch[8..16].copy_from_slice(&self.database.to_le_bytes());
         batch[16..24].copy_from_slice(&self.salt.to_le_bytes());
         batch[24..32].copy_from_slice(&self.batch_no.to_le_bytes());
@@ -127,6 +134,11 @@ impl BatchHeader {
         batch[52..56].copy_from_slice(&self.previous.to_le_bytes());
         let header = checksum(&batch[0..56]);
         batch[56..60].copy_from_slice(&header.to_le_bytes());
+        if let Some(cipher) = cipher {
+            let (header, frames) = batch.split_at_mut(BATCH_HEADER_BYTES);
+            cipher.sealer().seal(&header[..AUTHENTICATED_BYTES], frames);
+        }
+        // Over the ciphertext, so that a torn write is told from tampering.
         let whole = batch_checksum(self.previous, batch);
         batch[60..64].copy_from_slice(&whole.to_le_bytes());
         debug_assert_eq!(
@@ -464,7 +476,7 @@ impl EncodedFrame {
         let overhead = FRAME_HEADER_BYTES + CHUNK_HEADER_BYTES;
         let len = BATCH_HEADER_BYTES + count * overhead + operations.len();
         // What fills the last sector may be added in place.
-        let mut bytes = AlignedBuf::with_capacity(round_up_to_sector(len as u64) as usize);
+        let mut bytes = AlignedBuf::with_capacity(round_up_to_sector((len + TRAILER_BYTES) as u64) as usize);
         bytes.resize(BATCH_HEADER_BYTES);
         for (chunk_no, part) in (first_chunk_no..).zip(operations.chunks(chunk_bytes)) {
             let mut header = [0; FRAME_HEADER_BYTES + CHUNK_HEADER_BYTES];
@@ -487,8 +499,8 @@ impl EncodedFrame {
     }
 
     /// Bytes of the log that it takes at most: as a batch of its own.
-    pub fn log_bytes(&self) -> u64 {
-        round_up_to_sector(self.bytes.len() as u64)
+    pub fn log_bytes(&self, cipher: Option<&Cipher>) -> u64 {
+        stored_bytes(self.bytes.len(), cipher)
     }
 
     /// Its frames, without the space for a batch header.
@@ -500,6 +512,22 @@ impl EncodedFrame {
 /// The next sector boundary.
 pub fn round_up_to_sector(bytes: u64) -> u64 {
     bytes.next_multiple_of(SECTOR_BYTES as u64)
+}
+
+/// Log space that a batch of so many plain bytes takes.
+pub fn stored_bytes(batch_bytes: usize, cipher: Option<&Cipher>) -> u64 {
+    round_up_to_sector((batch_bytes + cipher.map_or(0, |_| TRAILER_BYTES)) as u64)
+}
+
+/// The header and the plain frames of a stored batch. `None` if it fails authentication.
+pub fn open_batch(stored: &[u8], cipher: Option<&Cipher>) -> Option<AlignedBuf> {
+    let mut batch = AlignedBuf::from(stored);
+    if let Some(cipher) = cipher {
+        let (header, frames) = batch.split_at_mut_checked(BATCH_HEADER_BYTES)?;
+        cipher.opener.open(&header[..AUTHENTICATED_BYTES], frames)?;
+        batch.resize(stored.len() - TRAILER_BYTES);
+    }
+    Some(batch)
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> u32 {
@@ -547,7 +575,7 @@ mod tests {
             previous: 0xAABB_CCDD,
             checksum: 0,
         };
-        header.seal(&mut frame.bytes);
+        header.seal(&mut frame.bytes, None);
         frame.bytes
     }
 

@@ -10,9 +10,11 @@
 //! It writes nothing and replays nothing: batches go to the caller one by one.
 
 use super::format::{
-    BATCH_HEADER_BYTES, BATCH_MAGIC, BatchHeader, SECTOR_BYTES, batch_checksum, round_up_to_sector,
+    BATCH_HEADER_BYTES, BATCH_MAGIC, BatchHeader, SECTOR_BYTES, batch_checksum, open_batch,
+    round_up_to_sector,
 };
 use super::space::{Segment, UsedSegment};
+use crate::cipher::Cipher;
 use crate::pages::LogPosition;
 use orrery_base::disk::{DiskOp, DiskReply, FileId};
 use orrery_base::{AlignedBuf, BoxFuture, Cx, Error, Result, injected_bug, probe};
@@ -52,6 +54,16 @@ pub struct ReadBatch {
     pub header: BatchHeader,
     /// All of it.
     pub bytes: AlignedBuf,
+    /// Its bytes in the file, if they differ.
+    pub encrypted: Option<AlignedBuf>,
+}
+
+/// Whose log is read.
+#[derive(Clone, Copy)]
+pub struct LogOwner<'a> {
+    /// The hash of the database's id.
+    pub database: u64,
+    pub cipher: Option<&'a Cipher>,
 }
 
 /// Who is given the batches.
@@ -75,14 +87,14 @@ struct SegmentFile {
 pub async fn read_log(
     cx: &Cx,
     position: LogPosition,
-    database: u64,
+    LogOwner { database, cipher }: LogOwner<'_>,
     clean: bool,
     keep_from: u64,
     replay: &mut dyn Replay,
 ) -> Result<LogEnd> {
     let found = find_segments(cx, database).await?;
     let mut reader =
-        Reader { cx, database, found, at: position, used: Vec::new(), window: Window::default() };
+        Reader { cx, database, cipher, found, at: position, used: Vec::new(), window: Window::default() };
     let has_successor = reader.successor().is_some();
     if !has_successor && clean {
         // Cleanly closed: any segment is left over from before the close, or the file is an old copy.
@@ -147,12 +159,12 @@ pub async fn read_log(
 pub async fn read_batches(
     cx: &Cx,
     position: LogPosition,
-    database: u64,
+    LogOwner { database, cipher }: LogOwner<'_>,
     last: u64,
 ) -> Result<(Vec<ReadBatch>, LogPosition)> {
     let found = find_segments(cx, database).await?;
     let mut reader =
-        Reader { cx, database, found, at: position, used: Vec::new(), window: Window::default() };
+        Reader { cx, database, cipher, found, at: position, used: Vec::new(), window: Window::default() };
     let (mut batches, mut byte_count) = (Vec::new(), 0);
     while reader.at.batch_no <= last
         && byte_count < WINDOW_BYTES
@@ -197,6 +209,7 @@ async fn find_segments(cx: &Cx, database: u64) -> Result<BTreeMap<u64, SegmentFi
 struct Reader<'a> {
     cx: &'a Cx,
     database: u64,
+    cipher: Option<&'a Cipher>,
     found: BTreeMap<u64, SegmentFile>,
     at: LogPosition,
     used: Vec<UsedSegment>,
@@ -244,16 +257,15 @@ impl Reader<'_> {
         if let Some((salt, file)) = self.successor() {
             (at.segment, at.salt, at.offset) = (file, salt, 0);
         }
+        let is_expected = |it: &BatchHeader| {
+            it.salt == at.salt && it.batch_no == at.batch_no && it.previous == at.chain_checksum
+        };
         // Where the batch is torn the old place stays: its segment is in use, the torn one is not.
-        let Some(batch) = self.batch_at(at.segment, at.offset).await? else {
+        let Some(batch) = self.batch_at(at.segment, at.offset, is_expected).await? else {
             return Ok(None);
         };
         let header = &batch.header;
-        let expected =
-            header.salt == at.salt && header.batch_no == at.batch_no && header.previous == at.chain_checksum;
-        if !expected {
-            return Ok(None);
-        }
+
         self.record_use(at.segment, header.batch_no);
         at.offset += round_up_to_sector(u64::from(header.length));
         at.batch_no += 1;
@@ -263,7 +275,12 @@ impl Reader<'_> {
     }
 
     /// A whole batch with right checksums at this place, whatever its number.
-    async fn batch_at(&mut self, file: u64, offset: u64) -> Result<Option<ReadBatch>> {
+    async fn batch_at(
+        &mut self,
+        file: u64,
+        offset: u64,
+        is_expected: impl Fn(&BatchHeader) -> bool,
+    ) -> Result<Option<ReadBatch>> {
         let Some(len) = self.found.get(&file).map(|found| found.len) else { return Ok(None) };
         let head = self.window.get(self.cx, file, offset, BATCH_HEADER_BYTES).await?;
         let Some(header) = head.and_then(BatchHeader::decode) else { return Ok(None) };
@@ -280,7 +297,16 @@ impl Reader<'_> {
             probe!(self.cx.hooks(), "recovery: torn batch");
             return Ok(None);
         }
-        Ok(Some(ReadBatch { file, header, bytes: AlignedBuf::from(batch) }))
+        // What is left from a segment's earlier use may be under a retired key.
+        if !is_expected(&header) {
+            return Ok(None);
+        }
+        let bytes = open_batch(batch, self.cipher).ok_or_else(|| {
+            Error::corrupt(format!(
+                "log segment {file} is damaged at offset {offset}: a batch fails authentication"
+            ))
+        })?;
+        Ok(Some(ReadBatch { file, header, bytes, encrypted: self.cipher.map(|_| AlignedBuf::from(batch)) }))
     }
 
     /// Forgets what was read ahead.
@@ -355,7 +381,7 @@ impl Reader<'_> {
         }
         probe!(self.cx.hooks(), "recovery: a batch follows the torn one");
         if injected_bug!(self.cx.hooks(), ResurrectCutBatch) && header.salt == missing.salt {
-            if let Some(batch) = self.batch_at(file, header.offset).await? {
+            if let Some(batch) = self.batch_at(file, header.offset, |_| true).await? {
                 replay.batch(batch).await?;
             }
             return Ok(false);

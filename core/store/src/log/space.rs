@@ -61,6 +61,10 @@ pub struct LogSpace {
     admitted: u64,
     /// Whether the last item planned was a part of a large write.
     is_bulk: bool,
+    /// Segments with a lower number are not used again, but wiped and removed.
+    retired_below: u64,
+    /// Those of them that nothing needs any more.
+    retired: Vec<Segment>,
 }
 
 /// Idle segments beyond this many are removed.
@@ -94,6 +98,8 @@ impl LogSpace {
             kept: (first_len / 4).min(KEPT_BYTES_MAX),
             admitted: 0,
             is_bulk: false,
+            retired_below: 0,
+            retired: Vec::new(),
         }
     }
 
@@ -212,15 +218,7 @@ impl LogSpace {
             "batches are placed in order"
         );
         while self.current.is_none_or(|it| self.offset + bytes > it.len) {
-            let next = self.ready.pop_front().expect("I6: space was planned before sequencing");
-            self.current = Some(next);
-            self.offset = 0;
-            self.salt += 1;
-            if self.plan_segment == 0 {
-                self.plan_offset = 0;
-            }
-            self.plan_segment = self.plan_segment.saturating_sub(1);
-            self.used.push_back(UsedSegment { segment: next, first_batch: batch_no });
+            self.switch_segment(batch_no);
         }
         let current = self.current.expect("set above");
         Placement {
@@ -229,6 +227,46 @@ impl LogSpace {
             offset: self.offset,
             space: current.len - self.offset,
         }
+    }
+
+    fn switch_segment(&mut self, batch_no: u64) {
+        let next = self.ready.pop_front().expect("I6: space was planned before sequencing");
+        self.current = Some(next);
+        self.offset = 0;
+        self.salt += 1;
+        if self.plan_segment == 0 {
+            self.plan_offset = 0;
+        }
+        self.plan_segment = self.plan_segment.saturating_sub(1);
+        self.used.push_back(UsedSegment { segment: next, first_batch: batch_no });
+    }
+
+    /// A segment to allocate for [`LogSpace::retire_all_before`].
+    pub fn unused_segment(&mut self) -> Segment {
+        self.next_file += 1;
+        Segment { file: self.next_file - 1, len: self.first_len }
+    }
+
+    /// Makes the log go on in `fresh` with batch `batch_no`. Nothing may be planned or in flight.
+    pub fn retire_all_before(&mut self, fresh: Segment, batch_no: u64) {
+        // A superblock may name a ready segment, so it stays like one that was too short for the next batch.
+        while !self.ready.is_empty() {
+            self.switch_segment(batch_no);
+        }
+        (self.current, self.offset, self.retired_below) = (None, 0, fresh.file);
+        self.forget_plan();
+        self.retired.append(&mut self.idle);
+        self.ready.push_back(fresh);
+    }
+
+    /// Whether a retired segment is still needed.
+    pub fn uses_retired(&self) -> bool {
+        self.used.iter().any(|it| it.segment.file < self.retired_below)
+    }
+
+    /// The retired segments that can be wiped. The caller takes off those that it has removed.
+    pub fn retired(&mut self) -> &mut Vec<Segment> {
+        &mut self.retired
     }
 
     /// The batch placed last takes `bytes`.
@@ -305,7 +343,7 @@ impl LogSpace {
         while self.used.len() > 1 && self.used[1].first_batch <= batch_no.min(synced_through) {
             let freed = self.used.pop_front().expect("there are two").segment;
             assert_ne!(Some(freed), self.current, "the segment that is being written is never recycled");
-            self.idle.push(freed);
+            if freed.file < self.retired_below { self.retired.push(freed) } else { self.idle.push(freed) }
         }
         let needed = self.needed_len();
         let (mut removed, kept): (Vec<Segment>, Vec<Segment>) =
@@ -335,7 +373,7 @@ impl LogSpace {
         let mut files: Vec<u64> = self.used.drain(..).map(|it| it.segment.file).collect();
         files.extend(current.map(|it| it.file));
         files.extend(self.ready.drain(..).map(|it| it.file));
-        files.extend(self.idle.drain(..).map(|it| it.file));
+        files.extend(self.idle.drain(..).chain(self.retired.drain(..)).map(|it| it.file));
         files.sort();
         files.dedup();
         (self.offset, self.plan_segment, self.plan_offset) = (0, 0, 0);

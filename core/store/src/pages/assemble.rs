@@ -281,7 +281,10 @@ impl Assembler {
                 timestamp: Timestamp(self.pending()[index].timestamp),
             });
             leaf::encode(page, tree, cut.count, cut.prefix_len, rows);
-            self.bound.clone()
+            // A separator is a prefix of its leaf's first key, so that it keeps nothing of a key that was deleted.
+            let first = self.key(0);
+            let len = self.bound.len().min(shared_len(&self.bound, first) + 1);
+            first[..len.min(first.len())].to_vec()
         } else {
             let children = (0..cut.count).map(|index| (self.key(index), self.value(index)));
             inner::encode(page, tree, cut.count, cut.prefix_len, children);

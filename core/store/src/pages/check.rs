@@ -13,9 +13,8 @@ use super::leaf::{LeafValue, LeafView};
 use super::merge::TreeRoot;
 use super::open::Loader;
 use super::page::{self, PageKind};
-use super::superblock::{self, COPY_BYTES, PLACES, Superblock};
+use super::superblock::{self, PLACES, Superblock};
 use super::{CheckFinding, CheckSummary, PageStore, TreeVersion};
-use orrery_base::disk::FileId;
 use orrery_base::task::lock;
 use orrery_base::{AlignedBuf, Cx, PagePtr, Result, SqlState, Timestamp, TreeId};
 use std::sync::Arc;
@@ -102,8 +101,7 @@ impl<'c> Check<'c, '_> {
     }
 
     fn loader(&self) -> Loader<'c> {
-        let file_unit_count = self.store.file_unit_count();
-        Loader { cx: self.cx, unit_bytes: self.store.unit_bytes, file_unit_count }
+        self.store.loader(self.cx)
     }
 
     /// Reads the four copies again.
@@ -113,7 +111,7 @@ impl<'c> Check<'c, '_> {
             let mut is_whole = false;
             let mut twins = Vec::new();
             for (copy, at) in places.iter().enumerate() {
-                let bytes = self.cx.read(FileId::Data, *at, COPY_BYTES).await?;
+                let bytes = superblock::read_copy(self.cx, *at).await?;
                 let message = match Superblock::decode(&bytes, generation) {
                     Ok(found) if expected.is_none_or(|expected| *expected == found) => {
                         is_whole = true;

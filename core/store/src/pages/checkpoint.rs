@@ -16,7 +16,8 @@ use super::page::{self, Header, PTR_BYTES, PageKind};
 use super::superblock::{COPY_BYTES, MetaRoot, PLACES, Superblock};
 use super::writer::PageWriter;
 use super::{
-    CheckpointExtras, CheckpointReport, PageStore, RunCursor, RunEntry, State, StoreState, TreeVersion,
+    Amendment, CheckpointExtras, CheckpointReport, PageStore, Rewrite, RunCursor, RunEntry, State,
+    StoreState, TreeVersion,
 };
 use crate::checkpoint_metadata::MetadataRun;
 use orrery_base::disk::FileId;
@@ -64,11 +65,12 @@ impl Drop for WriteGuard<'_> {
 }
 
 /// See [`PageStore::checkpoint`].
-pub async fn checkpoint(
+pub(super) async fn checkpoint(
     store: &PageStore,
     cx: &Cx,
     run: &mut dyn RunCursor,
     CheckpointExtras { dropped_trees, history, checkpoint_metadata, damage }: CheckpointExtras<'_>,
+    mut rewrite: Option<Rewrite>,
     state: StoreState,
     before_superblock: BoxFuture<'_, Result<()>>,
 ) -> Result<CheckpointReport> {
@@ -87,10 +89,12 @@ pub async fn checkpoint(
             writer.damage = Some(damage);
             writer.free_extents(&damage.freed);
         }
+        None if let Some(rewrite) = &mut rewrite => writer.tail = std::mem::take(&mut rewrite.pages),
         None => writer.tail = store.find_tail(cx).await,
     }
     let report = CheckpointReport::default();
-    let mut attempt = Attempt { guard: &mut guard, base: &base, history, checkpoint_metadata, state, report };
+    let mut attempt =
+        Attempt { guard: &mut guard, base: &base, history, checkpoint_metadata, rewrite, state, report };
     match attempt.write(&mut writer, run, dropped_trees, before_superblock).await {
         Ok(version) => {
             let mut report = attempt.report;
@@ -127,6 +131,7 @@ struct Attempt<'a, 's> {
     base: &'a TreeVersion,
     history: &'a HistoryPlan,
     checkpoint_metadata: Option<(TreeId, &'a [u8])>,
+    rewrite: Option<Rewrite>,
     state: StoreState,
     report: CheckpointReport,
 }
@@ -144,7 +149,11 @@ impl Attempt<'_, '_> {
         let mut replaced = self.history.is_kept.then(|| Replaced::new(self.history.bytes_max));
         let mut changes = self.merge_trees(writer, run, dropped_trees, replaced.as_mut()).await?;
         self.keep_remains(writer, &mut changes).await?;
-        let history = self.write_history(writer, replaced, &mut changes).await?;
+        let history = match self.rewrite.take() {
+            Some(rewrite) => Box::pin(rewrite.history.apply(writer, self.base, &mut changes)).await?,
+            None => self.write_history(writer, replaced, &mut changes).await?,
+        };
+        let history = self.write_history_list(writer, history, &mut changes).await?;
         self.write_checkpoint_metadata(writer, &mut changes).await?;
         self.move_tail(writer, &mut changes).await?;
         let meta = self.merge_meta(writer, &changes).await?;
@@ -175,6 +184,7 @@ impl Attempt<'_, '_> {
         (meta, free_space): (Option<MetaRoot>, PagePtr),
         version: u64,
     ) -> (Superblock, Option<Superblock>) {
+        let keyring = store.cipher().map(|it| it.keyring());
         let mut state = lock(&store.state);
         let newest = &state.newest;
         let superblock = Superblock {
@@ -186,7 +196,8 @@ impl Attempt<'_, '_> {
             file_unit_count: state.free.file_unit_count(),
             state: self.state.clone(),
             ..newest.clone()
-        };
+        }
+        .signed(keyring.as_deref());
         assert!(
             superblock.sequence > newest.sequence,
             "recovery takes the superblock with the highest sequence number"
@@ -200,7 +211,8 @@ impl Attempt<'_, '_> {
             parent_checksum: superblock.checksum(),
             generation: 1 - superblock.generation,
             ..superblock.clone()
-        };
+        }
+        .signed(keyring.as_deref());
         (superblock, Some(twin))
     }
 
@@ -297,7 +309,7 @@ impl Attempt<'_, '_> {
         writer: &mut PageWriter<'_>,
         replaced: Option<Replaced>,
         changes: &mut BTreeMap<TreeId, Option<TreeRoot>>,
-    ) -> Result<Arc<History>> {
+    ) -> Result<History> {
         let (base, plan) = (&*self.base.history, self.history);
         let mut new = base.clone();
         let mut gone = Vec::new();
@@ -330,7 +342,17 @@ impl Attempt<'_, '_> {
                 merge::free_tree(writer, root).await?;
             }
         }
-        let mut list = base.changes(&new, plan.to);
+        Ok(new)
+    }
+
+    async fn write_history_list(
+        &mut self,
+        writer: &mut PageWriter<'_>,
+        new: History,
+        changes: &mut BTreeMap<TreeId, Option<TreeRoot>>,
+    ) -> Result<Arc<History>> {
+        let base = &*self.base.history;
+        let mut list = base.changes(&new, self.history.to);
         if !list.is_empty() {
             let old = self.base.root(HISTORY_LIST).copied();
             let merged = merge::merge_tree(writer, &mut list, HISTORY_LIST, old, None).await?;
@@ -415,7 +437,7 @@ impl Attempt<'_, '_> {
             let sizes = std::iter::once(root_bytes)
                 .chain((0..chunk_count).map(|chunk| chunk_bytes(unit_count, chunk)));
             for (index, payload_bytes) in sizes.enumerate() {
-                let needed = (page::HEADER_BYTES + payload_bytes).div_ceil(store.unit_bytes) as u64;
+                let needed = store.codec.units_for(payload_bytes);
                 if places.get(index).is_some_and(|place| place.count >= needed) {
                     continue;
                 }
@@ -539,6 +561,8 @@ async fn write_superblock(
         cx.write(FileId::Data, at, AlignedBuf::from(&copy.encode()[..])).await?;
     }
     sync(store, cx).await?;
+    // Writing the copies that were found at open again would now undo this one.
+    lock(&store.state).found_copies.clear();
     Ok((copies.len() * COPY_BYTES) as u64)
 }
 
@@ -566,6 +590,7 @@ fn publish(store: &PageStore, cx: &Cx, durable: Durable, writer: PageWriter<'_>)
     state.versions.push(Arc::downgrade(&version));
     state.current = version;
     state.is_newest_whole = twin.is_none();
+    store.cipher().inspect(|it| it.superblock_written(None));
     for superblock in [Some(superblock), twin].into_iter().flatten() {
         state.older = Some(std::mem::replace(&mut state.newest, superblock));
     }
@@ -573,7 +598,7 @@ fn publish(store: &PageStore, cx: &Cx, durable: Durable, writer: PageWriter<'_>)
 }
 
 /// Hands out again what neither generation nor a live version reaches (CKPT3).
-fn release(store: &PageStore, state: &mut State, cx: &Cx) {
+pub(super) fn release(store: &PageStore, state: &mut State, cx: &Cx) {
     let State { versions, current, free, newest, older, .. } = state;
     versions.retain(|version| version.strong_count() > 0);
     let oldest_held =
@@ -595,8 +620,9 @@ fn release(store: &PageStore, state: &mut State, cx: &Cx) {
 }
 
 /// See [`PageStore::seal`].
-pub async fn seal(store: &PageStore, cx: &Cx, state: StoreState) -> Result<()> {
+pub(super) async fn seal(store: &PageStore, cx: &Cx, state: StoreState, amendment: Amendment) -> Result<()> {
     let mut guard = WriteGuard::new(store)?;
+    let keyring = amendment.keyring.clone().or_else(|| store.cipher().map(|it| it.keyring()));
     let superblock = {
         let mut locked = lock(&store.state);
         locked.last_version += 1;
@@ -606,8 +632,10 @@ pub async fn seal(store: &PageStore, cx: &Cx, state: StoreState) -> Result<()> {
             parent_checksum: newest.checksum(),
             generation: 1 - newest.generation,
             state,
+            erased_through: amendment.erased_through.unwrap_or(newest.erased_through),
             ..newest.clone()
         }
+        .signed(keyring.as_deref())
     };
     guard.is_superblock_open = true;
     let written = write_superblock(store, cx, &superblock, None).await;
@@ -616,6 +644,7 @@ pub async fn seal(store: &PageStore, cx: &Cx, state: StoreState) -> Result<()> {
     let mut locked = lock(&store.state);
     locked.older = Some(std::mem::replace(&mut locked.newest, superblock));
     locked.is_newest_whole = true;
+    store.cipher().inspect(|it| it.superblock_written(amendment.keyring));
     release(store, &mut locked, cx);
     Ok(())
 }

@@ -58,7 +58,7 @@ impl PageStore {
     /// the answer has been used. Errors: disk errors, 57014.
     pub async fn survey(&self, cx: &Cx, expendable: Option<TreeId>) -> Result<Damage> {
         let version = self.current();
-        let loader = Loader { cx, unit_bytes: self.unit_bytes, file_unit_count: self.file_unit_count() };
+        let loader = self.loader(cx);
         let mut kept = Bitmap::new(loader.file_unit_count);
         for extent in superblock_extents(self.unit_bytes).iter().chain(&version.free_space_extents) {
             kept.set(*extent);
@@ -134,7 +134,7 @@ async fn whole_long_values(loader: &Loader<'_>, page: &[u8]) -> Result<Option<Ve
 
 /// `None` if it is damaged.
 async fn read(loader: &Loader<'_>, ptr: &PagePtr, kind: PageKind) -> Result<Option<AlignedBuf>> {
-    loader.cx.charge(ptr.unit_count as usize * loader.unit_bytes).await?;
+    loader.cx.charge(ptr.unit_count as usize * loader.codec.unit_bytes).await?;
     match loader.page_of_kind(ptr, kind).await {
         Err(error) if error.code() == SqlState::DATA_CORRUPTED => Ok(None),
         page => page.map(Some),

@@ -125,6 +125,14 @@ impl Bitmap {
         }
     }
 
+    /// Clears the units that `other` has.
+    pub fn subtract(&mut self, other: &Bitmap) {
+        for (index, (word, gone)) in self.words.iter_mut().zip(&other.words).enumerate() {
+            self.groups[index / GROUP_WORDS] -= (*word & gone).count_ones();
+            *word &= !gone;
+        }
+    }
+
     /// How many units are taken.
     pub fn set_count(&self) -> u64 {
         self.groups.iter().map(|&count| u64::from(count)).sum()
@@ -362,6 +370,11 @@ impl FreeSpace {
         }
         self.set_ceiling(None);
         self.take_below_ceiling(count, need)
+    }
+
+    /// Takes these units, which are free.
+    pub fn take_exactly(&mut self, extent: Extent) {
+        assert_eq!(self.busy.set(extent), 0, "only free units are handed out (FREE1): {extent:?}");
     }
 
     fn take_below_ceiling(&mut self, count: u64, need: Need) -> Option<Extent> {

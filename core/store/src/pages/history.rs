@@ -8,7 +8,7 @@
 //!   the tree, the layers and the runs with `to` > `t` is what a snapshot taken at `t` saw.
 //! - HIST2: what the runs say holds for times from [`History::since`] on; below it, and for a tree before it was last dropped
 //!   ([`History::dropped_at`]), nothing is known.
-//! - HIST3: a run is immutable. Small runs are merged into the next one; expiry drops whole runs, the oldest first.
+//! - HIST3: only [`super::purge`] changes a run. Small runs are merged into the next one; expiry drops whole runs, the oldest first.
 //!
 //! Formats, little-endian but for keys. A run's key is the tree's id (u32, big-endian) and the key in it; the value is the
 //! key's versions, newest first, each: timestamp u64, length u32 ([`TOMBSTONE`]: deleted), value. The list's rows:
@@ -18,6 +18,7 @@
 //! | 0 | since u64 |
 //! | 1, run's tree u32 big-endian | after u64, to u64, bytes u64 |
 //! | 2, dropped tree u32 big-endian | when u64 |
+//! | 3, tree u32 big-endian | since u64, where it is later than for the others |
 
 use super::inner::InnerView;
 use super::leaf::{LeafValue, LeafView};
@@ -70,6 +71,8 @@ pub struct History {
     pub dropped_at: BTreeMap<TreeId, Timestamp>,
     /// See HIST2; `None`: no history was ever kept.
     pub since: Option<Timestamp>,
+    /// Trees whose versions are known only from a later time on.
+    pub tree_since: BTreeMap<TreeId, Timestamp>,
 }
 
 /// What a checkpoint does with the history.
@@ -111,7 +114,8 @@ impl History {
         let since = self.since.iter().map(|since| (vec![0], numbers(&[since.0])));
         let runs = self.runs.iter().map(|it| (key(1, it.tree), numbers(&[it.after.0, it.to.0, it.bytes])));
         let drops = self.dropped_at.iter().map(|(tree, at)| (key(2, *tree), numbers(&[at.0])));
-        BTreeMap::from_iter(since.chain(runs).chain(drops))
+        let purges = self.tree_since.iter().map(|(tree, at)| (key(3, *tree), numbers(&[at.0])));
+        BTreeMap::from_iter(since.chain(runs).chain(drops).chain(purges))
     }
 
     /// Reads the list's rows. Errors: XX001.
@@ -129,6 +133,7 @@ impl History {
                 (Some(2), Some(tree), &[at]) => {
                     history.dropped_at.insert(tree, Timestamp(at));
                 }
+                (Some(3), Some(tree), &[at]) => _ = history.tree_since.insert(tree, Timestamp(at)),
                 _ => return Err(damaged()),
             }
         }
@@ -189,6 +194,7 @@ impl History {
         }
         let since = self.since.unwrap_or_default();
         self.dropped_at.retain(|_, at| *at > since);
+        self.tree_since.retain(|_, at| *at > since);
         expired
     }
 }
@@ -201,7 +207,7 @@ pub struct Row {
 }
 
 /// Key, timestamp and value.
-type RunRow<'a> = (Cow<'a, [u8]>, Timestamp, Option<Cow<'a, [u8]>>);
+pub(super) type RunRow<'a> = (Cow<'a, [u8]>, Timestamp, Option<Cow<'a, [u8]>>);
 
 /// Rows in order, as a run for a merge.
 pub(super) struct Rows<'a> {
@@ -210,7 +216,11 @@ pub(super) struct Rows<'a> {
     index: usize,
 }
 
-impl Rows<'_> {
+impl<'a> Rows<'a> {
+    pub fn new(tree: TreeId, rows: Vec<RunRow<'a>>) -> Self {
+        Rows { tree, rows, index: 0 }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }

@@ -192,7 +192,7 @@ pub async fn merge_tree(
     old: Option<TreeRoot>,
     replaced: Option<&mut Replaced>,
 ) -> Result<Merged> {
-    let unit_bytes = writer.store().unit_bytes;
+    let capacity = writer.store().codec.capacity();
     let counts =
         old.map(|root| (root.entry_count, root.unit_count, root.overflow_unit_count, root.timestamp_max));
     let (entry_count, unit_count, overflow_unit_count, timestamp_max) = counts.unwrap_or_default();
@@ -200,7 +200,7 @@ pub async fn merge_tree(
     let tail_keys = writer.tail.take_keys(tree);
     let holes = writer.damage.map(|it| it.holes_of(tree)).unwrap_or_default();
     let is_thin = buggify!(writer.cx().hooks(), "pages: three items a page");
-    let leaves = Assembler::new(0, unit_bytes).with_item_count_max(if is_thin { 3 } else { usize::MAX });
+    let leaves = Assembler::new(0, capacity).with_item_count_max(if is_thin { 3 } else { usize::MAX });
     let merge = TreeMerge {
         writer,
         run,
@@ -354,9 +354,10 @@ impl TreeMerge<'_, '_> {
     }
 
     fn level(&mut self, level: usize) -> &mut Assembler {
-        let (unit_bytes, item_count_max) = (self.writer.store().unit_bytes, self.levels[0].item_count_max());
+        let (capacity, item_count_max) =
+            (self.writer.store().codec.capacity(), self.levels[0].item_count_max());
         while self.levels.len() <= level {
-            let above = Assembler::new(self.levels.len() as u32, unit_bytes);
+            let above = Assembler::new(self.levels.len() as u32, capacity);
             self.levels.push(above.with_item_count_max(item_count_max));
         }
         &mut self.levels[level]
@@ -643,7 +644,7 @@ impl TreeMerge<'_, '_> {
         if ptr.page_no.0 >= ahead.first_unit && at < ahead.bytes.len() / unit && ptr.unit_count == 1 {
             page.resize(unit);
             page.copy_from_slice(&ahead.bytes[at * unit..(at + 1) * unit]);
-            return self.writer.store().verify(self.writer.cx(), page, ptr);
+            return self.writer.store().decode(self.writer.cx(), page, ptr);
         }
         if !self.writer.store().pool.copy_into(ptr, page) {
             *page = self.writer.store().read_from_disk(self.writer.cx(), ptr).await?;

@@ -13,6 +13,7 @@
 mod assemble;
 mod check;
 mod checkpoint;
+mod codec;
 mod cursor;
 mod damage;
 mod epoch;
@@ -21,18 +22,22 @@ mod free_space;
 mod heads;
 mod history;
 mod inner;
+mod key_block;
 mod leaf;
 mod merge;
 mod open;
 mod page;
 mod pool;
 mod prefetch;
+mod purge;
+mod rewrite;
 mod salvage;
 mod shape;
 mod size;
 mod spill;
 mod superblock;
 mod tree;
+mod wipe;
 mod writer;
 
 pub use cursor::{LeafRows, TreeCursor};
@@ -42,24 +47,27 @@ pub(crate) use history::{
     KEY_PREFIX_BYTES as HISTORY_KEY_PREFIX_BYTES, encode_version, version_at, versions,
 };
 pub(crate) use inner::CHILD_FIXED_BYTES;
+pub use key_block::read_keyring;
 pub use leaf::LeafValue;
 pub(crate) use leaf::ROW_FIXED_BYTES;
 pub(crate) use page::HEADER_BYTES;
 pub use pool::{Pin, Reader};
+pub(crate) use purge::{PurgeCursor, PurgeRules, TreeRule};
+pub(crate) use rewrite::{Rewrite, RewriteCursor, Stale};
 pub use salvage::{FileSalvage, Loss, TakeRow, TreeSalvage};
 pub use shape::TreeShape;
 pub use spill::{LoneTree, SpilledTrees};
 pub use superblock::GROUP_BYTES_MAX;
 pub use tree::TreeVersion;
+pub(crate) use wipe::{Unwiped, wipe_range};
 
+use crate::cipher::Cipher;
 use free_space::FreeSpace;
 use orrery_base::disk::{DiskOp, DiskReply, FileId};
 use orrery_base::kv::KeyRange;
 use orrery_base::prefetch::MemoryHint;
 use orrery_base::task::lock;
-use orrery_base::{
-    AlignedBuf, BoxFuture, Cx, Error, PagePtr, Result, Timestamp, TreeId, buggify, injected_bug,
-};
+use orrery_base::{AlignedBuf, BoxFuture, Cx, Error, PagePtr, Result, Timestamp, TreeId, buggify};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use superblock::Superblock;
@@ -75,6 +83,8 @@ pub struct PageStoreOptions {
     pub huge_pages: Option<MemoryHint>,
     /// The new database's id, for [`PageStore::create`].
     pub database_id: [u8; 16],
+    /// As in [`crate::StoreOptions`].
+    pub encryption: Option<crate::Encryption>,
 }
 
 /// A place in the log. The page store carries it and does not look inside.
@@ -151,6 +161,13 @@ pub struct CheckpointExtras<'a> {
     pub checkpoint_metadata: Option<(TreeId, &'a [u8])>,
     /// The checkpoint goes on from what this has left of the trees.
     pub damage: Option<&'a Damage>,
+}
+
+/// Fields of the superblock that no checkpoint changes.
+#[derive(Default)]
+pub(crate) struct Amendment {
+    pub keyring: Option<Arc<orrery_cipher::Keyring>>,
+    pub erased_through: Option<u64>,
 }
 
 /// One entry of a run.
@@ -304,6 +321,7 @@ const LOAD_BYTES_MAX: u64 = 1 << 20;
 pub struct PageStore {
     pool: Arc<pool::Pool>,
     unit_bytes: usize,
+    codec: codec::PageCodec,
     /// Superblock copies found damaged at open.
     damaged_copies: Vec<String>,
     state: Mutex<State>,
@@ -474,7 +492,7 @@ impl PageStore {
                 let at = ((ptr.page_no.0 - first) * unit) as usize;
                 match bytes.get_mut(at..at + ptr.unit_count as usize * self.unit_bytes) {
                     Some(page) => {
-                        self.verify(cx, page, &ptr)?;
+                        self.decode(cx, page, &ptr)?;
                         self.pool.insert(&ptr, page, true);
                     }
                     // A short read: the rest comes alone.
@@ -535,7 +553,7 @@ impl PageStore {
         state: StoreState,
         before_superblock: BoxFuture<'_, Result<()>>,
     ) -> Result<CheckpointReport> {
-        checkpoint::checkpoint(self, cx, run, extras, state, before_superblock).await
+        checkpoint::checkpoint(self, cx, run, extras, None, state, before_superblock).await
     }
 
     /// Writes a run as trees that no superblock reaches; see [`SpilledTrees`]. It may run beside a checkpoint. Errors: 53100, 58030, disk errors.
@@ -546,7 +564,17 @@ impl PageStore {
     /// Rewrites the other generation, so that both are at one root with the newest one's trees; it gets `state`. A clean
     /// close is a checkpoint and a seal with the same state.
     pub async fn seal(&self, cx: &Cx, state: StoreState) -> Result<()> {
-        checkpoint::seal(self, cx, state).await
+        checkpoint::seal(self, cx, state, Amendment::default()).await
+    }
+
+    /// Like [`PageStore::seal`] with the newest state, but changes the keyring or the progress of erasures.
+    pub(crate) async fn amend(&self, cx: &Cx, amendment: Amendment) -> Result<()> {
+        checkpoint::seal(self, cx, self.newest_state(), amendment).await
+    }
+
+    /// The number of the last erasure that is complete here.
+    pub(crate) fn erased_through(&self) -> u64 {
+        lock(&self.state).newest.erased_through
     }
 
     /// Panics unless the two superblocks, the current version, the free space and the pool agree.
@@ -633,10 +661,8 @@ impl PageStore {
     }
 
     async fn read_from_disk(&self, cx: &Cx, ptr: &PagePtr) -> Result<AlignedBuf> {
-        page::verify_place(ptr, self.file_unit_count())?;
-        let offset = ptr.page_no.0 * self.unit_bytes as u64;
-        let mut page = cx.read(FileId::Data, offset, ptr.unit_count as usize * self.unit_bytes).await?;
-        self.verify(cx, &mut page, ptr)?;
+        let mut page = self.codec.read_stored(cx, ptr, self.file_unit_count()).await?;
+        self.decode(cx, &mut page, ptr)?;
         Ok(page)
     }
 
@@ -645,8 +671,15 @@ impl PageStore {
         lock(&self.state).free.file_unit_count()
     }
 
-    fn verify(&self, cx: &Cx, page: &mut [u8], ptr: &PagePtr) -> Result<()> {
-        page::verify(page, ptr, self.unit_bytes, injected_bug!(cx.hooks(), IgnorePageChecksum))
-            .inspect_err(|_| self.set_suspect(true))
+    pub(crate) fn cipher(&self) -> Option<&Arc<Cipher>> {
+        self.codec.cipher.as_ref()
+    }
+
+    fn loader<'c>(&self, cx: &'c Cx) -> open::Loader<'c> {
+        open::Loader { cx, codec: self.codec.clone(), file_unit_count: self.file_unit_count() }
+    }
+
+    fn decode(&self, cx: &Cx, page: &mut [u8], ptr: &PagePtr) -> Result<()> {
+        self.codec.decode(cx, page, ptr).inspect_err(|_| self.set_suspect(true))
     }
 }

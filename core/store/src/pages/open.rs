@@ -3,15 +3,17 @@
 //! A new file is: space, then the four superblock copies, then a sync. No page is written before, so a file whose creation
 //! was cut holds nothing but zero bytes beside its superblock places, and may be made again.
 
+use super::codec::PageCodec;
 use super::free_space::{Bitmap, CHUNK_UNIT_COUNT, Extent, FreeSpace, superblock_extents};
 use super::history::{self, HISTORY_LIST, History};
 use super::merge::TreeRoot;
 use super::page::{self, PageKind};
 use super::pool::Pool;
 use super::size::{Demand, Resizing};
-use super::superblock::{self, COPY_BYTES, PLACES, Superblock};
+use super::superblock::{self, Chosen, PLACES, Superblock};
 use super::{PageStore, PageStoreOptions, State, StoreState};
 use super::{inner::InnerView, leaf::LeafView};
+use crate::cipher::{Cipher, Encryption};
 use orrery_base::disk::{DiskErrorKind, DiskOp, DiskReply, FileId};
 use orrery_base::task::lock;
 use orrery_base::{AlignedBuf, Cx, Error, PagePtr, Result, SqlState, TreeId, probe};
@@ -36,7 +38,7 @@ pub async fn create(cx: &Cx, options: PageStoreOptions, state: StoreState) -> Re
     }
     let len = file_len(cx).await?.unwrap_or(0);
     if len > 0 && !is_unfinished(cx, len).await? {
-        let first = cx.read(FileId::Data, PLACES[0][0], COPY_BYTES).await?;
+        let first = superblock::read_copy(cx, PLACES[0][0]).await?;
         return Err(match Superblock::decode(&first, 0) {
             Err(superblock::CopyFault::Empty | superblock::CopyFault::Foreign) => {
                 Error::new(SqlState::SYSTEM_ERROR, "not an Orrery database")
@@ -46,6 +48,7 @@ pub async fn create(cx: &Cx, options: PageStoreOptions, state: StoreState) -> Re
     }
     cx.disk(DiskOp::Allocate { file: FileId::Data, len: FIRST_FILE_BYTES, fill: false }).await?;
     let file_unit_count = FIRST_FILE_BYTES / options.page_unit_bytes as u64;
+    let keyring = options.encryption.as_ref().map(Encryption::new_keyring);
     let first = Superblock {
         unit_bytes: options.page_unit_bytes,
         database_id: options.database_id,
@@ -56,14 +59,18 @@ pub async fn create(cx: &Cx, options: PageStoreOptions, state: StoreState) -> Re
         free_space: None,
         file_unit_count,
         state,
-    };
+        erased_through: 0,
+        keys: None,
+    }
+    .signed(keyring.as_ref());
     debug_assert_eq!(
         Superblock::decode(&first.encode(), 0).as_ref(),
         Ok(&first),
         "a new database can be opened"
     );
     let second =
-        Superblock { sequence: 2, parent_checksum: first.checksum(), generation: 1, ..first.clone() };
+        Superblock { sequence: 2, parent_checksum: first.checksum(), generation: 1, ..first.clone() }
+            .signed(keyring.as_ref());
     for superblock in [&first, &second] {
         for at in PLACES[superblock.generation] {
             cx.write(FileId::Data, at, AlignedBuf::from(&superblock.encode()[..])).await?;
@@ -72,7 +79,10 @@ pub async fn create(cx: &Cx, options: PageStoreOptions, state: StoreState) -> Re
     cx.sync(FileId::Data).await?;
     let live = reserved(options.page_unit_bytes, file_unit_count);
     let free = FreeSpace::new(live, None, file_unit_count);
-    Ok(store(pool(&options, options.page_unit_bytes), second, Some(first), free, vec![], vec![], vec![]))
+    let cipher = keyring.map(|it| Arc::new(Cipher::new(it, 1)));
+    let codec = PageCodec { unit_bytes: options.page_unit_bytes, database_id: options.database_id, cipher };
+    let chosen = Chosen { newest: second, older: Some(first), damaged: vec![] };
+    Ok(store(&options, codec, chosen, free, vec![], vec![]))
 }
 
 async fn file_len(cx: &Cx) -> Result<Option<u64>> {
@@ -103,7 +113,9 @@ async fn is_unfinished(cx: &Cx, len: u64) -> Result<bool> {
     let is_empty = is_empty && (len == FIRST_FILE_BYTES || bytes.iter().all(|&byte| byte == 0));
     let is_whole = |generation: usize, at: u64| {
         let at = at as usize;
-        bytes.get(at..at + COPY_BYTES).is_some_and(|copy| Superblock::decode(copy, generation).is_ok())
+        bytes
+            .get(at..at + superblock::PLACE_BYTES as usize)
+            .is_some_and(|copy| Superblock::decode(copy, generation).is_ok())
     };
     let any_whole = PLACES
         .iter()
@@ -123,12 +135,7 @@ pub async fn open(
 ) -> Result<(Arc<PageStore>, StoreState)> {
     let len = file_len(cx).await?.filter(|&len| len > 0);
     let len = len.ok_or_else(|| Error::new(SqlState::UNDEFINED_FILE, "there is no database"))?;
-    let mut copies: [[Vec<u8>; 2]; 2] = Default::default();
-    for (generation, places) in PLACES.iter().enumerate() {
-        for (copy, at) in places.iter().enumerate() {
-            copies[generation][copy] = cx.read(FileId::Data, *at, COPY_BYTES).await?.to_vec();
-        }
-    }
+    let copies = superblock::read_copies(cx).await?;
     let mut chosen = match superblock::choose(&copies) {
         // The first copy ever written is torn: nothing was in the file yet.
         Err(error)
@@ -148,15 +155,16 @@ pub async fn open(
     if chosen.older.is_none() {
         probe!(cx.hooks(), "pages: only one superblock generation at open");
     }
+    let codec = chosen.unlock(options.encryption.as_ref())?;
     let last_version = chosen.newest.sequence;
     if take_older {
         let older = chosen.older.take().ok_or_else(|| Error::corrupt("there is no older superblock"))?;
         chosen.newest = older;
     }
-    let newest = chosen.newest;
+    let newest = chosen.newest.clone();
     let unit_bytes = newest.unit_bytes;
     let file_unit_count = len / unit_bytes as u64;
-    let loader = Loader { cx, unit_bytes, file_unit_count };
+    let loader = Loader { cx, codec: codec.clone(), file_unit_count };
     let (mut live, free_space_extents) = loader.free_space(&newest).await?;
     if live.end() > file_unit_count {
         let message = format!("the data file was cut: it has {file_unit_count} page units of {}", live.end());
@@ -175,15 +183,7 @@ pub async fn open(
     };
     let state = newest.state.clone();
     let found_copies = copies_of(&copies, [Some(&newest), chosen.older.as_ref()]);
-    let store = store(
-        pool(&options, newest.unit_bytes),
-        newest,
-        chosen.older,
-        free,
-        roots,
-        free_space_extents,
-        chosen.damaged,
-    );
+    let store = store(&options, codec, chosen, free, roots, free_space_extents);
     {
         let mut state = lock(&store.state);
         (state.last_version, state.found_copies) = (last_version, found_copies);
@@ -217,13 +217,12 @@ fn pool(options: &PageStoreOptions, unit_bytes: usize) -> Pool {
 }
 
 fn store(
-    pool: Pool,
-    newest: Superblock,
-    older: Option<Superblock>,
+    options: &PageStoreOptions,
+    codec: PageCodec,
+    Chosen { newest, older, damaged: damaged_copies }: Chosen,
     free: FreeSpace,
     roots: Vec<(TreeId, TreeRoot)>,
     free_space_extents: Vec<Extent>,
-    damaged_copies: Vec<String>,
 ) -> Arc<PageStore> {
     let unit_bytes = newest.unit_bytes;
     assert!(
@@ -251,8 +250,9 @@ fn store(
         found_copies: vec![],
     };
     Arc::new(PageStore {
-        pool: Arc::new(pool),
+        pool: Arc::new(pool(options, unit_bytes)),
         unit_bytes,
+        codec,
         damaged_copies,
         state: Mutex::new(state),
         resizing: Resizing::default(),
@@ -274,7 +274,7 @@ fn reserved(unit_bytes: usize, unit_count: u64) -> Bitmap {
 /// Reads the pages that a superblock points to directly.
 pub(super) struct Loader<'c> {
     pub cx: &'c Cx,
-    pub unit_bytes: usize,
+    pub codec: PageCodec,
     /// What the file has: nothing beyond it is read.
     pub file_unit_count: u64,
 }
@@ -282,11 +282,8 @@ pub(super) struct Loader<'c> {
 impl Loader<'_> {
     /// A verified page.
     pub async fn page(&self, ptr: &PagePtr) -> Result<AlignedBuf> {
-        let ignore = orrery_base::injected_bug!(self.cx.hooks(), IgnorePageChecksum);
-        page::verify_place(ptr, self.file_unit_count)?;
-        let offset = ptr.page_no.0 * self.unit_bytes as u64;
-        let mut page = self.cx.read(FileId::Data, offset, ptr.unit_count as usize * self.unit_bytes).await?;
-        page::verify(&mut page, ptr, self.unit_bytes, ignore)?;
+        let mut page = self.codec.read_stored(self.cx, ptr, self.file_unit_count).await?;
+        self.codec.decode(self.cx, &mut page, ptr)?;
         Ok(page)
     }
 
@@ -302,7 +299,8 @@ impl Loader<'_> {
     /// A superblock's bitmap, and the extents of its pages.
     pub async fn free_space(&self, superblock: &Superblock) -> Result<(Bitmap, Vec<Extent>)> {
         // What the superblock says of the file's size may be damage; what is beyond the end of the file is not kept anyway.
-        let mut bitmap = reserved(self.unit_bytes, superblock.file_unit_count.min(self.file_unit_count));
+        let mut bitmap =
+            reserved(self.codec.unit_bytes, superblock.file_unit_count.min(self.file_unit_count));
         let Some(root) = superblock.free_space else { return Ok((bitmap, vec![])) };
         let page = self.page_of_kind(&root, PageKind::FreeSpaceRoot).await?;
         let payload = page::payload(&page);

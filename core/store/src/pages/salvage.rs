@@ -11,16 +11,20 @@
 
 use super::StoreState;
 use super::checkpoint::META_TREE;
+use super::codec::PageCodec;
 use super::history::is_history;
 use super::inner::InnerView;
 use super::leaf::{LeafValue, LeafView};
 use super::merge::TreeRoot;
 use super::open::Loader;
 use super::page::{self, PageKind};
-use super::superblock::{self, COPY_BYTES, PLACES, Superblock};
+use super::superblock::{self, PLACES, Superblock};
+use crate::cipher::{Cipher, Encryption};
 use orrery_base::disk::{DiskOp, DiskReply, FileId};
 use orrery_base::{AlignedBuf, Cx, Error, PagePtr, Result, SqlState, TreeId};
+use orrery_cipher::Keyring;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Something that could not be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,7 +78,7 @@ struct Todo {
 
 /// Reading under way: see the file's head.
 pub struct FileSalvage {
-    unit_bytes: usize,
+    codec: PageCodec,
     file_unit_count: u64,
     /// The database's id.
     pub database_id: [u8; 16],
@@ -96,7 +100,7 @@ pub type TakeRow<'a> = dyn FnMut(TreeId, &[u8], &[u8]) + Send + 'a;
 impl FileSalvage {
     /// Reads the superblock copies and the lists of trees. Errors: 58P01 where there is no file, 58000 where it is not ours, XX001 when
     /// no superblock copy is whole, disk errors.
-    pub async fn open(cx: &Cx) -> Result<FileSalvage> {
+    pub async fn open(cx: &Cx, encryption: Option<&Encryption>) -> Result<FileSalvage> {
         let DiskReply::Len(len) = cx.disk(DiskOp::Len { file: FileId::Data }).await? else {
             return Err(Error::internal("the driver answered another question"));
         };
@@ -104,15 +108,15 @@ impl FileSalvage {
         for (generation, places) in PLACES.iter().enumerate() {
             for (copy, at) in places.iter().enumerate() {
                 // A place that cannot be read is like one that is damaged.
-                let bytes = cx.read(FileId::Data, *at, COPY_BYTES).await;
-                copies[generation][copy] = bytes.map(|bytes| bytes.to_vec()).unwrap_or_default();
-                copies[generation][copy].resize(COPY_BYTES, 0);
+                copies[generation][copy] = superblock::read_copy(cx, *at).await.unwrap_or_default();
+                copies[generation][copy].resize(superblock::PLACE_BYTES as usize, 0);
             }
         }
         let chosen = superblock::choose(&copies)?;
+        let codec = chosen.unlock(encryption)?;
         let (newest, older) = (chosen.newest, chosen.older);
         let mut salvage = FileSalvage {
-            unit_bytes: newest.unit_bytes,
+            codec,
             file_unit_count: len / newest.unit_bytes as u64,
             database_id: newest.database_id,
             generations: Vec::new(),
@@ -135,8 +139,17 @@ impl FileSalvage {
         Ok(salvage)
     }
 
+    /// The keys of an encrypted file.
+    pub fn keyring(&self) -> Option<Arc<Keyring>> {
+        self.cipher().map(Cipher::keyring)
+    }
+
+    pub(crate) fn cipher(&self) -> Option<&Cipher> {
+        self.codec.cipher.as_deref()
+    }
+
     fn loader<'c>(&self, cx: &'c Cx) -> Loader<'c> {
-        Loader { cx, unit_bytes: self.unit_bytes, file_unit_count: self.file_unit_count }
+        Loader { cx, codec: self.codec.clone(), file_unit_count: self.file_unit_count }
     }
 
     /// The states of the generations that there are, newest first.

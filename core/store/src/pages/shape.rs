@@ -3,7 +3,6 @@
 
 use super::inner::InnerView;
 use super::leaf::{LeafValue, LeafView, OVERFLOW_REF_BYTES, ROW_FIXED_BYTES};
-use super::open::Loader;
 use super::page::{self, HEADER_BYTES, PageKind};
 use super::{PageStore, TreeVersion};
 use orrery_base::{Cx, Result, TreeId};
@@ -31,7 +30,7 @@ pub(super) async fn shape(
 ) -> Result<TreeShape> {
     let mut shape = TreeShape::default();
     let Some(root) = version.root(tree) else { return Ok(shape) };
-    let loader = Loader { cx, unit_bytes: store.unit_bytes, file_unit_count: store.file_unit_count() };
+    let loader = store.loader(cx);
     let mut stack = vec![(root.ptr, root.height.max(1) - 1)];
     while let Some((ptr, level)) = stack.pop() {
         let page = loader.page(&ptr).await?;

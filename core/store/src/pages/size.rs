@@ -15,10 +15,14 @@ use super::leaf::LeafView;
 use super::page::{self, HEADER_BYTES, PageKind};
 use super::{PageStore, inner::InnerView, open};
 use crate::commit::async_mutex::AsyncMutex;
+use orrery_base::PageNo;
 use orrery_base::disk::{DiskError, DiskErrorKind, DiskOp, FileId};
 use orrery_base::task::{IoReply, lock};
 use orrery_base::{Cx, PagePtr, Result, TreeId, buggify, probe};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Mutex;
 use std::task::Poll;
@@ -105,6 +109,8 @@ pub struct Tail {
     from: Option<u64>,
     /// Keys below which its pages hang, in order.
     keys: BTreeMap<TreeId, VecDeque<Vec<u8>>>,
+    /// Further pages to write again, wherever they are. With a page, it has all that are above it.
+    pages: BTreeSet<PageNo>,
 }
 
 impl Tail {
@@ -112,6 +118,13 @@ impl Tail {
     #[inline]
     pub fn has(&self, ptr: &PagePtr) -> bool {
         self.from.is_some_and(|from| ptr.page_no.0 + u64::from(ptr.unit_count) > from)
+            || self.pages.contains(&ptr.page_no)
+    }
+
+    /// Adds a page and the path from its tree's root.
+    pub fn add(&mut self, tree: TreeId, path: &[PageNo]) {
+        self.keys.entry(tree).or_default();
+        self.pages.extend(path);
     }
 
     /// The keys that lead to it in one tree.
@@ -156,6 +169,7 @@ impl PageStore {
         };
         Tail {
             from: Some(from),
+            pages: BTreeSet::new(),
             keys: BTreeMap::from_iter(keys.into_iter().map(|(tree, keys)| (tree, in_order(keys)))),
         }
     }
@@ -169,9 +183,11 @@ impl PageStore {
             let Ok(bytes) = cx.read(FileId::Data, at * unit, (count * unit) as usize).await else { break };
             let mut next = at;
             for (page_no, bytes) in (at..).zip(bytes.chunks_exact(self.unit_bytes)) {
-                if page_no < next || page::number(bytes) != page_no {
+                if page_no < next {
                     continue;
                 }
+                let Some(bytes) = self.page_beginning_with(cx, page_no..end, bytes).await else { continue };
+                let bytes = &*bytes;
                 next = page_no + u64::from(page::unit_count(bytes)).max(1);
                 let tree = TreeId(page::tree_id(bytes));
                 found.extend(self.key_of(cx, page_no, bytes).await.map(|key| (tree, key)));
@@ -184,11 +200,36 @@ impl PageStore {
         found
     }
 
+    /// The page at the start of `units`, if one begins there: its first unit, or all of it if it is encrypted.
+    async fn page_beginning_with<'a>(
+        &self,
+        cx: &Cx,
+        units: Range<u64>,
+        first_unit: &'a [u8],
+    ) -> Option<Cow<'a, [u8]>> {
+        if self.cipher().is_none() {
+            return (page::number(first_unit) == units.start).then_some(first_unit.into());
+        }
+        let unit = self.unit_bytes as u64;
+        let mut page = match u64::from(page::unit_count(first_unit)) {
+            count if page::u32_at(first_unit, 0) != 0 || count > units.end - units.start => return None,
+            1 => first_unit.to_vec(),
+            count => cx.read(FileId::Data, units.start * unit, (count * unit) as usize).await.ok()?.to_vec(),
+        };
+        self.codec.decrypt(units.start, &mut page).map(|()| page.into())
+    }
+
     /// A key below which a page hangs, by its first unit.
     async fn key_of(&self, cx: &Cx, page_no: u64, first_unit: &[u8]) -> Option<Vec<u8>> {
         let kind = page::kind_byte(first_unit);
         if kind == PageKind::Overflow as u8 {
             let key_bytes = page::prefix_bytes(first_unit);
+            if self.cipher().is_some() {
+                return first_unit
+                    .get(HEADER_BYTES + page::payload_bytes(first_unit) as usize..)?
+                    .get(..key_bytes)
+                    .map(<[u8]>::to_vec);
+            }
             let payload_at = page_no * self.unit_bytes as u64 + HEADER_BYTES as u64;
             let file_bytes = self.file_unit_count() * self.unit_bytes as u64;
             let at = payload_at.checked_add(page::payload_bytes(first_unit)).filter(|at| *at < file_bytes)?;

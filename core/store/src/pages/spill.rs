@@ -30,6 +30,8 @@ pub struct SpilledUnits {
     store: Arc<PageStore>,
     extents: Vec<Extent>,
     adopted: Mutex<Adopted>,
+    /// Of the data key that encrypts them.
+    pub(super) epoch: Option<u32>,
 }
 
 /// What a checkpoint did with units of spilled trees.
@@ -129,11 +131,13 @@ pub async fn spill(store: &Arc<PageStore>, cx: &Cx, run: &mut dyn RunCursor) -> 
                 free_space_extents: Vec::new(),
                 history: Arc::new(History::default()),
             });
+            let epoch = writer.epoch();
             let mut extents = writer.settle_unpublished();
             if injected_bug!(cx.hooks(), LeakSpilledPages) {
                 extents.clear();
             }
-            let units = Arc::new(SpilledUnits { store: store.clone(), extents, adopted: Mutex::default() });
+            let units =
+                Arc::new(SpilledUnits { store: store.clone(), extents, adopted: Mutex::default(), epoch });
             Ok(SpilledTrees { version, units })
         }
         Err(error) => {

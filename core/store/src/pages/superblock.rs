@@ -13,7 +13,7 @@
 //! | bytes | field |
 //! |---|---|
 //! | 0–7 | magic `ORRERYDB` |
-//! | 8–11 | format version: 0; 3 for a cluster's node |
+//! | 8–11 | format version: 0; 3 for a cluster's node; 5 if encrypted, and then a key block follows ([`super::key_block`]) |
 //! | 12–15 | page unit in bytes |
 //! | 16–31 | database id |
 //! | 32–39 | sequence: the tree version it makes current |
@@ -23,15 +23,16 @@
 //! | 46–47 | reserved, 0 |
 //! | 48–71 | pointer to the meta tree's root; zero bytes: no tree |
 //! | 72–95 | pointer to the free-space root; zero bytes: all is free |
-//! | 96–119 | reserved, zero bytes (the list of history runs is a tree: `history.rs`) |
+//! | 96–103 | the last erasure that is complete in this file |
+//! | 104–119 | reserved, zero bytes (the list of history runs is a tree: `history.rs`) |
 //! | 120–123 | levels of the meta tree |
-//! | 124–127 | encryption epoch: reserved, 0 |
+//! | 124–127 | epoch of the newest data key, or 0 |
 //! | 128–135 | the file's units at the time (a clean close may cut unused ones off after it) |
 //! | 136–143 | entries of the meta tree |
 //! | 144–151 | units of the meta tree's pages |
 //! | 152–183 | log position: segment, salt, batch number, offset |
 //! | 184–187 | log position: chain checksum |
-//! | 188–191 | reserved, 0 |
+//! | 188–191 | CRC-32 of the key block, or 0 |
 //! | 192–199 | commit timestamp |
 //! | 200–207 | clock bound |
 //! | 208–215 | next transaction id |
@@ -39,8 +40,11 @@
 //! | 224–4,091 | reserved, 0; of a node: a length (u32), and so many bytes of its state (`replica/group.rs`) |
 //! | 4,092–4,095 | CRC-32 of bytes 0–4,091 |
 
+use super::key_block::KeyBlock;
 use super::page::{self, u32_at, u64_at};
 use super::{LogPosition, StoreState};
+use orrery_base::Cx;
+use orrery_base::disk::FileId;
 use orrery_base::hash::checksum;
 use orrery_base::{Error, PagePtr, Result, SqlState, Timestamp};
 
@@ -54,6 +58,7 @@ const MAGIC: [u8; 8] = *b"ORRERYDB";
 const FORMAT_VERSION: u32 = 0;
 /// A release that knows no clusters would take the frames of a node's log for commits.
 const NODE_FORMAT_VERSION: u32 = 3;
+const ENCRYPTED_FORMAT_VERSION: u32 = 5;
 /// Bytes that a node may keep here.
 pub const GROUP_BYTES_MAX: usize = COPY_BYTES - FIELD_BYTES - 8;
 /// One a nanosecond comes to this in 292 years.
@@ -82,6 +87,10 @@ pub struct Superblock {
     pub file_unit_count: u64,
     /// The owner's state.
     pub state: StoreState,
+    /// The number of the last erasure of which nothing is left in the file or the log.
+    pub erased_through: u64,
+    /// Of an encrypted file.
+    pub keys: Option<KeyBlock>,
 }
 
 /// Where the meta tree is.
@@ -98,7 +107,7 @@ pub struct MetaRoot {
 }
 
 impl Superblock {
-    /// The 4,096 bytes of a copy.
+    /// The bytes of a copy, with its key block.
     pub fn encode(&self) -> Vec<u8> {
         assert!(self.generation < PLACES.len(), "there are two generations");
         assert!(is_unit_bytes(self.unit_bytes), "a reader refuses this page size");
@@ -134,8 +143,16 @@ impl Superblock {
             put(FIELD_BYTES, &(group.len() as u32).to_le_bytes());
             put(FIELD_BYTES + 4, group);
         }
+        put(96, &self.erased_through.to_le_bytes());
+        let key_block = self.keys.as_ref().map(KeyBlock::encode).unwrap_or_default();
+        if let Some(keys) = &self.keys {
+            put(8, &ENCRYPTED_FORMAT_VERSION.to_le_bytes());
+            put(124, &keys.epoch.to_le_bytes());
+            put(188, &checksum(&key_block).to_le_bytes());
+        }
         let sum = checksum(&bytes[..COPY_BYTES - 4]);
         bytes[COPY_BYTES - 4..].copy_from_slice(&sum.to_le_bytes());
+        bytes.extend(key_block);
         bytes
     }
 
@@ -156,7 +173,7 @@ impl Superblock {
             return Err(CopyFault::Damaged("its checksum is wrong".into()));
         }
         let version = u32_at(bytes, 8);
-        if version != FORMAT_VERSION && version != NODE_FORMAT_VERSION {
+        if ![FORMAT_VERSION, NODE_FORMAT_VERSION, ENCRYPTED_FORMAT_VERSION].contains(&version) {
             return Err(CopyFault::Version(version));
         }
         if usize::from(bytes[44]) != generation {
@@ -166,7 +183,13 @@ impl Superblock {
         if !is_unit_bytes(unit_bytes) {
             return Err(CopyFault::Damaged(format!("a page unit of {unit_bytes} bytes is impossible")));
         }
-        let superblock = Self::decode_fields(bytes, generation, unit_bytes);
+        let mut superblock = Self::decode_fields(bytes, generation, unit_bytes);
+        if version == ENCRYPTED_FORMAT_VERSION {
+            let block = Some(&bytes[COPY_BYTES..]).filter(|it| checksum(it) == u32_at(bytes, 188));
+            let keys = block.and_then(|it| KeyBlock::decode(u32_at(bytes, 124), it));
+            superblock.keys =
+                Some(keys.ok_or_else(|| CopyFault::Damaged("its key block is damaged".into()))?);
+        }
         match superblock.impossible_counter() {
             Some(name) => Err(CopyFault::Damaged(format!("its {name} is impossible"))),
             None => Ok(superblock),
@@ -200,6 +223,9 @@ impl Superblock {
             offset: u64_at(bytes, 176),
             chain_checksum: u32_at(bytes, 184),
         };
+        let version = u32_at(bytes, 8);
+        let is_node = version == NODE_FORMAT_VERSION
+            || version == ENCRYPTED_FORMAT_VERSION && u32_at(bytes, FIELD_BYTES) > 0;
         let state = StoreState {
             log_position,
             commit_timestamp: Timestamp(u64_at(bytes, 192)),
@@ -207,7 +233,7 @@ impl Superblock {
             next_txn_id: u64_at(bytes, 208),
             oldest_unsealed_txn: u64_at(bytes, 216),
             clean: bytes[45] == 1,
-            group: (u32_at(bytes, 8) == NODE_FORMAT_VERSION).then(|| {
+            group: is_node.then(|| {
                 bytes[FIELD_BYTES + 4..][..GROUP_BYTES_MAX.min(u32_at(bytes, FIELD_BYTES) as usize)].to_vec()
             }),
         };
@@ -221,8 +247,28 @@ impl Superblock {
             free_space: page::decode_optional_ptr(&bytes[72..96]),
             file_unit_count: u64_at(bytes, 128),
             state,
+            erased_through: u64_at(bytes, 96),
+            keys: None,
         }
     }
+}
+
+/// Reads the copy at a place, with its key block if it claims one. Errors: disk errors.
+pub async fn read_copy(cx: &Cx, at: u64) -> Result<Vec<u8>> {
+    let bytes = cx.read(FileId::Data, at, COPY_BYTES).await?;
+    match bytes.get(8..12) == Some(&ENCRYPTED_FORMAT_VERSION.to_le_bytes()[..]) {
+        true => Ok(cx.read(FileId::Data, at, PLACE_BYTES as usize).await?.to_vec()),
+        false => Ok(bytes.to_vec()),
+    }
+}
+
+/// Reads all four. Errors: disk errors.
+pub async fn read_copies(cx: &Cx) -> Result<[[Vec<u8>; 2]; 2]> {
+    let mut copies: [[Vec<u8>; 2]; 2] = Default::default();
+    for (copy, at) in copies.as_flattened_mut().iter_mut().zip(PLACES.as_flattened()) {
+        *copy = read_copy(cx, *at).await?;
+    }
+    Ok(copies)
 }
 
 /// Whether a page unit may have this size.
@@ -232,7 +278,7 @@ pub fn is_unit_bytes(bytes: usize) -> bool {
 
 /// Whether a byte of a copy belongs to a field, not to the reserved space.
 pub fn has_field(at: usize) -> bool {
-    at < FIELD_BYTES || (COPY_BYTES - 4..COPY_BYTES).contains(&at)
+    at < FIELD_BYTES || (COPY_BYTES - 4..PLACE_BYTES as usize).contains(&at)
 }
 
 /// Whether these bytes may be a copy of which not all was written: each byte of its magic is there, or nothing in its place. A short
@@ -322,6 +368,8 @@ mod tests {
 
     fn sample(sequence: u64, parent: Option<&Superblock>) -> Superblock {
         Superblock {
+            erased_through: 0,
+            keys: None,
             unit_bytes: 8192,
             database_id: *b"0123456789abcdef",
             sequence,

@@ -13,6 +13,7 @@ use super::spill::SpilledUnits;
 use orrery_base::disk::{DiskErrorKind, DiskOp, DiskReply, FileId};
 use orrery_base::task::{IoReply, lock};
 use orrery_base::{AlignedBuf, Cx, Error, PageNo, PagePtr, Result, TreeId, buggify, injected_bug, probe};
+use orrery_cipher::Sealer;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -76,6 +77,7 @@ pub struct PageWriter<'s> {
     /// Whether pages enter the pool when written.
     pub is_pooled: bool,
     is_settled: bool,
+    sealer: Option<Sealer>,
 }
 
 impl<'s> PageWriter<'s> {
@@ -96,7 +98,13 @@ impl<'s> PageWriter<'s> {
             damage: None,
             is_pooled: true,
             is_settled: false,
+            sealer: store.cipher().map(|it| it.sealer()),
         }
+    }
+
+    /// The epoch of the data key that it writes under.
+    pub fn epoch(&self) -> Option<u32> {
+        self.sealer.as_ref().map(Sealer::epoch)
     }
 
     /// The task's context.
@@ -212,7 +220,7 @@ impl<'s> PageWriter<'s> {
         assert!((index as u64) < run.unit_count, "a page was reserved");
         run.buf.resize((index + 1) * unit);
         let bytes = &mut run.buf[index * unit..];
-        let answer = encode(bytes);
+        let answer = encode(&mut bytes[..self.store.codec.capacity()]);
         let ptr = page::finish(bytes, PageNo(run.start + index as u64), 1, version);
         run.pages.push((ptr, self.is_pooled));
         (ptr, answer)
@@ -236,11 +244,12 @@ impl<'s> PageWriter<'s> {
         if used == 0 {
             return Ok(());
         }
-        let buf = std::mem::take(&mut run.buf);
+        let mut buf = std::mem::take(&mut run.buf);
         assert_eq!(buf.len() as u64, used * unit as u64, "a write ends with the run's last page");
         for (index, (ptr, _)) in run.pages.drain(..).enumerate().filter(|(_, (_, is_pooled))| *is_pooled) {
             self.store.pool.insert(&ptr, &buf[index * unit..(index + 1) * unit], false);
         }
+        buf.chunks_mut(unit).for_each(|page| self.store.codec.encode(self.cx, &mut self.sealer, page));
         let offset = run.start * unit as u64;
         self.submit(offset, buf).await
     }
@@ -291,7 +300,7 @@ impl<'s> PageWriter<'s> {
 
     /// Takes a place for [`PageWriter::write_extent_at`].
     pub async fn take_extent(&mut self, payload_bytes: usize) -> Result<Extent> {
-        self.take((HEADER_BYTES + payload_bytes).div_ceil(self.store.unit_bytes) as u64, Need::All).await
+        self.take(self.store.codec.units_for(payload_bytes), Need::All).await
     }
 
     /// Gives a place back that nothing was written to.
@@ -314,7 +323,7 @@ impl<'s> PageWriter<'s> {
     ) -> Result<PagePtr> {
         let unit = self.store.unit_bytes;
         assert!(
-            HEADER_BYTES + payload.len() + after.len() <= extent.count as usize * unit,
+            self.store.codec.units_for(payload.len() + after.len()) <= extent.count,
             "the page fits its extent"
         );
         let mut bytes = self.buffer(extent.count as usize * unit).await?;
@@ -327,6 +336,7 @@ impl<'s> PageWriter<'s> {
         if self.is_pooled && header.kind == PageKind::Overflow && bytes.len() <= POOLED_OVERFLOW_BYTES_MAX {
             self.store.pool.insert(&ptr, &bytes, false);
         }
+        self.store.codec.encode(self.cx, &mut self.sealer, &mut bytes);
         let offset = extent.start * unit as u64;
         if bytes.len() <= WRITE_BYTES_MAX {
             self.submit(offset, bytes).await?;

@@ -180,7 +180,9 @@ impl Store {
         keeps_budget: bool,
     ) -> Result<()> {
         let entries = &entries[*done_count..];
-        for (entry, bytes) in entries.iter().zip(load(cx, entries.iter().map(|it| &it.payload)).await?) {
+        for (entry, bytes) in
+            entries.iter().zip(load(cx, self.cipher(), entries.iter().map(|it| &it.payload)).await?)
+        {
             let content = Content::of(entry, &bytes)?;
             // A committed proposal stays in the queue until it is applied or the node halts, even if
             // leadership is lost.
@@ -235,7 +237,7 @@ impl Store {
         let (mut chunks, records, count) =
             lock(&replica.state).machine.chunks.get_mut(&txn).map(take).unwrap_or_default();
         for record in &records {
-            let bytes = load(cx, std::iter::once(record)).await?.remove(0);
+            let bytes = load(cx, self.cipher(), std::iter::once(record)).await?.remove(0);
             let (header, part) = ChunkHeader::decode(payload_of(&bytes))?;
             chunks.add(header.chunk_no, part)?;
             cx.charge(part.len()).await?;

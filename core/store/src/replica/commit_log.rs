@@ -44,11 +44,11 @@ impl CommitLog for Replica {
         position_after(state.cluster, state.machine.resumable().snapshot.last)
     }
 
-    fn tail<'a>(&'a self, _: &'a Store, cx: &'a Cx, after: TailPosition) -> BoxFuture<'a, Result<Tail>> {
+    fn tail<'a>(&'a self, store: &'a Store, cx: &'a Cx, after: TailPosition) -> BoxFuture<'a, Result<Tail>> {
         Box::pin(async move {
             let Some(entries) = self.applied_after(after) else { return Ok(Tail::Gone) };
             let Some(last) = entries.last() else { return Ok(Tail::End) };
-            let bytes = match load(cx, entries.iter().map(|it| &it.payload)).await {
+            let bytes = match load(cx, store.cipher(), entries.iter().map(|it| &it.payload)).await {
                 Err(error) if error.duty() == Duty::Corrupt => return Ok(Tail::Gone),
                 loaded => loaded?,
             };

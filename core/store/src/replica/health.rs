@@ -30,8 +30,10 @@ pub(super) struct Report {
     published: u64,
     clock: Micros,
     is_fit: bool,
+    /// The last erasure that is complete on its disk.
+    erased_through: u64,
 }
-stored!(Report { applied, published, clock, is_fit });
+stored!(Report { applied, published, clock, is_fit, erased_through });
 
 #[derive(Clone, Debug)]
 pub(super) struct Roster {
@@ -40,8 +42,11 @@ pub(super) struct Roster {
     hash: Option<LogHash>,
     last_index: Index,
     silent: Vec<NodeId>,
+    /// The last erasure that is complete on every member.
+    erased_everywhere: u64,
 }
-stored!(Roster { index, hash, last_index, silent });
+
+stored!(Roster { index, hash, last_index, silent, erased_everywhere });
 
 #[derive(Default)]
 pub(super) struct Health {
@@ -50,6 +55,9 @@ pub(super) struct Health {
     pub clock: Micros,
     /// Its last commit at that time.
     pub published: Timestamp,
+    /// The last erasure that is complete on this node, and on all.
+    pub erased_through: u64,
+    erased_everywhere: u64,
     /// The tick of each member's last message.
     heard: BTreeMap<NodeId, u64>,
     /// On a leader, each follower's last report, with its tick.
@@ -136,6 +144,13 @@ impl State {
         {
             self.machine.applied.hash.origin = term;
         }
+        let erased_by = |id: NodeId| match id == self.node.id() {
+            true => self.health.erased_through,
+            false => self.health.reports.get(&id).map_or(0, |it| it.1.erased_through),
+        };
+        let erased_by_all =
+            members.all().into_iter().map(erased_by).min().filter(|_| self.leader_term.is_some());
+        self.health.erased_everywhere = self.health.erased_everywhere.max(erased_by_all.unwrap_or(0));
         self.compare_clocks();
         if ticks.is_multiple_of(REPORT_INTERVAL_TICKS) {
             self.send_report();
@@ -162,7 +177,13 @@ impl State {
         };
         let (applied, published, clock) =
             (self.machine.applied.index(), self.health.published.0, self.health.clock);
-        let report = Report { applied, published, clock, is_fit: self.is_fit(own) };
+        let report = Report {
+            applied,
+            published,
+            clock,
+            is_fit: self.is_fit(own),
+            erased_through: self.health.erased_through,
+        };
         for id in recipients {
             self.send(id, self.term(), PeerMessage::Report { report: report.clone() });
         }
@@ -174,6 +195,7 @@ impl State {
         }
         let roster = Roster {
             index: report.applied,
+            erased_everywhere: self.health.erased_everywhere,
             hash: self.hash_at(report.applied),
             last_index: self.node.last_entry().index,
             silent: self.node.membership().all().into_iter().filter(|id| !self.is_heard(*id)).collect(),
@@ -189,6 +211,7 @@ impl State {
             return Ok(());
         }
         self.health.silent = roster.silent;
+        self.health.erased_everywhere = self.health.erased_everywhere.max(roster.erased_everywhere);
         self.compare_logs(roster.index, roster.hash, roster.last_index)
     }
 
@@ -201,5 +224,12 @@ impl State {
     pub(super) fn has_quorum_without(&self, number: NodeNumber, answers: impl Fn(NodeId) -> bool) -> bool {
         let rest = || self.node.membership().voters.iter().filter(|id| number_of(**id) != number);
         rest().filter(|id| answers(**id)).count() > rest().count() / 2
+    }
+}
+
+impl super::Replica {
+    /// The last erasure that every member has reported as complete.
+    pub fn erased_everywhere(&self) -> u64 {
+        orrery_base::task::lock(&self.state).health.erased_everywhere
     }
 }

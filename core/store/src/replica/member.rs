@@ -84,8 +84,10 @@ impl Member {
             lock(&store.sequencer).log.as_ref().is_some_and(|it| it.space.has_space(PROBE_BYTES, false));
         let is_busy =
             store.views.snapshot_count() > 0 || store.growing.is_taken() || store.checkpointing.is_taken();
+        let erased_through = store.pages.erased_through();
         self.change(|state| {
             state.ticks += 1;
+            state.health.erased_through = erased_through;
             state.sending.nudged.clear();
             state.node.tick();
             state.health.published = self.0.views.published();

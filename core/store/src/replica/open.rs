@@ -102,7 +102,8 @@ impl RecoveredLog {
         let mut end = header.offset + BATCH_HEADER_BYTES as u64;
         for frame in frames(&batch.bytes) {
             let frame = frame?;
-            let place = LogOffset { file: batch.file, offset: end + FRAME_HEADER_BYTES as u64 };
+            let place =
+                LogOffset { file: batch.file, batch: header.offset, offset: end + FRAME_HEADER_BYTES as u64 };
             end = place.offset + frame.payload.len() as u64;
             let added = match frame.kind {
                 FrameKind::HardState => {

@@ -3,7 +3,10 @@
 //! The newest payloads are cached in memory. Older ones are read back from the log when a follower lags or a
 //! large commit is applied (I7).
 
+use crate::cipher::Cipher;
+use crate::log::format::{BatchHeader, open_batch, round_up_to_sector};
 use crate::log::format::{FRAME_HEADER_BYTES, FrameKind};
+use orrery_base::AlignedBuf;
 use orrery_base::codec::Bytes;
 use orrery_base::disk::FileId;
 use orrery_base::hash::checksum;
@@ -11,6 +14,7 @@ use orrery_base::task::lock;
 use orrery_base::{Cx, Error, Result, probe};
 use orrery_raft::Payload;
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 /// Records within this many bytes of each other in a segment are fetched by one read.
@@ -39,6 +43,8 @@ enum Body {
 #[derive(Clone, Copy)]
 pub(super) struct LogOffset {
     pub file: u64,
+    /// Where its batch begins.
+    pub batch: u64,
     pub offset: u64,
 }
 
@@ -141,11 +147,15 @@ impl Cache {
 
 /// Returns the wire form of records, from memory or from the log. Errors: XX001 if a record is no longer at
 /// its location; disk errors.
-pub(super) async fn load<'a>(cx: &Cx, records: impl Iterator<Item = &'a Record>) -> Result<Vec<Bytes>> {
+pub(super) async fn load<'a>(
+    cx: &Cx,
+    cipher: Option<&Cipher>,
+    records: impl Iterator<Item = &'a Record>,
+) -> Result<Vec<Bytes>> {
     let body = |it: &Record| it.0.as_ref().map_or(Body::Here(Bytes::default()), |it| lock(&it.body).clone());
     let bodies: Vec<(Body, FrameKind, usize)> = records.map(|it| (body(it), it.kind(), it.len())).collect();
     let mut loaded = Vec::with_capacity(bodies.len());
-    let mut span: Option<(LogOffset, orrery_base::AlignedBuf)> = None;
+    let mut span: Option<(LogOffset, AlignedBuf)> = None;
     for (at, (body, kind, len)) in bodies.iter().enumerate() {
         let (place, sum) = match body {
             Body::Here(bytes) => {
@@ -163,7 +173,16 @@ pub(super) async fn load<'a>(cx: &Cx, records: impl Iterator<Item = &'a Record>)
                 _ => None,
             });
             let span_len = ends.take_while(|it| *it <= SPAN_BYTES_MAX).max().map_or(*len, |it| it as usize);
-            span = Some((place, cx.read(FileId::Log(place.file), place.offset, span_len).await?));
+            span = match cipher {
+                None => Some((place, cx.read(FileId::Log(place.file), place.offset, span_len).await?)),
+                Some(cipher) => {
+                    let end = place.offset + span_len as u64;
+                    Some((
+                        LogOffset { offset: place.batch, ..place },
+                        read_decrypted(cx, cipher, place.file, place.batch..end).await?,
+                    ))
+                }
+            };
         }
         let payload = span.as_ref().and_then(|(start, bytes)| within(*start, bytes, place, *len));
         let payload = payload.filter(|it| checksum(it) == sum).ok_or_else(|| {
@@ -178,4 +197,22 @@ pub(super) async fn load<'a>(cx: &Cx, records: impl Iterator<Item = &'a Record>)
 fn within(start: LogOffset, bytes: &[u8], place: LogOffset, len: usize) -> Option<&[u8]> {
     let from = usize::try_from(place.offset.checked_sub(start.offset)?).ok()?;
     bytes.get(from..from + len).filter(|_| place.file == start.file)
+}
+
+/// Reads the batches that begin in `span`, each decrypted in its place. It stops before one that is damaged.
+async fn read_decrypted(cx: &Cx, cipher: &Cipher, file: u64, span: Range<u64>) -> Result<AlignedBuf> {
+    let (file, len) = (FileId::Log(file), (span.end - span.start) as usize);
+    let (mut bytes, mut at) = (cx.read(file, span.start, len).await?, 0);
+    while let Some(header) = bytes.get(at..).filter(|_| at < len).and_then(BatchHeader::decode) {
+        let end = at + header.length as usize;
+        if end > bytes.len() {
+            let rest = cx.read(file, span.start + bytes.len() as u64, end - bytes.len()).await?;
+            bytes.extend_from_slice(&rest);
+        }
+        let Some(plain) = bytes.get(at..end).and_then(|it| open_batch(it, Some(cipher))) else { break };
+        bytes[at..at + plain.len()].copy_from_slice(&plain);
+        at = round_up_to_sector(end as u64) as usize;
+    }
+    bytes.resize(at.min(bytes.len()));
+    Ok(bytes)
 }

@@ -53,7 +53,7 @@ impl RowSink for Ahead {
 
 impl Store {
     /// Errors: 57P03 when the store is closed.
-    pub(super) fn begin_reading(self: &Arc<Self>) -> Result<Arc<Txn>> {
+    pub(crate) fn begin_reading(self: &Arc<Self>) -> Result<Arc<Txn>> {
         self.begin(TxnOptions { isolation: Isolation::RepeatableRead, read_only: true })
     }
 }

@@ -159,7 +159,7 @@ impl Store {
                 unreachable!("only appends have entries")
             };
             let last = entries.last().map_or(0, |it| it.id.index);
-            let loaded = load(cx, entries.iter().map(|it| &it.payload)).await;
+            let loaded = load(cx, self.cipher(), entries.iter().map(|it| &it.payload)).await;
             replica.with(|state| {
                 state.sending.loads.pop_front();
                 match loaded.map(Vec::into_iter) {

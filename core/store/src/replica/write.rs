@@ -31,6 +31,8 @@ const RETAINED_BYTES_MAX: u64 = 1 << 30;
 pub(super) struct Log {
     queue: VecDeque<Write<Record>>,
     is_writing: bool,
+    /// A batch is wanted even without entries, so that the log leaves its retired segments.
+    wants_batch: bool,
     /// For how many ticks the write in progress has lasted while a quorum of other nodes had its entries.
     overdue_ticks: u64,
     /// For how many ticks the store has had work that may wait for the disk, and the log has had none.
@@ -129,6 +131,7 @@ struct Batch {
     entries: Vec<Entry<Record>>,
     /// The Raft writes that this batch completes. Their entries have moved to `entries`.
     done: Vec<Write<Record>>,
+    is_forced: bool,
 }
 
 impl State {
@@ -174,7 +177,8 @@ impl State {
     fn take_batch(&mut self) -> Option<(Batch, HardState)> {
         let (log, mut batch, mut bytes) = (&mut self.log, Batch::default(), 0);
         assert!(!log.is_writing, "one batch is written at a time");
-        log.is_writing = !log.queue.is_empty();
+        batch.is_forced = std::mem::take(&mut log.wants_batch);
+        log.is_writing = batch.is_forced || !log.queue.is_empty();
         while let Some(write) = log.queue.front_mut() {
             let is_snapshot = write.snapshot.is_some();
             if is_snapshot && !batch.done.is_empty() || bytes >= BATCH_BYTES_MAX {
@@ -239,6 +243,14 @@ fn bytes_of(entries: &[Entry<Record>]) -> u64 {
 }
 
 impl Replica {
+    /// Makes the writer append a batch soon.
+    pub fn request_batch(&self) {
+        self.with(|state| {
+            state.log.wants_batch = true;
+            state.wake(Topic::Write);
+        });
+    }
+
     /// Returns the position where replay must start, and the group state for the superblock. The caller holds
     /// the install lock.
     pub fn checkpoint_state(&self, store: &Store) -> (LogPosition, Vec<u8>) {
@@ -299,7 +311,7 @@ impl Store {
             if batch.done.iter().any(|it| it.snapshot.is_some()) {
                 self.install_snapshot(cx, replica).await?;
             }
-            if !batch.entries.is_empty() || batch.done.iter().any(|it| it.must_sync) {
+            if batch.is_forced || !batch.entries.is_empty() || batch.done.iter().any(|it| it.must_sync) {
                 while let Err(error) = self.write_batch(cx, replica, &batch.entries, hard_state).await {
                     probe!(self.hooks, "replica: the log cannot be written for now");
                     self.wait_to_retry(replica, Topic::Write, error.clone()).await?;
@@ -334,7 +346,7 @@ impl Store {
             offsets.push(frame.push(kind, (id.index, id.term), &[&head, payload_of(&bytes)]));
         }
         frame.push(FrameKind::HardState, (0, 0), &[&hard_state.to_bytes()]);
-        let (log_bytes, entry_bytes) = (frame.log_bytes(), bytes_of(entries));
+        let (log_bytes, entry_bytes) = (frame.log_bytes(self.cipher()), bytes_of(entries));
         let frees_space =
             log_bytes <= 2 * EMERGENCY_BYTES_MAX && entries.iter().all(|it| adds_nothing(&it.payload));
         let needs_sync = !injected_bug!(self.hooks, ReplicaAnswersUnsynced);
@@ -358,7 +370,11 @@ impl Store {
             };
             for (entry, offset) in entries.iter().zip(offsets) {
                 places.record(entry.id.index, start);
-                let place = LogOffset { file: start.segment, offset: start.offset + offset as u64 };
+                let place = LogOffset {
+                    file: start.segment,
+                    batch: start.offset,
+                    offset: start.offset + offset as u64,
+                };
                 cache.add(&entry.payload, place, cache_bytes_max);
             }
             places.end = end;

@@ -129,6 +129,9 @@ impl Transaction for Txn {
     }
 
     fn delete(&self, tree: TreeId, key: &[u8]) -> Result<()> {
+        if self.has_erased() {
+            self.log_delete(tree, key)?;
+        }
         self.write(tree, key, None)
     }
 

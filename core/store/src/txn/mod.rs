@@ -36,6 +36,7 @@ use orrery_base::{
     BoxFuture, Cx, Error, Result, SqlState, Timestamp, TreeId, TxnId, buggify, injected_bug, probe,
 };
 use std::collections::BTreeSet;
+use std::sync::Weak;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
@@ -77,6 +78,9 @@ pub struct Txn {
     /// A table lock covers rows, or did.
     pub(crate) has_escalated: AtomicBool,
     is_background: AtomicBool,
+    pub(crate) has_erased: AtomicBool,
+    /// See [`Txn::log_deletes`].
+    pub(crate) delete_log: Mutex<Weak<crate::DeleteLog>>,
     /// The session it belongs to, if that holds locks of its own.
     pub(crate) session: OnceLock<Arc<SessionLocks>>,
     /// A wait for a lock ends after so long; 0: never.
@@ -147,6 +151,8 @@ impl Txn {
             pressure: pressure::MemoryPressure::default(),
             has_escalated: AtomicBool::new(false),
             is_background: AtomicBool::new(false),
+            has_erased: AtomicBool::new(false),
+            delete_log: Mutex::default(),
             session: OnceLock::new(),
             lock_timeout_micros: AtomicU64::new(0),
             deadlock_timeout_micros: AtomicU64::new(DEADLOCK_TIMEOUT_MICROS),
@@ -450,6 +456,10 @@ impl Txn {
         if self.has_writes.load(Ordering::Relaxed) {
             let writes = std::mem::take(&mut *lock(&self.writes));
             drop(writes);
+        }
+        if self.has_erased() {
+            // It would keep the erased pages from being wiped.
+            lock(&self.awaited).take();
         }
         if let Some(reading) = self.reading_mut().take() {
             self.store.views.release(reading.timestamp);

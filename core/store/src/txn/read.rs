@@ -52,6 +52,7 @@ impl Txn {
         match mode {
             ReadMode::Snapshot => {
                 let at = reading.timestamp;
+                self.refuse_erased(&reading.view, at, tree)?;
                 let lookup = self.read_view(&reading.view, at, at, tree, key, found)?;
                 if self.is_time_travel && !matches!(lookup, Lookup::Missing(_)) {
                     lock(&self.lookups).done(tree, key);

@@ -119,6 +119,7 @@ impl Txn {
             ReadMode::Snapshot => {
                 let reading = self.reading();
                 let reading = reading.as_ref().ok_or_else(super::not_open)?;
+                self.refuse_erased(&reading.view, reading.timestamp, tree)?;
                 self.store.views.hold(reading.timestamp);
                 (reading.timestamp, reading.view.clone())
             }

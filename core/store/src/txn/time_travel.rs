@@ -35,6 +35,7 @@ impl Store {
                 return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, "this database keeps no history"));
             }
             self.close_time(cx, at).await?;
+            self.purge_erased_history(cx).await?;
             let txn = Txn::begin_time_travel(self.clone(), at);
             let since = txn.reading().as_ref().map_or(Timestamp::ZERO, |it| self.history_since_in(&it.view));
             match at >= since {
@@ -64,6 +65,9 @@ pub(super) fn too_old() -> Error {
 
 /// From when on versions of a tree count at `at`: after its last drop. Errors: 72000 when it was dropped later.
 pub(super) fn dropped_before(view: &View, tree: TreeId, at: Timestamp) -> Result<Timestamp> {
+    if view.tree.history().tree_since.get(&tree).is_some_and(|since| *since > at) {
+        return Err(too_old().with_detail("the table keeps a shorter history"));
+    }
     match view.tree.history().dropped_at.get(&tree) {
         Some(dropped) if *dropped > at => Err(too_old().with_detail("the table or index was dropped since")),
         Some(dropped) => Ok(*dropped),
@@ -194,6 +198,7 @@ impl Txn {
         let reading = reading.as_ref().ok_or_else(super::not_open)?;
         let (at, view) = (reading.timestamp, reading.view.clone());
         debug_assert!(self.is_time_travel, "this scan ignores the transaction's own writes");
+        self.refuse_erased(&view, at, tree)?;
         let (depth, sees_tree) = view.depth(tree, at);
         let sources = match sees_tree {
             true => {

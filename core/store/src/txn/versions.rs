@@ -33,7 +33,8 @@ impl Txn {
         let reading = self.reading();
         let reading = reading.as_ref().ok_or_else(super::not_open)?;
         let dropped = last_drop(&reading.view, tree, reading.timestamp)?;
-        Ok(self.store.history_since_in(&reading.view).max(dropped))
+        let purged = reading.view.tree.history().tree_since.get(&tree).copied().unwrap_or_default();
+        Ok(self.store.history_since_in(&reading.view).max(dropped).max(purged))
     }
 
     /// See [`orrery_base::kv::Transaction::versions`].
@@ -44,6 +45,7 @@ impl Txn {
         let reading = self.reading();
         let reading = reading.as_ref().ok_or_else(super::not_open)?;
         let (at, view) = (reading.timestamp, reading.view.clone());
+        self.store.scrub.erased.refuse_unpurged(&view, tree)?;
         let (depth, sees_tree) = view.depth(tree, at);
         let wanted = Wanted { at, after: last_drop(&view, tree, at)?, all: true };
         let sources = match sees_tree {

@@ -33,7 +33,7 @@ use orrery_types::text::FormatSettings;
 pub const OPTION: &str = "_pq_.orrery_join";
 
 /// The package's version, and after the slash a number that grows with each change of the encoding (ATTACH1).
-pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "/3");
+pub const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "/4");
 
 pub(crate) const CALL: u8 = b'F';
 const ANSWER: u8 = b'V';
@@ -87,6 +87,17 @@ pub enum Call {
     FailTransaction,
     /// Takes the notices that routines have raised.
     TakeNotices,
+    /// Returns an `Option<String>`, as do the next two: see [`orrery_engine::Database::change_keys`].
+    AddKey {
+        name: String,
+        secret: Vec<u8>,
+        is_passphrase: bool,
+        salt: [u8; 16],
+    },
+    RemoveKey {
+        name: String,
+    },
+    RotateKey,
 }
 
 impl Call {

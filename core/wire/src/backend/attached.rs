@@ -7,6 +7,7 @@ use crate::channel::Transport;
 use crate::violation;
 use orrery_base::time::Micros;
 use orrery_base::{Error, Result};
+use orrery_cipher::{KeyChange, Secret};
 use orrery_engine::{BackupSource, CopyIn, CopyOut, Execution, Prepared, Request, Rows, Session, Task};
 
 use orrery_types::columns::datum_at;
@@ -124,6 +125,14 @@ impl<H: Host> Callee<'_, H> {
                 let tag = copy.tag();
                 Ok(encoded((self.keep(Operation::CopyOut(copy.into())), tag)))
             }
+            Call::AddKey { name, secret, is_passphrase, salt } => {
+                let change = KeyChange::Add { name, secret: Secret::new(secret, is_passphrase), salt };
+                self.run(session.database().change_keys(change)).await.map(encoded)
+            }
+            Call::RemoveKey { name } => {
+                self.run(session.database().change_keys(KeyChange::Remove { name })).await.map(encoded)
+            }
+            Call::RotateKey => self.run(session.database().change_keys(KeyChange::Rotate)).await.map(encoded),
             Call::Backup => {
                 let source = self.run(session.database().backup_source()).await?;
                 Ok(encoded(self.keep(Operation::Backup(source))))

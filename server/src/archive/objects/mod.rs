@@ -1,11 +1,13 @@
 //! Where an archive is stored: named objects in a [`directory`] or an [`s3`] bucket.
 
 mod directory;
+mod encrypted;
 pub(super) mod http;
 mod s3;
 mod signature;
 
 pub(super) use directory::{make_folder, write as write_file};
+pub(super) use encrypted::Encrypted;
 
 use crate::config::invalid;
 use orrery_base::codec::Stored;

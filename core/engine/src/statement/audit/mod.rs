@@ -35,6 +35,7 @@ fn kind_of(prepared: &Prepared) -> Kind {
         Ast::Insert(_) | Ast::Update(_) | Ast::Delete(_) | Ast::Merge(_) | Ast::Copy(_) => Kind::Write,
         Ast::PrepareTransaction(_) | Ast::FinishPrepared { .. } => Kind::Write,
         Ast::Audit(_) => Kind::Audit,
+        Ast::Erase(_) => Kind::Erase,
         Ast::Access(it) if !matches!(**it, AccessStatement::Trigger { .. }) => Kind::Role,
         Ast::ApiKey(_) => Kind::Role,
         Ast::AlterSystem { .. } => Kind::Ddl,

@@ -5,6 +5,7 @@ mod activity;
 pub(crate) mod audit;
 mod cluster;
 mod process;
+mod protection;
 mod session;
 pub(crate) mod sessions;
 mod settings;
@@ -109,6 +110,8 @@ pub(crate) async fn rows(
         SystemViewKind::VectorIndexes => Box::pin(vectors::indexes(environment, cx)).await?,
         SystemViewKind::ApiKeys => Box::pin(tenants::api_keys(environment, cx)).await?,
         SystemViewKind::Quotas => tenants::quotas(environment),
+        SystemViewKind::Erasures => Box::pin(protection::erasures(environment, cx)).await?,
+        SystemViewKind::EncryptionKeys => protection::keys(environment),
         SystemViewKind::Blockers => process::blockers(environment),
         SystemViewKind::DatabaseSizes => database_sizes(environment),
         SystemViewKind::Process => process::rows(environment),

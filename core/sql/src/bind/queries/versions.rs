@@ -31,8 +31,10 @@ impl FromBinder<'_, '_> {
         if is_other {
             return Err(Error::unsupported("FOR SYSTEM_TIME of what is no table").at(name.at));
         }
-        let table = self.binder.names().table(name)?;
-        if table.is_partitioned() || self.binder.catalog.has_children(&table) {
+        let erased = time.erased_table.and_then(|id| self.binder.catalog.table_by_id(id)).cloned();
+        let has_ids = erased.is_some();
+        let table = erased.map_or_else(|| self.binder.names().table(name), Ok)?;
+        if !has_ids && (table.is_partitioned() || self.binder.catalog.has_children(&table)) {
             let what = "FOR SYSTEM_TIME of a table whose rows are stored in several";
             return Err(Error::unsupported(what).at(name.at));
         }
@@ -46,13 +48,15 @@ impl FromBinder<'_, '_> {
         let versions = TableVersions {
             table: table.clone(),
             ends,
+            has_ids,
             is_open: time.is_open,
             has_authors: time.has_authors,
         };
         let ids: Vec<ColumnId> = versions.types().map(|ty| self.binder.column(ty)).collect();
         let own = table.visible().map(|(ordinal, column)| (column.name.as_str(), ids[ordinal], column.ty));
         let period = versions.added_columns().iter().zip(&ids[table.columns.len()..]);
-        let period = period.map(|(&(name, ty), id)| (name, *id, ty));
+        let period =
+            period.map(|(&(name, ty), id)| (if has_ids { orrery_parse::VERSION_ID } else { name }, *id, ty));
         let shown = &alias.map_or_else(|| name.own(), |alias| alias.name.clone());
         let scope = named(shown, own.chain(period), alias.map_or(&[], |alias| &alias.columns))?;
         let scope =

@@ -98,7 +98,9 @@ impl Numbers {
         let (table, alias, returning) = match statement {
             Statement::Insert(it) => (&mut it.table, &mut it.alias, it.returning.as_mut()),
             Statement::Update(it) => (&mut it.table, &mut it.alias, it.returning.as_mut()),
-            Statement::Delete(it) => (&mut it.table, &mut it.alias, it.returning.as_mut()),
+            Statement::Delete(it) | Statement::Erase(it) => {
+                (&mut it.table, &mut it.alias, it.returning.as_mut())
+            }
             Statement::Merge(it) => (&mut it.table, &mut it.alias, None),
             _ => return,
         };

@@ -27,7 +27,9 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, statement: &mut Statement) {
             columns.extend(assigned(&mut update.assignments));
             (&mut update.table, &mut update.alias, update.returning.as_mut())
         }
-        Statement::Delete(delete) => (&mut delete.table, &mut delete.alias, delete.returning.as_mut()),
+        Statement::Delete(delete) | Statement::Erase(delete) => {
+            (&mut delete.table, &mut delete.alias, delete.returning.as_mut())
+        }
         Statement::Merge(merge) => {
             for clause in &mut merge.clauses {
                 match &mut clause.action {

@@ -16,7 +16,11 @@ impl TreeMerge<'_, '_> {
         let Some(lone) = self.run.lone_tree() else { return Ok(false) };
         let is_free = upper.is_none_or(|upper| lone.greatest.as_slice() < upper);
         // MERGE4: what the file is to lose is written elsewhere.
-        if !is_free || lone.units.any(|ptr| self.writer.tail.has(ptr)) {
+        // A key rotation may have passed these keys already.
+        if !is_free
+            || lone.units.epoch != self.writer.epoch()
+            || lone.units.any(|ptr| self.writer.tail.has(ptr))
+        {
             return Ok(false);
         }
         let lone = lone.clone();

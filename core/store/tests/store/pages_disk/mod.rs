@@ -243,6 +243,7 @@ pub async fn checkpoint(
 
 pub fn options() -> PageStoreOptions {
     PageStoreOptions {
+        encryption: None,
         page_unit_bytes: 8192,
         pool_budget_bytes: 4 << 20,
         huge_pages: None,

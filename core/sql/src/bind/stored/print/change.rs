@@ -26,6 +26,10 @@ impl<'t> Printer<'t> {
                 printer.clause("WHERE ", -6, delete.filter.as_ref());
                 printer.returning(delete.returning.as_deref());
             }),
+            Statement::Erase(erase) => self.in_scope(&[], |printer| {
+                printer.target("ERASE FROM ", &erase.table, erase.only, erase.alias.as_ref());
+                printer.clause("WHERE ", -6, erase.filter.as_ref());
+            }),
             Statement::Merge(merge) => {
                 self.in_scope(std::slice::from_ref(&merge.source), |printer| printer.merge(merge))
             }

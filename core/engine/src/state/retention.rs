@@ -1,0 +1,33 @@
+//! Tells the store how long each table keeps its history: `WITH (history = …)`.
+
+use crate::state::catalog_cache::newest;
+use crate::state::database::DatabaseState;
+use orrery_base::Cx;
+use orrery_base::time::Micros;
+use orrery_types::catalog::{Catalog, Table};
+use std::collections::BTreeMap;
+
+pub(crate) fn apply(db: &DatabaseState, catalog: &Catalog) {
+    let mut by_tree = BTreeMap::new();
+    for (table, retention) in catalog.tables.values().filter_map(|it| Some((it, retention_of(it)?))) {
+        for member in catalog.descendants(table).iter().filter(|it| retention_of(it).is_none()).chain([table])
+        {
+            by_tree.extend(
+                member.indexes.iter().map(|it| it.tree).chain([member.tree]).map(|tree| (tree, retention)),
+            );
+        }
+    }
+    db.store.set_tree_retention(by_tree);
+}
+
+/// Removes the versions that have expired. What fails is tried again after the next checkpoint.
+pub(crate) async fn expire(db: &DatabaseState, cx: &Cx) {
+    if let Ok(catalog) = newest(db, cx).await {
+        apply(db, &catalog);
+        drop(Box::pin(db.store.expire_history(cx)).await);
+    }
+}
+
+fn retention_of(table: &Table) -> Option<Micros> {
+    table.declared.options.0.iter().find_map(|it| orrery_parse::history_micros(it.strip_prefix("history=")?))
+}

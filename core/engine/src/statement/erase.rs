@@ -1,0 +1,252 @@
+//! `ERASE FROM`: a DELETE that also finds matching versions in the history, renews what was derived from the rows, and
+//! records an erasure. After the commit, the store removes the rest from the disk ([`orrery_store::Store::scrub`]).
+
+use crate::state::params::Params;
+use crate::state::prepared::{Prepared, Ready};
+use crate::statement::result::{Execution, Tag};
+use crate::statement::run::Running;
+use crate::statement::{bind, control};
+use orrery_base::codec::Stored;
+use orrery_base::hash::hash64;
+use orrery_base::kv::{self, KeyRange, Period, ReadMode, TableLock, Transaction, Wait};
+use orrery_base::rng::Rng;
+use orrery_base::{Error, Result, SqlState, Timestamp, TreeId};
+use orrery_exec::VersionId;
+use orrery_parse::{Parsed, ast};
+use orrery_plan::Statement;
+use orrery_sql::ddl::Ddl;
+use orrery_store::{ErasedRows, Erasure};
+use orrery_types::catalog::trees::STATISTICS;
+use orrery_types::catalog::{Catalog, Index, IndexKind, Table};
+use orrery_types::columns::datum_at;
+use orrery_types::datum::Datum;
+use orrery_types::{SqlType, names};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// A tree and a key in it.
+type RowId = (TreeId, Vec<u8>);
+
+pub(super) async fn run(
+    running: &mut Running<'_>,
+    prepared: &Prepared,
+    erase: &ast::Delete,
+    ready: &Ready,
+    params: &Params,
+) -> Result<Execution> {
+    let Some((statement, target)) = ready.statement().and_then(|it| Some((it, it.target()?))) else {
+        return Err(Error::internal("ERASE is bound as a DELETE"));
+    };
+    let (catalog, txn, cx) = (&*ready.catalog, running.scope.txn.clone(), running.cx);
+    running.session.db.newest_format().require_v4("ERASE")?;
+    catalog.require_owner(target.id.0)?;
+    if matches!(params, Params::Many(..) | Params::TakesCopy) {
+        return Err(Error::unsupported("ERASE with many rows of parameters")
+            .with_hint("Pass an array: WHERE id = ANY ($1)."));
+    }
+    if catalog.table_by_id(target.id.0).is_none() || names::last(&target.name) != erase.table.own().text {
+        return Err(
+            Error::new(SqlState::WRONG_OBJECT_TYPE, "ERASE takes a table, not a view").at(erase.table.at)
+        );
+    }
+    let mut tables = vec![target.clone()];
+    tables.extend(catalog.descendants(target).into_iter().filter(|_| !erase.only));
+
+    let mut versions = BTreeMap::new();
+    for table in tables.iter().filter(|it| !it.is_partitioned()) {
+        let query = versions_query(prepared, erase, table, statement);
+        find_versions(running, &query, params.values(), table.tree, &mut versions).await?;
+    }
+    let log = txn.log_deletes(catalog.tables.values().map(|it| it.tree).collect())?;
+    running.change(statement, ready, params.values()).await?;
+    for key in log.take() {
+        versions.entry(key).or_default();
+    }
+
+    let mut rows = ErasedRows::new(new_erasure(running, catalog, target));
+    for ((tree, key), until) in with_past_referrers(running, ready, statement, versions).await? {
+        if until > Timestamp::ZERO && rows.add(tree, &key, until) && tables.iter().any(|it| it.tree == tree) {
+            rows.erasure.row_count += 1;
+        }
+        cx.charge(key.len() + 256).await?;
+    }
+    // Statistics and indexes may have values of rows that left the history long ago, so the named tables always count.
+    rows.erasure.tables.extend(tables.iter().map(|it| it.tree.0));
+    let tables = Vec::from_iter(
+        catalog.tables.values().filter(|it| rows.erasure.tables.contains(&it.tree.0)).cloned(),
+    );
+    rows.erasure.indexes.extend(tables.iter().flat_map(|it| &it.indexes).map(|it| it.tree.0));
+    for table in renew_derived(running, &tables, keeps_deleted_values).await? {
+        rows.add(STATISTICS, &table.id.0.to_be_bytes(), Timestamp::MAX);
+    }
+    erase_past_statistics(running, &mut rows).await?;
+    let tag = Tag::rows("ERASE", rows.erasure.row_count);
+    txn.record_erasure(cx, rows).await.map(|_| Execution::Done(tag))
+}
+
+/// Up to when each row is erased, with the rows that referred to the deleted ones in the past.
+async fn with_past_referrers(
+    running: &mut Running<'_>,
+    ready: &Ready,
+    statement: &Statement,
+    mut open: BTreeMap<RowId, Matched>,
+) -> Result<BTreeMap<RowId, Timestamp>> {
+    let (cx, context) = (running.cx, running.context(&ready.catalog, &[], &[])?);
+    let relations = statement.relations().filter(|_| running.session.db.store.keeps_history());
+    let mut erased = BTreeMap::<RowId, Timestamp>::new();
+    while !open.is_empty() {
+        let mut deleted = BTreeMap::<_, BTreeSet<_>>::new();
+        for ((tree, key), matched) in std::mem::take(&mut open) {
+            let until = match kv::value_of(cx, &*running.scope.txn, tree, &key, ReadMode::Current).await? {
+                None => Timestamp::MAX,
+                Some(value) if matched.current_hash.is_some_and(|it| it != hash64(0, &value)) => {
+                    Timestamp::MAX
+                }
+                // The row does not match any more, or a trigger has kept it.
+                Some(_) => matched.replaced,
+            };
+            let known = erased.entry((tree, key.clone())).or_default();
+            if until == Timestamp::MAX && *known < until {
+                deleted.entry(tree).or_default().insert(key);
+            }
+            *known = until.max(*known);
+            cx.charge(256).await?;
+        }
+        if let Some(relations) = relations {
+            let referrers = orrery_exec::past_referrers(cx, &context, relations, &deleted).await?;
+            open.extend(
+                referrers.into_iter().map(|(row, replaced)| (row, Matched { replaced, current_hash: None })),
+            );
+        }
+        Erasure::check_row_count(erased.len())?;
+    }
+    Ok(erased)
+}
+
+/// Those of dropped partitions and of materialized views have samples of the rows too.
+async fn erase_past_statistics(running: &mut Running<'_>, rows: &mut ErasedRows) -> Result<()> {
+    if !running.session.db.store.keeps_history() {
+        return Ok(());
+    }
+    let txn = &running.scope.txn;
+    let period = Period { from: txn.versions_since(STATISTICS)?, to: Timestamp::MAX };
+    let mut versions = txn.versions(STATISTICS, KeyRange::all(), period)?;
+    while let batch = versions.next_batch(running.cx).await?
+        && !batch.is_empty()
+    {
+        for version in batch.iter().filter(|it| it.until < Timestamp::MAX) {
+            rows.add(STATISTICS, &version.key, version.until);
+        }
+    }
+    Ok(())
+}
+
+/// Builds the chosen indexes of `tables` again, and the statistics of these and of their parents, which it returns.
+pub(crate) async fn renew_derived(
+    running: &mut Running<'_>,
+    tables: &[Arc<Table>],
+    is_rebuilt: fn(&Index) -> bool,
+) -> Result<Vec<Arc<Table>>> {
+    let catalog = current_catalog(running).await?;
+    let is_changed = |table: &Arc<Table>| tables.iter().any(|it| it.id == table.id);
+    let has_changed_rows = |it: &&Arc<Table>| {
+        is_changed(it) || it.is_partitioned() && catalog.descendants(it).iter().any(is_changed)
+    };
+    let analyzed = Vec::from_iter(catalog.tables.values().filter(has_changed_rows).cloned());
+    let mut indexes = Vec::new();
+    for table in &analyzed {
+        let rebuilt =
+            Vec::from_iter(table.indexes.iter().filter(|it| is_rebuilt(it) && !table.is_partitioned()));
+        // This also waits for an ANALYZE that has read the erased rows.
+        let mode =
+            if rebuilt.is_empty() { TableLock::ShareUpdateExclusive } else { TableLock::AccessExclusive };
+        running.scope.txn.lock_table(running.cx, table.id, mode, Wait::Block).await?;
+        indexes.extend(rebuilt.into_iter().map(|it| (table.clone(), it.name.clone())));
+    }
+    if !analyzed.is_empty() {
+        let catalog = current_catalog(running).await?;
+        control::renew_statistics(running, &analyzed, &catalog).await?;
+    }
+    if !indexes.is_empty() {
+        let catalog = current_catalog(running).await?;
+        running.change_schema(&Ddl::Reindex { indexes, is_forced: true }, &catalog).await?;
+    }
+    Ok(analyzed)
+}
+
+/// The versions of one row that match.
+#[derive(Default)]
+struct Matched {
+    /// When the newest of those in the history was replaced.
+    replaced: Timestamp,
+    /// Of the current version's value, if that matches.
+    current_hash: Option<u64>,
+}
+
+async fn find_versions(
+    running: &mut Running<'_>,
+    query: &Arc<Prepared>,
+    params: &[Datum],
+    tree: TreeId,
+    found: &mut BTreeMap<RowId, Matched>,
+) -> Result<()> {
+    let (db, cx) = (&running.session.db, running.cx);
+    if !db.store.keeps_history() {
+        return Ok(());
+    }
+    db.store.purge_erased_history(cx).await?;
+    let deletion = running.scope.calls.bound.clone();
+    let ready = bind::prepare_to_run(db, cx, running.scope, query, &Params::Cast(params.to_vec())).await?;
+    let statement = ready.statement().ok_or_else(|| Error::internal("a SELECT is a query"))?;
+    let context = running.context(&ready.catalog, statement.param_types(), params)?;
+    for batch in running.change_rows(statement, &context).await?.1 {
+        for row in 0..batch.row_count {
+            let id = match datum_at(&*batch.columns[0], SqlType::Bytea, row)? {
+                Datum::Bytea(bytes) => VersionId::from_bytes(&bytes),
+                _ => None,
+            };
+            let id = id.ok_or_else(|| Error::internal("a version has an id"))?;
+            let matched = found.entry((tree, id.key.0.to_vec())).or_default();
+            match Timestamp(id.until) {
+                Timestamp::MAX => matched.current_hash = Some(id.value_hash),
+                until => matched.replaced = matched.replaced.max(until),
+            }
+        }
+        Erasure::check_row_count(found.len())?;
+    }
+    running.scope.calls.bound = deletion;
+    Ok(())
+}
+
+fn versions_query(
+    prepared: &Prepared,
+    erase: &ast::Delete,
+    table: &Table,
+    bound: &Statement,
+) -> Arc<Prepared> {
+    let statement = Arc::new(ast::Statement::Query(erase.matching_versions(table.id.0)));
+    Arc::new(Prepared::new(
+        Arc::new(Parsed { statement, ..(*prepared.parsed).clone() }),
+        bound.param_types().to_vec(),
+    ))
+}
+
+fn new_erasure(running: &Running<'_>, catalog: &Catalog, table: &Table) -> Erasure {
+    let (time, mut salt) = (running.cx.now(), [0; 16]);
+    // The salt is stored beside the hashes, so it need only differ from the others.
+    let unique = format!("erasure {time} {:?} {:?}", running.scope.txn.id(), running.scope.txn.savepoint());
+    Rng::fork(running.session.db.seed, &unique).fill(&mut salt);
+    let role = catalog.access.name_of(catalog.viewer.current).to_owned();
+    Erasure { time, salt, name: catalog.shown_name(&table.name), role, ..Erasure::default() }
+}
+
+/// Whether a deletion only marks the index's entries.
+fn keeps_deleted_values(index: &Index) -> bool {
+    matches!(index.kind, IndexKind::Gin) || index.kind.is_vector()
+}
+
+async fn current_catalog(running: &mut Running<'_>) -> Result<Arc<Catalog>> {
+    running.scope.txn.begin_statement()?;
+    let catalog = bind::catalog(&running.session.db, running.cx, running.scope).await?;
+    Ok(running.scope.view.of(&catalog))
+}

@@ -1,0 +1,105 @@
+//! Follows ON DELETE CASCADE through the history: ERASE also takes the rows that once referred to an erased one.
+
+use super::Target;
+use super::foreign::{converted, pick, related};
+use crate::ExecContext;
+use orrery_base::kv::{KeyRange, Period, RowVersion};
+use orrery_base::{Cx, Result, Timestamp, TreeId};
+use orrery_plan::{Referrer, Relations};
+use orrery_types::catalog::{Action, Table};
+use orrery_types::datum::Datum;
+use orrery_types::encode;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+/// Beyond so many rows, one scan of their table is cheaper than looking each up.
+const LOOKUP_COUNT_MAX: usize = 100;
+
+/// The rows with a past version that referred to one of `parents`, each with the end of its last such version.
+pub async fn past_referrers(
+    cx: &Cx,
+    context: &ExecContext,
+    relations: &Relations,
+    parents: &BTreeMap<TreeId, BTreeSet<Vec<u8>>>,
+) -> Result<BTreeMap<(TreeId, Vec<u8>), Timestamp>> {
+    let mut found = BTreeMap::new();
+    for parent in relations.tables.values() {
+        let Some(keys) = parents.get(&parent.table.tree) else { continue };
+        for referrer in parent.referrers.iter().filter(|it| it.key.on_delete == Action::Cascade) {
+            let child = &related(relations, referrer.table)?.table;
+            let referred = referred_values(cx, context, (&parent.table, keys), child, referrer).await?;
+            let (rows, columns) = (Target::new(context, child), &referrer.key.columns);
+            each_version(cx, context, child, KeyRange::all(), &mut |version| {
+                let overlaps = |it: &Range<Timestamp>| it.start < version.until && version.since < it.end;
+                if version.until < Timestamp::MAX
+                    && let Some(value) =
+                        key_of(child, columns, &pick(&rows.decode(&version.value)?, columns))?
+                    && referred.get(&value).is_some_and(|periods| periods.iter().any(overlaps))
+                {
+                    let until = found.entry((child.tree, version.key)).or_insert(version.until);
+                    *until = version.until.max(*until);
+                }
+                Ok(())
+            })
+            .await?;
+        }
+    }
+    Ok(found)
+}
+
+/// When the rows with these keys had which value. At another time, a value may have been another row's.
+async fn referred_values(
+    cx: &Cx,
+    context: &ExecContext,
+    (parent, keys): (&Arc<Table>, &BTreeSet<Vec<u8>>),
+    child: &Table,
+    Referrer { key, .. }: &Referrer,
+) -> Result<BTreeMap<Vec<u8>, Vec<Range<Timestamp>>>> {
+    let ranges = match keys.len() > LOOKUP_COUNT_MAX {
+        true => vec![KeyRange::all()],
+        false => keys.iter().map(|it| KeyRange::prefix(it)).collect(),
+    };
+    let (rows, mut periods) = (Target::new(context, parent), BTreeMap::<_, Vec<_>>::new());
+    for range in ranges {
+        each_version(cx, context, parent, range, &mut |version| {
+            if keys.contains(&version.key)
+                && let values = pick(&rows.decode(&version.value)?, &key.target_columns)
+                && let Some(values) = converted(&values, parent, &key.target_columns, child, &key.columns)
+                && let Some(value) = key_of(child, &key.columns, &values)?
+            {
+                periods.entry(value).or_default().push(version.since..version.until);
+            }
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(periods)
+}
+
+async fn each_version(
+    cx: &Cx,
+    context: &ExecContext,
+    table: &Table,
+    range: KeyRange,
+    visit: &mut (dyn FnMut(RowVersion) -> Result<()> + Send),
+) -> Result<()> {
+    let period = Period { from: context.txn.versions_since(table.tree)?, to: Timestamp::MAX };
+    let mut versions = context.txn.versions(table.tree, range, period)?;
+    loop {
+        let batch = versions.next_batch(cx).await?;
+        if batch.is_empty() {
+            return Ok(());
+        }
+        batch.into_iter().try_for_each(&mut *visit)?;
+    }
+}
+
+/// Bytes that are equal where the values are. A NULL refers to nothing.
+fn key_of(table: &Table, columns: &[usize], values: &[Datum]) -> Result<Option<Vec<u8>>> {
+    let mut key = Vec::new();
+    for (value, &at) in values.iter().zip(columns) {
+        encode::push_key(&mut key, value, table.columns[at].ty, false)?;
+    }
+    Ok(Some(key).filter(|_| !values.iter().any(Datum::is_null)))
+}

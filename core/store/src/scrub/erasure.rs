@@ -1,0 +1,368 @@
+//! Erasures: the record of which rows must leave the history and the disk. It is written by the transaction that deletes
+//! them, so it reaches replicas and archives with that commit.
+//!
+//! | key | value |
+//! |---|---|
+//! | 0, number (u64, big-endian) | an [`Erasure`] |
+//! | 1, number, the keyed hash of a tree and a key (16 bytes) | the timestamp before which the row's versions are erased |
+//!
+//! - ERASE1: no read that begins after the commit returns an erased version. A snapshot from before it, and time travel
+//!   until the history is purged, get 72000 in the trees that the commit wrote. A READ COMMITTED statement may finish.
+
+use crate::commit::queue::Commit;
+use crate::mem::view::{Layer, View};
+use crate::pages::{HistoryRun, PurgeRules, TreeGet, TreeRule};
+use crate::{Store, Txn};
+use orrery_base::codec::Stored;
+use orrery_base::kv::{self, Isolation, KeyRange, ReadMode, RowLock, Transaction, Wait};
+use orrery_base::task::lock;
+use orrery_base::time::Micros;
+use orrery_base::{Cx, Error, Result, SqlState, Timestamp, TreeId, stored};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+
+pub const ERASURES_TREE: TreeId = TreeId(41);
+
+const RECORD: u8 = 0;
+const ROW: u8 = 1;
+/// Holds the last number. Its lock makes the numbers follow the order of commits.
+const COUNTER_KEY: &[u8] = &[2];
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Erasure {
+    /// From 1.
+    pub number: u64,
+    pub time: Micros,
+    /// The key of the rows' hashes.
+    pub salt: [u8; 16],
+    /// The trees that have erased rows.
+    pub tables: BTreeSet<u32>,
+    /// Trees that are derived from those. They lose all their history up to the erasure.
+    pub indexes: BTreeSet<u32>,
+    /// For people: the table, the role, and the number of rows.
+    pub name: String,
+    pub role: String,
+    pub row_count: u64,
+}
+
+stored!(Erasure { number, time, salt, tables, indexes, name, role, row_count });
+
+impl Erasure {
+    /// The rows of an erasure are held in memory. Errors: 54000.
+    pub fn check_row_count(count: usize) -> Result<()> {
+        const ROW_COUNT_MAX: usize = 1_000_000;
+        if count <= ROW_COUNT_MAX {
+            return Ok(());
+        }
+        Err(Error::new(
+            SqlState::PROGRAM_LIMIT_EXCEEDED,
+            format!("one ERASE takes at most {ROW_COUNT_MAX} rows"),
+        )
+        .with_hint("Erase them in several statements."))
+    }
+}
+
+/// An erasure with its rows.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ErasedRows {
+    pub erasure: Erasure,
+    until: BTreeMap<[u8; 16], u64>,
+}
+
+stored!(ErasedRows { erasure, until });
+
+impl ErasedRows {
+    pub fn new(erasure: Erasure) -> ErasedRows {
+        ErasedRows { erasure, until: BTreeMap::new() }
+    }
+
+    /// Erases the versions of a row from before `until`; with [`Timestamp::MAX`], all up to the erasure's commit. Says
+    /// whether the row is new here.
+    pub fn add(&mut self, tree: TreeId, key: &[u8], until: Timestamp) -> bool {
+        self.erasure.tables.insert(tree.0);
+        let known = self.until.entry(self.hash(tree, key)).or_default();
+        std::mem::replace(known, until.0.max(*known)) == 0
+    }
+
+    /// See [`ErasedRows::add`].
+    pub fn until(&self, tree: TreeId, key: &[u8]) -> Option<Timestamp> {
+        self.erasure.tables.get(&tree.0)?;
+        self.until.get(&self.hash(tree, key)).copied().map(Timestamp)
+    }
+
+    fn hash(&self, tree: TreeId, key: &[u8]) -> [u8; 16] {
+        let hash = orrery_cipher::keyed_hash(&self.erasure.salt, &[&tree.0.to_be_bytes(), key].concat());
+        std::array::from_fn(|index| hash[index])
+    }
+}
+
+/// The keys that a transaction deletes in some trees while this exists, by cascades and triggers too.
+pub struct DeleteLog {
+    trees: BTreeSet<TreeId>,
+    keys: Mutex<Vec<(TreeId, Vec<u8>)>>,
+}
+
+impl DeleteLog {
+    pub fn take(&self) -> Vec<(TreeId, Vec<u8>)> {
+        std::mem::take(&mut lock(&self.keys))
+    }
+}
+
+impl Txn {
+    /// Errors: 0A000 while another log is in use.
+    pub fn log_deletes(&self, trees: BTreeSet<TreeId>) -> Result<Arc<DeleteLog>> {
+        let (log, mut known) =
+            (Arc::new(DeleteLog { trees, keys: Mutex::default() }), lock(&self.delete_log));
+        if known.strong_count() > 0 {
+            return Err(Error::unsupported("ERASE within another ERASE"));
+        }
+        *known = Arc::downgrade(&log);
+        self.has_erased.store(true, Ordering::Relaxed);
+        Ok(log)
+    }
+
+    #[cold]
+    pub(crate) fn log_delete(&self, tree: TreeId, key: &[u8]) -> Result<()> {
+        let Some(log) = lock(&self.delete_log).upgrade().filter(|it| it.trees.contains(&tree)) else {
+            return Ok(());
+        };
+        let mut keys = lock(&log.keys);
+        keys.push((tree, key.to_vec()));
+        Erasure::check_row_count(keys.len())
+    }
+
+    /// Records an erasure under the next number. Other erasures wait for this transaction. Errors: those of a lock and a write.
+    pub async fn record_erasure(&self, cx: &Cx, mut rows: ErasedRows) -> Result<u64> {
+        self.lock(cx, ERASURES_TREE, COUNTER_KEY, RowLock::Update, Wait::Block).await?;
+        let last = kv::value_of(cx, self, ERASURES_TREE, COUNTER_KEY, ReadMode::Current).await?;
+        let number = last.map_or(Ok(0), |it| decode::<u64>(&it))? + 1;
+        rows.erasure.number = number;
+        self.put(ERASURES_TREE, COUNTER_KEY, &number.to_bytes())?;
+        self.put(ERASURES_TREE, &key_of(RECORD, number), &rows.erasure.to_bytes())?;
+        for (hash, until) in &rows.until {
+            self.put(ERASURES_TREE, &[&key_of(ROW, number)[..], hash].concat(), &until.to_bytes())?;
+            if self.needs_spill_or_escalation() {
+                self.spill_writes(cx).await?;
+            }
+        }
+        self.has_erased.store(true, Ordering::Relaxed);
+        Ok(number)
+    }
+
+    /// Whether its commit may leave something to [`Store::scrub`].
+    pub fn has_erased(&self) -> bool {
+        self.has_erased.load(Ordering::Relaxed)
+    }
+
+    /// The erasures after number `after`. Errors: XX001, disk errors.
+    pub async fn erasures(&self, cx: &Cx, after: u64) -> Result<Vec<Erasure>> {
+        let range =
+            KeyRange { start: Bound::Excluded(key_of(RECORD, after)), end: Bound::Excluded(vec![ROW]) };
+        kv::rows_of(cx, self, ERASURES_TREE, range, ReadMode::Snapshot)
+            .await?
+            .iter()
+            .map(|it| decode(&it.1))
+            .collect()
+    }
+
+    async fn erased_rows(&self, cx: &Cx, erasure: Erasure) -> Result<ErasedRows> {
+        let prefix = key_of(ROW, erasure.number);
+        let rows =
+            kv::rows_of(cx, self, ERASURES_TREE, KeyRange::prefix(&prefix), ReadMode::Snapshot).await?;
+        let until = rows.iter().map(|(key, value)| Ok((decode(&key[prefix.len()..])?, decode(value)?)));
+        Ok(ErasedRows { erasure, until: until.collect::<Result<_>>()? })
+    }
+
+    /// Upholds ERASE1 for a read of `view` at `at`.
+    #[inline]
+    pub(crate) fn refuse_erased(&self, view: &View, at: Timestamp, tree: TreeId) -> Result<()> {
+        let erased = &self.store.scrub.erased;
+        if at.0 >= erased.newest.load(Ordering::Acquire) || self.options.isolation == Isolation::ReadCommitted
+        {
+            return Ok(());
+        }
+        match self.is_time_travel {
+            true => erased.refuse_unpurged(view, tree),
+            false if lock(&erased.state).written.get(&tree).is_some_and(|it| *it > at) => Err(erased_since()),
+            false => Ok(()),
+        }
+    }
+}
+
+/// What readers must know of the erasures since the store was opened.
+#[derive(Default)]
+pub(crate) struct ErasedTrees {
+    /// The timestamp of the last one.
+    newest: AtomicU64,
+    state: Mutex<ErasedState>,
+}
+
+#[derive(Default)]
+struct ErasedState {
+    /// When an erasure last wrote to each of the users' trees.
+    written: BTreeMap<TreeId, Timestamp>,
+    /// From this tree version on, the history lacks all that was erased up to `purged_through`.
+    purged_sequence: u64,
+    purged_through: Timestamp,
+}
+
+impl ErasedTrees {
+    /// Errors: 72000 if the history of `view` may have erased rows.
+    #[cold]
+    pub(crate) fn refuse_unpurged(&self, view: &View, tree: TreeId) -> Result<()> {
+        let is_clean = self.is_purged() && view.tree.sequence() >= lock(&self.state).purged_sequence;
+        if is_clean || tree < TreeId::FIRST_USER { Ok(()) } else { Err(erased_since()) }
+    }
+
+    fn is_purged(&self) -> bool {
+        lock(&self.state).purged_through.0 >= self.newest.load(Ordering::Acquire)
+    }
+}
+
+/// The erasures that a scrub carries out, each with its commit.
+pub(super) struct PendingErasures {
+    all: Vec<(ErasedRows, Timestamp)>,
+    /// There are no others up to this commit.
+    through: Timestamp,
+}
+
+impl Store {
+    /// The number of the last erasure that is complete here, and of the last that is complete on all members.
+    pub fn erased_through(&self) -> (u64, u64) {
+        let here = self.pages.erased_through();
+        (here, self.replica.get().map_or(here, |it| it.erased_everywhere().min(here)))
+    }
+
+    /// The committed erasures after number `after`, with their rows. Errors: XX001, disk errors.
+    pub async fn erasures_after(self: &Arc<Self>, cx: &Cx, after: u64) -> Result<Vec<ErasedRows>> {
+        let (txn, mut all) = (self.begin_reading()?, Vec::new());
+        for erasure in txn.erasures(cx, after).await? {
+            all.push(txn.erased_rows(cx, erasure).await?);
+        }
+        Ok(all)
+    }
+
+    /// Called for each commit before it is published.
+    pub(crate) fn notice_erasure(&self, commit: &Commit) {
+        let writes = &commit.writes;
+        if !writes.trees().contains_key(&ERASURES_TREE)
+            && !writes.pieces().0.iter().any(|it| it.version().has_rows(ERASURES_TREE))
+        {
+            return;
+        }
+        let layers = Layer::of_commit(writes, commit.timestamp);
+        let trees = layers.iter().flat_map(|it| it.trees()).filter(|it| *it >= TreeId::FIRST_USER);
+        lock(&self.scrub.erased.state).written.extend(trees.map(|tree| (tree, commit.timestamp)));
+        self.scrub.erased.newest.store(commit.timestamp.0, Ordering::Release);
+        self.request_scrub();
+    }
+
+    /// Helps with the scrub until time travel is possible again. Errors: as [`Store::checkpoint`].
+    pub async fn purge_erased_history(self: &Arc<Self>, cx: &Cx) -> Result<()> {
+        while !self.scrub.erased.is_purged() && !self.options.read_only {
+            self.scrub_step(cx).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn find_unfinished_erasures(self: &Arc<Self>, cx: &Cx) {
+        let version = self.pages.current();
+        if version.has_rows(ERASURES_TREE)
+            && !self.erasures_after(cx, self.pages.erased_through()).await.is_ok_and(|it| it.is_empty())
+        {
+            self.scrub.erased.newest.fetch_max(version.state().commit_timestamp.0, Ordering::AcqRel);
+            self.request_scrub();
+        }
+    }
+
+    /// The erasures that the last checkpoint has, and that are not complete.
+    pub(super) async fn pending_erasures(self: &Arc<Self>, cx: &Cx) -> Result<PendingErasures> {
+        let (version, reader) = (self.pages.current(), self.pages.reader());
+        let mut pending = PendingErasures { all: Vec::new(), through: version.state().commit_timestamp };
+        for rows in self.erasures_after(cx, self.pages.erased_through()).await? {
+            let committed = loop {
+                let missing = match self.pages.get(
+                    &version,
+                    &reader.pin(),
+                    ERASURES_TREE,
+                    &key_of(RECORD, rows.erasure.number),
+                )? {
+                    TreeGet::Found { timestamp, .. } => break timestamp,
+                    TreeGet::Absent => return Ok(pending),
+                    TreeGet::Missing(ptr) => ptr,
+                };
+                self.pages.load(cx, missing).await?;
+            };
+            pending.all.push((rows, committed));
+        }
+        Ok(pending)
+    }
+
+    pub(super) fn history_is_purged(&self, erasures: &PendingErasures) {
+        let sequence = self.pages.current().sequence();
+        let mut state = lock(&self.scrub.erased.state);
+        if erasures.horizon() > state.purged_through {
+            state.purged_sequence = sequence;
+        }
+        state.purged_through = erasures.through;
+    }
+}
+
+impl PendingErasures {
+    pub fn last_number(&self) -> Option<u64> {
+        self.all.last().map(|it| it.0.erasure.number)
+    }
+
+    pub fn trees(&self) -> BTreeSet<TreeId> {
+        self.all
+            .iter()
+            .flat_map(|it| it.0.erasure.tables.union(&it.0.erasure.indexes))
+            .copied()
+            .map(TreeId)
+            .collect()
+    }
+
+    pub fn indexes(&self) -> impl Iterator<Item = (TreeId, Timestamp)> {
+        self.all.iter().flat_map(|(rows, at)| rows.erasure.indexes.iter().map(|tree| (TreeId(*tree), *at)))
+    }
+}
+
+impl PurgeRules for PendingErasures {
+    fn horizon(&self) -> Timestamp {
+        self.all.iter().map(|it| it.1).max().unwrap_or_default()
+    }
+
+    fn rule(&self, tree: TreeId, run: &HistoryRun) -> TreeRule {
+        let later = || self.all.iter().filter(|it| it.1 > run.after).map(|it| &it.0.erasure);
+        if later().any(|it| it.indexes.contains(&tree.0)) {
+            TreeRule::Drop
+        } else if later().any(|it| it.tables.contains(&tree.0)) {
+            TreeRule::Filter
+        } else {
+            TreeRule::Keep
+        }
+    }
+
+    fn erased_until(&self, tree: TreeId, key: &[u8]) -> Timestamp {
+        self.all
+            .iter()
+            .filter_map(|(rows, committed)| Some(rows.until(tree, key)?.min(*committed)))
+            .max()
+            .unwrap_or_default()
+    }
+}
+
+fn key_of(kind: u8, number: u64) -> Vec<u8> {
+    [&[kind][..], &number.to_be_bytes()].concat()
+}
+
+fn decode<T: Stored>(bytes: &[u8]) -> Result<T> {
+    T::from_bytes(bytes).ok_or_else(|| Error::corrupt("the record of an erasure is damaged"))
+}
+
+fn erased_since() -> Error {
+    Error::new(SqlState::SNAPSHOT_TOO_OLD, "snapshot too old: rows were erased since")
+        .with_hint("Retry the transaction.")
+}

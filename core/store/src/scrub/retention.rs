@@ -1,0 +1,60 @@
+//! History retention by tree. Runs expire whole after the longest retention. Before that, they lose the trees that have a
+//! shorter one.
+
+use crate::Store;
+use crate::pages::{HistoryRun, PurgeCursor, PurgeRules, TreeRule};
+use orrery_base::task::lock;
+use orrery_base::time::Micros;
+use orrery_base::{Cx, Result, Timestamp, TreeId};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+/// The trees that do not have the store's retention.
+#[derive(Default)]
+pub(crate) struct Retention(Mutex<Arc<BTreeMap<TreeId, Micros>>>);
+
+struct Expiry {
+    by_tree: Arc<BTreeMap<TreeId, Micros>>,
+    default: Micros,
+    now: Micros,
+}
+
+impl Store {
+    /// Sets the retention of some trees, for as long as the store is open. All others get the store's own.
+    pub fn set_tree_retention(&self, by_tree: BTreeMap<TreeId, Micros>) {
+        *lock(&self.scrub.retention.0) = Arc::new(by_tree);
+    }
+
+    pub(crate) fn longest_retention(&self) -> Micros {
+        lock(&self.scrub.retention.0).values().copied().fold(self.options.history_micros, Micros::max)
+    }
+
+    /// Removes the checkpointed versions that have outlived their tree's retention. Errors: as [`Store::checkpoint`].
+    pub async fn expire_history(&self, cx: &Cx) -> Result<()> {
+        let by_tree = lock(&self.scrub.retention.0).clone();
+        let mut next = (!by_tree.is_empty() && !self.options.read_only).then(PurgeCursor::default);
+        let expiry = Expiry { by_tree, default: self.options.history_micros, now: cx.now() };
+        while let Some(cursor) = next {
+            let _guard = self.checkpointing.enter().await;
+            self.refuse_if_closed()?;
+            lock(&self.sequencer).check_poison()?;
+            let (rewrite, rest) = self.pages.plan_purge(cx, &expiry, &cursor).await?;
+            self.rewrite(cx, rewrite).await?;
+            next = rest;
+        }
+        Ok(())
+    }
+}
+
+impl PurgeRules for Expiry {
+    fn horizon(&self) -> Timestamp {
+        Timestamp::MAX
+    }
+
+    fn rule(&self, tree: TreeId, run: &HistoryRun) -> TreeRule {
+        let retention = self.by_tree.get(&tree).copied().unwrap_or(self.default);
+        // Time travel in any tree needs the definitions of that time.
+        let has_expired = tree >= TreeId::FIRST_USER && self.now.saturating_sub(run.to.micros()) >= retention;
+        if has_expired { TreeRule::Drop } else { TreeRule::Keep }
+    }
+}
