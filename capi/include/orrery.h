@@ -253,7 +253,8 @@ const char *orrery_version(void);
 
 /**
  * Opens the database at `path`, making it when it is absent; ":memory:" is one without a file. `options` is NULL or words
- * like "create=off durability=interval seed=7 now=1700000000000000".
+ * like "create=off durability=interval seed=7 now=1700000000000000". With key_file=PATH or
+ * key_command='COMMAND' the database is encrypted.
  *
  * # Safety
  * `path` and `options` are NULL or texts that end with a NUL byte; `out` is NULL or a place for a pointer.
@@ -261,6 +262,18 @@ const char *orrery_version(void);
 orrery_status orrery_open(const char *path,
                           const char *options,
                           orrery_database **out);
+
+/**
+ * Opens an encrypted database, or makes one. `key` is what a key file would hold: 32 random bytes, or a passphrase.
+ *
+ * # Safety
+ * As for `orrery_open`; `key` is NULL or points to `key_length` bytes.
+ */
+orrery_status orrery_open_with_key(const char *path,
+                                   const char *options,
+                                   const uint8_t *key,
+                                   uintptr_t key_length,
+                                   orrery_database **out);
 
 /**
  * Closes the database cleanly. Its connections and statements are of no use afterwards, and still to be closed.
