@@ -23,6 +23,7 @@ const FORMAT_1: &str = "released-e754d60.tar.gz";
 const FORMAT_2: &str = "released-a938e55.tar.gz";
 const FORMAT_3: &str = "released-432e227.tar.gz";
 const FORMAT_4: &str = "released-9bf7ff8.tar.gz";
+const FORMAT_5: &str = "released-88082ff.tar.gz";
 
 /// Unpacks the folder `name` of an archive into `home`.
 fn unpack(archive: &str, name: &str, home: &Path) {
@@ -76,6 +77,24 @@ fn a_servers_directory_its_backup_and_an_archive() {
         let answer = run(home, &[file, "--format", "csv", "-c", &format!("select count(*) from {rows}")], "");
         assert_eq!(answer.ok(), format!("count\n{count}\n"), "{file}");
         assert!(run(home, &["check", file], "").ok().ends_with(": 0 findings\n"), "{file}");
+    }
+}
+
+/// A killed server's directory, with a rotated key, an erasure, an audit log and both kinds of vector index.
+#[test]
+fn an_encrypted_directory_its_backup_and_its_archive() {
+    let home = tempfile::tempdir().unwrap();
+    let home = home.path();
+    unpack(FORMAT_5, "encrypted", home);
+    run(home, &["restore", "backup", "--data", "from-backup", "--key-file", "key"], "").ok();
+    run(home, &["restore", "archive", "--data", "from-archive", "--key-file", "key"], "").ok();
+    let query = "select count(*), sum(length(body)), (select id from t order by v <-> '[50.1,50]' limit 1), \
+        (select count(*) from orrery.erasures) from t";
+    for (folder, key) in [("data", "passphrase"), ("from-backup", "key"), ("from-archive", "key")] {
+        let file = format!("{folder}/postgres.db");
+        assert_eq!(run(home, &[&file, "--key-file", key, "-Atc", query], "").ok(), "100|9493|51|1\n");
+        assert!(run(home, &["check", &file, "--key-file", "key"], "").ok().ends_with(": 0 findings\n"));
+        assert!(run(home, &["audit", "verify", &file, "--key-file", "key"], "").ok().contains("verified"));
     }
 }
 
