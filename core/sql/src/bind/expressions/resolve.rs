@@ -299,7 +299,9 @@ impl Binder<'_> {
             Expr::Literal { value: Datum::Text(text), ty: SqlType::Unknown } => text.len() > 63,
             _ => matches!(arg, Expr::Param { ty: SqlType::Unknown, .. }),
         };
-        if is_comparison(op) && args.iter().any(|it| it.0.ty() == SqlType::Name) {
+        if matches!(op, "=" | "<>" | "<" | "<=" | ">" | ">=")
+            && args.iter().any(|it| it.0.ty() == SqlType::Name)
+        {
             for (arg, at) in args.iter_mut().filter(|it| may_be_longer(&it.0)) {
                 *arg = self.coerce(arg.clone(), SqlType::Name, CastContext::Implicit, *at)?;
             }
