@@ -10,17 +10,17 @@ use orrery_base::codec::Stored;
 use orrery_base::hash::hash64;
 use orrery_base::kv::{self, KeyRange, Period, ReadMode, TableLock, Transaction, Wait};
 use orrery_base::rng::Rng;
-use orrery_base::{Error, Result, SqlState, Timestamp, TreeId};
+use orrery_base::{Error, Result, Timestamp, TreeId};
 use orrery_exec::VersionId;
 use orrery_parse::{Parsed, ast};
 use orrery_plan::Statement;
 use orrery_sql::ddl::Ddl;
 use orrery_store::{ErasedRows, Erasure};
+use orrery_types::SqlType;
 use orrery_types::catalog::trees::STATISTICS;
 use orrery_types::catalog::{Catalog, Index, IndexKind, Table};
 use orrery_types::columns::datum_at;
 use orrery_types::datum::Datum;
-use orrery_types::{SqlType, names};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -43,11 +43,6 @@ pub(super) async fn run(
     if matches!(params, Params::Many(..) | Params::TakesCopy) {
         return Err(Error::unsupported("ERASE with many rows of parameters")
             .with_hint("Pass an array: WHERE id = ANY ($1)."));
-    }
-    if catalog.table_by_id(target.id.0).is_none() || names::last(&target.name) != erase.table.own().text {
-        return Err(
-            Error::new(SqlState::WRONG_OBJECT_TYPE, "ERASE takes a table, not a view").at(erase.table.at)
-        );
     }
     let mut tables = vec![target.clone()];
     tables.extend(catalog.descendants(target).into_iter().filter(|_| !erase.only));

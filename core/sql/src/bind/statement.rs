@@ -179,6 +179,11 @@ fn bind_once(parsed: &Parsed, mut context: BindContext<'_>) -> Result<Unoptimize
             .and_then(|query| with_result(binder, query, parsed.is_cursor)),
         ast::Statement::Insert(insert) => DmlBinder::new(binder).insert(insert),
         ast::Statement::Update(update) => DmlBinder::new(binder).update(update),
+        ast::Statement::Erase(erase)
+            if binder.catalog.view(&binder.names().stored(&erase.table.text)).is_some() =>
+        {
+            Err(Error::new(SqlState::WRONG_OBJECT_TYPE, "ERASE takes a table, not a view").at(erase.table.at))
+        }
         ast::Statement::Delete(delete) | ast::Statement::Erase(delete) => {
             DmlBinder::new(binder).delete(delete)
         }
