@@ -34,11 +34,19 @@ fn assert_holds(db: &Database, key: &[u8], seed: u64, piece_count: u64) {
     assert_eq!(reader.read(&mut found).unwrap(), 0, "nothing comes after it");
 }
 
-/// The most memory that the process ever had, in MiB.
+/// The most memory that the process ever had, in MiB, without the program's code, whose size depends on the build.
 fn peak_mib() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find(|line| line.starts_with("VmHWM:"))?;
-    Some(line.split_whitespace().nth(1)?.parse::<u64>().ok()? >> 10)
+    let kib = |name| {
+        status
+            .lines()
+            .find_map(|line| line.strip_prefix(name))?
+            .split_whitespace()
+            .next()?
+            .parse::<u64>()
+            .ok()
+    };
+    Some((kib("VmHWM:")? - kib("RssFile:")?) >> 10)
 }
 
 /// `ORRERY_VALUE_MIB` is the value's length, up to 1024; its memory is the same for all.
@@ -62,7 +70,7 @@ fn a_value_longer_than_the_memory() {
     assert_holds(&db, b"film", 3, piece_count);
     assert_eq!(db.check().unwrap().1, []);
     if let Some(peak) = peak_mib() {
-        assert!(peak < 120, "{peak} MiB of memory for a value of {mib} MiB");
+        assert!(peak < 110, "{peak} MiB of memory for a value of {mib} MiB");
     }
 }
 
