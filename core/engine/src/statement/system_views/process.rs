@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 /// Each waiting session with those that hold what it wants, or wait for it in front of it.
 pub(super) fn blockers(environment: &StatementEnvironment) -> ViewRows {
     let all = (0..).map_while(|part| environment.db.store.locks(part)).flatten();
-    let contended: Vec<LockInfo> = all.filter(|it| it.waiter_count > 0).collect();
+    let contended: Vec<LockInfo> = all.filter(|it| it.waiter_count > 0 || !it.is_granted).collect();
     let owners = environment.db.sessions.owners();
     let process = |lock: &LockInfo| i32::try_from(owners.get(&lock.owner.0)?.session).ok();
     let mut pairs = BTreeSet::new();
