@@ -2,11 +2,13 @@
 
 import os
 import secrets
+import shutil
 from collections.abc import Iterator
+from pathlib import Path
 
 import psycopg
 import pytest
-from harness import HOST, Connection, Server, serve
+from harness import HERE, HOST, Connection, Server, serve
 
 POSTGRES_PORT = os.environ.get("POSTGRES_PORT")
 
@@ -44,3 +46,10 @@ def database(request: pytest.FixtureRequest) -> Iterator[str]:
 def connection() -> Iterator[Connection]:
     with psycopg.connect(autocommit=True) as opened:
         yield opened
+
+
+@pytest.fixture
+def node_project(tmp_path: Path) -> Path:
+    shutil.copytree(HERE / "node", tmp_path, dirs_exist_ok=True)
+    (tmp_path / "node_modules").symlink_to(os.environ["NODE_MODULES"])
+    return tmp_path

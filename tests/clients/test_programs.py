@@ -1,19 +1,11 @@
 """Clients that are programs of their own. Each checks its answers, and fails by its exit status."""
 
-import os
 import shutil
 import sys
 from pathlib import Path
 
 import pytest
 from harness import HERE, Server, run
-
-
-@pytest.fixture
-def node_project(tmp_path: Path) -> Path:
-    shutil.copytree(HERE / "node", tmp_path, dirs_exist_ok=True)
-    (tmp_path / "node_modules").symlink_to(os.environ["NODE_MODULES"])
-    return tmp_path
 
 
 def test_django(tmp_path: Path) -> None:
@@ -34,7 +26,7 @@ def test_node(node_project: Path, script: str) -> None:
 
 
 def test_page_in_chromium(node_project: Path, server: Server) -> None:
-    run("node", "browser.js", os.environ["CHROMIUM"], server.url, folder=node_project, given=server.token)
+    run("node", "browser.js", server.url, folder=node_project, given=server.token)
 
 
 def test_jdbc() -> None:
