@@ -7,8 +7,8 @@ use crate::wasm::package::{copy, copy_files};
 use crate::{npm, tools};
 use std::path::{Path, PathBuf};
 
-const TESTS: &str = "tests/clients";
-const NODE_TESTS: &str = "tests/clients/node";
+pub const TESTS: &str = "tests/clients";
+pub const NODE_TESTS: &str = "tests/clients/node";
 const LINT_CONFIG: &str = "tests/clients/pyproject.toml";
 
 /// The annotated parts of the Python module, and the other tests that are linted.
@@ -97,7 +97,11 @@ pub fn run(arguments: &[String]) -> Result<Outcome, Failure> {
     let types = module("mypy").args(["--config-file", LINT_CONFIG]).args(MODULE_SOURCES);
     types.env("MYPY_CACHE_DIR", target_folder().join("bindings/mypy-module")).run()?;
     copy_files(NODE_TESTS, &node)?;
-    copy(Path::new("server/page/page.js"), &node.join("page.js"))?;
+    copy_files("tests/clients/node/console", &node.join("console"))?;
+    for folder in ["page", "page/ui", "page/query", "page/views"] {
+        copy_files(&format!("server/{folder}"), &node.join(folder))?;
+    }
+    program("node").args(["node_modules/typescript/bin/tsc", "-p", "page"]).folder(&node).run()?;
     copy(Path::new("wasm/cluster/cluster.js"), &node.join("cluster.js"))?;
     copy_files("wasm/replay", &node.join("browser"))?;
     for name in ["testing.js", "testing-actor.js", "testing-module.js"] {
@@ -168,14 +172,14 @@ pub fn operations() -> Result<Outcome, Failure> {
 }
 
 /// The program that `ORRERY` names, or the one of the other tests.
-fn server() -> Result<PathBuf, Failure> {
+pub fn server() -> Result<PathBuf, Failure> {
     match std::env::var_os("ORRERY") {
         Some(path) => Ok(crate::command::repository_root().join(path)),
         None => javascript::native_shell(),
     }
 }
 
-fn python_environment() -> Result<PathBuf, Failure> {
+pub fn python_environment() -> Result<PathBuf, Failure> {
     let folder = target_folder().join("bindings/python-clients");
     let python = match folder.join("bin/pytest").exists() {
         true => folder.join("bin/python"),

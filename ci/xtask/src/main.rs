@@ -8,6 +8,7 @@ mod bindings;
 mod cargo_deny;
 mod clients;
 mod command;
+mod console;
 mod metadata;
 mod npm;
 mod step;

@@ -42,6 +42,7 @@ pub const SLICES: &[Step] = &[
     }),
     Step::optional("npm-package", bindings::javascript::run),
     Step::optional("sqlalchemy", bindings::python::sqlalchemy_suite),
+    Step::optional("console", crate::console::run),
     Step::required("threads", || Checked::build("orrery-threads", &[])?.program("orrery-threads").run()),
     Step::optional("gpu", gpu),
     Step::optional("coverage", coverage::run),
