@@ -17,6 +17,8 @@ use std::time::Duration;
 const PAUSE: Duration = Duration::from_millis(500);
 /// Beyond `max_idle_databases`, a database still stays open for so long: over HTTP, a busy one has no client between two requests.
 const IDLE_SECONDS_MIN: u64 = 2;
+/// Closing takes turns with opening and creating. With one database a turn, it would never catch up with them.
+const BATCH_COUNT: usize = 16;
 
 impl Server {
     /// [`Databases::find`] for a client, who may leave while the database is half open.
@@ -35,12 +37,12 @@ impl Server {
         let mut commit_counts = BTreeMap::new();
         while self.databases.can_close_idle() {
             self.platform.sleep(PAUSE).await;
-            for (name, used_at) in self.databases.due(&self.loaded().config, &mut commit_counts) {
-                let (server, database) = (self.clone(), name.clone());
-                let closing = async move { server.databases.close_idle(&name, used_at).await };
-                if let Err(error) = self.platform.to_its_end(closing).await {
-                    tracing::warn!(database, %error, "could not close an idle database");
-                }
+            for batch in self.databases.due(&self.loaded().config, &mut commit_counts).chunks(BATCH_COUNT) {
+                let (server, batch) = (self.clone(), batch.to_vec());
+                // It fails only while the server stops.
+                drop(
+                    self.platform.to_its_end(async move { server.databases.close_batch(batch).await }).await,
+                );
             }
         }
     }
@@ -90,8 +92,17 @@ impl Databases {
         unused.into_iter().enumerate().filter(is_due).map(|it| it.1).collect()
     }
 
+    async fn close_batch(&self, batch: Vec<(String, u64)>) -> Result<()> {
+        let _changing = self.begin_change().await?;
+        for (database, used_at) in batch {
+            if let Err(error) = self.close_idle(&database, used_at).await {
+                tracing::warn!(database, %error, "could not close an idle database");
+            }
+        }
+        Ok(())
+    }
+
     async fn close_idle(&self, name: &str, used_at: u64) -> Result<()> {
-        let Ok(_changing) = self.begin_change().await else { return Ok(()) };
         let database = {
             // Clients get it only under this lock, and hold it from the start of their login.
             let mut open = lock(&self.open);
