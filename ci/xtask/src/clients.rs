@@ -46,6 +46,7 @@ const COMPARISONS: &[&str] = &[
     "bench/embeddings.py",
     "bench/vectors.py",
     "bench/statements.py",
+    "bench/nab.py",
     "bench/online_index.py",
     "bench/audit.py",
     "bench/encryption.py",

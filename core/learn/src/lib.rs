@@ -1,9 +1,12 @@
 //! What the database learns from its own work, and the rules by which it decides. All of it is computed in integers, so that a decision
 //! has the same bits on every platform (L2). Nothing here knows SQL, a plan or a clock.
 
+pub mod anomaly;
 pub mod corrections;
 pub mod decision;
 pub mod fixed;
+pub mod forecast;
+pub mod growth;
 pub mod network;
 pub mod times;
 pub mod trust;
