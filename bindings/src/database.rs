@@ -87,6 +87,7 @@ impl Options {
             durability: self.durability,
             memory_bytes: self.memory_bytes,
             pool_budget_bytes: self.pool_bytes.unwrap_or(self.memory_bytes / 4),
+            is_pool_fixed: self.pool_bytes.is_some(),
             huge_pages: orrery_drivers::HUGE_PAGES,
             memtable_budget_bytes: self.memtable_bytes.unwrap_or(0),
             history_micros: self.history_seconds.saturating_mul(1_000_000),
@@ -315,6 +316,14 @@ impl Database {
         // A cooperative driver holds the housekeeping task, which holds the engine.
         let clock = Arc::downgrade(&driver);
         engine.set_clock(Arc::new(move || clock.upgrade().map_or(0, |driver| driver.now())));
+        // A user's driver may have a clock of its own, which a timer would move.
+        #[cfg(unix)]
+        if let Some(file) = driver.data_file() {
+            engine.set_monitor_host(orrery_engine::MonitorHost {
+                resources: Box::new(move || orrery_drivers::resources::read(&file)),
+                has_timer: options.threads && options.now.is_none(),
+            });
+        }
         let housekeeping = Housekeeping::start(engine.housekeeping(), &driver, cooperative)?;
         Ok(Database(Arc::new(Shared {
             engine: Engine::Embedded(engine),

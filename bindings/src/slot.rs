@@ -66,6 +66,9 @@ impl Driver for FileSlot {
     fn permissions(&self) -> Option<u32> {
         self.driver()?.permissions()
     }
+    fn data_file(&self) -> Option<std::path::PathBuf> {
+        self.driver()?.data_file()
+    }
 
     fn is_inherited(&self) -> bool {
         self.birth.is_inherited()

@@ -94,6 +94,9 @@ impl Driver for FileDriver {
     fn permissions(&self) -> Option<u32> {
         Some(self.disk.mode)
     }
+    fn data_file(&self) -> Option<PathBuf> {
+        Some(self.path().to_owned())
+    }
     fn is_inherited(&self) -> bool {
         self.disk.is_inherited()
     }

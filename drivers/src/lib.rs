@@ -26,6 +26,8 @@ mod park;
 #[cfg(unix)]
 mod pool;
 #[cfg(unix)]
+pub mod resources;
+#[cfg(unix)]
 pub mod served;
 mod streams;
 pub mod test;
@@ -44,6 +46,7 @@ use orrery_base::disk::{DiskOp, DiskResult};
 use orrery_base::task::{Cancel, IoRequest, SubTask, Task};
 use orrery_base::time::Micros;
 use park::Parker;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -75,6 +78,11 @@ pub trait Driver: Send + Sync {
             Some(inner) => inner.offer(subtask),
             None => drop(subtask),
         }
+    }
+
+    /// The data file; `None` if the disk is not a real one.
+    fn data_file(&self) -> Option<PathBuf> {
+        self.inner().and_then(|inner| inner.data_file())
     }
 
     /// Who may do what with the data file, as Unix writes it; `None` where there is no such thing.
@@ -145,6 +153,9 @@ impl<D: Driver + ?Sized> Driver for Arc<D> {
     }
     fn permissions(&self) -> Option<u32> {
         (**self).permissions()
+    }
+    fn data_file(&self) -> Option<PathBuf> {
+        (**self).data_file()
     }
     fn is_inherited(&self) -> bool {
         (**self).is_inherited()

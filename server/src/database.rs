@@ -44,6 +44,10 @@ impl Database {
         // A database whose catalog or mark cannot be read does not count as open.
         runner.run(engine.committed_catalog()).await?;
         runner.run(engine.server_mark()).await?;
+        let file = disk.data_file();
+        let resources =
+            Box::new(move || file.as_deref().map(orrery_drivers::resources::read).unwrap_or_default());
+        engine.set_monitor_host(orrery_engine::MonitorHost { resources, has_timer: true });
         let housekeeping = Arc::<tokio::sync::Mutex<()>>::default();
         let (running, task, database) =
             (housekeeping.clone().lock_owned().await, engine.housekeeping(), name.to_owned());

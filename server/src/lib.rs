@@ -6,6 +6,7 @@
 //! the platform.
 
 mod admission;
+mod alerts;
 pub mod archive;
 mod attach;
 mod auth;

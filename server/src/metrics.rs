@@ -159,6 +159,7 @@ pub(crate) fn exposition(server: &Server, format: Exposition, is_shown: impl Fn(
         registry.register("descriptors_limit", "The limit on open files", ConstGauge::new(limit as i64));
     }
     server.archive.get().inspect(|it| it.register(&mut registry, &is_shown));
+    crate::alerts::register(&mut registry, server, &is_shown);
     register_databases(&mut registry, server, is_shown);
     if let Some(node) = &server.cluster {
         let registry = registry.sub_registry_with_prefix("cluster");

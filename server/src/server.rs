@@ -124,6 +124,7 @@ impl Server {
         let own = server.clone();
         server.spawn_until_stop(async move { own.databases.ledger.keep_saving(&*own.platform).await });
         server.spawn_until_stop(server.clone().keep_closing_idle_databases());
+        server.spawn_until_stop(crate::alerts::keep_logging(server.clone()));
         Ok(server)
     }
 

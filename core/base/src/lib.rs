@@ -16,6 +16,7 @@ pub mod ids;
 pub mod kv;
 pub mod limits;
 pub mod prefetch;
+pub mod resources;
 pub mod rng;
 pub mod sim_hooks;
 mod sync;

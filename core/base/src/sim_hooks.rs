@@ -209,6 +209,8 @@ injected_bugs! {
     RotationSkipsLongValues = "retire a data key without encrypting overflow pages again",
     ErasureSkipsFreeSpace = "call an erasure complete without overwriting free pages",
     ErasureKeepsLog = "call an erasure complete while old log segments exist",
+    MonitorCountsTwice = "add the calls from before a restart to the metrics history again",
+    MonitorKeepsPool = "change the memtables' budget and leave the pool's as it is",
     RaftLeaderCountsUnwritten = "a leader counts its own entry before that is durable",
     RaftStaleWriteVouches = "let the completion of an older write vouch for entries that were overwritten since",
     RaftCompletionsGoBack = "let a completion that comes late take back what a later one made durable",

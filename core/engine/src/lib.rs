@@ -44,6 +44,7 @@ pub use state::api_keys::ApiKey;
 pub use state::auto_parameters::{ForText, Places};
 pub use state::described::{Described, StatementDescription};
 pub use state::mailbox::{Mailbox, Notification};
+pub use state::monitoring::{Alert, AlertKind, MonitorHost};
 pub use state::prepared::{CursorUse, Prepared};
 pub use state::quotas::{HourOfUsage, Quotas, Usage};
 pub use state::server::{RoleCommit, RoleKeeper, SHORT_TEXT_BYTES, ServerHooks};

@@ -12,6 +12,10 @@ pub const REFUSED: i64 = i64::MAX;
 const PAYBACK_PERIODS: i64 = 20;
 /// What a plan must gain on another, in microseconds: less is the clock's noise.
 const MICROS_MIN: i64 = 50;
+/// What postponing a job must save, in microseconds.
+const POSTPONED_MICROS_MIN: i64 = 100_000;
+/// An hour with fewer calls is no peak.
+const PEAK_CALLS_MIN: i64 = 100;
 /// An index is unused once so many statements on its table went without it.
 pub const UNUSED_STATEMENT_COUNT: i64 = 100;
 
@@ -35,6 +39,13 @@ pub enum Rule {
     Trust,
     /// One alternative: somebody asked for it, or there was no other way.
     Forced,
+    /// Known: the `calls_before` a peak, and its forecast `calls`. To warm up is the second alternative.
+    WarmUp,
+    /// Known: `job_micros`. Each: the `load` of its hour, in thousandths of a running statement, and the `waiting_micros` that statements
+    /// lose until then. The score is the time that statements lose, if the job halves their speed.
+    QuietHour,
+    /// Each: the `micros` that the same calls took in each pair of periods. The new value is the second alternative: it must win every pair.
+    FasterSetting,
 }
 stored!(
     enum Rule {
@@ -46,6 +57,9 @@ stored!(
         PredictedPlan,
         Trust,
         Forced,
+        WarmUp,
+        QuietHour,
+        FasterSetting,
     }
 );
 
@@ -151,8 +165,25 @@ impl Question {
             Rule::PredictedPlan => margin(value("nanos"), 25, 0),
             Rule::Trust => margin(value("error"), 15, 16),
             Rule::Forced => 0,
+            Rule::WarmUp => (is_change != is_peak(known.value("calls_before"), known.value("calls"))).into(),
+            Rule::QuietHour => margin(
+                i128::from(known.value("job_micros")) * value("load") / 1000 + value("waiting_micros"),
+                25,
+                POSTPONED_MICROS_MIN,
+            ),
+            Rule::FasterSetting => {
+                let own = || facts.values("micros").iter().map(|it| margin((*it).into(), 3, 0));
+                let before = self.alternatives[0].facts.values("micros");
+                let has_lost = is_change && own().zip(before).any(|(own, before)| own >= (*before).into());
+                if has_lost { REFUSED.into() } else { own().sum() }
+            }
         }
     }
+}
+
+/// Whether an hour with so many calls begins a peak.
+pub fn is_peak(calls_before: i64, calls: i64) -> bool {
+    calls >= PEAK_CALLS_MIN && calls / 2 >= calls_before
 }
 
 /// The statements' measured time, each scaled as its cost is. Of the time of one whose plan changes, a tenth is added: a small gain is

@@ -165,12 +165,16 @@ pub enum SystemViewKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TuningView {
     Advice,
+    Alerts,
     Decisions,
+    Forecasts,
     HotStatements,
     Indexes,
+    MetricsHistory,
     PlanSamples,
     Plans,
     SlowStatements,
+    TunedSettings,
     Tuning,
     UnusualStatements,
     WastefulStatements,

@@ -14,6 +14,7 @@
 //! The store knows no SQL types, names or collations: trees are numbers, and keys and values are bytes.
 
 mod archive;
+mod budgets;
 mod checkpoint;
 mod checkpoint_metadata;
 mod cipher;
@@ -36,6 +37,7 @@ mod sync;
 mod txn;
 
 pub use archive::{Base, Block, Restorer};
+pub use budgets::Parameter;
 pub use checkpoint_metadata::CheckpointMetadata;
 pub use cipher::Encryption;
 pub use commit::async_mutex::AsyncMutex;

@@ -10,7 +10,6 @@ use orrery_base::time::Micros;
 use orrery_base::{Cx, Result, TreeId};
 use std::collections::VecDeque;
 use std::sync::Mutex;
-use std::sync::atomic::Ordering;
 
 /// Checkpoints remembered.
 const RECORD_COUNT_MAX: usize = 256;
@@ -188,34 +187,13 @@ impl Store {
         self.pages.tree_shape(cx, &version, tree).await
     }
 
-    /// Changes the pool's budget, or makes it what it was at first; pages over it are thrown out at once. It is not remembered beyond
-    /// this opening.
-    pub fn set_pool_budget(&self, bytes: Option<u64>) {
-        self.has_own_pool_budget.store(bytes.is_some(), Ordering::Relaxed);
-        self.pages.set_pool_budget(bytes.unwrap_or(self.options.pool_budget_bytes));
+    /// Whether a page has failed its checksum since the store was opened or repaired.
+    pub fn has_damaged_page(&self) -> bool {
+        self.pages.is_suspect()
     }
 
-    /// Gives the pool its share of a budget that several stores have together, unless [`Store::set_pool_budget`] gave it its own.
-    pub fn share_pool_budget(&self, bytes: u64) {
-        if !self.has_own_pool_budget.load(Ordering::Relaxed) {
-            self.pages.set_pool_budget(bytes);
-        }
-    }
-
-    /// The same for the memtables: a budget that was not given as a size stays within this one.
-    pub fn share_memtable_budget(&self, bytes: u64) {
-        let before = self.memtable_budget();
-        self.memtable_share_bytes.store(bytes.max(1 << 20), Ordering::Relaxed);
-        if self.memtable_budget() < before {
-            self.nudge_housekeeping();
-        }
-    }
-
-    /// Changes the memtables' budget, or makes it what it was at first. A checkpoint that is due by the new one is begun. It is not
-    /// remembered beyond this opening.
-    pub fn set_memtable_budget(&self, bytes: Option<u64>) {
-        let bytes = bytes.unwrap_or(self.options.memtable_budget_bytes);
-        self.memtable_budget_bytes.store(bytes, Ordering::Relaxed);
-        self.nudge_housekeeping();
+    /// The limit of [`Store::set_quota`].
+    pub fn quota_bytes(&self) -> Option<u64> {
+        self.quota.limit_bytes()
     }
 }

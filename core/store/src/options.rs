@@ -41,6 +41,8 @@ pub struct StoreOptions {
     pub page_unit_bytes: usize,
     /// Bytes of pages kept in memory.
     pub pool_budget_bytes: u64,
+    /// A user has chosen that size, so self-tuning leaves it alone.
+    pub is_pool_fixed: bool,
     /// Asks for huge pages, where the system has them: for memory that holds pages of a database.
     pub huge_pages: Option<MemoryHint>,
     /// Bytes of the memtable at which a checkpoint is due; 0: min(memory / 8, max(16 MiB, data / 4)).
@@ -98,6 +100,7 @@ impl Default for StoreOptions {
         StoreOptions {
             page_unit_bytes: PAGE_UNIT_BYTES,
             pool_budget_bytes: 256 << 20,
+            is_pool_fixed: false,
             huge_pages: None,
             memtable_budget_bytes: 0,
             memory_bytes: 1 << 30,

@@ -3,6 +3,7 @@
 //!
 //! Lock order: `install`, then `sequencer`, then `conflicts`, then the views' and the lock table's own. None is held across an await.
 
+use crate::budgets::{Budgets, memtable_budget_of};
 use crate::cipher::Cipher;
 use crate::commit::async_mutex::AsyncMutex;
 use crate::commit::conflict::Conflicts;
@@ -101,12 +102,8 @@ pub struct Store {
     pub(crate) replica: std::sync::OnceLock<Replica>,
     /// A timestamp before which this node lacks versions.
     pub(crate) history_from: AtomicU64,
-    /// The memtables' budget: see [`StoreOptions::memtable_budget_bytes`].
-    pub(crate) memtable_budget_bytes: AtomicU64,
-    /// See [`Store::share_memtable_budget`] and [`Store::share_pool_budget`].
-    pub(crate) memtable_share_bytes: AtomicU64,
+    pub(crate) budgets: Budgets,
     pub(crate) quota: crate::quota::Quota,
-    pub(crate) has_own_pool_budget: std::sync::atomic::AtomicBool,
     readers: Mutex<Vec<Reader>>,
 }
 
@@ -221,7 +218,7 @@ impl Store {
             poisoned: None,
             sync_waiters: Vec::new(),
         };
-        let budget = budget_of(&options, options.memtable_budget_bytes, 0);
+        let budget = memtable_budget_of(&options, options.memtable_budget_bytes, 0);
         let layers = vec![Arc::new(Layer::Memtable(Memtable::new(budget)))];
         if orrery_base::injected_bug!(hooks, PoolForgetsBudget) {
             pages.set_pool_budget(u64::MAX);
@@ -254,10 +251,8 @@ impl Store {
             checkpoint_metadata: Default::default(),
             replica: Default::default(),
             history_from: AtomicU64::new(0),
-            memtable_budget_bytes: AtomicU64::new(options.memtable_budget_bytes),
-            memtable_share_bytes: AtomicU64::new(u64::MAX),
+            budgets: Budgets::new(&options),
             quota: Default::default(),
-            has_own_pool_budget: false.into(),
             readers: Mutex::default(),
             options,
             hooks,
@@ -407,24 +402,6 @@ impl Store {
         }
     }
 
-    pub(crate) fn memtable_budget(&self) -> u64 {
-        let given = self.memtable_budget_bytes.load(Ordering::Relaxed);
-        let budget = budget_of(&self.options, given, self.data_bytes.load(Ordering::Relaxed));
-        if given == 0 { budget.min(self.memtable_share_bytes.load(Ordering::Relaxed)) } else { budget }
-    }
-
-    pub(crate) fn log_budget(&self) -> u64 {
-        match self.options.log_budget_bytes {
-            // The log of two checkpoints is kept, and one of a small database is cheap.
-            0 => self
-                .data_bytes
-                .load(Ordering::Relaxed)
-                .saturating_sub(self.history_budget())
-                .clamp(16 << 20, (4 * self.memtable_budget()).max(64 << 20)),
-            bytes => bytes,
-        }
-    }
-
     /// The memory that it was opened with.
     pub fn memory_bytes(&self) -> usize {
         usize::try_from(self.options.memory_bytes).unwrap_or(usize::MAX)
@@ -458,7 +435,7 @@ impl Store {
         self.options.history_micros > 0
     }
 
-    fn history_budget(&self) -> u64 {
+    pub(crate) fn history_budget(&self) -> u64 {
         match self.options.history_bytes_max {
             0 => (64 << 20).max(self.data_bytes.load(Ordering::Relaxed) / 5),
             bytes => bytes,
@@ -493,13 +470,7 @@ impl Store {
     /// Budgets follow the pages in use. The file's length includes what is reserved for those budgets.
     pub(crate) fn measure_data(&self) {
         self.data_bytes.store(self.pages.live_bytes(), Ordering::Relaxed);
-    }
-}
-
-fn budget_of(options: &StoreOptions, given: u64, data_bytes: u64) -> u64 {
-    match given {
-        0 => (options.memory_bytes / 8).min((16 << 20).max(data_bytes / 4)),
-        bytes => bytes,
+        self.follow_memtable_budget();
     }
 }
 

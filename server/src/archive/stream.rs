@@ -12,6 +12,7 @@ use crate::database::Database;
 use orrery_base::task::lock;
 use orrery_base::time::Micros;
 use orrery_base::{Duty, Result};
+use orrery_engine::Database as Engine;
 use orrery_store::{Base, Block, Tail};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -54,6 +55,8 @@ struct Stream {
     writer: Arc<Writer>,
     name: String,
     source: DrivenStore,
+    /// It knows the quiet hours.
+    engine: Engine,
     /// The generation in the manifest, unless the log does not continue it.
     current: Option<Shipper>,
     /// The generation whose base is being uploaded.
@@ -91,7 +94,8 @@ pub(super) fn start(writer: &Arc<Writer>, database: &Database) {
     let mut is_closing = database.archive.is_closing.subscribe();
     let Some(disk) = database.files().upgrade().filter(|_| !*is_closing.borrow()) else { return };
     let source = DrivenStore { store: database.engine.store().clone(), disk };
-    let (writer, mut stream) = (writer.clone(), Stream::new(writer.clone(), database.name.clone(), source));
+    let (writer, mut stream) =
+        (writer.clone(), Stream::new(writer.clone(), database.name.clone(), source, database.engine.clone()));
     lock(&writer.streaming).insert(database.name.clone());
     tokio::spawn(async move {
         let closing = async { drop(is_closing.wait_for(|it| *it).await) };
@@ -109,7 +113,7 @@ pub(super) fn start(writer: &Arc<Writer>, database: &Database) {
 }
 
 impl Stream {
-    fn new(writer: Arc<Writer>, name: String, source: DrivenStore) -> Stream {
+    fn new(writer: Arc<Writer>, name: String, source: DrivenStore, engine: Engine) -> Stream {
         let mut draft = lock(&writer.draft);
         let flushed = lock(&writer.flushed).remove(&name);
         let current = match draft.databases.get_mut(&name).and_then(|it| it.last_mut()) {
@@ -128,6 +132,7 @@ impl Stream {
             writer,
             name,
             source,
+            engine,
             current,
             next: None,
             job: JoinSet::new(),
@@ -294,7 +299,10 @@ impl Stream {
         }
         let is_long = generation.log_bytes() > generation.base.bytes.max(LOG_BYTES_MIN)
             || generation.log.iter().map(|it| it.count).sum::<u64>() > LOG_OBJECT_COUNT_MAX;
-        let is_old = !generation.log.is_empty() && is_due(generation.from, archive.settings.base_interval);
+        let interval = archive.settings.base_interval;
+        let is_old = !generation.log.is_empty()
+            && is_due(generation.from, interval)
+            && !self.engine.postpones_backup(time, interval.unwrap_or(0) / 2);
         if is_long || is_old || generation.from < self.suspect_before { self.start_base() } else { Ok(()) }
     }
 

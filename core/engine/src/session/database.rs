@@ -2,10 +2,12 @@
 
 use crate::session::Session;
 use crate::state::database::DatabaseState;
+use crate::state::monitoring::{Alert, MonitorHost};
 use crate::state::sequences;
 use crate::state::session::{INTERNAL_SESSION_ID, SessionHandle};
 use crate::state::settings::tuning::TuningSetting;
 use orrery_base::task::{Task, lock};
+use orrery_base::time::Micros;
 use orrery_base::{Result, SimHooks};
 use orrery_exec::methods::vector::Accelerator;
 use orrery_store::{Store, StoreStats};
@@ -29,6 +31,21 @@ impl Database {
     /// Gives the database a running clock, so that `statement_timeout` also ends work that cannot suspend.
     pub fn set_clock(&self, clock: orrery_base::governor::Clock) {
         self.0.clock.get_or_init(|| clock);
+    }
+
+    /// Lets its monitor see the machine. Call it before [`Database::housekeeping`]. Only the first call counts.
+    pub fn set_monitor_host(&self, host: MonitorHost) {
+        self.0.monitor_host.get_or_init(|| host);
+    }
+
+    /// The rows of `orrery.alerts` that fire. It reads no page.
+    pub fn firing_alerts(&self, now: Micros) -> Vec<Alert> {
+        self.0.tuning.firing_alerts(&self.0, now)
+    }
+
+    /// Whether a base backup that is due should wait for a quiet hour, which is at most `delay_max` after the first call.
+    pub fn postpones_backup(&self, now: Micros, delay_max: Micros) -> bool {
+        self.0.tuning.postpones_backup(&self.0, now, delay_max)
     }
 
     /// Gives it a GPU, for batches of exact vector searches and for k-means. No result depends on it. Only the first call counts.
@@ -132,6 +149,7 @@ impl Database {
                 false => sequences::release_unused(&db, &cx).await,
             };
             let audited = crate::state::audit::close(&db, &cx).await;
+            db.tuning.sample_metrics(&db, cx.now());
             // The store writes nothing when it closes after reads alone. What was learned is not worth an error.
             if db.tuning.has_unsaved_measurements() && db.store.stats().commit_count == 0 {
                 drop(db.store.checkpoint(&cx).await);

@@ -54,6 +54,8 @@ pub(crate) struct LatestStatement {
     pub(crate) run: Weak<StatementRun>,
     /// The transaction block that it left open, and whether that has failed.
     pub(crate) block: Option<bool>,
+    /// When the statement began that opened that block.
+    pub(crate) block_begun: Micros,
     pub(crate) application: String,
     /// The role that logged in.
     pub(crate) login: Option<Login>,
@@ -61,6 +63,14 @@ pub(crate) struct LatestStatement {
     pub(crate) queued: Option<String>,
     /// That statement runs on the cluster's leader instead.
     pub(crate) is_forwarded: bool,
+}
+
+impl LatestStatement {
+    fn set_block(&mut self, block: Option<bool>) {
+        if std::mem::replace(&mut self.block, block).is_none() {
+            self.block_begun = self.begun;
+        }
+    }
 }
 
 impl SessionActivity {
@@ -90,13 +100,14 @@ impl SessionActivity {
         if !latest.statement.as_ref().is_some_and(|it| Arc::ptr_eq(it, statement)) {
             latest.statement = Some(statement.clone());
         }
-        (latest.begun, latest.block) = (now, block);
+        latest.begun = now;
+        latest.set_block(block);
     }
 
     /// Records the end of a statement.
     pub(crate) fn end(&self, block: Option<bool>, application: &str) {
         let mut latest = lock(&self.latest);
-        latest.block = block;
+        latest.set_block(block);
         if latest.application != application {
             application.clone_into(&mut latest.application);
         }

@@ -5,11 +5,13 @@ use crate::state::audit::AuditLog;
 use crate::state::catalog_cache::SchemaCache;
 use crate::state::catalog_view::CatalogViews;
 use crate::state::changed_rows::ChangedRows;
+use crate::state::monitoring::MonitorHost;
 use crate::state::notifications::Listeners;
 use crate::state::sequences::Sequences;
 use crate::state::server::ServerLink;
 use crate::state::settings::Settings;
 use crate::state::snapshots::Snapshots;
+use crate::state::spill_memory::SpillMemory;
 use crate::state::statement_log::{LoggedStatement, StatementLog};
 use crate::state::temporary::TemporaryNumbers;
 use crate::state::tuning_hooks::{Guided, TuningHooks};
@@ -40,6 +42,8 @@ pub(crate) struct DatabaseState {
     pub(crate) tuning: Arc<dyn TuningHooks>,
     /// The memory that sorts and hash tables use.
     pub(crate) work: Arc<Gauge>,
+    pub(crate) spill_memory: SpillMemory,
+    pub(crate) monitor_host: std::sync::OnceLock<MonitorHost>,
     pub(crate) hooks: Arc<SimHooks>,
     /// See [`crate::Database::set_clock`].
     pub(crate) clock: std::sync::OnceLock<orrery_base::governor::Clock>,
@@ -84,6 +88,8 @@ impl DatabaseState {
             statements,
             tuning,
             work: Arc::default(),
+            spill_memory: SpillMemory::default(),
+            monitor_host: Default::default(),
             hooks,
             seed,
             opened,

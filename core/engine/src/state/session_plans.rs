@@ -11,6 +11,7 @@ use crate::state::statement_log::StatementLog;
 use crate::state::tuning_hooks::{Guided, Profile, Steering, TuningHooks};
 use orrery_base::TreeId;
 use orrery_base::kv::TableLock;
+use orrery_base::time::Micros;
 use orrery_exec::row::RowScratch;
 use orrery_plan::Field;
 use orrery_types::catalog::Catalog;
@@ -31,6 +32,10 @@ pub(crate) struct SessionPlans {
     pub(crate) load_count: u32,
     /// The calls of all entries since the last flush.
     pub(crate) unflushed_calls: u64,
+    /// When the fast path last flushed them.
+    pub(crate) flushed_at: Micros,
+    /// When the current statement made its first attempt, if it is timed.
+    pub(crate) begun: Option<Micros>,
     shared: Option<SharedCounters>,
 }
 

@@ -2,6 +2,7 @@
 //! pass through it. The module `tuning` implements it, and `open` installs it.
 
 use crate::state::database::DatabaseState;
+use crate::state::monitoring::Alert;
 use crate::state::prepared::{Prepared, Ready};
 use crate::state::settings::tuning::{Overrides, Switches, TuningSetting};
 use crate::state::statement_log::{LoggedStatement, Measured, StatementRun};
@@ -90,7 +91,7 @@ pub(crate) trait TuningHooks: Send + Sync {
     /// The rows of one of self-tuning's system views, for a session with these overrides. Errors: 57014.
     fn view_rows<'a>(
         &'a self,
-        db: &'a DatabaseState,
+        db: &'a Arc<DatabaseState>,
         cx: &'a Cx,
         view: TuningView,
         overrides: Overrides,
@@ -114,6 +115,15 @@ pub(crate) trait TuningHooks: Send + Sync {
 
     /// Called when another node's ALTER SYSTEM, pin or revert has arrived.
     fn invalidate_directives(&self);
+
+    /// Adds the latest calls to the metrics history.
+    fn sample_metrics(&self, db: &DatabaseState, now: Micros);
+
+    /// The alerts that fire, after the checks that need no disk.
+    fn firing_alerts(&self, db: &Arc<DatabaseState>, now: Micros) -> Vec<Alert>;
+
+    /// Whether a base backup that is due should wait for a quiet hour, which is at most `delay_max` away.
+    fn postpones_backup(&self, db: &DatabaseState, now: Micros, delay_max: Micros) -> bool;
 
     /// Whether what was learned since the last checkpoint is worth one of its own.
     fn has_unsaved_measurements(&self) -> bool;

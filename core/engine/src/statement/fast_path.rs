@@ -55,14 +55,15 @@ pub enum Admits {
     Points,
 }
 
-/// A session flushes its counts after this many calls.
+/// A session flushes its counts after this many calls, or after this long.
 const COUNTED_CALLS_MAX: u64 = 1024;
+const FLUSH_MICROS: Micros = 1_000_000;
 
 /// The general path, where self-tuning observes a plan and table sizes are checked, takes the first runs of a plan over a large table, and
 /// then one run for this many scanned rows.
 const FIRST_RUN_COUNT: u64 = 16;
 const UNOBSERVED_ROWS_MAX: u64 = 20_000;
-/// One call in this many is timed, without its commit.
+/// One call in this many is timed, with its waits for pages and without its commit.
 const TIMED_ONE_IN: u64 = 64;
 
 /// The clock of a statement on the fast path.
@@ -184,11 +185,20 @@ pub(crate) fn attempt(
     let load_count = std::mem::take(&mut state.plans.load_count);
     match outcome {
         RowOutcome::Done(row_count) => {
-            if state.settings.is_served {
-                state.activity.point(prepared, state.explicit.as_ref().map(|_| false), clock.now());
-            }
             state.plans.unflushed_calls += 1;
-            if state.plans.unflushed_calls >= COUNTED_CALLS_MAX {
+            // An embedded session reads the clock only for the calls that it times.
+            let mut now = state.plans.begun;
+            if state.settings.is_served {
+                state.activity.point(
+                    prepared,
+                    state.explicit.as_ref().map(|_| false),
+                    *now.insert(clock.now()),
+                );
+            }
+            let late = now.filter(|it| it.abs_diff(state.plans.flushed_at) >= FLUSH_MICROS);
+            if late.is_some() || state.plans.unflushed_calls >= COUNTED_CALLS_MAX {
+                state.plans.flushed_at = now.unwrap_or(state.plans.flushed_at);
+                late.inspect(|now| session.db.statements.set_clock(*now));
                 state.plans.flush_counts();
             }
             match own_txn {
@@ -238,8 +248,10 @@ fn run(
         return None;
     }
 
-    let begun =
-        (entry.untimed_count + 1 >= TIMED_ONE_IN && matches!(clock, Clock::Running(_))).then(|| clock.now());
+    if plans.load_count == 0 {
+        let is_timed = entry.untimed_count + 1 >= TIMED_ONE_IN && matches!(clock, Clock::Running(_));
+        plans.begun = is_timed.then(|| clock.now());
+    }
     let (own_txn, start) = match explicit {
         Some(block) => (None, enter_block(db, block, entry, plan)?),
         None => begin(db, prepared, plan, settings, clock).map(|(txn, start)| (Some(txn), start))?,
@@ -275,7 +287,7 @@ fn run(
         entry.counts.rows += row_count;
         entry.counts.scanned_rows += plans.scratch.scanned_rows();
         entry.untimed_count += 1;
-        if let Some(begun) = begun {
+        if let Some(begun) = plans.begun {
             entry.counts.times.push(clock.now().saturating_sub(begun));
             entry.untimed_count = 0;
             db.statements.set_clock(begun);

@@ -502,7 +502,7 @@ impl Running<'_> {
             txn: self.scope.txn.clone(),
             environment: Arc::new(environment),
             params: Arc::from([]),
-            work_memory_bytes: self.state.work_memory_bytes(),
+            work_memory_bytes: self.state.operator_memory_bytes(&self.session.db),
             governor: self.scope.governor.clone(),
             transaction_start: self.scope.start,
             statement_start: self

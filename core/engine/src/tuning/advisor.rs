@@ -182,6 +182,7 @@ impl Advisor<'_> {
             examples.extend(record.history.generic.map(|text| Example {
                 text: text.into(),
                 param_types,
+                declared: None,
                 from,
                 settings,
             }));

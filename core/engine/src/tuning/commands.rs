@@ -29,7 +29,7 @@ pub(super) async fn run(
     match command {
         TuningCommand::Replay(id) => return replay(tuner, id).map(CommandOutput::Rows),
         TuningCommand::Tune => {
-            let decided = rounds::round(tuner, db, cx).await?;
+            let decided = rounds::round(tuner, db, cx, rounds::Builds::Now).await?;
             let mut state = tuner.state();
             let line = |id| state.decisions.get(id).ok().map(|it| format!("decision {id}: {}", it.action()));
             let notice = decided.into_iter().filter_map(line).reduce(|all, line| all + "\n" + &line);
@@ -83,6 +83,7 @@ async fn revert(tuner: &Tuner, db: &Arc<DatabaseState>, cx: &Cx, id: u64) -> Res
         Undo::Trust(feature, is_trusted) => {
             tuner.direct(db, cx, vec![Directive::Trust { feature, is_trusted: Some(is_trusted) }]).await?
         }
+        Undo::Monitor(action) => tuner.revert_action(db, action, cx.now()),
         Undo::Nothing => {}
     }
     tuner.state().decisions.get(id)?.state = DecisionState::Reverted;

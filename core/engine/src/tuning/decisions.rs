@@ -1,6 +1,7 @@
 //! The decision log (L7): each decision's inputs, its outcome, its predicted and measured effect, and how to
 //! undo it.
 
+use super::monitor::Action;
 use crate::state::settings::tuning::Feature;
 use orrery_base::codec::Stored;
 use orrery_base::time::Micros;
@@ -86,6 +87,8 @@ pub(super) enum Undo {
     Accept(u64, Outline),
     /// Put a feature in use or in shadow mode, regardless of its errors.
     Trust(Feature, bool),
+    /// Take back one of the monitor's actions.
+    Monitor(Action),
     /// Nothing was changed.
     Nothing,
 }
@@ -98,6 +101,7 @@ impl Stored for Undo {
             Undo::Accept(statement, outline) => (2_u8, (statement, outline)).put(out),
             Undo::Trust(feature, is_trusted) => (3_u8, (feature, is_trusted)).put(out),
             Undo::Nothing => 4_u8.put(out),
+            Undo::Monitor(action) => (5_u8, action).put(out),
         }
     }
 
@@ -108,6 +112,7 @@ impl Stored for Undo {
             2 => Undo::Accept(Stored::take(input)?, Stored::take(input)?),
             3 => Undo::Trust(Stored::take(input)?, Stored::take(input)?),
             4 => Undo::Nothing,
+            5 => Undo::Monitor(Stored::take(input)?),
             _ => return None,
         })
     }
@@ -152,6 +157,9 @@ impl Decision {
             (Rule::CheaperPlan, _) => "estimates",
             (Rule::PredictedPlan, _) => "network",
             (Rule::Trust, _) => "trust",
+            (Rule::WarmUp, _) => "warm up",
+            (Rule::QuietHour, _) => "postpone",
+            (Rule::FasterSetting, _) => "setting",
             (Rule::Forced, _) => "pin",
         }
     }

@@ -2,6 +2,7 @@
 
 use super::{Tuner, auto_analyze, commands, rounds, views};
 use crate::state::database::DatabaseState;
+use crate::state::monitoring::Alert;
 use crate::state::prepared::{Prepared, Ready};
 use crate::state::settings::tuning::{Overrides, Switches, TuningSetting};
 use crate::state::statement_log::{LoggedStatement, Measured, StatementRun};
@@ -94,7 +95,7 @@ impl TuningHooks for Tuner {
 
     fn view_rows<'a>(
         &'a self,
-        db: &'a DatabaseState,
+        db: &'a Arc<DatabaseState>,
         cx: &'a Cx,
         view: TuningView,
         overrides: Overrides,
@@ -124,6 +125,19 @@ impl TuningHooks for Tuner {
         self.directives.invalidate();
     }
 
+    fn sample_metrics(&self, db: &DatabaseState, now: Micros) {
+        self.sample(db, now);
+    }
+
+    fn firing_alerts(&self, db: &Arc<DatabaseState>, now: Micros) -> Vec<Alert> {
+        self.check_health(db, now);
+        self.firing()
+    }
+
+    fn postpones_backup(&self, db: &DatabaseState, now: Micros, delay_max: Micros) -> bool {
+        self.postpones_base_backup(db, now, delay_max)
+    }
+
     fn has_unsaved_measurements(&self) -> bool {
         self.has_learned.load(Ordering::Relaxed)
     }
@@ -136,12 +150,14 @@ impl TuningHooks for Tuner {
         Box::pin(async move {
             let mut statistics = pin!(auto_analyze::run_in_background(db, cx));
             let mut rounds = pin!(rounds::run_in_background(self, db, cx));
+            let mut monitor = Box::pin(self.monitor_in_background(db, cx));
             let mut directives = pin!(self.follow_directives(db, cx));
             std::future::poll_fn(|context| {
                 let _never_ready = (
                     statistics.as_mut().poll(context),
                     rounds.as_mut().poll(context),
                     directives.as_mut().poll(context),
+                    monitor.as_mut().poll(context),
                 );
                 Poll::Pending
             })

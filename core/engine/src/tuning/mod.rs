@@ -4,13 +4,13 @@
 //! It sees a statement twice: before planning ([`steering`]) and after execution ([`watch`]). The
 //! measurements feed the plan guard, the cardinality corrections and the learned cost model ([`feedback`]).
 //! The index [`advisor`] proposes indexes, which [`rounds`] build and drop. Every decision is recorded in
-//! [`decisions`].
+//! [`decisions`]. The [`monitor`] records metrics, forecasts them, raises alerts and acts ahead of time.
 //!
 //! - TUNING1: it changes plans and indexes, never a result. Only a round changes what the database stores.
-//! - TUNING2: nothing here blocks a running statement. Only a round or a user's command causes a write; what
+//! - TUNING2: nothing here blocks a running statement. Only a round, a user's command or the monitor (MONITOR3) causes a write; what
 //!   was learned is saved with checkpoints that happen anyway, and when the database closes ([`saved`]).
-//! - TUNING3: its behaviour depends only on the statements, their order and the driver's clock (L2).
-//! - TUNING4: lock order: a statement's record before [`State`].
+//! - TUNING3: its behaviour depends only on the statements, their order, and the driver's clock and resources (L2).
+//! - TUNING4: lock order: a statement's record, then the monitor, then [`State`].
 
 mod advisor;
 mod auto_analyze;
@@ -19,6 +19,7 @@ mod decisions;
 mod directives;
 mod feedback;
 mod hooks;
+mod monitor;
 mod own_indexes;
 mod rounds;
 mod saved;
@@ -47,6 +48,7 @@ pub(crate) struct Tuner {
     generation: AtomicU32,
     corrections: Arc<Mutex<Corrections>>,
     state: Mutex<State>,
+    monitor: Mutex<monitor::Monitor>,
     /// Index usage, by tree id.
     index_uses: Mutex<BTreeMap<u32, own_indexes::IndexUse>>,
     alarm: rounds::Alarm,
@@ -117,6 +119,7 @@ impl Tuner {
             generation,
             corrections,
             state,
+            monitor: Mutex::default(),
             index_uses,
             alarm,
             progress,

@@ -62,9 +62,10 @@ impl Tuner {
     }
 
     /// Returns the indexes that no statement has read for `idle_micros_min`. An index that enforces a
-    /// constraint or may serve a foreign-key check counts as used.
+    /// constraint or may serve a foreign-key check or a recurring job counts as used.
     pub(super) fn unused(&self, catalog: &Catalog, now: Micros, idle_micros_min: Micros) -> Vec<Unused> {
         let uses = lock(&self.index_uses).clone();
+        let awaited = self.indexes_of_recurring_jobs(now);
         let unused = |table: &Arc<Table>, index: &Index| {
             let serves_key =
                 table.foreign_keys.iter().any(|key| key.columns.contains(&index.columns[0].ordinal));
@@ -74,6 +75,7 @@ impl Tuner {
                     && !index.is_constraint
                     && !serves_key
                     && !is_part
+                    && !awaited.contains(names::last(&index.name))
                     && !table.indexes.iter().any(|own| replaces(table, index, own))
             })?;
             let idle_seconds = now.saturating_sub(used.since) / 1_000_000;
@@ -154,7 +156,8 @@ pub(super) fn drop_statement(catalog: &Catalog, index: &Index) -> String {
     format!("DROP INDEX {}", full_name(catalog, &index.name))
 }
 
-fn span(seconds: u64) -> String {
+/// A duration in words.
+pub(super) fn span(seconds: u64) -> String {
     let units = [(86_400, "days"), (3600, "hours"), (60, "minutes")];
     let (size, unit) = units.into_iter().find(|it| seconds >= 2 * it.0).unwrap_or((1, "seconds"));
     format!("{} {unit}", seconds / size)

@@ -65,9 +65,17 @@ impl Alarm {
         }
     }
 
+    /// Makes a round due.
+    pub(super) fn ring(&self) {
+        self.add(self.threshold_micros());
+    }
+
     fn is_due(&self) -> bool {
-        let least = WORK_MICROS_MIN.max(WORK_FACTOR * self.advisor_micros.load(Ordering::Relaxed));
-        self.work_micros.load(Ordering::Relaxed) >= least
+        self.work_micros.load(Ordering::Relaxed) >= self.threshold_micros()
+    }
+
+    fn threshold_micros(&self) -> u64 {
+        WORK_MICROS_MIN.max(WORK_FACTOR * self.advisor_micros.load(Ordering::Relaxed))
     }
 }
 
@@ -77,7 +85,7 @@ pub(super) struct Trial {
     pub(super) index: String,
     decision: u64,
     built: Micros,
-    effects: Vec<Effect>,
+    pub(super) effects: Vec<Effect>,
     upkeep_micros: u64,
 }
 stored!(Trial { index, decision, built, effects, upkeep_micros });
@@ -100,12 +108,24 @@ pub(super) async fn run_in_background(tuner: &Tuner, db: &Arc<DatabaseState>, cx
         })
         .await;
         // The next round retries whatever fails.
-        drop(Box::pin(round(tuner, db, cx)).await);
+        drop(Box::pin(round(tuner, db, cx, Builds::InQuietHours)).await);
     }
 }
 
+/// When a round builds what is advised.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Builds {
+    Now,
+    InQuietHours,
+}
+
 /// Runs one round and returns the ids of its decisions. Errors: 25006, 57014, the disk's.
-pub(super) async fn round(tuner: &Tuner, db: &Arc<DatabaseState>, cx: &Cx) -> Result<Vec<u64>> {
+pub(super) async fn round(
+    tuner: &Tuner,
+    db: &Arc<DatabaseState>,
+    cx: &Cx,
+    builds: Builds,
+) -> Result<Vec<u64>> {
     let _guard = tuner.alarm.mutex.enter().await;
     tuner.alarm.work_micros.store(0, Ordering::Relaxed);
     db.store.refuse_if_read_only()?;
@@ -122,8 +142,10 @@ pub(super) async fn round(tuner: &Tuner, db: &Arc<DatabaseState>, cx: &Cx) -> Re
     let (catalog, begun) = (catalog_cache::newest(db, cx).await?, cx.now());
     let advice = tuner.advise(cx, &catalog, tuner.free_bytes(db, &catalog)).await?;
     tuner.alarm.advisor_micros.store(cx.now().saturating_sub(begun), Ordering::Relaxed);
-    for advice in advice {
-        round.build(advice).await?;
+    for advice in advice.into_iter().filter(|it| tuner.obstacle(it).is_none()) {
+        if builds == Builds::Now || !tuner.postpones_build(db, &advice, cx.now()) {
+            round.build(advice).await?;
+        }
     }
     if !round.decided.is_empty() {
         // Make the decision log as durable as the indexes.
@@ -143,9 +165,7 @@ impl Round<'_> {
     async fn build(&mut self, advice: Advice) -> Result<()> {
         let (tuner, candidate) = (self.tuner, &advice.candidate);
         let build_ms = tuner.state().budget.build_ms;
-        if tuner.obstacle(&advice).is_some() {
-            return Ok(());
-        }
+
         let built = run(self.db, self.cx, &candidate.online_statement(), Some(build_ms)).await;
         self.cx.check_cancel()?;
         if built.as_ref().is_err_and(|error| is_busy(error.code())) {

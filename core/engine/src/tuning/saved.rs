@@ -6,6 +6,7 @@
 //! | 0 | version: 1 |
 //! | 1–8 | XXH3 of all that follows, little-endian |
 //! | 9… | the switches; [`State`]; the corrections; the index usage; a list of statements, each its text and its [`Record`], the least recently seen first |
+//! | then | the [`super::monitor::Monitor`], which files of earlier releases lack |
 //!
 //! The fields are those of each type's `stored!` ([`orrery_base::codec`]). Bytes that are damaged or of
 //! another version are ignored, and tuning starts again.
@@ -50,6 +51,7 @@ impl Tuner {
             self.restore(&bytes);
         }
         self.statements.set_clock(cx.now());
+        self.start_sampling(store, cx);
         lock(&self.progress).saved_at.use_count = self.statements.use_count();
         store.set_checkpoint_metadata(self.clone());
     }
@@ -89,6 +91,7 @@ impl Tuner {
             logged.text.to_string().put(&mut body);
             logged.record().put(&mut body);
         }
+        self.monitor().put(&mut body);
         [&[VERSION], &hash64(0, &body).to_le_bytes()[..], &body].concat()
     }
 
@@ -103,6 +106,7 @@ impl Tuner {
         let statements = <Vec<(String, Record)>>::take(input)?;
         self.switches.store(Switches::from_saved(switches).0, Ordering::Relaxed);
         *self.state() = state;
+        *self.monitor() = Stored::take(input).unwrap_or_default();
         *lock(&self.corrections) = corrections;
         *lock(&self.index_uses) = index_uses;
         statements.into_iter().for_each(|(text, record)| self.statements.restore(&text, record));

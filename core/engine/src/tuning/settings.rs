@@ -5,7 +5,7 @@ use super::directives::Directive;
 use crate::state::database::DatabaseState;
 use crate::state::settings::setting::Value;
 use crate::state::settings::tuning::{Feature, Overrides, Switches, TuningSetting};
-use crate::state::settings::values::{bytes, milliseconds};
+use crate::state::settings::values::{boolean, bytes, milliseconds, on_off};
 use crate::state::tuning_hooks::TuningHooks as _;
 use orrery_base::Cx;
 use orrery_base::{Error, Result, SqlState, stored};
@@ -27,6 +27,7 @@ impl Tuner {
     /// The database's value of a setting, as SHOW prints it.
     pub(super) fn show(&self, setting: TuningSetting) -> String {
         match setting {
+            TuningSetting::Monitor(part) => on_off(self.monitor().is_on(part)),
             TuningSetting::Space => Value::Bytes(self.state().budget.bytes).shown(),
             TuningSetting::BuildTimeout => Value::Milliseconds(self.state().budget.build_ms).shown(),
             TuningSetting::Model => if self.state().model.is_some() { "own" } else { "shipped" }.to_owned(),
@@ -58,7 +59,12 @@ impl Tuner {
             }
             _ => {}
         }
-        self.direct(db, cx, directives).await
+        self.direct(db, cx, directives).await?;
+        if let TuningSetting::Monitor(part) = setting {
+            self.monitor().forget_reverts(part);
+        }
+        self.apply_levels(&db.store);
+        Ok(())
     }
 
     /// Changes the database's value in memory. `None` means the default. Errors: 22023.
@@ -70,6 +76,10 @@ impl Tuner {
             (TuningSetting::BuildTimeout, None) => self.state().budget.build_ms = Budget::default().build_ms,
             (TuningSetting::BuildTimeout, Some(value)) => {
                 self.state().budget.build_ms = milliseconds(name, value)?
+            }
+            (TuningSetting::Monitor(part), _) => {
+                let is_on = value.map_or(Ok(true), |it| boolean(name, it))?;
+                self.monitor().switch(part, is_on)
             }
             (TuningSetting::Model, _) => self.set_model(value.map(from_hexadecimal).transpose()?)?,
             (TuningSetting::Mode | TuningSetting::Feature(_) | TuningSetting::HideIndexes, _) => {

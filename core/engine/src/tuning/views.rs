@@ -40,7 +40,7 @@ type Entry = (Arc<LoggedStatement>, Record);
 /// Suspends for the advisor. Errors: 57014.
 pub(super) async fn rows(
     tuner: &Tuner,
-    db: &DatabaseState,
+    db: &Arc<DatabaseState>,
     cx: &Cx,
     view: TuningView,
     overrides: Overrides,
@@ -49,6 +49,10 @@ pub(super) async fn rows(
         TuningView::Tuning => features(tuner, tuner.switches(overrides)),
         TuningView::Advice if !tuner.switches(overrides).has(Feature::Indexes) => Vec::new(),
         TuningView::Advice => Box::pin(advice(tuner, db, cx)).await?,
+        TuningView::Alerts => Box::pin(tuner.alert_rows(db, cx)).await?,
+        TuningView::Forecasts => Box::pin(tuner.forecast_rows(db, cx)).await?,
+        TuningView::MetricsHistory => Box::pin(tuner.history_rows(db, cx)).await?,
+        TuningView::TunedSettings => tuner.setting_rows(&db.store),
         TuningView::Decisions => tuner.state().decisions.all.iter().map(decision).collect(),
         TuningView::HotStatements => hot(log(tuner)),
         TuningView::Indexes => indexes(tuner, db, &*catalog_cache::newest(db, cx).await?),

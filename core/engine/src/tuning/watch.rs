@@ -39,6 +39,7 @@ impl Tuner {
         let (Some(guided), Bound::Dml(statement)) = (&scope.guided, &*ready.bound) else { return };
         let switches = guided.switches;
         let mut record = run.logged.record();
+        record.note_tables(statement);
         let Record { counters, history, .. } = &mut *record;
         if history.writes.is_none() {
             history.writes = Writes::of(statement);
@@ -180,6 +181,7 @@ fn keep_example(history: &mut PlanHistory, scope: &Scope, prepared: &Prepared, s
     history.examples.push_back(Example {
         text: text.clone(),
         param_types: statement.param_types().iter().take(prepared.param_count()).copied().collect(),
+        declared: (!prepared.is_auto_parameterized()).then(|| prepared.declared().to_vec()),
         from: scope.view.from.clone(),
         settings: scope.settings,
     });

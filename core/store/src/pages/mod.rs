@@ -38,6 +38,7 @@ mod spill;
 mod superblock;
 mod tree;
 mod wipe;
+mod working_set;
 mod writer;
 
 pub use cursor::{LeafRows, TreeCursor};
@@ -51,6 +52,7 @@ pub use key_block::read_keyring;
 pub use leaf::LeafValue;
 pub(crate) use leaf::ROW_FIXED_BYTES;
 pub(crate) use page::HEADER_BYTES;
+pub(crate) use pool::SMALL_QUEUE_PER_MILLE;
 pub use pool::{Pin, Reader};
 pub(crate) use purge::{PurgeCursor, PurgeRules, TreeRule};
 pub(crate) use rewrite::{Rewrite, RewriteCursor, Stale};
@@ -60,6 +62,7 @@ pub use spill::{LoneTree, SpilledTrees};
 pub use superblock::GROUP_BYTES_MAX;
 pub use tree::TreeVersion;
 pub(crate) use wipe::{Unwiped, wipe_range};
+pub use working_set::WorkingSet;
 
 use crate::cipher::Cipher;
 use free_space::FreeSpace;
@@ -632,6 +635,10 @@ impl PageStore {
     /// Changes the pool's budget; pages over it are thrown out at once.
     pub fn set_pool_budget(&self, bytes: u64) {
         self.pool.set_budget(bytes.max(open::pool_budget_min(self.unit_bytes)));
+    }
+
+    pub(crate) fn set_small_queue_share(&self, per_mille: u64) {
+        self.pool.set_small_queue_share(per_mille);
     }
 
     /// Throws out all pages but those loaded last.

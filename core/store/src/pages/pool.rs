@@ -3,7 +3,7 @@
 //! - A lookup takes no lock and writes nothing but a two-bit counter: table entry, frame head, page.
 //! - Pages are immutable (L4), so there is no dirty bit and no write-back; the table may hold an old version of a page
 //!   number, so the frame's version and checksum are compared with the pointer's.
-//! - Eviction is SPILL3-FIFO (Yang et al., "FIFO queues are all you need for cache eviction", 2023): new pages enter a small
+//! - Eviction is S3-FIFO (Yang et al., "FIFO queues are all you need for cache eviction", 2023): new pages enter a small
 //!   queue and leave it early unless they are touched again, so a scan does not wash the pool out.
 //! - Frames unlinked from the table are freed when no pin can see them ([`super::epoch`]).
 //!
@@ -40,12 +40,17 @@ const LOOKS_MAX: usize = FREQUENCY_MAX as usize + 1;
 /// Pages loaded last that no eviction takes: a tree's height, a leaf and a value beside it.
 const RECENT_COUNT: usize = 8;
 
+/// The small queue's share of the budget, unless it is tuned.
+pub const SMALL_QUEUE_PER_MILLE: u64 = 100;
+
 /// The pool of one data file.
 pub struct Pool {
     chunks: [OnceLock<Box<[AtomicPtr<u8>]>>; CHUNK_COUNT],
     epochs: Epochs,
     queues: Mutex<Queues>,
     budget_bytes: AtomicU64,
+    /// The small queue's share of the budget.
+    small_per_mille: AtomicU64,
     hit_count: AtomicU64,
 }
 
@@ -136,6 +141,7 @@ impl Pool {
             epochs: Epochs::default(),
             queues: Mutex::new(Queues { frames: Frames::new(huge_pages, budget_bytes), ..Queues::default() }),
             budget_bytes: AtomicU64::new(budget_bytes),
+            small_per_mille: AtomicU64::new(SMALL_QUEUE_PER_MILLE),
             hit_count: AtomicU64::new(0),
         }
     }
@@ -179,6 +185,14 @@ impl Pool {
         // SAFETY: as in `lookup`.
         let (head, page) = unsafe { (frame.head(), frame.page()) };
         (head.version == ptr.version && head.checksum == ptr.checksum).then_some(page)
+    }
+
+    /// Whether a page in memory was used since eviction last looked at it.
+    pub fn was_used(&self, ptr: &PagePtr) -> bool {
+        let _queues = lock(&self.queues);
+        // SAFETY: under the mutex, as in `copy_into`.
+        self.frame_of((ptr.page_no.0, ptr.version))
+            .is_some_and(|frame| unsafe { frame.head() }.frequency.load(Ordering::Relaxed) > 0)
     }
 
     /// Asks the processor for what [`Pool::prefetch_head`] reads.
@@ -292,6 +306,20 @@ impl Pool {
         queues.frames.set_budget(bytes);
     }
 
+    /// Changes the small queue's share of the budget. Later evictions bring it about.
+    pub fn set_small_queue_share(&self, per_mille: u64) {
+        self.small_per_mille.store(per_mille, Ordering::Relaxed);
+    }
+
+    /// Resets the use counts of the main queue, so that its pages are evicted before those that are used from now on.
+    pub fn forget_uses(&self) {
+        let queues = lock(&self.queues);
+        for frame in queues.main.iter().filter_map(|&id| self.frame_of(id)) {
+            // SAFETY: under the mutex, as in `copy_into`.
+            unsafe { frame.head() }.frequency.store(0, Ordering::Relaxed);
+        }
+    }
+
     /// Panics unless the counters agree with the eviction queues.
     pub fn verify(&self) {
         let queues = lock(&self.queues);
@@ -382,11 +410,12 @@ impl Pool {
             return;
         }
         let recent_bytes = self.recent_bytes(queues);
+        let small_bytes_max = bytes.saturating_mul(self.small_per_mille.load(Ordering::Relaxed)) / 1000;
         // How often to look into each queue: what stays in the small one is of those loaded last, and in the main one a page is
         // passed over once for each of its uses.
         let (mut small_looks, mut main_looks) = (queues.small.len(), LOOKS_MAX * queues.main.len());
         while queues.used_bytes > bytes.max(recent_bytes) {
-            if small_looks > 0 && (queues.small_bytes > bytes / 10 || main_looks == 0) {
+            if small_looks > 0 && (queues.small_bytes > small_bytes_max || main_looks == 0) {
                 let main_len = queues.main.len();
                 self.evict_small(queues);
                 small_looks -= 1;

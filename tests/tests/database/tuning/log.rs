@@ -50,7 +50,7 @@ fn alter_system_is_a_commit() {
     // A crash: nothing is closed.
     let driver = bench.driver.clone();
     let _crashed = std::mem::ManuallyDrop::new(bench);
-    let mut bench = Bench::on(driver);
+    let mut bench = Bench::open(driver, Default::default());
     assert_eq!(
         [bench.value("show orrery.tuning"), bench.value("show orrery.tuning_space")],
         ["advise", "1MB"]

@@ -2,7 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod alerts;
 mod estimates;
+mod forecasts;
 mod indexes;
 mod log;
 mod plans;
@@ -14,6 +16,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 const DAY_MICROS: u64 = 86_400_000_000;
+const HOUR_MICROS: u64 = DAY_MICROS / 24;
+/// The monitor's period.
+const STEP_MICROS: u64 = HOUR_MICROS / 12;
 
 /// A disk in memory, with a clock that takes a step whenever it is read.
 struct Scripted {
@@ -43,19 +48,24 @@ struct Bench {
     connection: Connection,
     db: Database,
     driver: Arc<Scripted>,
+    options: Options,
 }
 
 impl Bench {
     fn empty() -> Bench {
-        let (now, step, write_count) =
-            (AtomicU64::new(20_000 * DAY_MICROS), AtomicU64::new(0), AtomicU64::new(0));
-        Bench::on(Arc::new(Scripted { disk: MemoryDriver::new(), now, step, write_count }))
+        Bench::with_options(Options::default())
     }
 
-    fn on(driver: Arc<Scripted>) -> Bench {
-        let options = Options { threads: false, seed: Some(1), ..Options::default() };
+    fn with_options(options: Options) -> Bench {
+        let (now, step, write_count) =
+            (AtomicU64::new(20_000 * DAY_MICROS), AtomicU64::new(0), AtomicU64::new(0));
+        Bench::open(Arc::new(Scripted { disk: MemoryDriver::new(), now, step, write_count }), options)
+    }
+
+    fn open(driver: Arc<Scripted>, options: Options) -> Bench {
+        let options = Options { threads: false, seed: Some(1), ..options };
         let db = Database::with_driver(driver.clone(), &options).unwrap();
-        Bench { connection: db.connect(), db, driver }
+        Bench { connection: db.connect(), db, driver, options }
     }
 
     /// `city` decides `country`; one order in two hundred is open.
@@ -74,7 +84,7 @@ impl Bench {
     fn reopened(self) -> Bench {
         drop(self.connection);
         self.db.close().unwrap();
-        Bench::on(self.driver)
+        Bench::open(self.driver, self.options)
     }
 
     fn run(&mut self, sql: &str) {
@@ -125,6 +135,15 @@ impl Bench {
         self.db.housekeep();
         self.driver.now.fetch_add(micros, Relaxed);
         self.db.housekeep();
+    }
+
+    /// Goes on to the next multiple of `period`, where a statement wakes the monitor. Returns the hour of the day.
+    fn next(&mut self, period: u64) -> u64 {
+        let now = (self.driver.now.load(Relaxed) / period + 1) * period;
+        self.driver.now.store(now, Relaxed);
+        self.lines("show orrery.tuning");
+        self.wait(2_000_000);
+        now / HOUR_MICROS % 24
     }
 
     fn reads_an_index(&mut self, sql: &str) -> bool {

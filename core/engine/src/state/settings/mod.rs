@@ -102,6 +102,9 @@ pub struct Settings {
     pub custom: BTreeMap<String, String>,
 }
 
+/// The default of `work_mem`.
+pub(crate) const WORK_MEMORY_BYTES: usize = 64 << 20;
+
 impl Default for Settings {
     fn default() -> Self {
         Settings {
@@ -113,7 +116,7 @@ impl Default for Settings {
             statement_timeout_ms: 0,
             lock_timeout_ms: 0,
             deadlock_timeout_ms: 1000,
-            work_memory_bytes: 64 << 20,
+            work_memory_bytes: WORK_MEMORY_BYTES,
             temp_file_limit_bytes: None,
             format: FormatSettings::default(),
             methods: Methods::default(),

@@ -9,7 +9,7 @@ use super::setting::{
     Assignment, CLIENT, PLANNER, PRESET, Setting, Value, set_fixed, set_ignored, set_word, stored_text,
     switch, text,
 };
-use super::tuning::{Feature, MODES, TuningSetting};
+use super::tuning::{Feature, MODES, MonitorPart, TuningSetting};
 use super::values::{self, boolean, bytes, invalid, milliseconds};
 use crate::state::custom_plans::PlanCacheMode;
 use orrery_base::Result;
@@ -301,6 +301,16 @@ pub(super) static TABLE: &[Setting] = &[
         .about(TUNING, "Whether actual row counts correct the cardinality estimates."),
     Setting::tuning(TuningSetting::Feature(Feature::Network), "on", Bool)
         .about(TUNING, "Whether the learned cost model is scored, and may choose plans."),
+    Setting::tuning(TuningSetting::Monitor(MonitorPart::History), "on", Bool)
+        .about(TUNING, "Whether metrics are recorded and forecast."),
+    Setting::tuning(TuningSetting::Monitor(MonitorPart::Alerts), "on", Bool)
+        .about(TUNING, "Whether alerts are raised."),
+    Setting::tuning(TuningSetting::Monitor(MonitorPart::WarmUp), "on", Bool)
+        .about(TUNING, "Whether auto loads pages and plans before a peak and after a restart."),
+    Setting::tuning(TuningSetting::Monitor(MonitorPart::QuietHours), "on", Bool)
+        .about(TUNING, "Whether auto moves index builds and base backups to quiet hours."),
+    Setting::tuning(TuningSetting::Monitor(MonitorPart::Memory), "on", Bool)
+        .about(TUNING, "Whether auto tunes the memory budgets and the checkpoint size."),
     Setting::tuning(TuningSetting::HideIndexes, "on", Bool)
         .about(TUNING, "Whether pg_catalog leaves automatic indexes out."),
     Setting::tuning(TuningSetting::Space, "0", Text)

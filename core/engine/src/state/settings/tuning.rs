@@ -14,6 +14,7 @@ const HIDE_BIT: u8 = 1 << 7;
 pub(crate) enum TuningSetting {
     Mode,
     Feature(Feature),
+    Monitor(MonitorPart),
     HideIndexes,
     Space,
     BuildTimeout,
@@ -29,6 +30,11 @@ impl TuningSetting {
             TuningSetting::Feature(Feature::Indexes) => "orrery.tuning_indexes",
             TuningSetting::Feature(Feature::Estimates) => "orrery.tuning_estimates",
             TuningSetting::Feature(Feature::Network) => "orrery.tuning_network",
+            TuningSetting::Monitor(MonitorPart::History) => "orrery.tuning_history",
+            TuningSetting::Monitor(MonitorPart::Alerts) => "orrery.tuning_alerts",
+            TuningSetting::Monitor(MonitorPart::WarmUp) => "orrery.tuning_warm_up",
+            TuningSetting::Monitor(MonitorPart::QuietHours) => "orrery.tuning_quiet_hours",
+            TuningSetting::Monitor(MonitorPart::Memory) => "orrery.tuning_memory",
             TuningSetting::HideIndexes => "orrery.tuning_hide_indexes",
             TuningSetting::Space => "orrery.tuning_space",
             TuningSetting::BuildTimeout => "orrery.tuning_build_timeout",
@@ -38,7 +44,12 @@ impl TuningSetting {
 
     pub(crate) fn named(name: &str) -> Option<TuningSetting> {
         let others = [Self::Mode, Self::HideIndexes, Self::Space, Self::BuildTimeout, Self::Model];
-        Feature::ALL.map(Self::Feature).into_iter().chain(others).find(|it| it.name() == name)
+        Feature::ALL
+            .map(Self::Feature)
+            .into_iter()
+            .chain(others)
+            .chain(MonitorPart::ALL.map(Self::Monitor))
+            .find(|it| it.name() == name)
     }
 
     /// Its bits in [`Switches`]; none if it is not a switch.
@@ -47,7 +58,10 @@ impl TuningSetting {
             TuningSetting::Mode => MODE_BITS,
             TuningSetting::HideIndexes => HIDE_BIT,
             TuningSetting::Feature(feature) => feature as u8,
-            TuningSetting::Space | TuningSetting::BuildTimeout | TuningSetting::Model => 0,
+            TuningSetting::Space
+            | TuningSetting::BuildTimeout
+            | TuningSetting::Model
+            | TuningSetting::Monitor(_) => 0,
         }
     }
 
@@ -55,6 +69,20 @@ impl TuningSetting {
     pub(super) const fn is_switch(self) -> bool {
         self.mask() != 0
     }
+}
+
+/// A part of the monitor. Its switch holds for the whole database. The value is its stored bit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MonitorPart {
+    History = 1,
+    Alerts = 2,
+    WarmUp = 4,
+    QuietHours = 8,
+    Memory = 16,
+}
+
+impl MonitorPart {
+    const ALL: [MonitorPart; 5] = [Self::History, Self::Alerts, Self::WarmUp, Self::QuietHours, Self::Memory];
 }
 
 /// A feature of self-tuning that has its own switch. The value is its bit.

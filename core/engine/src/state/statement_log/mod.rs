@@ -7,11 +7,13 @@
 //! - STMTLOG2: durations come from the driver's clock, from a task's first poll to its end (`Cx::at_end`).
 //!   Producing rows counts; the caller's time between batches does not.
 //! - STMTLOG3: only a sample of point statements ([`crate::statement::point`]) is timed. Each session counts
-//!   them locally, to avoid contention, and flushes the counts before its next statement of another kind.
+//!   them locally, to avoid contention, and flushes the counts before its next statement of another kind,
+//!   or after a second.
 
 pub(crate) mod days;
 pub(crate) mod plan_guard;
 pub(crate) mod plan_history;
+pub(crate) mod usage;
 
 use crate::state::prepared::Prepared;
 use crate::state::statement_log::days::Days;
@@ -45,6 +47,9 @@ pub(crate) struct StatementLog {
     uses: AtomicU64,
     /// The latest time that a statement saw.
     clock: AtomicU64,
+    pub(crate) alarm: usage::StepAlarm,
+    /// What evicted statements had used since the last sample.
+    evicted: Mutex<usage::Usage>,
 }
 
 /// The entry of one normalized text.
@@ -66,8 +71,11 @@ pub(crate) struct Record {
     pub(crate) times: Histogram,
     pub(crate) days: Days,
     pub(crate) history: PlanHistory,
+    /// The counters at the monitor's last sample.
+    sampled: Counters,
+    tables: Option<Vec<u32>>,
 }
-stored!(Record { counters, times, days, history });
+stored!(Record { counters, times, days, history; sampled, tables });
 
 /// A statement's totals, minima and maxima.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -184,6 +192,7 @@ impl StatementLog {
         times.iter().for_each(|micros| record.add_time(*micros));
         record.counters.scanned_rows += scanned_rows;
         record.history.uncounted_rows += scanned_rows;
+        statement.inspect(|it| record.note_tables(it));
         if record.history.writes.is_none() {
             record.history.writes = statement.and_then(Writes::of);
         }
@@ -195,6 +204,7 @@ impl StatementLog {
 
     pub(crate) fn set_clock(&self, now: Micros) {
         self.clock.store(now, Ordering::Relaxed);
+        self.alarm.check(now);
     }
 
     /// The number of lookups so far. The log is unchanged as long as this is.
@@ -251,20 +261,20 @@ impl StatementLog {
         listed.is_listed.store(true, Ordering::Release);
         listed.used.store(used, Ordering::Relaxed);
         if texts.len() > TEXT_COUNT_MAX {
-            forget_oldest(&mut texts);
+            forget_oldest(&mut texts, &mut lock(&self.evicted));
         }
         listed
     }
 }
 
-fn forget_oldest(texts: &mut BTreeMap<Arc<str>, Arc<LoggedStatement>>) {
+fn forget_oldest(texts: &mut BTreeMap<Arc<str>, Arc<LoggedStatement>>, evicted: &mut usage::Usage) {
     let free = texts.values().filter(|it| !it.record().history.guard.is_pinned());
     let mut free: Vec<Arc<LoggedStatement>> = free.cloned().collect();
     free.sort_by_cached_key(|it| it.used.load(Ordering::Relaxed));
     for old in free.iter().take(TEXT_COUNT_MAX / 20) {
         // A prepared statement may still hold the entry; it then starts from zero.
         old.is_listed.store(false, Ordering::Release);
-        *old.record() = Record::default();
+        evicted.add(std::mem::take(&mut *old.record()).take_usage());
         texts.remove(&old.text);
     }
 }

@@ -39,8 +39,10 @@ pub(crate) struct PlanHistory {
     pub(crate) uncounted_rows: u64,
     /// A text whose estimates were corrected, and its plan until then.
     pub(crate) corrected: Option<(Arc<str>, Outline)>,
+    /// When it last ran with another plan than before.
+    pub(crate) changed_at: Micros,
 }
-stored!(PlanHistory { plans, guard, writes, generic, is_known_to_model, following; examples, uncounted_rows, corrected });
+stored!(PlanHistory { plans, guard, writes, generic, is_known_to_model, following; examples, uncounted_rows, corrected, changed_at });
 
 /// One plan of a statement.
 #[derive(Clone)]
@@ -62,6 +64,8 @@ stored!(PlanRecord { outline, sketch, cost, indexes, calls, times, last_seen });
 pub(crate) struct Example {
     pub(crate) text: Arc<str>,
     pub(crate) param_types: Vec<SqlType>,
+    /// The types that the client gave with this text; `None` if it sent another text.
+    pub(crate) declared: Option<Vec<SqlType>>,
     pub(crate) from: Viewpoint,
     pub(crate) settings: BindSettings,
 }
@@ -102,6 +106,9 @@ impl PlanHistory {
 
     /// Makes a plan's record the latest.
     pub(crate) fn ran(&mut self, plan: &Plan, now: Micros) -> &mut PlanRecord {
+        if self.plans.last().is_some_and(|it| it.outline != plan.reasons.outline) {
+            self.changed_at = now;
+        }
         match self.plans.iter().position(|it| it.outline == plan.reasons.outline) {
             Some(place) => self.plans[place..].rotate_left(1),
             None => {

@@ -1,0 +1,284 @@
+//! Alerts about what runs out, with the expected date: disk space, the quota, memory, connections, sequences and integer keys.
+
+use super::history::Metric;
+use super::sampling::{connections, resources};
+use super::{HOUR_MICROS, SECOND_MICROS};
+use crate::state::catalog_cache;
+use crate::state::database::DatabaseState;
+use crate::state::monitoring::{Alert, AlertKind};
+use crate::state::sequences::position_of;
+use crate::state::settings::tuning::MonitorPart;
+use crate::tuning::Tuner;
+use crate::tuning::own_indexes::span;
+use orrery_base::kv::{Flow, Isolation, KeyRange, ReadMode, RowRef, RowSink, Transaction};
+use orrery_base::resources::Capacity;
+use orrery_base::time::Micros;
+use orrery_base::{Cx, Result, stored};
+use orrery_learn::forecast::DAY_HOURS;
+use orrery_learn::growth::{FULL, Growth};
+use orrery_store::{Txn, TxnOptions};
+use orrery_types::catalog::{Catalog, Sequence, Table, full_name, is_temporary};
+use orrery_types::key::KeyReader;
+use orrery_types::{SqlType, names};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+const DAY_SECONDS: u64 = 86_400;
+/// The time left from which an alert is a warning, and critical.
+const WARNING_SECONDS: u64 = 30 * DAY_SECONDS;
+const CRITICAL_SECONDS: u64 = 2 * DAY_SECONDS;
+/// The same for levels, whatever the growth.
+const WARNING_LEVEL: u64 = FULL / 100 * 90;
+const CRITICAL_LEVEL: u64 = FULL / 100 * 98;
+/// Growth is recorded from this level on, for the fullest so many things.
+const TRACKED_LEVEL: u64 = FULL / 1000;
+const TRACKED_COUNT_MAX: usize = 100;
+
+/// By kind and subject.
+#[derive(Default)]
+pub(super) struct Trends {
+    all: BTreeMap<(AlertKind, String), Growth>,
+}
+stored!(Trends { all });
+
+/// How full something is, and the alert that it would raise.
+struct Reading {
+    level: u64,
+    alert: Alert,
+}
+
+impl Reading {
+    /// `whole` completes "… % of".
+    fn new(
+        kind: AlertKind,
+        subject: String,
+        Capacity { used, limit }: Capacity,
+        whole: &str,
+        advice: &str,
+    ) -> Reading {
+        let level = (u128::from(used.min(limit)) * u128::from(FULL) / u128::from(limit.max(1))) as u64;
+        Reading {
+            level,
+            alert: Alert::new(kind, subject, format!("{} % of {whole} is used", 100 * level / FULL), advice),
+        }
+    }
+
+    fn judge(self, growth: &Growth, now: Micros) -> Option<Alert> {
+        let Reading { level, mut alert } = self;
+        let left = growth.seconds_left(level);
+        // A key may be high because it is random, or a marker: only growth counts.
+        let level = if alert.kind == AlertKind::IntegerKey && left.is_none() { 0 } else { level };
+        let is_past = |least, seconds| level >= least || left.is_some_and(|it| it <= seconds);
+        alert.is_critical = is_past(CRITICAL_LEVEL, CRITICAL_SECONDS);
+        if let Some(left) = left {
+            alert.due_at = Some(now.saturating_add(left.saturating_mul(SECOND_MICROS)));
+            alert.message += &format!("; at its present growth the rest lasts {}", span(left));
+        }
+        is_past(WARNING_LEVEL, WARNING_SECONDS).then_some(alert)
+    }
+}
+
+impl Tuner {
+    /// Reads the last row of each table with a narrow key. Errors: those of reading.
+    pub(super) async fn check_exhaustion(&self, db: &Arc<DatabaseState>, cx: &Cx) -> Result<()> {
+        self.check_capacity(db, cx.now());
+        if self.runs(MonitorPart::Alerts) {
+            self.judge_readings(
+                &[AlertKind::Sequence, AlertKind::IntegerKey],
+                read_counters(db, cx).await?,
+                cx.now(),
+            );
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_capacity(&self, db: &Arc<DatabaseState>, now: Micros) {
+        use AlertKind::{Connections, DiskSpace, Memory};
+        let resources = resources(db);
+        let quota = db.store.quota_bytes().map(|limit| Capacity { used: db.store.quota_used_bytes(), limit });
+        let peak = self
+            .monitor()
+            .history
+            .hourly
+            .get(&Metric::Connections)
+            .map_or(0, |it| it.peak(now / HOUR_MICROS, DAY_HOURS));
+        let clients = connections(db).map(|it| Capacity { used: it.used.max(peak), ..it });
+        let all = [
+            (
+                DiskSpace,
+                "disk",
+                resources.disk_bytes,
+                "the disk",
+                "Enlarge the disk, or delete rows and unused indexes (orrery.advice). A full disk fails writes.",
+            ),
+            (DiskSpace, "quota", quota, "the database's quota", "Raise orrery.quota_bytes, or delete rows."),
+            (
+                Memory,
+                "memory",
+                resources.memory_bytes,
+                "the memory that the process can get",
+                "Lower the option memory or work_mem, or add memory. orrery.memory shows what uses it.",
+            ),
+            (
+                Connections,
+                "connections",
+                clients,
+                "max_connections, at the day's peak,",
+                "Look for leaked connections in pg_stat_activity, or raise max_connections.",
+            ),
+        ];
+        let readings = all.into_iter().filter_map(|(kind, subject, capacity, whole, advice)| {
+            Some(Reading::new(kind, subject.to_owned(), capacity?, whole, advice))
+        });
+        self.judge_readings(&[DiskSpace, Memory, Connections], readings.collect(), now);
+    }
+
+    fn judge_readings(&self, kinds: &[AlertKind], mut readings: Vec<Reading>, now: Micros) {
+        readings.retain(|it| it.level >= TRACKED_LEVEL);
+        readings.sort_by_key(|it| FULL - it.level);
+        let (mut monitor, mut found) = (self.monitor(), Vec::new());
+        let trends = &mut monitor.growth.all;
+        let mut earlier;
+        (earlier, *trends) = std::mem::take(trends).into_iter().partition(|it| kinds.contains(&it.0.0));
+        for reading in readings.into_iter().take(TRACKED_COUNT_MAX) {
+            let key = (reading.alert.kind, reading.alert.subject.clone());
+            let mut growth = earlier.remove(&key).unwrap_or_default();
+            growth.observe(now / SECOND_MICROS, reading.level);
+            found.extend(reading.judge(&growth, now));
+            trends.insert(key, growth);
+        }
+        drop(monitor);
+        self.update_alerts(kinds, found, now);
+    }
+}
+
+/// A column, by its table's id and its ordinal.
+type ColumnId = (u32, usize);
+
+async fn read_counters(db: &DatabaseState, cx: &Cx) -> Result<Vec<Reading>> {
+    let catalog = catalog_cache::newest(db, cx).await?;
+    let txn = db.store.begin(TxnOptions { isolation: Isolation::ReadCommitted, read_only: true })?;
+    txn.begin_statement()?;
+    let (mut readings, mut highest) = (Vec::new(), BTreeMap::<ColumnId, i64>::new());
+    for sequence in catalog.sequences.values().filter(|it| !it.cycle) {
+        if let Some(name) = sequence.name.as_ref().filter(|it| !is_temporary(it)) {
+            let (value, _) = position_of(db, cx, &txn, sequence).await?;
+            readings.push(sequence_reading(&catalog, (name, sequence), value));
+            highest.extend(sequence.owner.map(|column| (column, value)));
+        }
+    }
+    // A narrow column runs out with its own values, or with those of the key that it refers to.
+    for table in catalog.tables.values().filter(|it| !is_temporary(&it.name)) {
+        let own = table.primary_key.first().map(|it| (*it, (table.id.0, *it)));
+        let mut sources = BTreeMap::from_iter(own.filter(|it| !highest.contains_key(&it.1)));
+        for key in &table.foreign_keys {
+            sources.extend(
+                key.columns
+                    .first()
+                    .zip(key.target_columns.first())
+                    .map(|(from, to)| (*from, (key.target, *to))),
+            );
+        }
+        for (ordinal, source) in sources {
+            let Some(limit) = narrow_limit(table.columns[ordinal].ty) else { continue };
+            let value = match highest.get(&source) {
+                Some(value) => Some(*value),
+                None => highest_key(cx, &txn, &catalog, source).await?,
+            };
+            readings.extend(value.map(|it| key_reading(&catalog, (table, ordinal), it, limit)));
+        }
+    }
+    Ok(readings)
+}
+
+fn narrow_limit(ty: SqlType) -> Option<i64> {
+    match ty {
+        SqlType::Int2 => Some(i16::MAX.into()),
+        SqlType::Int4 => Some(i32::MAX.into()),
+        _ => None,
+    }
+}
+
+fn widen(catalog: &Catalog, (table, ordinal): (&Table, usize)) -> String {
+    format!(
+        "ALTER TABLE {} ALTER COLUMN {} TYPE bigint",
+        full_name(catalog, &table.name),
+        names::quoted(&table.columns[ordinal].name)
+    )
+}
+
+/// The type of the column that owns a sequence may end its range early. That column is widened first.
+fn sequence_reading(catalog: &Catalog, (name, sequence): (&str, &Sequence), value: i64) -> Reading {
+    let owner = sequence.owner.and_then(|(table, ordinal)| Some((&**catalog.table_by_id(table)?, ordinal)));
+    let column_limit = owner.and_then(|(table, ordinal)| narrow_limit(table.columns.get(ordinal)?.ty));
+    let limit = column_limit.unwrap_or(i64::MAX);
+    let (start, end, clause) = match sequence.increment > 0 {
+        true => (sequence.min, sequence.max.min(limit), "NO MAXVALUE"),
+        false => (sequence.max, sequence.min.max(-limit - 1), "NO MINVALUE"),
+    };
+    let is_types_end = end == limit || end == -limit - 1;
+    let (advice, statement) = match owner.filter(|_| column_limit.is_some()) {
+        Some(column) if is_types_end => (
+            "Change its column to bigint, which rewrites the table, and then the sequence.",
+            Some(widen(catalog, column)),
+        ),
+        _ if is_types_end => ("Restart it in a range that is unused.", None),
+        _ => (
+            "Extend its range. The columns that take its values must be wide enough.",
+            Some(format!("ALTER SEQUENCE {} AS bigint {clause}", full_name(catalog, name))),
+        ),
+    };
+    let capacity = Capacity { used: value.abs_diff(start), limit: end.abs_diff(start) };
+    let mut reading = Reading::new(
+        AlertKind::Sequence,
+        catalog.shown_name(name),
+        capacity,
+        &format!("its range up to {end}"),
+        advice,
+    );
+    reading.alert.statement = statement;
+    reading
+}
+
+fn key_reading(catalog: &Catalog, (table, ordinal): (&Table, usize), value: i64, limit: i64) -> Reading {
+    let subject = format!("{}.{}", catalog.shown_name(&table.name), table.columns[ordinal].name);
+    let capacity = Capacity { used: value.max(0) as u64, limit: limit as u64 };
+    let advice = "Change the column to bigint, which rewrites the table.";
+    let mut reading =
+        Reading::new(AlertKind::IntegerKey, subject, capacity, &format!("its range up to {limit}"), advice);
+    reading.alert.statement = Some(widen(catalog, (table, ordinal)));
+    reading
+}
+
+/// The highest value of an integer column that leads its table's primary key.
+async fn highest_key(
+    cx: &Cx,
+    txn: &Txn,
+    catalog: &Catalog,
+    (table, ordinal): ColumnId,
+) -> Result<Option<i64>> {
+    let Some(table) = catalog.table_by_id(table).filter(|it| it.primary_key.first() == Some(&ordinal)) else {
+        return Ok(None);
+    };
+    let (mut scan, mut last) =
+        (txn.scan(table.tree, KeyRange::all(), ReadMode::Snapshot, true)?, FirstKey(None));
+    while last.0.is_none() && scan.next_batch(cx, &mut last).await? {}
+    let Some(mut key) = last.0.as_deref().map(KeyReader::new) else { return Ok(None) };
+    Ok(match table.columns[ordinal].ty {
+        SqlType::Int2 => key.i16(false)?.map(i64::from),
+        SqlType::Int4 => key.i32(false)?.map(i64::from),
+        SqlType::Int8 => key.i64(false)?,
+        _ => None,
+    })
+}
+
+struct FirstKey(Option<Vec<u8>>);
+
+impl RowSink for FirstKey {
+    fn rows(&mut self, rows: &[RowRef<'_>]) -> Result<Flow> {
+        if let Some(row) = rows.first().filter(|_| self.0.is_none()) {
+            row.key_into(self.0.insert(Vec::new()));
+        }
+        Ok(Flow::Full)
+    }
+}
