@@ -63,6 +63,8 @@ pub enum Workload {
     Vectors,
     /// ERASE, after which the disk is searched.
     Erasure,
+    /// Days with peaks, under the monitor.
+    Forecasts,
     /// The consensus alone, in a run of its own. No seed draws it.
     Raft,
     /// Stores as the nodes of a cluster, likewise.
@@ -78,6 +80,7 @@ impl Workload {
         (Workload::Bookings, "bookings"),
         (Workload::Vectors, "vectors"),
         (Workload::Erasure, "erasure"),
+        (Workload::Forecasts, "forecasts"),
         (Workload::Raft, "raft"),
         (Workload::Cluster, "cluster"),
     ];

@@ -143,7 +143,11 @@ impl Run {
         knobs.workload = options.workload.unwrap_or(knobs.workload);
         if matches!(
             knobs.workload,
-            Workload::Tuning | Workload::Bookings | Workload::Vectors | Workload::Erasure
+            Workload::Tuning
+                | Workload::Bookings
+                | Workload::Vectors
+                | Workload::Erasure
+                | Workload::Forecasts
         ) {
             knobs.enlarge_for_tuning();
         } else {
@@ -176,7 +180,11 @@ impl Run {
     fn run(&mut self) -> Result<(), Stop> {
         if matches!(
             self.knobs.workload,
-            Workload::Tuning | Workload::Bookings | Workload::Vectors | Workload::Erasure
+            Workload::Tuning
+                | Workload::Bookings
+                | Workload::Vectors
+                | Workload::Erasure
+                | Workload::Forecasts
         ) {
             return self.run_tuning();
         }

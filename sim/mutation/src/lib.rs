@@ -17,6 +17,7 @@ pub struct Finding {
 
 /// The bugs that the first hundred seeds are sure to find: for a check at every change.
 pub const QUICK: &[InjectedBug] = &[
+    InjectedBug::ErasureKeepsLog,
     InjectedBug::SkipLogSync,
     InjectedBug::AckEarly,
     InjectedBug::PublishBeforeInstall,
@@ -59,6 +60,7 @@ pub fn run_until_caught(bug: InjectedBug, seed_count_max: u64) -> Finding {
         ("Prepared", Workload::Bookings),
         ("Vector", Workload::Vectors),
         ("Erasure", Workload::Erasure),
+        ("Monitor", Workload::Forecasts),
         ("Nonce", Workload::KeyValue),
         ("Rotation", Workload::Erasure),
     ];

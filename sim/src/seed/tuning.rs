@@ -6,7 +6,7 @@ use crate::knobs::Workload;
 use crate::simulator::Step;
 use crate::workload::erasure;
 use crate::workload::tuning::{self, Findings, Shared};
-use crate::workload::{bookings, vectors};
+use crate::workload::{bookings, forecasts, vectors};
 use orrery_base::rng::Rng;
 use orrery_base::task::{Task, lock};
 use orrery_base::{Cx, Result};
@@ -21,7 +21,9 @@ const OP_COUNT_MAX: u64 = 200;
 const STEP_COUNT_MAX: u64 = 5_000_000;
 
 /// What is counted of a recovery's decisions: a kind or a state, and its probe.
-const PROBES: [(&str, &str); 6] = [
+const PROBES: [(&str, &str); 8] = [
+    ("warm up", "tuning: caches warmed up"),
+    ("setting", "tuning: a setting tried"),
     ("create index", "tuning: an index built"),
     ("keep index", "tuning: an index judged"),
     ("guard", "tuning: a plan tried again"),
@@ -61,6 +63,11 @@ impl Run {
         let (into, is_new, mut store) = (slot.clone(), self.epoch == 0, self.knobs.store.clone());
         store.durability = Durability::Full;
         let workload = self.knobs.workload;
+        if workload == Workload::Forecasts {
+            // Sizes that are given are not tuned.
+            (store.pool_budget_bytes, store.memtable_budget_bytes) = (forecasts::POOL_BYTES, 0);
+            (store.memory_bytes, store.page_unit_bytes) = (4 * forecasts::POOL_BYTES, forecasts::PAGE_BYTES);
+        }
         let open = async move |cx: &Cx| -> Result<_> {
             let options = DatabaseOptions { store, ..Default::default() };
             let shared = Shared { db: cx.run(Database::open(cx.hooks().clone(), options)).await?, findings };
@@ -68,6 +75,8 @@ impl Run {
                 (true, Workload::Bookings) => bookings::prepare(cx, &shared.db).await?,
                 (true, Workload::Vectors) => vectors::prepare(cx, &shared.db).await?,
                 (true, Workload::Erasure) => erasure::prepare(cx, &shared.db).await?,
+                (true, Workload::Forecasts) => forecasts::prepare(cx, &shared.db).await?,
+                (false, Workload::Forecasts) => forecasts::inspect(cx, &shared).await?,
                 (true, _) => tuning::prepare(cx, &shared.db).await?,
                 (false, Workload::Bookings) => bookings::inspect(cx, &shared).await?,
                 (false, _) => {}
@@ -87,14 +96,16 @@ impl Run {
 
     fn work_tuned(&mut self, shared: &Shared) -> Result<(), Stop> {
         let (seed, epoch, count) = (self.seed, self.epoch, self.knobs.session_count);
+        let has_days = self.knobs.workload == Workload::Forecasts;
         let rng = |who: &str| Rng::fork(seed, &format!("{who}-{epoch}"));
-        for place in 0..count {
+        for place in 0..if has_days { 1 } else { count } {
             let (name, shared) = (format!("user{place}"), shared.clone());
             let rng = rng(&name);
             let task = match self.knobs.workload {
                 Workload::Bookings => Task::new(self.hooks.clone(), |cx| bookings::user(cx, shared, rng)),
                 Workload::Vectors => Task::new(self.hooks.clone(), |cx| vectors::user(cx, shared, rng)),
                 Workload::Erasure => Task::new(self.hooks.clone(), |cx| erasure::user(cx, shared, rng)),
+                Workload::Forecasts => Task::new(self.hooks.clone(), |cx| forecasts::user(cx, shared, rng)),
                 _ => Task::new(self.hooks.clone(), move |cx| tuning::user(cx, shared, (place, count), rng)),
             };
             self.sim.spawn(name, task);
@@ -104,6 +115,7 @@ impl Run {
             Workload::Bookings => Task::new(self.hooks.clone(), |cx| bookings::operator(cx, own, rng)),
             Workload::Vectors => Task::new(self.hooks.clone(), |cx| vectors::operator(cx, own, rng)),
             Workload::Erasure => Task::new(self.hooks.clone(), |cx| erasure::operator(cx, own, rng)),
+            Workload::Forecasts => Task::new(self.hooks.clone(), |cx| forecasts::operator(cx, own, rng)),
             _ => Task::new(self.hooks.clone(), |cx| tuning::operator(cx, own, rng)),
         };
         self.sim.spawn("operator", task);
@@ -111,7 +123,8 @@ impl Run {
         let task = Task::new(self.hooks.clone(), |cx| async move { drop(cx.run(background_tasks).await) });
         self.sim.spawn("housekeeping", task);
 
-        let last = lock(&shared.findings).op_count + self.rng.range(OP_COUNT_MAX / 2..OP_COUNT_MAX);
+        let op_count_max = if has_days { forecasts::STEP_COUNT } else { OP_COUNT_MAX };
+        let last = lock(&shared.findings).op_count + self.rng.range(op_count_max / 2..op_count_max);
         for _ in 0..STEP_COUNT_MAX {
             self.maybe_set_clock();
             if matches!(self.sim.step(), Step::Stuck | Step::Idle) {

@@ -45,7 +45,9 @@ pub async fn user(cx: Cx, shared: Shared, mut rng: Rng) {
 async fn one_person(cx: &Cx, shared: &Shared, session: &Session, rng: &mut Rng) -> Result<()> {
     kv::pause(cx, rng.range(1..PAUSE_MICROS_MAX)).await;
     let id = number(&query(cx, session, "SELECT nextval('ids')").await?[0][0]);
-    let (name, is_erased) = (format!("{}{MARKER}{id}", rng.below(10)), rng.chance(1, 2));
+    // No digit comes first: after a shortened separator, it would complete another person's number.
+    let (name, is_erased) =
+        (format!("{}{MARKER}{id}", char::from(b'a' + rng.below(10) as u8)), rng.chance(1, 2));
     let mut statements = vec![format!("INSERT INTO people VALUES ('{name}', {id}, '{name}@0', '')")];
     statements.extend((1..rng.range(1..5)).map(|step| {
         format!(

@@ -4,6 +4,7 @@
 pub mod advisory;
 pub mod bookings;
 pub mod erasure;
+pub mod forecasts;
 pub mod interval;
 pub mod kv;
 pub mod rows;

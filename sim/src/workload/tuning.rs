@@ -30,6 +30,8 @@ pub struct Findings {
     pub op_count: u64,
     /// The newest decision that must be durable.
     told: u64,
+    /// Of the workload `forecasts`: the calls in the history at the last recovery.
+    pub(super) recorded_calls: u64,
     /// Of the workload `bookings`.
     pub(super) two_phase: std::collections::BTreeMap<u64, super::bookings::Progress>,
 }
@@ -60,8 +62,12 @@ pub async fn prepare(cx: &Cx, db: &Database) -> Result<()> {
     ] {
         query(cx, &session, statement).await?;
     }
+    turn_on(cx, &session).await
+}
+
+pub(super) async fn turn_on(cx: &Cx, session: &Session) -> Result<()> {
     loop {
-        match query(cx, &session, "ALTER SYSTEM SET orrery.tuning = auto").await {
+        match query(cx, session, "ALTER SYSTEM SET orrery.tuning = auto").await {
             // Its checkpoints went in parts, as on a full disk.
             Err(error) if error.code() == SqlState::DISK_FULL => {}
             outcome => return outcome.map(drop),
@@ -156,15 +162,16 @@ pub(super) async fn compare(cx: &Cx, session: &Session, text: &str) -> Result<()
     }
 }
 
+/// The operator names what is gone, or has been reverted; checkpoints go in parts.
+pub(super) const REFUSALS: &[SqlState] = &[
+    SqlState::UNDEFINED_OBJECT,
+    SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
+    SqlState::DEADLOCK_DETECTED,
+    SqlState::DISK_FULL,
+];
+
 /// The operator, until the epoch ends.
 pub async fn operator(cx: Cx, shared: Shared, mut rng: Rng) {
-    // It names what is gone, or has been reverted; checkpoints go in parts.
-    const REFUSALS: &[SqlState] = &[
-        SqlState::UNDEFINED_OBJECT,
-        SqlState::OBJECT_NOT_IN_PREREQUISITE_STATE,
-        SqlState::DEADLOCK_DETECTED,
-        SqlState::DISK_FULL,
-    ];
     let session = shared.db.session();
     loop {
         kv::pause(&cx, rng.range(1..10 * PAUSE_MICROS_MAX)).await;
@@ -174,7 +181,7 @@ pub async fn operator(cx: Cx, shared: Shared, mut rng: Rng) {
     }
 }
 
-async fn operate(cx: &Cx, shared: &Shared, session: &Session, rng: &mut Rng) -> Result<()> {
+pub(super) async fn operate(cx: &Cx, shared: &Shared, session: &Session, rng: &mut Rng) -> Result<()> {
     let (command, relation) = *rng.pick(&[
         ("TUNE", ""),
         ("TUNE", ""),
@@ -212,9 +219,14 @@ pub(super) fn note(shared: &Shared, who: &str, error: &Error, refusals: &[SqlSta
     }
 }
 
-/// A bigint without its sign; 0 for anything else.
+/// An integer without its sign; 0 for NULL. Any other type is a mistake that would blind a checker.
 pub(crate) fn number(datum: &Datum) -> u64 {
-    if let Datum::Int8(it) = datum { it.unsigned_abs() } else { 0 }
+    match datum {
+        Datum::Int8(it) => it.unsigned_abs(),
+        Datum::Int4(it) => it.unsigned_abs().into(),
+        Datum::Null => 0,
+        other => panic!("{other:?} is no integer"),
+    }
 }
 
 /// All rows of a statement.

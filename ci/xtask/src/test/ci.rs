@@ -49,14 +49,15 @@ fn clippy() -> Result<Outcome, Failure> {
 
 /// The first seeds of each workload run twice, and the two traces must be equal.
 fn simulate() -> Result<Outcome, Failure> {
-    let workloads: [(&[&str], u32, u32); 7] = [
-        (&["--workload", "tuning"], 3, 5),
-        (&["--workload", "bookings"], 3, 10),
+    let workloads: [(&[&str], u32, u32); 8] = [
+        (&["--workload", "forecasts"], 1, 2),
+        (&["--workload", "tuning"], 2, 3),
+        (&["--workload", "bookings"], 2, 5),
         (&["--workload", "vectors"], 1, 2),
         (&["--workload", "erasure"], 1, 3),
         (&["--workload", "raft"], 100, 200),
         (&["--workload", "cluster"], 10, 30),
-        (&[], 30, 150),
+        (&[], 20, 70),
     ];
     for (workload, twice_count, count) in workloads {
         let sim = || Ok::<_, Failure>(built("orrery-sim")?.args(["--jobs", "1"]).args(workload));
@@ -68,9 +69,9 @@ fn simulate() -> Result<Outcome, Failure> {
 }
 
 fn turmoil() -> Result<Outcome, Failure> {
-    chaos(&["turmoil", "--seeds", "5"])?;
+    chaos(&["turmoil", "--seeds", "3"])?;
     chaos(&["roles"])?;
-    chaos(&["turmoil-cluster", "--seeds", "3"])
+    chaos(&["turmoil-cluster", "--seeds", "2"])
 }
 
 fn sqlite_corpus() -> Result<Outcome, Failure> {

@@ -15,6 +15,7 @@ pub const SLICES: &[Step] = &[
     Step::required("sim-3", || simulate("", 10_000, 5000, "probes")),
     Step::required("sim-4", || simulate("", 15_000, 5000, "probes")),
     Step::required("sim-tuning", || simulate("tuning", 0, 200, "tuning-probes")),
+    Step::required("sim-forecasts", || simulate("forecasts", 0, 100, "forecasts-probes")),
     Step::required("sim-bookings", || simulate("bookings", 0, 500, "bookings-probes")),
     Step::required("sim-vectors", || simulate("vectors", 0, 100, "vectors-probes")),
     Step::required("sim-erasure", || simulate("erasure", 0, 400, "erasure-probes")),
