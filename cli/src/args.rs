@@ -185,7 +185,7 @@ pub enum Verb {
     Workload(crate::workload::WorkloadArguments),
     /// Make a database from real data, query it, kill it in the middle of a write and recover
     Demo {
-        /// Where to make the database (a temporary folder if not given); or `tuning`, to watch a database tune itself (preview)
+        /// Where to make the database (a temporary folder if not given); or `tuning`, to watch a database tune itself; or `week`, for a simulated week of forecasts and alerts
         #[arg(value_name = "DB")]
         database: Option<String>,
     },

@@ -9,6 +9,7 @@
 mod kill;
 mod plot;
 mod tuning;
+mod week;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -98,6 +99,7 @@ WHERE f.carrier = 'HA' GROUP BY d.name;";
 pub fn run(path: Option<&str>) -> Result<ExitCode> {
     let path = match path {
         Some("tuning") => return tuning::run(&new_folder()?).map(|()| ExitCode::SUCCESS),
+        Some("week") => return week::run(&new_folder()?).map(|()| ExitCode::SUCCESS),
         Some(path) => new_file(path)?,
         None => new_folder()?.join("flights.db"),
     };
