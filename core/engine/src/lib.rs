@@ -38,7 +38,7 @@ pub use session::login::Credentials;
 pub use session::mirror::{BlockImage, Mirrored, SessionChanges, StatementImage};
 pub use session::portals::PortalRows;
 pub use session::routing::Need;
-pub use session::runner::{Answer, DirectOutput, Host, Request, TaskRunner};
+pub use session::runner::{Answer, DirectOutput, Host, Request, TaskRunner, TraceEvent};
 pub use state::activity::{Connection, Encryption};
 pub use state::api_keys::ApiKey;
 pub use state::auto_parameters::{ForText, Places};

@@ -57,6 +57,7 @@ pub use scrub::erasure::{DeleteLog, ERASURES_TREE, ErasedRows, Erasure};
 pub use store::Store;
 pub use txn::Txn;
 pub use txn::nested::SuspendedStatement;
+pub use txn::timeline::{Phase, PhaseInterval, PhaseTimer, Timeline};
 pub use txn::two_phase::{PREPARED_TREE, PreparedTxn};
 
 /// The message of the error 54000 that a write gets whose key is beyond the limit.

@@ -74,6 +74,23 @@ pub trait Host: TaskRunner + Send {
 
     /// Reports a finished statement that began at `begun`, for metrics and the slow-statement log.
     fn observe(&mut self, statement: &Prepared, begun: Micros, settings: &Settings, error: Option<&Error>);
+
+    /// Reports what happens between statements, for traces.
+    fn trace(&mut self, _event: TraceEvent<'_>) {}
+}
+
+/// See [`Host::trace`].
+#[derive(Clone, Copy)]
+pub enum TraceEvent<'a> {
+    /// This text is about to be parsed.
+    Text(&'a str),
+    Parsed,
+    /// The client is sent this error, which may be of parsing, a statement or an implicit commit.
+    Failed(&'a Error),
+    /// All that the client sent together is answered.
+    Answered {
+        is_in_transaction: bool,
+    },
 }
 
 /// One execution of a statement.

@@ -50,6 +50,11 @@ impl Session {
         self.handle.slot.with(|state| drop(state.temp_files.quota.set(quota)));
     }
 
+    /// Records the phases of its statements there.
+    pub fn set_timeline(&mut self, timeline: Arc<orrery_store::Timeline>) {
+        self.handle.timeline = Some(timeline);
+    }
+
     /// Whether it holds an advisory lock.
     pub fn holds_advisory_locks(&self) -> bool {
         self.handle.slot.with(|state| state.advisory.known()).flatten().is_some_and(|it| it.holds_any())

@@ -35,6 +35,8 @@ pub(crate) struct SessionHandle {
     pub(crate) slot: StateSlot,
     pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) id: u64,
+    /// Set if its server exports traces.
+    pub(crate) timeline: Option<Arc<orrery_store::Timeline>>,
 }
 
 impl SessionHandle {
@@ -48,7 +50,7 @@ impl SessionHandle {
         state.channels = Arc::new(Channels::new(db.listeners.clone(), state.activity.clone()));
         let mailbox = state.activity.mailbox.clone();
         let slot = StateSlot(Arc::new(Mutex::new(Some(state))));
-        SessionHandle { db, slot, mailbox, id }
+        SessionHandle { db, slot, mailbox, id, timeline: None }
     }
 
     /// The session's catalog view; the default view while a statement runs.

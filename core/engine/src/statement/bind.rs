@@ -65,11 +65,13 @@ async fn bind_and_lock(
         let planning = Planning { steering, governor: &scope.governor };
         let bind =
             || db.binding(prepared, &catalog, || prepared.bind_for(&catalog, settings, params, planning));
+        let timer = time_planning(scope);
         let mut planned = bind()?;
         if planned.has_stale_sizes(&*scope.txn) {
             prepared.forget_plans();
             planned = bind()?;
         }
+        drop(timer);
         if scope.governor.produced_bytes() > CACHED_CONSTANT_BYTES_MAX {
             scope.view.plans.forget(prepared.text());
         }
@@ -127,6 +129,11 @@ async fn bind_and_lock(
         SqlState::SERIALIZATION_FAILURE,
         "the schema kept changing while the statement was planned",
     ))
+}
+
+/// The statements of a routine count as the execution of its caller.
+pub(super) fn time_planning(scope: &Scope) -> Option<orrery_store::PhaseTimer> {
+    scope.calls.frame.is_none().then(|| scope.txn.time(orrery_store::Phase::Plan))?
 }
 
 /// Binds a definition under the newest catalog, and takes no lock. The transaction is READ COMMITTED.

@@ -31,13 +31,17 @@ pub(crate) fn no_catalog() -> &'static Arc<Catalog> {
     &EMPTY
 }
 
-/// Runs a statement that needs neither the catalog nor a transaction. Returns `None` for any other statement.
+/// Runs a statement that needs neither the catalog nor a transaction. Returns `None` for any other statement that
+/// the session's sandbox allows.
 pub(crate) async fn immediate(
     session: &SessionHandle,
     cx: &Cx,
     state: &mut StateGuard,
     prepared: &Arc<Prepared>,
 ) -> Option<Result<Execution>> {
+    if let Err(error) = state.settings.sandbox.check_statement(&prepared.parsed.statement) {
+        return Some(Err(error));
+    }
     if !prepared.is_control() {
         return None;
     }
@@ -205,7 +209,10 @@ pub(super) async fn commit(session: &SessionHandle, cx: &Cx, state: &mut StateGu
             txn.rollback();
             checked.map(|()| None)
         }
-        Some(txn) => transaction::commit(&session.db, cx, &txn, &explicit.own).await.map(Some),
+        Some(txn) => {
+            txn.set_timeline(session.timeline.as_ref());
+            transaction::commit(&session.db, cx, &txn, &explicit.own).await.map(Some)
+        }
         None => Ok(None),
     };
     if let Ok(Some(at)) = outcome {

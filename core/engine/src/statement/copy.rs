@@ -35,6 +35,7 @@ pub(crate) async fn from_file(
         return Err(Error::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_hint("Use COPY FROM 'file'."));
     };
     let cx = running.cx;
+    running.state.settings.sandbox.check_file_access()?;
     let file = open(cx, name, false).await?;
     let context = running.context(&ready.catalog, &[], &[])?;
     let mut into = copy::CopyIn::new(
@@ -101,6 +102,7 @@ pub(crate) async fn to(
     if takes {
         return Err(not_a("COPY … TO STDOUT"));
     }
+    running.state.settings.sandbox.check_file_access()?;
     // An autocommit statement commits only after the file is written.
     let mut whole = Running { is_implicit: false, ..running.reborrow() };
     let Execution::Rows(mut rows) = Box::pin(whole.prepared(&source, none())).await? else {

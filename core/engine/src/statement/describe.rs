@@ -35,6 +35,7 @@ pub(crate) async fn described(
     }
     let (mut state, scope, catalog) = bind::read_catalog(session, cx).await?;
     let catalog = privileges::current(&session.db, cx, &scope, &catalog).await?;
+    let _timer = bind::time_planning(&scope);
     let bind = |it: &Prepared| {
         session.db.binding(it, &catalog, || it.bind(&catalog, scope.settings, &scope.governor))
     };

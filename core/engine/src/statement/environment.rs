@@ -148,6 +148,11 @@ impl orrery_exec::Routines for StatementEnvironment {
 
 impl AdvisoryLocks for StatementEnvironment {
     fn advisory<'a>(&'a self, cx: &'a Cx, call: &'a AdvisoryCall) -> BoxFuture<'a, Result<Vec<i64>>> {
+        if !matches!(call.action, AdvisoryAction::Sleep | AdvisoryAction::SleepUntil)
+            && let Err(error) = self.settings.sandbox.check_effect("use advisory locks")
+        {
+            return Box::pin(async { Err(error) });
+        }
         if matches!(call.action, AdvisoryAction::Lock | AdvisoryAction::Try)
             && let Err(error) = self.db.require_leader("take an advisory lock")
         {
@@ -253,6 +258,7 @@ impl Signals for StatementEnvironment {
 
 impl StatementEnvironment {
     async fn send(&self, cx: &Cx, signal: &Signal) -> Result<i64> {
+        self.settings.sandbox.check_effect("call a function with side effects")?;
         let (id, send): (i32, fn(&Mailbox)) = match signal.clone() {
             Signal::Notify { channel, payload } => {
                 self.db.require_leader("send a notification")?;

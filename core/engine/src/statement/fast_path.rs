@@ -232,6 +232,9 @@ fn run(
     admits: Admits,
     take: TakeRows<'_>,
 ) -> Option<(RowOutcome, Option<Arc<Txn>>)> {
+    if state.settings.sandbox.is_read_only() {
+        return None;
+    }
     state.view(db);
     let SessionState { settings, view, plans, explicit, activity, random, sequences, audit, .. } = state;
     let index = plans.find(db, prepared, settings, view)?;
@@ -382,6 +385,7 @@ fn strongest(mut locks: Vec<(TreeId, TableLock)>) -> Vec<(TreeId, TableLock)> {
 
 /// Commits what a statement outside a transaction block changed. Errors: 40001, the disk's.
 fn autocommit(session: &SessionHandle, txn: Arc<Txn>, author: Option<Arc<Actor>>) -> Task<Result<()>> {
+    txn.set_timeline(session.timeline.as_ref());
     session.task(move |session, cx| async move {
         let snapshot = txn.snapshot_timestamp();
         let at = transaction::commit(&session.db, &cx, &txn, &OwnCatalog { author, ..OwnCatalog::default() })

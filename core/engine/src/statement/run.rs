@@ -227,12 +227,15 @@ fn scope_at(
     let governor = Arc::new(session.governor(state, cx.deadline()));
     let advisory = state.advisory.known();
     let activity = state.activity.clone();
+    // The block may have begun before the sandbox was entered.
+    let is_confined = state.settings.sandbox.is_read_only();
     let lock_timeout = Some(state.settings.lock_timeout_ms.saturating_mul(1000)).filter(|&it| it > 0);
     let deadlock_timeout = state.settings.deadlock_timeout_ms.saturating_mul(1000);
     let prepare = |txn: Arc<Txn>| {
         if session.id == crate::state::session::INTERNAL_SESSION_ID {
             txn.set_background();
         }
+        txn.set_timeline(session.timeline.as_ref());
         txn.set_lock_timeout(lock_timeout);
         txn.set_deadlock_timeout(deadlock_timeout);
         if let Some(advisory) = &advisory {
@@ -253,7 +256,7 @@ fn scope_at(
             explicit.own = OwnCatalog::default();
         }
         return Ok(Scope {
-            read_only: explicit.read_only || txn.is_on_follower(),
+            read_only: explicit.read_only || is_confined || txn.is_on_follower(),
             txn,
             isolation: explicit.level.isolation(),
             settings,
@@ -397,6 +400,7 @@ impl Running<'_> {
         }
         let steering = self.scope.guided.as_ref().map(|guided| Steering { tuning: &*db.tuning, guided });
         let planning = Planning { steering, governor: &self.scope.governor };
+        let _timer = bind::time_planning(self.scope);
         let custom = db.off_thread_if(true, || prepared.plan_custom(&generic, &values, planning))?;
         if mode == PlanCacheMode::Auto {
             plans.add(&custom);

@@ -117,6 +117,7 @@ async fn rows_of(
 
 /// One call of `set_config`. Errors: 22004 without a name.
 fn set_one(running: &mut Running<'_>, ready: &Ready, args: &[Datum], lasting: &mut Lasting) -> Result<Datum> {
+    running.state.settings.sandbox.check_effect("change a setting")?;
     let [Datum::Text(name), value, local] = args else {
         return Err(Error::new(SqlState::NULL_VALUE_NOT_ALLOWED, "SET requires parameter name"));
     };

@@ -469,6 +469,7 @@ impl Txn {
     }
 
     async fn wait(&self, cx: &Cx, waiting: LockWait<'_>) -> Result<bool> {
+        let _timer = self.time(crate::Phase::LockWait);
         let timeout = self.lock_timeout_micros.load(Ordering::Relaxed);
         let mut until = (timeout > 0).then(|| cx.now().saturating_add(timeout));
         std::future::poll_fn(|context| {

@@ -14,6 +14,7 @@ pub mod read;
 pub mod scan;
 mod sources;
 pub mod time_travel;
+pub(crate) mod timeline;
 pub mod two_phase;
 pub mod versions;
 
@@ -83,6 +84,7 @@ pub struct Txn {
     pub(crate) delete_log: Mutex<Weak<crate::DeleteLog>>,
     /// The session it belongs to, if that holds locks of its own.
     pub(crate) session: OnceLock<Arc<SessionLocks>>,
+    timeline: OnceLock<Arc<crate::Timeline>>,
     /// A wait for a lock ends after so long; 0: never.
     pub(crate) lock_timeout_micros: AtomicU64,
     /// See [`Txn::set_deadlock_timeout`].
@@ -154,6 +156,7 @@ impl Txn {
             has_erased: AtomicBool::new(false),
             delete_log: Mutex::default(),
             session: OnceLock::new(),
+            timeline: OnceLock::new(),
             lock_timeout_micros: AtomicU64::new(0),
             deadlock_timeout_micros: AtomicU64::new(DEADLOCK_TIMEOUT_MICROS),
             schema_version,
@@ -312,6 +315,7 @@ impl Txn {
         }
         debug_assert!(!self.options.read_only, "a read-only transaction has no writes");
         probe!(self.store.hooks, "commit: asked for");
+        let _commit = self.time(crate::Phase::Commit);
         self.store.wait_for_memory(cx).await?;
         // A commit is in memory or in pieces, never in both.
         while lock(&self.writes).has_spilled() && self.spill(cx).await? {}
@@ -344,6 +348,7 @@ impl Txn {
         let slot = self.store.sequence(cx, prepared, hand_over).await?;
         // The point of no return: what is left to end here is the snapshot.
         drop(ending);
+        let _replication = self.store.replica.get().and_then(|_| self.time(crate::Phase::Replication));
         self.store.wait_for_commit(cx, slot).await
     }
 

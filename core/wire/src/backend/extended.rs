@@ -10,7 +10,7 @@ use crate::frontend::{Bind, Target};
 use crate::output::Signal;
 use crate::violation;
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Described, Prepared, Tag};
+use orrery_engine::{Described, Prepared, Tag, TraceEvent};
 use orrery_sql::binary;
 use orrery_sql::bind::is_passed_as_text;
 use orrery_types::datum::Datum;
@@ -27,7 +27,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
         if name.is_empty() {
             self.unnamed_statement = None;
         }
+        self.host.trace(TraceEvent::Text(text));
         let (deadline, prepared) = (self.deadline(), self.session.prepare_unless_blank(text)?);
+        self.host.trace(TraceEvent::Parsed);
         if let Some(prepared) = &prepared {
             self.share_portal(prepared).await?;
         }

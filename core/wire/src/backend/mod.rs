@@ -20,7 +20,7 @@ pub use forward::{Router, Upstream};
 use portals::Portal;
 
 use orrery_base::{Error, Result, SqlState};
-use orrery_engine::{Described, Host, Mailbox, Session, Settings};
+use orrery_engine::{Described, Host, Mailbox, Session, Settings, TraceEvent};
 use orrery_sql::binary::receive_text;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -308,6 +308,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
     /// Reports the error of a message. Errors: why the session is to end, if that is what cancelled the
     /// statement.
     fn fail(&mut self, error: &Error) -> Result<()> {
+        self.host.trace(TraceEvent::Failed(error));
         self.session.mailbox().end().map_or(Ok(()), Err)?;
         self.session.fail_transaction();
         self.send_notices();
@@ -329,6 +330,7 @@ impl<T: Transport, H: Host> Backend<T, H> {
             self.refresh_settings();
             block = self.session.transaction_status();
         }
+        self.host.trace(TraceEvent::Answered { is_in_transaction: block.is_some() });
         self.phase = if block.is_some() { Phase::IdleInBlock } else { Phase::Idle };
         if block.is_none() {
             self.portals.clear();

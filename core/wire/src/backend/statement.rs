@@ -7,7 +7,9 @@ use crate::channel::Transport;
 use crate::frontend::Formats;
 use crate::output::{RowLayout, Severity, Signal};
 use orrery_base::Result;
-use orrery_engine::{Answer, Described, DirectOutput, Execution, ForText, Prepared, Request, RowSet, Tag};
+use orrery_engine::{
+    Answer, Described, DirectOutput, Execution, ForText, Prepared, Request, RowSet, Tag, TraceEvent,
+};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 use orrery_types::encodings::Charset;
@@ -29,7 +31,9 @@ impl<T: Transport, H: Host> Backend<T, H> {
     pub(super) async fn query(&mut self, text: &str) -> Step {
         self.unnamed_statement = None;
         self.portals.remove("");
+        self.host.trace(TraceEvent::Text(text));
         let statements = self.session.off_thread(text.len(), || self.session.prepare_script(text))?;
+        self.host.trace(TraceEvent::Parsed);
         let count = statements.len();
         if count == 0 {
             self.channel.output.signal(Signal::EmptyQuery);

@@ -2,6 +2,7 @@
 //! SET, RESET, SHOW, ALTER SYSTEM and `pg_settings` work.
 
 pub(crate) mod image;
+mod sandbox;
 pub(crate) mod setting;
 pub(crate) mod table;
 #[cfg(test)]
@@ -36,6 +37,8 @@ pub struct Settings {
     pub read_only: bool,
     /// `orrery.read_only`, which keeps `read_only` on.
     pub(crate) stays_read_only: bool,
+    /// `orrery.sandbox`
+    pub(crate) sandbox: sandbox::Sandbox,
     /// `default_transaction_deferrable`
     pub(crate) deferrable: bool,
     /// `session_replication_role` is `replica`.
@@ -111,6 +114,7 @@ impl Default for Settings {
             isolation: Level::ReadCommitted,
             read_only: false,
             stays_read_only: false,
+            sandbox: sandbox::Sandbox::Off,
             deferrable: false,
             is_replica: false,
             statement_timeout_ms: 0,
@@ -302,6 +306,7 @@ impl Settings {
             is_attached: self.is_attached,
             read_only: self.stays_read_only,
             stays_read_only: self.stays_read_only,
+            sandbox: self.sandbox,
             defaults: defaults.clone(),
             ..Settings::default()
         };

@@ -70,6 +70,10 @@ pub(super) static TABLE: &[Setting] = &[
         .about(CLIENT, "Whether all later transactions are read-only. It cannot be turned off.")
         .set(|s, to| to.parse(boolean).and_then(|on| s.set_stays_read_only(on)))
         .show(|it| switch(it.session.stays_read_only)),
+    Setting::new(Settings::SANDBOX, "off", Enum(super::sandbox::Sandbox::NAMES))
+        .about(CLIENT, "Refuses files, or everything but queries. It cannot be lowered.")
+        .set(|s, to| s.set_sandbox(to.value()))
+        .show(|it| text(it.session.sandbox.name())),
     Setting::new("default_transaction_deferrable", "off", Bool)
         .about(CLIENT, "Whether new transaction blocks are deferrable.")
         .set(|s, to| to.parse(boolean).map(|on| s.deferrable = on))

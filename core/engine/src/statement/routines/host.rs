@@ -137,6 +137,7 @@ impl<'a> SessionHost<'a> {
 
     async fn run_statement(&mut self, prepared: &Arc<Prepared>, values: Vec<Datum>) -> Result<Execution> {
         refuse_in_routine(prepared)?;
+        self.running.state.settings.sandbox.check_statement(&prepared.parsed.statement)?;
         // After a procedure that may commit, its caller reads nothing more, and must not hold an old snapshot meanwhile.
         if !self.may_commit && (prepared.is_control() || self.running.scope.calls.kept_catalog().is_none()) {
             self.caller.get_or_insert_with(|| self.running.scope.txn.suspend_statement());
