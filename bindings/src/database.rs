@@ -249,6 +249,18 @@ impl Database {
         }
     }
 
+    /// Joins the server that has the file open, or else opens it without a lock. No part of the interface.
+    #[cfg(unix)]
+    #[doc(hidden)]
+    pub fn open_beside_writer(path: &Path, options: &Options, key: Option<&Key>) -> Result<Database> {
+        let options = Options { create: false, read_only: true, ..options.clone() };
+        // Whoever the server refuses may still be able to read the file.
+        match attach(path, &options, key.map(Key::encryption)) {
+            Ok(Some(joined)) => Ok(joined),
+            _ => open_file(path, &options, key.map(Key::encryption)),
+        }
+    }
+
     /// As [`Database::with_driver`], over a disk that loses everything with this value: no commit waits for it.
     pub fn in_memory_with(driver: Arc<dyn crate::Driver>, options: &Options) -> Result<Database> {
         Database::in_memory_with_key(driver, options, None)

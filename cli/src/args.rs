@@ -83,6 +83,9 @@ pub enum Verb {
         #[command(subcommand)]
         verb: crate::cluster::ClusterVerb,
     },
+    /// Let an AI assistant read a database: the Model Context Protocol on standard input and output
+    #[cfg(unix)]
+    Mcp(crate::mcp::McpArguments),
     /// Load a CSV, TSV or JSON file into a table, in one transaction
     Import(ImportArguments),
     /// Verify the audit log, or write it as JSON lines

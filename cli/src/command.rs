@@ -76,6 +76,8 @@ pub enum Command {
     System(String),
     /// `\cd [FOLDER]`
     ChangeFolder(String),
+    /// `\ask QUESTION`; `\ask!` runs the query without a confirmation.
+    Ask(String, bool),
     /// `\conninfo`
     ConnectionInfo,
     /// `\restrict KEY`, at the head of a dump: no other command until `\unrestrict KEY`, so that no table's content can be one.
@@ -108,6 +110,7 @@ Input and output
   \\x [on|off|auto]  a line a column       \\t  rows only       \\a  unaligned       \\pset null TEXT
   \\timing       show how long each statement takes, or stop showing it (on, off)
 The rest
+  \\ask QUESTION    have a language model write the query; it runs read-only if you agree (\\ask!: at once)
   \\set NAME VALUE  then :NAME, :'NAME' in statements       \\if \\elif \\else \\endif
   \\! COMMAND    run a program          \\cd FOLDER           \\conninfo     which database this is
   \\q            leave (quit, exit)
@@ -157,6 +160,7 @@ pub fn parse(text: &str) -> Result<Command> {
         ("r" | "reset", None) => Command::Reset,
         ("s", None) => Command::History,
         ("o" | "out", _) => Command::Output(whole(rest)),
+        ("ask" | "ask!", _) => Command::Ask(rest.to_string(), name == "ask!"),
         ("copy", Some(_)) => Command::Copy(rest.to_string()),
         ("echo", _) => echo(Echo::Out, &arguments),
         ("qecho", _) => echo(Echo::Results, &arguments),

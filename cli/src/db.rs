@@ -28,6 +28,12 @@ pub trait Session {
     /// What the statement or the output says; the session goes on.
     fn execute(&mut self, statement: &str, sink: &mut dyn RowSink) -> Result<()>;
 
+    /// Runs a text that must be exactly one statement, and discards its result.
+    ///
+    /// # Errors
+    /// The database's own.
+    fn execute_one(&mut self, statement: &str) -> orrerydb::Result<()>;
+
     /// Loads rows into `columns` of `table` inside the transaction that is open, converting each text to the column's
     /// type; `next` gives rows until `None`. Answers how many.
     ///
@@ -125,6 +131,11 @@ impl Open {
 }
 
 impl Session for Open {
+    fn execute_one(&mut self, statement: &str) -> orrerydb::Result<()> {
+        let statement = self.connection().prepare(statement)?;
+        self.connection().execute_prepared(&statement, &[]).map(drop)
+    }
+
     fn execute(&mut self, statement: &str, sink: &mut dyn RowSink) -> Result<()> {
         let connection = self.connection();
         for statement in connection.parse(statement).map_err(from_database)? {

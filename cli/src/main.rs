@@ -19,6 +19,8 @@ mod import;
 mod interrupt;
 mod keys;
 mod lists;
+#[cfg(unix)]
+mod mcp;
 mod output;
 mod replay;
 #[cfg(unix)]
@@ -136,6 +138,8 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
             io::stdout().write_all(said.as_bytes()).map_err(ShellError::io("could not write the output"))?;
             Ok(ExitCode::SUCCESS)
         }
+        #[cfg(unix)]
+        Verb::Mcp(arguments) => mcp::run(&arguments).map(|()| ExitCode::SUCCESS).map_err(db::from_database),
         Verb::Encrypt { database } => print_lines(keys::encrypt(&database)),
         Verb::Decrypt { database } => print_lines(keys::decrypt(&database)),
         Verb::Key { verb } => print_lines(keys::run(verb)),

@@ -16,6 +16,11 @@ pub struct FakeSession {
 }
 
 impl Session for FakeSession {
+    fn execute_one(&mut self, statement: &str) -> orrerydb::Result<()> {
+        self.statements.push(statement.to_string());
+        Ok(())
+    }
+
     fn execute(&mut self, statement: &str, sink: &mut dyn RowSink) -> Result<()> {
         self.statements.push(statement.to_string());
         match statement.split_whitespace().next().unwrap_or("") {

@@ -1,5 +1,6 @@
 //! What can be said of a server, as its TOML file has it. `docs/server.md` has the same for users.
 
+use crate::assist::mcp;
 use crate::http::Token;
 use crate::rules::Rule;
 use orrery_base::{Error, Result, SqlState};
@@ -88,6 +89,9 @@ pub struct Config {
     pub archive_base_interval: Option<String>,
     /// The time between two trial restores.
     pub archive_verify_interval: Option<String>,
+    /// The endpoint for questions in words.
+    pub ask: crate::assist::AskConfig,
+    pub mcp: mcp::McpConfig,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -133,6 +137,8 @@ impl Default for Config {
             archive_retention: None,
             archive_base_interval: None,
             archive_verify_interval: None,
+            ask: Default::default(),
+            mcp: Default::default(),
             peers: Vec::new(),
             cluster_key: None,
             cluster_listen: None,
@@ -182,6 +188,12 @@ impl Config {
         }
         if self.access_token_seconds == 0 || self.refresh_token_seconds == 0 {
             return Err(invalid("access_token_seconds and refresh_token_seconds must be at least 1"));
+        }
+        if !(1..=mcp::TIMEOUT_SECONDS_MAX).contains(&self.mcp.timeout_seconds) {
+            return Err(invalid(format!(
+                "mcp.timeout_seconds must be from 1 to {}",
+                mcp::TIMEOUT_SECONDS_MAX
+            )));
         }
         let is_hash =
             |it: &Token| it.sha256.len() == 64 && it.sha256.bytes().all(|it| it.is_ascii_hexdigit());

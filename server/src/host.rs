@@ -10,7 +10,7 @@ use crate::server::Server;
 use orrery_base::task::BoxFuture;
 use orrery_base::time::Micros;
 use orrery_base::{Duty, Error, Result};
-use orrery_engine::{DatabaseCommand, Host, Prepared, Session, Settings, Tag, Task, TaskRunner};
+use orrery_engine::{DatabaseCommand, Host, Prepared, Session, Settings, Tag, Task, TaskRunner, TraceEvent};
 use orrery_wire::CancelKey;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -40,6 +40,7 @@ pub(crate) struct Client {
     pub(crate) own_settings: Vec<(String, String)>,
     /// Of which reload its session has the server's settings.
     pub(crate) reload_count: u64,
+    pub(crate) tracer: Option<Box<crate::traces::SessionTracer>>,
     /// Dropped last: whoever waits for the seat to be free finds the database let go.
     pub(crate) _seat: Seat,
 }
@@ -202,7 +203,21 @@ impl Host for Client {
         })
     }
 
+    #[inline]
+    fn trace(&mut self, event: TraceEvent<'_>) {
+        if let Some(tracer) = &mut self.tracer {
+            tracer.event(event);
+        }
+    }
+
     fn observe(&mut self, statement: &Prepared, begun: Micros, settings: &Settings, error: Option<&Error>) {
+        if let Some(tracer) = &mut self.tracer {
+            tracer.statement(Some(statement), begun, error);
+            // An attached process sends its statements one by one.
+            if settings.is_attached {
+                tracer.event(TraceEvent::Answered { is_in_transaction: false });
+            }
+        }
         self.max_staleness_ms = settings.max_staleness_ms;
         self.runner.watch.iter_mut().for_each(|watch| watch.restart(settings.connection_check_ms));
         let (user, database) = (&self.user, &self.database.name);

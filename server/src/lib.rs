@@ -2,12 +2,13 @@
 //! protocol is `orrery_wire`'s.
 //!
 //! [`Server`] knows its environment through the traits of [`platform`] alone, so that it runs in a simulation as it does on a machine
-//! ([`system`]). Outside `system`, `archive` and the reading of JWT keys: every `select!` is biased, no map is ordered by a hash, and time, threads and randomness come from
+//! ([`system`]). Outside `system`, `archive`, `assist`, `traces` and the reading of JWT keys: every `select!` is biased, no map is ordered by a hash, and time, threads and randomness come from
 //! the platform.
 
 mod admission;
 mod alerts;
 pub mod archive;
+pub mod assist;
 mod attach;
 mod auth;
 mod clients;
@@ -22,6 +23,7 @@ mod http;
 mod login;
 mod metrics;
 pub mod platform;
+mod post;
 mod roles;
 mod rules;
 mod runner;
@@ -31,6 +33,7 @@ mod socket;
 pub mod system;
 mod tenants;
 mod tls;
+mod traces;
 
 pub use auth::jwt::JwtIssuer;
 pub use config::{Config, LogFormat};

@@ -131,7 +131,7 @@ impl Server {
             .map(|it| it.process)
             .filter(|id| self.clients.count(|it| it.key.process == *id) == 0);
         let id = brought.map_or_else(|| self.clients.next_session_id(), u64::from);
-        let session = database.engine.client_session(&user, id, connection);
+        let mut session = database.engine.client_session(&user, id, connection);
         let key = key.unwrap_or_else(|| {
             let mut key = CancelKey { process: id as u32, secret: vec![0; secret_bytes] };
             self.platform.fill_random(&mut key.secret);
@@ -159,6 +159,7 @@ impl Server {
         self.metrics.logins.inc();
         meter.sessions.fetch_add(is_own.into(), Ordering::Relaxed);
         let client = Client {
+            tracer: self.tracer_for(&mut session, &user, &database.name),
             route: crate::cluster::forward::Route::new(
                 self,
                 &database,

@@ -148,6 +148,11 @@ pub trait Storage: Send + Sync {
     /// Makes a database with what is committed in another, which may be open.
     fn copy(&self, from: &str, to: &str) -> Result<()>;
 
+    /// Opens a throw-away copy of an open database. There may be one at a time.
+    fn scratch_copy(&self, _name: &str) -> Result<crate::assist::ScratchCopy> {
+        Err(Error::unsupported("a throw-away copy"))
+    }
+
     /// What a process that wants to attach to a database knows its file by; `None` where there is no such file.
     fn identity(&self, _name: &str) -> Option<String> {
         None

@@ -49,6 +49,7 @@ pub(crate) struct Loaded {
     pub(crate) config: Config,
     pub(crate) tls: Option<Tls>,
     pub(crate) issuers: Vec<Arc<Issuer>>,
+    pub(crate) ask: Option<crate::assist::Endpoint>,
 }
 
 /// See the crate.
@@ -68,6 +69,9 @@ pub struct Server {
     pub(crate) descriptors: Arc<Descriptors>,
     pub(crate) metrics: Metrics,
     pub(crate) archive: std::sync::OnceLock<Arc<crate::archive::Archive>>,
+    pub(crate) traces: std::sync::OnceLock<Arc<crate::traces::Exporter>>,
+    /// Held while an MCP client's trial has its copy.
+    pub(crate) trial_turn: tokio::sync::Mutex<()>,
     pub(crate) started: orrery_base::time::Micros,
     pub(crate) is_stopping: AtomicBool,
     /// Not a `watch` channel: that wakes its receivers in a random order, which a simulation cannot replay.
@@ -107,6 +111,8 @@ impl Server {
             rates: Mutex::default(),
             metrics: Metrics::default(),
             archive: Default::default(),
+            traces: Default::default(),
+            trial_turn: Default::default(),
             started: platform.now(),
             loaded: Mutex::new(loaded),
             reload_count: AtomicU64::new(0),
@@ -266,6 +272,7 @@ impl Loaded {
         let files = config.tls_certificate.as_ref().zip(config.tls_key.as_ref());
         let tls = files.map(|(chain, key)| Tls::load(chain, key, &config)).transpose()?;
         let issuers = config.jwt.iter().map(|it| Issuer::new(it).map(Arc::new)).collect::<Result<_>>()?;
-        Ok(Arc::new(Loaded { config, tls, issuers }))
+        let ask = crate::assist::Endpoint::new(&config.ask)?;
+        Ok(Arc::new(Loaded { config, tls, issuers, ask }))
     }
 }

@@ -15,7 +15,7 @@ POSTGRES_PORT = os.environ.get("POSTGRES_PORT")
 
 def pytest_configure() -> None:
     # The caller's settings must not lead a client to another server.
-    for name in [name for name in os.environ if name.startswith("PG")]:
+    for name in [name for name in os.environ if name.startswith(("PG", "OTEL_", "ORRERY_ASK_"))]:
         del os.environ[name]
 
 

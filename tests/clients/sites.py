@@ -36,10 +36,14 @@ class Api:
     tls: ssl.SSLContext | None = None
 
     def call(self, route: str, token: str = "", **body: Any) -> Reply:
+        return self.send("POST" if body else "GET", f"/api/v1/{route}", token, body)
+
+    def send(self, method: str, path: str, token: str = "", body: Any = None, headers: dict[str, str] | None = None) -> Reply:
         with closing(HTTPSConnection(self.address, context=self.tls) if self.tls else HTTPConnection(self.address)) as http:
-            http.request("POST" if body else "GET", f"/api/v1/{route}", json.dumps(body), {"Authorization": f"Bearer {token}"})
+            http.request(method, path, json.dumps(body) if body else None, {"Authorization": f"Bearer {token}", **(headers or {})})
             response = http.getresponse()
-            return Reply(response.status, json.load(response), response.headers)
+            is_json = response.headers.get_content_type() == "application/json"
+            return Reply(response.status, json.load(response) if is_json else response.read().decode(), response.headers)
 
     def query(self, token: str, sql: str = "SELECT current_user", **more: Any) -> Reply:
         return self.call("query", token, sql=sql, rows="arrays", **more)

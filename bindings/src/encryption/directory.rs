@@ -74,6 +74,11 @@ impl DirectoryKeys {
         crate::backup::backup_file(from, to, self.credentials.clone().map(Into::into)).map(drop)
     }
 
+    /// Opens what [`DirectoryKeys::copy_database`] has made.
+    pub fn open_copy(&self, path: &Path, options: &crate::Options) -> Result<crate::Database> {
+        crate::database::open_file(path, options, self.credentials.clone().map(Into::into))
+    }
+
     /// The stored keyring. A directory that a backup or a restore made has only that of its databases.
     pub(super) fn stored(path: &Path) -> Result<Option<Arc<[u8]>>> {
         let file = path.join(KEYS_FILE);

@@ -172,6 +172,17 @@ pub fn operations() -> Result<Outcome, Failure> {
     tests.folder(TESTS).env("ORRERY", server()?).env("OPERATIONS_TOOLS", folder.join("bin")).run()
 }
 
+/// The official MCP clients for Python and TypeScript, and a validator of the OpenAPI description.
+pub fn sdks() -> Result<Outcome, Failure> {
+    if !python::is_installed() || !npm::is_installed() {
+        return Ok(Outcome::Skipped("it needs Python 3.10 with venv, and Node 20 with npm".into()));
+    }
+    let (python, node) = (python_environment()?, npm::install("tests/clients/sdks", "node-sdks")?);
+    python::pip(&python, &["-r", "tests/clients/sdks/requirements.txt"])?;
+    let tests = program(&python.to_string_lossy()).args(["-B", "-m", "pytest", "test_sdks.py"]);
+    tests.folder(TESTS).env("ORRERY", server()?).env("SDKS", node).run()
+}
+
 /// The program that `ORRERY` names, or the one of the other tests.
 pub fn server() -> Result<PathBuf, Failure> {
     match std::env::var_os("ORRERY") {

@@ -72,6 +72,7 @@ impl<W: Write, E: Write> Shell<'_, W, E> {
             Command::Output(target) => {
                 self.writer.out().send_to(target.as_deref()).map_err(ShellError::io("\\o"))?;
             }
+            Command::Ask(question, is_confirmed) => self.ask(&question, is_confirmed)?,
             Command::Copy(text) => self.copy_here(&text)?,
             Command::Echo(to, text, has_end) => self.echo(to, &text, has_end)?,
             Command::Variable(None) => {

@@ -20,6 +20,7 @@ use std::sync::Arc;
 pub(crate) const SECOND: Micros = 1_000_000;
 
 /// Whom a valid token stands for.
+#[derive(Clone)]
 pub(crate) struct Bearer {
     /// `None`: the token is for status and metrics.
     pub(crate) user: Option<String>,

@@ -242,6 +242,11 @@ impl Databases {
         self.platform.blocking(|| self.storage.size(name))
     }
 
+    /// See [`Storage::scratch_copy`].
+    pub(crate) fn scratch_copy(&self, name: &str) -> Result<crate::assist::ScratchCopy> {
+        self.platform.blocking(|| self.storage.scratch_copy(name))
+    }
+
     /// Makes the role of the server's system user where there is none.
     pub(crate) async fn ensure_superuser(&self, database: &Database, role: &str) -> Result<()> {
         let Some(replicated) = &self.replicated else { return self.roles.ensure_superuser(role).await };

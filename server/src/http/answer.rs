@@ -1,7 +1,8 @@
 //! Results and errors as JSON, on their way from the task that runs the statements to the response.
 
 use super::JSON;
-use super::request::{Framing, NDJSON, RowForm};
+use super::request::{Framing, NDJSON, RowForm, Work};
+use crate::assist::{ENDPOINT_FAILED, Limits};
 use crate::auth::{SECOND, throttle};
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
@@ -75,6 +76,7 @@ impl IntoResponse for Failure {
         let status = match &self.error.code().0 {
             _ if retry_seconds.is_some() => StatusCode::TOO_MANY_REQUESTS,
             _ if limit == Some(Quotas::BYTES) => StatusCode::INSUFFICIENT_STORAGE,
+            _ if self.error.code() == ENDPOINT_FAILED => StatusCode::BAD_GATEWAY,
             b"28P01" => StatusCode::UNAUTHORIZED,
             b"28000" | b"42501" => StatusCode::FORBIDDEN,
             b"3D000" => StatusCode::NOT_FOUND,
@@ -93,13 +95,20 @@ impl IntoResponse for Failure {
     }
 }
 
+pub(super) fn document(json: &serde_json::Value) -> Response {
+    ([(CONTENT_TYPE, JSON)], format!("{json}\n")).into_response()
+}
+
+pub(super) async fn first_chunk(chunks: &mut mpsc::Receiver<Chunk>) -> Chunk {
+    chunks.recv().await.ok_or_else(|| Error::internal("the request ended without an answer"))?
+}
+
 /// The response, once its first chunk says which status it has.
 pub(super) async fn response(
     mut chunks: mpsc::Receiver<Chunk>,
     framing: Framing,
 ) -> Result<Response, Failure> {
-    let first =
-        chunks.recv().await.ok_or_else(|| Error::internal("the request ended without an answer"))??;
+    let first = first_chunk(&mut chunks).await?;
     Ok(match framing {
         Framing::Lines => {
             ([(CONTENT_TYPE, NDJSON)], Body::new(Lines { first: Some(first), chunks })).into_response()
@@ -136,17 +145,24 @@ pub(super) struct Writer<'a> {
     form: RowForm,
     framing: Framing,
     text: String,
+    limits: Option<Limits>,
+    /// Of the current result.
+    row_count: usize,
+    /// The limits allow no further row of it.
+    pub(super) is_truncated: bool,
     chunks: &'a mpsc::Sender<Chunk>,
 }
 
 impl<'a> Writer<'a> {
-    pub(super) fn new(form: RowForm, framing: Framing, chunks: &'a mpsc::Sender<Chunk>) -> Self {
+    pub(super) fn new(work: &Work, chunks: &'a mpsc::Sender<Chunk>) -> Self {
+        let Work { rows: form, framing, limits, .. } = *work;
         let text = if framing == Framing::List { r#"{"results":["# } else { "" };
-        Writer { form, framing, text: text.to_owned(), chunks }
+        Writer { form, framing, text: text.to_owned(), limits, row_count: 0, is_truncated: false, chunks }
     }
 
     /// Errors: 42701 for objects that would have a member twice.
     pub(super) fn begin(&mut self, fields: &[Field]) -> Result<()> {
+        (self.row_count, self.is_truncated) = (0, false);
         let mut names = BTreeSet::new();
         if let Some(twice) = fields.iter().find(|it| self.form == RowForm::Objects && !names.insert(&it.name))
         {
@@ -166,8 +182,18 @@ impl<'a> Writer<'a> {
     pub(super) async fn rows(&mut self, of: &mut Rows, batch: &Batch) -> Result<()> {
         for row in 0..batch.row_count {
             if self.framing != Framing::Lines {
+                let start = self.text.len();
                 self.separate();
                 self.row(of, batch, row)?;
+                self.row_count += 1;
+                if self
+                    .limits
+                    .is_some_and(|it| self.row_count > it.row_count || self.text.len() > it.byte_count)
+                {
+                    self.text.truncate(start);
+                    self.is_truncated = true;
+                    break;
+                }
                 if self.text.len() > DOCUMENT_BYTES_MAX {
                     let message = format!("the answer would be larger than {} MiB", DOCUMENT_BYTES_MAX >> 20);
                     let hint = format!("Ask for it with `Accept: {NDJSON}`.");
@@ -187,9 +213,13 @@ impl<'a> Writer<'a> {
 
     pub(super) fn end(&mut self, tag: &Tag, notices: &[orrery_engine::Notice]) {
         let before = if self.framing == Framing::Lines { "{" } else { "]," };
-        let (command, row_count) = (json!(tag.command), json!(tag.row_count));
+        let is_counted = !self.is_truncated || tag.command != "SELECT";
+        let (command, row_count) = (json!(tag.command), json!(tag.row_count.filter(|_| is_counted)));
         let mut notice =
             tag.notice.as_ref().map_or_else(String::new, |it| format!(r#","notice":{}"#, json!(it)));
+        if self.is_truncated {
+            notice += r#","truncated":true"#;
+        }
         if !notices.is_empty() {
             let all = notices.iter().map(|orrery_engine::Notice { severity, report }| {
                 json!({

@@ -1,12 +1,9 @@
 //! Routes for load balancers and supervisors. They take no token, so they name nothing.
 
-use super::{JSON, Visit};
+use super::answer::document;
 use crate::server::Server;
-use axum::Router;
-use axum::extract::State;
 use axum::http::StatusCode;
-use axum::http::header::CONTENT_TYPE;
-use axum::routing::{MethodRouter, get};
+use axum::response::{IntoResponse, Response};
 use serde_json::json;
 use std::sync::atomic::Ordering;
 
@@ -14,24 +11,21 @@ use std::sync::atomic::Ordering;
 const LAG_ENTRIES_MAX: u64 = 10_000;
 
 /// Says what is wrong.
-type Check = fn(&Server) -> Option<&'static str>;
+pub(super) type Check = fn(&Server) -> Option<&'static str>;
 
-pub(super) fn routes() -> Router<Visit> {
-    Router::new()
-        .route("/", route(unready))
-        .route("/live", route(|_| None))
-        .route("/ready", route(unready))
-        // A leader that is about to stop still takes writes, and no other node would take its place.
-        .route("/leader", route(|it| unwell(it).or((!leads(it)).then_some("not the leader"))))
-        .route("/replica", route(|it| unready(it).or(leads(it).then_some("not a replica"))))
+pub(super) fn answer(server: &Server, check: Check) -> Response {
+    let (code, word) =
+        check(server).map_or((StatusCode::OK, "ok"), |it| (StatusCode::SERVICE_UNAVAILABLE, it));
+    (code, document(&json!({ "status": word }))).into_response()
 }
 
-fn route(check: Check) -> MethodRouter<Visit> {
-    get(move |State(visit): State<Visit>| async move {
-        let (code, word) =
-            check(&visit.server).map_or((StatusCode::OK, "ok"), |it| (StatusCode::SERVICE_UNAVAILABLE, it));
-        (code, [(CONTENT_TYPE, JSON)], format!("{}\n", json!({ "status": word })))
-    })
+/// A leader that is about to stop still takes writes, and no other node would take its place.
+pub(super) fn no_leader(server: &Server) -> Option<&'static str> {
+    unwell(server).or((!leads(server)).then_some("not the leader"))
+}
+
+pub(super) fn no_replica(server: &Server) -> Option<&'static str> {
+    unready(server).or(leads(server).then_some("not a replica"))
 }
 
 fn leads(server: &Server) -> bool {
@@ -41,7 +35,7 @@ fn leads(server: &Server) -> bool {
     }
 }
 
-fn unready(server: &Server) -> Option<&'static str> {
+pub(super) fn unready(server: &Server) -> Option<&'static str> {
     let is_leaving = server.cluster.as_ref().is_some_and(|it| it.is_leaving.load(Ordering::SeqCst));
     is_leaving.then_some("stopping").or_else(|| unwell(server))
 }

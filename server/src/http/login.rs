@@ -8,7 +8,7 @@ use crate::auth::outcome::Attempt;
 use crate::login::unauthorized;
 use crate::platform::Peer;
 use crate::rules::Method;
-use axum::extract::{Request, State};
+use axum::extract::Request;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use orrery_base::{Error, Result, SqlState};
@@ -27,7 +27,7 @@ struct Body {
     refresh_token: Option<String>,
 }
 
-pub(super) async fn answer(State(visit): State<Visit>, request: Request) -> Result<Response, Failure> {
+pub(super) async fn answer(visit: &Visit, request: Request) -> Result<Response, Failure> {
     let (server, mut attempt) = (&visit.server, Attempt::new(&visit.peer, "http", "password"));
     let verified = visit.verify(request::body(server, request, BODY_BYTES_MAX).await?, &mut attempt).await;
     server.record_login(&attempt, verified.as_ref().map(drop));

@@ -1,38 +1,51 @@
 //! SQL, status and metrics over HTTP, and a page for people. `docs/http.md` has the requests and their answers.
 //!
-//! Everything under `/api` but the health check and the login takes a bearer token, also from loopback: any page that a user's browser shows can reach that address.
+//! Everything under `/api` but the health checks, the login and the OpenAPI description takes a bearer token, also from loopback: any page that a user's browser shows can reach that address.
 
+mod actions;
 mod answer;
+mod arguments;
+mod files;
 mod forward;
 mod health;
 mod login;
+mod mcp;
+mod openapi;
 mod request;
+mod routes;
 mod statements;
 mod tokens;
 
+use crate::assist::Sql;
 use crate::descriptors::Place;
 use crate::metrics::{self, Exposition};
 use crate::platform::{Peer, Stream};
 use crate::server::Server;
 use crate::tls::Secured;
-use answer::Failure;
-use axum::Router;
-use axum::extract::{Request, State};
-use axum::http::HeaderMap;
-use axum::http::header::{ACCEPT, CONTENT_SECURITY_POLICY, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use answer::{Failure, document};
+use arguments::Arguments;
+use axum::extract::Request;
+use axum::http::header::{ACCEPT, CONTENT_TYPE};
+use axum::http::{HeaderMap, Method};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get, post};
+use axum::routing::on;
+use axum::{Extension, Router};
+use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use routes::{Handler, Route};
 use serde_json::json;
-pub(crate) use statements::answer_forwarded;
-use std::sync::Arc;
+use statements::Caller;
+pub(crate) use statements::{answer_forwarded, refuse_transaction_control};
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 pub use tokens::Token;
 
 const JSON: &str = "application/json";
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 const PROMETHEUS_TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+static ROUTER: LazyLock<TowerToHyperService<Router>> = LazyLock::new(|| TowerToHyperService::new(router()));
 
 /// What the requests of one connection share.
 #[derive(Clone)]
@@ -57,7 +70,10 @@ pub(crate) async fn serve(server: Arc<Server>, mut stream: Box<dyn Stream>, peer
         }
     }
     let visit = Visit { server: server.clone(), peer, secured, place: Arc::new(place) };
-    let service = TowerToHyperService::new(routes().with_state(visit));
+    let service = service_fn(move |mut request: Request<hyper::body::Incoming>| {
+        request.extensions_mut().insert(visit.clone());
+        ROUTER.call(request)
+    });
     let mut http = hyper::server::conn::http1::Builder::new();
     let connection = http
         .timer(TokioTimer::new())
@@ -77,40 +93,68 @@ pub(crate) async fn serve(server: Arc<Server>, mut stream: Box<dyn Stream>, peer
     }
 }
 
-fn routes() -> Router<Visit> {
-    Router::new()
-        .route("/", file("text/html; charset=utf-8", include_str!("../../page/index.html")))
-        .route("/page.css", file("text/css", include_str!("../../page/page.css")))
-        .route("/page.js", file("text/javascript", include_str!("../../page/page.js")))
-        .route("/api/v1/login", post(login::answer))
-        .route("/api/v1/query", post(query))
-        .route("/api/v1/transaction", post(transaction))
-        .nest("/health", health::routes())
-        .nest("/api/v1/health", health::routes())
-        .route("/api/v1/status", get(status))
-        .route("/api/v1/metrics", get(all_metrics))
+fn router() -> Router {
+    let mut router = files::router();
+    for route in routes::ROUTES {
+        let (method, path) = route.method_and_path();
+        let method =
+            method.parse::<Method>().ok().and_then(|it| it.try_into().ok()).expect("a standard method");
+        let handler = on(method, move |Extension(visit): Extension<Visit>, request: Request| async move {
+            dispatch(route, &visit, request).await
+        });
+        if let Handler::Health(_) = route.handler {
+            router = router.route(path, handler.clone());
+        }
+        router = router.route(&format!("{}{path}", routes::PREFIX), handler);
+    }
+    router.with_state(())
 }
 
-fn file(kind: &'static str, text: &'static str) -> MethodRouter<Visit> {
-    let policy = "default-src 'self'; img-src data:; form-action 'none'; frame-ancestors 'none'";
-    get((
-        [(CONTENT_TYPE, kind), (CONTENT_SECURITY_POLICY, policy), (X_CONTENT_TYPE_OPTIONS, "nosniff")],
-        text,
-    ))
+async fn dispatch(route: &Route, visit: &Visit, request: Request) -> Result<Response, Failure> {
+    match route.handler {
+        Handler::Health(check) => Ok(health::answer(&visit.server, check)),
+        Handler::OpenApi => Ok(document(&openapi::description())),
+        Handler::Login => login::answer(visit, request).await,
+        Handler::Mcp => Box::pin(mcp::answer(route, visit, request)).await,
+        Handler::Metrics => all_metrics(visit, request.headers()).await,
+        Handler::Status => Ok(document(&status(visit, request.headers()).await?)),
+        Handler::Backups => {
+            let status = status(visit, request.headers()).await?;
+            Ok(document(&json!({ "archive": status["archive"] })))
+        }
+        _ => {
+            let mut caller = Caller::new(visit, request.headers()).await?;
+            run_statements(route, &mut caller, request).await
+        }
+    }
 }
 
-async fn query(State(visit): State<Visit>, request: Request) -> Result<Response, Failure> {
-    let bearer = visit.bearer(request.headers()).await?;
-    statements::answer(&visit, bearer, request::query(&visit.server, request).await?).await
+async fn run_statements(route: &Route, caller: &mut Caller, request: Request) -> Result<Response, Failure> {
+    let server = &caller.visit.server;
+    let work = match route.handler {
+        Handler::Query => request::query(server, request).await?,
+        Handler::Transaction => request::transaction(server, request).await?,
+        handler => {
+            let arguments = Arguments::read(route, server, request).await?;
+            let sql = match handler {
+                Handler::Sql(text) => {
+                    let params = route.arguments.iter().map(|it| arguments.get(it.name).map(str::to_owned));
+                    Sql { text: text.to_owned(), params: params.collect() }
+                }
+                Handler::Command(text) => Sql::new(text(&arguments)),
+                Handler::Apply => return Box::pin(actions::apply(caller, &arguments)).await,
+                Handler::Ask => return Box::pin(actions::ask(caller, &arguments)).await,
+                Handler::Explain => return Box::pin(actions::explain(caller, &arguments)).await,
+                _ => return Err(orrery_base::Error::internal("a route without statements").into()),
+            };
+            arguments.work(vec![sql])
+        }
+    };
+    caller.answer(work).await
 }
 
-async fn transaction(State(visit): State<Visit>, request: Request) -> Result<Response, Failure> {
-    let bearer = visit.bearer(request.headers()).await?;
-    statements::answer(&visit, bearer, request::transaction(&visit.server, request).await?).await
-}
-
-async fn status(State(visit): State<Visit>, headers: HeaderMap) -> Result<Response, Failure> {
-    let (token, server) = (visit.operator(&headers).await?, &visit.server);
+async fn status(visit: &Visit, headers: &HeaderMap) -> Result<serde_json::Value, Failure> {
+    let (token, server) = (visit.operator(headers).await?, &visit.server);
     let databases = server.databases.all().into_iter().filter(|it| token.is_for(&it.name)).map(|it| {
         let connections = server.clients.count(|entry| entry.database == it.name);
         json!({ "name": it.name, "connections": connections, "writable": it.is_writable() })
@@ -118,7 +162,7 @@ async fn status(State(visit): State<Visit>, headers: HeaderMap) -> Result<Respon
     let idle = server.databases.idle_names().into_iter().filter(|it| token.is_for(it));
     let databases = databases
         .chain(idle.map(|it| json!({ "name": it, "connections": 0, "writable": true, "closed": true })));
-    let status = json!({
+    Ok(json!({
         "version": env!("CARGO_PKG_VERSION"),
         "uptime_seconds": server.platform.now().saturating_sub(server.started) / 1_000_000,
         "user": token.user,
@@ -126,12 +170,12 @@ async fn status(State(visit): State<Visit>, headers: HeaderMap) -> Result<Respon
         "connections": server.clients.count(|_| true),
         "active_sessions": server.admission.active_count(),
         "databases": databases.collect::<Vec<_>>(),
-    });
-    Ok(([(CONTENT_TYPE, JSON)], format!("{status}\n")).into_response())
+        "traces": server.traces.get().map(|it| it.status()),
+    }))
 }
 
-async fn all_metrics(State(visit): State<Visit>, headers: HeaderMap) -> Result<Response, Failure> {
-    let token = visit.operator(&headers).await?;
+async fn all_metrics(visit: &Visit, headers: &HeaderMap) -> Result<Response, Failure> {
+    let token = visit.operator(headers).await?;
     let accepted = headers.get(ACCEPT).and_then(|it| it.to_str().ok()).unwrap_or_default();
     let (kind, format) = match accepted.contains("application/openmetrics-text") {
         true => (OPEN_METRICS, Exposition::OpenMetrics),

@@ -1,5 +1,6 @@
 //! The bodies of requests, and JSON values as parameters.
 
+use crate::assist::{Limits, Sql};
 use crate::server::Server;
 use axum::body::HttpBody;
 use axum::extract::Request;
@@ -20,13 +21,15 @@ pub(super) const NDJSON: &str = "application/x-ndjson";
 const BODY_BYTES_MAX: usize = 16 << 20;
 
 /// What a request asks for.
-#[derive(Deserialize, Serialize)]
+#[derive(Default, Deserialize, Serialize)]
 pub(super) struct Work {
     pub(super) database: Option<String>,
     pub(super) settings: Vec<(String, String)>,
     pub(super) statements: Vec<Statement>,
     pub(super) rows: RowForm,
     pub(super) framing: Framing,
+    pub(super) limits: Option<Limits>,
+    pub(super) traceparent: Option<String>,
 }
 
 #[derive(Deserialize, Serialize)]
@@ -36,6 +39,13 @@ pub(super) struct Statement {
     /// As they were written, so that numbers keep all their digits.
     #[serde(default)]
     pub(super) params: Vec<Box<RawValue>>,
+}
+
+impl From<Sql> for Statement {
+    fn from(Sql { text, params }: Sql) -> Statement {
+        let params = params.iter().map(|it| serde_json::value::to_raw_value(it).expect("a text is JSON"));
+        Statement { sql: text, params: params.collect() }
+    }
 }
 
 #[derive(Clone, Copy, Default, Deserialize, PartialEq, Eq, Serialize)]
@@ -49,9 +59,10 @@ pub(super) enum RowForm {
 }
 
 /// How the results are framed.
-#[derive(Clone, Copy, Deserialize, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Default, Deserialize, PartialEq, Eq, Serialize)]
 pub(super) enum Framing {
     /// One result, as one document.
+    #[default]
     One,
     /// A list of results, as one document.
     List,
@@ -68,6 +79,7 @@ struct Query {
     database: Option<String>,
     #[serde(default)]
     rows: RowForm,
+    queries_only: Option<bool>,
 }
 
 #[derive(Deserialize)]
@@ -85,8 +97,22 @@ struct Transaction {
 pub(super) async fn query(server: &Server, request: Request) -> Result<Work> {
     let accepted = request.headers().get(ACCEPT).and_then(|value| value.to_str().ok());
     let framing = if accepted.is_some_and(|it| it.contains(NDJSON)) { Framing::Lines } else { Framing::One };
-    let Query { sql, params, database, rows } = body(server, request, BODY_BYTES_MAX).await?;
-    Ok(Work { database, settings: Vec::new(), statements: vec![Statement { sql, params }], rows, framing })
+    let Query { sql, params, database, rows, queries_only: is_confined } =
+        body(server, request, BODY_BYTES_MAX).await?;
+    let settings = Vec::from_iter((is_confined == Some(true)).then(queries_only));
+    Ok(Work {
+        database,
+        settings,
+        statements: vec![Statement { sql, params }],
+        rows,
+        framing,
+        ..Work::default()
+    })
+}
+
+/// The setting under which a session refuses all effects.
+pub(super) fn queries_only() -> (String, String) {
+    (orrery_engine::Settings::SANDBOX.to_owned(), "queries".to_owned())
 }
 
 /// Errors: 08P01, 54000.
@@ -96,15 +122,26 @@ pub(super) async fn transaction(server: &Server, request: Request) -> Result<Wor
     let modes = [("isolation", isolation), ("read_only", read_only.map(|it| it.to_string()))];
     let settings =
         modes.into_iter().filter_map(|(mode, value)| Some((format!("default_transaction_{mode}"), value?)));
-    Ok(Work { database, settings: settings.collect(), statements, rows, framing: Framing::List })
+    Ok(Work {
+        database,
+        settings: settings.collect(),
+        statements,
+        rows,
+        framing: Framing::List,
+        ..Work::default()
+    })
 }
 
-/// A client that pauses for `login_timeout_seconds` in the middle of it is given up.
 pub(super) async fn body<T: DeserializeOwned>(
     server: &Server,
     request: Request,
     bytes_max: usize,
 ) -> Result<T> {
+    parse(server, &bytes(server, request, bytes_max).await?)
+}
+
+/// A client that pauses for `login_timeout_seconds` in the middle of the body is given up.
+pub(super) async fn bytes(server: &Server, request: Request, bytes_max: usize) -> Result<Vec<u8>> {
     let too_large = || {
         let (shift, unit) = if bytes_max < 1 << 20 { (10, "KiB") } else { (20, "MiB") };
         Error::new(SqlState::PROGRAM_LIMIT_EXCEEDED, format!("a body may have {} {unit}", bytes_max >> shift))
@@ -126,8 +163,12 @@ pub(super) async fn body<T: DeserializeOwned>(
         let Some(frame) = next.ok_or_else(|| broken(&"the rest of it does not come"))? else { break };
         bytes.extend_from_slice(&frame.map_err(|error| broken(&error))?.into_data().unwrap_or_default());
     }
+    Ok(bytes)
+}
+
+pub(super) fn parse<T: DeserializeOwned>(server: &Server, bytes: &[u8]) -> Result<T> {
     let parse = || {
-        serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes)).map_err(malformed)
+        serde_json::from_slice(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes)).map_err(malformed)
     };
     if bytes.len() > orrery_engine::SHORT_TEXT_BYTES { server.platform.blocking(parse) } else { parse() }
 }
@@ -184,6 +225,6 @@ fn push_element(into: &mut String, value: &RawValue, depth: usize) -> Result<()>
     Ok(())
 }
 
-fn malformed(error: serde_json::Error) -> Error {
+pub(super) fn malformed(error: impl std::fmt::Display) -> Error {
     Error::new(SqlState::PROTOCOL_VIOLATION, format!("invalid request: {error}"))
 }

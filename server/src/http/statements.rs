@@ -2,17 +2,21 @@
 
 use super::Visit;
 use super::answer::{self, Chunk, Failure, Writer};
+use super::arguments::Arguments;
 use super::forward;
-use super::request::{self, Framing, Statement, Work};
+use super::request::{self, Framing, RowForm, Statement, Work};
+use crate::assist::{Batch, Table, confinement};
 use crate::auth::Bearer;
 use crate::auth::outcome::Attempt;
 use crate::cluster::calls::{Call, Purpose};
 use crate::host::Client;
 use crate::rules::Method;
+use crate::traces::SpanContext;
+use axum::http::HeaderMap;
 use axum::response::Response;
 use orrery_base::{Error, Result, SqlState};
 use orrery_engine::Need;
-use orrery_engine::{Execution, Host, Mailbox, Prepared, Request, Session, TaskRunner};
+use orrery_engine::{Execution, Host, Mailbox, Prepared, Request, Session, TaskRunner, TraceEvent};
 use orrery_types::SqlType;
 use orrery_types::datum::Datum;
 
@@ -25,14 +29,62 @@ use tokio::sync::mpsc;
 /// The length of the request's cancellation secret. It is never sent, but must not be guessable.
 const SECRET_BYTES: usize = 32;
 
-pub(super) async fn answer(
-    visit: &Visit,
-    (bearer, mut attempt): (Bearer, Attempt),
-    work: Work,
-) -> Result<Response, Failure> {
-    let (entered, framing) = (log_in(visit, bearer, &work, &mut attempt).await, work.framing);
-    visit.server.record_login(&attempt, entered.as_ref().map(drop));
-    answer::response(start(entered?, work), framing).await
+/// The sender of a request, whose token is verified.
+pub(super) struct Caller {
+    pub(super) visit: Visit,
+    pub(super) bearer: Bearer,
+    attempt: Attempt,
+    traceparent: Option<String>,
+}
+
+impl Caller {
+    /// Errors: 28P01, 57P03.
+    pub(super) async fn new(visit: &Visit, headers: &HeaderMap) -> Result<Caller> {
+        let (bearer, attempt) = visit.bearer(headers).await?;
+        let traceparent = headers.get("traceparent").and_then(|it| it.to_str().ok()).map(str::to_owned);
+        Ok(Caller { visit: visit.clone(), bearer, attempt, traceparent })
+    }
+
+    pub(super) async fn answer(&mut self, work: Work) -> Result<Response, Failure> {
+        let framing = work.framing;
+        answer::response(self.start(work).await?, framing).await
+    }
+
+    /// The results, for the server's own use. They pass through JSON, since a cluster's leader may have made them.
+    pub(super) async fn tables(&mut self, work: Work) -> Result<Vec<Table>> {
+        #[derive(serde::Deserialize)]
+        struct Document {
+            results: Vec<Table>,
+        }
+        let mut chunks = self.start(Work { rows: RowForm::Texts, framing: Framing::List, ..work }).await?;
+        let json = answer::first_chunk(&mut chunks).await.map_err(|it| it.error)?;
+        request::parse(&self.visit.server, json.as_bytes()).map(|it: Document| it.results)
+    }
+
+    /// Runs a model's statements.
+    pub(super) async fn confined(&mut self, arguments: &Arguments, batch: Batch) -> Result<Vec<Table>> {
+        let settings = confinement(batch.may_write, batch.limits);
+        self.tables(Work { settings, limits: Some(batch.limits), ..arguments.work(batch.statements) }).await
+    }
+
+    pub(super) async fn enter(&mut self, work: &Work) -> Result<RequestSession> {
+        let entered = log_in(&self.visit, self.bearer.clone(), work, &mut self.attempt).await;
+        self.visit.server.record_login(&self.attempt, entered.as_ref().map(drop));
+        entered
+    }
+
+    async fn start(&mut self, work: Work) -> Result<mpsc::Receiver<Chunk>> {
+        Ok(start(self.enter(&work).await?, Work { traceparent: self.traceparent.clone(), ..work }))
+    }
+}
+
+/// Errors: 25000.
+pub(crate) fn refuse_transaction_control(prepared: &Prepared) -> Result<()> {
+    if prepared.begins_block() || prepared.ends_block() {
+        let message = "a request is one transaction, and cannot begin or end another";
+        return Err(Error::new(SqlState::INVALID_TRANSACTION_STATE, message));
+    }
+    Ok(())
 }
 
 /// Answers the request that a cluster's follower has forwarded.
@@ -43,6 +95,9 @@ pub(crate) async fn answer_forwarded(session: Session, client: Client, mut call:
 
 fn start(mut request_session: RequestSession, work: Work) -> mpsc::Receiver<Chunk> {
     let (sender, chunks) = mpsc::channel(1);
+    if let Some(tracer) = &mut request_session.client.tracer {
+        tracer.parent = work.traceparent.as_deref().and_then(SpanContext::parse);
+    }
     request_session.client.server.platform.clone().spawn(Box::pin(async move {
         let mailbox = request_session.session.mailbox().clone();
         let mut last = tokio::select! {
@@ -57,6 +112,9 @@ fn start(mut request_session: RequestSession, work: Work) -> mpsc::Receiver<Chun
                 .map_err(|it| if mailbox.end().is_some() { forward::unknown_outcome().into() } else { it });
         } else if last.is_ok() {
             last = request_session.commit().await.map_err(Failure::from).and(last);
+        }
+        if let Err(failure) = &last {
+            request_session.client.trace(TraceEvent::Failed(&failure.error));
         }
         drop(request_session);
         // The send fails only if the client has disconnected.
@@ -82,9 +140,9 @@ async fn log_in(visit: &Visit, bearer: Bearer, work: &Work, attempt: &mut Attemp
     Ok(RequestSession { session, client, is_forwarded: false })
 }
 
-struct RequestSession {
-    session: Session,
-    client: Client,
+pub(super) struct RequestSession {
+    pub(super) session: Session,
+    pub(super) client: Client,
     /// The leader runs it.
     is_forwarded: bool,
 }
@@ -103,7 +161,15 @@ impl RequestSession {
                 return forward::to_leader(leader, work, chunks).await;
             }
         }
-        let mut writer = Writer::new(work.rows, work.framing, chunks);
+        let (platform, running) = (self.client.server.platform.clone(), self.all_here(work, chunks));
+        let Some(limits) = work.limits else { return running.await };
+        // A statement that may write could turn `statement_timeout` off.
+        let last = platform.within(Duration::from_secs(limits.seconds.into()), Box::pin(running)).await;
+        last.unwrap_or_else(|| Err(orrery_base::governor::timed_out().into()))
+    }
+
+    async fn all_here(&mut self, work: &Work, chunks: &mpsc::Sender<Chunk>) -> Chunk {
+        let mut writer = Writer::new(work, chunks);
         for (index, statement) in work.statements.iter().enumerate() {
             let place = (work.framing == Framing::List).then_some(index);
             self.one(statement, place.is_none(), &mut writer)
@@ -127,14 +193,14 @@ impl RequestSession {
     }
 
     async fn one(&mut self, statement: &Statement, is_alone: bool, writer: &mut Writer<'_>) -> Result<()> {
-        let (prepared, begun) = (self.session.prepare(&statement.sql)?, self.client.now());
-        if prepared.begins_block() || prepared.ends_block() {
-            let error = Error::new(
-                SqlState::INVALID_TRANSACTION_STATE,
-                "a request is one transaction, and cannot begin or end another",
-            );
-            return Err(error.with_hint("Send statements that belong together to /api/v1/transaction."));
-        }
+        self.client.trace(TraceEvent::Text(&statement.sql));
+        let prepared = self.session.prepare(&statement.sql)?;
+        self.client.trace(TraceEvent::Parsed);
+        let begun = self.client.now();
+        refuse_transaction_control(&prepared).map_err(|it| match is_alone {
+            true => it.with_hint("Send statements that belong together to /api/v1/transaction."),
+            false => it,
+        })?;
         if !is_alone || !prepared.runs_alone() {
             self.session.begin_implicit_block(begun);
         }
@@ -163,7 +229,7 @@ impl RequestSession {
             Execution::Rows(rows) => rows,
         };
         writer.begin(rows.fields())?;
-        loop {
+        while !writer.is_truncated {
             let batch;
             (rows, batch) = self.client.run(rows.next_batch()).await?;
             let Some(batch) = batch else { break };

@@ -51,8 +51,13 @@ impl Visit {
 
     /// The same for status and metrics, which tell of all tenants. Errors: also 42501.
     pub(super) async fn operator(&self, headers: &HeaderMap) -> Result<Bearer> {
-        let bearer = Some(self.bearer(headers).await?.0).filter(|it| it.grant.is_none());
-        bearer.ok_or_else(|| Error::denied("status and metrics take a token of the server's configuration"))
+        let mut caller = super::statements::Caller::new(self, headers).await?;
+        if caller.bearer.grant.is_some() && !caller.enter(&Default::default()).await?.client.is_superuser {
+            return Err(Error::denied(
+                "this route takes a superuser's token, or one of the server's configuration",
+            ));
+        }
+        Ok(caller.bearer)
     }
 
     /// See [`crate::Server::method_for`].

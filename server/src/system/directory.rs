@@ -2,6 +2,7 @@
 
 use super::failed;
 use crate::archive::Archive;
+use crate::assist::ScratchCopy;
 use crate::http::Token;
 use crate::platform::{Platform, Storage};
 use crate::{Config, Server};
@@ -16,6 +17,8 @@ use std::sync::Arc;
 
 /// The mode of the files that the server makes.
 const PRIVATE: u32 = 0o600;
+/// The folder of [`Storage::scratch_copy`].
+const SCRATCH: &str = "mcp-trial";
 
 #[derive(Clone)]
 pub(super) struct Directory {
@@ -72,6 +75,11 @@ impl Directory {
         made.map_err(failed(format!("make {}", link.display())))
     }
 
+    /// A crash may have left one.
+    pub(super) fn remove_scratch_copy(&self) {
+        drop(std::fs::remove_dir_all(self.path.join(SCRATCH)));
+    }
+
     pub(super) fn token_path(&self) -> PathBuf {
         self.path.join(served::TOKEN_FILE)
     }
@@ -117,6 +125,19 @@ impl Storage for Directory {
         self.keys.copy_database(&self.file_of(from), &copy)?;
         std::fs::set_permissions(&copy, Permissions::from_mode(PRIVATE))
             .map_err(failed(format!("protect {}", copy.display())))
+    }
+
+    fn scratch_copy(&self, name: &str) -> Result<ScratchCopy> {
+        let folder = self.path.join(SCRATCH);
+        self.remove_scratch_copy();
+        DirBuilder::new()
+            .mode(0o700)
+            .create(&folder)
+            .map_err(failed(format!("make {}", folder.display())))?;
+        ScratchCopy::new(folder, self.size(name).unwrap_or(0), |path, options| {
+            self.keys.copy_database(&self.file_of(name), path)?;
+            self.keys.open_copy(path, options)
+        })
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<()> {

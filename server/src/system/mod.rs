@@ -84,6 +84,9 @@ async fn serve(config: Config, key: Option<Key>, read: &dyn Fn() -> Result<Confi
     )
     .await?;
     directory.start_archive(&server)?;
+    directory.remove_scratch_copy();
+    let traces =
+        crate::traces::Exporter::start(server.config.node).map(|it| server.traces.get_or_init(|| it));
     let greeting = listeners.serve(&server, &directory);
     // A server whose output nobody reads serves all the same.
     drop(writeln!(io::stdout(), "{greeting}"));
@@ -112,12 +115,16 @@ async fn serve(config: Config, key: Option<Key>, read: &dyn Fn() -> Result<Confi
     if let Some(archive) = server.archive.get() {
         archive.stop().await;
     }
+    if let Some(traces) = traces {
+        traces.stop().await;
+    }
     stopped.inspect(|()| tracing::info!("stopped"))
 }
 
 /// The configuration with the owner's token, and with no more connections than there are descriptors for.
 fn completed(mut config: Config, directory: &Directory, owner: &str) -> Result<Config> {
     config.check()?;
+    config.ask = config.ask.or_environment();
     config.max_connections = raise_descriptor_limit(config.max_connections);
     config.tls_key.iter().chain(&config.cluster_key).for_each(|it| directory::warn_unless_private(it));
     if config.http.is_some() {

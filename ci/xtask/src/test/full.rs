@@ -32,6 +32,7 @@ pub const SLICES: &[Step] = &[
     Step::optional("operations", crate::clients::operations),
     Step::required("madsim", || chaos(&["madsim", "--seeds", "20"])),
     Step::optional("corpora", || given(&[Need::Shared("corpora/postgres")], corpora)),
+    Step::optional("sdks", crate::clients::sdks),
     Step::required("differential", differential),
     Step::optional("plans", || {
         Checked::build("orrery-cli", &[])?;

@@ -40,6 +40,8 @@ pub(crate) struct Client {
     /// For the `Host` header.
     pub authority: String,
     pub response_bytes_max: usize,
+    /// How long the endpoint may be silent, once it is connected.
+    pub timeout: Duration,
     host: String,
     port: u16,
     tls: Option<TlsConnector>,
@@ -70,6 +72,7 @@ impl Client {
             port: authority.port_u16().unwrap_or(default_port),
             tls,
             response_bytes_max: RESPONSE_BYTES_MAX,
+            timeout: TIMEOUT,
             idle: Mutex::default(),
         })
     }
@@ -77,7 +80,7 @@ impl Client {
     pub async fn send(&self, request: Request<Bytes>) -> io::Result<Response<Vec<u8>>> {
         let mut sender = timeout(TIMEOUT, self.connection()).await??;
         let limit =
-            TIMEOUT + Duration::from_secs((request.body().len() / UPLOAD_BYTES_PER_SECOND_MIN) as u64);
+            self.timeout + Duration::from_secs((request.body().len() / UPLOAD_BYTES_PER_SECOND_MIN) as u64);
         let response = timeout(limit, sender.send_request(request.map(Body::from))).await;
         if !matches!(response, Ok(Ok(_))) {
             // What has cut this connection has probably cut the idle ones too.
@@ -85,7 +88,7 @@ impl Client {
         }
         let ((head, mut body), mut bytes) = (response?.map_err(io::Error::other)?.into_parts(), Vec::new());
         while let Some(frame) =
-            timeout(TIMEOUT, std::future::poll_fn(|it| Pin::new(&mut body).poll_frame(it))).await?
+            timeout(self.timeout, std::future::poll_fn(|it| Pin::new(&mut body).poll_frame(it))).await?
         {
             bytes.extend_from_slice(&frame.map_err(io::Error::other)?.into_data().unwrap_or_default());
             if bytes.len() > self.response_bytes_max {
