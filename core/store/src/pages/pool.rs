@@ -187,12 +187,12 @@ impl Pool {
         (head.version == ptr.version && head.checksum == ptr.checksum).then_some(page)
     }
 
-    /// Whether a page in memory was used since eviction last looked at it.
+    /// Whether a page in memory has more than one recent use. A scan gives it one, and so does [`Pool::expect_use`].
     pub fn was_used(&self, ptr: &PagePtr) -> bool {
         let _queues = lock(&self.queues);
         // SAFETY: under the mutex, as in `copy_into`.
         self.frame_of((ptr.page_no.0, ptr.version))
-            .is_some_and(|frame| unsafe { frame.head() }.frequency.load(Ordering::Relaxed) > 0)
+            .is_some_and(|frame| unsafe { frame.head() }.frequency.load(Ordering::Relaxed) > 1)
     }
 
     /// Asks the processor for what [`Pool::prefetch_head`] reads.
@@ -311,12 +311,27 @@ impl Pool {
         self.small_per_mille.store(per_mille, Ordering::Relaxed);
     }
 
-    /// Resets the use counts of the main queue, so that its pages are evicted before those that are used from now on.
+    /// Puts all pages into the main queue as unused, so that they are evicted before those that are used from now on.
     pub fn forget_uses(&self) {
-        let queues = lock(&self.queues);
-        for frame in queues.main.iter().filter_map(|&id| self.frame_of(id)) {
-            // SAFETY: under the mutex, as in `copy_into`.
-            unsafe { frame.head() }.frequency.store(0, Ordering::Relaxed);
+        let queues = &mut *lock(&self.queues);
+        for id in Vec::from_iter(queues.small.drain(..).chain(queues.main.iter().copied())) {
+            self.promote(queues, id, 0);
+        }
+    }
+
+    /// Puts a page that is in memory into the main queue, as used once.
+    pub fn expect_use(&self, ptr: &PagePtr) {
+        self.promote(&mut lock(&self.queues), (ptr.page_no.0, ptr.version), 1);
+    }
+
+    fn promote(&self, queues: &mut Queues, id: (u64, u64), frequency: u8) {
+        let Some(frame) = self.frame_of(id) else { return };
+        // SAFETY: under the mutex, as in `copy_into`.
+        let head = unsafe { frame.head() };
+        head.frequency.store(frequency, Ordering::Relaxed);
+        if !head.in_main.swap(true, Ordering::Relaxed) {
+            queues.small_bytes -= head.page_bytes as u64;
+            queues.main.push_back(id);
         }
     }
 
@@ -451,11 +466,7 @@ impl Pool {
             return;
         }
         if head.frequency.load(Ordering::Relaxed) > 1 {
-            head.frequency.store(0, Ordering::Relaxed);
-            head.in_main.store(true, Ordering::Relaxed);
-            queues.small_bytes -= head.page_bytes as u64;
-            queues.main.push_back(id);
-            return;
+            return self.promote(queues, id, 0);
         }
         self.unlink(queues, id.0);
         queues.evicted_count += 1;

@@ -50,6 +50,8 @@ impl PageStore {
     }
 
     /// Loads a working set, as far as the pool has room for it, and returns the number of leaves read. Errors: XX001, disk errors, 57014.
+    ///
+    /// It starts with the highest keys. What is loaded first is evicted first, and each miss of an ascending scan would evict its next page.
     pub async fn warm_up(&self, cx: &Cx, set: &WorkingSet) -> Result<u64> {
         let version = self.current();
         // With a full pool, the last pages would evict the first.
@@ -67,10 +69,10 @@ impl PageStore {
                 wanted.retain(|it| overlaps(spans, it.1));
                 room -= 1;
                 if height > 2 {
-                    stack.extend(wanted.into_iter().rev().map(|it| (it.0, it.1, height - 1)));
+                    stack.extend(wanted.into_iter().map(|it| (it.0, it.1, height - 1)));
                     continue;
                 }
-                let leaves = Vec::from_iter(wanted.iter().zip(0..room).map(|(it, _)| it.0));
+                let leaves = Vec::from_iter(wanted.iter().rev().zip(0..room).map(|(it, _)| it.0));
                 room -= leaves.len() as u64;
                 for batch in leaves.chunks(batch_count) {
                     read_count += self.load_as_used(cx, batch).await?;
@@ -80,15 +82,12 @@ impl PageStore {
         Ok(read_count)
     }
 
-    /// Two uses let a page pass from the small queue to the main one. Without them, the following pages would evict it.
+    /// Returns how many pages it read. Left in the small queue, they would be evicted by the following ones.
     async fn load_as_used(&self, cx: &Cx, ptrs: &[PagePtr]) -> Result<u64> {
         let missing = Vec::from_iter(ptrs.iter().copied().filter(|it| !self.pool.contains(it)));
         cx.charge(self.unit_bytes).await?;
         self.load_all(cx, &missing).await?;
-        let reader = self.reader();
-        for ptr in ptrs.iter().chain(ptrs) {
-            self.pool.lookup(&reader.pin(), ptr);
-        }
+        ptrs.iter().for_each(|it| self.pool.expect_use(it));
         Ok(missing.len() as u64)
     }
 }

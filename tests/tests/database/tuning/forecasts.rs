@@ -97,7 +97,7 @@ fn pages_are_loaded_before_a_peak_until_that_is_reverted() {
     assert!(run_day(&mut bench) > 80);
     bench.run("alter system set orrery.tuning_warm_up = on");
     let count = run_day(&mut bench);
-    assert!(count < 40, "{count}");
+    assert!(count < 10, "{count}");
 }
 
 #[test]
