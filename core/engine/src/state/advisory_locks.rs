@@ -1,6 +1,7 @@
 //! A session's advisory locks (`pg_advisory_lock`) and `pg_sleep`. The lock owner is created on first use and
 //! releases its locks when the session ends.
 
+use crate::state::activity::SessionActivity;
 use crate::state::database::DatabaseState;
 use orrery_base::governor::out_of_memory;
 use orrery_base::kv::{AdvisoryKey, Wait};
@@ -8,6 +9,7 @@ use orrery_base::task::lock;
 use orrery_base::{Cx, Result};
 use orrery_expr::functions::{AdvisoryAction, AdvisoryCall};
 use orrery_store::{SessionLocks, Txn};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
 
@@ -41,12 +43,14 @@ impl Advisory {
     pub(crate) async fn call(
         &self,
         db: &DatabaseState,
+        activity: &SessionActivity,
         txn: &Arc<Txn>,
         cx: &Cx,
         call: &AdvisoryCall,
         limit_bytes: usize,
     ) -> Result<Vec<i64>> {
         let locks = self.locks(db);
+        activity.advisory.store(locks.owner().0, Ordering::Relaxed);
         if call.action == AdvisoryAction::UnlockAll {
             locks.unlock_all();
         }

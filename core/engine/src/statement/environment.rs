@@ -1,6 +1,7 @@
 //! The executor's environment: what a running statement may ask of the engine. That is sequences, advisory
 //! locks, system views, signals to other sessions, and memory and temporary files.
 
+use crate::state::activity::SessionActivity;
 use crate::state::advisory_locks::Advisory;
 use crate::state::cursors::Declaration;
 use crate::state::database::DatabaseState;
@@ -36,6 +37,7 @@ pub(crate) struct StatementEnvironment {
     pub(crate) catalog: Arc<Catalog>,
     pub(crate) session_id: u64,
     pub(crate) session: Arc<SessionSequences>,
+    pub(crate) activity: Arc<SessionActivity>,
     pub(crate) advisory: Advisory,
     pub(crate) channels: Arc<Channels>,
     pub(crate) calls: orrery_exec::CallChannel,
@@ -159,7 +161,8 @@ impl AdvisoryLocks for StatementEnvironment {
             return Box::pin(async { Err(error) });
         }
         let user_limit = self.quota.as_ref().and_then(|it| it.user_limit_bytes());
-        Box::pin(self.advisory.call(&self.db, &self.txn, cx, call, user_limit.unwrap_or(self.memory_bytes())))
+        let limit_bytes = user_limit.unwrap_or(self.memory_bytes());
+        Box::pin(self.advisory.call(&self.db, &self.activity, &self.txn, cx, call, limit_bytes))
     }
 }
 

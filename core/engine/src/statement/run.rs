@@ -240,7 +240,6 @@ fn scope_at(
         txn.set_deadlock_timeout(deadlock_timeout);
         if let Some(advisory) = &advisory {
             txn.set_session(advisory);
-            activity.advisory.store(advisory.owner().0, Ordering::Relaxed);
         }
         txn
     };
@@ -480,6 +479,7 @@ impl Running<'_> {
             catalog: catalog.clone(),
             session: self.state.sequences.clone(),
             session_id: self.session.id,
+            activity: self.state.activity.clone(),
             advisory: self.state.advisory.clone(),
             channels: self.state.channels.clone(),
             calls: Default::default(),
