@@ -5,7 +5,7 @@ import { loginForm } from "./login.js";
 import { forgetAll } from "./query/history.js";
 import { openDialog } from "./ui/dialog.js";
 import { button, facts, fill, h, icon, muted, select } from "./ui/dom.js";
-import { reloadPanels } from "./ui/panel.js";
+import { panel, reloadPanels } from "./ui/panel.js";
 import { alertCount, alertsView } from "./views/alerts.js";
 import { clusterView } from "./views/cluster.js";
 import { overviewView } from "./views/overview.js";
@@ -26,6 +26,7 @@ const VIEWS = [
   { title: "Cluster", build: clusterView, outline: "M4 4h16v6H4zM4 14h16v6H4zM8 7h0M8 17h0", worksWithoutSql: true },
   { title: "Settings", build: settingsView, outline: "M4 7h16M4 17h16M9 4v6M15 14v6" },
 ].filter((it) => session.user || it.worksWithoutSql);
+const DATABASES = "SELECT datname FROM pg_database WHERE datallowconn AND (NOT datistemplate OR datname = current_database()) ORDER BY 1";
 const THEMES = ["System theme", "Light theme", "Dark theme"];
 const THEME_KEY = "orrery.theme";
 const SHORTCUTS = {
@@ -62,11 +63,13 @@ function databaseChooser(current) {
     if (session.refreshToken) signIn();
     else await identify({ token: session.token, database }).then(restart, (error) => signIn(describe(error)));
   });
-  records("SELECT datname FROM pg_database WHERE datallowconn AND (NOT datistemplate OR datname = current_database()) ORDER BY 1").then(
-    (rows) => fill(list, ...rows.map(({ datname }) => h("option", { value: datname, selected: datname === current }, datname))),
-    nullIfDenied,
-  );
-  return list;
+  const chooser = panel(async () => {
+    const rows = (await records(DATABASES).catch(nullIfDenied)) ?? [{ datname: current }];
+    fill(list, ...rows.map(({ datname }) => h("option", { value: datname, selected: datname === current }, datname)));
+    return list;
+  });
+  fill(chooser, list);
+  return chooser;
 }
 
 /** @param {number} theme */

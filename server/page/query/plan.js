@@ -56,7 +56,7 @@ function subtree(operator, totalCost, mayStopEarly) {
     "button",
     { class: share >= COSTLY ? "operator costly" : "operator", onclick: () => openDialog(title, facts(text)) },
     h("span", {}, h("strong", {}, title), " ", text["Relation Name"] ?? text["Join Type"] ?? text["Strategy"]),
-    h("span", {}, text["Actual Rows"] && `${text["Actual Rows"]} rows${loops} · `, muted(`${text["Plan Rows"] ?? "–"} estimated`)),
+    h("span", {}, "Rows: ", text["Actual Rows"] && `${text["Actual Rows"]}${loops} · `, muted(`${text["Plan Rows"] ?? "–"} estimated`)),
     h("code", { title: detail }, detail),
     muted(`${percent(share)} of cost `, meter(share)),
     factor >= MISESTIMATE && badge(`estimate ${number(factor)} × off`, "warning"),

@@ -43,6 +43,9 @@ export const empty = (...children) => h("p", { class: "empty" }, ...children);
 /** @param {Child[]} children */
 export const muted = (...children) => h("span", { class: "muted" }, ...children);
 
+/** @param {Child} headline @param {Child} explanation */
+export const explained = (headline, explanation) => h("div", {}, headline, h("p", { class: "muted" }, explanation));
+
 /** @param {string} label @param {(lowerCase: string) => unknown} onChange */
 export function searchBox(label, onChange) {
   const input = h("input", { type: "search", placeholder: label, "aria-label": label });

@@ -2,16 +2,18 @@
 
 import { hasCode, records } from "../api.js";
 import { applyButton } from "../ui/dialog.js";
-import { badge, bar, empty, h, muted } from "../ui/dom.js";
+import { badge, bar, empty, explained, h, muted } from "../ui/dom.js";
 import { time } from "../ui/format.js";
 import { grid, textColumn, timeColumn } from "../ui/grid.js";
 import { codeBlock } from "../ui/lexer.js";
 import { card, panel } from "../ui/panel.js";
 
+/** @import { Row } from "../api.js" */
+
+/** @type {import("../ui/grid.js").Column<Row>[]} */
 const RESOLVED = [
-  textColumn("Kind", "kind"),
-  textColumn("Subject", "subject"),
-  { ...textColumn("Message", "message"), class: "wide" },
+  { ...textColumn("Kind", "kind"), class: "nowrap" },
+  { title: "Alert", class: "wide", cell: (row) => explained(row.subject, row.message) },
   timeColumn("Since", "since"),
   timeColumn("Resolved", "resolved_at"),
 ];
@@ -46,7 +48,7 @@ export function alertCount() {
   return count;
 }
 
-/** @param {import("../api.js").Row} alert */
+/** @param {Row} alert */
 function firingAlert({ id, kind, severity, subject, message, advice, statement, since, due_at }) {
   const title = h("h3", { class: "grow" }, subject ? `${kind}: ${subject}` : kind);
   return h(

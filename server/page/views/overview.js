@@ -53,6 +53,13 @@ export function overviewView() {
 /** A week of the calls of a statement or table. @param {"statement_calls" | "table_calls"} metric @param {string | null} subject */
 export async function callsGraph(metric, subject) {
   const rows = await records(SERIES, subject, WEEK.stepSeconds, WEEK.hours);
+  const hours = new Set(rows.filter((it) => it.metric === metric && it.is_forecast === "f").map((it) => Number(it.x)));
+  // An hour without calls has no row.
+  const step = 1000 * WEEK.stepSeconds;
+  for (let x = Math.min(...hours); x < Date.now(); x += step) {
+    if (!hours.has(x)) rows.push({ metric, x: String(x), value: "0", error: null, is_forecast: "f" });
+  }
+  rows.sort((a, b) => Number(a.x) - Number(b.x));
   return graph({ metric, title: "Calls a second", format: number }, rows, WEEK.stepSeconds);
 }
 

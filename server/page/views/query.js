@@ -12,6 +12,7 @@ import { tree } from "../query/tree.js";
 import { bar, button, empty, fill, h } from "../ui/dom.js";
 import { duration } from "../ui/format.js";
 import { codeBlock } from "../ui/lexer.js";
+import { reloadPanels } from "../ui/panel.js";
 
 /** @import { Statement } from "../query/script.js" */
 /** @import { Child } from "../ui/dom.js" */
@@ -104,6 +105,7 @@ class QueryView {
       remember(chosen.map((it) => `${it.sql};`).join("\n"));
       const results = chosen.length === 1 ? [await query(texts[0], { signal })] : await transaction(texts, signal);
       if (texts.some((it) => /^(CREATE|ALTER|DROP|DO|CALL)\b/i.test(it))) this.loadSchema();
+      if (/^\w+\s+DATABASE\b/i.test(texts[0])) reloadPanels();
       const endsWithSession = /^(SET|RESET|LISTEN|DECLARE|PREPARE|CREATE\s+TEMP(ORARY)?)\b/i.test(texts[texts.length - 1]);
       const summary = results.length === 1 ? commandTag(results[0]) : `${results.length} statements`;
       return { summary, content: [endsWithSession && h("p", { class: "note" }, SESSION_NOTE), resultsView(results)] };

@@ -2,9 +2,9 @@
 
 import { records } from "../api.js";
 import { actionButton, applyButton, openDialog } from "../ui/dialog.js";
-import { badge, button, empty, h } from "../ui/dom.js";
-import { bytes, duration, number, shorten } from "../ui/format.js";
-import { actionColumn, grid, numberColumn, textColumn, timeColumn } from "../ui/grid.js";
+import { badge, button, empty, explained, h } from "../ui/dom.js";
+import { bytes, duration, number, shorten, time } from "../ui/format.js";
+import { actionColumn, grid, numberColumn, textColumn } from "../ui/grid.js";
 import { codeBlock, highlight } from "../ui/lexer.js";
 import { card, panel } from "../ui/panel.js";
 
@@ -14,12 +14,12 @@ import { card, panel } from "../ui/panel.js";
 /** @type {Record<string, string>} */
 const TONES = { done: "good", "on trial": "warning", failed: "critical" };
 
-/** @param {string | null} sql @param {string | null} reason */
-const withReason = (sql, reason) => h("div", {}, highlight(sql ?? ""), h("p", { class: "muted" }, shorten(reason ?? "", 400)));
+/** @param {Row} decision */
+const summary = ({ subject, action }) => (!subject || action?.includes(subject) ? action : `${shorten(subject, 120)}: ${action}`);
 
 /** @type {Column<Row>[]} */
 const INDEX_ADVICE = [
-  { title: "Advice", class: "wide", cell: (row) => withReason(row.statement, row.reason) },
+  { title: "Advice", class: "wide", cell: (row) => explained(highlight(row.statement ?? ""), row.reason) },
   numberColumn("Speedup", "speedup", (it) => (it ? `${number(it)} ×` : "–")),
   numberColumn("Saves", "gain_ms", duration),
   numberColumn("Upkeep", "upkeep_ms", duration),
@@ -32,7 +32,7 @@ const SCHEMA_ADVICE = [
   { title: "Kind", cell: (row) => badge(row.kind) },
   textColumn("Table", "relation"),
   textColumn("Column", "column_name"),
-  { title: "Advice", class: "wide", cell: (row) => withReason(row.statement, row.evidence) },
+  { title: "Advice", class: "wide", cell: (row) => explained(highlight(row.statement ?? ""), row.evidence) },
   actionColumn(({ relation, statement }) => [
     applyButton("schema-advice", `schema advice for ${relation}`, statement, "This may lock and rewrite the table. It has no revert."),
   ]),
@@ -41,9 +41,8 @@ const SCHEMA_ADVICE = [
 /** @type {Column<Row>[]} */
 const DECISIONS = [
   numberColumn("No.", "id", String),
-  timeColumn("Time", "at"),
-  { ...textColumn("Kind", "kind"), class: "nowrap" },
-  { title: "Decision", class: "wide", cell: (row) => withReason(row.action, row.reason) },
+  { title: "Kind", class: "nowrap", cell: (row) => explained(row.kind, time(row.at)) },
+  { title: "Decision", class: "wide", cell: (row) => explained(summary(row), row.reason) },
   { title: "State", cell: ({ state }) => badge(state, TONES[state ?? ""]) },
   numberColumn("Before", "before_ms", duration),
   numberColumn("Predicted", "predicted_ms", duration),
@@ -55,7 +54,7 @@ const DECISIONS = [
         verb: "Revert",
         subject: `decision ${row.id}`,
         sql: `REVERT DECISION ${row.id}`,
-        note: `This takes back: ${row.action}`,
+        note: `This takes back: ${summary(row)}`,
       }),
   ]),
 ];

@@ -6,7 +6,6 @@ import { checkAccessibility, click, fill, labelled, page, press, run, sees, sign
 import { database, db } from "./fixture.js";
 
 await db.query("CREATE ROLE ann LOGIN PASSWORD 'first'");
-await db.query("CREATE DATABASE other");
 const stored = () => page.evaluate(() => JSON.stringify([localStorage, sessionStorage]));
 
 async function choose(name) {
@@ -14,8 +13,9 @@ async function choose(name) {
   await page.select("header select", name);
 }
 
-test("a token changes the database at once", async () => {
+test("a new database is listed, and a token changes to it at once", async () => {
   await visit("Query");
+  await run("CREATE DATABASE other");
   await Promise.all([page.waitForNavigation(), choose("other")]);
   await run("SELECT current_database()");
   await sees("#result td", "other");
