@@ -93,6 +93,11 @@ pub enum Verb {
         #[command(subcommand)]
         verb: crate::audit::AuditVerb,
     },
+    /// Share what databases have learned about the time that plans take
+    Model {
+        #[command(subcommand)]
+        verb: crate::model::ModelVerb,
+    },
     /// Walk every page, index and free page, and say what is wrong where
     Check {
         /// Instead write what can be read of a damaged database into a new one, and say what is lost

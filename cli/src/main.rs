@@ -21,6 +21,7 @@ mod keys;
 mod lists;
 #[cfg(unix)]
 mod mcp;
+mod model;
 mod output;
 mod replay;
 #[cfg(unix)]
@@ -145,6 +146,7 @@ fn run_verb(verb: Verb) -> Result<ExitCode> {
         Verb::Key { verb } => print_lines(keys::run(verb)),
         Verb::Kv { database, verb } => run_key_value(&database, &verb),
         Verb::Audit { verb } => audit::run(&verb).map(|()| ExitCode::SUCCESS),
+        Verb::Model { verb } => print_lines(Ok(vec![model::run(&verb)?])),
         Verb::Workload(arguments) => workload::run(&arguments).map(|()| ExitCode::SUCCESS),
         Verb::Sim { seed, seeds, trace } => sim::run(seed, seeds, trace),
         Verb::Replay(arguments) => replay::run(&arguments),

@@ -1,5 +1,5 @@
-//! Gradient descent, by burn. Only a plan's whole time is measured, so the loss is the squared difference between log₂ of
-//! the sum of 2^output over its nodes, and log₂ of that time.
+//! Gradient descent, by burn. Only a plan's whole time is measured, so the error is the difference between log₂ of
+//! the sum of 2^output over its nodes, and log₂ of that time. The loss is its pseudo-Huber function.
 //!
 //! All that is random comes from our own generator: burn's is one for the whole process.
 
@@ -26,6 +26,8 @@ const INPUT_SCALE: f64 = 32.0;
 const OUTPUT_SCALE: f64 = 4.0;
 /// In doublings: 2 to this power, summed over a plan, is still an `f32`.
 const ERROR_MAX: f64 = 100.0;
+/// In doublings: beyond this the loss is linear. Larger errors come from wrong row estimates, which no weight can explain.
+const HUBER_DELTA: f64 = 0.5;
 
 /// Trains on so many batches.
 pub fn fit(samples: &[Sample], seed: u64, steps: u64) -> Result<FloatNetwork, String> {
@@ -101,7 +103,7 @@ impl Model {
         let shares = (logs - targets).clamp(-ERROR_MAX, ERROR_MAX).mul_scalar(LN_2).exp();
         let sums =
             Tensor::<1>::zeros([batch.len()], device).select_assign(0, owners, shares, IndexingUpdateOp::Add);
-        sums.log().div_scalar(LN_2).square().mean()
+        sums.log().div_scalar(LN_2).square().add_scalar(HUBER_DELTA * HUBER_DELTA).sqrt().mean()
     }
 
     /// Folds centring and scaling into the first and the last layer.

@@ -5,7 +5,6 @@
 
 mod gain;
 mod overhead;
-pub mod samples;
 
 use crate::Choice;
 use crate::measure::cpu_ns;

@@ -55,6 +55,9 @@ const COMPARISONS: &[&str] = &[
     "bench/tpcc.py",
     "bench/tpcc_schema.py",
     "bench/tpcds.py",
+    "bench/cost_model.py",
+    "bench/plan_samples.py",
+    "bench/random_queries.py",
     "bench/ycsb.py",
     "tests/plans_on_postgres.py",
     "tests/plan_generator",
@@ -191,6 +194,7 @@ pub fn server() -> Result<PathBuf, Failure> {
     }
 }
 
+/// The Python that has the clients' packages.
 pub fn python_environment() -> Result<PathBuf, Failure> {
     let folder = target_folder().join("bindings/python-clients");
     let python = match folder.join("bin/pytest").exists() {

@@ -98,9 +98,12 @@ fn run(arguments: &[String]) -> Result<Outcome, Failure> {
         ("bench", rest) => cargo(BENCH).args(rest).run(),
         ("train", []) => {
             let samples = [command::target_folder().join("plan-samples.jsonl")];
-            cargo(BENCH).args(["--samples"]).args(&samples).run()?;
+            cargo(&["build", "--locked", "--release", "-p", "orrery-cli"]).run()?;
+            let python = command::program(&clients::python_environment()?.to_string_lossy());
+            let orrery = [command::target_folder().join("release/orrery")];
+            python.args(["-B", "bench/plan_samples.py"]).args(&orrery).args(&samples).run()?;
             let train = cargo(&["run", "--locked", "--manifest-path", "train/Cargo.toml", "--"]);
-            train.args(&samples).args(["--out", "core/learn/model.bin"]).run()
+            train.args(&samples).args(["--steps", "12000", "--out", "core/learn/model.bin"]).run()
         }
         _ => Err(Failure::new(USAGE)),
     }

@@ -5,6 +5,7 @@ mod export;
 mod import;
 mod index_methods;
 mod log;
+mod model;
 mod old_definitions;
 mod released;
 mod replay;

@@ -8,6 +8,7 @@ pub mod fixed;
 pub mod forecast;
 pub mod growth;
 pub mod network;
+pub mod shared_model;
 pub mod times;
 pub mod trust;
 

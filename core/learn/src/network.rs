@@ -2,7 +2,7 @@
 //!
 //! Invariants:
 //! 1. No sum leaves `i32`, whatever the features: a layer adds 32 products of an `i8` and an `i16` (at most 2^27 together)
-//!    to a bias of at most [`BIAS_MAX`]. [`Network::new`] is the only way to a network, and checks that.
+//!    to a bias of at most [`BIAS_MAX`], and an adapter less than 2^20. [`Network::new`] is the only way to layers, and checks that.
 //! 2. What comes out is in `0..=LOG_MAX`.
 //!
 //! It does not train (`train/` does), and does not know what a feature means.
@@ -36,6 +36,16 @@ pub struct Network {
     first: Layer<FEATURE_COUNT, FIRST_WIDTH>,
     second: Layer<FIRST_WIDTH, SECOND_WIDTH>,
     output: Layer<SECOND_WIDTH, 1>,
+    adapter: Option<Adapter>,
+}
+
+/// A linear function of the features that is added to the output: what [`crate::shared_model`] fine-tunes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Adapter {
+    /// In 1/256 of a doubling.
+    pub(crate) bias: i16,
+    /// In 1/65,536 of a doubling.
+    pub(crate) weights: [i16; FEATURE_COUNT],
 }
 
 /// A fully connected layer. A unit is `(bias + weights · inputs) >> shift`.
@@ -62,7 +72,12 @@ impl Network {
         check_limits(1, first.shift, &first.biases)?;
         check_limits(2, second.shift, &second.biases)?;
         check_limits(3, output.shift, &output.biases)?;
-        Ok(Network { first, second, output })
+        Ok(Network { first, second, output, adapter: None })
+    }
+
+    /// The same layers with this adapter, or with none.
+    pub(crate) fn with_adapter(&self, adapter: Option<Adapter>) -> Network {
+        Network { adapter, ..self.clone() }
     }
 
     /// The network that comes with this release.
@@ -78,7 +93,7 @@ impl Network {
         let first = self.first.apply(&features.map(i16::from)).map(relu);
         let second = self.second.apply(&first).map(relu);
         let [log] = self.output.apply(&second);
-        log.clamp(0, LOG_MAX)
+        (log + self.adapter.as_ref().map_or(0, |it| it.apply(features))).clamp(0, LOG_MAX)
     }
 
     /// log₂ of the sum of the nodes' nanoseconds, in 1/256; 0 for no nodes.
@@ -98,18 +113,22 @@ impl Network {
     /// | offset | bytes | |
     /// |---|---|---|
     /// | 0 | 8 | `ORRYMODL` |
-    /// | 8 | 4 | version, 1 |
+    /// | 8 | 4 | version: 1, or 2 with an adapter |
     /// | 12 | 1,153 | first layer: shift (`u8`), 32 biases (`i32`), 32 rows of 32 weights (`i8`) |
     /// | 1,165 | 577 | second layer: shift, 16 biases, 16 rows of 32 weights |
     /// | 1,742 | 21 | output: shift, one bias, 16 weights |
-    /// | 1,763 | 4 | CRC-32 of all before it |
+    /// | 1,763 | 66 | in version 2 only, the adapter: a bias and 32 weights (`i16`) |
+    /// | then | 4 | CRC-32 of all before it |
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(FILE_BYTES);
         bytes.extend(MAGIC);
-        bytes.extend(VERSION.to_le_bytes());
+        bytes.extend(if self.adapter.is_some() { ADAPTER_VERSION } else { VERSION }.to_le_bytes());
         self.first.encode(&mut bytes);
         self.second.encode(&mut bytes);
         self.output.encode(&mut bytes);
+        if let Some(Adapter { bias, weights }) = &self.adapter {
+            bytes.extend([bias].into_iter().chain(weights).flat_map(|it| it.to_le_bytes()));
+        }
         bytes.extend(checksum(&bytes).to_le_bytes());
         bytes
     }
@@ -123,23 +142,29 @@ impl Network {
             return Err(invalid("it does not begin as a model's file does"));
         };
         let version = rest.first_chunk().map(|version| u32::from_le_bytes(*version));
-        if let Some(version) = version.filter(|version| *version != VERSION) {
-            return Err(invalid(&format!("it is of version {version}, and this release reads {VERSION}")));
+        if let Some(version) = version.filter(|version| ![VERSION, ADAPTER_VERSION].contains(version)) {
+            return Err(invalid(&format!(
+                "it is of version {version}, and this release reads up to {ADAPTER_VERSION}"
+            )));
         }
-        if bytes.len() != FILE_BYTES {
-            return Err(invalid(&format!("it has {} bytes, not {FILE_BYTES}", bytes.len())));
+        let has_adapter = version == Some(ADAPTER_VERSION);
+        let len = FILE_BYTES + if has_adapter { Adapter::BYTES } else { 0 };
+        if bytes.len() != len {
+            return Err(invalid(&format!("it has {} bytes, not {len}", bytes.len())));
         }
         take::<4>(&mut rest);
         let layers = (Layer::decode(&mut rest), Layer::decode(&mut rest), Layer::decode(&mut rest));
-        if u32::from_le_bytes(take(&mut rest)) != checksum(&bytes[..FILE_BYTES - 4]) {
+        let adapter = has_adapter.then(|| Adapter::decode(&mut rest));
+        if u32::from_le_bytes(take(&mut rest)) != checksum(&bytes[..len - 4]) {
             return Err(invalid("its checksum does not match"));
         }
-        Network::new(layers.0, layers.1, layers.2)
+        Ok(Network { adapter, ..Network::new(layers.0, layers.1, layers.2)? })
     }
 }
 
-const MAGIC: [u8; 8] = *b"ORRYMODL";
+pub(crate) const MAGIC: [u8; 8] = *b"ORRYMODL";
 const VERSION: u32 = 1;
+const ADAPTER_VERSION: u32 = 2;
 const FILE_BYTES: usize = MAGIC.len()
     + 4
     + Layer::<FEATURE_COUNT, FIRST_WIDTH>::BYTES
@@ -173,6 +198,21 @@ impl<const INPUTS: usize, const UNITS: usize> Layer<INPUTS, UNITS> {
     }
 }
 
+impl Adapter {
+    const BYTES: usize = 2 * (1 + FEATURE_COUNT);
+
+    fn apply(&self, features: &Features) -> i32 {
+        let products =
+            self.weights.iter().zip(features).map(|(weight, it)| i32::from(*weight) * i32::from(*it));
+        i32::from(self.bias) + products.sum::<i32>() / ONE
+    }
+
+    fn decode(rest: &mut &[u8]) -> Self {
+        let mut next = || i16::from_le_bytes(take(rest));
+        Adapter { bias: next(), weights: std::array::from_fn(|_| next()) }
+    }
+}
+
 fn relu(sum: i32) -> i16 {
     sum.clamp(0, i16::MAX.into()) as i16
 }
@@ -193,7 +233,7 @@ fn take<const N: usize>(rest: &mut &[u8]) -> [u8; N] {
     *head
 }
 
-fn invalid(cause: &str) -> Error {
+pub(crate) fn invalid(cause: &str) -> Error {
     Error::new(SqlState::INVALID_PARAMETER_VALUE, format!("invalid cost model: {cause}"))
 }
 
@@ -241,6 +281,15 @@ mod tests {
     }
 
     #[test]
+    fn an_adapter_is_added_and_stored() {
+        let network = example().with_adapter(Some(Adapter { bias: -3, weights: [512; FEATURE_COUNT] }));
+        assert_eq!(network.node(&features(1)), 2983 - 3 + 2 * (0..32).sum::<i32>());
+        let bytes = network.to_bytes();
+        assert_eq!((bytes.len(), bytes[8], &bytes[1763..1767]), (1833, 2, &[0xfd, 0xff, 0, 2][..]));
+        assert_eq!(Network::from_bytes(&bytes).unwrap(), network);
+    }
+
+    #[test]
     fn a_plan_takes_the_sum_of_its_nodes() {
         for log in [0, 1, 300, 5000, 50 * ONE] {
             let network = Network::new(uniform(0, 0), uniform(0, 0), uniform(log, 0)).unwrap();
@@ -276,7 +325,7 @@ mod tests {
             bytes
         };
         check(b"", "does not begin");
-        check(&resealed(8, 2), "version 2");
+        check(&resealed(8, 3), "version 3");
         check(&good[..10], "10 bytes");
         check(&[&good[..], &[0]].concat(), "1768 bytes");
         check(&resealed(1165, 32), "layer 2 shifts by 32");

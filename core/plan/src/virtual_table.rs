@@ -173,6 +173,7 @@ pub enum TuningView {
     MetricsHistory,
     PlanSamples,
     Plans,
+    SchemaAdvice,
     SlowStatements,
     TunedSettings,
     Tuning,

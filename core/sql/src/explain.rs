@@ -35,25 +35,35 @@ pub struct Run {
     pub millis: f64,
 }
 
-/// The lines of EXPLAIN; with `run` those of EXPLAIN ANALYZE. As JSON it is one text. `why`: lines that follow the plan.
+/// What self-tuning adds after the plan.
+#[derive(Default)]
+pub struct Remarks {
+    /// The lines of the option WHY.
+    pub why: Vec<String>,
+    /// How long the learned cost model expects it to take.
+    pub predicted_millis: Option<f64>,
+}
+
+/// The lines of EXPLAIN; with `run` those of EXPLAIN ANALYZE. As JSON it is one text.
 pub fn text(
     statement: &Statement,
     options: ExplainOptions,
     run: Option<&Run>,
-    why: Vec<String>,
+    Remarks { why, predicted_millis }: Remarks,
 ) -> Vec<String> {
     let lines = match statement {
         Statement::With(with) => parts::lines(with, options),
         _ => statement_lines(statement, options, run, &[]),
     };
-    let time = run.filter(|_| options.summary).map(|run| format!("{:.3}", run.millis));
+    let millis = run.filter(|_| options.summary).map(|run| run.millis);
+    let times = [("Predicted Time", predicted_millis), ("Execution Time", millis)];
+    let summary = times.into_iter().filter_map(|(name, time)| Some((name, format!("{:.3}", time?))));
     if options.format != orrery_parse::ast::ExplainFormat::Text {
-        let summary = time.map(|time| ("Execution Time", time)).into_iter().collect();
-        return vec![lines::document(options.format, &lines, options.costs, summary, why)];
+        return vec![lines::document(options.format, &lines, options.costs, summary.collect(), why)];
     }
     let mut text = lines::text(&lines, options.costs);
     text.extend(why);
-    text.extend(time.map(|time| format!("Execution Time: {time} ms")));
+    text.extend(summary.map(|(name, time)| format!("{name}: {time} ms")));
     text
 }
 

@@ -101,7 +101,7 @@ fn shape(sql: &str) -> String {
     let bound = bind::bind(&parsed, &catalog(), &[], Default::default())
         .unwrap_or_else(|error| panic!("{sql}: {error}"));
     let Bound::Dml(statement) = bound else { panic!() };
-    explain::text(&statement, Default::default(), None, Vec::new()).join("\n")
+    explain::text(&statement, Default::default(), None, Default::default()).join("\n")
 }
 
 /// The golden plans: a query, then its plan.

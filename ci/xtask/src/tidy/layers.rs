@@ -112,7 +112,15 @@ const MAP: &[(&str, &[&str])] = &[
     ("orrery-workload", &["orrery-base"]),
     (
         "orrery-cli",
-        &["orrerydb", "orrerydb-testing", "orrery-drivers", "orrery-server", "orrery-sim", "orrery-workload"],
+        &[
+            "orrerydb",
+            "orrerydb-testing",
+            "orrery-drivers",
+            "orrery-learn",
+            "orrery-server",
+            "orrery-sim",
+            "orrery-workload",
+        ],
     ),
     ("orrery-tests", &["orrerydb", "orrery-drivers", "orrery-engine", "orrery-sim", "orrery-workload"]),
     (

@@ -8,6 +8,7 @@ use crate::state::settings::tuning::{Overrides, Switches, TuningSetting};
 use crate::state::statement_log::{LoggedStatement, Measured, StatementRun};
 use crate::state::transaction::Scope;
 use orrery_base::hash::hash64;
+use orrery_base::kv::Transaction;
 use orrery_base::time::Micros;
 use orrery_base::{BoxFuture, Cx, Result, TreeId};
 use orrery_exec::metrics::Metrics;
@@ -78,6 +79,17 @@ pub(crate) trait TuningHooks: Send + Sync {
         catalog: &'a Catalog,
         plan: &'a Plan,
     ) -> BoxFuture<'a, Result<Vec<String>>>;
+
+    /// How long the learned cost model expects a statement to take on this machine, unless it is switched off.
+    fn predicted_millis(&self, statement: &Statement, overrides: Overrides) -> Option<f64>;
+
+    /// The rows of `orrery.schema_advice` for the catalog's viewer. Errors: 57014, those of reading.
+    fn schema_advice<'a>(
+        &'a self,
+        cx: &'a Cx,
+        catalog: &'a Catalog,
+        txn: &'a dyn Transaction,
+    ) -> BoxFuture<'a, Result<Vec<Vec<Datum>>>>;
 
     /// Runs TUNE, PIN PLAN, UNPIN PLAN, REVERT DECISION or REPLAY DECISION. Errors: 42704, 55000, 54000,
     /// 25006.

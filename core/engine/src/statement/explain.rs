@@ -1,4 +1,4 @@
-//! EXPLAIN, with its options ANALYZE and WHY.
+//! EXPLAIN, with its options ANALYZE, SUMMARY and WHY.
 
 use crate::state::params::Params;
 use crate::state::prepared::{Prepared, Ready};
@@ -59,6 +59,10 @@ pub(crate) async fn explain(
         }
         false => Vec::new(),
     };
+    // Tools parse plain EXPLAIN and EXPLAIN ANALYZE, and tests compare them, so neither has this line.
+    let predicts = options.summary && options.costs && (!options.analyze || options.why);
+    let (tuning, overrides) = (&running.session.db.tuning, running.state.settings.tuning);
+    let predicted_millis = predicts.then(|| tuning.predicted_millis(planned, overrides)).flatten();
     let mut run = None;
     if options.analyze {
         // The clock advances only between polls.
@@ -71,7 +75,7 @@ pub(crate) async fn explain(
         let millis = running.cx.now().saturating_sub(started) as f64 / 1000.0;
         run = Some(explain::Run { metrics, page_reads, millis });
     }
-    let mut lines = explain::text(planned, options, run.as_ref(), why);
+    let mut lines = explain::text(planned, options, run.as_ref(), explain::Remarks { why, predicted_millis });
     if let Some(temporary) = &running.state.temporary {
         lines.iter_mut().for_each(|line| *line = temporary.shown(line));
     }

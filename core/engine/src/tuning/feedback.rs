@@ -4,15 +4,17 @@
 
 use super::decisions::{Decision, Undo};
 use super::{State, Tuner};
-use crate::state::settings::tuning::Feature;
+use crate::state::settings::tuning::{Feature, Switches};
 use crate::state::statement_log::plan_history::hundredths;
 use orrery_base::stored;
 use orrery_base::task::lock;
 use orrery_exec::RunMetrics;
-use orrery_learn::fixed::{ONE, log2};
+use orrery_learn::Network;
+use orrery_learn::fixed::{ONE, exp2, log2};
 use orrery_learn::trust::Trust;
 use orrery_plan::nodes::{inputs, node_count};
 use orrery_plan::{Basis, Op, Plan, PlanNode, factor, log_of};
+use std::sync::Arc;
 
 /// If both the estimate and the count are below this, the error does not affect a plan that matters.
 const ROW_COUNT_MIN: f64 = 200.0;
@@ -22,7 +24,7 @@ const SAMPLE_NODE_COUNT_MAX: usize = 32;
 /// A first run shorter than this is mostly planning time and is ignored.
 const FIRST_RUN_MICROS_MIN: u64 = 2000;
 /// The calibration is a moving average over about this many runs.
-const CALIBRATION_RUN_COUNT: i32 = 16;
+const CALIBRATION_RUN_COUNT: u32 = 16;
 
 /// How far the corrections have moved from those that a plan was made with.
 #[derive(Clone, Copy, Default)]
@@ -54,6 +56,24 @@ pub(super) struct Calibration {
 }
 stored!(Calibration { network, cost });
 
+/// The learned cost model, scaled to this machine.
+pub(super) struct Predictor {
+    network: Arc<Network>,
+    /// See [`Calibration`].
+    offset: i32,
+}
+
+impl Predictor {
+    pub(super) fn millis(&self, plan: &Plan) -> f64 {
+        self.calibrated_millis(exp2(self.network.plan(&plan.features())))
+    }
+
+    /// Scales what the network has predicted.
+    pub(super) fn calibrated_millis(&self, nanos: u64) -> f64 {
+        nanos as f64 * factor(self.offset) / 1e6
+    }
+}
+
 /// A plan and how long it took: a row of `orrery.plan_samples`.
 pub(super) struct Sample {
     pub(super) statement: u64,
@@ -66,6 +86,13 @@ pub(super) struct Sample {
 stored!(Sample { statement, nodes, nanos, cost });
 
 impl Tuner {
+    /// The model predicts in shadow, too.
+    pub(super) fn predictor(&self, switches: Switches) -> Option<Predictor> {
+        let mut state = self.state();
+        let offset = state.calibration.map_or(0, |it| it.network);
+        switches.has(Feature::Network).then(|| Predictor { network: state.network().clone(), offset })
+    }
+
     /// Learns from what a plan's operators counted.
     pub(super) fn learn_rows(&self, plan: &Plan, metrics: &RunMetrics) -> Shift {
         let mut counted = Vec::new();
@@ -102,16 +129,21 @@ impl Tuner {
         }
         let (features, nanos) = (plan.features(), micros.saturating_mul(1000));
         let mut state = self.state();
-        if is_scored && !is_known {
+        if is_scored {
             let above = Calibration {
                 network: log2(nanos) - state.network().plan(&features),
                 cost: log2(nanos) - log_of(1.0 + plan.cost()),
             };
+            // At first it is a plain mean, so that one cold run does not linger.
+            let count = if is_known { u32::MAX } else { state.network_trust.count.saturating_add(1) };
+            let count = count.min(CALIBRATION_RUN_COUNT).cast_signed();
             let usual = state.calibration.get_or_insert(above);
             let (own, other) = (above.network - usual.network, above.cost - usual.cost);
-            usual.network += own / CALIBRATION_RUN_COUNT;
-            usual.cost += other / CALIBRATION_RUN_COUNT;
-            self.score(&mut state, Feature::Network, own, other);
+            usual.network += own / count;
+            usual.cost += other / count;
+            if !is_known {
+                self.score(&mut state, Feature::Network, own, other);
+            }
         }
         if features.len() <= SAMPLE_NODE_COUNT_MAX {
             if state.samples.len() >= SAMPLE_COUNT_MAX {
@@ -123,7 +155,14 @@ impl Tuner {
     }
 
     fn score(&self, state: &mut State, feature: Feature, own: i32, other: i32) {
+        let is_shipped = feature == Feature::Network && state.model.is_none();
         let trust = state.trust(feature);
+        // The shipped model predicts well, but its choices save no time (`bench/cost_model.py`), so it stays in shadow.
+        if is_shipped && !trust.is_trusted {
+            trust.score(own, other);
+            trust.is_trusted = false;
+            return;
+        }
         let Some(question) = trust.score(own, other) else { return };
         let ((own, other), was_trusted) = (trust.errors(), !trust.is_trusted);
         let instead = if feature == Feature::Network { "the costs" } else { "the statistics alone" };

@@ -10,11 +10,12 @@ use crate::state::transaction::Scope;
 use crate::state::tuning_hooks::{
     BindOutput, CommandOutput, Guided, Profile, Stamp, TableIndex, TuningHooks, Watch,
 };
+use orrery_base::kv::Transaction;
 use orrery_base::time::Micros;
 use orrery_base::{BoxFuture, Cx, Result};
 use orrery_parse::ast::TuningCommand;
 use orrery_plan::optimize::Guide;
-use orrery_plan::{Plan, TuningView};
+use orrery_plan::{Plan, Statement, TuningView};
 use orrery_types::catalog::{Catalog, Index};
 use orrery_types::datum::Datum;
 use std::pin::pin;
@@ -82,6 +83,20 @@ impl TuningHooks for Tuner {
         plan: &'a Plan,
     ) -> BoxFuture<'a, Result<Vec<String>>> {
         Box::pin(super::why::explain(self, cx, scope, prepared, catalog, plan))
+    }
+
+    fn predicted_millis(&self, statement: &Statement, overrides: Overrides) -> Option<f64> {
+        let predictor = self.predictor(self.switches(overrides))?;
+        Some(statement.parts().into_iter().map(|it| predictor.millis(it.source())).sum())
+    }
+
+    fn schema_advice<'a>(
+        &'a self,
+        cx: &'a Cx,
+        catalog: &'a Catalog,
+        txn: &'a dyn Transaction,
+    ) -> BoxFuture<'a, Result<Vec<Vec<Datum>>>> {
+        Box::pin(super::schema_advice::rows(&self.statements, cx, catalog, txn))
     }
 
     fn run_command<'a>(

@@ -23,6 +23,7 @@ mod monitor;
 mod own_indexes;
 mod rounds;
 mod saved;
+mod schema_advice;
 mod settings;
 mod steering;
 mod views;

@@ -52,7 +52,8 @@ pub(super) async fn explain(
         (Chooser::Cost, _) => "the cheapest",
     };
     let number = guided.map_or(String::new(), |it| format!(" {}", plan.reasons.outline.id(it.logged.id)));
-    let predicted = guide.network.as_ref().map(|it| orrery_learn::fixed::exp2(it.plan(&plan.features())));
+    let predictor = tuner.predictor(switches);
+    let predicted = predictor.as_ref().map(|it| it.millis(plan));
     let mut lines = vec![format!(
         "Why: plan{number}, {by}: {}  (cost={:.2}{})",
         plan.sketch(),
@@ -63,8 +64,11 @@ pub(super) async fn explain(
 
     let compared = Guide { outline: Some(plan.reasons.outline.clone()), lists_rivals: true, ..guide.clone() };
     let rivals = plan_under(catalog, compared).await?.map_or(Vec::new(), |it| it.reasons.rivals);
-    let lost =
-        |it: &Rival| format!("  Lost: {}  ({}{})", it.sketch, against(it.cost), time(it.predicted_nanos));
+    let lost = |it: &Rival| {
+        let predicted =
+            predictor.as_ref().zip(it.predicted_nanos).map(|(by, nanos)| by.calibrated_millis(nanos));
+        format!("  Lost: {}  ({}{})", it.sketch, against(it.cost), time(predicted))
+    };
     lines.extend(rivals.iter().map(lost));
 
     let count = lines.len();
@@ -93,8 +97,8 @@ pub(super) async fn explain(
     Ok(lines)
 }
 
-fn time(predicted_nanos: Option<u64>) -> String {
-    predicted_nanos.map_or(String::new(), |nanos| format!(", predicted {:.2} ms", nanos as f64 / 1e6))
+fn time(predicted_millis: Option<f64>) -> String {
+    predicted_millis.map_or(String::new(), |millis| format!(", predicted {millis:.2} ms"))
 }
 
 /// Adds a line for each estimate that was corrected by 25 % or more.

@@ -91,6 +91,11 @@ pub(super) static VIEWS: &[SystemView] = &[
         ],
     ),
     view(
+        TuningView::SchemaAdvice,
+        "schema_advice",
+        &[("kind", TEXT), ("relation", TEXT), ("column_name", TEXT), ("evidence", TEXT), ("statement", TEXT)],
+    ),
+    view(
         TuningView::SlowStatements,
         "slow_statements",
         &[("id", Int8), ("statement", TEXT), ("calls", Int8), ("p95_ms", Float8), ("max_ms", Float8)],

@@ -89,6 +89,12 @@ fn run_varied(bench: &mut Bench, numbers: std::ops::Range<usize>, nanos: fn(u64,
 fn the_network_takes_part_only_while_it_predicts_better() {
     let mut bench = Bench::with_orders();
     bench.run("set orrery.tuning_estimates = off");
+    // The shipped model stays in shadow however well it predicts, until somebody sets it as their own.
+    run_varied(&mut bench, 300..350, |predicted, _| predicted as f64);
+    let verdict = "select state, predictions > 32 and 1.2 * error < error_without from orrery.tuning where part = 'network'";
+    assert_eq!(bench.value(verdict), "in shadow|t");
+    let digits: String = Network::shipped().to_bytes().iter().map(|it| format!("{it:02x}")).collect();
+    bench.run(&format!("alter system set orrery.tuning_model = '{digits}'"));
     assert_eq!(state(&mut bench, "network"), "in shadow");
     run_varied(&mut bench, 0..100, |predicted, _| predicted as f64);
     assert_eq!(state(&mut bench, "network"), "in use", "{:?}", bench.lines("select * from orrery.tuning"));
@@ -100,6 +106,30 @@ fn the_network_takes_part_only_while_it_predicts_better() {
         ["network", "network"]
     );
     bench.replay_all();
+}
+
+#[test]
+fn explain_predicts_the_time_that_this_machine_takes() {
+    let sql = varied(1);
+    for step in [100, 100_000] {
+        let mut bench = Bench::with_orders();
+        bench.repeat(8, step, &sql);
+        let measured = bench.value("select min(nanos) / 1e6 from orrery.plan_samples");
+        let line = bench.lines(&format!("explain (summary) {sql}")).pop().unwrap();
+        let predicted = line.strip_prefix("Predicted Time: ").unwrap().strip_suffix(" ms").unwrap();
+        assert!(
+            q_error(1e3 * predicted.parse::<f64>().unwrap(), 1e3 * measured.parse::<f64>().unwrap()) < 1.5,
+            "{line}, {measured}"
+        );
+    }
+    let mut bench = Bench::with_orders();
+    let predicts = |bench: &mut Bench, options: &str| {
+        bench.value(&format!("explain {options} {sql}")).contains("Predicted Time")
+    };
+    assert!(["(summary, format json)", "(analyze, why)"].iter().all(|it| predicts(&mut bench, it)));
+    assert!(!["", "analyze", "(summary, costs off)"].iter().any(|it| predicts(&mut bench, it)));
+    bench.run("set orrery.tuning_network = off");
+    assert!(!predicts(&mut bench, "(summary)"));
 }
 
 /// The counting queries on the tables of stats.stackexchange.com.

@@ -8,6 +8,7 @@ mod forecasts;
 mod indexes;
 mod log;
 mod plans;
+mod schema_advice;
 
 use orrerydb::disk::{DiskOp, DiskResult};
 use orrerydb::{Connection, Database, Options, Outcome, SqlState};

@@ -95,6 +95,10 @@ pub(crate) async fn rows(
         {
             return Ok(Some(Vec::new()));
         }
+        SystemViewKind::Tuning(TuningView::SchemaAdvice) => {
+            let StatementEnvironment { db, catalog, txn, .. } = environment;
+            return db.tuning.schema_advice(cx, catalog, &**txn).await.map(Some);
+        }
         SystemViewKind::Tuning(view) => {
             let db = &environment.db;
             return db.tuning.view_rows(db, cx, view, environment.settings.tuning).await.map(Some);
