@@ -15,6 +15,7 @@
 /** @typedef {{ token?: string, refreshToken?: string, refreshAt?: number, user?: string, database?: string, notice?: string }} Session */
 
 const SESSION_KEY = "orrery.session";
+const MAY_READ_STATISTICS = "SELECT 1 FROM pg_roles WHERE rolname = 'pg_read_all_stats' AND pg_has_role(oid, 'USAGE')";
 const ROW_COUNT_MAX = 100_000;
 const RESULT_LENGTH_MAX = 64 << 20;
 
@@ -117,6 +118,16 @@ export async function transaction(texts, signal) {
 export async function records(sql, ...params) {
   const { columns, rows } = await query(sql, { params });
   return rows.map((row) => Object.fromEntries(columns.map(({ name }, at) => [name, row[at]])));
+}
+
+/**
+ * The same for the views of self-tuning. They are empty for a role without the right, which would look like good news.
+ * @param {string} sql @param {unknown[]} params
+ */
+export async function statistics(sql, ...params) {
+  const rows = await records(sql, ...params);
+  if (rows.length > 0 || (await records(MAY_READ_STATISTICS)).length > 0) return rows;
+  throw new ServerError({ code: "42501", message: "permission denied: this needs the role pg_read_all_stats" });
 }
 
 /** @param {string} refresh_token */

@@ -1,6 +1,6 @@
 // Firing and resolved alerts, each with what to do about it.
 
-import { hasCode, records } from "../api.js";
+import { records, statistics } from "../api.js";
 import { applyButton } from "../ui/dialog.js";
 import { badge, bar, empty, explained, h, muted } from "../ui/dom.js";
 import { time } from "../ui/format.js";
@@ -21,7 +21,7 @@ const RESOLVED = [
 export function alertsView() {
   const state = {};
   const alerts = panel(async () => {
-    const rows = await records("SELECT * FROM orrery.alerts ORDER BY resolved_at DESC, severity = 'critical' DESC, since DESC");
+    const rows = await statistics("SELECT * FROM orrery.alerts ORDER BY resolved_at DESC, severity = 'critical' DESC, since DESC");
     const [firing, resolved] = ["firing", "resolved"].map((wanted) => rows.filter((it) => it.state === wanted));
     return h(
       "div",
@@ -37,11 +37,7 @@ export function alertsView() {
 export function alertCount() {
   const sql = "SELECT severity FROM orrery.alerts WHERE state = 'firing'";
   const count = panel(async () => {
-    const rows = await records(sql).catch((error) => {
-      // Asking again without the right would add to the errors that alerts watch.
-      if (hasCode(error, "42501")) count.refreshSeconds = 0;
-      return [];
-    });
+    const rows = await records(sql).catch(() => []);
     return rows.length > 0 && badge(String(rows.length), rows.some((it) => it.severity === "critical") ? "critical" : "warning");
   }, 60);
   count.replaceChildren();

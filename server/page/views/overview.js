@@ -1,6 +1,6 @@
 // The current figures, and each metric over time with its forecast.
 
-import { call, nullIfDenied, records, session } from "../api.js";
+import { call, nullIfDenied, records, session, statistics } from "../api.js";
 import { chart } from "../ui/chart.js";
 import { bar, empty, facts, h, muted, select, toggles } from "../ui/dom.js";
 import { bytes, duration, number, percent } from "../ui/format.js";
@@ -38,7 +38,7 @@ let range = RANGES[1];
 export function overviewView() {
   if (!session.user) return [currentFigures()];
   const graphs = panel(async () => {
-    const rows = await records(SERIES, null, range.stepSeconds, range.hours);
+    const rows = await statistics(SERIES, null, range.stepSeconds, range.hours);
     if (rows.length === 0) return empty(`No history yet. This range gets a point every ${duration(1000 * range.stepSeconds)}.`);
     return h("div", { class: "graphs" }, ...GRAPHS.map((it) => card(it.title, graph(it, rows, range.stepSeconds))));
   }, 60);
@@ -52,7 +52,7 @@ export function overviewView() {
 
 /** A week of the calls of a statement or table. @param {"statement_calls" | "table_calls"} metric @param {string | null} subject */
 export async function callsGraph(metric, subject) {
-  const rows = await records(SERIES, subject, WEEK.stepSeconds, WEEK.hours);
+  const rows = await statistics(SERIES, subject, WEEK.stepSeconds, WEEK.hours);
   const hours = new Set(rows.filter((it) => it.metric === metric && it.is_forecast === "f").map((it) => Number(it.x)));
   // An hour without calls has no row.
   const step = 1000 * WEEK.stepSeconds;
@@ -75,7 +75,7 @@ function graph({ metric, title, format }, rows, stepSeconds) {
 
 async function tableLoad() {
   const sql = "SELECT subject FROM orrery.metrics_history WHERE metric = 'table_calls' GROUP BY 1 ORDER BY sum(value) DESC";
-  const tables = ((await records(sql).catch(nullIfDenied)) ?? []).map((it) => String(it.subject));
+  const tables = (await records(sql)).map((it) => String(it.subject));
   const list = select("Table", tables, 0, () => calls.reload());
   /** @type {ReturnType<typeof panel>} */
   const calls = panel(() => callsGraph("table_calls", list.value));

@@ -1,6 +1,6 @@
 // The settings of a new session, those that tune themselves, and changing them for the database.
 
-import { records, session } from "../api.js";
+import { records, session, statistics } from "../api.js";
 import { confirmAction, openDialog } from "../ui/dialog.js";
 import { button, empty, fill, h, searchBox } from "../ui/dom.js";
 import { quoteName, quoteText, shorten } from "../ui/format.js";
@@ -49,7 +49,7 @@ export function settingsView() {
     show();
     return list;
   });
-  const tuned = panel(async () => grid("Tuned values", TUNED, await records("SELECT * FROM orrery.tuned_settings")));
+  const tuned = panel(async () => grid("Tuned values", TUNED, await statistics("SELECT * FROM orrery.tuned_settings")));
   return [card("Self-tuned settings", tuned), card("All settings", all, search)];
 }
 

@@ -1,6 +1,6 @@
 // The statement log, and for one statement its figures, its calls over time and its plans.
 
-import { records } from "../api.js";
+import { records, statistics } from "../api.js";
 import { actionButton, openDialog } from "../ui/dialog.js";
 import { badge, bar, button, empty, facts, fill, h, meter, searchBox } from "../ui/dom.js";
 import { bytes, duration, number, percent, shorten, time } from "../ui/format.js";
@@ -82,7 +82,7 @@ function openStatement(row) {
 
 /** @param {string | null} statement */
 async function planList(statement) {
-  const rows = await records("SELECT * FROM orrery.plans WHERE statement_id = $1 ORDER BY last_seen DESC", statement);
+  const rows = await statistics("SELECT * FROM orrery.plans WHERE statement_id = $1 ORDER BY last_seen DESC", statement);
   /** @type {Column<Row>[]} */
   const shown = [
     { title: "Plan", class: "wide", cell: (row) => h("code", {}, row.plan) },

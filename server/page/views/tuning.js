@@ -1,6 +1,6 @@
 // What self-tuning advises and what it has decided, with apply, replay and revert.
 
-import { records } from "../api.js";
+import { statistics } from "../api.js";
 import { actionButton, applyButton, openDialog } from "../ui/dialog.js";
 import { badge, button, empty, explained, h } from "../ui/dom.js";
 import { bytes, duration, number, shorten, time } from "../ui/format.js";
@@ -85,7 +85,7 @@ export function tuningView() {
 function listing(label, columns, sql, none) {
   const state = { pageSize: 10 };
   return panel(async () => {
-    const rows = await records(sql);
+    const rows = await statistics(sql);
     return rows.length > 0 ? grid(label, columns, rows, state) : empty(none);
   });
 }

@@ -41,6 +41,7 @@ test("a token for metrics gets the views that need no SQL", async () => {
   await sees("nav a", "Overview|Cluster");
   await sees(".tiles dt", /Commits/);
   await click("Sign out");
+  await sees("#login", /Token/);
 });
 
 test("a password signs in, and missing rights are named", async () => {
@@ -50,8 +51,10 @@ test("a password signs in, and missing rights are named", async () => {
   await visit("Overview");
   await sees(".tiles dt", /Database size/);
   assert.doesNotMatch(await stored(), /first/);
-  await visit("Tuning");
-  await sees(".error", /permission denied/);
+  for (const view of ["Overview", "Tuning", "Alerts"]) {
+    await visit(view);
+    await sees(".error", /needs the role pg_read_all_stats/);
+  }
   await visit("Cluster");
   await sees(labelled("Backups"), /need a superuser/);
 });
@@ -77,7 +80,7 @@ test("an old access token is refreshed", async () => {
 test("a revoked session returns to the form, and keeps the draft", async () => {
   await fill("#sql", "SELECT 'draft'");
   await db.query("ALTER ROLE ann PASSWORD 'second'");
-  await click("Run");
+  await press("Control", "Enter");
   await sees("#refusal", /session has ended/);
   await signIn({ password: "second" });
   await sees("#sql", "SELECT 'draft'");
