@@ -107,8 +107,8 @@ impl Trace {
     fn of(catalog: &Catalog, logged: &LoggedStatement) -> Option<Trace> {
         let history = logged.record().history.clone();
         let (param_types, from, settings) = Default::default();
-        let generic = Example { text: history.generic?.into(), param_types, from, settings };
-        let Example { text, param_types, from, settings } = history.examples.back().unwrap_or(&generic);
+        let generic = Example { text: history.generic?.into(), param_types, declared: None, from, settings };
+        let Example { text, param_types, from, settings, .. } = history.examples.back().unwrap_or(&generic);
         let (parsed, seen) = (parse_one(text).ok()?, from.see(catalog.clone()));
         let bound = bind::bind_with_uses(
             &parsed,
