@@ -59,9 +59,10 @@ def test_the_description_matches_the_routes_and_the_manual(site, description, ca
         for method, operation in item.items():
             line = f"{method.upper()} {path.removeprefix('/api/v1')}"
             assert (call(line, user=None).status == 401) == ("security" not in operation), line
-            if method == "get" and not key.endswith(("alerts", "history", "forecasts", "schema-advice")):
+            if method == "get":
                 assert call(line).status == (503 if key.endswith("replica") else 200), line
     assert call("POST /transaction", statements=[{"sql": "DO 'BEGIN RAISE NOTICE ''x''; END'"}]).body["results"][0]["notices"]
+    assert call("GET /metrics/history?metric=errors&step_seconds=3600&since=2020-01-01+12:00").status == 200
 
 
 def test_every_file_of_the_console_is_served(site):

@@ -90,7 +90,7 @@ def test_reading(client):
 
 
 def test_advice(client):
-    for about in ["indexes", "statements"]:
+    for about in ["indexes", "statements", "schema", "alerts"]:
         assert {"name": "statement", "type": "text"} in client("advice", about=about)["columns"]
 
 
