@@ -17,7 +17,7 @@ import { reloadPanels } from "../ui/panel.js";
 /** @import { Statement } from "../query/script.js" */
 /** @import { Child } from "../ui/dom.js" */
 
-const EXPLAIN = "EXPLAIN (FORMAT JSON) ";
+const EXPLAIN = "EXPLAIN (SUMMARY, FORMAT JSON) ";
 const SESSION_NOTE = "Each run has its own session. Run this together with the statements that need it.";
 
 /** @type {QueryView | undefined} */

@@ -122,8 +122,10 @@ test("a quick chart draws bars or a line", async () => {
 
 test("a plan is drawn, and drawing one changes nothing", async () => {
   await run("SELECT n FROM generate_series(1, 900) n WHERE n * 0 = 0 ORDER BY -n", "Analyze");
-  await sees("#error, .operator", /Sort.*900 rows.*× off/);
+  await sees("#error, .operator", /Sort Rows: 900.*× off/);
   await checkAccessibility();
+  await run("SELECT * FROM notes", "Explain");
+  await sees(".plan .facts", /Predicted Time\d/);
   await run("DELETE FROM notes", "Explain");
   await sees("#error, .operator", /Seq Scan notes/);
   await run("DELETE FROM notes", "Analyze");
