@@ -125,10 +125,10 @@ impl Tuner {
                 self.check_capacity(db, now);
                 self.start_postponed(step * STEP_MICROS, now);
                 drop(self.record_working_set(db, cx, step * STEP_MICROS, period.total.calls).await);
-                drop(self.warm_up_before_peak(db, cx).await);
                 hourly.unsaved_calls += period.total.calls;
                 self.experiment(&db.store, period, now);
                 hourly.run(self, db, cx).await;
+                drop(self.warm_up_before_peak(db, cx).await);
             }
             (step, is_whole) = (now / STEP_MICROS, now / STEP_MICROS > step);
         }
@@ -172,7 +172,8 @@ impl Hourly {
         let may_write = db.is_served() || tuner.switches(Overrides::default()).is_auto();
         let saves = self.unsaved_calls > 0 && may_write && tuner.runs(MonitorPart::History);
         tuner.has_learned.fetch_or(saves, Ordering::Relaxed);
-        let hour = cx.now() / HOUR_MICROS;
+        // At half past: peaks begin on the hour, and a checkpoint may move the pages that were loaded for one.
+        let hour = cx.now().saturating_add(HOUR_MICROS / 2) / HOUR_MICROS;
         if self.hour.replace(hour) == Some(hour) {
             return;
         }
