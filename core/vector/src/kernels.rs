@@ -55,8 +55,13 @@ pub(crate) fn sum_prefetching<A: Element, B: Element>(
     let mut lanes = [0.0; LANE_COUNT];
     for (round, (a, b)) in a.iter().zip(b).enumerate() {
         ahead.ask_at(round * size_of_val(a));
+        // All loads come before the first store. Otherwise the loop is vectorised only where the compiler happens to prove that they do not alias.
+        let mut terms = [0.0; LANE_COUNT];
         for lane in 0..LANE_COUNT {
-            lanes[lane] += term(a[lane].value(), b[lane].value());
+            terms[lane] = term(a[lane].value(), b[lane].value());
+        }
+        for lane in 0..LANE_COUNT {
+            lanes[lane] += terms[lane];
         }
     }
     for ((lane, a), b) in lanes.iter_mut().zip(a_rest).zip(b_rest) {
