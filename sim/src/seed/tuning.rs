@@ -62,6 +62,10 @@ impl Run {
         let (slot, findings): (Slot<_>, _) = (Arc::default(), findings.clone());
         let (into, is_new, mut store) = (slot.clone(), self.epoch == 0, self.knobs.store.clone());
         store.durability = Durability::Full;
+        if self.knobs.clock_step_micros_max > 0 {
+            // A clock that is set back takes the later part of the metrics history with it.
+            lock(&findings).recorded_calls = 0;
+        }
         let workload = self.knobs.workload;
         if workload == Workload::Forecasts {
             // Sizes that are given are not tuned.

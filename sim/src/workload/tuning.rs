@@ -31,7 +31,7 @@ pub struct Findings {
     /// The newest decision that must be durable.
     told: u64,
     /// Of the workload `forecasts`: the calls in the history at the last recovery.
-    pub(super) recorded_calls: u64,
+    pub(crate) recorded_calls: u64,
     /// Of the workload `bookings`.
     pub(super) two_phase: std::collections::BTreeMap<u64, super::bookings::Progress>,
 }
