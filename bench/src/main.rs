@@ -2,7 +2,8 @@
 //!
 //! `cargo run --release -p orrery-bench -- [--rows N] [--scale S] [--only NAME,NAME] [--ours]`; names: load, kv-load, read, kv-read, text-read, scan,
 //! kv-scan, commit, interval, update, queue, counter, indexed, values, open, recovery, flights, tpch, analysis, planning, tuning-shop, tuning-forum,
-//! tuning-telemetry, tuning-sums (TPC-H), tuning-overhead (a part of a name takes all that contain it). Files go to a fresh folder under
+//! tuning-telemetry, tuning-sums (TPC-H), tuning-overhead (a part of a name takes all that contain it). `--samples FILE` writes what the
+//! network is trained on instead. Files go to a fresh folder under
 //! `target/bench-data` (a real disk: `/tmp` may be memory). CPU time of the whole process, so of all threads; wall time where
 //! a disk is the question.
 
@@ -45,6 +46,10 @@ fn main() {
             }
             "--rows" => row_count = args.next().and_then(|rows| rows.parse().ok()).expect("--rows N"),
             "--scale" => scale = args.next().and_then(|scale| scale.parse().ok()).expect("--scale 0.1"),
+            "--samples" => {
+                let path = args.next().expect("--samples FILE");
+                return std::fs::write(path, tuning::samples::lines()).expect("the file is written");
+            }
             "--ours" => measure::OURS_ONLY.store(true, std::sync::atomic::Ordering::Relaxed),
             other => {
                 panic!("{other}? usage: orrery-bench [--rows N] [--scale S] [--only NAME,NAME] [--ours]")

@@ -5,6 +5,7 @@
 
 mod gain;
 mod overhead;
+pub mod samples;
 
 use crate::Choice;
 use crate::measure::cpu_ns;
