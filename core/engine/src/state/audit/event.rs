@@ -172,10 +172,15 @@ impl Batch {
 impl Stored for Batch {
     fn put(&self, out: &mut Vec<u8>) {
         [self.node, self.run, self.start, self.events.len() as u64].iter().for_each(|it| it.put(out));
-        let (mut places, mut time) = (BTreeMap::new(), 0);
+        // Runs of one plan share their subject, and its address is compared much faster than its texts.
+        let (mut places, mut by_address, mut time) = (BTreeMap::new(), BTreeMap::new(), 0);
         for event in &self.events {
             let next = places.len();
-            let place = *places.entry(&*event.subject).or_insert(next);
+            let mut by_value = || *places.entry(&*event.subject).or_insert(next);
+            let place = match Arc::strong_count(&event.subject) {
+                1 => by_value(),
+                _ => *by_address.entry(Arc::as_ptr(&event.subject).addr()).or_insert_with(by_value),
+            };
             place.put(out);
             if place == next {
                 event.subject.put(out);
