@@ -19,6 +19,7 @@ pub mod prefetch;
 pub mod resources;
 pub mod rng;
 pub mod sim_hooks;
+pub mod simd;
 mod sync;
 pub mod task;
 pub mod time;

@@ -1,7 +1,7 @@
 //! Integer kernels that the compiler does not vectorise well by itself. Calling a function of an instruction set needs `unsafe`.
 #![allow(unsafe_code)]
 
-use crate::dispatch::simd;
+use orrery_base::simd::simd;
 
 /// The same byte of 32 codes.
 pub(crate) type Column = [u8; 32];

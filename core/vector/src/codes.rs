@@ -4,10 +4,10 @@
 //! variance follows from the angle between `s` and `r`. A code ends in three floats: the estimate's offset, factor and deviation.
 
 use crate::byte_kernels::{COLUMN_COUNT_MAX, Column, Tables, table_sums};
-use crate::dispatch::simd;
 use crate::kernels::{Element, count_bits, difference, dot, l2_squared, normalize, round_to_byte};
 use crate::{Centroids, Estimate, Matrix};
 use orrery_base::prefetch::prefetch_bytes;
+use orrery_base::simd::simd;
 
 const FACTOR_BYTES: usize = 12;
 /// A query has five bits a dimension. This step, in standard deviations, has the least error for a normal distribution.

@@ -1,7 +1,7 @@
 //! Sums over pairs of vectors. Element `i` goes to lane `i % 16`, and the lanes are added as a balanced tree.
 
-use crate::dispatch::simd;
 use orrery_base::prefetch::Ahead;
+use orrery_base::simd::simd;
 
 pub(crate) const LANE_COUNT: usize = 16;
 

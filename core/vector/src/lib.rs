@@ -4,7 +4,6 @@ mod accelerator;
 mod best;
 mod byte_kernels;
 mod codes;
-mod dispatch;
 mod exact;
 mod graph;
 pub mod kernels;

@@ -1,9 +1,9 @@
 //! Compares many vectors with many, by a matrix product on the CPU or an [`Accelerator`]. The product only gives bounds, and whatever
 //! they leave open is decided by an exact distance.
 
-use crate::dispatch::simd;
 use crate::kernels::{LANE_COUNT, dot, l2_squared};
 use crate::{Accelerator, Matrix, Metric, Rank, Space};
+use orrery_base::simd::simd;
 
 /// Rows that are multiplied with a panel at once: their sums fill half of AVX2's registers.
 const BLOCK_ROW_COUNT: usize = 4;

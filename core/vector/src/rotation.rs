@@ -1,7 +1,7 @@
 //! A pseudo-random rotation in O(n log n), which spreads a vector's length evenly over its elements. Stored codes depend on it.
 
-use crate::dispatch::simd;
 use orrery_base::hash::hash64;
+use orrery_base::simd::simd;
 
 const ROUND_COUNT: usize = 4;
 

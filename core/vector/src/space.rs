@@ -1,8 +1,8 @@
 //! The distances of pgvector's operators, between stored values.
 
-use crate::dispatch::simd;
 use crate::kernels::{Element, count_bits, dot, normalize, sum, sum_prefetching};
 use orrery_base::prefetch::Ahead;
+use orrery_base::simd::simd;
 
 /// How a vector is stored. All numbers are little-endian.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@
 
 /// Runs a closure with the widest instructions that the processor has. It and what it calls must be `#[inline(always)]`.
 #[inline(always)]
-pub(crate) fn simd<T>(kernel: impl FnOnce() -> T) -> T {
+pub fn simd<T>(kernel: impl FnOnce() -> T) -> T {
     #[cfg(target_arch = "x86_64")]
     if is_x86_feature_detected!("avx2") && is_x86_feature_detected!("popcnt") {
         // SAFETY: the processor has both features.
