@@ -108,7 +108,11 @@ fn matches(pieces: &[Segment], text: &str, governor: &Governor) -> Result<bool> 
         governor.spend(at - from + 1)?;
         let mut from = from + next.len_utf8();
         if let Some(Segment::Text(run)) = pieces.get(any + 1) {
-            match text[from..].find(run.as_str()) {
+            // `contains` is vectorised, and `find` prepares a searcher for each call.
+            match Some(&text[from..])
+                .filter(|it| it.contains(run.as_str()))
+                .and_then(|it| it.find(run.as_str()))
+            {
                 Some(found) => from += found,
                 None => return Ok(false),
             }
